@@ -13,7 +13,7 @@ if get_option('b_sanitize') == 'none'
   sites_args = ['--seeds', '250', '--must-reach']
 else
   sim_args = ['--seeds', '200']
-  sites_args = ['--seeds', '15']
+  sites_args = ['--seeds', '8']
 endif
 test('sim', sim, args: sim_args, suite: 'sim', timeout: 900)
 test('sim sites', sim, args: ['--theme', 'sites'] + sites_args, suite: 'sim', timeout: 900)

@@ -10,6 +10,7 @@ enum {
     FAILOVER_US = 3000000, /* as in the theme `lasting` */
     POLL_US = 200000,
     CHECKPOINT_ENTRIES = 12,
+    MORE_FLIPS = 3,
     SWITCH_US_MAX = 60000000
 };
 
@@ -277,13 +278,15 @@ static void damage(struct sim *s) {
     struct process *shard = active ? sim_shard(s, site_some_node(s, t->active), 0) : some_copy(s);
     if (t->flipped[0] || t->flipped[1] || !flips_one(shard, sim_chance(&s->story, 3000)))
         return;
+    for (int i = 0; !active && i < MORE_FLIPS; i++) /* a restart notices only some */
+        flips_one(shard, false);
     sim_count(s, FAULT_bit_flip);
     begin(s, active ? SITE_replica_damaged : SITE_copy_damaged);
     t->flipped[site_of(s, shard->node)] = true;
     if (active)
         sites_unsteady(s);
     process_kill(shard, "killed, to find the damage");
-    if (!active && sim_chance(&s->story, 6000)) {
+    if (!active && sim_chance(&s->story, 8000)) {
         sites_cut(s, true);
         sim_until(s, s->now + USEC_S);
         if (knows_damage(shard)) {
