@@ -115,7 +115,7 @@ static void switch_operation(const struct operation_view *v, struct operation *o
         return;
     }
     size_t all = metadata_partitions_count(v->m), away = metadata_partitions_away(v->m);
-    char obstacle[NODE_NAME_BYTES_MAX + 48] = "";
+    char obstacle[NODE_NAME_BYTES_MAX + 64] = "";
     for (size_t i = 0; i < metadata_nodes_count(v->m); i++) {
         const struct metadata_node *n = metadata_node_at(v->m, i);
         if (n->state == NODE_ALIVE && !metadata_is_away(v->m, n) &&
@@ -126,7 +126,10 @@ static void switch_operation(const struct operation_view *v, struct operation *o
     for (const struct metadata_partition *p = NULL; (p = metadata_partition_next(v->m, p ? p->id : 0));)
         stuck += !metadata_at_home(v->m, &p->record) && is_stuck(v, p);
     if (stuck)
-        snprintf(obstacle, sizeof obstacle, "; %zu cannot move: no majority, damaged or quarantined", stuck);
+        snprintf(
+            obstacle, sizeof obstacle,
+            "; %zu cannot move: no majority, damaged or quarantined. If a site is lost, promote the other",
+            stuck);
     if (away)
         set(out, OPERATION_RUNNING, "switching to site %s: %zu of %zu partitions are there%s", s->target,
             all - away, all, obstacle);

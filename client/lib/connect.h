@@ -21,16 +21,16 @@ struct connector {
     bool stays_home;                  /* see proxy_stay_home */
     struct connector_server *servers; /* configured ones, then those that the cluster named */
     size_t count, configured;
-    size_t at;     /* the one that is being tried, or is connected */
-    bool begun;    /* its resolver is in a round */
-    size_t tried;  /* servers since the last pause */
+    size_t at;        /* the one that is being tried, or is connected */
+    bool begun;       /* its resolver is in a round */
+    size_t tried;     /* servers since the last pause */
     unsigned rounds;  /* pauses since the last session */
     bool met_silence; /* since then, an address has not answered at all */
     bool two_sites;   /* half of the addresses may be silent for long */
     size_t serving;   /* servers with `serves` */
-    bool indirect; /* the last session had an address that the cluster does not name */
-    size_t worked; /* the server of that session */
-    size_t detour; /* counts the tries of named servers while `indirect` */
+    bool indirect;    /* the last session had an address that the cluster does not name */
+    size_t worked;    /* the server of that session */
+    size_t detour;    /* counts the tries of named servers while `indirect` */
     usec_t dial_at, dialled_at, backoff;
     usec_t handshake; /* from dial to WELCOME, for the last session */
     bool returning;   /* `at` is a configured server, while the session is with a named one */

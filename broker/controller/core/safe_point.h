@@ -43,12 +43,12 @@ struct safe_point {
     enum safe_stage stage;
     uint64_t round; /* its number; those of two processes differ */
     usec_t began_at, began_wall;
-    usec_t repeat_at;          /* for the request to catch up, or the message to the shards */
-    uint64_t ticket;           /* the metadata of this round are stored with it */
-    uint32_t place;            /* see Round */
+    usec_t repeat_at;               /* for the request to catch up, or the message to the shards */
+    uint64_t ticket;                /* the metadata of this round are stored with it */
+    uint32_t place;                 /* see Round */
     uint64_t waiting[ROUND_PLACES]; /* rounds whose marks are not safe yet; 0: the place is free */
     uint64_t marked, finished;      /* the latest round that took marks; the latest finished one */
-    struct {                   /* of the metadata at this index */
+    struct {                        /* of the metadata at this index */
         uint64_t index, without_copy, since_sum;
     } survey;
 };

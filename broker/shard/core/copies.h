@@ -24,8 +24,8 @@ struct copy_mark {
 struct copy {
     uint64_t partition;
     struct copy_mark safe, taken[ROUND_PLACES]; /* index 0: none */
-    uint64_t target;              /* to be committed here in this round; 0: the leader has not said yet */
-    struct { /* the leader's latest answer, which holds until it sends another on this link */
+    uint64_t target; /* to be committed here in this round; 0: the leader has not said yet */
+    struct {         /* the leader's latest answer, which holds until it sends another on this link */
         uint64_t link, epoch, index, stored_bytes;
     } told;
     UT_hash_handle hh;
@@ -41,8 +41,8 @@ struct shard_copies {
         usec_t began, look_at;
         uint32_t place;
     } round;
-    uint64_t asks;                   /* sent so far */
-    struct {                         /* the rounds whose marks wait to become safe */
+    uint64_t asks; /* sent so far */
+    struct {       /* the rounds whose marks wait to become safe */
         uint64_t number;
         usec_t began;
     } marked[ROUND_PLACES];
