@@ -10,7 +10,6 @@ enum {
     FAILOVER_US = 3000000, /* as in the theme `lasting` */
     POLL_US = 200000,
     CHECKPOINT_ENTRIES = 12,
-    MORE_FLIPS = 3,
     SWITCH_US_MAX = 60000000
 };
 
@@ -276,10 +275,10 @@ static void damage(struct sim *s) {
     struct sites *t = s->sites;
     bool active = t->sizes[t->active] == 3 && sim_chance(&s->story, 5000);
     struct process *shard = active ? sim_shard(s, site_some_node(s, t->active), 0) : some_copy(s);
-    if (t->flipped[0] || t->flipped[1] || !flips_one(shard, sim_chance(&s->story, 3000)))
+    if (t->flipped[0] || t->flipped[1] || !flips_one(shard, sim_chance(&s->story, 3000) && active))
         return;
-    for (int i = 0; !active && i < MORE_FLIPS; i++) /* a restart notices only some */
-        flips_one(shard, false);
+    if (!active) /* most random bits are in unused space */
+        flips_one(shard, true);
     sim_count(s, FAULT_bit_flip);
     begin(s, active ? SITE_replica_damaged : SITE_copy_damaged);
     t->flipped[site_of(s, shard->node)] = true;
