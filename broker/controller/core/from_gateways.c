@@ -282,7 +282,9 @@ static void on_change(struct controller_link *l, const Mr__Request *m) {
     struct err_detail detail;
     memset(&command, 0, sizeof command); /* all members of its union */
     if (l->controller->superseded[0]) {
-        controller_refuse(l, m->request, ERR_DENIED, controller_superseded_text(l->controller));
+        /* after a promotion, the client repeats the request at the other site */
+        enum err code = fence_superseded(l->controller) ? ERR_UNAVAILABLE : ERR_DENIED;
+        controller_refuse(l, m->request, code, controller_superseded_text(l->controller));
         return;
     }
     bool fits = m->what_case == MR__REQUEST__WHAT_USER_CHANGE
