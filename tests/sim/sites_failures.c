@@ -246,8 +246,10 @@ static void logs_outlasted(struct sim *s) {
 
 static void standby_disk_lost(struct sim *s) {
     struct process *shard = some_copy(s);
-    /* Without its metadata, the only node of a site could not be promoted. */
-    bool whole = sim_chance(&s->story, 5000), promotable = !whole || s->sites->sizes[!s->sites->active] == 3;
+    int nodes = s->sites->sizes[!s->sites->active];
+    /* A promotion needs a majority of the controllers, and one shard. */
+    bool whole = sim_chance(&s->story, 5000),
+         promotable = whole ? nodes == 3 : nodes * s->shards_per_node > 1;
     begin(s, SITE_standby_disk_lost);
     s->sites->may_be_incomplete = s->sites->copies_harmed = true;
     if (whole) {

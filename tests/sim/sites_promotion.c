@@ -195,6 +195,10 @@ static void old_site_returns(struct sim *s, int site, uint32_t generation) {
     sim_until(s, s->now + IN_FLIGHT_US);
     t->superseded_below = t->generation;
     if (sim_chance(&s->story, 2000)) { /* it must remember that without the other site */
+        SITE_FOREACH(s, site, node) {
+            while (s->now < sim_controller(s, node)->stalled_until + IN_FLIGHT_US) /* not stored yet */
+                sim_until(s, s->now + IN_FLIGHT_US);
+        }
         sites_cut(s, true);
         SITE_FOREACH(s, site, node) {
             node_power_off(s, node, 0);
