@@ -23,6 +23,7 @@ struct draft {
     uint64_t base;
     bool stepped;
     bool waits; /* for the standby copy */
+    bool urgent; /* an earlier draft has waited in vain */
     struct encoder state;
     uint64_t *live; /* of a checkpoint: only those that are not in `runs` yet */
     size_t live_count, live_capacity;
@@ -110,7 +111,7 @@ static void checkpoint_step(struct rlog *l, struct draft *d) {
         l->machine->end(l->owner);
     d->stepped = false;
     d->waits = true;
-    if (!draft_awaits_standby(l) || !keep_log(l))
+    if (d->urgent || !draft_awaits_standby(l) || !keep_log(l))
         write_checkpoint(l, d);
 }
 
@@ -124,8 +125,11 @@ bool rlog_checkpoint(struct rlog *l) {
     uint64_t base = MUTATED(checkpoint_ahead) ? replica_last_index(l->replica) : l->applied;
     if (l->draft && !l->draft->waits)
         return false;
+    bool urgent = draft_awaits_standby(l), was_carried = l->kept.asked > RLOG_STANDBY_PATIENCE;
     keep_end(l);
-    if (l->draft && replica_counts(l->replica)) {
+    if (l->draft && !urgent && replica_counts(l->replica)) {
+        if (was_carried) /* the journal does not ask again for the entries after this draft */
+            l->checkpoint_due = l->applied;
         write_checkpoint(l, l->draft);
         return true;
     }
@@ -135,6 +139,7 @@ bool rlog_checkpoint(struct rlog *l) {
         return false;
     l->dead = 0;
     begin(l, 0, base);
+    l->draft->urgent = urgent;
     checkpoint_step(l, l->draft);
     return true;
 }

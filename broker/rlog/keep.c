@@ -17,6 +17,9 @@
 
 enum {
     KEPT_FACTOR = 4,
+    /* For a standby, logs take at most this part of the space that is left, so that publishers never notice.
+     */
+    STANDBY_SPACE_PART = 4,
     IN_FLIGHT_BYTES = 4 * REPLICA_WINDOW_BYTES_MAX, /* allowance for what waits in the links */
     ENTRY_DISK_BYTES = 48,                          /* beside the body */
     ENTRY_MEMORY_BYTES = 24
@@ -53,6 +56,8 @@ static bool must_give_way(const struct rlog *l, bool for_owner) {
     const struct rlogs *s = l->logs;
     uint64_t reserve = journal_reserve(s->journal),
              margin = s->kept_bytes < reserve ? s->kept_bytes : reserve;
+    if (draft_awaits_standby(l) && !for_owner)
+        margin = s->kept_bytes * STANDBY_SPACE_PART;
     bool disk_fills = journal_full(s->journal) || journal_space(s->journal) < reserve + margin;
     bool too_long = s->kept_bytes > l->kept.allowed && l->kept.bytes > l->kept.allowed / s->keeping_count;
     bool memory_fills = s->kept_memory_max && l->dead * ENTRY_MEMORY_BYTES + draft_awaits_standby(l) >

@@ -24,9 +24,6 @@ static_assert(REPLICA_STATE_BYTES_MAX + (16 << 20) <= RECORD_BODY_BYTES_MAX,
               "a checkpoint fits into a record");
 
 enum { DEAD_BATCH_WORTH_BYTES = 32 }; /* of a checkpoint that frees the batch */
-enum {
-    STANDBY_PATIENCE = 20
-}; /* calls of rlogs_reclaim, before the journal copies a log that the standby needs */
 
 /* The writes of all logs in one turn, with the mark of each replica. */
 struct rlog_flush {
@@ -297,7 +294,7 @@ static void needs_checkpoint(void *ctx, uint64_t id) {
     rlog_working_on(s, l ? l->owner : NULL); /* this encodes its whole state */
     if (l && !l->kept.prev && keep_log(l))
         return; /* most peers lag only for a moment, and then rlog_pump writes the checkpoint */
-    if (l && draft_awaits_standby(l) && keep_log(l) && l->kept.asked++ < STANDBY_PATIENCE)
+    if (l && draft_awaits_standby(l) && keep_log(l) && l->kept.asked++ < RLOG_STANDBY_PATIENCE)
         return;
     if (!l || keep_log(l) || !rlog_checkpoint(l))
         journal_carry(s->journal, id);

@@ -33,6 +33,8 @@ enum {
     RLOG_LONG_STEP_BYTES = 1048576, /* of a checkpoint */
     RLOG_SLICE_US = 10000,          /* of processor time */
     RLOG_RECLAIM_SLICE_US = 2000,
+    /* Calls of rlogs_reclaim, before the journal copies a log that the standby needs. */
+    RLOG_STANDBY_PATIENCE = 20,
     RLOG_STEP_BATCHES = 32768, /* see rlogs_set_step */
     RLOG_RECLAIM_STEPS = 8     /* in one call, each of at most 1 MiB */
 };

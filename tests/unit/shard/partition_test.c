@@ -731,7 +731,7 @@ STORY(standby, does_not_fill_the_active_disk, open_standby()) {
     mem_disk_limit(at(w, 1)->disk, 60 * MIB);
     set_link(w, false);
     for (int i = 0; i < 80; i++) {
-        pass_through(w, 1);
+        cr_assert_lt(pass_through(w, 1), 20);
         cr_assert_not(journal_full(at(w, 1)->logs.journal));
     }
     set_link(w, true);
