@@ -97,6 +97,9 @@ enum err control_may_switch(const struct control *c, const char *site, struct er
     for (size_t i = 0; i < metadata_nodes_count(c->m); i++) {
         const struct metadata_node *n = metadata_node_at(c->m, i);
         struct disk_usage disk = usage_node_disk(&c->usage, &n->info);
+        if (metadata_is_away(c->m, n) && n->state == NODE_DRAINING)
+            return err_set(detail, ERR_UNSAFE, "node %s of site %s is drained: resume or remove it first",
+                           n->info.name, site);
         if (!metadata_is_away(c->m, n) || n->state != NODE_ALIVE)
             continue;
         if (detector_node(c->d, n->id) != DETECTOR_UP)

@@ -134,6 +134,23 @@ class Promotion(harness.Case):
             old.start()  # n1 has only itself in `initial`
         self.assertEqual(bodies(sites, 'jobs', 2), ['west', 'east'])
 
+    def test_emptied_active_site_founds_no_cluster(self):
+        sites = self.enterContext(two_sites.Sites(2, 1))
+        sites.cli('mailbox create jobs')
+        sites.cli('publish jobs kept')
+        await_safe_point(sites.west)
+        sites.east.kill()
+        founder, other = sites.east.nodes
+        for node in founder, other:
+            shutil.rmtree(node.data)
+        founder.start()
+        harness.until(lambda: 'promote it' in founder.cli('cluster status', check=False).stdout, 'the standby')
+        other.start()
+        self.refused(founder, '--timeout 3s mailbox create jobs', 'promote it')
+        promote(sites.west)
+        sites.await_state('following', sites.west)
+        self.assertEqual(bodies(sites, 'jobs', 1), ['kept'])
+
     def test_old_site_removes_no_message(self):
         net = self.enterContext(network.Network())
         sites = self.enterContext(two_sites.Sites(1, 1, network=net))

@@ -316,6 +316,13 @@ size_t forming_waits(struct controller *c, Mr__NodeWait out[CONFIG_NODES_MAX]) {
     }
     if (c->config->join_count)
         return count;
+    PEERS_EACH(c, p) {
+        if (c->empty && c->claimed && c->config->site[0] && p->link && p->introduction.cluster_id &&
+            is_at_other_site(c, p)) {
+            out[0] = wait_of(p->name, "its site has the cluster's data; if it stands by, promote it");
+            return 1;
+        }
+    }
     for (size_t i = 0; i < c->config->initial_count; i++) {
         const char *name = c->config->initial[i].name;
         const char *reason = wait_reason(c, controllers_named(c, name));
@@ -385,7 +392,7 @@ void forming_check(struct controller *c) {
         if (c->leads)
             propose_form(c);
         else if (c->empty && c->config->initial_count && !c->stopping && fence_may_found(c) &&
-                 !(c->claimed && c->config->initial_count == 1) &&
+                 !(c->claimed && (c->config->initial_count == 1 || c->config->site[0])) &&
                  strcmp(forming_founder(c), c->config->node) == 0 && all_empty(c))
             group_form(c);
         return;

@@ -230,6 +230,9 @@ STORY(sites, a_switch_needs_the_nodes_of_its_target, two_sites(3, 3)) {
     cr_expect_eq(switch_to(s, "west"), ERR_UNSAFE);
     disk.free <<= 20;
     usage_add_shard(control_usage(s->control), shard_of(5, 0), 0, USEC_S, disk);
+    set_state(s, 4, NODE_DRAINING);
+    cr_expect_eq(switch_to(s, "west"), ERR_UNSAFE, "the partitions would get fewer replicas");
+    set_state(s, 4, NODE_ALIVE);
     usage_add(control_usage(s->control), 1, 0, USEC_S, disk.free);
     cr_expect_eq(switch_to(s, "west"), ERR_UNSAFE, "there is room for the copy, but not for more replicas");
     usage_add(control_usage(s->control), 1, 0, USEC_S, disk.free / 2);
