@@ -93,7 +93,7 @@ struct peer {
     usec_t takes;      /* recent time from an append to such a reply */
     usec_t streamed_at; /* when it was last sent entries */
     bool trails;        /* it has unsent entries, which wait for a while after that */
-    bool standby;       /* see replica_is_standby */
+    bool standby;       /* see replica_is_standby and replica_set_learners */
     usec_t sent_at;    /* of the latest append */
     usec_t probe_at;   /* when the latest probe was sent */
     usec_t retry_at;   /* something is in flight: send a probe then */
@@ -199,7 +199,7 @@ struct replica {
     struct peer *peers;
     size_t peers_count, peers_capacity;
     member_t *learners; /* replica_set_learners */
-    size_t learners_count;
+    size_t learners_count, standbys_count;
 };
 
 /* It can neither promise nor lead. */

@@ -57,7 +57,8 @@ static void add_peers(struct replica *r, const member_t *members, size_t count, 
                 peer_probe(r, p, p->next);
         }
         p->learner = learners;
-        p->standby = replica_is_standby(&r->record, p->id);
+        p->standby =
+            replica_is_standby(&r->record, p->id) || (members == r->learners && i < r->standbys_count);
         p->keep = true;
     }
 }
@@ -83,12 +84,13 @@ static void lead_peers(struct replica *r) {
     r->dirty = true;
 }
 
-void replica_set_learners(struct replica *r, const member_t *members, size_t count,
+void replica_set_learners(struct replica *r, const member_t *members, size_t count, size_t standbys,
                           struct replica_effects *fx) {
     r->learners = xrealloc(r->learners, (count ? count : 1) * sizeof *r->learners);
     for (size_t i = 0; i < count; i++)
         r->learners[i] = members[i];
     r->learners_count = count;
+    r->standbys_count = standbys;
     if (r->leading)
         lead_peers(r);
 }

@@ -61,7 +61,7 @@ void peer_arrived(struct peer *p, uint64_t upto) {
  * So it is repeated early, with a pause that doubles. */
 static usec_t retry_pause(const struct replica *r, const struct peer *p, usec_t now) {
     usec_t led = now - r->led_since;
-    bool is_new = !r->config_in_log && r->epoch_index == 1 && !r->commit;
+    bool is_new = !r->config_in_log && r->epoch_index == 1 && (!r->commit || p->standby);
     if (!is_new || p->mode != PEER_PROBE || led > REPLICA_RETRY_US)
         return REPLICA_RETRY_US;
     return led > REPLICA_FIRST_RETRY_US ? led : REPLICA_FIRST_RETRY_US;
@@ -180,8 +180,8 @@ static usec_t trail_end(const struct peer *p) {
 /* True: the unsent entries are few, and the leader and other followers will commit them as quickly. One of
  * those that stalls falls behind `p` with its next append, and then `p` gets everything at once. */
 static bool may_trail(const struct replica *r, const struct peer *p, usec_t now) {
-    if (!r->trailing || r->record.activating || p->next > r->log.last_index || now >= trail_end(p) ||
-        r->log.stored < p->match)
+    if (!(r->trailing || p->standby) || r->record.activating || p->next > r->log.last_index ||
+        now >= trail_end(p) || r->log.stored < p->match)
         return false;
     size_t bytes = 0;
     for (uint64_t index = p->next; index <= r->log.last_index; index++) {

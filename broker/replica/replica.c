@@ -238,7 +238,8 @@ uint64_t replica_config_index(const struct replica *r) {
 static bool needs_log(const struct replica *r, const struct peer *p, uint64_t base) {
     if (p->mode == PEER_SNAPSHOT)
         return p->snapshot_send.base_index >= base;
-    bool is_behind = p->match && p->next <= r->applied && !p->standby; /* see replica_standby_lacks */
+    bool is_behind =
+        p->match && p->next <= r->applied && p->id != r->record.standby; /* see replica_standby_lacks */
     return is_behind && p->next > base && !replica_accepts_loss(r, p->next);
 }
 

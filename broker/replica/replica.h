@@ -359,8 +359,9 @@ void replica_free(struct replica *r);
  * It can start or stop leading. */
 void replica_on_record(struct replica *r, const struct replica_record *record, usec_t now,
                        struct replica_effects *fx);
-/* Leader: other members that receive the log but do not count (metadata group). */
-void replica_set_learners(struct replica *r, const member_t *members, size_t count,
+/* Leader: other members that receive the log but do not count (metadata group). The first `standbys` are at a
+ * standby site. */
+void replica_set_learners(struct replica *r, const member_t *members, size_t count, size_t standbys,
                           struct replica_effects *fx);
 /* Leader only: append an entry. Takes a reference to body. ERR_OK: *index is set. ERR_NOT_LEADER.
  * ERR_BUSY: too much is uncommitted (REPLICA_UNCOMMITTED_BYTES_MAX). Only COMMAND is refused. The owner

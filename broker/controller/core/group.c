@@ -22,16 +22,19 @@ enum { CANDIDATES_MAX = CLUSTER_NODES_MAX + REPLICA_SET_MAX };
 /* All other controllers receive the log. Which of them vote is defined by CONFIG entries. */
 static void set_learners(struct controller *c) {
     member_t members[CLUSTER_NODES_MAX];
-    size_t count = 0;
+    size_t count = 0, standbys = 0;
     for (size_t i = 0; i < metadata_nodes_count(c->metadata) && count < CLUSTER_NODES_MAX; i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);
         const struct peer *p = controllers_member(c, n->info.controller);
         bool running = p && p->link; /* the gateway of a removed node serves clients until it is stopped */
-        if (n->info.controller != c->self && (n->state != NODE_LEFT || running))
-            members[count++] = n->info.controller;
+        if (n->info.controller == c->self || (n->state == NODE_LEFT && !running))
+            continue;
+        size_t place = metadata_stands_by(c->metadata, n) ? standbys++ : count;
+        memmove(members + place + 1, members + place, (count++ - place) * sizeof *members);
+        members[place] = n->info.controller;
     }
     if (replica_leading(c->replica))
-        replica_set_learners(c->replica, members, count, &c->replica_effects);
+        replica_set_learners(c->replica, members, count, standbys, &c->replica_effects);
 }
 
 /* Called before anything is written that an earlier release cannot read. */
@@ -62,6 +65,8 @@ static void metadata_changed(struct controller *c) {
     }
     if (m->everything || m->sites)
         sites_changed(c);
+    if (m->sites)
+        set_learners(c);
     bool deleted = false;
     for (size_t i = 0; i < m->mailboxes_count; i++)
         deleted |= !metadata_mailbox(c->metadata, m->mailboxes[i]);
