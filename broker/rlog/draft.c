@@ -22,7 +22,7 @@ struct draft {
     member_t peer; /* 0: a checkpoint */
     uint64_t base;
     bool stepped;
-    bool waits; /* for the standby copy */
+    bool waits;  /* for the standby copy */
     bool urgent; /* an earlier draft has waited in vain */
     struct encoder state;
     uint64_t *live; /* of a checkpoint: only those that are not in `runs` yet */
