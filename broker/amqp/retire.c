@@ -88,7 +88,7 @@ void retire_check(struct server *s) {
 /* A switch back lets the remaining connections stay, except those that get no deliveries any more. */
 const char *retire_check_site(struct server *s) {
     struct retirement *r = &s->retirement;
-    const void *controller = child_counters_of(s->child, "controller", 0);
+    const void *controller = s->child ? child_counters_of(s->child, "controller", 0) : NULL;
     bool superseded = counters_find(controller, "site_superseded");
     const char *inactive = superseded ? "this node's site is superseded: connect to the active site"
                            : counters_find(controller, "site_standby")
