@@ -10,7 +10,7 @@
 
 enum { POOL_BYTES = 4096 };
 #define PARTING_USEC (100 * USEC_MS)
-#define CLOSE_USEC (5 * USEC_S) /* time for the client to confirm the close, or to close its socket */
+#define CLOSE_USEC   (5 * USEC_S) /* time for the client to confirm the close, or to close its socket */
 
 /* ---- frames ---- */
 
