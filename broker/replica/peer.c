@@ -106,13 +106,20 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
     }
 }
 
+/* A standby copy gets only committed entries. Its promotion keeps all that it has, and the old site may give
+ * the offsets of an uncommitted entry to other messages. */
+static uint64_t last_to_send(const struct replica *r, const struct peer *p) {
+    return p->standby && !r->config_in_log ? r->commit : r->log.last_index;
+}
+
 /* Send as many entries from the cache as one append may have. */
 static void send_cached(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     struct entry entries[REPLICA_APPEND_CACHED_MAX];
     size_t count = 0, bytes = 0;
     bool probe = p->mode == PEER_PROBE;
     const struct slot *slot;
-    while (count < r->append_entries && (slot = log_slot(&r->log, p->next + count))) {
+    while (count < r->append_entries && p->next + count <= last_to_send(r, p) &&
+           (slot = log_slot(&r->log, p->next + count))) {
         size_t cost = body_cost(slot->body);
         if (probe ? bytes + cost > REPLICA_PROBE_BYTES_MAX : count && bytes + cost > REPLICA_APPEND_BYTES_MAX)
             break;
@@ -150,7 +157,8 @@ void peer_fetched(struct replica *r, struct peer *p, const struct entry *entries
     if (p->mode != PEER_STREAM || !p->up || count == 0 || entries[0].index != p->next)
         return;
     size_t good = 0, bytes = 0;
-    while (good < count && entries[good].index == p->next + good && entries[good].index <= r->log.last_index &&
+    while (good < count && entries[good].index == p->next + good &&
+           entries[good].index <= last_to_send(r, p) &&
            log_epoch_at(&r->log, entries[good].index) == entries[good].epoch)
         bytes += body_cost(entries[good++].body);
     if (good)
@@ -180,7 +188,7 @@ static usec_t trail_end(const struct peer *p) {
 /* True: the unsent entries are few, and the leader and other followers will commit them as quickly. One of
  * those that stalls falls behind `p` with its next append, and then `p` gets everything at once. */
 static bool may_trail(const struct replica *r, const struct peer *p, usec_t now) {
-    if (!(r->trailing || p->standby) || r->record.activating || p->next > r->log.last_index ||
+    if (!(r->trailing || p->standby) || r->record.activating || p->next > last_to_send(r, p) ||
         now >= trail_end(p) || r->log.stored < p->match)
         return false;
     size_t bytes = 0;
@@ -199,7 +207,7 @@ static bool may_trail(const struct replica *r, const struct peer *p, usec_t now)
 /* A peer that has all entries gets the latest commit index, and the position of the standby copy, after a
  * while. */
 static usec_t notice_time(const struct replica *r, const struct peer *p, usec_t now) {
-    if (p->next <= r->log.last_index || p->sent_count || p->retry_at != USEC_NEVER)
+    if (p->next <= last_to_send(r, p) || p->sent_count || p->retry_at != USEC_NEVER)
         return USEC_NEVER;
     if (p->commit_confirmed < r->commit)
         return r->config_in_log ? now : now + REPLICA_IDLE_US; /* clients wait for metadata */
@@ -229,7 +237,7 @@ void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_eff
     p->trails = may_trail(r, p, now);
     if (p->trails)
         return;
-    while (p->next <= r->log.last_index && p->sent_bytes < REPLICA_WINDOW_BYTES_MAX && !p->fetch_from) {
+    while (p->next <= last_to_send(r, p) && p->sent_bytes < REPLICA_WINDOW_BYTES_MAX && !p->fetch_from) {
         if (log_slot(&r->log, p->next)) {
             send_cached(r, p, now, fx);
             continue;
