@@ -100,10 +100,10 @@ static const struct dialer_handlers dialer_calls = {
 
 /* Another disk answers at this address now. Each HELLO that is meant for an earlier one would replace its
  * link. */
-static void stop_dialling_others(struct process_peer *current) {
-    for (struct peer *peer = current->process->shard.peers; peer; peer = peer->hh.next) {
+static void stop_dialling_others(struct shard *s, member_t current, const char *url) {
+    for (struct peer *peer = s->peers; peer; peer = peer->hh.next) {
         struct process_peer *p = process_peer_of(peer);
-        if (p == current || strcmp(p->url, current->url) != 0)
+        if (peer->member == current || strcmp(p->url, url) != 0)
             continue;
         if (p->dialled)
             links_remove(p->dialled);
@@ -118,6 +118,10 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
     struct shard *s = &process->shard;
     char url[sizeof((struct process_peer *)0)->url];
     snprintf(url, sizeof url, "tcp://%s", m->address);
+    if (m->member == s->self) { /* while the metadata caught up, they may have named its earlier disk */
+        stop_dialling_others(s, s->self, url);
+        return;
+    }
     struct process_peer *p = process_peer_of(peers_find(s, m->member));
     if (!p) {
         p = xcalloc(1, sizeof *p);
@@ -131,7 +135,7 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
     bool moved = strcmp(p->url, url) != 0;
     memcpy(p->url, url, sizeof url);
     if (moved && m->address[0])
-        stop_dialling_others(p);
+        stop_dialling_others(s, m->member, url);
     if (s->self > p->peer.member || !m->address[0])
         return; /* the peer dials, or its address is not known yet */
     if (!p->dialer) {
@@ -155,7 +159,7 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
 
 void peer_links_members(struct shard_process *p, const Mr__Members *m) {
     for (size_t i = 0; i < m->n_members; i++)
-        if (m->members[i]->member && m->members[i]->member != p->shard.self)
+        if (m->members[i]->member)
             add_peer(p, m->members[i]);
 }
 
