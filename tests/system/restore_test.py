@@ -182,6 +182,8 @@ class Faults(harness.Case):
         cluster = self.cluster
         consume(cluster, 'jobs', 10)
         cluster.cli('subscription create other late')
+        harness.until(lambda: all(any(s['name'] == 'late' for s in p['subscriptions'])
+                                  for p in cluster.json('mailbox show other')['partitions']), 'the subscription')
         self.assertIn('would deliver 3 settled messages again', cluster.cli('mailbox export other').stderr)
         cluster.cli('mailbox delete other')
         result = cluster.json('restore', self.folder)
