@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * What a gateway does when its site is not the active one.
+ * The rules of a gateway whose site is not the active one.
  *
  * Such a gateway welcomes clients only for a visit, in which they may send some requests and nothing else.
  * Libraries that know no visits are refused, and try their next address.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What a cluster's status says about the site of the node that has answered. */
+/* The role of the answering node's site, from a cluster's status. */
 #ifndef MAILROOM_CLIENT_SITE_STATUS_H
 #define MAILROOM_CLIENT_SITE_STATUS_H
 

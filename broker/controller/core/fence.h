@@ -38,7 +38,7 @@ struct ballot {
     bool chosen;
 };
 
-/* What the journal stores. */
+/* The state in the journal. */
 struct fence_record {
     enum fence_stage stage;
     uint32_t generation;

@@ -23,7 +23,7 @@
 
 struct request_terms;
 
-/* What a shard has answered to InventoryAsk. */
+/* A shard's answer to InventoryAsk. */
 struct shard_inventory {
     uint64_t request; /* 0: not asked on this link */
     bool complete;
@@ -79,7 +79,7 @@ struct body *promotion_plan(struct controller *c, uint32_t generation, const str
 void promotion_request(struct controller_link *l, const struct request_terms *terms, const Mr__SiteChange *m);
 void promotion_requests_turn(struct controller *c);
 void promotion_requests_free(struct controller *c);
-/* What a promise waits for. */
+/* Names the nodes that a promise waits for. */
 void promotion_describe(struct controller *c, char text[ERR_DETAIL_BYTES]);
 
 /* ---- group_journal.c: also for a stopped node ---- */

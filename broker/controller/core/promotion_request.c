@@ -24,7 +24,7 @@ struct promotion_request {
     struct promotion_request *next;
 };
 
-/* What the heartbeats of some nodes say. */
+/* A summary of the heartbeats of some nodes. */
 struct survey {
     size_t present;
     char missing[NAMES_BYTES];

@@ -58,7 +58,7 @@ struct shard_copies {
     uint64_t sent_link;
 };
 
-/* What a standby shard asks on the link to an active one. */
+/* The questions of a standby shard on the link to an active one. */
 struct link_asks {
     uint64_t sent, answered; /* numbers */
     usec_t sent_at;
