@@ -389,9 +389,10 @@ static uint32_t node_of(const struct controller *c, const struct shard_peer *s) 
     return s->own ? (own ? own->id : 0) : s->node;
 }
 
+/* A shard with a new disk is not the one that the metadata name: no mailbox may be placed on that one. */
 void shards_heard(struct controller *c, struct shard_peer *s) {
     uint32_t node = node_of(c, s);
-    if (node)
+    if (node && (!s->own || metadata_node(c->metadata, node)->info.shards[s->index] == s->member))
         detector_heard(c->detector, node, (int)s->index, controller_now(c), &c->detected);
     if (c->detected.count)
         group_detected(c);
