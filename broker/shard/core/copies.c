@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "shard/core/copies.h"
 
+#include <stdlib.h>
+
 #include "base/xalloc.h"
 #include "peering/replication.h"
 #include "shard/core/core.h"
@@ -9,7 +11,7 @@ enum {
     ASK_AGAIN_US = 100000,
     REVIEW_US = 200000,
     VISIT_US = 5, /* pause per copy after a look at all, so that looks take a few percent of a core */
-    IDLE_WRITE_US = 5000000, /* the safe point is stored so often while no mark moves */
+    IDLE_WRITE_US = 5000000, /* the stored safe point may lag so much while no mark moves */
     STALLED_US = 3000000,
     HELD_ENTRY_BYTES = 24 /* of memory */
 };
@@ -132,7 +134,7 @@ static void take_marks(struct shard *s, uint32_t place) {
 /* The journal gets the marks before any checkpoint that relies on them. */
 static void use_marks(struct shard *s, uint32_t place) {
     struct shard_copies *all = &s->copies;
-    bool due = !all->safe_point || shard_now(s) - all->written.at >= IDLE_WRITE_US;
+    bool due = !all->safe_point || llabs(all->marked[place].began - all->written.safe_point) >= IDLE_WRITE_US;
     for (struct copy *c = all->all, *next; c; c = next) {
         struct copy_mark taken = c->taken[place];
         next = c->hh.next;

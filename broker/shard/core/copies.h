@@ -51,7 +51,7 @@ struct shard_copies {
     struct { /* the marks in the journal */
         bool unflushed;
         uint64_t ticket;
-        usec_t at;
+        usec_t safe_point;
     } written;
     uint64_t behind_bytes; /* at the active site: commits.h */
     Mr__CopiesState state, sent;

@@ -54,7 +54,7 @@ void copies_write(struct shard *s) {
     if (journal_get(s->journal, MARKS_ID, &jp) && jp.damaged)
         journal_write_mended(s->journal, MARKS_ID);
     s->copies.written.unflushed = true;
-    s->copies.written.at = shard_now(s);
+    s->copies.written.safe_point = s->copies.safe_point;
 }
 
 /* Without its marks, the shard has no safe point until a later round is safe. */
