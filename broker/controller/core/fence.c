@@ -167,6 +167,23 @@ static bool is_believed(const struct controller_link *l, const char *node) {
     return n && (n->state != NODE_LEFT || rescue_left_behind(n));
 }
 
+/* All other nodes of this standby site are promoted. They still know this node by its earlier disk. */
+static bool was_overlooked(const struct controller *c, const struct node_set *nodes) {
+    const struct metadata_sites *sites = metadata_sites(c->metadata);
+    size_t others = 0;
+    if (!sites->active[0] || strcmp(sites->active, sites_own(c)) == 0 || fence_superseded(c))
+        return false;
+    for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
+        const struct metadata_node *n = metadata_node_at(c->metadata, i);
+        if (n->state == NODE_LEFT || sites_distant(c, n) || strcmp(n->info.name, c->config->node) == 0)
+            continue;
+        if (!node_set_has(nodes, n->info.controller))
+            return false;
+        others++;
+    }
+    return others && others < nodes->count;
+}
+
 static void learn(struct controller_link *l, const char *node, const Mr__Generation *m) {
     struct controller *c = l->controller;
     struct fence_record *r = &c->fence.record;
@@ -178,7 +195,8 @@ static void learn(struct controller_link *l, const char *node, const Mr__Generat
     if (m->promised) {
         if (belongs && fence_has_listened(c) && !fence_hears(c, &nodes))
             fence_promise(c, m->number, &nodes);
-    } else if (belongs || (is_new && !election_voter(c->election) && !fence_superseded(c))) {
+    } else if (belongs || was_overlooked(c, &nodes) ||
+               (is_new && !election_voter(c->election) && !fence_superseded(c))) {
         enter(c, m->number, FENCE_SETTLED);
     } else if (!is_new && !MUTATED(generation_ignored)) {
         r->stage = FENCE_SUPERSEDED;

@@ -8,6 +8,8 @@
 #include "base/xalloc.h"
 #include "controller/core/core.h"
 
+#define TEXT_NOT_JOINED "node %s has not joined a standby site: ask another node"
+
 enum {
     REQUESTS_MAX = 64,
     DOUBT_US = 500000, /* an obstacle may come from an outdated heartbeat */
@@ -149,8 +151,7 @@ static enum err begin(struct controller_link *l, struct promotion_request *r, co
     if (is_active(c, m))
         return answer_as_active(l, r, m, detail);
     if (!metadata_sites(m)->active[0] || !node_set_has(&r->nodes, c->self))
-        return err_set(detail, ERR_UNSAFE, "node %s has not joined a standby site: ask another node",
-                       c->config->node);
+        return err_set(detail, ERR_UNSAFE, TEXT_NOT_JOINED, c->config->node);
     if (has_obstacle(c, &s, r->nodes.count, detail))
         return detail->code;
     if (!r->accept_loss) {
@@ -167,6 +168,9 @@ static enum err advance(struct controller_link *l, struct promotion_request *r, 
     struct controller *c = l->controller;
     if (c->superseded[0])
         return err_set(detail, ERR_UNSAFE, "%s", controller_superseded_text(c));
+    if (c->fence.record.stage == FENCE_SETTLED && fence_frozen(c)) /* it waits for a leader's metadata */
+        return err_set(detail, controller_now(c) < r->refuse_at ? ERR_BUSY : ERR_UNSAFE, TEXT_NOT_JOINED,
+                       c->config->node);
     if (c->fence.record.stage == FENCE_PROMISED || fence_frozen(c)) {
         r->generation = 0;
         promotion_describe(c, detail->text);
