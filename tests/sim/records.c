@@ -30,6 +30,16 @@ static bool follows(const struct replica_record *old, const struct replica_recor
     return replica_set_equal(&new->current, &old->current) || survivors(&old->current, &new->current);
 }
 
+static uint32_t copies_at_node(const struct metadata *m, member_t shard) {
+    const struct metadata_node *n = metadata_node_of(m, shard, NULL);
+    uint32_t sum = 0, leaders, replicas;
+    for (uint32_t i = 0; n && i < n->info.shards_count; i++) {
+        metadata_member_load(m, n->info.shards[i], &leaders, &replicas);
+        sum += replicas;
+    }
+    return sum;
+}
+
 void records_changed(struct process *p, const struct metadata *m, const struct metadata_changes *changes) {
     for (size_t i = 0; i < changes->partitions_count; i++) {
         const struct metadata_partition *at = metadata_partition(m, changes->partitions[i]);
@@ -48,6 +58,8 @@ void records_changed(struct process *p, const struct metadata *m, const struct m
                 (unsigned long long)old->epoch, old->current.count, old->activating);
         if (new->version > old->version && old->standby &&new->standby != old->standby)
             p->sim->sites->copy_moved_at = p->sim->now;
+        if (!old->version && at->record.standby && copies_at_node(m, at->record.standby) == 1)
+            p->sim->sites->first_copy_at = p->sim->now;
         if (new->version > old->version)
             *old = *new;
         branches_record(p->sim, at->id, new);

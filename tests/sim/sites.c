@@ -14,6 +14,7 @@ enum {
     TICK_US = 10000,
     POLL_US = 100000,
     RECOVER_US_MAX = 60000000,
+    PATIENCE_US = 10000000, /* then the operator looks for the cause */
     NOISE_FAULTS_MAX = 6,
     BUSY_US = 2500000,
     AFTERMATH_US = 5000000 /* of a fault: leases end, and leaders are balanced again */
@@ -123,9 +124,12 @@ void sites_maybe_noise(struct sim *s) {
 static void await(struct sim *s, bool (*holds)(struct sim *s, char *reason, size_t size)) {
     char reason[200] = "";
     for (usec_t until = s->now + RECOVER_US_MAX; !holds(s, reason, sizeof reason);
-         sim_until(s, s->now + POLL_US))
+         sim_until(s, s->now + POLL_US)) {
         if (s->now > until)
             sim_violation(s, "live", "not recovered: %s", reason);
+        if (s->now > until - RECOVER_US_MAX + PATIENCE_US)
+            operator_recover_damaged(s);
+    }
 }
 
 static bool is_at(struct sim *s, member_t member, int site) {

@@ -75,6 +75,7 @@ struct sites {
     bool calm_switch;       /* a switch runs without any fault (guarantee 2) */
     usec_t safe_point;      /* the latest that status has shown with the state `following` */
     usec_t copy_moved_at;   /* to another shard, where it is incomplete at first */
+    usec_t first_copy_at;   /* of a node, whose own safe point counts only from then on */
     bool copies_harmed;     /* the standby has lost data since */
     bool may_be_incomplete; /* so `promote` may name affected mailboxes */
     usec_t switched_at;     /* when the last switch ended; 0: never */
@@ -121,6 +122,7 @@ void sites_await_following(struct sim *s);            /* ends the ordinary fault
 const struct metadata *sites_metadata(struct sim *s); /* the newest at the active site; NULL: all are down */
 
 /* ---- sites_failures.c, sites_promotion.c: they return when their part of the story is over ---- */
+struct process *sites_shard_of(struct sim *s, member_t member); /* NULL: no disk has that identity */
 void sites_episode(struct sim *s);
 void sites_limit_log(struct process *p, struct partition *at); /* after each turn of a partition */
 void sites_switch(struct sim *s);
@@ -132,6 +134,7 @@ void sites_empty_node(struct sim *s, int node); /* it stays off until node_retur
 
 /* ---- sites_operator.c ---- */
 void operator_start(struct sim *s);
+void operator_recover_damaged(struct sim *s);
 void operator_tick(struct sim *s);
 void operator_free(struct sim *s);
 /* The message must stay valid while the call runs. */

@@ -18,7 +18,7 @@ static void begin(struct sim *s, enum sim_count what) {
     sim_trace(s, "SITES: %s", sim_count_names[what]);
 }
 
-static struct process *shard_of(struct sim *s, member_t member) {
+struct process *sites_shard_of(struct sim *s, member_t member) {
     for (int i = 0; i < s->processes_count; i++)
         if (s->processes[i].kind == PROCESS_SHARD && s->processes[i].self == member)
             return &s->processes[i];
@@ -30,7 +30,7 @@ static struct process *some_copy(struct sim *s) {
     const struct metadata *m = sites_metadata(s);
     uint64_t id = (uint64_t)clients_box(s, (int)rng_below(&s->story, BOX_JOBS + 1))->first_partition;
     const struct metadata_partition *p = m ? metadata_partition(m, id) : NULL;
-    struct process *shard = p ? shard_of(s, p->record.standby) : NULL;
+    struct process *shard = p ? sites_shard_of(s, p->record.standby) : NULL;
     return shard ? shard : sim_shard(s, site_some_node(s, !s->sites->active), 0);
 }
 

@@ -85,7 +85,8 @@ static void note_report(struct sim *s, const Mr__SitePromotion *r) {
         return;
     if (any)
         sim_violation(s, "safe", "%s is affected, although the standby is complete", r->affected[0]);
-    if (p->safe_point + (has_restarted(s, !t->active) ? IDLE_WRITE_US : 0) < t->safe_point)
+    if (p->safe_point + (has_restarted(s, !t->active) ? IDLE_WRITE_US : 0) < t->safe_point &&
+        t->first_copy_at < t->safe_point)
         sim_violation(s, "safe", "the safe point is at %lld ms, but status has shown %lld ms",
                       (long long)(p->safe_point / USEC_MS), (long long)(t->safe_point / USEC_MS));
     if (p->safe_point < t->safe_point) /* what status has shown holds too */
