@@ -203,7 +203,8 @@ bool batch_settled_next(struct batch_cursor *list, struct batch_settled *out) {
 
 struct batch_cursor batch_messages(const void *data, size_t size) {
     const uint8_t *p = data;
-    if (size >= BATCH_HEADER_BYTES && flags_of(p) & BATCH_FLAG_MOVED &&
+    if (size >= BATCH_HEADER_BYTES &&
+        (flags_of(p) & BATCH_FLAG_MOVED || p[AT_VERSION] == BATCH_VERSION_MERGED) &&
         get_u64(p + AT_AFTER) <= size - BATCH_HEADER_BYTES)
         size -= get_u64(p + AT_AFTER);
     else if (size >= BATCH_HEADER_BYTES && flags_of(p) & BATCH_FLAG_RESTORED)
@@ -386,6 +387,14 @@ void batch_finish(struct batch_builder *b, const struct producer_id *producer, u
     put_u64(p + AT_AFTER, after);
     put_u64(p + AT_PUBLISHED, (uint64_t)published);
     put_u32(p + AT_CRC, crc32c(0, p + BATCH_LEADER_BYTES, b->size - BATCH_LEADER_BYTES));
+}
+
+void batch_finish_merged(struct batch_builder *b, const void *list, size_t size) {
+    batch_append(b, list, size, 0);
+    b->timed = false;
+    batch_finish(b, &(struct producer_id){{0}}, 0, size, 0, 0);
+    b->data[AT_VERSION] = BATCH_VERSION_MERGED;
+    put_u32(b->data + AT_CRC, crc32c(0, b->data + BATCH_LEADER_BYTES, b->size - BATCH_LEADER_BYTES));
 }
 
 void batch_builder_free(struct batch_builder *b) {

@@ -13,7 +13,7 @@
  *   24    4   size           bytes of the whole batch, including the header
  *   28    4   crc            CRC-32C over bytes 32 .. size
  *   32    2   magic          0x4d42 ("BM")
- *   34    1   version        BATCH_VERSION, or BATCH_VERSION_ATTRIBUTES
+ *   34    1   version        BATCH_VERSION*
  *   35    1   flags          BATCH_FLAG_*
  *   36    4   count          messages, 1 .. BATCH_MESSAGES_MAX
  *   40   16   producer       random bits drawn by the client
@@ -32,8 +32,8 @@
  * or a due time, and it is SCHEDULED, or none. Leaders also write batches without messages, and MOVED ones:
  * there, `after` is the size of a list that follows the messages (mailbox/entries.h).
  *
- * The messages of a RESTORED batch are numbered from after + 1 to `sequence`. A list follows them, and then the
- * list's size as u32. Each item says that a subscription has settled some of them: varint first number,
+ * The messages of a RESTORED batch are numbered from after + 1 to `sequence`. A list follows them, and then
+ * the list's size as u32. Each item says that a subscription has settled some of them: varint first number,
  * varint count, and the subscription's name with a varint length.
  *
  * A publish is valid if magic and version are known, `size` equals the number of bytes, the checksum is
@@ -57,6 +57,7 @@ enum {
     BATCH_LEADER_BYTES = 32, /* base_offset .. crc: outside the checksum */
     BATCH_VERSION = 1,
     BATCH_VERSION_ATTRIBUTES = 2,
+    BATCH_VERSION_MERGED = 3, /* from LEVEL_TENANTS on, and only by leaders: batch_parts.h */
     BATCH_MAGIC = 0x4d42,
     BATCH_MESSAGES_MAX = 65536,
     BATCH_KEY_BYTES_MAX = 1024,
@@ -182,6 +183,8 @@ void batch_append_settled(struct batch_builder *b, const void *list, size_t size
  * other values. */
 void batch_finish(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,
                   uint64_t after, int64_t published, uint8_t flags);
+/* The same for a merged batch, which ends with this list of parts. */
+void batch_finish_merged(struct batch_builder *b, const void *list, size_t size);
 void batch_builder_free(struct batch_builder *b);
 
 /* xxHash64 with seed 0. Route by key: hash modulo the number of partitions. */

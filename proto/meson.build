@@ -2,7 +2,7 @@ subdir('model')
 subdir('base')
 
 batch = declare_dependency(
-  link_with: static_library('batch', 'batch.c', 'attributes.c',
+  link_with: static_library('batch', 'batch.c', 'batch_parts.c', 'attributes.c',
     include_directories: root, dependencies: [base, dep_xxhash], pic: true),
   dependencies: [base, dep_xxhash])
 

@@ -56,7 +56,7 @@ static void add_subscriptions(struct hold *h, bool with_settlements) {
 
 struct hold *hold_begin(struct mailbox *m, uint64_t backup, usec_t now) {
     const struct ledger *l = &m->ledger;
-    bool retains = l->settings.retain_time || l->settings.retain_bytes;
+    bool retains = settings_retain(&l->settings);
     struct hold *h = xmalloc(sizeof *h);
     *h = (struct hold){.mailbox = m,
                        .backup = backup,

@@ -348,8 +348,8 @@ static void send_copy(struct dispatcher *d, const struct dead_letter *l, struct 
     e->dead_letter.copy = number_of(c);
     e->dead_letter.target = xstrdup(l->plan.targets[number_of(c)]);
     e->dead_letter.target_partition = l->plan.target_partition;
-    e->dead_letter.only_copy = sent->count == 1 && d->queues_count == 1 && !d->latest_settings.retain_time &&
-                               !d->latest_settings.retain_bytes;
+    e->dead_letter.only_copy =
+        sent->count == 1 && d->queues_count == 1 && !settings_retain(&d->latest_settings);
     e->dead_letter.body = body_copy(sent->packed.data, sent->packed.size);
     copy_set(c, COPY_SENT);
     c->bytes = (uint32_t)sent->packed.size;

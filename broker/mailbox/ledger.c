@@ -272,8 +272,7 @@ static void subscription_fill(struct ledger *l, struct subscription *s) {
     ranges_free(&done);
 }
 
-/* The first batch that is not older. */
-static const struct stored_batch *batch_since(const struct batches *all, int64_t stamp) {
+const struct stored_batch *batch_since(const struct batches *all, int64_t stamp) {
     size_t low = 0, high = all->count;
     while (low < high) {
         size_t middle = (low + high) / 2;
@@ -383,11 +382,12 @@ static void apply_settings(struct ledger *l, const struct entry *e, struct ledge
     s.durability = l->settings.durability;
     s.dispatch = l->settings.dispatch;
     s.no_default = l->settings.no_default;
+    s.stream = l->settings.stream;
     s.priorities = l->settings.priorities;
     l->settings = s;
     if (!s.dedup_window)
         ids_free(&l->ids);
-    if (!s.retain_time && !s.retain_bytes)
+    if (!settings_retain(&s))
         batches_release(l, 0, UINT64_MAX, changes);
 }
 

@@ -283,6 +283,7 @@ uint64_t batch_end(const struct stored_batch *b);
 struct stored_batch *batches_at(const struct batches *b, uint64_t offset); /* contains the offset; or NULL */
 struct stored_batch *batches_from(const struct batches *b, uint64_t offset); /* the first that ends above */
 struct stored_batch *batches_next(const struct batches *b, const struct stored_batch *r);
+const struct stored_batch *batch_since(const struct batches *all, int64_t stamp); /* the first not older */
 /* By position, from 0 to count - 1; dead ones too. batches_position: of the first that ends above the offset.
  */
 static inline struct stored_batch *batches_item(const struct batches *b, size_t position) {

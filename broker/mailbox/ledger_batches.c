@@ -218,7 +218,7 @@ static void set_unsettled(struct ledger *l, struct stored_batch *r, uint32_t uns
 
 /* For a batch that all subscriptions have settled. */
 static void end_unless_retained(struct ledger *l, struct stored_batch *r, struct ledger_changes *changes) {
-    bool retention = l->settings.retain_time || l->settings.retain_bytes;
+    bool retention = settings_retain(&l->settings);
     if (retention && batch_end(r) > l->release_below)
         return;
     if (changes->before_death)

@@ -259,7 +259,7 @@ bool limits_much_waiting(const struct dispatcher *d, uint64_t bytes, uint8_t fla
 
 struct stored_amount mailbox_stored(const struct mailbox *m) {
     const struct ledger *l = &m->ledger;
-    bool retains = l->settings.retain_time || l->settings.retain_bytes;
+    bool retains = settings_retain(&l->settings);
     uint64_t messages = (retains ? l->stored_messages : l->messages) + l->schedule.messages;
     uint64_t bytes = l->stored_bytes + l->schedule.stored_bytes;
     return (struct stored_amount){(int64_t)(messages + m->dispatcher->proposed_messages),

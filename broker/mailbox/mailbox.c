@@ -272,6 +272,11 @@ uint64_t mailbox_batch_index(const struct mailbox *m, uint64_t offset) {
     return b ? b->index : 0;
 }
 
+struct mailbox_seek mailbox_seek(const struct mailbox *m, int64_t stamp) {
+    const struct stored_batch *b = batch_since(&m->ledger.batches, stamp);
+    return (struct mailbox_seek){.offset = b ? b->base : m->ledger.next_offset};
+}
+
 static size_t dispatcher_memory(const struct dispatcher *d) {
     size_t sum = scheduler_memory(d) + expiry_memory(d) + d->letters.fetched_bytes + lanes_memory(d) +
                  HASH_COUNT(d->publishers) * (sizeof(struct publisher) + ALLOCATION_BYTES);
@@ -474,7 +479,7 @@ size_t mailbox_settled_by(const struct mailbox *m, uint64_t offset, const char *
 
 static struct mailbox_peeked peek_stored(const struct ledger *l, uint64_t from) {
     uint64_t first = UINT64_MAX, end = UINT64_MAX, stop;
-    if (l->settings.retain_time || l->settings.retain_bytes)
+    if (settings_retain(&l->settings))
         first = from > l->release_below ? from : l->release_below;
     for (size_t i = 0; i < l->subscriptions_count; i++) {
         uint64_t at = from;

@@ -201,6 +201,7 @@ struct mailbox_effect {
             uint32_t delivery_number;
             uint32_t attempt;  /* from 1; released deliveries do not count */
             bool redelivered;  /* a consumer may have seen them before */
+            bool to_reader;    /* the consumer takes the parts of a merged batch in one frame */
             int64_t stamp;     /* of the batch */
             struct body *body; /* the batch (a reference, owned by the effects). NULL: read */
                                /* batch_index from the cache or journal; not with durability none */
@@ -324,6 +325,12 @@ bool mailbox_batch_live(const struct mailbox *m, uint64_t index);
 uint64_t mailbox_live_from(const struct mailbox *m, uint64_t index);
 /* Log index of the batch with this offset; 0: deleted, or not written yet. */
 uint64_t mailbox_batch_index(const struct mailbox *m, uint64_t offset);
+struct mailbox_seek {
+    uint64_t offset;
+    uint64_t index; /* not 0: read this merged batch, and add batch_position_since to the offset */
+};
+/* The first stored message that is not older than this log time; the next offset if there is none. */
+struct mailbox_seek mailbox_seek(const struct mailbox *m, int64_t stamp);
 /* Bytes of memory that grow with its messages, producers and ids. Quick enough for every turn. */
 size_t mailbox_memory(const struct mailbox *m);
 /* Bytes of scheduled messages and dead letters that the leader is reading, moving or sending. */

@@ -161,7 +161,7 @@ static uint64_t count_released(struct count *c) {
         return 0;
     uint64_t all = l->stored_messages - l->messages, bytes = l->stored_bytes - l->bytes, released = 0;
     uint64_t below = s->retain_time ? aged_below(c->d, s->retain_time) : 0;
-    if (!s->retain_time && !s->retain_bytes)
+    if (!settings_retain(s))
         return all;
     const struct stored_batch *b = batches_from(&l->batches, 0);
     for (; b && (b->base < below || (s->retain_bytes && bytes > s->retain_bytes)) && c->steps-- > 0;

@@ -226,7 +226,7 @@ static mr_price count(struct price *p, const struct outlook_mailbox *m, const st
     settings_now(m, next, &now);
     if (next->loses_route)
         asked.dead_letter_exchange[0] = asked.dead_letter_key[0] = 0;
-    bool retains = now.retain_time || now.retain_bytes;
+    bool retains = settings_retain(&now);
     if ((!next->deleted && !settings_may_remove(&now, &asked)) ||
         known_from_stats(p, m->name, retains, &price))
         return price;

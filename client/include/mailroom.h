@@ -423,9 +423,10 @@ typedef struct mr_message mr_message;
 typedef struct mr_temporary mr_temporary;
 
 enum {
-    MR_CONSUMER_EXCLUSIVE = 1, /* the subscription's only consumer: it, or others, get MR_EINUSE */
-    MR_CONSUMER_PASSIVE = 2,   /* gets messages only by mr_consumer_fetch_async; not counted as a consumer */
-    MR_CONSUMER_FREE_NACKS = 4 /* freeing an unsettled message is a nack, so it counts as an attempt */
+    MR_CONSUMER_EXCLUSIVE = 1,  /* the subscription's only consumer: it, or others, get MR_EINUSE */
+    MR_CONSUMER_PASSIVE = 2,    /* gets messages only by mr_consumer_fetch_async; not counted as a consumer */
+    MR_CONSUMER_FREE_NACKS = 4, /* freeing an unsettled message is a nack, so it counts as an attempt */
+    MR_CONSUMER_READER = 8 /* reads retained messages, without a subscription; settling only returns credit */
 };
 
 #define MR_CREDIT_NONE UINT32_MAX
@@ -468,6 +469,9 @@ typedef struct mr_consumer_options {
      * that hangs is delivered again. 0: without a limit if `threads` is set, otherwise MR_RENEW_NEVER. */
     int64_t renew_ms;
     mr_ended ended; /* may be NULL; needs `consume` */
+    /* With MR_CONSUMER_READER: where it starts. */
+    int64_t from;        /* MR_FROM_* */
+    uint64_t from_value; /* MR_FROM_OFFSET: the offset; MR_FROM_TIME: as for mr_subscription_create */
 } mr_consumer_options;
 
 /* Join a subscription as a consumer. Waits until the cluster has accepted it.
@@ -673,6 +677,9 @@ enum {
 enum { MR_OVERFLOW_REJECT = 0, MR_OVERFLOW_DROP_OLDEST = 1 };
 enum { MR_DEAD_LETTER_ON_EXPIRED = 1, MR_DEAD_LETTER_ON_OVERFLOW = 2 };
 enum { MR_NAME_BYTES_MAX = 128 };
+/* As `no_default` of mr_settings: the mailbox is a stream. A stream has one partition, and keeps its messages
+ * for ever unless retain_ms or retain_bytes is set. */
+enum { MR_STREAM = 0x5354524d };
 
 typedef struct mr_settings {
     size_t struct_size;
@@ -1291,7 +1298,13 @@ MR_API int mr_stats_get(mr_client *client, const char *node, int64_t timeout_ms,
 
 /* Where a subscription starts: with new messages, with the first that is stored, or
  * at the offset or time in `value`. One in the future means: with new messages. */
-enum { MR_FROM_NEW = 0, MR_FROM_FIRST = 1, MR_FROM_OFFSET = 2, MR_FROM_TIME = 3 };
+enum {
+    MR_FROM_NEW = 0,
+    MR_FROM_FIRST = 1,
+    MR_FROM_OFFSET = 2,
+    MR_FROM_TIME = 3,
+    MR_FROM_LAST = 4 /* readers */
+};
 
 typedef struct mr_subscription_info {
     const char *name;

@@ -11,6 +11,8 @@ static json_t *setting_json(const struct setting *row, const mr_settings *s) {
     if (setting_is_text(row))
         return json_name(setting_text(s, setting_public(row)));
     uint64_t value = setting_get(s, setting_public(row));
+    if (row->place.offset == offsetof(struct mailbox_settings, stream))
+        return json_boolean(value == MR_STREAM);
     if (row->type == SETTING_CHOICE)
         return json_string(value <= setting_max(row) ? row->words[value] : "unknown");
     if (row->type != SETTING_CHOICES)

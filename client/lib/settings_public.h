@@ -6,11 +6,13 @@
 #include "client/include/mailroom.h"
 #include "model/settings.h"
 
-/* Where mr_settings keeps a setting. */
+/* Where mr_settings keeps a setting. That struct cannot grow, so `stream` is a value of `no_default`. */
 static inline struct setting_place setting_public(const struct setting *row) {
     static const struct setting_place places[SETTINGS_COUNT] = {
 #define X(type, field, name, ...) SETTING_PLACE(mr_settings, SETTING_MEMBER_##type(name, _ms)),
+#define stream                    no_default
         SETTINGS_TABLE(X, X)
+#undef stream
 #undef X
     };
     return places[row - settings_table];
@@ -28,6 +30,7 @@ static inline void settings_to_public(const struct mailbox_settings *in, mr_sett
                         row->type == SETTING_DURATION ? (value + 999) / 1000 : value);
         }
     }
+    out->no_default = in->stream ? MR_STREAM : in->no_default;
 }
 
 /* `in` may be NULL, or the shorter struct of an earlier release: missing settings get their defaults. */
@@ -50,6 +53,7 @@ static inline enum err settings_from_public(const mr_settings *in, struct mailbo
             return err_set(detail, ERR_INVALID, "%s is longer than %zu bytes", row->name, place.size - 1);
         }
     }
+    out->stream = in && out->no_default && in->no_default == MR_STREAM;
     return ERR_OK;
 }
 

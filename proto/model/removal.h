@@ -47,9 +47,8 @@ static inline bool settings_hold_less(const struct mailbox_settings *before,
 
 static inline bool settings_retain_less(const struct mailbox_settings *before,
                                         const struct mailbox_settings *after) {
-    return (before->retain_time || before->retain_bytes) &&
-           ((!after->retain_time && !after->retain_bytes) ||
-            limit_is_lower(before->retain_bytes, after->retain_bytes) ||
+    return settings_retain(before) &&
+           (!settings_retain(after) || limit_is_lower(before->retain_bytes, after->retain_bytes) ||
             limit_is_lower((uint64_t)before->retain_time, (uint64_t)after->retain_time));
 }
 

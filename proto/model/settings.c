@@ -187,7 +187,22 @@ enum err settings_check_values(const struct mailbox_settings *s, struct err_deta
     return ERR_OK;
 }
 
+static const char *stream_conflict(const struct mailbox_settings *s) {
+    if (s->partitions != 1 || !s->no_default || s->durability == DURABILITY_NONE)
+        return "a stream has one partition, no subscription 'default', and durability synced or written";
+    if (s->max_messages || s->max_bytes || s->limit_ready || s->limit_zero || s->overflow || s->ttl ||
+        s->ttl_zero)
+        return "a stream has no max-messages, max-bytes, overflow or ttl: limit it with retain";
+    if (s->dead_letter[0] || s->dead_letter_exchange[0] || s->dead_letter_on || s->max_deliveries)
+        return "a stream has no dead letters and no max-deliveries";
+    if (s->priorities || s->dispatch == DISPATCH_KEY || s->quorum)
+        return "a stream has no priorities and no dispatch by key, and is no quorum queue";
+    return settings_have_lifetime(s) ? "a stream is not temporary or auto-delete, and does not expire" : NULL;
+}
+
 static const char *settings_conflict(const struct mailbox_settings *s) {
+    if (s->stream && stream_conflict(s))
+        return stream_conflict(s);
     if (s->priorities && s->dispatch == DISPATCH_KEY)
         return "priorities cannot be combined with dispatch by key, which keeps each key in order";
     if (s->retry_min > s->retry_max || (s->retry_max && !s->retry_min))

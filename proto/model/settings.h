@@ -64,6 +64,11 @@ struct mailbox_settings {
     bool keeps_unrouted;
 };
 
+/* The mailbox keeps messages that all its subscriptions have settled. */
+static inline bool settings_retain(const struct mailbox_settings *s) {
+    return s->stream || s->retain_time || s->retain_bytes;
+}
+
 /* Where a struct keeps a setting. */
 struct setting_place {
     size_t offset, size;

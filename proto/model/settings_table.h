@@ -146,7 +146,11 @@ enum settings_field {
         .option = "--quorum", .level = LEVEL_JOBS)                                                           \
     /* with limit_ready: no message may wait, unless another limit is set */                                 \
     FIXED(FLAG, limit_zero, limit_zero, "",                                                                  \
-        .option = "--limit-zero", .level = LEVEL_JOBS)
+        .option = "--limit-zero", .level = LEVEL_JOBS)                                                       \
+    FIXED(FLAG, stream, stream,                                                                              \
+        "  --stream             a history for readers: one partition, no subscription 'default', and\n"      \
+        "                       messages stay for ever unless --retain is given\n",                          \
+        .option = "--stream", .level = LEVEL_TENANTS)
 /* clang-format on */
 
 #endif

@@ -46,7 +46,7 @@ static void send_count(struct shard_link *l, const struct hosted_partition *h, u
 static uint64_t messages_of(const struct hosted_partition *h) {
     struct mailbox_stats stats;
     mailbox_stats(h->partition->mailbox, &stats);
-    bool retains = h->settings.retain_time || h->settings.retain_bytes;
+    bool retains = settings_retain(&h->settings);
     return stats.scheduled + (retains ? stats.next_offset - stats.first_offset : stats.messages);
 }
 
