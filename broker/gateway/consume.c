@@ -154,7 +154,8 @@ static void send_subscribed(struct gateway *g, struct consumer *c, const struct 
     if (s)
         SEND(s->link, subscribed, .request = request, .consumer = c->handle, .mailbox_id = box->id,
              .mailbox = (char *)(uintptr_t)box->name, .partitions = (uint32_t)box->partition_count,
-             .ack_timeout_us = c->ack_timeout, .any_order = c->any_order, .shown_id = id_bytes(c->key.id));
+             .ack_timeout_us = c->ack_timeout, .any_order = c->any_order, .shown_id = id_bytes(c->key.id),
+             .stream = box->settings.stream);
 }
 
 static void answer_subscribe(struct gateway *g, struct consumer *c, const struct map_mailbox *box) {

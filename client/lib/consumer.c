@@ -332,6 +332,7 @@ void on_subscribed(struct session *s, const Mr__Subscribed *m) {
     opening_done(k, NULL);
     leases_set_timeout(k, m->ack_timeout_us);
     k->any_order = m->any_order;
+    k->of_stream = m->stream;
     k->backoff = 0;
     leases_resume(k);
     consumer_notify(k);

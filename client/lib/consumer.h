@@ -128,6 +128,7 @@ struct mr_consumer {
     uint32_t credit;                       /* how many unsettled messages the cluster may send to it */
     uint32_t credit_sent, credit_sent_max; /* last value sent to the gateway; highest one in this session */
     bool adapts;                           /* see credit.c */
+    bool of_stream;                        /* its mailbox is a stream */
     bool any_order;                        /* messages may be released in any order */
     bool lowered;                          /* the program has lowered the credit, and not fetched since */
     enum { PAUSE_NONE, PAUSE_PAUSED, PAUSE_RESUMING } pause; /* see surplus.c */

@@ -194,6 +194,13 @@ bool proxy_has_returned(mr_consumer *consumer) {
     return paused;
 }
 
+bool proxy_consumes_stream(mr_consumer *consumer) {
+    client_lock(consumer->client);
+    bool stream = consumer->of_stream;
+    client_unlock(consumer->client);
+    return stream;
+}
+
 struct body *proxy_payload(const mr_message *message) {
     struct body *run = message->run->body;
     const uint8_t *start = (const uint8_t *)message->view.payload.data;

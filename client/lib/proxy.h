@@ -108,6 +108,9 @@ MR_API void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void
 /* True from such a return until the next mr_consumer_next. */
 MR_API bool proxy_has_returned(mr_consumer *consumer);
 
+/* True if the mailbox of this open consumer is a stream. */
+MR_API bool proxy_consumes_stream(mr_consumer *consumer);
+
 /* The bytes of the messages that wait for mr_consumer_next, in all clients of the process. */
 MR_API size_t proxy_waiting_bytes(void);
 
