@@ -231,7 +231,7 @@ void batch_header_next(const uint8_t **at, struct batch_string *name, struct bat
     *at = p + FIELD_FIXED_BYTES + name->size + value->size;
 }
 
-static bool skip(struct batch_cursor *cursor, uint32_t count) {
+bool batch_skip(struct batch_cursor *cursor, uint32_t count) {
     for (; count > 0; count--) {
         size_t left = (size_t)(cursor->end - cursor->at);
         if (left < MESSAGE_FIXED_BYTES || get_u32(cursor->at) > left - 4)
@@ -244,10 +244,10 @@ static bool skip(struct batch_cursor *cursor, uint32_t count) {
 bool batch_slice(const void *data, size_t size, uint32_t first, uint32_t count, size_t *offset,
                  size_t *bytes) {
     struct batch_cursor cursor = batch_messages(data, size);
-    if (!skip(&cursor, first))
+    if (!batch_skip(&cursor, first))
         return false;
     const uint8_t *start = cursor.at;
-    if (!skip(&cursor, count))
+    if (!batch_skip(&cursor, count))
         return false;
     *offset = (size_t)(start - (const uint8_t *)data);
     *bytes = (size_t)(cursor.at - start);

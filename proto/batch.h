@@ -128,6 +128,7 @@ void batch_stamp(void *data, uint64_t base_offset, uint64_t epoch, int64_t stamp
 struct batch_cursor batch_messages(const void *data, size_t size);
 struct batch_cursor batch_run(const void *run, size_t size);
 bool batch_next(struct batch_cursor *cursor, struct batch_message *out);
+bool batch_skip(struct batch_cursor *cursor, uint32_t count); /* false: there are not as many */
 /* Headers of one message: start with *at = message->headers_start. */
 void batch_header_next(const uint8_t **at, struct batch_string *name, struct batch_string *value);
 /* The bytes of messages first .. first+count-1 (0-based), as offset and size in the batch. False:

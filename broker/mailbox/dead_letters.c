@@ -81,7 +81,8 @@ static const struct body *fetch(struct dispatcher *d, const struct stored_batch 
     struct fetched *f;
     if (body)
         return body;
-    HASH_FIND(hh, d->letters.fetched, &b->index, sizeof b->index, f);
+    uint64_t index = b->index;
+    HASH_FIND(hh, d->letters.fetched, &index, sizeof index, f);
     if (!f) {
         f = xcalloc(1, sizeof *f);
         f->index = b->index;

@@ -126,6 +126,7 @@ void dispatcher_change(struct dispatcher *d, const struct ledger_change *c) {
     while (i < d->queues_count && d->queues[i]->id != c->subscription)
         i++;
     struct queue *q = i < d->queues_count ? d->queues[i] : NULL; /* NULL: new, or not about a subscription */
+    merging_change(d, c);
     switch (c->type) {
     case LEDGER_STORED:
         for (i = 0; i < d->queues_count; i++)
@@ -196,6 +197,7 @@ void dispatcher_committed(struct dispatcher *d, const struct entry *e) {
     d->letters.due |= e->type == ENTRY_DEAD_LETTER_ROUTED;
     scheduler_committed(d, p.source, e->index);
     waiters_answer(d, p.waiters, true, p.publisher);
+    merging_wake(d);
     limits_arm(d);
 }
 
@@ -229,6 +231,7 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
                              .schedule_timer.kind = TIMER_SCHEDULE,
                              .ids_timer.kind = TIMER_IDS,
                              .weighing.timer.kind = TIMER_WEIGHING,
+                             .merging.timer.kind = TIMER_MERGING,
                              .letters.timer.kind = TIMER_DEAD_LETTERS,
                              .proposed_number = m->ledger.schedule.numbered,
                              .filling = true};
@@ -251,6 +254,7 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
     expiry_restart(d);
     ids_arm(d);
     scheduler_start(d);
+    merging_restart(d);
 }
 
 void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx) {
@@ -268,6 +272,7 @@ void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx) {
     publishers_free(d);
     dead_letters_free(d);
     scheduler_free(d);
+    merging_free(d);
     expiry_free(d);
     ranges_free(&d->weighing.reading);
     ids_free(&d->proposed_ids);
@@ -316,7 +321,8 @@ void mailbox_surroundings(struct mailbox *m, struct mailbox_pressure pressure, u
         return;
     for (size_t i = 0; pressure.memory_full != d->pressure.memory_full && i < d->queues_count; i++)
         d->work = d->queues[i]->dirty = true;
-    d->work |= d->scheduler && memcmp(&pressure, &d->pressure, sizeof pressure) != 0;
+    d->work |= (d->scheduler || d->merging.count || d->merging.due.total) &&
+               memcmp(&pressure, &d->pressure, sizeof pressure) != 0;
     d->pressure = pressure;
     clock_follow_wall(d, wall_offset);
     d->exchanges = exchanges;
@@ -330,6 +336,7 @@ void mailbox_read(struct mailbox *m, uint64_t index, struct body *body, usec_t n
     scheduler_read(d, index, body);
     dead_letters_read(d, index, body);
     weighing_read(d, index, body);
+    merging_read(d, index, body);
 }
 
 /* ---- turns ---- */
@@ -409,6 +416,7 @@ void mailbox_pump(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
     purge_turn(d);
     clocks_turn(d);
     scheduler_turn(d);
+    merging_turn(d);
     dead_letters_turn(d);
     dispatch_all(d);
 }
@@ -455,6 +463,7 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
             OWNER_OF(n, struct queue, expected_timer)->dirty = true;
             break;
         case TIMER_SCHEDULE:
+        case TIMER_MERGING:
             d->work = true;
             break;
         case TIMER_IDS:
@@ -505,6 +514,9 @@ bool mailbox_subscribe(struct mailbox *m, const char *subscription, enum subscri
     if (from == FROM_TIME && d->skew && (int64_t)value > 0)
         value = (uint64_t)time_shifted((int64_t)value, -d->skew);
     struct entry_subscribe in = {.begins = true, .from = from, .value = value, .made = made};
+    d->fx = fx;
+    if (from == FROM_TIME && !merging_find_start(d, &in))
+        return false;
     name_copy(in.name, subscription);
     propose_subscribe(d, &in, fx);
     return true;

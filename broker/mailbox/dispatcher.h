@@ -18,6 +18,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
+#include "mailbox/merging.h"
 #include "mailbox/purge.h"
 #include "mailbox/ranges.h"
 #include "model/removal.h"
@@ -54,6 +55,7 @@ enum timer_kind {
     TIMER_IDS,
     TIMER_LIFETIME,
     TIMER_WEIGHING,
+    TIMER_MERGING,
     TIMER_TTL,         /* a message expires */
     TIMER_RETENTION,   /* the retention of a settled batch ends */
     TIMER_PRODUCERS,   /* a producer expires */
@@ -386,6 +388,7 @@ struct dispatcher {
     struct heap_node recovery_timer, recovery_step_timer, ttl_timer, retention_timer, producers_timer;
     struct heap_node schedule_timer, ids_timer;
     struct weighing weighing;
+    struct merging merging;
     struct purging purge;
     bool ranking_waits; /* with priorities, a new leader returns one piece for each committed RETURN entry */
     struct letters letters;
@@ -427,7 +430,6 @@ static inline int64_t time_shifted(int64_t at, usec_t by) {
 struct mailbox_effect *effect_add(struct mailbox_effects *fx, enum mailbox_effect_type type);
 void effect_lost(struct mailbox_effects *fx, uint64_t first, uint64_t end);
 void effect_notice(struct dispatcher *d, enum mailbox_notice kind, uint64_t messages);
-const struct stored_batch *batches_by_index(const struct batches *b, uint64_t index); /* NULL: not alive */
 /* Changes the ledger, then the dispatcher. */
 void entry_apply(struct mailbox *m, const struct entry *e, struct mailbox_effects *fx);
 

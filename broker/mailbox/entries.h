@@ -50,7 +50,8 @@ enum drop_reason {
     DROP_OVERFLOW,
     DROP_PURGED,
     DROP_RETENTION,
-    DROP_REASON_MAX = DROP_RETENTION
+    DROP_LOST, /* from LEVEL_TENANTS on: one unreadable batch, which retention does not keep either */
+    DROP_REASON_MAX = DROP_LOST
 };
 
 struct entry_range {

@@ -182,11 +182,13 @@ static void apply_drop(struct ledger *l, const struct entry *e, struct ledger_ch
             struct subscription *s = l->subscriptions[i];
             if (in.range.subscription && s->id != in.range.subscription)
                 continue;
-            *(in.range.kind == DROP_EXPIRED    ? &s->expired
-              : in.range.kind == DROP_OVERFLOW ? &s->dropped
-                                               : &s->purged) +=
+            *(in.range.kind == DROP_EXPIRED                                  ? &s->expired
+              : in.range.kind == DROP_OVERFLOW || in.range.kind == DROP_LOST ? &s->dropped
+                                                                             : &s->purged) +=
                 ledger_settle(l, s, in.range.first, in.range.end, changes);
         }
+    if (in.range.kind == DROP_LOST)
+        batches_lose(l, in.range.first, changes);
     if (in.range.kind == DROP_PURGED && !in.range.subscription)
         schedule_purge(&l->schedule, changes);
     if (in.release_below > l->release_below) {

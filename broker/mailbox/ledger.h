@@ -20,8 +20,10 @@ enum { ALLOCATION_BYTES = 16 /* what malloc adds, about */, STORED_BYTES_BITS = 
 enum { BODY_OVERHEAD_BYTES = 384 /* of the frame in which a batch arrived, about */ };
 
 struct stored_batch {
-    uint64_t index, base; /* log index; first offset */
-    int64_t stamp;
+    uint64_t index : 63; /* in the log */
+    bool merged : 1;     /* see ledger_merged.c */
+    uint64_t base;       /* first offset */
+    int64_t stamp;       /* merged: of its last part */
     uint64_t count : 17, bytes : STORED_BYTES_BITS;
     uint64_t unsettled : 17; /* messages that some subscription has not settled */
     bool dead : 1;           /* no longer needed; until batches_sweep */
@@ -64,7 +66,7 @@ struct sizes {
     size_t first_free; /* a place in `lists` + 1; 0: none */
 };
 
-struct batches { /* ascending by index, base and stamp */
+struct batches { /* ascending by batch_place, base and stamp */
     struct stored_batch *items;
     struct batch_extra *extras;   /* one for each item; NULL until a batch needs one */
     size_t head, count, capacity; /* `count` items from `head` on, around the gap */
@@ -73,7 +75,9 @@ struct batches { /* ascending by index, base and stamp */
     struct {                 /* for a checkpoint in steps */
         uint64_t first, end; /* offsets that are not written yet. No sweep removes their batches */
         struct ranges died;  /* those of them whose batch was alive at the checkpoint's base */
+        struct ledger_writer *writer;
     } owed;
+    struct ranges merged; /* log indexes of the live merged batches. a: first offset; b: batch_place */
     size_t dead;
     size_t with_ttl;     /* batches with messages that have their own */
     size_t traits_bytes; /* in batch_extra.many and sizes.lists */
@@ -299,6 +303,13 @@ uint64_t batches_piece_end(const struct batches *b, uint64_t first, uint64_t end
 const struct stored_batch *batches_of(const struct batches *b, uint64_t offset);
 uint32_t batches_key(const struct batches *b, uint64_t offset); /* TRAIT_KEY, by batches_of */
 
+/* ledger_merged.c */
+uint64_t batch_place(const struct batches *all, const struct stored_batch *b); /* index of its first source */
+bool batch_may_merge(const struct ledger *l, const struct stored_batch *b);
+/* The live batch with the lowest log index from this one on; NULL: none. */
+const struct stored_batch *batches_from_index(const struct batches *all, uint64_t index);
+const struct stored_batch *batches_by_index(const struct batches *all, uint64_t index); /* NULL: not alive */
+
 /* ledger_traits.c */
 const struct batch_extra *batch_extra(const struct batches *all, const struct stored_batch *b);
 /* The value for one message. Lowers *end, unless NULL, to where the value changes or the batch ends. */
@@ -385,6 +396,14 @@ void batches_free(struct batches *b);
 void batches_sweep(struct batches *b, size_t most);
 bool batches_tidy(struct batches *b, size_t most); /* once per turn; also frees memory. True: more is left */
 void batches_store(struct ledger *l, const struct entry *entry, struct ledger_changes *changes);
+void batches_merge(struct ledger *l, const struct entry *entry, struct ledger_changes *changes);
+bool merged_read(struct ledger *l, struct decoder *d); /* batches.merged, from a checkpoint */
+/* A checkpoint in steps may still need this batch, whose record is about to change. */
+void checkpoint_keep(struct ledger *l, const struct stored_batch *b);
+void batch_set_unsettled(struct ledger *l, struct stored_batch *r, uint32_t unsettled);
+void batch_remove(struct ledger *l, struct stored_batch *r, struct ledger_changes *changes);
+/* Ends the batch at this offset, whose messages are all settled, even if it is retained. */
+void batches_lose(struct ledger *l, uint64_t offset, struct ledger_changes *changes);
 /* A subscription has settled [first, end). */
 void batches_settled(struct ledger *l, uint64_t first, uint64_t end, struct ledger_changes *changes);
 /* Counts the unsettled messages of the batches in [first, end), after subscriptions have changed or the

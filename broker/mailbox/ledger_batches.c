@@ -62,7 +62,11 @@ struct stored_batch *batches_next(const struct batches *b, const struct stored_b
 }
 
 const struct stored_batch *batches_after(const struct batches *b, const struct stored_batch *r) {
-    return r + 1 == b->items + b->gap ? r + 1 + b->gap_size : r + 1;
+    const struct stored_batch *end = b->items + b->head + b->gap_size + b->count;
+    do
+        r = r + 1 == b->items + b->gap ? r + 1 + b->gap_size : r + 1;
+    while (r < end && !r->count); /* a merge has taken its messages */
+    return r;
 }
 
 uint64_t batches_piece_end(const struct batches *b, uint64_t first, uint64_t end, size_t most) {
@@ -173,6 +177,7 @@ static bool free_some(void *batches) {
             return false;
         batch_extra_free(b, batches_item(b, --b->count));
     }
+    ranges_free(&b->merged);
     large_free(b->items);
     large_free(b->extras);
     large_free(b->sizes.items);
@@ -206,7 +211,7 @@ uint64_t ledger_unsettled(const struct ledger *l, uint64_t first, uint64_t end) 
     return end - first - settled_by_all(l, 0, first, end);
 }
 
-static void set_unsettled(struct ledger *l, struct stored_batch *r, uint32_t unsettled) {
+void batch_set_unsettled(struct ledger *l, struct stored_batch *r, uint32_t unsettled) {
     l->messages += unsettled;
     l->messages -= r->unsettled;
     if (r->unsettled && !unsettled)
@@ -216,25 +221,45 @@ static void set_unsettled(struct ledger *l, struct stored_batch *r, uint32_t uns
     r->unsettled = unsettled;
 }
 
-/* For a batch that all subscriptions have settled. */
-static void end_unless_retained(struct ledger *l, struct stored_batch *r, struct ledger_changes *changes) {
-    bool retention = settings_retain(&l->settings);
-    if (retention && batch_end(r) > l->release_below)
-        return;
+void batch_remove(struct ledger *l, struct stored_batch *r, struct ledger_changes *changes) {
+    ledger_batch_dead(changes, r->index);
+    if (r->merged) {
+        uint64_t index = r->index;
+        r->index = batch_place(&l->batches, r);
+        r->merged = false;
+        ranges_clear(&l->batches.merged, index, index + 1);
+    }
+    l->stored_messages -= r->count;
+    l->stored_bytes -= r->bytes;
+    r->dead = true;
+    l->batches.dead++;
+}
+
+static void end_batch(struct ledger *l, struct stored_batch *r, struct ledger_changes *changes) {
     if (changes->before_death)
         changes->before_death(changes->ctx, r);
-    ledger_batch_dead(changes, r->index);
     if (l->batches.extras) {
         struct batch_extra *x = batch_extra_make(&l->batches, r);
         body_drop(x->body);
         x->body = NULL;
     }
-    l->stored_messages -= r->count;
-    l->stored_bytes -= r->bytes;
-    if (is_owed(&l->batches, r))
+    if (r->merged)
+        checkpoint_keep(l, r);
+    else if (is_owed(&l->batches, r))
         ranges_add(&l->batches.owed.died, r->base, batch_end(r));
-    r->dead = true;
-    l->batches.dead++;
+    batch_remove(l, r, changes);
+}
+
+/* For a batch that all subscriptions have settled. */
+static void end_unless_retained(struct ledger *l, struct stored_batch *r, struct ledger_changes *changes) {
+    if (!settings_retain(&l->settings) || batch_end(r) <= l->release_below)
+        end_batch(l, r, changes);
+}
+
+void batches_lose(struct ledger *l, uint64_t offset, struct ledger_changes *changes) {
+    struct stored_batch *r = batches_at(&l->batches, offset);
+    if (r && !r->unsettled)
+        end_batch(l, r, changes);
 }
 
 static void count_settled(struct ledger *l, uint64_t first, uint64_t end, struct ledger_changes *changes) {
@@ -245,7 +270,7 @@ static void count_settled(struct ledger *l, uint64_t first, uint64_t end, struct
         if (r->dead || low >= high)
             continue;
         CHECK(high - low <= r->unsettled);
-        set_unsettled(l, r, r->unsettled - (uint32_t)(high - low));
+        batch_set_unsettled(l, r, r->unsettled - (uint32_t)(high - low));
         if (r->unsettled == 0)
             end_unless_retained(l, r, changes);
     }
@@ -271,7 +296,7 @@ void batches_settled(struct ledger *l, uint64_t first, uint64_t end, struct ledg
 void batches_count(struct ledger *l, uint64_t first, uint64_t end) {
     struct stored_batch *r = batches_from(&l->batches, first);
     for (; r && r->base < end; r = batches_next(&l->batches, r))
-        set_unsettled(l, r, (uint32_t)ledger_unsettled(l, r->base, batch_end(r)));
+        batch_set_unsettled(l, r, (uint32_t)ledger_unsettled(l, r->base, batch_end(r)));
 }
 
 void batches_release(struct ledger *l, uint64_t first, uint64_t end, struct ledger_changes *changes) {
@@ -315,6 +340,10 @@ void batches_store(struct ledger *l, const struct entry *entry, struct ledger_ch
     struct batch_header h;
     CHECK(entry->body && entry->body->size >= BATCH_HEADER_BYTES);
     batch_read_header(entry->body->data, &h);
+    if (h.version == BATCH_VERSION_MERGED) {
+        batches_merge(l, entry, changes);
+        return;
+    }
     CHECK(h.size == entry->body->size && h.size >> STORED_BYTES_BITS == 0 && h.stamp >= l->last_stamp);
     l->last_stamp = h.stamp;
     ids_store(l, &h, entry->body);
@@ -352,7 +381,7 @@ void batches_store(struct ledger *l, const struct entry *entry, struct ledger_ch
                                                   .first = h.base_offset,
                                                   .end = h.base_offset + h.count});
     if (l->subscriptions_count)
-        set_unsettled(l, r, r->count);
+        batch_set_unsettled(l, r, r->count);
     else
         end_unless_retained(l, r, changes);
     if (h.flags & BATCH_FLAG_RESTORED)

@@ -5,13 +5,14 @@
  *
  * u8 version, varint release level, settings, position (applied, next offset, last stamp, release
  * below, next subscription), batches, producers (idle, then pinned), subscriptions (with settled and
- * returned ranges), dead letters, holders of each subscription, scheduled batches, ids, clocks, annotations.
+ * returned ranges), dead letters, holders of each subscription, scheduled batches, ids, clocks, annotations,
+ * merged batches. In the list of batches, a merged one has the index of its first source.
  *
  * To change the format, add a version number, which format_of() uses from a new release level on
  * (base/level.h). Keep the reader and the writer of the old version. Version 1 had no `made` of
  * subscriptions, version 2 no release level and no holders. Version 3 had only the trait KEY, only dead
  * letters of DEAD_LETTER_STARTED entries, no schedule and no ids. Version 4 had no roles of holders and no
- * clocks, version 5 no annotations.
+ * clocks, version 5 no annotations and no merged batches.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -19,18 +20,9 @@
 #include <utlist.h>
 
 #include "base/level.h"
-#include "testing/mutation.h"
 #include "base/xalloc.h"
-#include "mailbox/ledger.h"
-
-enum { CHECKPOINT_VERSION = 6, KEYS_NONE = 0, KEYS_ONE = 1, KEYS_EACH = 2 };
-enum { WALL_TIME_BIT = 0x80 }; /* in the generation of a scheduled batch */
-
-static uint8_t format_of(const struct ledger *l) {
-    if (l->level >= LEVEL_SAFETY)
-        return l->level >= LEVEL_TENANTS ? CHECKPOINT_VERSION : 5;
-    return l->level >= LEVEL_JOBS ? 4 : l->level >= LEVEL_PARTITIONS ? 3 : 2;
-}
+#include "mailbox/ledger_checkpoint.h"
+#include "testing/mutation.h"
 
 /* ---- writing ---- */
 
@@ -50,15 +42,21 @@ static void write_traits(const struct ledger *l, uint8_t version, const struct s
         sizes_write(&l->batches, b, e);
 }
 
-static void write_batch(const struct ledger *l, uint8_t version, const struct stored_batch *b,
-                        struct stored_batch *previous, struct encoder *e) {
-    encode_varint(e, b->index - previous->index);
+static void write_record(const struct stored_batch *b, uint64_t place, struct stored_batch *previous,
+                         struct encoder *e) {
+    encode_varint(e, place - previous->index);
     encode_varint(e, b->base - batch_end(previous));
     encode_varint(e, (uint64_t)b->stamp - (uint64_t)previous->stamp);
     encode_varint(e, b->count);
     encode_varint(e, b->bytes);
-    write_traits(l, version, b, e);
     *previous = *b;
+    previous->index = place;
+}
+
+static void write_batch(const struct ledger *l, uint8_t version, const struct stored_batch *b,
+                        struct stored_batch *previous, struct encoder *e) {
+    write_record(b, batch_place(&l->batches, b), previous, e);
+    write_traits(l, version, b, e);
 }
 
 static void write_producers(const struct producer *list, struct encoder *e) {
@@ -114,14 +112,6 @@ static void write_ranges(const struct ranges *s, bool with_value, struct encoder
     struct ranges_writer *w = xmalloc(sizeof *w);
     *w = (struct ranges_writer){.ranges = ranges_copy(s), .with_value = with_value, .position = e->size};
     DL_APPEND(*later, w);
-}
-
-static void counters_of(struct subscription *s, uint64_t *out[5]) {
-    out[0] = &s->acked;
-    out[1] = &s->dead;
-    out[2] = &s->expired;
-    out[3] = &s->dropped;
-    out[4] = &s->purged;
 }
 
 /* For a mutation: the offset of an acked message whose batch is still stored. UINT64_MAX: none. */
@@ -247,8 +237,10 @@ static void write_tail(const struct ledger *l, struct encoder *e, struct ranges_
     }
     if (version > 4)
         clocks_write(l->clocks, e);
-    if (version > 5)
+    if (version > 5) {
         annotated_write(l, e);
+        write_ranges(&l->batches.merged, true, e, later);
+    }
 }
 
 void ledger_write(const struct ledger *l, struct encoder *e) {
@@ -259,7 +251,7 @@ void ledger_write(const struct ledger *l, struct encoder *e) {
     write_tail(l, e, NULL);
 }
 
-/* ---- writing in steps: the bytes of a batch never change, so only the tail is fixed at the beginning ----
+/* ---- writing in steps: only the tail is fixed at the beginning, and a batch before its record changes ----
  */
 
 enum { STEP_BATCH_BYTES = 8 }; /* a step also ends after so many bytes for each batch that it may visit */
@@ -271,9 +263,49 @@ struct ledger_writer {
     struct encoder tail;
     size_t tail_written;
     struct ranges_writer *ranges; /* that the tail lacks */
+    uint64_t applied;
+    struct ranges kept;   /* by offset. a: a struct kept_batch */
+    struct ranges merged; /* log indexes of the merged batches that are not listed yet */
     size_t scheduled_count;
-    uint64_t scheduled[]; /* the indexes of scheduled batches that are not listed yet, descending */
+    uint64_t scheduled[]; /* the same for scheduled batches, descending */
 };
+
+struct kept_batch {
+    struct stored_batch batch;
+    uint64_t place;
+    struct encoder traits;
+};
+
+void checkpoint_keep(struct ledger *l, const struct stored_batch *b) {
+    struct ledger_writer *w = l->batches.owed.writer;
+    if (!w || b->index > w->applied || b->base < l->batches.owed.first)
+        return;
+    struct kept_batch *k = xmalloc(sizeof *k);
+    *k = (struct kept_batch){.batch = *b, .place = batch_place(&l->batches, b)};
+    write_traits(l, w->version, b, &k->traits);
+    ranges_set(&w->kept, b->base, batch_end(b), (struct range_value){.a = (uintptr_t)k});
+}
+
+static struct kept_batch *first_kept(const struct ledger_writer *w) {
+    return w->kept.total ? (struct kept_batch *)(uintptr_t)ranges_from(&w->kept, 0)->value.a : NULL;
+}
+
+static void forget_kept(struct ledger_writer *w, struct kept_batch *k) {
+    ranges_clear(&w->kept, k->batch.base, batch_end(&k->batch));
+    encoder_free(&k->traits);
+    free(k);
+}
+
+/* Takes the next index of a scheduled or merged batch, if it is below this one. 0: none. */
+static uint64_t take_listed_apart(struct ledger_writer *w, uint64_t below) {
+    uint64_t merged = w->merged.total ? ranges_from(&w->merged, 0)->first : UINT64_MAX;
+    if (w->scheduled_count && w->scheduled[w->scheduled_count - 1] < (merged < below ? merged : below))
+        return w->scheduled[--w->scheduled_count];
+    if (merged >= below)
+        return 0;
+    ranges_clear(&w->merged, merged, merged + 1);
+    return merged;
+}
 
 struct ledger_writer *ledger_write_begin(struct ledger *l, struct encoder *e) {
     struct ledger_writer *w = xcalloc(1, sizeof *w + l->schedule.count * sizeof *w->scheduled);
@@ -283,6 +315,9 @@ struct ledger_writer *ledger_write_begin(struct ledger *l, struct encoder *e) {
         if (l->schedule.items[i].taken < l->schedule.items[i].count)
             w->scheduled[w->scheduled_count++] = l->schedule.items[i].index;
     l->batches.owed.end = l->next_offset;
+    l->batches.owed.writer = w;
+    w->applied = l->applied;
+    w->merged = ranges_copy(&l->batches.merged);
     write_head(l, e);
     write_tail(l, &w->tail, &w->ranges);
     return w;
@@ -297,7 +332,7 @@ static void forget_first_ranges(struct ledger_writer *w) {
 
 /* True: the tail is complete. */
 static bool append_tail(struct ledger_writer *w, struct encoder *e, size_t full) {
-    while (e->size < full && w->tail_written < w->tail.size) {
+    while (e->size < full && (w->ranges || w->tail_written < w->tail.size)) {
         size_t left = (w->ranges ? w->ranges->position : w->tail.size) - w->tail_written;
         size_t bytes = left < full - e->size ? left : full - e->size;
         encode_raw(e, w->tail.data + w->tail_written, bytes);
@@ -305,7 +340,7 @@ static bool append_tail(struct ledger_writer *w, struct encoder *e, size_t full)
         if (w->ranges && bytes == left && write_chunks(w->ranges, e, full))
             forget_first_ranges(w);
     }
-    return w->tail_written == w->tail.size;
+    return !w->ranges && w->tail_written == w->tail.size;
 }
 
 bool ledger_write_step(struct ledger_writer *w, struct encoder *e, size_t most, uint64_t *live,
@@ -315,17 +350,30 @@ bool ledger_write_step(struct ledger_writer *w, struct encoder *e, size_t most, 
     for (*live_count = 0; most && e->size < full; most--) {
         const struct stored_batch *b = at < all->count ? batches_item(all, at) : NULL;
         b = b && b->base < all->owed.end ? b : NULL;
-        if (w->scheduled_count && (!b || w->scheduled[w->scheduled_count - 1] < b->index)) {
-            live[(*live_count)++] = w->scheduled[--w->scheduled_count];
+        struct kept_batch *k = first_kept(w);
+        k = k && (!b || k->batch.base < batch_end(b)) ? k : NULL;
+        b = k ? &k->batch : b;
+        uint64_t apart = take_listed_apart(w, k ? k->place : b ? batch_place(all, b) : UINT64_MAX);
+        if (apart) {
+            live[(*live_count)++] = apart;
             continue;
         }
         if (!b)
             return append_tail(w, e, full);
-        if (!b->dead || (ranges_has(&all->owed.died, b->base) && !MUTATED(died_not_in_checkpoint))) {
-            write_batch(w->ledger, w->version, b, &w->previous, e);
+        bool was_alive =
+            b->dead ? b->count && ranges_has(&all->owed.died, b->base) && !MUTATED(died_not_in_checkpoint)
+                    : b->index <= w->applied;
+        if (was_alive && !b->merged)
             live[(*live_count)++] = b->index;
-        }
         all->owed.first = batch_end(b);
+        if (k) {
+            write_record(b, k->place, &w->previous, e);
+            encode_raw(e, k->traits.data, k->traits.size);
+            forget_kept(w, k);
+            continue;
+        }
+        if (was_alive)
+            write_batch(w->ledger, w->version, b, &w->previous, e);
         at++;
     }
     return false;
@@ -334,315 +382,13 @@ bool ledger_write_step(struct ledger_writer *w, struct encoder *e, size_t most, 
 void ledger_write_end(struct ledger_writer *w) {
     struct batches *all = &w->ledger->batches;
     all->owed.first = all->owed.end = 0;
+    all->owed.writer = NULL;
     ranges_free(&all->owed.died);
+    ranges_free(&w->merged);
+    while (first_kept(w))
+        forget_kept(w, first_kept(w));
     while (w->ranges)
         forget_first_ranges(w);
     encoder_free(&w->tail);
     free(w);
-}
-
-/* ---- reading: false if a value is invalid ---- */
-
-static bool read_traits(struct ledger *l, const struct stored_batch *b, struct decoder *d) {
-    uint64_t form = decode_varint(d), present = form % (1 << TRAITS), each = form >> TRAITS;
-    if (format_of(l) < 4) {
-        struct decoder ahead = *d;
-        if (form > KEYS_EACH || (form != KEYS_NONE) != ledger_by_key(l))
-            return false;
-        present = form == KEYS_EACH || (form == KEYS_ONE && decode_u32(&ahead) != 0);
-        each = form == KEYS_EACH;
-        if (!present)
-            *d = ahead;
-    }
-    if (d->failed || each & ~present)
-        return false;
-    uint8_t others = (uint8_t)(present & ~(1u << TRAIT_SIZE));
-    uint32_t *words = others ? traits_make(&l->batches, b, others, (uint8_t)(each & others)) : NULL;
-    for (uint32_t i = 0, count = batch_extra(&l->batches, b)->words; words && i < count; i++)
-        words[i] = decode_u32(d);
-    if (present != others && !sizes_read(&l->batches, b, each >> TRAIT_SIZE & 1, d))
-        return false;
-    for (uint64_t at = b->base, end; present >> TRAIT_PRIORITY & 1 && at < batch_end(b); at = end) {
-        end = UINT64_MAX;
-        if (batch_trait(&l->batches, b, TRAIT_PRIORITY, at, &end) >= l->settings.priorities)
-            return false;
-    }
-    return !d->failed;
-}
-
-static bool read_batches(struct ledger *l, struct decoder *d, uint64_t n) {
-    struct stored_batch last =
-        l->batches.count ? l->batches.items[l->batches.count - 1] : (struct stored_batch){0};
-    uint64_t index = last.index, end = batch_end(&last);
-    int64_t stamp = last.stamp;
-    for (; n > 0; n--) {
-        uint64_t step = decode_varint(d), gap = decode_varint(d), later = decode_varint(d);
-        uint64_t count = decode_varint(d), bytes = decode_varint(d);
-        if (d->failed || step == 0 || step > UINT64_MAX - index || gap > l->next_offset - end || count == 0 ||
-            count > BATCH_MESSAGES_MAX || count > l->next_offset - end - gap || bytes >> STORED_BYTES_BITS ||
-            bytes < BATCH_HEADER_BYTES)
-            return false;
-        struct stored_batch *b = batches_push(&l->batches);
-        b->index = index += step;
-        b->base = end + gap;
-        b->stamp = stamp = (int64_t)((uint64_t)stamp + later);
-        b->count = (uint32_t)count;
-        b->bytes = (uint32_t)bytes;
-        l->stored_messages += count;
-        l->stored_bytes += bytes;
-        end = batch_end(b);
-        if (!read_traits(l, b, d))
-            return false;
-    }
-    return !d->failed && stamp <= l->last_stamp && index <= l->applied;
-}
-
-static bool read_producers(struct ledger *l, struct decoder *d, bool pinned) {
-    for (uint64_t n = decode_varint(d); n > 0; n--) {
-        struct producer_id id;
-        const uint8_t *bytes = decode_raw(d, sizeof id.bytes);
-        uint64_t last = decode_varint(d), base = decode_varint(d), stamp = decode_varint(d);
-        if (d->failed)
-            return false;
-        memcpy(id.bytes, bytes, sizeof id.bytes);
-        if (ledger_producer(l, &id))
-            return false;
-        struct producer *p = producer_new(l, &id, pinned);
-        p->last = last;
-        p->last_base = base;
-        p->stamp = (int64_t)stamp;
-    }
-    return !d->failed;
-}
-
-static bool read_range(struct decoder *d, uint64_t limit, uint64_t *end, uint64_t *first) {
-    uint64_t gap = decode_varint(d), length = decode_varint(d);
-    if (d->failed || gap > limit - *end || length == 0 || length > limit - *end - gap)
-        return false;
-    *first = *end + gap;
-    *end = *first + length;
-    return true;
-}
-
-/* *dying: increases by its messages that have an intent. */
-static bool read_subscription(struct ledger *l, uint8_t version, struct decoder *d, uint64_t *dying) {
-    char name[NAME_BYTES_MAX + 1];
-    uint64_t *counters[5], sum = 0;
-    decode_string(d, name, sizeof name);
-    uint64_t id = decode_varint(d), made = version > 1 ? decode_varint(d) : 0, first_epoch = decode_varint(d),
-             start = decode_varint(d), absent = decode_varint(d);
-    if (d->failed || id == 0 || id >= l->next_subscription || ledger_subscription(l, name) ||
-        start > l->next_offset || ledger_subscription_by_id(l, id))
-        return false;
-    struct subscription *s = subscription_new(l, name, id);
-    counters_of(s, counters);
-    s->made = made;
-    s->first_epoch = first_epoch;
-    s->start = start;
-    s->absent = absent;
-    for (size_t i = 0; i < 5; i++)
-        sum += *counters[i] = decode_varint(d);
-    uint64_t end = 0, first;
-    for (uint64_t n = decode_varint(d); n > 0; n--) {
-        if (!read_range(d, l->next_offset, &end, &first))
-            return false;
-        ranges_add(&s->settled, first, end);
-    }
-    end = 0;
-    for (uint64_t n = decode_varint(d); n > 0; n--) {
-        if (!read_range(d, l->next_offset, &end, &first) || ranges_covered(&s->settled, first, end))
-            return false;
-        struct range_value value;
-        value.a = decode_varint(d);
-        value.b = decode_varint(d);
-        value.c = decode_varint(d);
-        ranges_set(&s->returned, first, end, value);
-        if (value.c && (value.b > DEAD_LETTER_SET_ASIDE || (value.c == UNROUTED && !value.b)))
-            return false;
-        *dying += value.c && value.c != UNROUTED ? end - first : 0;
-    }
-    return !d->failed && ranges_covered(&s->settled, 0, start) == start &&
-           absent <= s->settled.total - start && subscription_settled(s) == sum;
-}
-
-static bool read_direct_intent(struct decoder *d, struct entry_intent *out) {
-    struct entry_dead_letter in = {.subscription = decode_varint(d)};
-    in.offset = decode_varint(d);
-    decode_varint(d); /* its attempts, which the subscription has too */
-    in.reason = decode_u8(d);
-    decode_string(d, in.target, sizeof in.target);
-    in.target_partition = (uint32_t)decode_varint(d);
-    if (d->failed || in.reason < DEAD_LETTER_REJECTED || in.reason > DEAD_LETTER_REASON_MAX)
-        return false;
-    *out = entry_direct_intent(&in);
-    return true;
-}
-
-/* *dying: decreases by its messages. */
-static bool read_dead_letter(struct ledger *l, struct decoder *d, uint64_t *dying) {
-    uint64_t intent = decode_varint(d);
-    struct entry_intent plan;
-    if (intent == 0 || intent > l->applied || intent == UNROUTED ||
-        (l->dead_letters && l->dead_letters->prev->intent >= intent) ||
-        !(format_of(l) > 3 ? entry_decode_intent(d, &plan) : read_direct_intent(d, &plan)))
-        return false;
-    struct subscription *s = ledger_subscription_by_id(l, plan.subscription);
-    dead_letter_add(l, intent, s, &plan);
-    for (size_t i = 0; s && i < plan.count; i++) {
-        struct returned history;
-        returned_run(s, plan.offsets[i], UINT64_MAX, &history);
-        if (history.dead_letter != intent || (!history.reason && !plan.direct_reason))
-            return false;
-    }
-    *dying -= plan.count;
-    return s != NULL;
-}
-
-static bool read_schedule(struct ledger *l, struct decoder *d) {
-    uint64_t index = 0;
-    l->schedule.numbered = decode_varint(d);
-    for (uint64_t n = decode_varint(d); n > 0; n--) {
-        struct scheduled_batch b = {.index = decode_varint(d)};
-        b.chain = decode_varint(d);
-        b.next.time = (int64_t)decode_u64(d);
-        b.next.number = decode_varint(d);
-        b.last.time = (int64_t)decode_u64(d);
-        b.last.number = decode_varint(d);
-        b.count = (uint32_t)decode_varint(d);
-        b.taken = (uint32_t)decode_varint(d);
-        b.bytes = (uint32_t)decode_varint(d);
-        b.generation = decode_u8(d);
-        b.wall_time = b.generation & WALL_TIME_BIT;
-        b.generation &= WALL_TIME_BIT - 1;
-        if (d->failed || b.index <= index || b.index > l->applied || b.taken >= b.count ||
-            b.count > BATCH_MESSAGES_MAX || b.next.time < 0)
-            return false;
-        schedule_add(&l->schedule, &b);
-        index = b.index;
-    }
-    return !d->failed;
-}
-
-static bool read_ids(struct ledger *l, struct decoder *d) {
-    uint64_t stamp = 0;
-    for (uint64_t n = decode_varint(d); n > 0; n--) {
-        struct id_hash hash = {.low = decode_u64(d)};
-        hash.high = decode_u64(d);
-        uint64_t later = decode_varint(d);
-        if (d->failed || l->last_stamp < 0 || later > (uint64_t)l->last_stamp - stamp)
-            return false;
-        stamp += later;
-        ids_add(&l->ids, hash, (int64_t)stamp);
-    }
-    return !d->failed;
-}
-
-static bool read_holders(struct subscription *s, uint8_t version, struct decoder *d) {
-    for (uint64_t n = decode_varint(d); n > 0; n--) {
-        struct entry_holder h = {.holds = true};
-        const uint8_t *bytes = decode_raw(d, sizeof h.consumer.bytes);
-        h.connection = decode_varint(d);
-        h.roles = version > 4 ? decode_u8(d) : 0;
-        if (d->failed)
-            return false;
-        memcpy(h.consumer.bytes, bytes, sizeof h.consumer.bytes);
-        if (!holder_set(s, &h))
-            return false;
-    }
-    return !d->failed;
-}
-
-static bool read_head(struct ledger *l, uint8_t version, struct decoder *d) {
-    if (version < 1 || version > CHECKPOINT_VERSION)
-        return false;
-    l->level = version > 2 ? (uint32_t)decode_varint(d) : LEVEL_FIRST;
-    if (((version > 3 || format_of(l) > 3) && version != format_of(l)) || !settings_decode(d, &l->settings))
-        return false;
-    l->applied = decode_varint(d);
-    l->next_offset = decode_varint(d);
-    l->last_stamp = (int64_t)decode_varint(d);
-    l->release_below = decode_varint(d);
-    l->next_subscription = decode_varint(d);
-    return !d->failed;
-}
-
-static bool read_tail(struct ledger *l, uint8_t version, struct decoder *d) {
-    uint64_t dying = 0;
-    if (!read_producers(l, d, false) || !read_producers(l, d, true))
-        return false;
-    uint64_t count = decode_varint(d);
-    if (count > MAILBOX_SUBSCRIPTIONS_MAX)
-        return false;
-    for (uint64_t n = count; n > 0; n--)
-        if (!read_subscription(l, version, d, &dying))
-            return false;
-    count = decode_varint(d);
-    for (uint64_t n = count; n > 0; n--)
-        if (!read_dead_letter(l, d, &dying))
-            return false;
-    for (size_t i = 0; version > 2 && i < l->subscriptions_count; i++)
-        if (!read_holders(l->subscriptions[i], version, d))
-            return false;
-    return !d->failed && dying == 0 && (version < 4 || (read_schedule(l, d) && read_ids(l, d))) &&
-           (version < 5 || clocks_read(&l->clocks, d)) && (version < 6 || annotated_read(l, d));
-}
-
-static bool read_stage(struct ledger_reader *r, struct decoder *d, size_t most) {
-    struct ledger *l = &r->ledger;
-    uint64_t n = r->left < most ? r->left : most;
-    r->left -= n;
-    if (r->stage == READ_HEAD) {
-        r->version = decode_u8(d);
-        r->stage = READ_BATCHES;
-        bool good = read_head(l, r->version, d);
-        r->left = decode_varint(d);
-        return good;
-    }
-    if (r->stage == READ_BATCHES && n)
-        return read_batches(l, d, n);
-    if (r->stage == READ_BATCHES) {
-        r->stage = READ_COUNTS;
-        r->left = l->batches.count;
-        return l->last_stamp >= 0 && read_tail(l, r->version, d);
-    }
-    if (n) {
-        const struct stored_batch *first = &l->batches.items[r->left];
-        batches_count(l, first->base, batch_end(first + n - 1));
-        return true;
-    }
-    r->stage = READ_DONE;
-    return l->messages == ledger_unsettled(l, 0, l->next_offset); /* every unsettled message is in a batch */
-}
-
-void ledger_read_step(struct ledger_reader *r, struct decoder d, size_t most) {
-    size_t start = d.position;
-    decode_raw(&d, r->bytes);
-    if (r->stage < READ_DONE && !read_stage(r, &d, most)) {
-        ledger_free(&r->ledger);
-        r->stage = READ_MALFORMED;
-    }
-    r->bytes = d.position - start;
-}
-
-bool ledger_read_finish(struct ledger_reader *r, struct ledger *l, struct decoder *d) {
-    while (r->stage < READ_DONE)
-        ledger_read_step(r, *d, SIZE_MAX);
-    decode_raw(d, r->bytes);
-    *l = r->ledger;
-    r->ledger = (struct ledger){0};
-    return r->stage == READ_DONE;
-}
-
-bool ledger_read(struct ledger *l, struct decoder *d) {
-    return ledger_read_finish(&(struct ledger_reader){0}, l, d);
-}
-
-uint32_t mailbox_checkpoint_level(const struct decoder *d) {
-    struct decoder head = *d;
-    uint8_t version = decode_u8(&head);
-    if (version < 3)
-        return LEVEL_FIRST;
-    uint64_t level = decode_varint(&head);
-    return version > CHECKPOINT_VERSION || level > MAILBOX_LEVEL_UNKNOWN ? MAILBOX_LEVEL_UNKNOWN
-                                                                         : (uint32_t)level;
 }

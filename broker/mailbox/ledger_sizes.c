@@ -71,6 +71,8 @@ void sizes_forget(struct batches *all, const struct stored_batch *b) {
     struct sizes *s = &all->sizes;
     struct batch_sizes x = sizes_of(all, b);
     s->known -= x.known;
+    if (x.known)
+        s->items[b - all->items] = (struct batch_sizes){0};
     if (!x.each)
         return;
     free(s->lists[x.value].sizes);

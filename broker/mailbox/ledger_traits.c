@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
+#include "proto/batch_parts.h"
 
 /* The words of the traits below this one. */
 static size_t words_before(const struct batch_extra *x, uint32_t count, unsigned trait) {
@@ -85,14 +86,17 @@ int64_t batch_ttl(const struct batches *all, const struct stored_batch *b, uint6
 
 /* ---- a new batch ---- */
 
+/* older: by so much than the stamp of its batch, if that is merged. */
 static void traits_of(const struct ledger *l, const struct batch_header *h, const struct batch_message *m,
-                      uint32_t out[TRAITS]) {
+                      usec_t older, uint32_t out[TRAITS]) {
     struct batch_attributes a = {0};
     uint32_t highest = l->settings.priorities ? l->settings.priorities - 1 : 0;
     bool keyed = ledger_by_key(l) && m->key.size;
     uint32_t hash = keyed ? (uint32_t)batch_key_hash(m->key.data, m->key.size) : 0;
     if (h->version != BATCH_VERSION)
         attributes_read(m->attributes, &a);
+    if (a.ttl > 0)
+        a.ttl = a.ttl > older ? a.ttl - older : 1;
     out[TRAIT_KEY] = keyed && !hash ? 1 : hash;
     out[TRAIT_PRIORITY] = a.priority < highest ? a.priority : highest;
     out[TRAIT_TTL_LOW] = (uint32_t)a.ttl;
@@ -101,15 +105,18 @@ static void traits_of(const struct ledger *l, const struct batch_header *h, cons
 
 void traits_store(struct ledger *l, const struct stored_batch *b, const struct batch_header *h,
                   const struct body *body) {
-    if (h->version == BATCH_VERSION && !ledger_by_key(l))
+    if (l->settings.stream || (h->version == BATCH_VERSION && !ledger_by_key(l)))
         return;
     struct batch_cursor cursor = batch_messages(body->data, body->size);
+    struct batch_parts parts = batch_parts(body->data, body->size);
     struct batch_message message;
     uint32_t(*values)[TRAITS] = xcalloc(h->count, sizeof *values);
     unsigned present = 0, each = 0;
     for (uint32_t i = 0; i < h->count; i++) {
         CHECK(batch_next(&cursor, &message));
-        traits_of(l, h, &message, values[i]);
+        if (i == parts.part.first + parts.part.count)
+            CHECK(batch_parts_next(&parts));
+        traits_of(l, h, &message, b->stamp - parts.part.stamp, values[i]);
         for (unsigned t = 0; t < TRAITS; t++) {
             present |= (unsigned)(values[i][t] != 0) << t;
             each |= (unsigned)(values[i][t] != values[0][t]) << t;

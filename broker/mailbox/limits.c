@@ -378,6 +378,7 @@ void limits_changed(struct dispatcher *d) {
     for (size_t i = 0; i < d->queues_count; i++)
         d->queues[i]->dirty = true; /* with a longer ttl, expired messages may be valid again */
     weighing_recount(d);
+    merging_restart(d);
 }
 
 void mailbox_lose(struct mailbox *m, uint64_t index, struct mailbox_effects *fx) {
@@ -391,7 +392,7 @@ void mailbox_lose(struct mailbox *m, uint64_t index, struct mailbox_effects *fx)
     if (!b)
         return;
     effect_lost(fx, b->base, batch_end(b));
-    entry_encode_drop(&e, DROP_OVERFLOW, 0, 1);
+    entry_encode_drop(&e, has_level(d, LEVEL_TENANTS) ? DROP_LOST : DROP_OVERFLOW, 0, 1);
     entry_encode_drop_range(&e, 0, b->base, batch_end(b));
     propose(d, (struct proposal){.type = ENTRY_DROP}, encoder_body(&e));
     dispatch_all(d);

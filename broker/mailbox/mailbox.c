@@ -160,8 +160,11 @@ void mailbox_use_level(struct mailbox *m, uint32_t level) {
     if (d && m->usable_level < LEVEL_SAFETY && level >= LEVEL_SAFETY)
         for (size_t i = 0; i < d->queues_count; i++) /* the roles of holders can be recorded now */
             d->work = d->queues[i]->dirty = true;
-    if (level > m->usable_level)
-        m->usable_level = level;
+    if (level <= m->usable_level)
+        return;
+    m->usable_level = level;
+    if (d)
+        merging_wake(d);
 }
 
 void mailbox_doubt_log(struct mailbox *m, bool doubts) {
@@ -217,6 +220,11 @@ void mailbox_effects_free(struct mailbox_effects *fx) {
 
 /* ---- batches ---- */
 
+static int ascending(const void *a, const void *b) {
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return x < y ? -1 : x > y;
+}
+
 uint64_t *mailbox_live(const struct mailbox *m, size_t *count) {
     const struct batches *all = &m->ledger.batches;
     const struct schedule *schedule = &m->ledger.schedule;
@@ -233,26 +241,9 @@ uint64_t *mailbox_live(const struct mailbox *m, size_t *count) {
             s = schedule_from(schedule, s->index + 1);
         }
     }
+    if (all->merged.total)
+        qsort(out, *count, sizeof *out, ascending);
     return out;
-}
-
-/* Position of the first batch, dead or not, with this log index or a higher one. */
-static size_t position_from(const struct batches *b, uint64_t index) {
-    size_t low = 0, high = b->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (batches_item(b, middle)->index < index)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
-}
-
-const struct stored_batch *batches_by_index(const struct batches *b, uint64_t index) {
-    size_t at = position_from(b, index);
-    const struct stored_batch *found = at < b->count ? batches_item(b, at) : NULL;
-    return found && found->index == index && !found->dead ? found : NULL;
 }
 
 bool mailbox_batch_live(const struct mailbox *m, uint64_t index) {
@@ -260,27 +251,37 @@ bool mailbox_batch_live(const struct mailbox *m, uint64_t index) {
 }
 
 uint64_t mailbox_live_from(const struct mailbox *m, uint64_t index) {
-    const struct batches *b = &m->ledger.batches;
-    size_t at = position_from(b, index);
-    const struct stored_batch *found = at < b->count ? batches_from(b, batches_item(b, at)->base) : NULL;
+    const struct stored_batch *found = batches_from_index(&m->ledger.batches, index);
     const struct scheduled_batch *s = schedule_from(&m->ledger.schedule, index);
     return found && (!s || found->index < s->index) ? found->index : s ? s->index : 0;
 }
 
 uint64_t mailbox_batch_index(const struct mailbox *m, uint64_t offset) {
     const struct stored_batch *b = batches_at(&m->ledger.batches, offset);
-    return b ? b->index : 0;
+    return b ? batch_place(&m->ledger.batches, b) : 0;
+}
+
+void mailbox_follow_merge(const struct mailbox *m, struct mailbox_effect *e) {
+    const struct batches *all = &m->ledger.batches;
+    const struct stored_batch *b = all->merged.total ? batches_at(all, e->deliver.first_offset) : NULL;
+    if (!b || e->deliver.body)
+        return;
+    e->deliver.batch_index = b->index;
+    e->deliver.batch_bytes = b->bytes;
+    e->deliver.base_offset = b->base;
 }
 
 struct mailbox_seek mailbox_seek(const struct mailbox *m, int64_t stamp) {
     const struct stored_batch *b = batch_since(&m->ledger.batches, stamp);
-    return (struct mailbox_seek){.offset = b ? b->base : m->ledger.next_offset};
+    return (struct mailbox_seek){.offset = b ? b->base : m->ledger.next_offset,
+                                 .index = b && b->merged ? b->index : 0};
 }
 
 static size_t dispatcher_memory(const struct dispatcher *d) {
     size_t sum = scheduler_memory(d) + expiry_memory(d) + d->letters.fetched_bytes + lanes_memory(d) +
                  HASH_COUNT(d->publishers) * (sizeof(struct publisher) + ALLOCATION_BYTES);
     size_t leases = d->timers.count;
+    sum += ranges_memory(&d->merging.due);
     for (size_t i = 0; i < d->queues_count; i++) {
         const struct queue *q = d->queues[i];
         leases += q->delayed.count;
@@ -296,7 +297,7 @@ size_t mailbox_memory(const struct mailbox *m) {
     size_t used = b->head + b->gap_size + b->count;
     size_t sum = used * (sizeof *b->items + (b->extras ? sizeof *b->extras : 0)) +
                  (b->sizes.items ? used * sizeof *b->sizes.items : 0) + b->traits_bytes + l->annotated_bytes +
-                 l->schedule.count * sizeof *l->schedule.items +
+                 l->schedule.count * sizeof *l->schedule.items + ranges_memory(&b->merged) +
                  l->ids.capacity * (sizeof *l->ids.items + sizeof *l->ids.buckets) +
                  HASH_COUNT(l->producers) * (sizeof *l->producers + ALLOCATION_BYTES) +
                  HASH_COUNT(l->dead_letters_by_intent) * sizeof *l->dead_letters;
@@ -312,8 +313,8 @@ size_t mailbox_work_bytes(const struct mailbox *m) {
     const struct dispatcher *d = m->dispatcher;
     if (!d)
         return 0;
-    return scheduler_reading_bytes(d) + d->moving_bytes + d->letters.reading_bytes + d->letters.fetched_bytes +
-           d->letters.packed_bytes + d->weighing.bytes;
+    return scheduler_reading_bytes(d) + d->moving_bytes + d->letters.reading_bytes +
+           d->letters.fetched_bytes + d->letters.packed_bytes + d->weighing.bytes + d->merging.bytes;
 }
 
 uint64_t mailbox_next_offset(const struct mailbox *m) {

@@ -323,8 +323,11 @@ uint64_t *mailbox_live(const struct mailbox *m, size_t *count);
 bool mailbox_batch_live(const struct mailbox *m, uint64_t index);
 /* The first live batch from this index on; 0: none. */
 uint64_t mailbox_live_from(const struct mailbox *m, uint64_t index);
-/* Log index of the batch with this offset; 0: deleted, or not written yet. */
+/* Log index of the batch with this offset, or of its first source if it is merged; 0: deleted, or not written
+ * yet. */
 uint64_t mailbox_batch_index(const struct mailbox *m, uint64_t offset);
+/* Updates a DELIVER effect without a body, if its batch has been merged meanwhile. */
+void mailbox_follow_merge(const struct mailbox *m, struct mailbox_effect *deliver);
 struct mailbox_seek {
     uint64_t offset;
     uint64_t index; /* not 0: read this merged batch, and add batch_position_since to the offset */
@@ -484,7 +487,8 @@ void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, en
 
 /* Subscriptions and settings come from the metadata; the leader writes them to the log. Idempotent.
  * made: identifies the subscription among those with the same name. A higher number replaces the existing
- * one, unless that has 0 (unknown). False: no room until the deletion of another one is committed. */
+ * one, unless that has 0 (unknown). False: call again; a deletion has yet to be committed, or a batch to be
+ * read. */
 enum subscription_from { FROM_NEW, FROM_FIRST, FROM_OFFSET, FROM_TIME };
 bool mailbox_subscribe(struct mailbox *m, const char *subscription, enum subscription_from from,
                        uint64_t value, uint64_t made, struct mailbox_effects *fx);

@@ -75,7 +75,8 @@ void partial_written(struct process *p, struct partition *at, const struct entry
     if (e->type != ENTRY_BATCH || !replica_leading(at->replica) || !peers_memory_full(at->user))
         return;
     batch_read_header(e->body->data, &h);
-    if (h.count && !(h.flags & (BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_MOVED)))
+    if (h.count && h.version != BATCH_VERSION_MERGED &&
+        !(h.flags & (BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_MOVED)))
         sim_violation(p->sim, "bounded", "p%d: %s accepts a batch although a replica has no memory",
                       (int)at->id, p->name);
 }

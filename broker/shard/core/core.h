@@ -447,8 +447,6 @@ struct body *deliver_body(struct hosted_partition *h, uint64_t index);
 void dead_letters_gateway_down(struct hosted_partition *h, uint64_t gateway);
 shard_handler_call on_forward_reply;
 void dead_letters_forward(struct hosted_partition *h, const struct mailbox_effect *e);
-/* No broker vouches for the headers that say where the messages of this batch died. */
-bool origin_unverified(const struct body *batch);
 void dead_letters_forget(struct hosted_partition *h);
 
 /* ---- price.c ---- */

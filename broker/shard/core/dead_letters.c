@@ -82,12 +82,6 @@ void on_forward_reply(struct shard_link *l, struct hosted_partition *none, const
         finish(l->shard, f, m->code);
 }
 
-bool origin_unverified(const struct body *batch) {
-    struct batch_header h;
-    batch_read_header(batch->data, &h);
-    return !(h.flags & BATCH_FLAG_ORIGIN);
-}
-
 /* The mailbox sends them again after a back-off. */
 void dead_letters_gateway_down(struct hosted_partition *h, uint64_t gateway) {
     struct forward *f, *next;

@@ -14,6 +14,7 @@
 #include "base/counters.h"
 #include "base/crc.h"
 #include "base/xalloc.h"
+#include "proto/batch_parts.h"
 #include "shard/core/core.h"
 
 enum { READ_AHEAD_RUNS = 128, READ_AHEAD_BYTES = 2 << 20 };
@@ -48,37 +49,73 @@ static void cache_read(struct hosted_partition *h, uint64_t index, struct body *
     s->reads_bytes += body->size;
 }
 
-static void send_run(struct hosted_partition *h, const struct mailbox_effect *e, struct body *batch) {
-    struct shard_link *l = gateways_find(h->shard, e->deliver.gateway);
+/* Takes the run. */
+static void send_frame(struct hosted_partition *h, struct shard_link *l, const struct mailbox_effect *e,
+                       const struct batch_part *part, struct body *run, const struct encoder *parts) {
     Mr__Delivery d = MR__DELIVERY__INIT;
     Mr__ShardDelivery m = MR__SHARD_DELIVERY__INIT;
-    size_t offset, bytes;
-    if (!l)
-        return; /* mailbox_gateway_lost() handles this delivery */
-    CHECK(batch_slice(batch->data, batch->size, (uint32_t)(e->deliver.first_offset - e->deliver.base_offset),
-                      e->deliver.count, &offset, &bytes));
-    struct body *run = mailbox_annotated(h->partition->mailbox, e, body_slice(batch, offset, bytes));
+    run = mailbox_annotated(h->partition->mailbox, e, run);
     m.partition = h->id;
     m.consumer_id = CONSUMER_BYTES(&e->deliver.consumer);
     m.subscription = (char *)(uintptr_t)e->deliver.subscription;
     m.delivery = &d;
     d.partition = h->number;
-    d.first_offset = e->deliver.first_offset;
-    d.count = e->deliver.count;
+    d.first_offset = e->deliver.base_offset + part->first;
+    d.count = part->count;
     d.epoch = e->deliver.epoch;
     d.delivery_number = e->deliver.delivery_number;
     d.attempt = e->deliver.attempt;
     d.unseen = d.delivery_number && !e->deliver.redelivered;
-    d.stamp = mailbox_wall_time(h->partition->mailbox, e->deliver.stamp);
-    d.unverified = origin_unverified(batch);
+    d.stamp = mailbox_wall_time(h->partition->mailbox, part->stamp);
+    d.unverified = part->unverified;
+    d.parts = (ProtobufCBinaryData){parts->size, parts->data};
     d.crc = crc32c(0, run->data, run->size);
     frame_send_shard_delivery(shard_out(l), &m, &run, 1);
     body_drop(run);
     if (e->deliver.attempt > 1)
-        counters_add(COUNTER_redelivered_messages, e->deliver.count);
+        counters_add(COUNTER_redelivered_messages, d.count);
     else
-        counters_time(HISTOGRAM_delivery_seconds, h->shard->calls->wall(h->shard->host) - d.stamp,
-                      e->deliver.count);
+        counters_time(HISTOGRAM_delivery_seconds, h->shard->calls->wall(h->shard->host) - d.stamp, d.count);
+}
+
+/* The next part of the batch, cut to the messages of the run. */
+static bool next_part(struct batch_parts *all, const struct mailbox_effect *e, struct batch_part *out) {
+    uint32_t first = (uint32_t)(e->deliver.first_offset - e->deliver.base_offset),
+             end = first + e->deliver.count;
+    while (batch_parts_next(all) && all->part.first < end) {
+        uint32_t stop = all->part.first + all->part.count;
+        if (stop <= first)
+            continue;
+        *out = all->part;
+        out->first = out->first > first ? out->first : first;
+        out->count = (stop < end ? stop : end) - out->first;
+        return true;
+    }
+    return false;
+}
+
+/* A frame has one time for all its messages, unless it is for a reader. */
+static void send_run(struct hosted_partition *h, const struct mailbox_effect *e, struct body *batch) {
+    struct shard_link *l = gateways_find(h->shard, e->deliver.gateway);
+    struct batch_parts all = batch_parts(batch->data, batch->size);
+    struct batch_cursor messages = batch_messages(batch->data, batch->size);
+    if (!l)
+        return; /* mailbox_gateway_lost() handles this delivery */
+    CHECK(batch_skip(&messages, (uint32_t)(e->deliver.first_offset - e->deliver.base_offset)));
+    for (struct batch_part part, later; next_part(&all, e, &part);) {
+        struct encoder list = {0};
+        if (e->deliver.to_reader && part.count < e->deliver.count) {
+            batch_part_encode(&list, &part, part.stamp);
+            for (int64_t stamp = part.stamp; next_part(&all, e, &later); stamp = later.stamp)
+                batch_part_encode(&list, &later, stamp);
+            part.count = e->deliver.count;
+        }
+        const uint8_t *start = messages.at;
+        CHECK(batch_skip(&messages, part.count));
+        send_frame(h, l, e, &part,
+                   body_slice(batch, (size_t)(start - batch->data), (size_t)(messages.at - start)), &list);
+        encoder_free(&list);
+    }
 }
 
 static struct body *body_of(struct hosted_partition *h, const struct mailbox_effect *e) {
@@ -121,8 +158,10 @@ static void read_runs(struct hosted_partition *h) {
     uint64_t indexes[READ_AHEAD_RUNS];
     size_t count = 0, bytes = 0;
     for (size_t i = 0; i < h->runs_count && i < READ_AHEAD_RUNS && bytes < READ_AHEAD_BYTES; i++) {
-        const struct mailbox_effect *e = unread_run(h, i);
+        struct mailbox_effect *e = unread_run(h, i);
         size_t k = 0;
+        if (e)
+            mailbox_follow_merge(h->partition->mailbox, e);
         while (e && k < count && indexes[k] != e->deliver.batch_index)
             k++;
         if (!e || k < count || body_of(h, e))
@@ -165,6 +204,7 @@ void deliver_waiting(struct hosted_partition *h) {
         }
         if (mailbox_delivery_waits(h->partition->mailbox, &w->effect))
             return;
+        mailbox_follow_merge(h->partition->mailbox, &w->effect);
         struct body *batch = body_of(h, &w->effect);
         if (!batch) {
             if (!h->reading)
@@ -271,7 +311,10 @@ static void on_read(struct rlog_read *job, usec_t now) {
     } else {
         /* Drop the runs of this batch. If it is needed but cannot be read, their leases expire, and
          * another replica delivers the messages, because this one is marked as damaged. */
-        while (h->runs_count > 0 && unread_run(h, 0) && unread_run(h, 0)->deliver.batch_index == index) {
+        while (h->runs_count > 0 && unread_run(h, 0)) {
+            mailbox_follow_merge(p->mailbox, unread_run(h, 0));
+            if (unread_run(h, 0)->deliver.batch_index != index)
+                break;
             if (!needed)
                 return_credit(h, &h->runs[h->runs_head]);
             pop_run(h);

@@ -16,6 +16,7 @@
 
 #include "base/body.h"
 #include "base/xalloc.h"
+#include "proto/batch_parts.h"
 #include "shard/core/core.h"
 
 enum {
@@ -157,9 +158,12 @@ static void collect(const struct hosted_partition *hosted, struct peek *p, const
     struct batch_message m;
     uint64_t end = p->run.first - p->run.base + p->run.count;
     batch_read_header(batch->data, &h);
-    p->run.stamp = h.stamp;
-    p->unverified = origin_unverified(batch);
+    struct batch_parts parts = batch_parts(batch->data, batch->size);
     for (uint32_t i = 0; i < end && batch_next(&cursor, &m); i++) {
+        if (i == parts.part.first + parts.part.count)
+            batch_parts_next(&parts);
+        p->run.stamp = parts.part.stamp;
+        p->unverified = parts.part.unverified;
         struct due at = p->what.scheduled ? message_due(&h, i, &m) : (struct due){0, p->run.base + i};
         at.time += p->run.to_wall;
         if (!due_before(at, p->from))
@@ -243,7 +247,12 @@ static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct bo
     struct hosted_partition *h = wanted->index ? shard_leader(shard, p->partition) : NULL;
     if (h && batch)
         collect(h, p, batch);
-    if (h && !batch && p->what.backup) /* a checkpoint could not wait any longer */
+    bool merged = h && !batch && !p->what.scheduled &&
+                  !mailbox_batch_live(h->partition->mailbox, wanted->index) &&
+                  mailbox_batch_index(h->partition->mailbox, p->run.first);
+    if (merged)
+        p->run.first -= p->run.count;             /* the next run is this one again */
+    if (h && !batch && !merged && p->what.backup) /* a checkpoint could not wait any longer */
         reply(shard, p, ERR_TOO_LARGE);
     else if (h && (batch || !mailbox_batch_live(h->partition->mailbox, wanted->index)))
         proceed(h, p);
