@@ -196,7 +196,8 @@ enum {
     MR_NOTICE_DISCONNECTED = 2,   /* or cannot connect; the library keeps trying */
     MR_NOTICE_CONSUMER_ENDED = 3, /* or a temporary mailbox, unless closed or stopped */
     MR_NOTICE_PUBLISH_FAILED = 4, /* a message that has no callback */
-    MR_NOTICE_SETTLE_TOO_LATE = 5 /* a message's lease had ended */
+    MR_NOTICE_SETTLE_TOO_LATE = 5, /* a message's lease had ended */
+    MR_NOTICE_READER_OVERTAKEN = 6 /* messages were removed before a reader got them */
 };
 
 /* A completion callback for what no call reports. detail is never NULL; its text names the
@@ -475,6 +476,10 @@ typedef struct mr_consumer_options {
 } mr_consumer_options;
 
 /* Join a subscription as a consumer. Waits until the cluster has accepted it.
+ * With MR_CONSUMER_READER, read a stream or another durable mailbox with retention instead. A reader gets
+ * each message from its start on once, in the order of its partition, also through failures. Nothing is
+ * delivered again, however it is settled. Offsets may have gaps. MR_FROM_OFFSET needs one partition, and
+ * waits for a future offset. MR_FROM_LAST starts with the messages that were stored last.
  *   MR_ENOTFOUND   mailbox or subscription not found
  *   MR_ETIMEOUT    timed out; there is no consumer
  *   MR_EDENIED     not allowed */
@@ -546,7 +551,7 @@ MR_API int mr_consumer_fetch_async(mr_consumer *consumer, uint32_t most, int64_t
                                    mr_fetched fetched, void *ctx, mr_error *error);
 
 /* Make the consumer MR_CONSUMER_PASSIVE. You can still settle the messages that you have;
- * those that wait inside the library are released. */
+ * those that wait inside the library are released, except by a reader. */
 MR_API void mr_consumer_cancel(mr_consumer *consumer);
 
 /* The fields of a message. Pointers are valid until mr_message_free. `size` may be NULL. */
@@ -1193,6 +1198,11 @@ MR_API int mr_restore_continue(mr_restore *restore, uint32_t partition, uint64_t
  * that too. MR_EDENIED: only administrators may restore. MR_EVERSION until all nodes run release 0.3. */
 MR_API int mr_restore_add(mr_restore *restore, uint32_t partition, const mr_publication *message,
                           const char *const *settled, size_t settled_count, mr_error *error);
+
+/* For a stream: give the next message that is added this offset and time. If none follows, the stream
+ * continues at this offset. Offsets must rise, and times must not fall. The restore fails with MR_EEXISTS
+ * if the stream has had other messages. */
+MR_API int mr_restore_place(mr_restore *restore, uint64_t offset, int64_t time_us, mr_error *error);
 
 /* Wait until all added messages are stored, and free the restore. `known` may be NULL; it gets
  * about how many of them an earlier attempt had stored. */

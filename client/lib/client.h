@@ -473,6 +473,7 @@ void notice_connected(mr_client *c);
 void notice_disconnected(mr_client *c, int code);
 void notice_consumer_ended(const mr_consumer *k);
 void notice_too_late(const struct settlement *item);
+void notice_overtaken(const struct run *r, uint64_t skipped);
 /* These two call the program: on the client's thread, without the lock. */
 void notice_publish_failed(mr_client *c, const char *target, const mr_error *error);
 void notice_run(mr_client *c, int kind, const mr_error *detail);

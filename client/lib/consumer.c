@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
+#include "client/lib/reader.h"
 #include "model/settings.h"
 
 #define CONSUMER_PAUSE_MIN_USEC (10 * USEC_MS)
@@ -35,6 +36,7 @@ void consumer_drop(mr_consumer *k) {
     free(k->name);
     free(k->host);
     free(k->resolved);
+    free(k->reader);
     free(k);
     client_drop(c);
 }
@@ -168,8 +170,9 @@ static void subscribe(mr_consumer *k) {
     mr_client *c = k->client;
     Mr__Subscribe m = MR__SUBSCRIBE__INIT;
     struct queue_names names;
-    if (session_is_older(c) && k->flags & MR_CONSUMER_EXCLUSIVE) {
-        err_set(&k->refusal, ERR_VERSION, TEXT_UPGRADE, "exclusive consumers");
+    if (k->reader ? link_level(c->session->link) < LEVEL_TENANTS /* such a gateway ignores `starts` */
+                  : session_is_older(c) && k->flags & MR_CONSUMER_EXCLUSIVE) {
+        err_set(&k->refusal, ERR_VERSION, TEXT_UPGRADE, k->reader ? "readers" : "exclusive consumers");
         consumer_end(k, MR_EVERSION, k->refusal.text);
         return;
     }
@@ -198,7 +201,9 @@ static void subscribe(mr_consumer *k) {
     m.client = k->name;
     m.held = runs_held(k, &m.n_held);
     m.connection = ++k->connection;
+    m.starts = k->reader ? reader_starts(k->reader, &m.n_starts) : NULL;
     frame_send_subscribe(c->session->link, &m, NULL, 0);
+    free(m.starts);
     free(m.held);
 }
 
@@ -320,6 +325,11 @@ void on_subscribed(struct session *s, const Mr__Subscribed *m) {
         leases_set_timeout(k, m->ack_timeout_us);
     if (!k || k->state != CONSUMER_SUBSCRIBING || k->request != m->request)
         return;
+    const char *wrong = k->reader ? reader_subscribed(k, m) : NULL;
+    if (wrong) {
+        session_refuse(s, "SUBSCRIBED of a reader: %s", wrong);
+        return;
+    }
     set_state(k, CONSUMER_READY);
     if (!k->opened && m->shown_id.len == sizeof k->shown_id) {
         memcpy(k->shown_id, m->shown_id.data, sizeof k->shown_id);
@@ -331,7 +341,7 @@ void on_subscribed(struct session *s, const Mr__Subscribed *m) {
         k->resolved = xstrdup(m->mailbox);
     opening_done(k, NULL);
     leases_set_timeout(k, m->ack_timeout_us);
-    k->any_order = m->any_order;
+    k->any_order = m->any_order && !k->reader;
     k->of_stream = m->stream;
     k->backoff = 0;
     leases_resume(k);
@@ -389,7 +399,8 @@ mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_o
     k->subscription = xstrdup(o->subscription ? o->subscription : "default");
     k->name = xstrdup(o->name ? o->name : c->name);
     k->host = xstrdup(o->host ? o->host : "");
-    k->flags = o->flags & ~(unsigned)MR_CONSUMER_FREE_NACKS;
+    k->flags = o->flags & ~(unsigned)(MR_CONSUMER_FREE_NACKS | MR_CONSUMER_READER);
+    k->reader = reader_new(o);
     k->free_nacks = o->flags & MR_CONSUMER_FREE_NACKS;
     k->priority = o->priority;
     k->buffer_bytes = o->buffer_bytes;
@@ -441,12 +452,14 @@ int consumer_wait_open(mr_consumer *k, usec_t deadline, mr_error *error) {
 /* Checks everything and creates the consumer. If it returns MR_OK, the client is locked. */
 static int consumer_begin(mr_client *c, const char *mailbox, const mr_consumer_options *options,
                           int64_t timeout_ms, usec_t *deadline, mr_consumer **consumer, mr_error *error) {
+    unsigned known = MR_CONSUMER_EXCLUSIVE | MR_CONSUMER_PASSIVE | MR_CONSUMER_FREE_NACKS | MR_CONSUMER_READER;
     mr_consumer_options o;
     uint8_t id[16];
     int code = options_copy(&o, sizeof o, options, "options", error);
     if (code == MR_OK)
-        code = flags_check(o.flags, MR_CONSUMER_EXCLUSIVE | MR_CONSUMER_PASSIVE | MR_CONSUMER_FREE_NACKS,
-                           "options.flags", error);
+        code = flags_check(o.flags, known, "options.flags", error);
+    if (code == MR_OK)
+        code = reader_options_check(&o, error);
     if (code == MR_OK)
         code = address_check(mailbox, error);
     if (code == MR_OK && o.subscription)

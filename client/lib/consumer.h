@@ -48,6 +48,7 @@ struct run {                             /* one DELIVERY; lives until each messa
     bool outdated; /* from before the promotion of a site: the cluster hears nothing about it */
     uint64_t first_offset, epoch;
     int64_t stamp;
+    int64_t *stamps; /* of each message; NULL: all have `stamp` */
     bool unverified; /* as in mr_peeked */
     usec_t received;
     uint32_t next_index; /* first message that was not handed out */
@@ -115,6 +116,7 @@ struct mr_consumer {
     char *resolved;      /* the mailbox's name, if `mailbox` is an address */
     uint64_t mailbox_id; /* 0: not subscribed yet */
     enum { ROLE_PROGRAM, ROLE_OWNER, ROLE_REPLIES } role;
+    struct reader *reader; /* NULL: it consumes from a subscription */
     bool has_owner;
     uint8_t owner[16];
     unsigned flags; /* MR_CONSUMER_* */

@@ -11,6 +11,7 @@
 #include "base/crc.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
+#include "client/lib/reader.h"
 #include "model/settings.h"
 
 static atomic_size_t all_queued_bytes;
@@ -62,6 +63,7 @@ void run_free(struct run *r) {
             free(r->messages[i].details);
     body_drop(r->body);
     consumer_drop(r->consumer);
+    free(r->stamps);
     free(r);
 }
 
@@ -73,7 +75,7 @@ static const char *delivery_error(const mr_consumer *k, const Mr__Delivery *m, c
         return "more than the credit allows";
     if (m->crc != crc32c(0, body->data, body->size))
         return "wrong checksum";
-    return NULL;
+    return k->reader ? reader_delivery_error(k->reader, m) : NULL;
 }
 
 void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
@@ -92,6 +94,8 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
                        body->size);
         return;
     }
+    if (k->reader)
+        reader_advance(r, m);
     leases_set_timeout(k, m->ack_timeout_us);
     lease_delivered(r);
     DL_APPEND(k->runs, r);
@@ -164,6 +168,8 @@ static void run_release_from(mr_consumer *k, struct run *r, uint32_t first) {
 
 void runs_release(mr_consumer *k, uint32_t keep) {
     struct run *r, *next;
+    if (k->reader && !k->stopped) /* the messages would not come again */
+        return;
     DL_FOREACH_SAFE2(k->queue, r, next, queue_next) {
         uint32_t waiting = r->end - r->next_index, stay = waiting < keep ? waiting : keep;
         keep -= stay;
@@ -328,7 +334,7 @@ int mr_message_redelivered(const mr_message *m) {
 }
 
 int64_t mr_message_time_us(const mr_message *m) {
-    return m->run->stamp;
+    return m->run->stamps ? m->run->stamps[m->index] : m->run->stamp;
 }
 
 size_t mr_message_headers(const mr_message *m) {

@@ -71,6 +71,8 @@ usec_t lease_asked(mr_message *m, usec_t length) {
 void lease_answered(const struct settlement *item, int result) {
     struct lease *l = &item->run->messages[item->first].lease;
     mr_consumer *k = item->run->consumer;
+    if (k->reader)
+        return;
     if (result != MR_SETTLE_DONE)
         l->until = 0;
     else if (item->renewal && !l->outlasts) /* the timeout may have been lowered meanwhile */
@@ -93,7 +95,7 @@ void leases_resume(mr_consumer *k) {
 
 /* A new leader grants only the new timeout, whatever its predecessor has granted. */
 void leases_set_timeout(mr_consumer *k, usec_t timeout) {
-    if (timeout <= 0)
+    if (timeout <= 0 || k->reader)
         return;
     bool shorter = timeout < k->lease;
     k->lease = timeout;

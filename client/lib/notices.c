@@ -7,7 +7,7 @@
 #include "client/lib/client.h"
 
 /* Late settlements beyond this many in one turn are only counted. The other kinds are bounded by their
- * causes: one for each session or consumer. */
+ * causes: one for each session, consumer or delivery. */
 enum { NOTICES_QUEUED_MAX = 1024 };
 
 void notice_run(mr_client *c, int kind, const mr_error *detail) {
@@ -49,6 +49,8 @@ void notice_consumer_ended(const mr_consumer *k) {
         return;
     if (k->role == ROLE_OWNER)
         error_set(&detail, k->end.code, "temporary mailbox '%s': %s", k->mailbox, k->end.text);
+    else if (k->reader)
+        error_set(&detail, k->end.code, "reader of mailbox '%s': %s", k->mailbox, k->end.text);
     else
         error_set(&detail, k->end.code, "mailbox '%s', subscription '%s': %s", k->mailbox, k->subscription,
                   k->end.text);
@@ -68,6 +70,15 @@ void notice_too_late(const struct settlement *item) {
                   err_text(ERR_TOO_LATE));
         notice_push(c, MR_NOTICE_SETTLE_TOO_LATE, &detail);
     }
+}
+
+void notice_overtaken(const struct run *r, uint64_t skipped) {
+    mr_error detail;
+    error_set(&detail, MR_ETOOLATE,
+              "mailbox '%s', partition %" PRIu32 ": the messages at offsets %" PRIu64 " to %" PRIu64
+              " were removed before they were read",
+              r->consumer->mailbox, r->partition, r->first_offset - skipped, r->first_offset - 1);
+    notice_push(r->consumer->client, MR_NOTICE_READER_OVERTAKEN, &detail);
 }
 
 void notice_publish_failed(mr_client *c, const char *target, const mr_error *error) {

@@ -71,6 +71,8 @@ static void follow_promotion(mr_client *c) {
         sender_start_anew(m);
     }
     for (mr_consumer *k = c->consumers; k; k = k->hh.next) {
+        if (k->reader) /* its positions hold in both sites, but only for the same mailbox */
+            continue;
         k->mailbox_id = 0; /* a lost mailbox may have been declared again */
         runs_outdate(k);
     }
