@@ -17,9 +17,10 @@
 #include "base/crc.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+#include "gateway/readers.h"
+#include "testing/mutation.h"
 
 /* In an Attach, so that it fits into a frame: an encoded Mr__Held has at most 48 bytes. The leader delivers
  * the other messages again. */
@@ -106,6 +107,9 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     m.connection = c->connection;
     m.total_credit = c->credit;
     m.epoch = p->epoch;
+    Mr__ReaderStart start;
+    if (c->starts)
+        reader_fill_attach(c, p->number, &m, &start);
     if (frame_send_attach(l->link, &m, NULL, 0) == ERR_OK)
         consumer_attaching(&g->consumers, c, p->number, p->epoch);
     forward_choice(c, p, l);
@@ -151,14 +155,21 @@ static void send_subscribed(struct gateway *g, struct consumer *c, const struct 
                             uint64_t request) {
     const struct session *s = sessions_find(g, c->session);
     c->ack_timeout = box->settings.ack_timeout;
+    Mr__Subscribed *m =
+        NEW(subscribed, .request = request, .consumer = c->handle, .mailbox_id = box->id,
+            .mailbox = (char *)(uintptr_t)box->name, .partitions = (uint32_t)box->partition_count,
+            .ack_timeout_us = c->ack_timeout, .any_order = c->any_order, .shown_id = id_bytes(c->key.id),
+            .stream = box->settings.stream);
+    if (c->starts)
+        reader_fill_subscribed(c, m);
     if (s)
-        SEND(s->link, subscribed, .request = request, .consumer = c->handle, .mailbox_id = box->id,
-             .mailbox = (char *)(uintptr_t)box->name, .partitions = (uint32_t)box->partition_count,
-             .ack_timeout_us = c->ack_timeout, .any_order = c->any_order, .shown_id = id_bytes(c->key.id),
-             .stream = box->settings.stream);
+        frame_send_subscribed(s->link, m, NULL, 0);
+    free(m->positions);
 }
 
 static void answer_subscribe(struct gateway *g, struct consumer *c, const struct map_mailbox *box) {
+    if (c->unresolved)
+        return;
     if (c->answer_at)
         send_subscribed(g, c, box, c->unanswered);
     c->answer_at = 0;
@@ -174,13 +185,15 @@ void on_attach_reply(void *ctx, struct link *link, const void *header, struct bo
     struct consumer *c = find_named(l, p, &m->consumer_id, m->subscription);
     if (!c || (m->connection && m->connection != c->connection))
         return;
-    if (m->code == ERR_OK) {
+    if (m->code == ERR_OK && (!c->starts || position_started(c, p->number, m->position, m->epoch))) {
         consumer_attached(&g->consumers, c, p->number);
-        if (p->number == 0) {
+        if (p->number == 0 || c->starts) {
             c->newcomer = false;
             answer_subscribe(g, c, p->mailbox);
         }
         fetch_continue(g, c);
+    } else if (m->code == ERR_BUSY && c->unresolved) {
+        end_consumer(g, c, true, ERR_BUSY, "the mailbox has too many readers");
     } else if (m->code == ERR_DENIED || (m->code == ERR_IN_USE && p->number == 0)) {
         end_consumer(g, c, true, (enum err)m->code, m->text[0] ? m->text : err_text((int)m->code));
     } else {
@@ -303,7 +316,7 @@ static void end_group(struct gateway *g, struct group *group, enum err code, con
  * ignore it. */
 static void announce_ack_timeout(struct gateway *g, const struct group *group, const struct map_mailbox *box) {
     for (struct consumer *c = group->consumers; c; c = c->next)
-        if (!c->answer_at && c->ack_timeout != box->settings.ack_timeout)
+        if (!c->answer_at && !c->starts && c->ack_timeout != box->settings.ack_timeout)
             send_subscribed(g, c, box, 0);
 }
 
@@ -311,7 +324,10 @@ void consume_check_subscriptions(struct gateway *g, const struct map_mailbox *bo
     struct group *group = consumers_groups(&g->consumers, box->id);
     while (group) {
         struct group *next = group->next_of_mailbox;
-        if (!map_has_subscription(box, group->subscription))
+        bool readers = is_readers_group(group->subscription);
+        if (readers && !settings_retain(&box->settings))
+            end_group(g, group, map_lacks(&g->map), "the mailbox no longer retains messages");
+        else if (!readers && !map_has_subscription(box, group->subscription))
             end_group(g, group, map_lacks(&g->map), "the subscription was deleted");
         else
             announce_ack_timeout(g, group, box);
@@ -323,8 +339,9 @@ void consume_check_subscriptions(struct gateway *g, const struct map_mailbox *bo
 
 /* The consumer that keeps a temporary mailbox alive has the owner's id, and takes no message. */
 static bool is_owner(const Mr__Subscribe *m) {
-    return m->owner.len == CONSUMER_ID_BYTES && memcmp(m->owner.data, m->consumer_id.data, m->owner.len) == 0 &&
-           !m->credit && !m->n_held;
+    return m->owner.len == CONSUMER_ID_BYTES &&
+           memcmp(m->owner.data, m->consumer_id.data, m->owner.len) == 0 && !m->credit && !m->n_held &&
+           !m->n_starts;
 }
 
 static void subscribe(struct session *s, const Mr__Subscribe *m, const struct map_mailbox *box,
@@ -373,13 +390,15 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->newcomer = !m->mailbox_id;
     c->partial = m->n_held >= SUBSCRIBE_RANGES_MAX;
     consumer_bytes_until(&g->consumers, c, m->bytes_until);
-    c->any_order = box->settings.dispatch != DISPATCH_EXCLUSIVE && box->settings.dispatch != DISPATCH_KEY;
+    reader_set_starts(c, m);
+    c->any_order =
+        !c->starts && box->settings.dispatch != DISPATCH_EXCLUSIVE && box->settings.dispatch != DISPATCH_KEY;
     c->group->by_load = box->settings.dispatch == DISPATCH_LEAST_LOADED;
     c->eager = box->partition_count == 1;
     c->unanswered = m->request;
     c->answer_at = loop_now(g->loop) + SUBSCRIBE_WAIT_US;
     /* "The consumer that came first is the active one": none overtakes another on its way to the leader. */
-    bool in_line = box->settings.dispatch == DISPATCH_EXCLUSIVE;
+    bool in_line = !c->starts && box->settings.dispatch == DISPATCH_EXCLUSIVE;
     if (in_line && c->prev->parts[0].state == PART_IDLE && box->partitions[0] &&
         shards_leader(g, box->partitions[0]))
         for (struct consumer *earlier = c->group->consumers; earlier != c; earlier = earlier->next)
@@ -407,11 +426,13 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
         frame_send_failure(link, m->request, rights_refusal(s), text);
         return;
     }
-    enum err code = map_missing(&s->gateway->map, name.mailbox, subscription, text);
+    enum err code = map_missing(&s->gateway->map, name.mailbox, m->n_starts ? NULL : subscription, text);
     if (!code && m->mailbox_id && m->mailbox_id != box->id) { /* its settlements would hit other messages */
         code = map_lacks(&s->gateway->map);
         snprintf(text, sizeof text, TEXT_MAILBOX_DELETED);
     }
+    if (!code && m->n_starts)
+        code = reader_refusal(&s->gateway->map, box, &name, m, text);
     if (code && session_park(s, parked_name(name.mailbox), NULL, &code, text))
         return;
     if (!code && !owner_lets_read(s, box, m->owner, text))
@@ -430,7 +451,7 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
     if (HASH_CNT(hh_handle, s->consumers) >= SESSION_CONSUMERS_MAX)
         frame_send_failure(link, m->request, ERR_BUSY, "too many consumers in this session");
     else
-        subscribe(s, m, box, subscription, mute);
+        subscribe(s, m, box, m->n_starts ? READERS_GROUP : subscription, mute);
 }
 
 void on_credit(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -568,9 +589,11 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
         .first = d->first_offset, .count = d->count, .epoch = d->epoch, .number = d->delivery_number};
     struct consumer *c = find_named(l, p, &m->consumer_id, m->subscription);
     struct session *s = c ? sessions_find(g, c->session) : NULL;
-    if (!s || !consumer_delivered(&g->consumers, c, p->number, &run, body->size)) {
+    if (!s || (c->starts && !position_advance(&g->consumers, c, p->number, &run, d->skipped)) ||
+        !consumer_delivered(&g->consumers, c, p->number, &run, body->size)) {
         /* meanwhile, the consumer has left or the leader has changed */
-        release(l, m);
+        if (!is_readers_group(m->subscription))
+            release(l, m);
         return;
     }
     answer_subscribe(g, c, p->mailbox);

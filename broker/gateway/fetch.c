@@ -20,6 +20,8 @@ static void next_partition(struct gateway *g, struct consumer *c) {
 
 void fetch_continue(struct gateway *g, struct consumer *c) {
     struct fetch *f = &c->fetch;
+    if (c->unresolved)
+        return;
     while (f->partitions && f->got && c->parts[f->at].state == PART_IDLE)
         next_partition(g, c); /* messages do not wait for a partition without a leader */
     const struct part *part = &c->parts[f->at];

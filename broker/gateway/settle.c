@@ -11,6 +11,7 @@
 #include "base/counters.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+#include "gateway/readers.h"
 #include "model/annotations.h"
 
 static bool send_part(void *ctx, const struct ack_part *part) {
@@ -129,7 +130,9 @@ void on_settle(void *ctx, struct link *link, const void *header, struct body *bo
         valid &= in->kind <= SETTLEMENT_RELEASE && in->partition < box->partition_count && in->count > 0 &&
                  in->delay_us >= 0 && in->first_offset <= UINT64_MAX - in->count;
     }
-    if (valid)
+    if (valid && c->starts)
+        reader_settle(s, m, c, items);
+    else if (valid)
         begin_settle(s, m, c, items);
     else
         link_refuse(link, ERR_PROTOCOL, "SETTLE: item out of range");

@@ -8,6 +8,7 @@
 #include <utlist.h>
 
 #include "mailbox/dispatcher.h"
+#include "mailbox/readers.h"
 
 enum {
     SERVICE_SMOOTH = 8,          /* a new measurement has a weight of 1/8 */
@@ -657,6 +658,7 @@ void mailbox_gateway_lost(struct mailbox *m, uint64_t gateway, usec_t now, struc
         for (struct consumer *c = d->queues[i]->attached; c; c = c->next)
             if (c->place.gateway == gateway)
                 consumer_lost(c);
+    readers_gateway_lost(d, gateway);
     if (d->lifetime.owner.gateway == gateway)
         owner_detach(d, false);
     mailbox_presented(m, gateway, now, fx); /* do not wait for its report */

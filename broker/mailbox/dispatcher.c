@@ -5,6 +5,7 @@
 #include "mailbox/dispatcher.h"
 #include "mailbox/annotate.h"
 #include "mailbox/hold.h"
+#include "mailbox/readers.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -212,6 +213,7 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
                              .epoch = epoch,
                              .now = now,
                              .led_at = now,
+                             .led_from = m->ledger.next_offset,
                              .fx = fx,
                              .clock_offset = stamp - now,
                              .allowed_until = INT64_MIN,
@@ -273,6 +275,7 @@ void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx) {
     dead_letters_free(d);
     scheduler_free(d);
     merging_free(d);
+    readers_free(d);
     expiry_free(d);
     ranges_free(&d->weighing.reading);
     ids_free(&d->proposed_ids);
@@ -424,7 +427,7 @@ void mailbox_pump(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
 /* ---- time ---- */
 
 usec_t mailbox_deadline(const struct mailbox *m) {
-    if (m->dispatcher && m->dispatcher->interrupted)
+    if (m->dispatcher && (m->dispatcher->interrupted || readers_interrupted(m->dispatcher)))
         return m->dispatcher->now + 1;
     const struct heap_node *n = m->dispatcher ? heap_first(&m->dispatcher->timers) : NULL;
     return n ? n->key : USEC_NEVER;

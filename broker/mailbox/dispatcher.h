@@ -352,6 +352,7 @@ struct dispatcher {
     size_t gateways_count;
     size_t awaited; /* consumers */
     usec_t led_at;
+    uint64_t led_from; /* the next offset at that time */
     bool filling;   /* queues lack some of the ledger's messages */
     /* entries in flight */
     struct proposals proposals;
@@ -393,6 +394,7 @@ struct dispatcher {
     bool ranking_waits; /* with priorities, a new leader returns one piece for each committed RETURN entry */
     struct letters letters;
     struct lifetime lifetime;
+    struct readers *readers; /* NULL: there was none so far */
 };
 
 struct mailbox {

@@ -19,6 +19,10 @@
 enum { ALLOCATION_BYTES = 16 /* what malloc adds, about */, STORED_BYTES_BITS = 29, BATCH_EXTRA_FEW = 2 };
 enum { BODY_OVERHEAD_BYTES = 384 /* of the frame in which a batch arrived, about */ };
 
+/* Offsets for each generation: a million messages a second for 12 days. JSON numbers hold 8,191 generations.
+ */
+enum { GENERATION_OFFSET_BITS = 40 };
+
 struct stored_batch {
     uint64_t index : 63; /* in the log */
     bool merged : 1;     /* see ledger_merged.c */

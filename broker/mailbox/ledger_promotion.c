@@ -6,10 +6,6 @@
 #include "mailbox/ledger.h"
 #include "testing/mutation.h"
 
-/* Offsets for each generation: a million messages a second for 12 days. JSON numbers hold 8,191 generations.
- */
-enum { GENERATION_OFFSET_BITS = 40 };
-
 static void mark_redelivered(struct subscription *s, uint64_t end) {
     struct returned history;
     for (uint64_t at = 0, stop, run; ranges_gap(&s->settled, &at, end, &stop); at = run) {

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "mailbox/dispatcher.h"
+#include "mailbox/readers.h"
 
 enum { NOTICE_AGAIN_US = 1000000 };
 
@@ -52,7 +53,7 @@ void lifetime_update(struct dispatcher *d) {
     bool present = false;
     if (d->mailbox->options.partition != 0 || !settings_have_lifetime(&d->latest_settings))
         return;
-    bool in_use = has_consumer(d, &present) || d->gateways_count;
+    bool in_use = has_consumer(d, &present) || d->gateways_count || readers_count(d->mailbox);
     if (l->in_use)
         l->unused_since = d->now;
     l->in_use = in_use;

@@ -133,6 +133,7 @@ struct mailbox_hold { /* a delivery that a consumer still holds, as reported to 
     X(READY)        /* messages of a subscription wait for credit of consumers at this gateway */            \
     X(CREDIT_BACK)  /* return unused credit to a consumer */                                                 \
     X(DETACHED)     /* the subscription was deleted, or the consumer attached through another gateway */     \
+    X(STARTED)      /* a reader has its position */                                                          \
     X(ACTIVE)       /* exclusive, partition 0: this consumer gets the messages of all partitions */          \
     X(STALLED)      /* exclusive, other partitions: call mailbox_stalled in partition 0 */                   \
     X(DEAD_LETTER)  /* publish this batch to `target`; then call mailbox_dead_lettered */                    \
@@ -202,6 +203,8 @@ struct mailbox_effect {
             uint32_t attempt;  /* from 1; released deliveries do not count */
             bool redelivered;  /* a consumer may have seen them before */
             bool to_reader;    /* the consumer takes the parts of a merged batch in one frame */
+            bool overtaken;    /* this and the next: see Delivery in client.proto */
+            uint64_t skipped;
             int64_t stamp;     /* of the batch */
             struct body *body; /* the batch (a reference, owned by the effects). NULL: read */
                                /* batch_index from the cache or journal; not with durability none */
@@ -234,6 +237,11 @@ struct mailbox_effect {
             const char *subscription;
             enum err reason;
         } detached;
+        struct {
+            struct consumer_id consumer;
+            struct mailbox_place place;
+            uint64_t position, epoch; /* see AttachReply */
+        } started;
         struct {
             struct consumer_id consumer;
             uint64_t gateway;
@@ -583,6 +591,7 @@ struct consumer_stats {
     uint32_t credit; /* over all partitions */
     uint64_t leased, delivered;
     int64_t holds_since; /* log time of its oldest lease; 0: none */
+    uint64_t position;   /* of a reader */
 };
 struct stored_amount {
     int64_t messages, bytes;

@@ -16,6 +16,9 @@
 enum { LEND_SHARE = 8 };
 /* One consumer takes this part of the bytes that are left for kept credit. */
 enum { KEEP_SHARE = 16 };
+/* The credit of a reader that is so far behind may wait for the disk. Such readers leave a part of the limits
+ * in bytes to the other consumers. */
+enum { REPLAY_BYTES_MIN = 1 << 20, REPLAY_SPARED_SHARE = 4 };
 
 void consumers_init(struct consumers *t, uint64_t lent_bytes_max) {
     memset(t, 0, sizeof *t);
@@ -202,7 +205,7 @@ static void update_message_bytes(struct consumer *c, uint32_t count, size_t byte
 static uint64_t credit_free(const struct consumer *c) {
     uint64_t held = c->held > c->acking ? c->held - c->acking : 0;
     uint64_t used = c->lent + (MUTATED(held_not_counted) ? 0 : held);
-    return used < c->credit ? c->credit - used : 0;
+    return used < c->credit && !c->unresolved ? c->credit - used : 0;
 }
 
 void consumers_remove(struct consumers *t, struct consumer *c) {
@@ -220,6 +223,7 @@ void consumers_remove(struct consumers *t, struct consumer *c) {
     DL_DELETE(g->consumers, c);
     t->parts -= g->partitions;
     free(c->parts);
+    free(c->starts);
     free(c);
     if (g->consumers)
         return;
@@ -332,6 +336,7 @@ void consumer_ready(struct consumers *t, struct consumer *c, uint32_t partition,
         message_bytes = CONSUMER_MESSAGE_BYTES_GUESS;
     if (p->next_message_bytes < message_bytes)
         p->next_message_bytes = message_bytes;
+    c->replays = c->starts && messages > 1 + REPLAY_BYTES_MIN / message_bytes;
     want(c, p, messages);
     pending_add(t, c);
 }
@@ -425,6 +430,10 @@ void consumer_draining(struct consumers *t, struct consumer *c, uint32_t partiti
 /* How many more bytes may be lent. One message may exceed this: the size of a message is not limited here. */
 static uint64_t bytes_free(const struct consumers *t, const struct consumer *c) {
     uint64_t session = *c->session_lent_bytes, all = t->lent_bytes;
+    if (c->replays) {
+        session += SESSION_LENT_BYTES_MAX / REPLAY_SPARED_SHARE;
+        all += t->lent_bytes_max / REPLAY_SPARED_SHARE;
+    }
     uint64_t session_free = session < SESSION_LENT_BYTES_MAX ? SESSION_LENT_BYTES_MAX - session : 0;
     uint64_t all_free = all < t->lent_bytes_max ? t->lent_bytes_max - all : 0;
     return session_free < all_free ? session_free : all_free;

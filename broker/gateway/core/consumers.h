@@ -53,6 +53,7 @@
 
 #include "base/units.h"
 #include "gateway/core/unacked.h"
+#include "model/reader.h"
 #include "model/settings.h"
 
 enum {
@@ -163,6 +164,9 @@ struct consumer {
     usec_t answer_at;    /* until then; 0: it is answered */
     usec_t ack_timeout; /* in the last Subscribed */
     struct fetch fetch;
+    struct reader_start *starts; /* of a reader, one per partition (positions.h); otherwise NULL */
+    uint32_t unresolved;         /* of these; no credit is lent before all are positions */
+    bool replays;                /* a reader that is far behind */
     uint32_t credit;
     bool credit_changed; /* not yet sent to all partitions */
     uint64_t held;

@@ -414,6 +414,7 @@ static void pump_partitions(struct shard *s, usec_t now) {
             h->partition->saving.crowded = budget_crowded(s);
             leaving_prepare(h);
             partition_pump(h->partition, now);
+            replay_pump(h);
             seals_turn(h);
             shard_working_on(s, 0);
         }
@@ -470,11 +471,13 @@ void shard_turn(struct shard *s) {
     budget_turn(s);
     backups_turn(s);
     peeks_turn(s);
+    replay_wake(s);
     copies_turn(s);
     bool unfinished = rlogs_continue(&s->logs, now);
     unfinished |= leases_wake(s);
     unfinished |= sweep_turn(s);
     pump_partitions(s, now);
+    replay_turn(s);
     if (unfinished || s->dirty_first || journal_unfinished(s->journal))
         s->calls->timer(s->host, NULL, now);
     set_back_turn(s);
@@ -545,6 +548,7 @@ void shard_free(struct shard *s) {
     copies_free(s);
     free(s->sweep.changes);
     own_reads_free(&s->own_reads);
+    heap_free(&s->replay.queued);
     free(s->pumped);
     free(s->active);
     rlogs_free(&s->logs);

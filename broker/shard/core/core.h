@@ -31,6 +31,7 @@
 #include "shard/core/own_reads.h"
 #include "shard/core/partition.h"
 #include "shard/core/progress.h"
+#include "shard/core/replay.h"
 #include "shard/core/stored.h"
 #include "shard/core/sweep.h"
 #include "wire/frames.h"
@@ -228,6 +229,7 @@ struct hosted_partition {
     struct partition_stored stored;
     struct partition_behind behind;
     struct partition_commits commits;
+    struct partition_replay replay;
     bool used;                 /* auto-delete: the metadata says that the mailbox has had a consumer */
     bool active;               /* in shard.active */
     bool desired_due;          /* reconcile subscriptions and settings at the end of the turn */
@@ -265,6 +267,7 @@ struct shard {
     struct sweep sweep;
     struct budget budget;
     struct own_reads own_reads;
+    struct shard_replay replay;
     struct progress progress;
     struct shard_link *links;
     uint32_t cluster_level; /* the cluster's release level, which all nodes can read; 0: not known yet */
@@ -436,6 +439,8 @@ void deliver_run(struct hosted_partition *h, const struct mailbox_effect *e);
 void read_batch(struct hosted_partition *h, uint64_t index);
 /* After `mailbox recover`: look for more batches that cannot be read. from: 1. */
 void deliver_check(struct hosted_partition *h, uint64_t from);
+/* A batch cannot be read. True: the batch is still needed, so the replica is damaged. */
+bool deliver_read_failed(struct hosted_partition *h, uint64_t index, usec_t now);
 void deliver_forget(struct hosted_partition *h);
 /* Calls wanted->on_batch now, or when the batch has been read. The caller has set wanted->index. */
 void deliver_want(struct hosted_partition *h, struct wanted_batch *wanted);

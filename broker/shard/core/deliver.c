@@ -2,7 +2,7 @@
 /*
  * Sends runs of messages to consumers. The bytes come from the replica's cache, from the batches that were
  * read last, or from disk. During a read, later runs of the partition wait, so that the order is preserved.
- * So does the end of a drain.
+ * So does the end of a drain. The runs of readers come with their bytes (replay.h), and never wait here.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -54,7 +54,8 @@ static void send_frame(struct hosted_partition *h, struct shard_link *l, const s
                        const struct batch_part *part, struct body *run, const struct encoder *parts) {
     Mr__Delivery d = MR__DELIVERY__INIT;
     Mr__ShardDelivery m = MR__SHARD_DELIVERY__INIT;
-    run = mailbox_annotated(h->partition->mailbox, e, run);
+    if (!e->deliver.to_reader)
+        run = mailbox_annotated(h->partition->mailbox, e, run);
     m.partition = h->id;
     m.consumer_id = CONSUMER_BYTES(&e->deliver.consumer);
     m.subscription = (char *)(uintptr_t)e->deliver.subscription;
@@ -69,12 +70,14 @@ static void send_frame(struct hosted_partition *h, struct shard_link *l, const s
     d.stamp = mailbox_wall_time(h->partition->mailbox, part->stamp);
     d.unverified = part->unverified;
     d.parts = (ProtobufCBinaryData){parts->size, parts->data};
+    d.skipped = e->deliver.skipped;
+    d.overtaken = e->deliver.overtaken;
     d.crc = crc32c(0, run->data, run->size);
     frame_send_shard_delivery(shard_out(l), &m, &run, 1);
     body_drop(run);
     if (e->deliver.attempt > 1)
         counters_add(COUNTER_redelivered_messages, d.count);
-    else
+    else if (!e->deliver.to_reader) /* the age of a history is no delay */
         counters_time(HISTOGRAM_delivery_seconds, h->shard->calls->wall(h->shard->host) - d.stamp, d.count);
 }
 
@@ -143,7 +146,8 @@ static void send_drained(struct hosted_partition *h, const struct mailbox_effect
     m.credit = e->credit_back.credit;
     m.drained = true;
     m.ready = e->credit_back.ready;
-    if (l && mailbox_consumer_at(h->partition->mailbox, &e->credit_back.consumer, subscription, place))
+    if (l && (is_readers_group(subscription) ||
+              mailbox_consumer_at(h->partition->mailbox, &e->credit_back.consumer, subscription, place)))
         frame_send_credit_back(shard_out(l), &m, NULL, 0);
 }
 
@@ -218,7 +222,12 @@ void deliver_waiting(struct hosted_partition *h) {
 
 void deliver_run(struct hosted_partition *h, const struct mailbox_effect *e) {
     bool drained = e->type == MAILBOX_CREDIT_BACK;
-    struct body *batch = h->runs_count == 0 && !drained && !e->deliver.after ? body_of(h, e) : NULL;
+    if (drained && is_readers_group(e->credit_back.subscription)) {
+        send_drained(h, e, READERS_GROUP);
+        return;
+    }
+    bool is_next = !drained && (e->deliver.to_reader || (h->runs_count == 0 && !e->deliver.after));
+    struct body *batch = is_next ? body_of(h, e) : NULL;
     if (batch) {
         send_run(h, e, batch);
         return;
@@ -282,6 +291,19 @@ void deliver_check(struct hosted_partition *h, uint64_t from) {
         p->log->checkpoint_due = replica_last_index(p->replica);
 }
 
+bool deliver_read_failed(struct hosted_partition *h, uint64_t index, usec_t now) {
+    struct partition *p = h->partition;
+    if (!mailbox_batch_live(p->mailbox, index)) /* settled, released or merged since the read was decided */
+        return false;
+    if (!replica_accepts_loss(p->replica, index)) {
+        rlog_unreadable(p->log, index, now);
+        return true;
+    }
+    mailbox_lose(p->mailbox, index, &p->mailbox_effects);
+    partition_run(p, now);
+    return false;
+}
+
 static void on_read(struct rlog_read *job, usec_t now) {
     struct partition *p = job->log->owner;
     struct hosted_partition *h = p->user;
@@ -291,15 +313,7 @@ static void on_read(struct rlog_read *job, usec_t now) {
         read_batch(h, index);
         return;
     }
-    /* It may have been deleted since the delivery was decided, because all its messages are settled. */
-    bool needed = mailbox_batch_live(p->mailbox, index);
-    if (err != ERR_OK && needed && replica_accepts_loss(p->replica, index)) {
-        mailbox_lose(p->mailbox, index, &p->mailbox_effects);
-        partition_run(p, now);
-        needed = false;
-    } else if (err != ERR_OK && needed) {
-        rlog_unreadable(p->log, index, now);
-    }
+    bool needed = err != ERR_OK && deliver_read_failed(h, index, now);
     struct body *body = err == ERR_OK ? job->bodies[0] : NULL;
     if (body) {
         cache_read(h, index, body);
@@ -341,6 +355,7 @@ void read_batch(struct hosted_partition *h, uint64_t index) {
 void deliver_forget(struct hosted_partition *h) {
     finish_wanted(h, 0, NULL);
     own_reads_forget(h);
+    replay_forget(h);
     while (h->runs_count > 0)
         pop_run(h);
     free(h->runs);

@@ -153,6 +153,25 @@ static void reply_attach(struct shard_link *l, const Mr__Attach *m, enum err cod
     frame_send_attach_reply(shard_out(l), &a, NULL, 0);
 }
 
+static void attach_reader(struct shard_link *l, struct hosted_partition *h, const Mr__Attach *m,
+                          struct consumer_id id, struct consumer_id owner) {
+    struct reader_attach a = {.id = id,
+                              .owner = owner,
+                              .place = {l->id, m->connection},
+                              .start = {m->start->from, !m->newcomer, m->start->value, m->start->epoch},
+                              .passive = m->passive,
+                              .total_credit = m->total_credit,
+                              .client = m->client,
+                              .host = m->host,
+                              .user = m->user};
+    enum err err =
+        readers_attach(h->partition->mailbox, &a, shard_now(l->shard), &h->partition->mailbox_effects);
+    if (err != ERR_OK)
+        reply_attach(l, m, err);
+    else if (m->newcomer)
+        leases_ask(h);
+}
+
 static void on_attach(struct shard_link *l, struct hosted_partition *h, const void *message,
                       struct body *body) {
     const Mr__Attach *m = message;
@@ -178,6 +197,10 @@ static void on_attach(struct shard_link *l, struct hosted_partition *h, const vo
     if (m->owner.len == sizeof role.owner.bytes)
         memcpy(role.owner.bytes, m->owner.data, sizeof role.owner.bytes);
     catch_up(h);
+    if (m->start) {
+        attach_reader(l, h, m, id, role.owner);
+        return;
+    }
     enum err err = mailbox_attach_as(box, &id, (struct mailbox_place){l->id, m->connection}, m->subscription,
                                      m->client, &role, now, fx);
     reply_attach(l, m, err);
@@ -208,13 +231,26 @@ static bool attached_here(struct shard_link *l, const struct hosted_partition *h
            mailbox_consumer_at(h->partition->mailbox, id, subscription, (struct mailbox_place){l->id, 0});
 }
 
+/* The same for a reader. */
+static struct mailbox_reader *reader_here(struct shard_link *l, const struct hosted_partition *h,
+                                          const ProtobufCBinaryData *consumer, const char *subscription) {
+    struct consumer_id id;
+    if (!h || !is_readers_group(subscription) || consumer->len != sizeof id.bytes)
+        return NULL;
+    memcpy(id.bytes, consumer->data, sizeof id.bytes);
+    return readers_find(h->partition->mailbox, &id, l->id);
+}
+
 static void on_detach(struct shard_link *l, struct hosted_partition *h, const void *message,
                       struct body *body) {
     const Mr__Detach *m = message;
     struct consumer_id id;
     unsigned how =
         (m->clean ? DETACH_CLEAN : 0) | (m->planned ? DETACH_PLANNED : 0) | (m->unseen ? DETACH_UNSEEN : 0);
-    if (attached_here(l, h, &m->consumer_id, m->subscription, &id))
+    struct mailbox_reader *reader = reader_here(l, h, &m->consumer_id, m->subscription);
+    if (reader)
+        readers_detach(h->partition->mailbox, reader, shard_now(l->shard), &h->partition->mailbox_effects);
+    else if (attached_here(l, h, &m->consumer_id, m->subscription, &id))
         mailbox_detach(h->partition->mailbox, &id, m->subscription, how, shard_now(l->shard),
                        &h->partition->mailbox_effects);
 }
@@ -223,17 +259,22 @@ static void on_lend(struct shard_link *l, struct hosted_partition *h, const void
                     struct body *body) {
     const Mr__Lend *m = message;
     struct consumer_id id;
-    if (!attached_here(l, h, &m->consumer_id, m->subscription, &id))
+    unsigned terms = (m->drain ? LEND_DRAIN : 0) | (m->passive ? LEND_PASSIVE : 0);
+    terms |= m->keep ? LEND_KEEP : m->more ? LEND_RETURN : 0;
+    uint32_t message_bytes = m->message_bytes ? m->message_bytes : MAILBOX_MESSAGE_BYTES_ANY;
+    struct mailbox_reader *reader = reader_here(l, h, &m->consumer_id, m->subscription);
+    if (reader)
+        readers_lend(h->partition->mailbox, reader,
+                     (struct reader_credit){m->more, message_bytes, m->total_credit, terms},
+                     shard_now(l->shard), &h->partition->mailbox_effects);
+    if (reader || !attached_here(l, h, &m->consumer_id, m->subscription, &id))
         return;
     if (m->total_credit)
         mailbox_total_credit(h->partition->mailbox, &id, m->subscription, m->total_credit);
-    unsigned terms = (m->drain ? LEND_DRAIN : 0) | (m->passive ? LEND_PASSIVE : 0);
-    terms |= m->keep ? LEND_KEEP : m->more ? LEND_RETURN : 0;
     mailbox_lend_terms(h->partition->mailbox, &id, m->subscription, terms, shard_now(l->shard),
                        &h->partition->mailbox_effects);
     if (m->more)
-        mailbox_lend(h->partition->mailbox, &id, m->subscription, m->more,
-                     m->message_bytes ? m->message_bytes : MAILBOX_MESSAGE_BYTES_ANY, shard_now(l->shard),
+        mailbox_lend(h->partition->mailbox, &id, m->subscription, m->more, message_bytes, shard_now(l->shard),
                      &h->partition->mailbox_effects);
 }
 
@@ -442,6 +483,30 @@ static void send_settled(struct shard_link *l, uint64_t partition, const struct 
         free(bytes);
 }
 
+static void send_ready(struct hosted_partition *h, const struct mailbox_effect *e) {
+    struct shard_link *l = gateways_find(h->shard, e->ready.gateway);
+    Mr__Ready m = MR__READY__INIT;
+    m.partition = h->id;
+    m.subscription = (char *)(uintptr_t)e->ready.subscription;
+    m.messages = e->ready.messages;
+    m.message_bytes = e->ready.message_bytes;
+    m.any = e->ready.whom == READY_ANY;
+    if (e->ready.whom == READY_NAMED)
+        m.consumer_id =
+            (ProtobufCBinaryData){sizeof e->ready.consumer, (uint8_t *)(uintptr_t)e->ready.consumer.bytes};
+    if (l)
+        frame_send_ready(shard_out(l), &m, NULL, 0);
+}
+
+static void send_started(struct hosted_partition *h, const struct mailbox_effect *e) {
+    struct shard_link *l = gateways_find(h->shard, e->started.place.gateway);
+    if (l)
+        SEND(shard_out(l), attach_reply, .partition = h->id,
+             .consumer_id = CONSUMER_BYTES(&e->started.consumer), .subscription = (char *)READERS_GROUP,
+             .connection = e->started.place.connection, .position = e->started.position,
+             .epoch = e->started.epoch);
+}
+
 void gateways_return_credit(struct hosted_partition *h, uint64_t gateway, const struct consumer_id *consumer,
                             const char *subscription, uint32_t credit) {
     struct shard_link *l = gateways_find(h->shard, gateway);
@@ -523,19 +588,12 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
         if ((l = gateways_find(h->shard, e->settled.origin.link)))
             send_settled(l, h->id, e);
         break;
-    case MAILBOX_READY: {
-        Mr__Ready m = MR__READY__INIT;
-        m.partition = h->id;
-        m.subscription = (char *)(uintptr_t)e->ready.subscription;
-        m.messages = e->ready.messages;
-        m.message_bytes = e->ready.message_bytes;
-        m.any = e->ready.whom == READY_ANY;
-        if (e->ready.whom == READY_NAMED)
-            m.consumer_id = (ProtobufCBinaryData){sizeof e->ready.consumer, (uint8_t *)(uintptr_t)e->ready.consumer.bytes};
-        if ((l = gateways_find(h->shard, e->ready.gateway)))
-            frame_send_ready(shard_out(l), &m, NULL, 0);
+    case MAILBOX_READY:
+        send_ready(h, e);
         break;
-    }
+    case MAILBOX_STARTED:
+        send_started(h, e);
+        break;
     case MAILBOX_NOTICE:
         on_notice(h, e->notice.kind, e->notice.messages);
         break;

@@ -10,7 +10,8 @@ enum { REVIEW_PAUSE_US = 500 }; /* for each partition, so that reviews take abou
 
 static bool wants_lease(const struct hosted_partition *h) {
     return h->partition && mailbox_leading(h->partition->mailbox) &&
-           (mailbox_consumers(h->partition->mailbox) > 0 || peeks_wait(h));
+           (mailbox_consumers(h->partition->mailbox) > 0 || readers_exist(h->partition->mailbox) ||
+            peeks_wait(h));
 }
 
 /* ---- reading confirmations ---- */

@@ -10,14 +10,21 @@
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 
+enum { SHOWN_READERS_MAX = 1000 };
+
+static void free_consumers(Mr__ConsumerShow **consumers, size_t count) {
+    for (size_t i = 0; i < count; i++) {
+        free(consumers[i]->id.data);
+        free(consumers[i]);
+    }
+    free(consumers);
+}
+
 static void free_show(Mr__PartitionShow *show) {
+    free_consumers(show->readers, show->n_readers);
     for (size_t i = 0; i < show->n_subscriptions; i++) {
         Mr__SubscriptionShow *sub = show->subscriptions[i];
-        for (size_t k = 0; k < sub->n_consumers; k++) {
-            free(sub->consumers[k]->id.data);
-            free(sub->consumers[k]);
-        }
-        free(sub->consumers);
+        free_consumers(sub->consumers, sub->n_consumers);
         free(sub);
     }
     free(show->subscriptions);
@@ -25,6 +32,32 @@ static void free_show(Mr__PartitionShow *show) {
         free(show->copies[i]);
     free(show->copies);
     free(show->standby);
+}
+
+static Mr__ConsumerShow *show_consumer(const struct mailbox *m, const struct consumer_stats *consumer) {
+    Mr__ConsumerShow *c = xmalloc(sizeof *c);
+    mr__consumer_show__init(c);
+    c->id.len = sizeof consumer->id;
+    c->id.data = xmalloc(sizeof consumer->id);
+    memcpy(c->id.data, consumer->id.bytes, sizeof consumer->id);
+    c->client = (char *)(uintptr_t)consumer->client;
+    c->credit = consumer->credit;
+    c->leased = consumer->leased;
+    c->delivered = consumer->delivered;
+    c->host = (char *)(uintptr_t)consumer->host;
+    c->user = (char *)(uintptr_t)consumer->user;
+    c->holds_since = mailbox_wall_time(m, consumer->holds_since);
+    c->position = consumer->position;
+    return c;
+}
+
+static void show_readers(const struct mailbox *m, Mr__PartitionShow *show) {
+    size_t most = show->reader_count < SHOWN_READERS_MAX ? show->reader_count : SHOWN_READERS_MAX;
+    const struct mailbox_reader *at = NULL;
+    struct consumer_stats reader;
+    show->readers = xcalloc(most, sizeof *show->readers);
+    while (show->n_readers < most && readers_stats(m, &at, &reader))
+        show->readers[show->n_readers++] = show_consumer(m, &reader);
 }
 
 static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h, size_t i, bool consumers) {
@@ -69,20 +102,8 @@ static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h,
     out->consumers = xcalloc(stats.consumers, sizeof *out->consumers);
     const struct consumer *at = NULL;
     struct consumer_stats consumer;
-    while (out->n_consumers < stats.consumers && mailbox_consumer_stats(m, i, &at, &consumer)) {
-        Mr__ConsumerShow *c = out->consumers[out->n_consumers++] = xmalloc(sizeof *c);
-        mr__consumer_show__init(c);
-        c->id.len = sizeof consumer.id;
-        c->id.data = xmalloc(sizeof consumer.id);
-        memcpy(c->id.data, consumer.id.bytes, sizeof consumer.id);
-        c->client = (char *)(uintptr_t)consumer.client;
-        c->credit = consumer.credit;
-        c->leased = consumer.leased;
-        c->delivered = consumer.delivered;
-        c->host = (char *)(uintptr_t)consumer.host;
-        c->user = (char *)(uintptr_t)consumer.user;
-        c->holds_since = mailbox_wall_time(m, consumer.holds_since);
-    }
+    while (out->n_consumers < stats.consumers && mailbox_consumer_stats(m, i, &at, &consumer))
+        out->consumers[out->n_consumers++] = show_consumer(m, &consumer);
     return out;
 }
 
@@ -152,7 +173,9 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     while (show->n_subscriptions < stats.subscriptions &&
            (sub = show_subscription(h, show->n_subscriptions, details)))
         show->subscriptions[show->n_subscriptions++] = sub;
+    show->reader_count = (uint32_t)readers_count(m);
     if (details) {
+        show_readers(m, show);
         show_copies(h, &h->record.current, state_word(STATE_FOLLOWER), show);
         show_copies(h, &h->record.learners, state_word(STATE_LEARNER), show);
         size_t others = show->n_copies;

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/readers.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+
+static const char *request_conflict(const struct map_mailbox *box, const Mr__Subscribe *m) {
+    if (m->flags & SUBSCRIBE_SOLE)
+        return "a reader cannot be exclusive";
+    if (m->n_starts != 1 && m->n_starts != box->partition_count)
+        return "a reader needs one start, or one for each partition";
+    for (size_t i = 0; i < m->n_starts; i++)
+        if (m->starts[i]->from > READER_LAST)
+            return "a reader starts at first, last, next, an offset or a time";
+    if (m->n_starts < box->partition_count && m->starts[0]->from == READER_OFFSET)
+        return "an offset as start needs a mailbox with one partition";
+    return NULL;
+}
+
+enum err reader_refusal(const struct map *map, const struct map_mailbox *box, const struct map_resolved *name,
+                        const Mr__Subscribe *m, char text[ERR_DETAIL_BYTES]) {
+    const char *why = request_conflict(box, m);
+    enum err code = ERR_INVALID;
+    bool may_change = map->level < LEVEL_TENANTS || !settings_retain(&box->settings);
+    if (name->subscription[0]) {
+        why = "the address names a subscription, which has its own position";
+    } else if (box->settings.durability == DURABILITY_NONE) {
+        why = "readers need durability synced or written";
+    } else if (may_change && map_lacks(map) == ERR_UNAVAILABLE) {
+        why = "this node does not know the current settings yet";
+        code = ERR_UNAVAILABLE;
+    } else if (map->level < LEVEL_TENANTS) {
+        why = "readers need all nodes to be upgraded";
+        code = ERR_VERSION;
+    } else if (may_change) {
+        why = "readers need a stream, or a mailbox with retain";
+    }
+    if (why)
+        snprintf(text, ERR_DETAIL_BYTES, "cannot read mailbox '%s': %s", box->name, why);
+    return why ? code : ERR_OK;
+}
+
+void reader_set_starts(struct consumer *c, const Mr__Subscribe *m) {
+    for (uint32_t i = 0; m->n_starts && i < c->group->partitions; i++) {
+        const Mr__ReaderStart *in = m->starts[m->n_starts > 1 ? i : 0];
+        bool resumes = m->mailbox_id && in->from == READER_OFFSET;
+        position_set_start(c, i, (struct reader_start){in->from, resumes, in->value, in->epoch});
+    }
+}
+
+void reader_fill_attach(const struct consumer *c, uint32_t partition, Mr__Attach *m, Mr__ReaderStart *start) {
+    const struct reader_start *s = &c->starts[partition];
+    mr__reader_start__init(start);
+    start->from = s->from;
+    start->value = s->value;
+    start->epoch = s->epoch;
+    m->start = start;
+    m->newcomer = !s->resolved;
+    m->n_held = 0;
+}
+
+void reader_fill_subscribed(const struct consumer *c, Mr__Subscribed *m) {
+    size_t count = m->n_positions = m->n_epochs = c->group->partitions;
+    m->positions = xcalloc(2 * count, sizeof *m->positions);
+    m->epochs = m->positions + count;
+    for (size_t i = 0; i < count; i++) {
+        m->positions[i] = c->starts[i].value;
+        m->epochs[i] = c->starts[i].epoch;
+    }
+}
+
+void reader_settle(struct session *s, const Mr__Settle *m, struct consumer *c,
+                   const struct settlement *items) {
+    uint8_t *results = xmalloc(m->n_items + 1);
+    for (size_t i = 0; i < m->n_items; i++) {
+        results[i] = SETTLEMENT_DONE;
+        if (settlement_ends(items[i].kind))
+            consumer_settled(&s->gateway->consumers, c, items[i].partition, &items[i].range);
+    }
+    SEND(s->link, settled, .request = m->request, .results = {m->n_items, results});
+    free(results);
+}
