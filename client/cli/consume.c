@@ -33,6 +33,7 @@ enum {
     FORMAT_JSON = 1
 };
 #define CONSUME_ROUND_BYTES (1 * MIB)
+#define SECONDS_SINCE_1970_MAX UINT32_MAX /* higher offsets are usual after the promotion of a site */
 
 struct consume {
     struct cli *cli;
@@ -40,6 +41,8 @@ struct consume {
     uint64_t count;
     int64_t wait_ms;
     bool wait_given, no_ack, peek, scheduled;
+    bool reads; /* as a reader */
+    struct from_arg from;
     struct exec exec;
     uint64_t credit;
     int format;
@@ -223,11 +226,33 @@ static void execute(struct consume *c) {
     c->error = e->error;
 }
 
+/* A stream has no subscription 'default'. */
+static void advise_on_stream(struct consume *c) {
+    const mr_resolved *found = NULL;
+    if (c->error.code != MR_ENOTFOUND || c->reads || c->subscription)
+        return;
+    mr_mailbox_resolve(c->cli->client, c->mailbox, MR_TIMEOUT_DEFAULT, &found, NULL);
+    if (found && found->settings && found->settings->no_default == MR_STREAM)
+        snprintf(c->error.text, sizeof c->error.text,
+                 "'%.128s' is a stream: use 'mailroom consume --from first' (or last, next, an offset, a "
+                 "time), or --subscription",
+                 c->mailbox);
+    mr_info_free(found);
+}
+
+static int open_failed(struct consume *c) {
+    advise_on_stream(c);
+    return cli_fail(c->cli, &c->error);
+}
+
 static int consume(struct consume *c) {
     mr_consumer_options o = {.struct_size = sizeof o,
                              .subscription = c->subscription,
                              .credit = (uint32_t)c->credit,
-                             .renew_ms = INT64_MAX};
+                             .flags = c->reads ? MR_CONSUMER_READER : 0,
+                             .renew_ms = INT64_MAX,
+                             .from = c->from.from,
+                             .from_value = c->from.value};
     int code = cli_client(c->cli, 0);
     if (code != EXIT_DONE)
         return code;
@@ -235,7 +260,7 @@ static int consume(struct consume *c) {
         exec_options(&c->exec, &o);
     if (mr_consumer_open(c->cli->client, c->mailbox, &o, MR_TIMEOUT_DEFAULT, &c->consumer, &c->error) !=
         MR_OK)
-        return cli_fail(c->cli, &c->error);
+        return open_failed(c);
     c->signals = signals_open(); /* earlier signals just end the process */
     stdout = fopencookie(c, "w", (cookie_io_functions_t){.write = output_write});
     CHECK(stdout);
@@ -258,7 +283,7 @@ static int consume(struct consume *c) {
     mr_error error;
     int closed = mr_consumer_close(c->consumer, timeout_ms, &error);
     code = outcome(c);
-    if (closed != MR_OK && code == EXIT_DONE)
+    if (closed != MR_OK && code == EXIT_DONE && !c->reads)
         return cli_fail(c->cli, &error); /* an ack is not confirmed: the message may be delivered again */
     return code;
 }
@@ -274,7 +299,7 @@ static int peek(struct consume *c) {
                                                   MR_TIMEOUT_DEFAULT, &list, &c->error)
                       : mr_mailbox_peek(c->cli->client, c->mailbox, c->subscription, count,
                                         CONSUME_PEEK_BYTES, MR_TIMEOUT_DEFAULT, &list, &c->error)) != MR_OK)
-        return cli_fail(c->cli, &c->error);
+        return open_failed(c);
     for (size_t i = 0; code == EXIT_DONE && i < list->count; i++) {
         const mr_peeked *m = list->messages[i];
         if (c->format == FORMAT_JSON)
@@ -299,12 +324,21 @@ static void fit_credit(struct consume *c, bool given) {
         c->credit = CONSUME_CREDIT_MAX;
 }
 
+static bool start_parse(void *from_arg, const char *value) {
+    struct from_arg *f = from_arg;
+    *f = (struct from_arg){choice_equal(value, "last") ? MR_FROM_LAST : MR_FROM_NEW, 0};
+    return f->from == MR_FROM_LAST || choice_equal(value, "next") ||
+           (from_parse(f, value) && f->value <= INT64_MAX);
+}
+
 static int run(struct cli *cli, char **argv) {
     static struct consume c;
     bool credit_given = false, format_given = false, jobs_given = false;
     c = (struct consume){.cli = cli, .exec = {.cli = cli, .jobs = 1}};
     const struct arg args[] = {
         {"--subscription", ARG_TEXT, &c.subscription, .expected = "the name of a subscription"},
+        {"--from", ARG_CUSTOM, &c.from, &c.reads,
+         "first, last, next, an offset, a duration or " INSTANT_EXPECTED, .parse_custom = start_parse},
         {"--count", ARG_NUMBER, &c.count, .min = 1},
         {"--wait", ARG_DURATION, &c.wait_ms, &c.wait_given},
         {"--credit", ARG_NUMBER, &c.credit, &credit_given, "1 to 1000000", 1, CONSUME_CREDIT_MAX},
@@ -334,6 +368,13 @@ static int run(struct cli *cli, char **argv) {
         return args_wrong(cli, "--exec", "cannot be combined with --peek, --no-ack, --credit or --format");
     if (c.exec.command && !c.exec.command[strspn(c.exec.command, " \t\r\n")])
         return args_wrong(cli, "--exec", "the command is empty, and would acknowledge every message");
+    if (c.reads && (c.subscription || c.peek || c.no_ack))
+        return args_wrong(cli, "--from",
+                          "removes nothing, and cannot be combined with --subscription, --peek or --no-ack");
+    char warning[VALUE_WARNING_BYTES];
+    if (c.from.value < SECONDS_SINCE_1970_MAX && from_misleads(&c.from, warning))
+        cli_warn(cli, "--from %s", warning);
+    c.exec.reads = c.reads;
     c.exec.count = c.count;
     fit_credit(&c, credit_given);
     return c.peek ? peek(&c) : consume(&c);
@@ -372,12 +413,16 @@ const struct command command_mailbox_peek = {
 
 const struct command command_consume = {
     "consume",
-    "NAME [--subscription S] [--count N] [--wait DUR] [--credit N] [--format raw|json] [--no-ack]\n"
-    "         [--peek] [--exec CMD [--jobs N] [--reply]]",
+    "NAME [--subscription S | --from WHERE] [--count N] [--wait DUR] [--credit N]\n"
+    "         [--format raw|json] [--no-ack] [--peek] [--exec CMD [--jobs N] [--reply]]",
     "print messages, or run a command for each, and acknowledge them\n"
     "Messages that were not printed go back to the mailbox, also after Ctrl-C. A message that was\n"
     "written to a pipe is acknowledged even if the reader never processes it: use --exec for jobs.\n"
     "  --subscription S  read this subscription (default: default)\n"
+    "  --from WHERE      read a stream or a mailbox with --retain, and remove nothing. Start at\n"
+    "                    first, last (those stored last), next, an offset, a time in UTC such as\n"
+    "                    2026-01-31T12:00:00Z, or a duration: that long ago. Nothing is delivered\n"
+    "                    again, so --exec ends at a command that fails\n"
     "  --count N         end after N messages\n"
     "  --wait DUR        end when no message has arrived for that long (exit 0, or 3 if fewer\n"
     "                    than --count have arrived)\n"

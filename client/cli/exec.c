@@ -193,6 +193,13 @@ static void run_end(struct exec *e, struct run *r) {
                  r->settlement == MR_REJECT ? "rejected" : "failed", r->why);
     if (r->settlement == MR_NACK && !r->replies && output_is_closed())
         cannot_run(e, "nobody reads its standard output any more");
+    if (r->settlement == MR_NACK && e->reads) {
+        mr_error error = {.code = MR_EIO};
+        snprintf(error.text, sizeof error.text,
+                 "stopped at offset %" PRIu64 ", because a reader gets no message again",
+                 mr_message_offset(r->message));
+        fail(e, &error);
+    }
     e->finished++;
     set_credit(e);
     mr_settle_async(r->message, r->settlement, 0, NULL, NULL, NULL);

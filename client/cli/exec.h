@@ -16,6 +16,7 @@ struct exec {
     uint64_t jobs;   /* runs at a time */
     uint64_t count;  /* runs in all; 0: no limit */
     int64_t wait_ms; /* end after this time without a run; -1: never */
+    bool reads;      /* as a reader, which gets no message again */
     bool reply;      /* publish the output to the message's reply-to */
     int signals;     /* a signalfd; after a signal, no run starts */
 

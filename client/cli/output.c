@@ -46,12 +46,19 @@ static const char *options_of_client(const struct cli *cli) {
     return cli->server || getenv("MAILROOM_SERVER") ? "--server or --credentials" : "--credentials";
 }
 
+static void on_notice(void *cli, int kind, const mr_error *detail) {
+    if (kind == MR_NOTICE_READER_OVERTAKEN)
+        cli_warn(cli, "%s", detail->text);
+}
+
 int cli_open(struct cli *cli, size_t buffer_bytes, mr_client **client) {
     mr_client_options o = {.struct_size = sizeof o,
                            .servers = cli->server,
                            .credentials = cli->credentials,
                            .timeout_ms = cli->timeout_ms ? cli->timeout_ms : 1,
                            .buffer_bytes = buffer_bytes,
+                           .notice = on_notice,
+                           .ctx = cli,
                            .site = cli->site,
                            .flags = cli->client_flags};
     mr_error error;
