@@ -9,6 +9,7 @@
 #include "base/crc.h"
 #include "base/xalloc.h"
 #include "proto/attributes.h"
+#include "proto/batch_parts.h"
 
 #define ATTRIBUTES_HEADER "mailroom"
 
@@ -131,15 +132,27 @@ static enum err check_messages(const void *data, const struct batch_header *h, s
     return ERR_OK;
 }
 
+static bool placed_is_valid(const void *data, const struct batch_header *h) {
+    struct batch_parts p = batch_parts(data, h->size);
+    if (h->flags != (BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID) || h->sequence - h->after < h->count ||
+        (h->sequence | (uint64_t)h->published) >> BATCH_PLACED_BITS ||
+        batch_placed_parts(data, h->size).end == batch_settled_list(data, h->size).at)
+        return false;
+    for (int64_t before = h->published; batch_parts_next(&p); before = p.part.stamp)
+        if (p.part.stamp < before || p.part.stamp >> BATCH_PLACED_BITS || !p.part.unverified)
+            return false;
+    return !p.list.failed && p.part.first + p.part.count == h->count;
+}
+
 static bool restored_is_valid(const void *data, const struct batch_header *h) {
     struct batch_cursor list = batch_settled_list(data, h->size);
     struct batch_settled s;
     if ((h->flags & ~BATCH_FLAG_SCHEDULED) != (BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID) ||
-        h->sequence - h->after != h->count || h->sequence > INT64_MAX ||
-        list.end == (const uint8_t *)data + h->size)
+        (h->version != BATCH_VERSION_PLACED && h->sequence - h->after != h->count) ||
+        h->sequence > INT64_MAX || list.end == (const uint8_t *)data + h->size)
         return false;
     while (batch_settled_next(&list, &s))
-        if (h->flags & BATCH_FLAG_SCHEDULED || s.first <= h->after || s.first > h->sequence ||
+        if (h->flags & BATCH_FLAG_SCHEDULED || s.first <= h->sequence - h->count || s.first > h->sequence ||
             s.count > h->sequence - s.first + 1)
             return false;
     return list.at == list.end;
@@ -153,15 +166,16 @@ enum err batch_check(const void *data, size_t size, struct err_detail *detail) {
     if (get_u16(p + AT_MAGIC) != BATCH_MAGIC)
         return err_set(detail, ERR_INVALID, "batch: magic %04x, expected %04x", get_u16(p + AT_MAGIC),
                        BATCH_MAGIC);
-    if (p[AT_VERSION] != BATCH_VERSION && p[AT_VERSION] != BATCH_VERSION_ATTRIBUTES)
-        return err_set(detail, ERR_INVALID, "batch: version %u, expected 1 or 2", p[AT_VERSION]);
+    bool placed = p[AT_VERSION] == BATCH_VERSION_PLACED;
+    if (p[AT_VERSION] != BATCH_VERSION && p[AT_VERSION] != BATCH_VERSION_ATTRIBUTES && !placed)
+        return err_set(detail, ERR_INVALID, "batch: version %u, expected 1, 2 or 4", p[AT_VERSION]);
     struct batch_header h;
     batch_read_header(data, &h);
     if (h.size != size)
         return err_set(detail, ERR_INVALID, "batch: %zu bytes, header says %u", size, h.size);
     if (h.crc != crc32c(0, p + BATCH_LEADER_BYTES, size - BATCH_LEADER_BYTES))
         return err_set(detail, ERR_INVALID, "batch: checksum does not match its bytes");
-    if (h.count == 0 || h.count > BATCH_MESSAGES_MAX)
+    if ((h.count == 0 && !placed) || h.count > BATCH_MESSAGES_MAX)
         return err_set(detail, ERR_INVALID, "batch: %u messages, expected 1 to %d", h.count,
                        BATCH_MESSAGES_MAX);
     if (h.sequence <= h.after)
@@ -171,6 +185,8 @@ enum err batch_check(const void *data, size_t size, struct err_detail *detail) {
     unsigned allowed = BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_SCHEDULED | BATCH_FLAG_ANY_ID | BATCH_FLAG_RESTORED;
     if (h.flags & ~(allowed | origin))
         return err_set(detail, ERR_INVALID, "batch: flags %02x are not allowed in a publish", h.flags);
+    if (placed && !placed_is_valid(data, &h))
+        return err_set(detail, ERR_INVALID, "batch: the offsets or times of restored messages are malformed");
     if (h.flags & BATCH_FLAG_RESTORED && !restored_is_valid(data, &h))
         return err_set(detail, ERR_INVALID, "batch: the numbers of restored messages are malformed");
     return check_messages(data, &h, detail);
@@ -192,6 +208,10 @@ struct batch_cursor batch_settled_list(const void *data, size_t size) {
     return (struct batch_cursor){end - get_u32(end), end};
 }
 
+struct batch_cursor batch_placed_parts(const void *data, size_t size) {
+    return batch_settled_list(data, (size_t)(batch_settled_list(data, size).at - (const uint8_t *)data));
+}
+
 bool batch_settled_next(struct batch_cursor *list, struct batch_settled *out) {
     struct decoder d = decoder_of(list->at, (size_t)(list->end - list->at));
     out->first = decode_varint(&d);
@@ -207,6 +227,8 @@ struct batch_cursor batch_messages(const void *data, size_t size) {
         (flags_of(p) & BATCH_FLAG_MOVED || p[AT_VERSION] == BATCH_VERSION_MERGED) &&
         get_u64(p + AT_AFTER) <= size - BATCH_HEADER_BYTES)
         size -= get_u64(p + AT_AFTER);
+    else if (size >= BATCH_HEADER_BYTES && p[AT_VERSION] == BATCH_VERSION_PLACED)
+        size = (size_t)(batch_placed_parts(data, size).at - p);
     else if (size >= BATCH_HEADER_BYTES && flags_of(p) & BATCH_FLAG_RESTORED)
         size = (size_t)(batch_settled_list(data, size).at - p);
     return (struct batch_cursor){p + (size < BATCH_HEADER_BYTES ? size : BATCH_HEADER_BYTES), p + size};
@@ -389,12 +411,22 @@ void batch_finish(struct batch_builder *b, const struct producer_id *producer, u
     put_u32(p + AT_CRC, crc32c(0, p + BATCH_LEADER_BYTES, b->size - BATCH_LEADER_BYTES));
 }
 
+static void set_version(struct batch_builder *b, uint8_t version) {
+    b->data[AT_VERSION] = version;
+    put_u32(b->data + AT_CRC, crc32c(0, b->data + BATCH_LEADER_BYTES, b->size - BATCH_LEADER_BYTES));
+}
+
 void batch_finish_merged(struct batch_builder *b, const void *list, size_t size) {
     batch_append(b, list, size, 0);
     b->timed = false;
     batch_finish(b, &(struct producer_id){{0}}, 0, size, 0, 0);
-    b->data[AT_VERSION] = BATCH_VERSION_MERGED;
-    put_u32(b->data + AT_CRC, crc32c(0, b->data + BATCH_LEADER_BYTES, b->size - BATCH_LEADER_BYTES));
+    set_version(b, BATCH_VERSION_MERGED);
+}
+
+void batch_finish_placed(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,
+                         uint64_t after, int64_t first_time) {
+    batch_finish(b, producer, sequence, after, first_time, BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID);
+    set_version(b, BATCH_VERSION_PLACED);
 }
 
 void batch_builder_free(struct batch_builder *b) {

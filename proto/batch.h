@@ -36,6 +36,11 @@
  * the list's size as u32. Each item says that a subscription has settled some of them: varint first number,
  * varint count, and the subscription's name with a varint length.
  *
+ * A PLACED batch is a RESTORED one that brings the offsets and times of a stream. A message's number is its
+ * offset + 1, and the last one is `sequence`. Numbers between `after` and the first message are a gap, and
+ * the batch may be only a gap. Between the messages and the list are parts (batch_parts.h), which count from
+ * `published`, and their size as u32.
+ *
  * A publish is valid if magic and version are known, `size` equals the number of bytes, the checksum is
  * right, `count` messages fill it exactly, sequence > after, and no header name is empty. batch_check
  * names the rule that a batch violates. The client writes `size` and `crc`; they are in the first 32
@@ -58,6 +63,8 @@ enum {
     BATCH_VERSION = 1,
     BATCH_VERSION_ATTRIBUTES = 2,
     BATCH_VERSION_MERGED = 3, /* from LEVEL_TENANTS on, and only by leaders: batch_parts.h */
+    BATCH_VERSION_PLACED = 4, /* from LEVEL_TENANTS on */
+    BATCH_PLACED_BITS = 62,   /* of its offsets and times */
     BATCH_MAGIC = 0x4d42,
     BATCH_MESSAGES_MAX = 65536,
     BATCH_KEY_BYTES_MAX = 1024,
@@ -140,6 +147,8 @@ struct batch_settled {
     uint64_t first, count; /* numbers of messages; the first ones may have been left out of the batch */
     struct batch_string subscription;
 };
+/* The bytes of the parts of a PLACED batch. */
+struct batch_cursor batch_placed_parts(const void *data, size_t size);
 /* The list of a RESTORED batch; empty for any other. batch_settled_next ends like batch_next. */
 struct batch_cursor batch_settled_list(const void *data, size_t size);
 bool batch_settled_next(struct batch_cursor *list, struct batch_settled *out);
@@ -178,7 +187,7 @@ bool batch_takes(const struct batch_builder *b, const struct batch_attributes *a
 size_t batch_fields(const struct batch_message *m, struct batch_field out[BATCH_HEADERS_MAX]);
 /* Appends bytes as they are: `count` messages of another batch, or the list of a MOVED batch. */
 void batch_append(struct batch_builder *b, const void *data, size_t size, uint32_t count);
-/* Appends the list of a RESTORED batch, and its size. */
+/* Appends a list of a RESTORED batch, and its size. */
 void batch_append_settled(struct batch_builder *b, const void *list, size_t size);
 /* Write the header and the checksum; the bytes are then a valid batch. It can be called again with
  * other values. */
@@ -186,6 +195,9 @@ void batch_finish(struct batch_builder *b, const struct producer_id *producer, u
                   uint64_t after, int64_t published, uint8_t flags);
 /* The same for a merged batch, which ends with this list of parts. */
 void batch_finish_merged(struct batch_builder *b, const void *list, size_t size);
+/* The same for a placed batch, to which both lists are appended. */
+void batch_finish_placed(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,
+                         uint64_t after, int64_t first_time);
 void batch_builder_free(struct batch_builder *b);
 
 /* xxHash64 with seed 0. Route by key: hash modulo the number of partitions. */

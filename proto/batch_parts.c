@@ -8,6 +8,10 @@ struct batch_parts batch_parts_of_list(const void *list, size_t size, int64_t st
 struct batch_parts batch_parts(const void *data, size_t size) {
     struct batch_header h;
     batch_read_header(data, &h);
+    if (h.version == BATCH_VERSION_PLACED) {
+        struct batch_cursor list = batch_placed_parts(data, size);
+        return batch_parts_of_list(list.at, (size_t)(list.end - list.at), h.published);
+    }
     if (h.version != BATCH_VERSION_MERGED)
         return (struct batch_parts){{0, h.count, h.stamp, !(h.flags & BATCH_FLAG_ORIGIN)}, .single = true};
     const uint8_t *list = batch_messages(data, size).end;
@@ -34,6 +38,13 @@ bool batch_parts_next(struct batch_parts *p) {
 void batch_part_encode(struct encoder *list, const struct batch_part *part, int64_t previous_stamp) {
     encode_varint(list, (uint64_t)part->count * 2 + part->unverified);
     encode_varint(list, (uint64_t)part->stamp - (uint64_t)previous_stamp);
+}
+
+int64_t batch_last_stamp(const void *data, size_t size) {
+    struct batch_parts p = batch_parts(data, size);
+    while (batch_parts_next(&p)) {
+    }
+    return p.part.stamp;
 }
 
 uint32_t batch_position_since(const void *data, size_t size, int64_t stamp) {

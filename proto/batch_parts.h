@@ -24,11 +24,12 @@ struct batch_parts {
     struct decoder list; /* `failed`: it is malformed */
 };
 
-/* Of any stored batch. One that is not merged has one part. */
+/* Of any stored batch. One that is neither merged nor placed has one part. */
 struct batch_parts batch_parts(const void *data, size_t size);
 struct batch_parts batch_parts_of_list(const void *list, size_t size, int64_t stamp);
 bool batch_parts_next(struct batch_parts *p);
 void batch_part_encode(struct encoder *list, const struct batch_part *part, int64_t previous_stamp);
+int64_t batch_last_stamp(const void *data, size_t size);
 /* The position of the first message that is not older; the number of messages if there is none. */
 uint32_t batch_position_since(const void *data, size_t size, int64_t stamp);
 

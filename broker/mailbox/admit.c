@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "mailbox/dispatcher.h"
+#include "proto/batch_parts.h"
 
 enum { IDS_LINGER_US = 10000000 /* an idle partition frees expired ids at most this often */ };
 
@@ -174,6 +175,48 @@ static void admit_restored(struct admitted *a, uint64_t last) {
     replace(a, &b, BATCH_FLAG_FILTERED);
 }
 
+static enum err refused(struct mailbox_refusal *why, enum err code, const char *text) {
+    why->text = text;
+    return code;
+}
+
+/* Converts the times of a placed batch to log time, in which no batch is older than the previous one. */
+static void place_in_time(const struct dispatcher *d, struct admitted *a) {
+    const struct batches *all = &d->ledger->batches;
+    const struct batch_header *h = &a->header;
+    int64_t first = time_shifted(h->published, -d->skew);
+    int64_t least = all->count ? batches_item(all, all->count - 1)->stamp : 1;
+    if (first == h->published && first >= least)
+        return;
+    struct body *copy = body_copy(a->body->data, a->body->size);
+    batch_finish_placed(
+        &(struct batch_builder){.data = copy->data, .size = h->size, .capacity = h->size, .count = h->count},
+        &h->producer, h->sequence, h->after, first > least ? first : least);
+    body_drop(a->body);
+    a->body = copy;
+    batch_read_header(copy->data, &a->header);
+}
+
+/* `last` is the offset that this restore has reached, so any other message has moved the stream beyond it. */
+static enum err admit_placed(struct dispatcher *d, struct admitted *a, uint64_t last,
+                             struct mailbox_refusal *why) {
+    if (!d->ledger->settings.stream)
+        return refused(why, ERR_INVALID, "only a stream takes the offsets and times of a backup");
+    if (!has_level(d, LEVEL_TENANTS))
+        return refused(why, ERR_UNAVAILABLE, "the partition has not been upgraded yet");
+    if (d->proposed_offset != last || (!last && d->proposed_number))
+        return refused(why, ERR_EXISTS,
+                       "the stream has had other messages, so the backup's offsets are taken");
+    if (a->header.sequence - a->header.count < last)
+        return refused(why, ERR_IN_USE, "another restore of this backup has been writing to the stream");
+    if (d->ledger->next_offset != last)
+        return refused(why, ERR_BUSY, "the previous batch of the restore is not committed yet");
+    place_in_time(d, a);
+    if (batch_last_stamp(a->body->data, a->body->size) > stamp_next(d))
+        return refused(why, ERR_BUSY, "the times of the messages are later than the leader's clock");
+    return ERR_OK;
+}
+
 enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, struct mailbox_refusal *why) {
     if (a->header.version == BATCH_VERSION)
         return ERR_OK;
@@ -187,8 +230,15 @@ enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, struct m
         admit_dead_letters(d, a, last);
         return ERR_OK;
     }
-    if (a->header.flags & BATCH_FLAG_RESTORED)
+    bool restored = a->header.flags & BATCH_FLAG_RESTORED, scheduled = a->header.flags & BATCH_FLAG_SCHEDULED;
+    enum err err = ERR_OK;
+    if (a->header.version == BATCH_VERSION_PLACED)
+        err = admit_placed(d, a, last, why);
+    else if (restored && !scheduled && d->ledger->settings.stream)
+        err = refused(why, ERR_INVALID, "a stream is restored only with its offsets and times");
+    else if (restored)
         admit_restored(a, last);
-    enum err err = a->header.flags & BATCH_FLAG_SCHEDULED ? admit_times(d, a, why) : ERR_OK;
+    if (scheduled)
+        err = admit_times(d, a, why);
     return err == ERR_OK && d->latest_settings.dedup_window ? admit_ids(d, a, why) : err;
 }

@@ -158,7 +158,7 @@ struct subscription {
     uint64_t made;         /* see mailbox_subscribe */
     uint64_t first_epoch;  /* of its creation; older tokens belong to a deleted subscription with this name */
     uint64_t start;        /* its first offset */
-    uint64_t absent;       /* offsets above `start`: deleted before its creation, or skipped by a promotion */
+    uint64_t absent;       /* offsets above `start`: deleted before its creation, or in a gap */
     struct ranges settled; /* includes [0, start) and absent messages */
     struct ranges returned; /* value: struct returned, see returned_run */
     struct ranges annotated; /* single messages: see annotated_at */
@@ -399,6 +399,7 @@ void batches_free(struct batches *b);
 /* Removes the records of dead batches, visiting at most so many. */
 void batches_sweep(struct batches *b, size_t most);
 bool batches_tidy(struct batches *b, size_t most); /* once per turn; also frees memory. True: more is left */
+void ledger_skip(struct ledger *l, uint64_t next); /* leaves a gap in the offsets */
 void batches_store(struct ledger *l, const struct entry *entry, struct ledger_changes *changes);
 void batches_merge(struct ledger *l, const struct entry *entry, struct ledger_changes *changes);
 bool merged_read(struct ledger *l, struct decoder *d); /* batches.merged, from a checkpoint */

@@ -12,6 +12,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
+#include "proto/batch_parts.h"
 
 enum {
     BATCHES_SWEEP_MIN = 64,
@@ -318,14 +319,29 @@ static void skip_lost(struct ledger *l, uint64_t end, struct ledger_changes *cha
     l->next_offset = end;
 }
 
+void ledger_skip(struct ledger *l, uint64_t next) {
+    for (size_t i = 0; i < l->subscriptions_count; i++) {
+        ranges_add(&l->subscriptions[i]->settled, l->next_offset, next);
+        l->subscriptions[i]->absent += next - l->next_offset;
+    }
+    l->next_offset = next;
+}
+
+static void skip_to_place(struct ledger *l, const struct batch_header *h, struct ledger_changes *changes) {
+    if (l->lost && h->after > l->next_offset)
+        skip_lost(l, h->after, changes);
+    if (h->base_offset > l->next_offset)
+        ledger_skip(l, h->base_offset);
+}
+
 /* Subscriptions had settled these messages when the backup was made. */
 static void settle_restored(struct ledger *l, const struct batch_header *h, const struct body *body,
                             struct ledger_changes *changes) {
     struct batch_cursor list = batch_settled_list(body->data, body->size);
     char name[NAME_BYTES_MAX + 1];
     for (struct batch_settled item; batch_settled_next(&list, &item);) {
-        uint64_t first = item.first > h->after ? item.first : h->after + 1, end = item.first + item.count;
-        uint64_t shift = h->base_offset - (h->after + 1);
+        uint64_t lowest = h->sequence - h->count + 1, shift = h->base_offset - lowest;
+        uint64_t first = item.first > lowest ? item.first : lowest, end = item.first + item.count;
         if (first >= end || item.subscription.size >= sizeof name)
             continue;
         memcpy(name, item.subscription.data, item.subscription.size);
@@ -351,6 +367,8 @@ void batches_store(struct ledger *l, const struct entry *entry, struct ledger_ch
         schedule_advance(&l->schedule, entry->body, changes);
     else
         producer_published(l, &h);
+    if (h.version == BATCH_VERSION_PLACED)
+        skip_to_place(l, &h, changes);
     if (h.count == 0) {
         ledger_batch_dead(changes, entry->index);
         return;
@@ -366,7 +384,7 @@ void batches_store(struct ledger *l, const struct entry *entry, struct ledger_ch
     struct stored_batch *r = batches_push(&l->batches);
     r->index = entry->index;
     r->base = h.base_offset;
-    r->stamp = h.stamp;
+    r->stamp = h.version == BATCH_VERSION_PLACED ? batch_last_stamp(entry->body->data, h.size) : h.stamp;
     r->count = h.count;
     r->bytes = h.size;
     traits_store(l, r, &h, entry->body);

@@ -35,8 +35,6 @@ void ledger_promote(struct ledger *l, uint64_t epoch, uint32_t generation) {
             holder_set(s, &(struct entry_holder){.consumer = s->holders->id});
         s->first_epoch = epoch;
         mark_redelivered(s, l->next_offset);
-        ranges_add(&s->settled, l->next_offset, next);
-        s->absent += next - l->next_offset;
     }
-    l->next_offset = next;
+    ledger_skip(l, next);
 }

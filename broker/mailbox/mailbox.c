@@ -273,8 +273,10 @@ void mailbox_follow_merge(const struct mailbox *m, struct mailbox_effect *e) {
 
 struct mailbox_seek mailbox_seek(const struct mailbox *m, int64_t stamp) {
     const struct stored_batch *b = batch_since(&m->ledger.batches, stamp);
+    /* The ledger does not say which batches of a stream a restore has placed. */
+    bool has_parts = b && (b->merged || (m->ledger.settings.stream && b->count > 1));
     return (struct mailbox_seek){.offset = b ? b->base : m->ledger.next_offset,
-                                 .index = b && b->merged ? b->index : 0};
+                                 .index = has_parts ? b->index : 0};
 }
 
 static size_t dispatcher_memory(const struct dispatcher *d) {

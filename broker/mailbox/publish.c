@@ -234,6 +234,8 @@ uint64_t propose_batch(struct dispatcher *d, struct proposal p, struct body *bod
     struct batch_header h;
     batch_read_header(body->data, &h);
     p.type = ENTRY_BATCH;
+    if (h.version == BATCH_VERSION_PLACED)
+        d->proposed_offset = h.sequence - h.count;
     if (h.flags & BATCH_FLAG_SCHEDULED) {
         batch_stamp(body->data, d->proposed_number + 1, d->epoch, stamp_next(d));
         p.base = UINT64_MAX;

@@ -192,10 +192,10 @@ typedef struct mr_client mr_client;
 typedef void (*mr_done)(void *ctx, const mr_error *error);
 
 enum {
-    MR_NOTICE_CONNECTED = 1,      /* also after a move to another node */
-    MR_NOTICE_DISCONNECTED = 2,   /* or cannot connect; the library keeps trying */
-    MR_NOTICE_CONSUMER_ENDED = 3, /* or a temporary mailbox, unless closed or stopped */
-    MR_NOTICE_PUBLISH_FAILED = 4, /* a message that has no callback */
+    MR_NOTICE_CONNECTED = 1,       /* also after a move to another node */
+    MR_NOTICE_DISCONNECTED = 2,    /* or cannot connect; the library keeps trying */
+    MR_NOTICE_CONSUMER_ENDED = 3,  /* or a temporary mailbox, unless closed or stopped */
+    MR_NOTICE_PUBLISH_FAILED = 4,  /* a message that has no callback */
     MR_NOTICE_SETTLE_TOO_LATE = 5, /* a message's lease had ended */
     MR_NOTICE_READER_OVERTAKEN = 6 /* messages were removed before a reader got them */
 };

@@ -46,7 +46,8 @@ static uint32_t checksum(const mr_publication *m, const char *const *settled, si
 /* Kept in "state": release 0.3 ignores that field, but takes a new one or another "crc" for damage. */
 static uint32_t place_checksum(json_t *record) {
     json_t *partition = json_object_get(record, "partition"), *offset = json_object_get(record, "offset");
-    return add_number(add_number(0, (uint64_t)json_integer_value(partition)),
+    uint32_t time = add_text(0, json_string_value(json_object_get(record, "time")));
+    return add_number(add_number(time, (uint64_t)json_integer_value(partition)),
                       json_is_integer(offset) ? (uint64_t)json_integer_value(offset) : UINT64_MAX);
 }
 

@@ -24,7 +24,7 @@ struct record {
     char error[160];
     uint32_t partition;
     bool has_offset; /* it had left the schedule */
-    bool misplaced;  /* the checksum of its partition and offset does not match */
+    bool misplaced;  /* the checksum of its partition, offset and time does not match */
     uint64_t offset;
     int64_t time_us;
     size_t settled_count;

@@ -452,7 +452,8 @@ int consumer_wait_open(mr_consumer *k, usec_t deadline, mr_error *error) {
 /* Checks everything and creates the consumer. If it returns MR_OK, the client is locked. */
 static int consumer_begin(mr_client *c, const char *mailbox, const mr_consumer_options *options,
                           int64_t timeout_ms, usec_t *deadline, mr_consumer **consumer, mr_error *error) {
-    unsigned known = MR_CONSUMER_EXCLUSIVE | MR_CONSUMER_PASSIVE | MR_CONSUMER_FREE_NACKS | MR_CONSUMER_READER;
+    unsigned known =
+        MR_CONSUMER_EXCLUSIVE | MR_CONSUMER_PASSIVE | MR_CONSUMER_FREE_NACKS | MR_CONSUMER_READER;
     mr_consumer_options o;
     uint8_t id[16];
     int code = options_copy(&o, sizeof o, options, "options", error);

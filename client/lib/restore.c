@@ -11,10 +11,25 @@
 #include "client/lib/admin.h"
 #include "client/lib/publish.h"
 #include "model/settings.h"
+#include "proto/batch_parts.h"
 
 #define RESTORE_BATCH_BYTES (128 * KIB) /* every gateway accepts that */
 
-enum { ITEM_FIXED_BYTES = 16 /* of an item in the list of settled messages, at most */ };
+enum {
+    ITEM_FIXED_BYTES = 16, /* of an item in the list of settled messages, at most */
+    RETENTION_PARTS = 64,  /* retention removes whole batches, so a placed one has about this part of it */
+    PLACED_BYTES_MIN = 1024
+};
+
+struct placing { /* see mr_restore_place */
+    bool possible, used;
+    uint64_t bytes_max; /* of a batch, as is the next; 0: no limit */
+    int64_t span_ms_max;
+    uint64_t gap; /* offsets before the batch */
+    int64_t first_time, listed_time;
+    struct encoder parts;
+    struct batch_part part; /* not in `parts` yet */
+};
 
 struct mr_restore {
     mr_client *client;
@@ -31,6 +46,7 @@ struct mr_restore {
     struct encoder names; /* the subscriptions that have settled its last `run` messages, each with a NUL */
     uint32_t run;
     size_t run_bytes; /* that they will add to the list */
+    struct placing placing;
 
     uint32_t partitions_count;
     uint64_t numbers[]; /* of the last message of each partition */
@@ -55,6 +71,12 @@ int mr_restore_open(mr_client *c, const char *mailbox, const uint8_t backup[MR_B
     r->partitions_count = count;
     name_copy(r->mailbox, mailbox);
     memcpy(r->backup.bytes, backup, sizeof r->backup.bytes);
+    const mr_settings *s = info->settings;
+    r->placing = (struct placing){
+        .possible = s->no_default == MR_STREAM,
+        .bytes_max = s->retain_bytes ? s->retain_bytes / RETENTION_PARTS + PLACED_BYTES_MIN : 0,
+        .span_ms_max = s->retain_ms / RETENTION_PARTS,
+        .part.unverified = true};
     mr_info_free(info);
     return MR_OK;
 }
@@ -69,18 +91,39 @@ static void run_end(mr_restore *r) {
     r->run_bytes = 0;
 }
 
+static void part_end(struct placing *p) {
+    if (!p->parts.size)
+        p->first_time = p->listed_time = p->part.stamp;
+    if (!p->part.count)
+        return;
+    batch_part_encode(&p->parts, &p->part, p->listed_time);
+    p->listed_time = p->part.stamp;
+    p->part.count = 0;
+}
+
+static void finish_built(mr_restore *r) {
+    struct placing *p = &r->placing;
+    uint64_t last = r->numbers[r->partition], after = last - r->built.count - p->gap;
+    run_end(r);
+    part_end(p);
+    if (p->used)
+        batch_append_settled(&r->built, p->parts.data, p->parts.size);
+    batch_append_settled(&r->built, r->list.data, r->list.size);
+    if (p->used)
+        batch_finish_placed(&r->built, &r->backup, last, after, p->first_time);
+    else
+        batch_finish(&r->built, &r->backup, last, after, wall_now(), BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID);
+    r->list.size = p->parts.size = p->gap = 0;
+}
+
 static mr_receipt send_built(mr_restore *r) {
     mr_client *c = r->client;
-    uint64_t last = r->numbers[r->partition], count = r->built.count;
     mr_receipt receipt = {0};
     usec_t deadline;
-    if (!count || r->failure.code || client_wait_start(c, r->timeout_ms, &deadline, &r->failure) != MR_OK)
+    if ((!r->built.count && !r->placing.gap) || r->failure.code ||
+        client_wait_start(c, r->timeout_ms, &deadline, &r->failure) != MR_OK)
         return receipt;
-    run_end(r);
-    batch_append_settled(&r->built, r->list.data, r->list.size);
-    r->list.size = 0;
-    batch_finish(&r->built, &r->backup, last, last - count, wall_now(),
-                 BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID);
+    finish_built(r);
     struct waiter *w = waiter_new();
     const struct entry e = {.published = publish_waited, .ctx = w, .deadline = deadline, .inner = true};
     client_lock(c);
@@ -117,7 +160,8 @@ static int names_read(const char *const *settled, size_t count, const struct out
 static void append(mr_restore *r, uint32_t partition, const struct outgoing *o, struct encoder *names,
                    size_t count) {
     size_t run_bytes = names->size + count * ITEM_FIXED_BYTES;
-    size_t bytes = r->built.size + r->list.size + r->run_bytes + outgoing_bytes(o) + run_bytes;
+    size_t bytes =
+        r->built.size + r->placing.parts.size + r->list.size + r->run_bytes + outgoing_bytes(o) + run_bytes;
     if (partition != r->partition || bytes > RESTORE_BATCH_BYTES || !batch_takes(&r->built, &o->attributes))
         send_batch(r);
     if (r->failure.code)
@@ -133,6 +177,7 @@ static void append(mr_restore *r, uint32_t partition, const struct outgoing *o, 
     r->partition = partition;
     r->numbers[partition]++;
     r->run++;
+    r->placing.part.count += r->placing.used;
     r->run_bytes = run_bytes;
 }
 
@@ -156,10 +201,40 @@ int mr_restore_add(mr_restore *r, uint32_t partition, const mr_publication *mess
         code = outgoing_fits(r->client, &o, &r->failure);
         client_unlock(r->client);
     }
+    if (code == MR_OK && r->placing.used && attributes_timed(&o.attributes))
+        code = error_set(&r->failure, MR_EINVALID, "a scheduled message cannot have an offset");
     if (code == MR_OK && names_read(settled, settled_count, &o, &names, &r->failure) == MR_OK)
         append(r, partition % r->partitions_count, &o, &names, settled_count);
     encoder_free(&names);
     encoder_free(&o.deaths);
+    return result(r, error);
+}
+
+int mr_restore_place(mr_restore *r, uint64_t offset, int64_t time_us, mr_error *error) {
+    if (argument_check(r, "restore", error) != MR_OK)
+        return MR_EINVALID;
+    struct placing *p = &r->placing;
+    const char *wrong = !p->possible ? "only a stream takes offsets and times"
+                        : (offset | (uint64_t)time_us) >> BATCH_PLACED_BITS
+                            ? "an offset or time is not from 0 to 2^62"
+                        : offset < r->numbers[0]  ? "the offsets of a stream must rise"
+                        : time_us < p->part.stamp ? "the times of a stream must not fall"
+                                                  : NULL;
+    if (wrong && !r->failure.code)
+        error_set(&r->failure, MR_EINVALID, "%s", wrong);
+    if (r->failure.code)
+        return result(r, error);
+    bool is_later = time_us > p->part.stamp;
+    if (is_later)
+        part_end(p);
+    bool is_full = (p->bytes_max && r->built.size >= p->bytes_max) ||
+                   (p->span_ms_max && (time_us - p->first_time) / USEC_MS > p->span_ms_max);
+    if (r->built.count && (!p->used || offset > r->numbers[0] || (is_later && is_full)))
+        send_batch(r);
+    p->used = true;
+    p->gap += offset - r->numbers[0];
+    p->part.stamp = time_us;
+    r->numbers[0] = offset;
     return result(r, error);
 }
 
@@ -170,6 +245,7 @@ int mr_restore_continue(mr_restore *r, uint32_t partition, uint64_t *stored, mr_
         return MR_EINVALID;
     uint64_t *number = &r->numbers[partition % r->partitions_count];
     send_batch(r);
+    r->placing.used = false;
     *number = INT64_MAX - 1;
     mr_restore_add(r, partition, &empty, NULL, 0, NULL);
     *stored = *number = send_built(r).offset;
@@ -184,6 +260,7 @@ int mr_restore_close(mr_restore *r, uint64_t *known, mr_error *error) {
     if (known)
         *known = r->known;
     batch_builder_free(&r->built);
+    encoder_free(&r->placing.parts);
     encoder_free(&r->list);
     encoder_free(&r->names);
     free(r);

@@ -54,8 +54,8 @@ static bool settle_ready(const mr_consumer *k) {
 
 /* Neither the program, nor a request, nor the next delivery depends on the pending settlements. */
 static bool settle_may_gather(const mr_consumer *k) {
-    return !k->settle_urgent && (k->any_order || k->reader) && k->unsettled <= k->credit / 2 &&
-           !k->leaving && !k->fetch && !k->client->calls;
+    return !k->settle_urgent && (k->any_order || k->reader) && k->unsettled <= k->credit / 2 && !k->leaving &&
+           !k->fetch && !k->client->calls;
 }
 
 void settle_hurry(mr_consumer *k) {

@@ -54,7 +54,9 @@ void shard_work_add(struct hosted_partition *h, uint64_t work) {
 static void measure_work(struct hosted_partition *h, const struct mailbox_stats *stats) {
     struct partition_work *w = &h->work;
     uint64_t epoch = replica_epoch(h->partition->replica);
-    uint64_t total = stats->next_offset + stats->delivered + stats->traffic_bytes / USAGE_BYTES_PER_WORK +
+    uint64_t published =
+        h->settings.stream ? 0 : stats->next_offset; /* a restore makes a stream's offsets jump */
+    uint64_t total = published + stats->delivered + stats->traffic_bytes / USAGE_BYTES_PER_WORK +
                      replica_last_index(h->partition->replica) * USAGE_WORK_PER_ENTRY;
     if (w->epoch == epoch && total > w->total)
         shard_work_add(h, total - w->total);

@@ -106,12 +106,15 @@ static json_t *commit(struct backup *b, int64_t began_us) {
     for (struct source *s = b->sources; s && backup_goes_on(b); s = s->hh.next) {
         if (!json_object_get(defined, s->name))
             source_discard(b, s);
-        if (!s->messages)
+        bool is_stream = source_is_stream(b, s);
+        if (s->messages)
+            read_back_messages(b, s);
+        else if (!is_stream || !s->next_offset)
             continue;
-        read_back_messages(b, s);
-        json_object_set_new(
-            files, s->name,
-            json_pack("{s:I, s:I}", "id", (json_int_t)s->id, "messages", (json_int_t)s->messages));
+        json_object_set_new(files, s->name,
+                            json_pack("{s:I, s:I, s:o*}", "id", (json_int_t)s->id, "messages",
+                                      (json_int_t)s->messages, "next_offset",
+                                      is_stream ? json_integer((json_int_t)s->next_offset) : NULL));
         messages += (json_int_t)s->messages;
     }
     json_t *summary =

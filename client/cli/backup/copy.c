@@ -10,6 +10,7 @@
 
 #include "base/states.h"
 #include "base/xalloc.h"
+#include "client/cli/backup/stream.h"
 #include "client/cli/definitions.h"
 
 enum {
@@ -77,6 +78,11 @@ static void list_sources(struct copy *c) {
     mr_info_free(list);
 }
 
+bool source_is_stream(const struct backup *b, const struct source *s) {
+    const json_t *mailbox = json_object_get(json_object_get(b->definitions, "mailboxes"), s->name);
+    return json_is_true(json_object_get(mailbox, "stream"));
+}
+
 void source_discard(struct backup *b, struct source *s) {
     char file[FOLDER_NAME_BYTES], path[PATH_MAX];
     if (s->messages)
@@ -84,7 +90,7 @@ void source_discard(struct backup *b, struct source *s) {
     free(s->offsets);
     s->offsets = NULL;
     s->held = NULL;
-    s->messages = 0;
+    s->messages = s->next_offset = 0;
 }
 
 void sources_free(struct backup *b) {
@@ -274,7 +280,10 @@ static void read_held(struct copy *c, struct source *s) {
     if (!s->held || !goes_on(c))
         return;
     c->backup->progress.mailbox++;
-    read_source(c, s, 0, &error);
+    if (source_is_stream(c->backup, s))
+        s->next_offset = stream_next_offset(c->client, s->name, &error);
+    if (!error.code)
+        read_source(c, s, 0, &error);
     handle_error(c, s, &error);
     s->held = NULL;
 }
@@ -362,6 +371,7 @@ static enum missed read_new(struct copy *c, struct source *s) {
         mr_mailbox_show(c->client, s->name, MR_TIMEOUT_DEFAULT, &now, &error);
     if (now && now->id != s->id)
         error.code = MR_ENOTFOUND;
+    s->next_offset = offsets_sum(s);
     bool some_died = now && count_deaths(s, now);
     bool missed = error.code ? !first : offsets_sum(s) - before != c->whole;
     mr_info_free(now);

@@ -316,3 +316,17 @@ void folder_close(struct folder *f) {
     if (f->lock)
         close(f->lock);
 }
+
+bool folder_check_index(struct folder *f, json_t *index) {
+    json_t *all = json_object_get(index, "mailboxes"), *entry;
+    json_t *total = json_object_get(json_object_get(index, "summary"), "messages");
+    bool valid = json_is_object(all) && json_is_integer(total);
+    uint64_t sum = 0;
+    const char *name;
+    json_object_foreach(all, name, entry) {
+        valid &= name_valid(name);
+        sum += (uint64_t)json_integer_value(json_object_get(entry, "messages"));
+    }
+    return (valid && sum == (uint64_t)json_integer_value(total)) ||
+           folder_fail(f, MR_EINVALID, "%.150s/" FOLDER_INDEX " is damaged", f->path);
+}

@@ -38,6 +38,7 @@ bool folder_create(struct folder *f);
 bool folder_commit(struct folder *f, json_t *index);
 /* Opens a backup for reading, and returns its index. */
 json_t *folder_read(struct folder *f);
+bool folder_check_index(struct folder *f, json_t *index);
 void folder_close(struct folder *f);
 
 const char *folder_path(const struct folder *f, const char *name, char out[PATH_MAX]);

@@ -111,6 +111,7 @@ static int check_mailbox(const struct importer *im) {
     if (mr_mailbox_show(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &mailbox, &error) != MR_OK)
         return cli_fail(im->cli, &error);
     if (!mailbox->settings->retain_ms && !mailbox->settings->retain_bytes &&
+        mailbox->settings->no_default != MR_STREAM &&
         mr_subscriptions(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &list, NULL) == MR_OK &&
         !list->count)
         cli_warn(im->cli, "mailbox '%s' has no subscription and no --retain, so it keeps no message",
@@ -167,6 +168,7 @@ const struct command command_mailbox_import = {
     "publish the messages of an export\n"
     "Restores bodies, keys, headers and attributes into a mailbox that exists. At a damaged or\n"
     "missing line it stops, and prints the line's number and how many messages were stored.\n"
+    "Messages get new offsets and times; only 'mailroom restore' keeps those of a stream.\n"
     "  --file F          read this file instead of standard input\n"
     "  --skip N          leave out the first N lines, to continue after an error\n"
     "  --edited          accept a file in which lines were changed or removed\n"

@@ -4,7 +4,6 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/states.h"
@@ -13,6 +12,7 @@
 #include "client/cli/backup/keeper.h"
 #include "client/cli/backup/room.h"
 #include "client/cli/backup/scope.h"
+#include "client/cli/backup/stream.h"
 #include "client/cli/definitions.h"
 #include "model/removal.h"
 
@@ -27,6 +27,7 @@ enum {
 struct target { /* a mailbox with messages in the backup */
     struct saved saved;
     int64_t ttl_ms; /* the shortest; 0: none */
+    int64_t retain_us;
     bool drops_oldest, expires, deletes_itself, done;
     uint64_t stored, known; /* messages: by this attempt; by an earlier one */
     int64_t began_ms;       /* to store them */
@@ -44,6 +45,7 @@ struct restore {
     json_t *conflicts;            /* see struct restoring */
     json_t *expiring;             /* for the keeper */
     json_t *crowded, *untargeted; /* see scope.h */
+    json_t *taken;                /* see stream_is_taken */
     struct room room;
     struct target *targets;
     size_t targets_count;
@@ -73,6 +75,8 @@ static struct saved saved_of(const struct restore *r, const char *name, const js
                           .id = (uint64_t)json_integer_value(json_object_get(entry, "id")),
                           .cluster = cluster ? strtoull(cluster, NULL, 16) : 0,
                           .messages = (uint64_t)json_integer_value(json_object_get(entry, "messages")),
+                          .is_stream = json_object_get(entry, "next_offset"),
+                          .next_offset = (uint64_t)json_integer_value(json_object_get(entry, "next_offset")),
                           .skips_damage = r->skips_damage};
 }
 
@@ -92,12 +96,27 @@ static void find_chosen(struct restore *r, struct document *d) {
         scope_check_policies(r->cli, d, r->only, r->untargeted, &r->folder.error);
 }
 
+static void leave_out_taken(struct restore *r, struct document *d) {
+    const char *name;
+    json_t *entry;
+    json_object_foreach(json_object_get(r->index, "mailboxes"), name, entry) {
+        struct saved s = saved_of(r, name, entry);
+        struct stream_restore stream = {&s, r->folder.id, json_object_size(r->only)};
+        if (s.is_stream && is_asked_for(r, name) && !r->folder.error.code &&
+            stream_is_taken(&stream, &r->folder.error))
+            json_object_set_new(r->taken, name, json_true());
+    }
+    scope_leave_out(d, r->taken);
+}
+
 /* left_out: gets the limits of virtual hosts that stay as they are. */
 static void narrow(struct restore *r, struct document *d, json_t *only, json_t *left_out) {
     const struct host_fit fit = {json_object_get(r->index, "mailboxes"), !r->accepts_loss, left_out,
                                  r->crowded};
     if (json_object_size(r->typed) && !r->round)
         find_chosen(r, d);
+    if (!r->round)
+        leave_out_taken(r, d);
     if (json_object_size(only))
         scope_keep_mailboxes(d, only);
     else if (r->cli->vhost)
@@ -146,23 +165,6 @@ static void note_expiring(struct restore *r, struct document *d, struct price *p
     }
 }
 
-/* An estimate before the file is read: its size stands for the bytes of its messages. */
-static bool may_not_fit(struct restore *r, const struct saved *s, const mr_mailbox_info *live,
-                        const struct mailbox_settings *limits) {
-    char file[FOLDER_NAME_BYTES], path[PATH_MAX];
-    struct stat status = {0};
-    stat(folder_path(&r->folder, folder_messages_name(s->id, s->name, file), path), &status);
-    uint64_t messages = s->messages, bytes = (uint64_t)status.st_size;
-    for (size_t i = 0; i < live->partitions_count; i++) {
-        messages += live->partitions[i]->messages;
-        bytes += live->partitions[i]->bytes;
-    }
-    bool overflows =
-        limit_is_lower(messages, limits->max_messages) || limit_is_lower(bytes, limits->max_bytes);
-    return (settings_drop_oldest(limits) && overflows) ||
-           limit_is_lower(REMOVAL_SOON_MS * USEC_MS, (uint64_t)limits->ttl);
-}
-
 /* The index remembers the answer, because both passes over the definitions must get the same. */
 static bool too_tight(void *restore, const char *name, const struct mailbox_settings *settings) {
     struct restore *r = restore;
@@ -173,7 +175,7 @@ static bool too_tight(void *restore, const char *name, const struct mailbox_sett
         mr_mailbox_show(r->cli->client, name, MR_TIMEOUT_DEFAULT, &live, NULL);
         bool gets_messages = live && (json_object_size(r->only) || !missing_is_original(&s, live));
         json_object_set_new(entry, "too_tight",
-                            json_boolean(gets_messages && may_not_fit(r, &s, live, settings)));
+                            json_boolean(gets_messages && room_may_lack(&r->folder, &s, live, settings)));
         mr_info_free(live);
     }
     return json_is_true(json_object_get(entry, "too_tight"));
@@ -247,6 +249,8 @@ static void note_error(struct restore *r, struct target *t, const mr_error *erro
         return;
     if (error->code == MR_ETOOLARGE)
         mailbox_failed(r, name, error->code, "%s; raise limits.message, and run it again", error->text);
+    else if (error->code == MR_EEXISTS)
+        mailbox_failed(r, name, error->code, "%s; " STREAM_TAKEN_ADVICE, error->text);
     else if (error->code == MR_ENOTFOUND)
         mailbox_failed(r, name, error->code, "%s", error->text);
     else /* the next mailbox would meet this error too */
@@ -352,6 +356,18 @@ static void restore_mailbox(struct restore *r, struct target *t, int64_t rest_ms
     mr_info_free(m->live);
 }
 
+static void restore_stream(struct restore *r, struct target *t) {
+    struct stream_restore s = {&t->saved, r->folder.id, json_object_size(r->only), r->dry_run, &r->progress};
+    mr_error error = {0};
+    stream_restore(&s, t->retain_us, &error);
+    t->stored = error.code ? 0 : s.stored;
+    t->known = s.known;
+    t->done = true;
+    if (s.survived)
+        json_array_append_new(r->intact, json_string(t->saved.name));
+    note_error(r, t, &error);
+}
+
 /* The restore may have been slower than expected, or publishers may have taken the room. */
 static void check_losses(struct restore *r, struct target *t) {
     char text[COUNTED_BYTES];
@@ -410,14 +426,17 @@ static void survey(struct restore *r, struct target *t) {
     saved_survey(s, &r->progress);
     report_damage(r, s);
     t->ttl_ms = room_ttl_ms(&settings, s->ttl_ms);
+    t->retain_us = settings.retain_time;
     t->drops_oldest = settings_drop_oldest(&settings);
     t->expires = settings.expires;
     t->deletes_itself = settings.expires || settings.auto_delete;
 }
 
-/* The sooner its messages expire, the later a mailbox is restored. */
+/* The sooner its messages expire, the later a mailbox is restored. Streams precede all dead letters. */
 static int by_turn(const void *first, const void *second) {
     const struct target *a = first, *b = second;
+    if (a->saved.is_stream != b->saved.is_stream)
+        return a->saved.is_stream ? -1 : 1;
     if (a->ttl_ms == b->ttl_ms)
         return strcmp(a->saved.name, b->saved.name);
     return ttl_shorter(a->ttl_ms, b->ttl_ms) == a->ttl_ms ? 1 : -1;
@@ -432,7 +451,7 @@ static void survey_all(struct restore *r) {
     r->progress.mailboxes = json_object_size(chosen ? r->only : all);
     json_object_foreach(all, name, entry) {
         if (r->folder.error.code || json_object_get(r->conflicts, name) ||
-            json_object_get(r->crowded, name) || !is_asked_for(r, name))
+            json_object_get(r->crowded, name) || json_object_get(r->taken, name) || !is_asked_for(r, name))
             continue;
         struct target *t = &r->targets[r->targets_count++];
         t->saved = saved_of(r, name, entry);
@@ -457,7 +476,9 @@ static void store_all(struct restore *r) {
         struct target *t = &r->targets[i];
         r->progress.mailbox++;
         int64_t own_ms = expected_ms(t);
-        if (!t->done)
+        if (!t->done && t->saved.is_stream)
+            restore_stream(r, t);
+        else if (!t->done)
             restore_mailbox(r, t, rest_ms);
         rest_ms -= own_ms;
     }
@@ -510,20 +531,6 @@ static int restore_messages(struct restore *r) {
 
 /* ---- the command ---- */
 
-static bool index_is_whole(struct restore *r) {
-    json_t *all = json_object_get(r->index, "mailboxes"), *entry;
-    json_t *total = json_object_get(json_object_get(r->index, "summary"), "messages");
-    bool valid = json_is_object(all) && json_is_integer(total);
-    uint64_t sum = 0;
-    const char *name;
-    json_object_foreach(all, name, entry) {
-        valid &= name_valid(name);
-        sum += (uint64_t)json_integer_value(json_object_get(entry, "messages"));
-    }
-    return (valid && sum == (uint64_t)json_integer_value(total)) ||
-           folder_fail(&r->folder, MR_EINVALID, "%.150s/" FOLDER_INDEX " is damaged", r->folder.path);
-}
-
 static void name_conflicts(struct restore *r) {
     const char *name;
     json_t *setting;
@@ -533,6 +540,9 @@ static void name_conflicts(struct restore *r) {
             "left out: it exists with another value of %s, which is fixed; delete it first, or add "
             "the backup's file with 'mailroom mailbox import'",
             json_string_value(setting));
+    }
+    json_object_foreach(r->taken, name, setting) {
+        mailbox_failed(r, name, MR_EEXISTS, "left out: the stream has had messages; " STREAM_TAKEN_ADVICE);
     }
     json_object_foreach(r->crowded, name, setting) {
         mailbox_failed(r, name, MR_EUNSAFE,
@@ -602,7 +612,7 @@ static int report(const struct restore *r) {
 
 static int restore_all(struct restore *r) {
     r->index = folder_read(&r->folder);
-    if (!r->index || !index_is_whole(r))
+    if (!r->index || !folder_check_index(&r->folder, r->index))
         return cli_fail(r->cli, &r->folder.error);
     int code = cli_client(r->cli, 0);
     if (code == EXIT_DONE && !definitions_all_reachable(r->cli, &r->folder.error))
@@ -623,6 +633,7 @@ static int run_restore(struct cli *cli, char **argv) {
                         .typed = json_object(),
                         .only = json_object(),
                         .crowded = json_object(),
+                        .taken = json_object(),
                         .untargeted = json_object(),
                         .expiring = json_object(),
                         .conflicts = json_object(),
@@ -656,6 +667,7 @@ static int run_restore(struct cli *cli, char **argv) {
     json_decref(r.typed);
     json_decref(r.only);
     json_decref(r.crowded);
+    json_decref(r.taken);
     json_decref(r.untargeted);
     json_decref(r.intact);
     json_decref(r.failed);
@@ -668,6 +680,7 @@ const struct command command_restore = {
     "Subscriptions do not get what they had settled. Can be repeated after an interruption, and stores\n"
     "nothing twice. A mailbox that has existed since the backup keeps its own messages. Definitions and\n"
     "mailboxes whose restore would remove messages are left out. Needs an administrator.\n"
+    "A stream keeps its offsets and times, and is left out if it has had other messages.\n"
     "With --vhost, only that virtual host is restored, without users.\n"
     "  --mailbox NAME  only this mailbox and its bindings, also if it still exists; may be repeated\n"
     "  --accept-loss   restore also what makes a limit or time to live remove messages\n"

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include <uthash.h>
 
@@ -43,7 +44,7 @@ struct tally {
 };
 
 int64_t room_ttl_ms(const struct mailbox_settings *s, int64_t own_ms) {
-    return s->ttl_zero ? 1 : ttl_shorter(duration_ms(s->ttl), own_ms);
+    return s->stream ? 0 : s->ttl_zero ? 1 : ttl_shorter(duration_ms(s->ttl), own_ms);
 }
 
 __attribute__((format(printf, 2, 3))) static void refuse(struct room *r, const char *format, ...) {
@@ -313,6 +314,22 @@ static void check_expiry(struct room *r, const struct tally *t, bool exists, mr_
             r->remedy = "that ttl is the publisher's, so name the mailbox with --mailbox and add "
                         "--accept-loss, which restores all other messages too";
     }
+}
+
+bool room_may_lack(const struct folder *f, const struct saved *s, const mr_mailbox_info *live,
+                   const struct mailbox_settings *limits) {
+    char file[FOLDER_NAME_BYTES], path[PATH_MAX];
+    struct stat status = {0};
+    stat(folder_path(f, folder_messages_name(s->id, s->name, file), path), &status);
+    uint64_t messages = s->messages, bytes = (uint64_t)status.st_size;
+    for (size_t i = 0; i < live->partitions_count; i++) {
+        messages += live->partitions[i]->messages;
+        bytes += live->partitions[i]->bytes;
+    }
+    bool overflows =
+        limit_is_lower(messages, limits->max_messages) || limit_is_lower(bytes, limits->max_bytes);
+    return (settings_drop_oldest(limits) && overflows) ||
+           limit_is_lower(REMOVAL_SOON_MS * USEC_MS, (uint64_t)limits->ttl);
 }
 
 void room_reserve(struct room *r, const struct missing *m, int64_t rest_ms, mr_error *error) {

@@ -3,6 +3,7 @@
 #ifndef MAILROOM_CLI_BACKUP_ROOM_H
 #define MAILROOM_CLI_BACKUP_ROOM_H
 
+#include "client/cli/backup/folder.h"
 #include "client/cli/backup/missing.h"
 #include "client/definitions/definitions.h"
 
@@ -17,6 +18,9 @@ struct room { /* set the first three */
     const char *remedy; /* NULL: a change of the mailbox's settings */
 };
 
+/* An estimate before the file is read: its size stands for the bytes of its messages. */
+bool room_may_lack(const struct folder *f, const struct saved *s, const mr_mailbox_info *live,
+                   const struct mailbox_settings *limits);
 /* Keeps room for the dead letters of a mailbox that an earlier attempt has filled. */
 void room_reserve(struct room *r, const struct missing *m, int64_t rest_ms, mr_error *error);
 /* rest_ms: how long the restore may still take. False: see r->obstacle, or the error. */

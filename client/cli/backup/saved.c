@@ -16,6 +16,7 @@ struct pass {
     uint64_t damages;
     uint32_t *seen; /* with skips_damage: each sound line's checksum, made odd, at its number */
     size_t seen_count;
+    uint64_t end; /* the offset after the latest sound line */
 };
 
 static void note_damage(struct pass *p, int code, const char *text) {
@@ -40,8 +41,9 @@ static struct pass *pass_open(struct saved *s, bool surveys) {
     p->saved = s;
     p->surveys = surveys;
     p->reader.allows_gaps = s->skips_damage;
-    p->reader.ended = !reader_open(&p->reader, s->path);
-    if (p->reader.ended)
+    bool has_file = s->messages || !s->is_stream;
+    p->reader.ended = !has_file || !reader_open(&p->reader, s->path);
+    if (p->reader.ended && has_file)
         note_damage(p, MR_EIO, input_error(&p->reader.input));
     return p;
 }
@@ -68,7 +70,12 @@ static const char *check_line(struct pass *p) {
     if (line->unknown)
         return "damaged: it has an unknown field";
     if (line->misplaced || line->partition >= p->saved->partitions_count)
-        return "damaged: its partition or offset is wrong";
+        return "damaged: its partition, offset or time is wrong";
+    if (p->saved->is_stream && line->has_offset) {
+        if (line->offset < p->end || line->offset >= p->saved->next_offset || line->time_us <= 0)
+            return "damaged: its offset or time does not fit into the stream";
+        p->end = line->offset + 1;
+    }
     return note_seen(p) ? NULL : "it repeats an earlier line";
 }
 
@@ -98,6 +105,7 @@ static const struct record *pass_next(struct pass *p, size_t message_limit) {
 static void count_line(struct saved *s, const struct record *line) {
     struct saved_partition *p = &s->partitions[line->partition];
     s->lines++;
+    s->scheduled_lines += !line->has_offset;
     p->lines++;
     p->early_lines += !s->damage;
     if (line->has_offset && line->offset >= p->end) {

@@ -17,12 +17,14 @@ struct saved {
     const char *name;
     char *path;
     uint64_t id, cluster, messages; /* as the index has them */
+    bool is_stream;
+    uint64_t next_offset; /* of a stream */
     uint32_t partitions_count;
     bool skips_damage;
 
     /* from saved_survey */
     struct saved_partition *partitions;
-    uint64_t lines;
+    uint64_t lines, scheduled_lines;
     int damage;     /* the code of the latest; 0: none */
     int64_t ttl_ms; /* the shortest that a message has; 0: none */
     int64_t read_ms;

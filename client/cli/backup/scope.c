@@ -53,6 +53,17 @@ void scope_keep_mailboxes(struct document *d, json_t *only) {
     d->root = document_keep(d, json_pack("{s:o, s:o}", "mailboxes", mailboxes, "exchanges", exchanges), 0);
 }
 
+void scope_leave_out(struct document *d, json_t *mailboxes) {
+    const char *name;
+    json_t *value;
+    json_object_foreach(mailboxes, name, value) {
+        json_object_del(json_object_get(d->root, "mailboxes"), name);
+    }
+    json_object_foreach(json_object_get(d->root, "exchanges"), name, value) {
+        filter_bindings(d, value, mailboxes, false);
+    }
+}
+
 static json_t *named_in_host(struct document *d, const char *kind, const char *vhost) {
     json_t *kept = json_object(), *value;
     const char *name;
@@ -169,23 +180,19 @@ static void fit_host(struct document *d, const struct host_fit *fit, const mr_vh
         if (live->usage[VHOST_QUEUES] + i < queues_max)
             continue;
         json_object_set_new(fit->crowded, name, json_true());
-        json_object_del(json_object_get(d->root, "mailboxes"), name);
     }
 }
 
 void scope_fit_hosts(mr_client *client, struct document *d, const struct host_fit *fit, mr_error *error) {
     const mr_vhost_list *hosts = NULL;
-    const char *name;
     if (mr_vhosts(client, NULL, MR_TIMEOUT_DEFAULT, &hosts, error) == MR_EVERSION)
         error->code = MR_OK;
     if (!hosts)
         return;
-    json_t *absent = absent_mailboxes(client, d, fit->filled, error), *exchange;
+    json_t *absent = absent_mailboxes(client, d, fit->filled, error);
     for (size_t i = 0; i < hosts->count && !error->code; i++)
         fit_host(d, fit, hosts->vhosts[i], json_object_get(absent, hosts->vhosts[i]->prefix));
-    json_object_foreach(json_object_get(d->root, "exchanges"), name, exchange) {
-        filter_bindings(d, exchange, fit->crowded, false);
-    }
+    scope_leave_out(d, fit->crowded);
     json_decref(absent);
     mr_info_free(hosts);
 }

@@ -13,6 +13,8 @@ const char *scope_find(struct document *d, const char *vhost, const char *typed)
 /* Keeps these mailboxes, their bindings, and the exchanges of those. */
 void scope_keep_mailboxes(struct document *d, json_t *only);
 void scope_keep_host(struct document *d, const char *vhost);
+/* Removes these mailboxes and their bindings. */
+void scope_leave_out(struct document *d, json_t *mailboxes);
 
 /* Warns of the document's policies for these mailboxes that the cluster lacks. If such a policy has a
  * dead-letter target, `untargeted` gets its name under the mailbox's. */

@@ -100,7 +100,7 @@ Test(batch, violated_rules_are_named) {
         const char *text;
     } rows[] = {
         {32, 0, "batch: magic"},
-        {34, 3, "batch: version 3, expected 1 or 2"},
+        {34, 3, "batch: version 3, expected 1, 2 or 4"},
         {36, 0, "batch: 0 messages, expected 1 to"},
         {36, 2, "batch: 3 messages found, header says 2"},
         {36, 4, "batch: 3 messages found, header says 4"},
