@@ -74,10 +74,16 @@ void notice_too_late(const struct settlement *item) {
 
 void notice_overtaken(const struct run *r, uint64_t skipped) {
     mr_error detail;
-    error_set(&detail, MR_ETOOLATE,
-              "mailbox '%s', partition %" PRIu32 ": the messages at offsets %" PRIu64 " to %" PRIu64
-              " were removed before they were read",
-              r->consumer->mailbox, r->partition, r->first_offset - skipped, r->first_offset - 1);
+    if (skipped > r->first_offset)
+        error_set(&detail, MR_ETOOLATE,
+                  "mailbox '%s', partition %" PRIu32
+                  ": messages were lost, and new ones have their offsets from %" PRIu64 " on",
+                  r->consumer->mailbox, r->partition, r->first_offset);
+    else
+        error_set(&detail, MR_ETOOLATE,
+                  "mailbox '%s', partition %" PRIu32 ": the messages at offsets %" PRIu64 " to %" PRIu64
+                  " were removed before they were read",
+                  r->consumer->mailbox, r->partition, r->first_offset - skipped, r->first_offset - 1);
     notice_push(r->consumer->client, MR_NOTICE_READER_OVERTAKEN, &detail);
 }
 

@@ -2,7 +2,6 @@
 #include "client/lib/reader.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "base/xalloc.h"
 #include "model/settings.h"
@@ -12,7 +11,10 @@ struct reader {
     uint32_t from; /* MR_FROM_* */
     uint64_t from_value;
     size_t partitions; /* 0: the cluster has not turned the start into positions yet */
-    uint64_t positions[];
+    struct position {
+        uint64_t offset;
+        uint64_t epoch; /* tells a later leader whether the offsets before it were lost and used again */
+    } positions[];
 };
 
 int reader_options_check(const mr_consumer_options *o, mr_error *error) {
@@ -49,21 +51,22 @@ Mr__ReaderStart **reader_starts(const struct reader *r, size_t *count) {
     for (size_t i = 0; i < *count; i++) {
         mr__reader_start__init(list[i] = &items[i]);
         items[i].from = r->partitions ? MR_FROM_OFFSET : r->from;
-        items[i].value = r->partitions ? r->positions[i] : r->from_value;
+        items[i].value = r->partitions ? r->positions[i].offset : r->from_value;
+        items[i].epoch = r->partitions ? r->positions[i].epoch : 0;
     }
     return list;
 }
 
 const char *reader_subscribed(mr_consumer *k, const Mr__Subscribed *m) {
-    size_t bytes = m->n_positions * sizeof *m->positions;
     if (!m->n_positions || m->n_positions > MAILBOX_PARTITIONS_MAX)
         return "no positions, or too many";
     if (k->reader->partitions) /* the positions stay, so that the next delivery must account for any gap */
         return m->n_positions == k->reader->partitions && m->mailbox_id == k->mailbox_id ? NULL
                                                                                          : "another mailbox";
-    k->reader = xrealloc(k->reader, sizeof *k->reader + bytes);
+    k->reader = xrealloc(k->reader, sizeof *k->reader + m->n_positions * sizeof(struct position));
     k->reader->partitions = m->n_positions;
-    memcpy(k->reader->positions, m->positions, bytes);
+    for (size_t i = 0; i < m->n_positions; i++)
+        k->reader->positions[i] = (struct position){m->positions[i], i < m->n_epochs ? m->epochs[i] : 0};
     return NULL;
 }
 
@@ -81,14 +84,15 @@ static bool parts_add_up(const Mr__Delivery *m) {
 const char *reader_delivery_error(const struct reader *r, const Mr__Delivery *m) {
     if (m->partition >= r->partitions)
         return "the reader has no position in their partition";
-    if (m->skipped > m->first_offset || m->first_offset - m->skipped != r->positions[m->partition] ||
+    bool goes_back = m->skipped > m->first_offset; /* the end of the log was lost */
+    if ((goes_back && !m->overtaken) || m->first_offset - m->skipped != r->positions[m->partition].offset ||
         m->first_offset > UINT64_MAX - m->count)
         return "they do not follow the reader's position";
     return m->parts.len && !parts_add_up(m) ? "their parts do not add up" : NULL;
 }
 
 void reader_advance(struct run *run, const Mr__Delivery *m) {
-    run->consumer->reader->positions[m->partition] = m->first_offset + m->count;
+    run->consumer->reader->positions[m->partition] = (struct position){m->first_offset + m->count, m->epoch};
     run->attempt = 1;
     run->redelivered = false;
     if (m->overtaken && m->skipped)
