@@ -9,7 +9,7 @@
 #include "base/xalloc.h"
 #include "fuzz.h"
 #include "proto/attributes.h"
-#include "proto/batch.h"
+#include "proto/batch_parts.h"
 
 enum { SIZE_AT = 24, CRC_AT = 28, SLICE_STEPS = 8 };
 
@@ -70,7 +70,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     if (batch_check(batch, bytes, NULL) == ERR_OK) {
         struct batch_header h;
         batch_read_header(batch, &h);
-        EXPECT(h.size == bytes && h.sequence > h.after && h.count >= 1);
+        EXPECT(h.size == bytes && h.sequence > h.after && (h.count || h.version == BATCH_VERSION_PLACED));
+        EXPECT(batch_position_since(batch, bytes, batch_last_stamp(batch, bytes)) < h.count + !h.count);
         EXPECT(read_messages(batch_messages(batch, bytes), batch, batch + bytes) == h.count);
         check_slices(batch, bytes, h.count, &in);
         struct batch_cursor list = batch_settled_list(batch, bytes);
@@ -82,6 +83,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     read_messages(batch_run(batch, bytes), batch, batch + bytes);
     free(batch);
     return 0;
+}
+
+static void seed(const struct batch_builder *b) {
+    uint8_t *out = xmalloc(b->size + 1);
+    out[0] = 1;
+    memcpy(out + 1, b->data, b->size);
+    fuzz_seed(out, b->size + 1);
+    free(out);
 }
 
 void fuzz_seeds(void) {
@@ -96,12 +105,16 @@ void fuzz_seeds(void) {
         if (i == 4)
             batch_append_settled(&b, "\2\3\5audit", 8);
         batch_finish(&b, &id, 5, i == 4 ? 0 : 4, 1000, i == 4 ? BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID : 0);
-        uint8_t *out = xmalloc(b.size + 1);
-        out[0] = 1;
-        memcpy(out + 1, b.data, b.size);
-        fuzz_seed(out, b.size + 1);
-        free(out);
+        seed(&b);
     }
+    batch_builder_free(&b);
+    for (int i = 0; i < 3; i++)
+        batch_add(&b, "", 0, NULL, 0, "payload", 7);
+    batch_append_settled(&b, "\3\0\5\7", 4);
+    batch_append_settled(&b, "\7\2\5audit", 8);
+    batch_finish_placed(&b, &id, 9, 2, 1000);
+    EXPECT(batch_check(b.data, b.size, NULL) == ERR_OK);
+    seed(&b);
     batch_builder_free(&b);
     encoder_free(&deaths);
 }

@@ -6,13 +6,14 @@
  */
 #include "fake.h"
 
+#include "base/crc.h"
 #include "frames.h"
 
 enum { FRAMES_MAX = 8, CALL_MS = 20000, LAST_CALL_MS = 15 };
 
 static struct fake *fake;
 static mr_client *client;
-static mr_consumer *consumer;
+static mr_consumer *consumer, *reader;
 
 static void send_frames(struct fake *f, void *arg) {
     fuzz_send(arg, &f->link, FRAMES_MAX);
@@ -35,11 +36,14 @@ static void begin(void) {
     client = fake_client(fake, CALL_MS);
     EXPECT(mr_publish(client, "box", &hello, CALL_MS, NULL, NULL) == MR_OK);
     EXPECT(mr_consumer_open(client, "box", NULL, CALL_MS, &consumer, NULL) == MR_OK);
+    const mr_consumer_options reads = {.struct_size = sizeof reads, .flags = MR_CONSUMER_READER};
+    SCRIPT(fake, fake->offset[0] = 0);
+    EXPECT(mr_consumer_open(client, "box", &reads, CALL_MS, &reader, NULL) == MR_OK);
 }
 
-static void consume_messages(void) {
+static void consume_messages(mr_consumer *from) {
     mr_message *m;
-    for (int code; (code = mr_consumer_next(consumer, 0, &m, NULL)) != MR_ETIMEOUT;) {
+    for (int code; (code = mr_consumer_next(from, 0, &m, NULL)) != MR_ETIMEOUT;) {
         if (code != MR_OK) /* ended by the broker */
             return;
         const char *name;
@@ -48,6 +52,7 @@ static void consume_messages(void) {
         for (size_t i = 0; i < mr_message_headers(m); i++)
             mr_message_header(m, i, &name, &size, &value, &value_size);
         mr_message_payload(m, &size);
+        mr_message_time_us(m);
         mr_ack(m);
         mr_message_free(m);
     }
@@ -60,7 +65,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     fake_do(fake, send_frames, &in);
     /* the reply comes after those frames, unless they end the session */
     mr_publish(client, "box", &hello, LAST_CALL_MS, NULL, NULL);
-    consume_messages();
+    consume_messages(consumer);
+    consume_messages(reader);
     mr_client_close(client, 0, NULL); /* its consumer too */
     fake_do(fake, clear_published, NULL);
     return 0;
@@ -69,6 +75,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
 void fuzz_seeds(void) {
     struct encoder e = {0};
     fuzz_put(&e, &NEW(delivery, .consumer = 1, .count = 1)->base, "\5\0\0\0\0\0\0\0\0x", 10);
+    fuzz_finish(&e);
+    static const uint8_t run[18] = {[0] = 5, [9] = 5};
+    uint8_t parts[] = {2, 0, 3, 9};
+    fuzz_put(&e,
+             &NEW(delivery, .consumer = 2, .count = 2, .first_offset = 3, .skipped = 3, .overtaken = true,
+                  .crc = crc32c(0, run, sizeof run), .parts = {sizeof parts, parts})
+                  ->base,
+             run, sizeof run);
     fuzz_finish(&e);
     PUT(&e, receipts, .receipts = ONE(receipt, .request = 1), .n_receipts = 1);
     fuzz_finish(&e);

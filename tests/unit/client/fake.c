@@ -173,14 +173,18 @@ static void on_subscribe(void *ctx, struct link *link, const void *header, struc
     f->connection = m->connection;
     f->consumer = m->consumer;
     f->credit = m->credit;
+    f->subscribed_id = m->mailbox_id;
+    for (size_t i = 0; i < m->n_starts && i < FAKE_PARTITIONS_MAX; i++)
+        f->starts[i] = *m->starts[i];
     SEND(link, subscribed, .request = m->request, .consumer = m->consumer, .mailbox_id = f->mailbox_id,
-         .partitions = f->partitions, .ack_timeout_us = f->ack_timeout_us, .any_order = f->any_order);
+         .partitions = f->partitions, .ack_timeout_us = f->ack_timeout_us, .any_order = f->any_order,
+         .positions = f->offset, .n_positions = m->n_starts ? f->partitions : 0);
 }
 
 static void on_credit(void *ctx, struct link *link, const void *header, struct body *body) {
     struct fake *f = ((struct session *)ctx)->fake;
     const Mr__Credit *m = header;
-    cr_assert(m->consumer == f->consumer);
+    cr_assert(m->consumer <= f->consumer);
     f->credit = m->credit;
 }
 
@@ -408,7 +412,8 @@ static void deliver(struct fake *f, void *arg) {
     struct body *run = ((struct delivering *)arg)->run;
     SEND_WITH(run, f->link, delivery, .consumer = f->consumer, .partition = d->partition,
               .first_offset = d->first_offset, .count = d->count + d->more_count, .epoch = 5,
-              .delivery_number = d->number, .attempt = 1, .stamp = 1234567,
+              .delivery_number = d->number, .attempt = 1, .stamp = 1234567, .skipped = d->skipped,
+              .overtaken = d->overtaken, .parts = d->parts,
               .crc = crc32c(0, run->data, run->size) + d->wrong_crc);
     body_drop(run);
 }

@@ -99,6 +99,8 @@ struct fake {
     size_t held_count;
     uint8_t consumer_id[16];
     uint64_t connection; /* of the last Subscribe */
+    uint64_t subscribed_id;                      /* likewise: its mailbox */
+    Mr__ReaderStart starts[FAKE_PARTITIONS_MAX]; /* likewise */
     uint32_t consumer;
     uint32_t credit;                      /* of the last Subscribe or Credit */
     uint64_t last[FAKE_PARTITIONS_MAX];   /* last stored sequence */
@@ -127,6 +129,9 @@ struct fake_delivery {
     uint32_t wrong_crc;  /* added to the correct one */
     uint32_t more_count; /* added to the correct count */
     uint32_t cut;        /* bytes removed from the end */
+    uint64_t skipped;
+    bool overtaken;
+    ProtobufCBinaryData parts;
 };
 void fake_deliver(struct fake *f, const struct fake_delivery *d);
 void fake_consumer_end(struct fake *f, int code, const char *text);

@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 #include <criterion/new/assert.h>
 
+#include "proto/batch_parts.h"
 #include "world.h"
 
 #define SAFE(...) WORLD(.level = LEVEL_SAFETY, __VA_ARGS__)
@@ -102,6 +103,81 @@ Test(restore, a_list_must_name_messages_of_its_batch) {
                                     restored(2, 4, 3, 1, &(struct batch_attributes){.delay = 1})};
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
         cr_expect(eq(int, batch_check(wrong[i].data, wrong[i].size, NULL), ERR_INVALID), "batch %zu", i);
+        batch_builder_free(&wrong[i]);
+    }
+}
+
+/* ---- streams ---- */
+
+#define STREAM WORLD(.level = LEVEL_TENANTS, .settings = {.stream = true, .no_default = true})
+
+/* The offsets [first, end), each a microsecond after the previous one. */
+static struct batch_builder placed(uint64_t after, uint64_t first, uint64_t end, int64_t time) {
+    struct batch_builder b = {0};
+    struct encoder parts = {0};
+    for (uint64_t offset = first; offset < end; offset++) {
+        batch_add(&b, "k", 1, NULL, 0, "body", 4);
+        batch_part_encode(&parts, &(struct batch_part){0, 1, offset > first, true}, 0);
+    }
+    batch_append_settled(&b, parts.data, parts.size);
+    batch_append_settled(&b, NULL, 0);
+    batch_finish_placed(&b, &(struct producer_id){{'b'}}, end, after, time);
+    encoder_free(&parts);
+    return b;
+}
+
+static void expect_next(struct world *w, uint64_t offset) {
+    cr_expect(eq(u64, world_totals(w).next_offset, offset));
+    world_clear_trace(w);
+}
+
+STORY(restore, a_stream_gets_gaps_and_times_across_a_restart, STREAM) {
+    restore(w, placed(0, 10, 13, 100));
+    world_restart(w);
+    restore(w, placed(0, 10, 13, 100));
+    restore(w, placed(13, 50, 52, 200));
+    restore(w, placed(52, 70, 70, 0));
+    cr_expect(eq(u64, mailbox_seek(w->leader, 102).offset, 10));
+    cr_expect(eq(u64, mailbox_seek(w->leader, 103).offset, 50));
+    world_publish_next(w, 1);
+    expect_next(w, 71);
+}
+
+STORY(restore, an_uncommitted_publish_ends_the_restore_of_a_stream, STREAM) {
+    restore(w, placed(0, 0, 3, 100));
+    w->manual_commit = true;
+    world_publish_next(w, 1);
+    restore(w, placed(3, 50, 52, 200));
+    world_commit(w, 100);
+    expect_next(w, 4);
+}
+
+STORY(restore, a_stream_refuses_overlaps_the_future_and_messages_without_a_place, STREAM) {
+    restore(w, placed(0, 0, 3, 100));
+    restore(w, placed(0, 2, 5, 200));
+    restore(w, placed(3, 3, 5, 2 * WORLD_STAMP));
+    restore(w, restored(3, 5, 0, 0, NULL));
+    expect_next(w, 3);
+}
+
+STORY(restore, the_times_of_a_stream_never_fall, STREAM) {
+    restore(w, placed(0, 0, 1, 100));
+    restore(w, placed(1, 1, 3, 5));
+    cr_expect(eq(u64, mailbox_seek(w->leader, 101).offset, 1));
+    expect_next(w, 3);
+}
+
+STORY(restore, only_a_stream_takes_offsets, WORLD(.level = LEVEL_TENANTS)) {
+    restore(w, placed(0, 5, 6, 100));
+    expect_next(w, 0);
+}
+
+Test(restore, offsets_and_times_have_bounds) {
+    const int64_t limit = (int64_t)1 << BATCH_PLACED_BITS;
+    struct batch_builder wrong[] = {placed(0, limit - 1, limit, 1), placed(0, 0, 2, limit - 1),
+                                    placed(0, 0, 1, -1), placed(3, 2, 5, 1), placed(3, 3, 3, 1)};
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        cr_expect(eq(int, batch_check(wrong[i].data, wrong[i].size, NULL), ERR_INVALID), "%zu", i);
         batch_builder_free(&wrong[i]);
     }
 }
