@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "front/stream_start.h"
+
 #define USER_HEADER     "user-id"
 #define EXCHANGE_HEADER "mailroom-exchange"
 #define HEAD_TOO_LARGE  "the properties and annotations are too large, expected at most 65535 bytes"
@@ -66,6 +68,20 @@ static bool read_descriptor(struct amqp_cursor *c, enum section *section) {
 
 static bool read_section(struct amqp_cursor *c, enum section *section, struct amqp_value *contents) {
     return read_descriptor(c, section) && amqp_read(c, contents);
+}
+
+struct message_sections message_sections(const uint8_t *head, size_t size) {
+    struct amqp_value v = {.code = AMQP_NULL, .data = head};
+    struct message_sections found = {v, v, v};
+    enum section section;
+    for (struct amqp_cursor c = {head, head + size}; read_section(&c, &section, &v) && section < DATA;)
+        if (section == MESSAGE_ANNOTATIONS)
+            found.annotations = v;
+        else if (section == PROPERTIES)
+            found.properties = v;
+        else if (section == APPLICATION_PROPERTIES)
+            found.application = v;
+    return found;
 }
 
 /* Copy the beginning of a valid section, or all of it, with the short form of its descriptor. */
@@ -422,6 +438,10 @@ static bool is_replaced(const void *name, size_t size, bool dead) {
     return false;
 }
 
+static bool is_offset(const void *name, size_t size, bool of_stream) {
+    return of_stream && amqp_text_equals(name, size, STREAM_OFFSET);
+}
+
 void message_annotations(const mr_message *m, struct annotations *out) {
     size_t size, kept = 0;
     const void *header = mr_message_header_get(m, ANNOTATIONS_HEADER, &size);
@@ -439,7 +459,8 @@ void message_annotations(const mr_message *m, struct annotations *out) {
 }
 
 /* Those of the publisher and of consumers, and how the message came here. False: there is nothing to add. */
-static bool write_annotations(const mr_message *m, const struct amqp_value *old, struct encoder *e) {
+static bool write_annotations(const mr_message *m, const struct amqp_value *old, bool of_stream,
+                              struct encoder *e) {
     char text[ROUTE_NAME_BYTES], exchange[ROUTE_NAME_BYTES];
     struct amqp_value key, v;
     size_t size;
@@ -447,19 +468,28 @@ static bool write_annotations(const mr_message *m, const struct amqp_value *old,
     bool dead = mr_message_death(m, 0), routed = mr_message_header_get(m, EXCHANGE_HEADER, &size);
     struct annotations noted;
     message_annotations(m, &noted);
-    if (!dead && !routed && !noted.count)
+    if (!dead && !routed && !noted.count && !of_stream)
         return false;
     amqp_write_descriptor(e, MESSAGE_ANNOTATIONS);
     size_t map = amqp_begin(e, AMQP_MAP32);
     struct amqp_cursor c = old->code ? amqp_elements(old) : (struct amqp_cursor){0};
     for (const uint8_t *from = c.at; from && amqp_read(&c, &key) && amqp_read(&c, &v); from = c.at)
-        if (!is_replaced(key.data, key.size, dead) && !annotations_have(&noted, key.data, key.size)) {
+        if (!is_replaced(key.data, key.size, dead) && !is_offset(key.data, key.size, of_stream) &&
+            !annotations_have(&noted, key.data, key.size)) {
             encode_raw(e, from, (size_t)(c.at - from));
             pairs++;
         }
-    for (const struct annotation *a = noted.items; a < noted.items + noted.count; a++, pairs++) {
+    for (const struct annotation *a = noted.items; a < noted.items + noted.count; a++) {
+        if (is_offset(a->name, a->name_size, of_stream))
+            continue;
         amqp_write_bytes(e, AMQP_SYMBOL8, a->name, a->name_size);
         encode_raw(e, a->value, a->value_size);
+        pairs++;
+    }
+    if (of_stream) {
+        amqp_write_symbol(e, STREAM_OFFSET);
+        amqp_write_wide(e, AMQP_LONG, mr_message_offset(m));
+        pairs++;
     }
     if (routed) {
         header_text(m, EXCHANGE_HEADER, text);
@@ -553,7 +583,7 @@ static void write_properties(const mr_message *m, struct encoder *e) {
     amqp_end(e, list, count);
 }
 
-static void write_application_properties(const mr_message *m, struct encoder *e) {
+static void write_application_properties(const mr_message *m, bool of_stream, struct encoder *e) {
     const char *name;
     const void *value;
     size_t name_size, size, before = e->size, map = 0;
@@ -562,7 +592,7 @@ static void write_application_properties(const mr_message *m, struct encoder *e)
         if (property_of(name, name_size, value, size) >= 0 || !amqp_is_utf8(name, name_size) ||
             amqp_text_equals(name, name_size, MESSAGE_091_HEADER) ||
             amqp_text_equals(name, name_size, ANNOTATIONS_HEADER) ||
-            amqp_text_equals(name, name_size, EXCHANGE_HEADER))
+            amqp_text_equals(name, name_size, EXCHANGE_HEADER) || is_offset(name, name_size, of_stream))
             continue;
         if (count == 0) {
             amqp_write_descriptor(e, APPLICATION_PROPERTIES);
@@ -578,7 +608,7 @@ static void write_application_properties(const mr_message *m, struct encoder *e)
         e->size = before;
 }
 
-void outgoing_head(const mr_message *m, int64_t wall, struct encoder *e) {
+void outgoing_head(const mr_message *m, int64_t wall, bool of_stream, struct encoder *e) {
     size_t size, payload_size;
     struct stored s;
     const uint8_t *head = mr_message_header_get(m, MESSAGE_AMQP_HEADER, &size);
@@ -586,15 +616,16 @@ void outgoing_head(const mr_message *m, int64_t wall, struct encoder *e) {
     e->size = 0;
     if (head && is_message(head, size, payload, payload_size, &s)) {
         bool dead = mr_message_death(m, 0); /* a dead letter has lost its ttl */
-        write_header(e, &s.header, dead ? TTL : FIRST_ACQUIRER, m, wall);
-        const uint8_t *rest = write_annotations(m, &s.annotations, e) ? s.behind_annotations : s.behind_header;
+        write_header(e, &s.header, dead ? TTL : FIRST_ACQUIRER, m, of_stream ? 0 : wall);
+        const uint8_t *rest =
+            write_annotations(m, &s.annotations, of_stream, e) ? s.behind_annotations : s.behind_header;
         encode_raw(e, rest, size - (size_t)(rest - head));
         return;
     }
     write_new_header(m, e);
-    write_annotations(m, &(struct amqp_value){0}, e);
+    write_annotations(m, &(struct amqp_value){0}, of_stream, e);
     write_properties(m, e);
-    write_application_properties(m, e);
+    write_application_properties(m, of_stream, e);
     amqp_write_descriptor(e, DATA);
     amqp_write_size(e, AMQP_BINARY8, payload_size);
 }

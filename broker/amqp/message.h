@@ -59,6 +59,12 @@ bool message_reply_queue(char name[ROUTE_NAME_BYTES]);
 /* The annotations that consumers have added. Each value is well formed. */
 void message_annotations(const mr_message *m, struct annotations *out);
 
+/* The sections of a message's head. A missing one is null. */
+struct message_sections {
+    struct amqp_value annotations, properties, application;
+};
+struct message_sections message_sections(const uint8_t *head, size_t size);
+
 /* For a message of any protocol: start, add headers, end. Headers that do not fit are left out: they are
  * in `head`, which incoming_end adds as header `head_name` (NULL: not needed). */
 void incoming_start(struct incoming *in);
@@ -72,7 +78,8 @@ void incoming_fit(struct incoming *in, bool routed);
 const char *incoming_parse(struct incoming *in, const void *data, size_t size);
 void incoming_free(struct incoming *in);
 
-/* Write everything before the payload into `head`, whose old contents are lost. `wall`: the time now. */
-void outgoing_head(const mr_message *m, int64_t wall, struct encoder *head);
+/* Write everything before the payload into `head`, whose old contents are lost. `wall`: the time now.
+ * A message `of_stream` gets its offset as an annotation, and its ttl does not run. */
+void outgoing_head(const mr_message *m, int64_t wall, bool of_stream, struct encoder *head);
 
 #endif

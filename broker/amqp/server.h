@@ -45,6 +45,7 @@ struct reply {
     struct connection *connection;
     void *owner; /* a link or channel that waits for it; NULL: it has ended */
     mr_consumer *consumer;
+    uint64_t ready; /* after a fetch */
     mr_error error; /* code MR_OK: none */
 };
 
@@ -251,6 +252,8 @@ void connection_dirty(struct connection *c);
 /* Ask before each step of reading. True: leave the rest for the next turn, which is certain to come. The first
  * step of a turn is always allowed. */
 bool connection_yields(struct connection *c);
+/* Frees a message that a filter has left out, and returns its credit. False: the turn is over. */
+bool connection_skip(struct connection *c, mr_message *m);
 
 /* connection.c */
 void connection_accept(struct server *s, int fd, bool plain);

@@ -24,6 +24,12 @@ bool connection_yields(struct connection *c) {
     return c->yielded;
 }
 
+bool connection_skip(struct connection *c, mr_message *m) {
+    mr_ack(m);
+    mr_message_free(m);
+    return !connection_yields(c);
+}
+
 /* The turn of a list's first connection. Returns the time of its end. */
 static usec_t serve(struct turns *t, struct connection **list, usec_t began) {
     struct connection *c = *list;

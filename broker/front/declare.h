@@ -3,14 +3,15 @@
  * The rules for declaring and deleting queues, exchanges and bindings. AMQP 0-9-1, AMQP 1.0 and the
  * management API only decode requests and encode results.
  *
- * The functions *_read are pure, and copy what they need. Those that take a `struct declarer` otherwise wait
- * for the cluster. If one returns false, the declarer has the error.
+ * The functions *_read do not wait, and copy what they need. Those that take a `struct declarer` otherwise
+ * wait for the cluster. If one returns false, the declarer has the error.
  */
 #ifndef MAILROOM_FRONT_DECLARE_H
 #define MAILROOM_FRONT_DECLARE_H
 
 #include "front/access.h"
 #include "front/arguments.h"
+#include "front/stream_start.h"
 #include "front/unbound.h"
 #include "model/declaration.h"
 #include "model/queue_names.h"
@@ -71,6 +72,8 @@ struct queue_request {
     bool passive, exclusive;
     mr_settings settings;
     struct queue_declaration declaration; /* points into the pool */
+    bool has_start;                       /* false: its x-stream-offset is not valid */
+    struct stream_start start;            /* of a new subscription of a stream */
     /* results */
     struct queue_counts counts;
     bool created, deleted;

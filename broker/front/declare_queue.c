@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/log.h"
 #include "client/lib/proxy.h"
@@ -102,6 +103,11 @@ struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct qu
         const mr_partition_info *p = info->partitions[i];
         n.incomplete |= p->no_reply || !state_is(p->state, STATE_OK);
         n.scheduled += p->scheduled;
+        if (info->settings->no_default == MR_STREAM && !q->subscription[0]) {
+            n.messages += p->messages + p->retained;
+            n.consumers = (uint32_t)p->readers_count;
+            continue;
+        }
         for (size_t j = 0; j < p->subscriptions_count; j++) {
             const mr_subscription_state *s = p->subscriptions[j];
             if (strcmp(s->name, q->subscription[0] ? q->subscription : "default") != 0)
@@ -151,11 +157,7 @@ bool queue_read(struct declarer *d, const amqp_queue_declare_t *m, amqp_pool_t *
     r->exclusive = m->exclusive;
     if (m->passive)
         return true;
-    if (field_equals(table_get(&m->arguments, "x-queue-type"), "stream"))
-        return declare_fail(d, AMQP_NOT_IMPLEMENTED,
-                            "x-queue-type of queue '%s': streams are not supported, use a mailbox with "
-                            "--retain and subscriptions",
-                            r->queue.name);
+    r->has_start = stream_start_read(table_get(&m->arguments, STREAM_OFFSET), time(NULL) * USEC_S, &r->start);
     r->declaration = arguments_read(m, pool);
     struct wrong_argument wrong = read_settings(d, r);
     if (wrong.name)
@@ -241,8 +243,24 @@ static void complete_record(const struct declarer *d, const struct queue_request
     encoder_free(&all);
 }
 
+/* A program that means a queue of its own by the name STREAM/NAME must learn that it gets none. */
+static bool fits_subscription(struct declarer *d, const struct queue_request *r) {
+    struct arguments all = r->declaration.arguments;
+    bool plain = !r->exclusive && !r->settings.auto_delete && !r->settings.no_default;
+    for (struct argument a; arguments_next(&all, &a);)
+        plain &= !queue_argument_known(&a, false) || argument_named(&a, "x-queue-type");
+    if (plain && r->has_start && r->start.from != MR_FROM_LAST)
+        return true;
+    return declare_fail(
+        d, AMQP_PRECONDITION_FAILED, "queue '%s' is a subscription of a stream: %s", r->queue.name,
+        plain ? "expected first, next, an offset, a timestamp or an age as " STREAM_OFFSET
+              : "it has no settings of its own, and is no stream, not exclusive and not auto-delete");
+}
+
 static bool compare(struct declarer *d, const struct queue_request *r) {
     const struct queue_mailbox *q = &r->queue;
+    if (q->subscription[0] && q->settings.no_default == MR_STREAM)
+        return fits_subscription(d, r);
     mr_settings wanted = r->settings;
     memset(wanted.owner, r->exclusive ? '0' : 0, sizeof wanted.owner - 1);
     const char *differs = arguments_mismatch(&wanted, &q->settings);
@@ -302,9 +320,10 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
     }
     if (d->error.code || !q->subscription[0] || r->counts.subscribed)
         return;
+    struct stream_start start = q->settings.no_default == MR_STREAM ? r->start : (struct stream_start){0};
     if (!r->passive)
-        mr_subscription_create(d->client, q->mailbox, q->subscription, MR_FROM_NEW, 0, MR_TIMEOUT_DEFAULT,
-                               &d->error);
+        mr_subscription_create(d->client, q->mailbox, q->subscription, start.from, start.value,
+                               MR_TIMEOUT_DEFAULT, &d->error);
     else if (!r->counts.incomplete)
         declare_not_found(d, "queue", q->name);
 }
@@ -352,7 +371,12 @@ bool delete_queue(struct declarer *d, struct queue_request *r) {
 bool purge_queue(struct declarer *d, struct queue_request *r) {
     char address[ROUTE_ADDRESS_BYTES];
     route_address(d->prefix, r->queue.name, address);
-    return declare_permitted(d, MAY_DRAIN, "queue", r->queue.name) && queue_open(d, &r->queue) &&
-           mr_mailbox_purge_ready(d->client, address, MR_TIMEOUT_DEFAULT, &r->counts.messages, &d->error) ==
-               MR_OK;
+    if (!declare_permitted(d, MAY_DRAIN, "queue", r->queue.name) || !queue_open(d, &r->queue))
+        return false;
+    if (r->queue.settings.no_default == MR_STREAM && !r->queue.subscription[0])
+        return declare_fail(d, AMQP_NOT_IMPLEMENTED,
+                            "queue.purge not supported by stream queues queue '%s' in vhost '%s'",
+                            r->queue.name, d->vhost);
+    return mr_mailbox_purge_ready(d->client, address, MR_TIMEOUT_DEFAULT, &r->counts.messages, &d->error) ==
+           MR_OK;
 }

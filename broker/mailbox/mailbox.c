@@ -346,19 +346,21 @@ uint64_t mailbox_stored_bytes(const struct mailbox *m) {
 
 void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out) {
     const struct stored_batch *oldest = batches_from(&m->ledger.batches, 0);
-    *out = (struct mailbox_stats){.messages = m->ledger.messages,
-                                  .bytes = m->ledger.bytes,
-                                  .stored_bytes = mailbox_stored_bytes(m),
-                                  .scheduled = m->ledger.schedule.messages,
-                                  .next_due = m->dispatcher ? scheduler_next(m->dispatcher) : 0,
-                                  .ids = m->dispatcher ? ids_remembered(m->dispatcher) : 0,
-                                  .delivered = m->delivered,
-                                  .traffic_bytes = m->traffic_bytes,
-                                  .next_offset = m->ledger.next_offset,
-                                  .first_offset = oldest ? oldest->base : m->ledger.next_offset,
-                                  .full = m->dispatcher && limits_full(m->dispatcher),
-                                  .much_waiting = m->dispatcher && limits_publishers_wait(m->dispatcher),
-                                  .subscriptions = m->ledger.subscriptions_count};
+    *out = (struct mailbox_stats){
+        .messages = m->ledger.messages,
+        .bytes = m->ledger.bytes,
+        .retained = settings_retain(&m->ledger.settings) ? m->ledger.stored_messages - m->ledger.messages : 0,
+        .stored_bytes = mailbox_stored_bytes(m),
+        .scheduled = m->ledger.schedule.messages,
+        .next_due = m->dispatcher ? scheduler_next(m->dispatcher) : 0,
+        .ids = m->dispatcher ? ids_remembered(m->dispatcher) : 0,
+        .delivered = m->delivered,
+        .traffic_bytes = m->traffic_bytes,
+        .next_offset = m->ledger.next_offset,
+        .first_offset = oldest ? oldest->base : m->ledger.next_offset,
+        .full = m->dispatcher && limits_full(m->dispatcher),
+        .much_waiting = m->dispatcher && limits_publishers_wait(m->dispatcher),
+        .subscriptions = m->ledger.subscriptions_count};
 }
 
 static void queue_stats(const struct queue *q, struct subscription_stats *out) {

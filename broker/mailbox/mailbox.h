@@ -607,6 +607,7 @@ struct mailbox_stats {
     uint64_t traffic_bytes; /* published and delivered, the same */
     int64_t next_due;       /* on the leader: log time of the first scheduled message; 0: there is none */
     uint64_t ids;           /* on the leader: within the dedup window */
+    uint64_t retained;      /* messages that only retention keeps */
     uint64_t stored_bytes;  /* also retained and scheduled ones */
     uint64_t next_offset;
     uint64_t first_offset; /* oldest still stored */

@@ -899,6 +899,8 @@ typedef struct mr_partition_info {
     uint64_t ids;        /* remembered for the dedup window */
     uint64_t memory_bytes; /* that its messages take on the leader; 0 also if that is not known */
     const mr_replica_info *standby; /* the copy at the standby site; NULL: none, or not known */
+    uint64_t retained;              /* messages that only retention keeps; not in `messages` */
+    size_t readers_count;
 } mr_partition_info;
 
 /* Where the settings of a mailbox come from. */

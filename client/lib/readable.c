@@ -30,6 +30,8 @@ void consumer_notify(mr_consumer *k) {
         pthread_cond_broadcast(&k->available);
     else if (k->queue)
         pthread_cond_signal(&k->available); /* that thread wakes the next one */
+    if (k->state == CONSUMER_ENDED && k->fd_set && k->readable) /* a proxy without room would not notice */
+        k->readable(k->readable_ctx);
     consumer_update_fd(k);
 }
 

@@ -135,6 +135,8 @@ static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_pa
                              .scheduled = in->scheduled,
                              .next_due_us = in->next_due,
                              .memory_bytes = in->memory_bytes,
+                             .retained = in->retained,
+                             .readers_count = in->reader_count,
                              .ids = in->ids};
     mr_replica_info **copies = info_list(info, in->n_copies, sizeof **copies);
     for (size_t i = 0; i < in->n_copies; i++)

@@ -98,6 +98,22 @@ static bool same_timeout(const struct mailbox_settings *a, const struct mailbox_
     return a->ack_timeout == b->ack_timeout || a->ack_timeout == QUEUE_ACK_TIMEOUT_US;
 }
 
+bool queue_age_parse(const char *text, size_t size, usec_t *out) {
+    enum { DAY = 86400, YEAR = 365 * DAY };
+    static const char units[] = {'Y', 'M', 'D', 'h', 'm', 's'};
+    static const int64_t seconds[] = {YEAR, 30LL * DAY, DAY, 3600, 60, 1}, most = 100LL * YEAR;
+    const char *unit = size ? memchr(units, text[size - 1], sizeof units) : NULL;
+    int64_t sum = 0;
+    for (size_t i = 0; unit && i + 1 < size; i++) {
+        if (text[i] < '0' || text[i] > '9')
+            return false;
+        sum = sum * 10 + (text[i] - '0') * seconds[unit - units];
+        sum = sum < most ? sum : most;
+    }
+    *out = sum * USEC_S;
+    return sum > 0;
+}
+
 /* ---- overflow and retries ---- */
 
 static const char *read_overflow(struct reader *r) {
@@ -208,8 +224,9 @@ static const char *read_strategy(struct reader *r) {
 /* RabbitMQ takes "undefined" for its default. */
 static const char *read_type(struct reader *r) {
     r->settings->quorum = says(r, "quorum");
-    r->has_type = r->settings->quorum || says(r, "classic");
-    return r->has_type || says(r, "undefined") ? NULL : "classic or quorum";
+    r->settings->stream = r->settings->no_default = says(r, "stream");
+    r->has_type = r->settings->quorum || r->settings->stream || says(r, "classic");
+    return r->has_type || says(r, "undefined") ? NULL : "classic, quorum or stream";
 }
 
 static bool write_type(const struct row *row, const struct mailbox_settings *s, struct value *out) {
@@ -422,7 +439,7 @@ struct wrong_argument queue_settings(const struct queue_declaration *q, struct m
     if (!q->durable)
         out->durability = ends_by_itself ? DURABILITY_NONE : DURABILITY_WRITTEN;
     out->auto_delete = q->auto_delete;
-    out->limit_ready = true;
+    out->limit_ready = !out->stream;
     if (settings_limit_length(out))
         out->overflow = r.choices.overflow;
     if (!r.has_type) /* as in RabbitMQ, the default is only for queues that can have that type */

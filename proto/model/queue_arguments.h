@@ -43,6 +43,9 @@ struct wrong_argument queue_policy_settings(const char *prefix, struct arguments
 /* A key of the definition that RabbitMQ's queues of this type do not have; NULL: none. */
 const char *queue_policy_unfit_key(struct arguments definition, enum queue_type type);
 
+/* An age such as "7D": a positive number and one of Y M D h m s. Ages above 100 years count as that. */
+bool queue_age_parse(const char *text, size_t size, usec_t *out);
+
 /* Whether an argument, or a key of a policy, has an effect on queues. Only a->name is read. */
 bool queue_argument_known(const struct argument *a, bool of_policy);
 /* Whether the key of a policy gives a row of the table of settings. */

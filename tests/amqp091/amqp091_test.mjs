@@ -140,7 +140,7 @@ async function refusalsReachThePublisher(c) {
     await publish(ch, '', 'nosuch', 'x');
     await refused(ch.checkQueue('nosuch'), '404');
     ch = await channelOf(c);
-    await refused(ch.assertQueue('log', { arguments: { 'x-queue-type': 'stream' } }), '540');
+    await refused(ch.assertQueue('log', { arguments: { 'x-queue-type': 'log' } }), '406');
     await refused(connect(0, 'wrong'), '403');
 }
 

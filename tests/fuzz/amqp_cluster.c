@@ -162,6 +162,10 @@ WRAP(int, mr_client_blocked, mr_client *c) {
     return MR_OK;
 }
 
+WRAP(bool, proxy_consumes_stream, mr_consumer *k) {
+    return payload_size <= 1; /* so that an input can choose */
+}
+
 WRAP(bool, proxy_is_stalled, mr_client *c) {
     return false;
 }

@@ -3,12 +3,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "amqp/reading.h"
 #include "amqp/v091/content.h"
 #include "amqp/v091/table_check.h"
 #include "front/arguments.h"
 #include "fuzz.h"
 #include "model/exchange_arguments.h"
 #include "unit/amqp/delivered.h"
+
+#define WALL (1800000000 * USEC_S)
 
 enum { FRAME_MAX = 65536 };
 
@@ -21,7 +24,7 @@ static void check_message(const uint8_t *data, size_t size) {
     if (incoming_parse(&in, data, size))
         return;
     deliver(&d, &in.publication, 2);
-    outgoing_head(&d.message, 0, &head);
+    outgoing_head(&d.message, 0, size % 2, &head);
     encoder_free(&head);
     batch_builder_free(&d.batch);
 }
@@ -34,7 +37,7 @@ static void check_annotations(const uint8_t *data, size_t size) {
     struct encoder out = {0};
     struct content c;
     deliver(&d, &(mr_publication){.headers = &header, .headers_count = 1}, 1);
-    outgoing_head(&d.message, 0, &out);
+    outgoing_head(&d.message, 0, size % 2, &out);
     EXPECT(!incoming_parse(&in, out.data, out.size));
     recycle_amqp_pool(&pool);
     content_of(&d.message, &reader, &pool, &out, &c);
@@ -57,10 +60,41 @@ static void check_content(const uint8_t *properties, size_t size) {
     EXPECT((c.size == size && memcmp(c.properties, properties, size) == 0) ||
            memmem(properties, size, "BCC", 3) || memmem(properties, size, "reply-to", 8) ||
            memmem(properties, size, "mailroom-", 9));
+    reader.of_stream = true;
+    content_of(&d.message, &reader, &pool, &scratch, &c);
+    EXPECT(size > FRAME_MAX - 64 || memmem(c.properties, c.size, STREAM_OFFSET, strlen(STREAM_OFFSET)));
     d.run.attempt = 2; /* the properties are written anew */
     content_of(&d.message, &reader, &pool, &scratch, &c);
     encoder_free(&scratch);
     batch_builder_free(&d.batch);
+}
+
+/* The filters of a link, and then the header "amqp" of a message. */
+static void check_filters(const uint8_t *data, size_t size) {
+    struct amqp_cursor c = {data, data + size};
+    struct amqp_value filters;
+    struct reading reading = {0};
+    bool unknown;
+    if (size <= UINT16_MAX && amqp_read(&c, &filters) &&
+        !reading_of_filters(&reading, &filters, WALL, &unknown)) {
+        mr_header head = {.name = MESSAGE_AMQP_HEADER, .value = c.at, .value_size = (size_t)(c.end - c.at)};
+        struct delivered d = {0};
+        struct encoder scratch = {0};
+        deliver(&d, &(mr_publication){.headers = &head, .headers_count = 1}, 1);
+        EXPECT(reading_selects(&reading, &d.message, &scratch) || filters.count);
+        EXPECT(reading.start.value <= INT64_MAX);
+        encoder_free(&scratch);
+        batch_builder_free(&d.batch);
+    }
+    reading_free(&reading);
+}
+
+static void check_reading(const amqp_table_t *arguments) {
+    struct reading reading = {0};
+    bool given;
+    if (!reading_of_arguments(&reading, arguments, WALL, &given))
+        EXPECT(given ? reading.start.value <= INT64_MAX : reading.start.from == MR_FROM_NEW);
+    reading_free(&reading);
 }
 
 static void check_routing(const amqp_table_t *table) {
@@ -85,6 +119,8 @@ static void check_method(amqp_method_number_t method, amqp_bytes_t encoded) {
         EXPECT(arguments_valid(arguments_read(fields, &pool).arguments));
     else if (method == AMQP_EXCHANGE_DECLARE_METHOD)
         check_routing(&((amqp_exchange_declare_t *)fields)->arguments);
+    else if (method == AMQP_BASIC_CONSUME_METHOD)
+        check_reading(&((amqp_basic_consume_t *)fields)->arguments);
     else if (method == AMQP_QUEUE_BIND_METHOD)
         check_routing(&((amqp_queue_bind_t *)fields)->arguments);
 }
@@ -110,9 +146,24 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         check_frames(data + 1, size - 1);
     else if (data[0] & 2)
         check_annotations(data + 1, size - 1);
+    else if (data[0] & 4)
+        check_filters(data + 1, size - 1);
     else
         check_message(data + 1, size - 1);
     return 0;
+}
+
+static void seed_filter(const char *name, const char *value, const char *head, size_t size) {
+    struct encoder e = {0};
+    encode_u8(&e, 4);
+    size_t map = amqp_begin(&e, AMQP_MAP32);
+    amqp_write_symbol(&e, "f");
+    encode_u8(&e, AMQP_DESCRIBED);
+    amqp_write_symbol(&e, name);
+    encode_raw(&e, value, strlen(value));
+    amqp_end(&e, map, 2);
+    encode_raw(&e, head, size);
+    fuzz_finish(&e);
 }
 
 void fuzz_seeds(void) {
@@ -127,7 +178,15 @@ void fuzz_seeds(void) {
         {bytes_text("x-dead-letter-exchange"), field_of_text(bytes_text("a:b"))}};
     amqp_queue_declare_t declare = {.queue = bytes_text("orders"), .durable = 1, .arguments = {2, arguments}};
     fuzz_seed(message, sizeof message - 1);
+    const size_t head = sizeof message - sizeof "\0\0Su\xa0\x03one";
+    seed_filter("rabbitmq:stream-offset-spec", "\xa1\0027D", message + 1, head);
+    seed_filter("rabbitmq:stream-filter", "\xc0\x04\x01\xa1\x01v", message + 1, head);
+    seed_filter("amqp:properties-filter", "\xc1\x10\x02\xa3\x07subject\xa1\x04&s:r", message + 1, head);
+    seed_filter("amqp:application-properties-filter", "\xc1\x06\x02\xa1\x01n\x54\xfb", message + 1, head);
+    amqp_table_entry_t reading[] = {{bytes_text(STREAM_OFFSET), field_of_text(bytes_text("7D"))},
+                                    {bytes_text("x-stream-filter"), field_of_text(bytes_text("v"))}};
     encode_u8(&e, 1);
+    framing_method(&e, 1, AMQP_BASIC_CONSUME_METHOD, &(amqp_basic_consume_t){.arguments = {2, reading}});
     framing_method(&e, 1, AMQP_QUEUE_DECLARE_METHOD, &declare);
     framing_content(&e, 1, FRAME_MAX, properties, sizeof properties - 1, "hello", 5);
     fuzz_finish(&e);

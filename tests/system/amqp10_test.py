@@ -330,7 +330,7 @@ class Amqp10(harness.Case):
         self.assertEqual(manage('DELETE', queue + '/messages'), (200, {'message_count': 2}))
         self.assertEqual([manage('DELETE', path)[0] for path in (queue, queue, '/exchanges/h')], [200, 200, 204])
         for path, body, cause in (('/auth/tokens', b'x', 'not supported'), ('/queues/amq.x', {}, 'reserved'),
-                                  (queue, {'arguments': {'x-queue-type': 'stream'}}, 'x-queue-type')):
+                                  (queue, {'arguments': {'x-queue-type': 'log'}}, 'x-queue-type')):
             self.assertIn(cause, manage('PUT', path, body)[1])
 
     def test_an_exclusive_queue_ends_with_its_connection(self):

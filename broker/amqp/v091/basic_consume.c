@@ -105,6 +105,7 @@ void subscriber_retire(struct subscriber *k) {
     }
     DL_DELETE(ch->subscribers, k);
     ch->subscribers_count--;
+    reading_free(&k->reading);
     free(k->arguments.data);
     free(k);
 }
@@ -117,6 +118,8 @@ static void cancel(struct subscriber *k) {
             mr_consumer_abandon(k->consumer);
         else
             mr_consumer_cancel(k->consumer);
+        if (k->reads) /* drops what was fetched ahead */
+            mr_consumer_stop(k->consumer);
         if (!lost)
             step_fetch(k, 0, NULL);
     }
@@ -161,8 +164,14 @@ static bool subscriber_turn(struct subscriber *k) {
     struct channel *ch = k->channel;
     mr_message *m;
     int code = MR_OK;
-    while (k->readable && may_send(k) && (code = mr_consumer_next(k->consumer, 0, &m, NULL)) == MR_OK)
-        delivery_send(k, m, 0);
+    while (k->readable && may_send(k) && (code = mr_consumer_next(k->consumer, 0, &m, NULL)) == MR_OK) {
+        if (!k->reads || reading_selects(&k->reading, m, &ch->all->scratch)) {
+            delivery_send(k, m, 0);
+        } else if (!connection_skip(ch->all->connection, m)) {
+            add_due(k);
+            break;
+        }
+    }
     if (code == MR_ETIMEOUT) {
         k->readable = false;
     } else if (k->readable && (code != MR_OK || mr_consumer_error(k->consumer, NULL) != MR_OK)) {
@@ -218,6 +227,8 @@ struct opening {
     mr_consumer_options options;
     char name[3 * CHANNEL_TEXT_BYTES];
     bool nowait, for_replies;
+    bool stream_arguments;     /* it has some; other queues ignore them */
+    const char *wrong_reading; /* from reading_of_arguments */
 };
 
 static bool create_reply_queue(struct opening *o) {
@@ -230,12 +241,35 @@ static bool create_reply_queue(struct opening *o) {
     return created;
 }
 
+static bool prepare_for_stream(struct opening *o) {
+    struct subscriber *k = &o->subscriber;
+    struct declarer *by = &o->call.by;
+    k->of_stream = true;
+    k->reads = !o->queue.subscription[0];
+    if (k->reads && k->gets)
+        return declare_fail(by, AMQP_NOT_IMPLEMENTED,
+                            "basic.get not supported by stream queues queue '%s' in vhost '%s'", k->queue,
+                            by->vhost);
+    if (o->wrong_reading)
+        return declare_fail(by, AMQP_PRECONDITION_FAILED, "invalid arg %s", o->wrong_reading);
+    if (!k->reads && o->stream_arguments)
+        return declare_fail(by, AMQP_PRECONDITION_FAILED,
+                            "a subscription has no filter, and takes " STREAM_OFFSET
+                            " only when it is declared: queue '%s'",
+                            k->queue);
+    if (k->reads)
+        reading_options(&k->reading, &o->options);
+    return true;
+}
+
 static void run_open(struct call *call) {
     struct opening *o = (struct opening *)call;
     struct queue_mailbox *q = &o->queue;
     if (!(o->for_replies
               ? create_reply_queue(o)
               : declare_permitted(&call->by, MAY_CONSUME, "queue", q->name) && queue_open(&call->by, q)))
+        return;
+    if (q->settings.no_default == MR_STREAM && !prepare_for_stream(o))
         return;
     o->options.subscription = q->subscription[0] ? q->subscription : NULL;
     o->options.owner = call->owned ? call->owned->temporary : NULL;
@@ -253,6 +287,7 @@ static void run_open(struct call *call) {
 static void release_opening(struct call *call) {
     struct opening *o = (struct opening *)call;
     mr_consumer_close_async(o->subscriber.consumer);
+    reading_free(&o->subscriber.reading);
     free(o->subscriber.arguments.data);
     if (o->for_replies)
         owned_queue_release(call->owned);
@@ -348,6 +383,9 @@ void basic_consume(struct channel *ch, const amqp_basic_consume_t *m) {
     memcpy(o->subscriber.tag, tag, sizeof tag);
     o->subscriber.exclusive = m->exclusive;
     o->subscriber.arguments = listing_table(&m->arguments);
+    o->wrong_reading =
+        reading_of_arguments(&o->subscriber.reading, &m->arguments,
+                             loop_wall(ch->all->connection->server->loop), &o->stream_arguments);
     o->nowait = m->nowait;
     o->for_replies = for_replies;
     o->options.flags = m->exclusive ? MR_CONSUMER_EXCLUSIVE : 0;

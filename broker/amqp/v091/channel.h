@@ -13,6 +13,7 @@
 
 #include "amqp/bell.h"
 #include "amqp/due.h"
+#include "amqp/reading.h"
 #include "amqp/server.h"
 #include "amqp/v091/content.h"
 #include "amqp/value.h"
@@ -67,6 +68,9 @@ struct subscriber {
     bool reused;              /* an earlier basic.get opened it */
     bool quorum, auto_delete; /* of its queue */
     bool exclusive;
+    bool of_stream; /* it consumes a stream, */
+    bool reads;     /* and has no subscription there */
+    struct reading reading;
     uint32_t serial;               /* its place in lists */
     ProtobufCBinaryData arguments; /* from listing_table */
 };

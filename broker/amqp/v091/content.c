@@ -9,6 +9,7 @@
 #include "amqp/v091/x_death.h"
 #include "amqp/value.h"
 #include "base/check.h"
+#include "front/stream_start.h"
 #include "front/table.h"
 #include "model/route.h"
 
@@ -366,7 +367,7 @@ void content_of(const mr_message *m, const struct content_reader *reader, amqp_p
     } else if (mr_message_death(m, 0) || header_named(m, DEAD_PREFIX "reason").bytes) {
         read_route(m, pool, out);
         add_reason(m, &p->headers, pool);
-    } else if (!counted && !annotated) {
+    } else if (!counted && !annotated && !reader->of_stream) {
         return;
     }
     p->_flags |= AMQP_BASIC_HEADERS_FLAG;
@@ -375,6 +376,11 @@ void content_of(const mr_message *m, const struct content_reader *reader, amqp_p
     if (counted) {
         table_reserve(&p->headers, pool, 1);
         table_set(&p->headers, bytes_text("x-delivery-count"), field_of_integer(mr_message_attempt(m) - 1));
+    }
+    if (reader->of_stream) {
+        table_remove(&p->headers, STREAM_OFFSET);
+        table_reserve(&p->headers, pool, 1);
+        table_set(&p->headers, bytes_text(STREAM_OFFSET), field_of_integer((int64_t)mr_message_offset(m)));
     }
     x_death_add(m, published_key, p, pool);
     do {

@@ -42,6 +42,7 @@ const char *content_parse(struct incoming *in, amqp_pool_t *pool, const struct c
 struct content_reader {
     const char *queue;
     bool counts_deliveries; /* add x-delivery-count */
+    bool of_stream;         /* add x-stream-offset */
     size_t frame_max;
 };
 

@@ -25,8 +25,10 @@ enum { SLICE_MIN = 16, SLICE_MAX = 4096 }; /* settlements; the minimum is for a 
 void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
     struct channel *ch = k->channel;
     struct channels *a = ch->all;
-    struct content_reader reader = {
-        .queue = k->queue, .counts_deliveries = k->quorum, .frame_max = a->frame_max};
+    struct content_reader reader = {.queue = k->queue,
+                                    .counts_deliveries = k->quorum,
+                                    .of_stream = k->of_stream,
+                                    .frame_max = a->frame_max};
     struct content c;
     size_t size;
     mr_message_payload(m, &size);

@@ -6,6 +6,8 @@
  *
  * Under a limit that a channel's consumers share, each has credit for all free places, because any queue may
  * get the next message. The client library returns the messages that find no place (client/lib/surplus.c).
+ *
+ * A reader of a stream takes nothing from others, so its messages are fetched ahead of these limits.
  */
 #include <string.h>
 
@@ -83,6 +85,10 @@ void prefetch_sending(const struct subscriber *k, const mr_message *m) {
 /* ---- credit ---- */
 
 static void adapt_window(struct subscriber *k) {
+    if (k->reads) { /* mr_consumer_options.buffer_bytes limits the bytes */
+        k->window = READING_WINDOW;
+        return;
+    }
     while (k->window > WINDOW_MIN && k->window * k->message_bytes > WINDOW_BYTES)
         k->window /= 2;
     while (k->window < WINDOW_MAX && k->message_bytes && k->window * k->message_bytes <= WINDOW_BYTES / 4)
@@ -94,9 +100,9 @@ uint32_t prefetch_credit(const struct subscriber *k) {
     uint32_t credit = ch->prefetch, shared = prefetch_shared(ch);
     if (k->gets)
         return MR_CREDIT_NONE;
-    if (!credit || k->no_ack) /* grows in steps, so that it does not change with each message */
+    if (!credit || k->no_ack || k->reads) /* grows in steps, so that it does not change with each message */
         credit = (k->unacked / k->window + 2) * k->window;
-    if (shared && !k->no_ack) {
+    if (shared && !k->no_ack && !k->reads) {
         uint32_t left = shared > ch->consumed ? shared - ch->consumed : 0;
         if (credit > k->unacked + left)
             credit = k->unacked + left;

@@ -60,6 +60,8 @@ static void on_called(struct loop_event *event) {
     if (ch && !c->closing && a->phase == PHASE_OPENED && !ch->closing) {
         if (!call->by.error.code)
             call->reply(ch, call);
+        else if (call->by.code == AMQP_NOT_IMPLEMENTED) /* the standard makes it an error of the connection */
+            channels_fail(a, call->by.code, call->method, "%s", call->by.error.text);
         else if (call->by.code)
             channel_fail(ch, call->by.code, call->method, "%s", call->by.error.text);
         else

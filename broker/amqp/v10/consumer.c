@@ -11,7 +11,8 @@
  *   the connection is lost                          nack what it holds, so that a message that kills its
  *                                                   consumers reaches max-deliveries
  *
- * The cluster sends the consumer no more messages than the link has credit for.
+ * The cluster sends the consumer no more messages than the link has credit for. A reader of a stream takes
+ * nothing from others, so its messages are fetched ahead.
  */
 #include <proton/disposition.h>
 #include <proton/session.h>
@@ -30,6 +31,9 @@
 
 #define OUTGOING_BYTES_MAX ((size_t)MIB)  /* limit of a session's bytes that the client has not read */
 #define DRAIN_USEC         (50 * USEC_MS) /* after a fetch has failed, messages may still arrive */
+
+#define ONLY_STREAMS                                                                                         \
+    "only a stream has filters, and not its subscriptions: bind a mailbox to an exchange instead"
 
 enum { LEAVING_MS = 2000, LEAVING_CHECK_MS = 2 }; /* see struct leaver */
 enum { FETCH_MESSAGES = 1024, PIECE_BYTES = 60 << 10 /* one frame for most clients */ };
@@ -199,7 +203,7 @@ static bool send_message(struct consumer *k, mr_message *m) {
     uint64_t most = pn_link_remote_max_message_size(k->link);
     size_t size;
     const char *payload = mr_message_payload(m, &size);
-    outgoing_head(m, loop_wall(s->loop), head);
+    outgoing_head(m, loop_wall(s->loop), k->of_stream, head);
     if (most && head->size + size > most) {
         mr_consumer_cancel(k->consumer);
         mr_message_free(m);
@@ -250,18 +254,21 @@ static void on_fetched(struct loop_event *event) {
     if (k) {
         consumer_wake(k);
         k->fetch = NULL;
+        k->behind = k->reads && r->ready;
         k->drained_at = loop_now(r->connection->server->loop) + (r->error.code ? DRAIN_USEC : 0);
     }
     reply_free(r);
 }
 
 static void post_fetched(void *reply, uint64_t ready, const mr_error *error) {
+    ((struct reply *)reply)->ready = ready;
     reply_post(reply, error);
 }
 
 /* Drain: the client wants all available messages, and then its remaining credit is cancelled. There are no
  * more when a fetch has brought none. A fetch may outlast its drain, and the library allows only one: the
- * next drain waits for its end, and then fetches again. */
+ * next drain waits for its end, and then fetches again. A filter may leave out all that a fetch brings, so a
+ * reader must also have reached the end. */
 static void drain(struct consumer *k) {
     struct connection *c = k->engine->connection;
     int credit = pn_link_credit(k->link);
@@ -269,11 +276,11 @@ static void drain(struct consumer *k) {
     if (!pn_link_get_drain(k->link) || credit <= 0) {
         k->tag_at_fetch = UINT64_MAX;
         k->drained_at = 0;
-    } else if (k->fetch || !has_room(k)) {
+    } else if (k->fetch || !has_room(k) || (k->reads && k->readable)) {
         return;
     } else if (k->drained_at > loop_now(c->server->loop)) {
         connection_wake(c, k->drained_at);
-    } else if (k->drained_at && k->tag == k->tag_at_fetch) {
+    } else if (k->drained_at && k->tag == k->tag_at_fetch && !k->behind) {
         pn_link_drained(k->link);
         k->drained_at = 0;
     } else {
@@ -288,12 +295,13 @@ static void drain(struct consumer *k) {
 
 /* Many clients grant INT_MAX for "unlimited". So the messages that wait in this process have a limit of their
  * own. It grows in steps, so that it does not change with each message. */
-static uint32_t credit_of(pn_link_t *link) {
+static uint32_t credit_of(const struct consumer *k) {
     enum { STEP = 1024 };
+    pn_link_t *link = k->link;
     int64_t unsettled = pn_link_unsettled(link), credit = pn_link_credit(link) + unsettled;
     credit -= pn_link_current(link) != NULL; /* a message that is being sent counts in both */
     int64_t most = (unsettled / STEP + 2) * STEP;
-    credit = credit < most ? credit : most;
+    credit = k->reads ? most + READING_WINDOW : credit < most ? credit : most;
     return credit < 0 ? 0 : credit < MR_CREDIT_MAX ? (uint32_t)credit : MR_CREDIT_MAX;
 }
 
@@ -312,7 +320,11 @@ void consumer_turn(struct consumer *k) {
         send_piece(k);
     while (!continues && code == MR_OK && has_room(k)) {
         code = mr_consumer_next(k->consumer, 0, &m, &error);
-        if (code == MR_OK && !send_message(k, m)) {
+        if (code == MR_OK && k->reads && !reading_selects(&k->reading, m, &k->engine->head)) {
+            k->readable = true;
+            if (!connection_skip(k->engine->connection, m))
+                break;
+        } else if (code == MR_OK && !send_message(k, m)) {
             code = MR_ETOOLARGE;
             snprintf(error.text, sizeof error.text,
                      "the next message is larger than the link's max-message-size");
@@ -325,8 +337,8 @@ void consumer_turn(struct consumer *k) {
         return;
     }
     drain(k);
-    uint32_t credit = credit_of(k->link);
-    bool fetch_uses_credit = k->fetch && pn_link_get_drain(k->link);
+    uint32_t credit = credit_of(k);
+    bool fetch_uses_credit = k->fetch && pn_link_get_drain(k->link) && !k->reads;
     if (fetch_uses_credit && credit > k->credit)
         credit = k->credit;
     if (credit != k->credit) {
@@ -358,9 +370,33 @@ static void on_ready(void *consumer) {
     connection_dirty(k->engine->connection);
 }
 
+static void join(struct consumer *k);
+
+/* Only streams have readers here. Other mailboxes refuse the link for its filters or its subscription. */
+static void check_reader(const struct consumer *k, struct reply *r) {
+    bool no_stream =
+        r->error.code ? r->error.code == MR_EINVALID || r->error.code == MR_EVERSION : !k->of_stream;
+    if (!no_stream)
+        return;
+    r->error.code = k->not_found ? MR_ENOTFOUND : MR_EVERSION;
+    snprintf(r->error.text, sizeof r->error.text, "%s", k->not_found ? k->not_found : ONLY_STREAMS);
+}
+
+/* A link with filters joins as a reader. Another one does so after it has found no default subscription. */
 static void on_joined(struct loop_event *event) {
     struct reply *r = (struct reply *)event;
     struct consumer *k = r->owner;
+    if (k && r->error.code == MR_ENOTFOUND && !k->reads && !k->address.part[0]) {
+        k->not_found = xstrdup(r->error.text);
+        k->reads = true;
+        join(k);
+        reply_free(r);
+        return;
+    }
+    if (k && !r->error.code)
+        k->of_stream = proxy_consumes_stream(r->consumer);
+    if (k && k->reads)
+        check_reader(k, r);
     if (k && !r->error.code) {
         k->consumer = r->consumer;
         if (r->connection->withheld)
@@ -368,6 +404,9 @@ static void on_joined(struct loop_event *event) {
         k->bell = bell_new(r->connection->server->loop, k->consumer, on_ready, k);
         consumer_wake(k);
         r->connection->consumers++;
+        if (k->reads) /* each filter is applied, or the link would have been refused */
+            pn_data_copy(pn_terminus_filter(pn_link_source(k->link)),
+                         pn_terminus_filter(pn_link_remote_source(k->link)));
         engine_grant(k->engine, k->link, &k->address);
     } else {
         mr_consumer_close_async(r->consumer);
@@ -403,6 +442,8 @@ static void join(struct consumer *k) {
                                    .owner = owned ? owned->handle : NULL,
                                    .priority = priority_of(k->link)};
     connection_identify(c, &options);
+    if (k->reads)
+        reading_options(&k->reading, &options);
     k->opening = reply_new(c, k, on_joined);
     if (mr_consumer_open_async(c->client, k->address.name, &options, MR_TIMEOUT_DEFAULT, post_joined,
                                k->opening, &error) != MR_OK)
@@ -419,24 +460,32 @@ static void on_created(struct loop_event *event) {
     reply_free(r);
 }
 
-/* NULL, or what it asks for in vain. Ignoring that would consume messages that the client does not want. */
-static const char *unsupported(pn_terminus_t *source) {
+/* False: the link is refused. Ignoring a filter would deliver messages that the client does not want. */
+static bool read_filters(struct consumer *k, pn_terminus_t *source) {
     struct amqp_value filters = engine_map(pn_terminus_filter(source)), name, v;
-    if (pn_terminus_get_distribution_mode(source) == PN_DIST_MODE_COPY)
-        return "links cannot browse (distribution-mode copy): use a subscription, or 'mailroom mailbox peek'";
+    bool unknown;
     for (struct amqp_cursor c = amqp_elements(&filters); amqp_read(&c, &name) && amqp_read(&c, &v);)
-        if (v.code != AMQP_NULL)
-            return "there are no filters or selectors: bind a mailbox to an exchange instead";
-    return NULL;
+        k->reads |= v.code != AMQP_NULL;
+    const char *wrong =
+        reading_of_filters(&k->reading, &filters, loop_wall(k->engine->connection->server->loop), &unknown);
+    if (wrong)
+        engine_refuse(k->link, unknown ? "amqp:not-implemented" : "amqp:invalid-field", wrong);
+    else if (k->reads && (k->address.part[0] || pn_terminus_is_dynamic(source)))
+        engine_refuse(k->link, "amqp:not-implemented", ONLY_STREAMS);
+    else
+        return true;
+    return false;
 }
 
 void consumer_open(struct engine *e, pn_link_t *link) {
     pn_terminus_t *source = pn_link_remote_source(link);
-    const char *name = pn_terminus_get_address(source), *lacking = unsupported(source);
+    const char *name = pn_terminus_get_address(source);
     bool dynamic = pn_terminus_is_dynamic(source);
     struct terminus address = {0};
-    if (lacking) {
-        engine_refuse(link, "amqp:not-implemented", lacking);
+    if (pn_terminus_get_distribution_mode(source) == PN_DIST_MODE_COPY) {
+        engine_refuse(
+            link, "amqp:not-implemented",
+            "links cannot browse (distribution-mode copy): use a subscription, or 'mailroom mailbox peek'");
         return;
     }
     if (!dynamic && (!name || !terminus_parse(e->prefix, name, strlen(name), &address) ||
@@ -457,6 +506,8 @@ void consumer_open(struct engine *e, pn_link_t *link) {
     DL_APPEND(e->consumers, k);
     k->serial = ++e->connection->serial;
     k->address = address;
+    if (!read_filters(k, source))
+        return;
     if (dynamic) {
         k->opening = reply_new(e->connection, k, on_created);
         node_create(k->opening, link, &k->address);
@@ -542,5 +593,7 @@ void consumer_close(struct consumer *k, bool clean) {
     DUE_REMOVE(k->engine->due_consumers, k, due);
     if (k->sending)
         pn_session_set_context(pn_link_session(k->link), NULL);
+    reading_free(&k->reading);
+    free(k->not_found);
     free(k);
 }

@@ -11,6 +11,7 @@
 #include "amqp/bell.h"
 #include "amqp/due.h"
 #include "amqp/message.h"
+#include "amqp/reading.h"
 #include "amqp/server.h"
 #include "amqp/v10/gate.h"
 #include "amqp/v10/terminus.h"
@@ -61,6 +62,11 @@ struct consumer {
     usec_t drained_at;        /* when to report that there are no more messages; 0: not known */
     struct outgoing *sending; /* only a part of it was sent; NULL: none */
     size_t kept_bytes;        /* of its unsettled deliveries */
+    bool of_stream;           /* it consumes a stream */
+    bool reads;               /* it has joined as a reader, or tries to */
+    bool behind;              /* the reader's last fetch has left messages in the stream */
+    struct reading reading;
+    char *not_found; /* why it could not join a subscription; NULL: it has not tried that in vain */
 };
 
 /* A temporary mailbox of the connection. */

@@ -4,7 +4,7 @@
  *
  *   1. the one that was declared under this name;
  *   2. the one that release 0.1 reached by this name, unless it was declared under another one. A
- * subscription that exists is always reached as MAILBOX/SUBSCRIPTION;
+ * subscription that exists is always reached as MAILBOX/SUBSCRIPTION, and so is a new one of a stream;
  *   3. a new one: with the escaped name if that is free, otherwise with the hashed name.
  */
 #include <string.h>
@@ -20,8 +20,9 @@ static const char *choose(const struct map *m, const struct queue_names *names) 
     if (map_find(m, names->hashed))
         return names->hashed;
     bool same_host = route_prefix_size(names->older) == route_prefix_size(names->hashed);
+    bool of_stream = older && older->settings.stream && names->subscription[0];
     if (older && (!older->settings.declared_name[0] ||
-                  (same_host && map_has_subscription(older, names->subscription))))
+                  (same_host && (of_stream || map_has_subscription(older, names->subscription)))))
         return names->older;
     return escaped || !names->escaped[0] ? names->hashed : names->escaped;
 }

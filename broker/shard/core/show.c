@@ -159,6 +159,7 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
         show->reason = (char *)(uintptr_t)(stats.full ? state_word(STATE_MAILBOX_FULL) : "ids-full");
     if (!obstacle && stored_refusal(h, 0).reason == REASON_VHOST_FULL)
         show->reason = (char *)"vhost-full";
+    show->retained = stats.retained;
     show->memory_bytes = h->memory.backlog_bytes;
     show->disk_bytes = h->settings.durability == DURABILITY_NONE ? 0 : stats.stored_bytes;
     show->scheduled = stats.scheduled;
