@@ -19,6 +19,9 @@ DIMENSIONS = {
     'dead': (10, [50_000, 200_000]),
     'churn': (3, [500, 2000]),
     'requests': (2, [100, 200]),
+    'readers': (3, [2000, 10_000]),
+    'history': (10, [200_000, 500_000]),  # single messages in a stream
+    'replayed': (10_000, [300_000_000, 800_000_000]),  # bytes
 }
 NOT_SCALED = 'names', 'patterns'
 # What one activity may store. Tenants have no limits, so the tenant itself keeps within those of the nodes.

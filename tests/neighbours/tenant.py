@@ -13,6 +13,7 @@ import urllib.parse
 
 import harness
 import lean
+import streams
 from pika import spec
 
 VHOST = 'loud'
@@ -33,6 +34,8 @@ def in_parallel(jobs):
 
 
 class Tenant:
+    vhost = VHOST
+
     def __init__(self, cluster, user, mix):
         self.cluster, self.user, self.mix, self.tls = cluster, user, mix, cluster.ssl_context()
         self.queues = [self.name('q', i) for i in range(mix.queues)]
@@ -186,6 +189,7 @@ class Tenant:
 
     def work(self):
         jobs = [self.broadcast, self.route, self.set_policies, self.hold, self.churn, self.ask]
+        jobs += [lambda job=job: job(self) for job in (streams.readers, streams.history, streams.replay)]
         copies_take_long = {'size', 'fanout'} <= set(self.mix.large)
         for name, job in (('delayed', self.delay), ('dead', self.bury)):
             if name in self.mix.large or not copies_take_long:

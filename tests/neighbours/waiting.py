@@ -4,6 +4,7 @@
 import statistics
 import time
 
+import harness
 import lean
 import quiet
 from pika import spec
@@ -14,6 +15,8 @@ SECONDS = 12  # each node surveys all queues once in this time
 RATE = 100  # messages a second; a fixed one, so that periodic work weighs the same in both runs
 # The highest ratios. The last compares the first message after a rest with the same queue's second one.
 GOALS = {'idle CPU, % of a core': 2, "CPU for another queue's message, us": 1.5, 'first delivery after a rest, ms': 1.5}
+READERS = 2000
+READER_GOALS = {'idle CPU, % of a core': 1.5, "CPU for another queue's message, us": 1.5, 'memory for each, KiB': 1.5}
 
 
 def cpu_seconds(cluster):
@@ -55,8 +58,30 @@ def faults(cluster, scale):
         beside.append([*loaded, statistics.median(first)])
         for consumer in consumers:
             consumer.drop()
-    for i, (what, goal) in enumerate(GOALS.items()):
+    yield from compare(GOALS, without, beside)
+
+
+def compare(goals, without, beside):
+    for i, (what, goal) in enumerate(goals.items()):
         low, high = (statistics.median(run[i] for run in runs) for runs in (without, beside))
         print(f'  {what}: {high:.1f} against {low:.1f}, ratio {high / low:.2f} (goal {goal})')
         if high > goal * low:
             yield f'{what}: ratio {high / low:.2f}'
+
+
+def waiting_costs(kind, count):
+    """On a new cluster, because freed memory would be used again."""
+    with harness.Cluster(3) as cluster:
+        step = quiet.message(cluster.nodes[0], None)
+        connections = [quiet.connect(cluster.nodes[i % 3], None) for i in range(48)]
+        connections[0].call(spec.Queue.Declare(queue='awaited', durable=True, arguments={'x-queue-type': kind}))
+        before = sum(node.memory() for node in cluster.nodes)
+        lean.together(connections, (spec.Basic.Consume(queue='awaited') for _ in range(count)))
+        grown = sum(node.memory() for node in cluster.nodes) - before
+        return [*costs(cluster, step), grown / count / 1024]
+
+
+def reader_faults(scale):
+    """The waiting readers of a stream against as many waiting consumers of a queue."""
+    runs = [[waiting_costs(kind, int(READERS * scale)) for kind in ('classic', 'stream')] for _ in range(ROUNDS)]
+    yield from compare(READER_GOALS, *zip(*runs))

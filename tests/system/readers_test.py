@@ -7,8 +7,10 @@ import subprocess
 
 import earlier
 import harness
+import lean
 import site_promotion_test
 import two_sites
+from pika import spec
 
 
 def create(client, name, words=''):
@@ -106,6 +108,21 @@ class OneNode(Case):
         self.assertEqual(reader.process.stdout.read(), '')
         self.assertEqual(reader.process.wait(), 1)
         self.assertRegex(reader.process.stderr.read(), 'deleted|not found')
+
+
+class Crowd(Case):
+    def test_2000_readers_write_nothing(self):
+        node = self.start().nodes[0]
+        create(node, 's')
+        node.cli('publish s news')
+        connection = lean.Connection((node.address, node.amqp_port))
+        before = node.metric('mailroom_journal_written_bytes_total')
+        for _ in range(2000):
+            connection.call(spec.Basic.Consume(queue='s', arguments={'x-stream-offset': 'first'}))
+            connection.send(spec.Basic.Ack(connection.reply().delivery_tag))
+        connection.call(spec.Channel.Close(200, '', 0, 0))
+        # The publish may still cause a note of its commit, and a checkpoint.
+        self.assertLess(node.metric('mailroom_journal_written_bytes_total') - before, 2000)
 
 
 class Faults(Case):
