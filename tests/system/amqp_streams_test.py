@@ -29,7 +29,10 @@ class Reader:
                                               arguments=arguments, **options)
 
     def wait(self, check):
-        harness.until(lambda: self.channel.connection.process_data_events(0) or check(), 'the broker')
+        deadline = time.monotonic() + harness.PATIENCE
+        while not check():
+            assert time.monotonic() < deadline, f'waited in vain after {len(self.got)} messages'
+            self.channel.connection.process_data_events(1)
 
     def offsets(self, count):
         """Waits for so many. Returns more if the broker has sent more before its next reply."""
@@ -168,11 +171,7 @@ class Streams(harness.Case):
     def test_readers_need_no_prefetch_and_no_acks(self):
         self.fill(9000)  # more than a reader's credit
         for auto_ack in True, False:
-            reader = self.read(0, auto_ack=auto_ack)
-            deadline = time.monotonic() + harness.PATIENCE
-            while len(reader.got) < 9000 and time.monotonic() < deadline:
-                self.pika.process_data_events(1)
-            self.assertEqual(reader.offsets(0), list(range(9000)))
+            self.assertEqual(self.read(0, auto_ack=auto_ack).offsets(9000), list(range(9000)))
 
     def test_readers_have_no_ack_timeout(self):
         self.cluster.cli(f'mailbox update {self.name} --ack-timeout 200ms')
