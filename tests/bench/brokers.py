@@ -115,7 +115,7 @@ class Broker:
 
 
 class Mailroom(Broker):
-    durability = 'synced to the disks of a majority'
+    durability = 'synced to the disks of a majority, also in a stream'
 
     def start(self) -> None:
         defaults = {'shards': self.shards, 'limits': None, 'failure': None}
@@ -132,7 +132,7 @@ class Mailroom(Broker):
 
 
 class RabbitMQ(Broker):
-    durability = 'quorum queue: synced to the disks of a majority'
+    durability = 'quorum queue: synced to the disks of a majority; stream: written by a majority, not synced'
 
     def start(self) -> None:
         folder, self.ports['amqp'] = self.place.folder, self.free[:self.count]

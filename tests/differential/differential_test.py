@@ -3,7 +3,7 @@
 counts, messages with their properties, confirms, returns, and the codes and texts of errors.
 
 The sequences leave out the differences that docs/amqp.md lists, and results that depend on timing.
-Then it does the same with requests to the management API.
+Then it does the same with streams, and with requests to the management API.
 """
 
 import argparse
@@ -22,6 +22,7 @@ from pika.exceptions import ChannelClosedByBroker, NackError, UnroutableError
 import harness
 import http_requests
 import rabbitmq
+import streams
 
 QUEUES = ['q', 'a:b', 'a_3ab', 'a%3ab', 'q/eu', 'q/us', 'grüße', 'two words', 'l' * 140 + '1', 'l' * 140 + '2']
 EXCHANGES = ['x', 'x:y', 'x_3ay', 'x/y', 'é' * 9]
@@ -275,6 +276,20 @@ def compare(ports, seed, options, tally):
                 connection.close()
 
 
+def compare_streams(ports, seed, options, tally):
+    sides = [streams.Side(port, describe) for port in ports]
+    with contextlib.closing(sides[0]), contextlib.closing(sides[1]):
+        for step, operation in enumerate(streams.operations(seed, options.steps)):
+            expected, got = (side.apply(*operation) for side in sides)
+            tally[operation[0]] += 1
+            if options.verbose:
+                print(step, operation, '->', expected)
+            if expected != got:
+                expected, got = narrow(expected, got)
+                return f'seed {seed}, step {step}: {operation}\n  RabbitMQ: {expected}\n  mailroom: {got}'
+    return None
+
+
 @contextlib.contextmanager
 def amqp_ports(nodes):
     with harness.Cluster(nodes) as cluster:
@@ -295,7 +310,8 @@ def http_ports(nodes):
         yield ports
 
 
-PROTOCOLS = {'amqp': (amqp_ports, compare), 'http': (http_ports, http_requests.compare)}
+PROTOCOLS = {'amqp': (amqp_ports, compare), 'streams': (amqp_ports, compare_streams),
+             'http': (http_ports, http_requests.compare)}
 
 
 def run(protocol, options):
@@ -319,7 +335,7 @@ def main():
     parser.add_argument('--steps', type=int, default=150, help='random operations in each (default 150)')
     parser.add_argument('--nodes', type=int, default=1, help='of mailroom (default 1)')
     parser.add_argument('--verbose', action='store_true', help='print each operation and its result')
-    parser.add_argument('--only', choices=PROTOCOLS, help='one protocol (default both)')
+    parser.add_argument('--only', choices=PROTOCOLS, help='one kind of sequence (default all)')
     options = parser.parse_args()
     return 1 if sum(run(protocol, options) for protocol in PROTOCOLS if options.only in (None, protocol)) else 0
 

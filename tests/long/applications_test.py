@@ -1,14 +1,16 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Small applications on Celery, NestJS and Symfony Messenger, written for RabbitMQ, on three nodes.
+"""Small applications on Celery, NestJS, Symfony Messenger and oslo.messaging, written for RabbitMQ, on three nodes.
 
 A node dies, a disk is full for 5 s, or the majority is gone for 15 s.
 
-    tests/long/applications_test.py [Celery | CeleryWithDefaults | Nest | Symfony]
+    tests/long/applications_test.py [Celery | CeleryWithDefaults | Nest | Symfony | Oslo]
 
 Celery 5.6 comes from conda-forge (micromamba) into .cache/, NestJS from npm, Symfony from Debian.
+oslo.messaging and its Python are unpacked from Debian 13 into .cache/.
 """
 
+import contextlib
 import json
 import os
 import shutil
@@ -18,6 +20,8 @@ import sys
 import time
 import unittest
 from pathlib import Path
+
+import pika
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
 
@@ -206,6 +210,65 @@ class Symfony(Application, harness.Case):
             raise unittest.SkipTest('install the packages ' + ' '.join(packages))
         for words in (['update'], ['install', '-y', '--no-install-recommends', *packages]):
             harness.run(['env', 'DEBIAN_FRONTEND=noninteractive', 'apt-get', '-qq', *words], timeout=INSTALL_S)
+
+
+class Oslo(Programs, harness.Case):
+    root = harness.ROOT / '.cache/applications/oslo'
+    env = {'PYTHONHOME': f'{root}/usr', 'PYTHONPATH': f'{root}/usr/lib/python3/dist-packages'}
+
+    @classmethod
+    def install(cls):
+        """The release in Debian 12 has no streams. apt gets lists of its own, so the system does not change."""
+        apt = cls.root / 'apt'
+        for folder in 'lists', 'archives':
+            (apt / folder / 'partial').mkdir(parents=True, exist_ok=True)
+        mirror = harness.run(['apt-get', 'indextargets', '--format', '$(REPO_URI)', 'Label: Debian']).stdout.split()[0]
+        (apt / 'sources.list').write_text(
+            f'deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror} trixie main\n')
+        (apt / 'status').touch()
+        own = [f'-oDir::Etc::SourceList={apt}/sources.list', f'-oDir::Etc::SourceParts={os.devnull}',
+               f'-oDir::State={apt}', f'-oDir::State::status={apt}/status', f'-oDir::Cache={apt}']
+        for words in ['update'], ['install', '--download-only', '--no-install-recommends', 'python3-oslo.messaging']:
+            harness.run(['apt-get', '-qq', *own, *words], timeout=INSTALL_S)
+        for package in apt.glob('archives/*.deb'):
+            harness.run(['dpkg-deb', '-x', package, cls.root])
+        shutil.rmtree(apt)
+
+    @classmethod
+    def setUpClass(cls):
+        if not cls.root.exists() or (cls.root / 'apt').exists():
+            cls.install()
+        loader = next(cls.root.glob('usr/lib/*/ld-linux*'))
+        cls.program = [loader, '--library-path', loader.parent, cls.root / 'usr/bin/python3', HERE / 'oslo_app.py']
+        cls.sender = [*cls.program, 'send']
+
+    def serve(self, name, node, readers):
+        def has_all_readers():
+            with node.pika() as connection, contextlib.suppress(pika.exceptions.ChannelClosedByBroker):
+                return connection.channel().queue_declare('agents_fanout', True).method.consumer_count == readers
+        self.nodes = sorted(self.nodes, key=lambda other: other is not node)
+        self.worker = [*self.program, 'work', name]
+        self.work()
+        harness.until(has_all_readers, f'the server {name}')
+
+    def test_each_server_gets_each_fanout_cast_once_through_the_death_of_a_node(self):
+        for readers, node in enumerate(self.cluster.nodes, 1):
+            self.serve(node.name, node, readers)
+        self.assertTrue(self.cluster.json('mailbox show agents_fanout')['stream'])
+        victim = self.cluster.leader('agents_fanout')
+        self.nodes = [node for node in self.nodes if node is not victim]
+        sender = self.cluster.spawn(self.sender, env=self.environment(), stdin=subprocess.PIPE)
+        wanted = []
+        for i in range(200):
+            print(json.dumps(dict(name=str(i))), file=sender.stdin, flush=True)
+            wanted += [f'{node.name}: {i}' for node in self.cluster.nodes]
+            if i == 50:
+                self.done(*wanted)
+            if i == 100:
+                victim.kill()
+        self.done(*wanted)
+        self.assertCountEqual([report['done'] for report in reports(self.output.read_text())], wanted)
+        self.assertEqual(self.send(dict(name='call', server=victim.name))[0]['result'], 'CALL')
 
 
 if __name__ == '__main__':

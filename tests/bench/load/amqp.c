@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* AMQP 0-9-1 with a quorum queue, on the node that declared it. librabbitmq would make three small writes for
- * each message, so the publisher writes whole batches of frames itself. */
+/* AMQP 0-9-1 with a quorum queue or a stream, on the node that declared it. librabbitmq would make three
+ * small writes for each message, so the publisher writes whole batches of frames itself. */
 #if __has_include(<rabbitmq-c/amqp.h>)
 #include <rabbitmq-c/tcp_socket.h>
 #else
@@ -25,8 +25,9 @@ static amqp_connection_state_t dial(void) {
 }
 
 void driver_create(const char *queue) {
-    amqp_table_entry_t type = {amqp_cstring_bytes("x-queue-type"),
-                               {AMQP_FIELD_KIND_UTF8, .value.bytes = amqp_cstring_bytes("quorum")}};
+    amqp_table_entry_t type = {
+        amqp_cstring_bytes("x-queue-type"),
+        {AMQP_FIELD_KIND_UTF8, .value.bytes = amqp_cstring_bytes(load.stream ? "stream" : "quorum")}};
     manager = manager ? manager : dial();
     require(amqp_queue_declare(manager, 1, amqp_cstring_bytes(queue), 0, 1, 0, 0, (amqp_table_t){1, &type}),
             "queue.declare");
@@ -112,9 +113,12 @@ void driver_publish(void) {
 /* Acks a quarter of the prefetch count at once, or what it has after 2 ms without a delivery. */
 void driver_consume(void) {
     amqp_connection_state_t c = dial();
+    amqp_table_entry_t start = {amqp_cstring_bytes("x-stream-offset"),
+                                {AMQP_FIELD_KIND_UTF8, .value.bytes = amqp_cstring_bytes("first")}};
     uint64_t tag = 0, acked = 0;
     require(amqp_basic_qos(c, 1, 0, load.prefetch, 0), "basic.qos");
-    require(amqp_basic_consume(c, 1, amqp_cstring_bytes(QUEUE), amqp_empty_bytes, 0, 0, 0, amqp_empty_table),
+    require(amqp_basic_consume(c, 1, amqp_cstring_bytes(QUEUE), amqp_empty_bytes, 0, 0, 0,
+                               (amqp_table_t){load.stream ? 1 : 0, &start}),
             "basic.consume");
     for (load_start(); !load_over(); amqp_maybe_release_buffers(c)) {
         amqp_envelope_t envelope;

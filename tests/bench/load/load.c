@@ -37,7 +37,8 @@ static int64_t now_us(void) {
 
 void load_start(void) {
     if (pthread_barrier_wait(&ready)) {
-        puts("start");
+        if (!load.replay || all_sent)
+            puts("start");
         began = now_us();
     }
     pthread_barrier_wait(&ready);
@@ -58,7 +59,7 @@ static int64_t next_due(int64_t now) {
 /* With a rate, a message carries its scheduled time, so that a stall counts in full. */
 bool load_next(void *body) {
     int64_t now = now_us(), due = next_due(now);
-    if (due - began >= load.milliseconds * INT64_C(1000))
+    if (load.replay ? sent == load.replay : due - began >= load.milliseconds * INT64_C(1000))
         all_sent = true;
     if (all_sent || due > now || sent - (load.durable ? confirmed : delivered) >= load.window)
         return false;
@@ -78,7 +79,12 @@ void load_confirmed(long count) {
 }
 
 void load_delivered(const void *body) {
-    int64_t due;
+    int64_t due, number;
+    if (load.replay) { /* old messages have no latency */
+        memcpy(&number, (const char *)body + sizeof due, sizeof number);
+        require(number == delivered++, "each message once and in order");
+        return;
+    }
     memcpy(&due, body, sizeof due);
     int64_t bucket = (now_us() - due) / BUCKET_US;
     latencies[bucket < BUCKETS ? bucket : BUCKETS - 1]++;
@@ -87,7 +93,7 @@ void load_delivered(const void *body) {
 
 static double percentile_ms(long percent) {
     long bucket = 0;
-    for (long seen = 0; seen * 100 < delivered * percent; bucket++)
+    for (long seen = 0; !load.replay && seen * 100 < delivered * percent; bucket++)
         seen += latencies[bucket];
     return (double)(bucket * BUCKET_US) / 1000;
 }
@@ -136,18 +142,34 @@ static void move_messages(void) {
         pthread_join(threads[i], NULL);
 }
 
+static void replay_messages(void) {
+    pthread_t thread;
+    pthread_barrier_init(&ready, NULL, 2);
+    for (int consumes = 0; consumes < 2; consumes++) {
+        over = false;
+        require(pthread_create(&thread, NULL, work, consumes ? &load : NULL) == 0, "a thread");
+        load_start();
+        while (!all_sent || (consumes ? delivered : confirmed) < load.replay)
+            usleep(10 * PAUSE_US);
+        if (consumes)
+            report();
+        over = true;
+        pthread_join(thread, NULL);
+    }
+}
+
 int main(int count, char **arguments) {
 #define FIELD(name) (sscanf(arguments[i], #name "=%d", &load.name) == 1)
     for (int i = 1; i < count; i++)
         require(FIELD(ports[0]) || FIELD(ports[1]) || FIELD(ports[2]) || FIELD(replicas) || FIELD(durable) ||
                     FIELD(consume) || FIELD(size) || FIELD(window) || FIELD(batch) || FIELD(prefetch) ||
-                    FIELD(rate) || FIELD(milliseconds) || FIELD(create),
+                    FIELD(rate) || FIELD(milliseconds) || FIELD(create) || FIELD(stream) || FIELD(replay),
                 arguments[i]);
     require(load.ports[0] && load.size >= 16, "expected ports[0]=PORT and a size of at least 16");
     setlinebuf(stdout);
     alarm(PATIENCE_S + load.milliseconds / 1000);
     driver_create(QUEUE);
-    (load.create ? create_queues : move_messages)();
+    (load.create ? create_queues : load.replay ? replay_messages : move_messages)();
     driver_delete(QUEUE);
     return 0;
 }

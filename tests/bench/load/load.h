@@ -22,6 +22,8 @@ extern struct load {
     int rate;     /* per second; 0: as many as possible */
     int milliseconds;
     int create; /* instead of messages: create this many queues */
+    int stream; /* AMQP: a stream instead of a quorum queue */
+    int replay; /* publish so many messages first, and measure only how they are consumed */
 } load;
 
 /* ---- a driver ---- */
