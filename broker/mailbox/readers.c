@@ -222,15 +222,18 @@ static bool resolve(struct dispatcher *d, struct mailbox_reader *r, const struct
     if (r->start.from == READER_OFFSET) {
         r->position = value > first || r->start.resolved ? value : first;
     } else if (r->start.from == READER_LAST && oldest) {
-        const struct stored_batch *last = batches_item(all, all->count - 1);
-        r->position = last->dead ? end : last->base;
+        size_t last = all->count - 1;
+        while (batches_item(all, last)->dead)
+            last--;
+        r->position = batches_item(all, last)->base;
     } else if (r->start.from == READER_TIME) {
         int64_t stamp = time_shifted((int64_t)lower(value, INT64_MAX), -d->skew);
         struct mailbox_seek at = mailbox_seek(d->mailbox, stamp);
         const struct body *merged = at.index ? body_or_wait(d, r, log, batches_at(all, at.offset)) : NULL;
         if (at.index && !merged)
             return false;
-        r->position = at.offset + (merged ? batch_position_since(merged->data, merged->size, stamp) : 0);
+        bool within = merged && !MUTATED(merged_times_ignored);
+        r->position = at.offset + (within ? batch_position_since(merged->data, merged->size, stamp) : 0);
     }
     return true;
 }
@@ -240,7 +243,7 @@ static bool start(struct dispatcher *d, struct mailbox_reader *r, const struct r
         return false;
     r->started = true;
     r->from = r->position;
-    if (r->start.resolved && r->start.epoch && r->start.epoch < d->epoch)
+    if (r->start.resolved && r->start.epoch && r->start.epoch < d->epoch && !MUTATED(reused_offsets_unread))
         r->from = lower(r->position, end_of_epoch(d, log, r->start.epoch));
     struct mailbox_effect *e = effect_add(d->fx, MAILBOX_STARTED);
     e->started.consumer = r->id;
@@ -341,7 +344,8 @@ static void read_ahead(const struct ledger *l, struct mailbox_reader *r, const s
 /* The offsets that a promotion leaves out never had messages here, nor did those before a restored history.
  */
 static bool is_overtaken(const struct ledger *l, uint64_t position, uint64_t first) {
-    bool unused = position == 0 || first % (UINT64_C(1) << GENERATION_OFFSET_BITS) == 0;
+    bool unused =
+        (position == 0 && l->settings.stream) || first % (UINT64_C(1) << GENERATION_OFFSET_BITS) == 0;
     return first < position || (first > position && (position < l->release_below || !unused));
 }
 

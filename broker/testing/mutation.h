@@ -101,6 +101,9 @@
     X(lost_as_new, "a replica that the journal may have lost completely is damaged, not new: messages with a receipt are lost") \
     X(forgotten_promise, "a replica that may have lost a promise waits until it is restored: a replaced leader finds a majority") \
     X(gap_ignored, "unreadable bytes before the synced position are damage: entries or promises disappear unnoticed") \
+    /* readers */ \
+    X(merged_times_ignored, "a time is looked up within a merged batch: a reader starts with older messages") \
+    X(reused_offsets_unread, "a reader goes back if the log has lost its end: it misses the messages that follow") \
     /* administration */ \
     X(requests_never_expire, "a copy of a request expires: one that arrives late undoes later changes") \
     X(request_ids_forgotten, "a request is applied once: its second copy undoes what others did in between") \

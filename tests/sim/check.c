@@ -105,7 +105,7 @@ static void commit_dead_letter(struct sim *s, struct log *l, const struct batch_
             sim_violation(s, "once", "a dead letter is stored twice (intent %llu)",
                           (unsigned long long)h->sequence);
     xgrow(&l->dead_letters, &l->dead_letters_capacity, l->dead_letters_count + 1, sizeof *l->dead_letters);
-    l->dead_letters[l->dead_letters_count++] = (struct dead_letter){h->producer, h->sequence};
+    l->dead_letters[l->dead_letters_count++] = (struct stored_letter){h->producer, h->sequence};
     l->dead_messages += h->count;
 }
 
@@ -497,7 +497,7 @@ void checker_deliver(struct process *p, uint64_t partition, const struct mailbox
         sim_violation(p->sim, "fenced", "p%d: %s delivers in epoch %llu after epoch %llu has", (int)partition,
                       p->name, (unsigned long long)epoch, (unsigned long long)l->delivering_epoch);
     l->delivering_epoch = epoch;
-    if (p->sim->sites)
+    if (p->sim->sites || e->deliver.to_reader)
         return;
     check_exclusive(p, partition, e);
     if (e->deliver.first_offset + e->deliver.count > l->next_offset &&

@@ -61,7 +61,7 @@ struct epoch_leader {
     bool has_sent;
 };
 
-struct dead_letter {
+struct stored_letter {
     struct producer_id producer;
     uint64_t sequence;
 };
@@ -104,7 +104,7 @@ struct log {
     usec_t active_since[SIM_SUBSCRIPTIONS_MAX];
     struct replica_record record; /* newest one that a controller has applied */
     bool deleted;                 /* a controller has applied the deletion of its mailbox */
-    struct dead_letter *dead_letters;
+    struct stored_letter *dead_letters;
     size_t dead_letters_count, dead_letters_capacity;
     uint64_t dead_messages; /* in these batches */
     struct job_log jobs;

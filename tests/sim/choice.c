@@ -14,3 +14,7 @@ bool choice_awaits_majority(struct process *leader, uint64_t partition, const ch
     return c && !c->choice &&
            (c->eligible_after > d->proposals.committed || process_now(leader) >= d->allowed_until);
 }
+
+const struct ledger *ledger_of(const struct partition *at) {
+    return &at->mailbox->ledger;
+}

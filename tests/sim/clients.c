@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "jobs.h"
+#include "readers.h"
 
 /* ---- payloads ---- */
 
@@ -78,7 +79,7 @@ void clients_disconnect_all(struct sim *s) {
 
 bool clients_done(struct sim *s, char *reason, size_t size) {
     if (!life_settled(s, reason, size) || !owner_done(s, reason, size) || !late_done(s, reason, size) ||
-        !tenant_done(s, reason, size))
+        !tenant_done(s, reason, size) || !sim_readers_done(s, reason, size))
         return false;
     for (int i = 0; i < s->clients->publishers_count; i++) {
         struct publisher *p = &s->clients->publishers[i];
@@ -111,6 +112,7 @@ void clients_free(struct sim *s) {
                 publisher_remove_batch(&s->clients->publishers[i].lanes[k], 0);
     for (int i = 0; i < s->clients->consumers_count; i++)
         free(s->clients->consumers[i].held);
+    sim_readers_free(s);
     free(s->clients->owner);
     free(s->clients->late);
     free(s->clients->tenant);

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "jobs.h"
+#include "readers.h"
 
 /* ---- the seed's mailboxes and clients ---- */
 
@@ -101,6 +102,7 @@ static void draw_box(struct sim *s, int i) {
         strcpy(b->subscriptions[k], subscription_names[k]);
         b->from[k] = FROM_FIRST;
     }
+    sim_readers_draw_box(s, b);
 }
 
 static void draw_publisher(struct sim *s, int i, int boxes) {
@@ -159,6 +161,7 @@ void clients_make(struct sim *s) {
 void clients_start(struct sim *s) {
     life_start(s);
     jobs_start(s);
+    sim_readers_start(s);
     for (int i = 0; i < s->clients->publishers_count; i++)
         sim_at(s, s->now, publisher_tick)->a = (uint64_t)i;
     for (int i = 0; i < s->clients->consumers_count; i++)

@@ -91,6 +91,11 @@
     X(refused_memory)                                                                                        \
     X(promoted)                                                                                              \
     X(merged)                                                                                                \
+    X(merged_read)     /* a merged retained batch goes to a reader */                                        \
+    X(merged_consumed) /* or to a subscription */                                                            \
+    X(time_in_merged)  /* a reader starts within one */                                                      \
+    X(reader_overtaken)                                                                                      \
+    X(reader_set_back) /* the log has lost messages that the reader had */                                   \
     X(ids_known)                                                                                             \
     X(routed_dead_letters)                                                                                   \
     X(late_requests)                                                                                         \
@@ -155,6 +160,7 @@
     X(definitions_lost)                                                                                      \
     X(attempts_kept)                                                                                         \
     X(delays_kept)                                                                                           \
+    X(read_over_gap)                                                                                         \
     X(ids_kept)                                                                                              \
     X(superseded_site)                                                                                       \
     X(exported)                                                                                              \

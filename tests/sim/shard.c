@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "kept.h"
+#include "readers.h"
 #include "shard/process.h"
 #include "sites.h"
 
@@ -15,6 +16,8 @@ enum { SLICED_SEEDS = 4, LOOK_US = 3000 };
 enum { STEPPED_SEEDS = 3, STEP_BATCHES_MAX = 8, STEP_US = 1000, STEPPED_CHECKPOINT_ENTRIES = 30 };
 
 static bool is_stepped(void) {
+    if (sim_has_readers(sim_world()) && sim_world()->seed % 2) /* small steps let short histories merge */
+        return true;
     return sim_world()->seed % STEPPED_SEEDS == 2;
 }
 
@@ -77,6 +80,8 @@ static void on_mailbox_effect(void *host, struct partition *at, const struct mai
         checker_deliver(process_at(host), at->id, e);
     else if (e->type == MAILBOX_ACTIVE)
         checker_active_consumer(process_at(host), at->id, e);
+    else if (e->type == MAILBOX_STARTED)
+        read_check_started(sim_world(), at, e);
     partition_host->mailbox_effect(host, at, e);
 }
 
@@ -90,6 +95,7 @@ static size_t on_led(void *host, struct partition *at, uint64_t epoch, uint64_t 
 
 static void on_apply(void *host, struct partition *at, const struct entry *entry) {
     checker_partition_apply(process_at(host), at, entry);
+    read_check_applies(sim_world(), at, entry);
     clocks_applies(process_at(host), at, entry);
     if (sim_world()->sites)
         sites_applies(process_at(host), at, entry);

@@ -49,6 +49,7 @@ struct child;
 struct controller_process;
 struct gateway_process;
 struct kept;
+struct ledger;
 struct link;
 struct listener;
 struct loop;
@@ -271,6 +272,7 @@ struct sim {
     struct kept *kept;         /* NULL: no replica has confirmed anything yet */
     struct script *script;     /* NULL: the theme has no script */
     struct lasting *lasting;
+    struct sim_readers *readers; /* NULL: the seed has none */
     struct sites *sites; /* NULL: another theme */
     bool disks_copied; /* set_back.c */
     struct sim_result result, *out;
@@ -420,6 +422,7 @@ struct partition *checker_leading_copy(struct sim *s, uint64_t partition); /* NU
 void checker_subscription_deleted(struct sim *s, uint64_t partition, int subscription);
 
 /* ---- choice.c ---- */
+const struct ledger *ledger_of(const struct partition *at);
 /* Partition 0 tells its choice again after each attach. True: it waits for a majority to do that. */
 bool choice_awaits_majority(struct process *leader, uint64_t partition, const char *subscription,
                             const struct consumer_id *id);

@@ -9,6 +9,7 @@
 
 #include "base/xalloc.h"
 #include "cluster/sites.h"
+#include "readers.h"
 
 enum {
     TICK_US = 10000,
@@ -216,7 +217,7 @@ static bool is_empty(struct sim *s, char *reason, size_t size) {
         if (!led || stats.messages || stats.scheduled)
             return false;
     }
-    return m && site_clients_done(s, reason, size);
+    return m && site_clients_done(s, reason, size) && sim_readers_done(s, reason, size);
 }
 
 /* ---- the seed ---- */
@@ -261,6 +262,7 @@ static void set_up(struct sim *s) {
     }
     operator_create_chain(s);
     site_clients_start(s);
+    sim_readers_start(s);
     t->steady_from = s->now + USEC_S;
     if (later) {
         sim_count(s, SITE_joined_later);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
+#include "readers.h"
 #include "sites.h"
 #include "wire/requests.h"
 #include "wire/settings_message.h"
@@ -198,6 +199,8 @@ static void create_mailbox(struct sim *s, struct definer *o, int box) {
         b->settings.dedup_window = 3600 * USEC_S;
         name_copy(b->settings.dead_letter, clients_box(s, BOX_DEAD)->name);
     }
+    if (box < BOX_LATE)
+        sim_readers_draw_box(s, b);
     settings_fill_message(&b->settings, &o->settings);
     o->create = *NEW(mailbox_create, .name = b->name, .settings = &o->settings);
     call_begin(&o->call, ANY_SITE, MR__REQUEST__WHAT_MAILBOX_CREATE, &o->create);

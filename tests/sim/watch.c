@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "kept.h"
+#include "readers.h"
 #include "scripts.h"
 #include "wire/frames.h"
 
@@ -115,6 +116,7 @@ static void observe_frame(struct process *from, int to, uint16_t type, const voi
         on_shard_receipts(from, header);
         break;
     case FRAME_SHARD_DELIVERY:
+        read_check_sent(from, header);
         if (((const Mr__ShardDelivery *)header)->delivery->attempt > 1)
             sim_count(from->sim, RARE_redeliveries);
         break;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/rng.h"
+#include "gateway/core/positions.h"
 #include "tests/world/story.h"
 
 enum { BOX = 3, PARTITIONS = 4, CONSUMERS = 3, SMALL = 100 };
@@ -472,4 +473,38 @@ STORY(many, a_closed_gate_pauses_only_the_consumers_that_would_lend) {
     consumer_pause(&table, many[7], false);
     cr_assert_str_eq(pump(), "c7 p0 +1, ");
     consumers_free(&table);
+}
+
+static struct consumer *reader(unsigned n, uint32_t credit, bool resolved) {
+    struct consumer *c = consumer(n, credit);
+    for (uint32_t p = 0; p < PARTITIONS; p++)
+        position_set_start(c, p, (struct reader_start){.from = READER_OFFSET, .resolved = resolved});
+    return c;
+}
+
+STORY(readers, credit_waits_for_all_positions) {
+    struct consumer *c = reader(1, 10, false);
+    consumer_ready(&table, c, 0, 5, SMALL);
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        cr_assert_str_eq(pump(), "");
+        cr_assert(position_started(c, p, 7, 1));
+        consumer_attached(&table, c, p);
+    }
+    cr_assert_str_eq(pump(), "c1 p0 +5, ");
+    cr_assert_not(position_started(c, 0, 8, 1));
+}
+
+STORY(readers, a_hole_makes_the_reader_attach_again) {
+    struct consumer *c = reader(1, 10, true);
+    cr_assert(position_advance(&table, c, 0, &(struct unacked_range){.first = 5, .count = 2, .epoch = 1}, 5));
+    cr_assert_not(
+        position_advance(&table, c, 0, &(struct unacked_range){.first = 8, .count = 1, .epoch = 1}, 0));
+    cr_assert(c->parts[0].state == PART_IDLE && c->starts[0].value == 7);
+}
+
+STORY(readers, a_replay_leaves_bytes_for_other_consumers) {
+    consumer_ready(&table, reader(1, CONSUMER_CREDIT_MAX, true), 0, CONSUMER_CREDIT_MAX, 1024);
+    pump();
+    consumer_ready(&table, consumer(2, 10), 0, 5, SMALL);
+    cr_assert_str_eq(pump(), "c2 p0 +5, ");
 }
