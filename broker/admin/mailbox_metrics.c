@@ -234,22 +234,42 @@ static void add_totals(struct text *out, const mr_stats *stats) {
 }
 
 /* Values of whole mailboxes. Only those that are not 0 have a series. */
-static void add_mailboxes(struct text *out, const mr_stats *stats) {
-    static const char scheduled[] = "mailroom_mailbox_scheduled_messages";
+static void add_gauge(struct text *out, const mr_stats *stats, const char *name, const char *help,
+                      uint64_t (*value)(const mr_mailbox_stats *m)) {
     uint64_t others = 0;
-    metrics_head(out, scheduled, "gauge", "messages whose delay is not over");
+    metrics_head(out, name, "gauge", help);
     for (size_t i = 0, listed = 0; i < stats->count; i++) {
         const mr_mailbox_stats *m = stats->mailboxes[i];
-        if (m->scheduled && listed++ < MAILBOX_METRICS_MAX) {
-            text_add(out, "%s{mailbox=\"%s\"", scheduled, m->name);
+        if (value(m) && listed++ < MAILBOX_METRICS_MAX) {
+            text_add(out, "%s{mailbox=\"%s\"", name, m->name);
             add_declared(out, m->name, m->declared_name);
-            text_add(out, "} %" PRIu64 "\n", m->scheduled);
+            text_add(out, "} %" PRIu64 "\n", value(m));
         } else {
-            others += m->scheduled;
+            others += value(m);
         }
     }
     if (others)
-        text_add(out, "%s{mailbox=\"(others)\"} %" PRIu64 "\n", scheduled, others);
+        text_add(out, "%s{mailbox=\"(others)\"} %" PRIu64 "\n", name, others);
+}
+
+static uint64_t scheduled_of(const mr_mailbox_stats *m) {
+    return m->scheduled;
+}
+
+static uint64_t retained_of(const mr_mailbox_stats *m) {
+    return m->retained;
+}
+
+static uint64_t readers_of(const mr_mailbox_stats *m) {
+    return m->readers_count;
+}
+
+static void add_mailboxes(struct text *out, const mr_stats *stats) {
+    add_gauge(out, stats, "mailroom_mailbox_scheduled_messages", "messages whose delay is not over",
+              scheduled_of);
+    add_gauge(out, stats, "mailroom_mailbox_retained_messages", "messages that only retention keeps",
+              retained_of);
+    add_gauge(out, stats, "mailroom_mailbox_readers", "consumers without a subscription", readers_of);
     metrics_head(out, "mailroom_mailbox_refusing", "gauge", "1 while publishes fail, with the reason");
     for (size_t i = 0, listed = 0; i < stats->count; i++) {
         const mr_mailbox_stats *m = stats->mailboxes[i];

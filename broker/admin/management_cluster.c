@@ -93,10 +93,9 @@ bool cluster_name_get(struct inquiry *q) {
 }
 
 /* Tools do not start without these. */
-static const char *const feature_flags[][2] = {
-    {"detailed_queues_endpoint", "The route queues/detailed"},
-    {"quorum_queue", "Queues of the type quorum"},
-    {"stream_queue", "Listed for tools that require it; mailroom has no streams"}};
+static const char *const feature_flags[][2] = {{"detailed_queues_endpoint", "The route queues/detailed"},
+                                               {"quorum_queue", "Queues of the type quorum"},
+                                               {"stream_queue", "Streams over AMQP"}};
 
 bool feature_flags_list(struct inquiry *q) {
     for (size_t i = 0; i < sizeof feature_flags / sizeof *feature_flags; i++)

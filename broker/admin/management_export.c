@@ -59,9 +59,10 @@ static bool list_queues(struct inquiry *q) {
         if (inquiry_covers(q, m->name) && is_listed_queue(m->name, s->declared_name))
             listing_add(q, json_pack("{s:o, s:o, s:s, s:b, s:b, s:b, s:o}", "name",
                                      json_name(route_queue_declared(m->name, s->declared_name)), "vhost",
-                                     inquiry_vhost(q, m->name), "type", s->quorum ? "quorum" : "classic",
-                                     "durable", s->durability == MR_SYNCED, "auto_delete", s->auto_delete,
-                                     "exclusive", m->settings->owner[0] != 0, "arguments",
+                                     inquiry_vhost(q, m->name), "type",
+                                     queue_type_name(s->no_default == MR_STREAM, s->quorum), "durable",
+                                     s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive",
+                                     m->settings->owner[0] != 0, "arguments",
                                      json_arguments(arguments_shown(m->declared->arguments, s, &room))));
         encoder_free(&room);
     }

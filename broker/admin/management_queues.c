@@ -34,6 +34,11 @@ void totals_add(struct totals *t, struct management *m, const mr_mailbox_stats *
     t->rate.ready += rate.ready;
     t->rate.unacked += rate.unacked;
     n->incomplete |= stats->without_leader > 0;
+    if (stats->stream) {
+        n->messages += stats->messages + stats->retained;
+        n->consumers += (uint32_t)stats->readers_count;
+        return;
+    }
     const mr_subscription_stats *s = queue_stats_of(stats);
     if (!s)
         return;
@@ -197,7 +202,7 @@ static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char 
     const mr_settings *s = m->settings;
     json_t *json = json_pack(
         "{s:o, s:o, s:s, s:b, s:b, s:b, s:o, s:o, s:o, s:s}", "name", json_name(name), "vhost",
-        inquiry_vhost(q, m->name), "type", s->quorum ? "quorum" : "classic", "durable",
+        inquiry_vhost(q, m->name), "type", queue_type_name(s->no_default == MR_STREAM, s->quorum), "durable",
         s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive", s->owner[0] != 0, "arguments",
         arguments_of(m->declared), "policy", name_or_null(m->declared->policy), "operator_policy",
         name_or_null(m->declared->operator_policy), "state", t->counts.incomplete ? "down" : "running");

@@ -142,7 +142,7 @@ static struct wrong_argument read_settings(const struct declarer *d, struct queu
     return wrong;
 }
 
-/* A flag that RabbitMQ's quorum queues cannot have; NULL: none. */
+/* A flag that RabbitMQ's quorum queues and streams cannot have; NULL: none. */
 static const char *flag_against_quorum(const amqp_queue_declare_t *m) {
     if (m->auto_delete)
         return "auto-delete";
@@ -164,7 +164,7 @@ bool queue_read(struct declarer *d, const amqp_queue_declare_t *m, amqp_pool_t *
         return declare_fail(d, AMQP_PRECONDITION_FAILED,
                             "invalid arg '%s' for queue '%s' in vhost '%s': expected %s", wrong.name,
                             r->queue.name, d->vhost, wrong.expected);
-    if (d->exact && r->settings.quorum && flag_against_quorum(m))
+    if ((r->settings.no_default == MR_STREAM || (d->exact && r->settings.quorum)) && flag_against_quorum(m))
         return declare_fail(d, AMQP_PRECONDITION_FAILED, "invalid property '%s' for queue '%s' in vhost '%s'",
                             flag_against_quorum(m), r->queue.name, d->vhost);
     return true;
@@ -207,6 +207,8 @@ static bool may_create(struct declarer *d, const struct queue_request *r) {
     if (!r->server_named && bytes_start_with(bytes_text(r->queue.name), "amq."))
         return declare_fail(d, AMQP_ACCESS_REFUSED, "queue name '%s' contains reserved prefix 'amq.*'",
                             r->queue.name);
+    if (r->server_named && r->settings.no_default == MR_STREAM)
+        return declare_fail(d, AMQP_PRECONDITION_FAILED, "a stream needs a name");
     if (!r->settings.dead_letter_exchange[0])
         return true;
     route_exchange_declared(r->settings.dead_letter_exchange, exchange);
@@ -262,6 +264,15 @@ static bool compare(struct declarer *d, const struct queue_request *r) {
     if (q->subscription[0] && q->settings.no_default == MR_STREAM)
         return fits_subscription(d, r);
     mr_settings wanted = r->settings;
+    bool is_stream = q->settings.no_default == MR_STREAM;
+    if (is_stream != (wanted.no_default == MR_STREAM)) {
+        d->inequivalent = true;
+        return declare_fail(d, AMQP_PRECONDITION_FAILED,
+                            "inequivalent arg 'x-queue-type' for queue '%s' in vhost '%s': received '%s' but "
+                            "current is '%s'",
+                            q->name, d->vhost, queue_type_name(!is_stream, wanted.quorum),
+                            queue_type_name(is_stream, q->settings.quorum));
+    }
     memset(wanted.owner, r->exclusive ? '0' : 0, sizeof wanted.owner - 1);
     const char *differs = arguments_mismatch(&wanted, &q->settings);
     if (!differs) {

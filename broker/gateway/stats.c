@@ -196,6 +196,9 @@ static void add_partition(struct stats_request *r, const struct map_partition *p
     sum->show->bytes += show->bytes;
     sum->show->memory_bytes += show->memory_bytes;
     sum->show->disk_bytes += show->disk_bytes;
+    sum->show->retained += show->retained;
+    if (show->reader_count > sum->show->reader_count) /* each partition has all readers */
+        sum->show->reader_count = show->reader_count;
     sum->show->scheduled += show->scheduled;
     for (size_t i = 0; i < show->n_subscriptions; i++)
         add_subscription(find_or_add_subscription(sum->show, i, show->subscriptions[i]->name),
@@ -237,7 +240,10 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
             state = worse(state, known);
     }
     out->state = (char *)(uintptr_t)state;
+    out->stream = box->settings.stream;
     if (sum) {
+        out->retained = sum->show->retained;
+        out->reader_count = sum->show->reader_count;
         out->reason = sum->show->reason;
         out->wall = loop_wall(g->loop);
         out->messages = sum->show->messages;

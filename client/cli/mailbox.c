@@ -179,7 +179,7 @@ static void list_text(const mr_mailbox_list *all, const char *vhost) {
             print_name(host, host_width);
             print_name(route_queue_declared(name, s->declared_name), 0);
         }
-        puts(s->owner[0] ? " " TEMPORARY : "");
+        puts(s->owner[0] ? " " TEMPORARY : s->no_default == MR_STREAM ? " (stream)" : "");
     }
 }
 
@@ -257,6 +257,10 @@ static int show_text(const mr_mailbox_info *m) {
         if (p->scheduled)
             printf("    %" PRIu64 " scheduled, the next for %s\n", p->scheduled,
                    time_text(p->next_due_us, 3, due));
+        if (!p->no_reply && (p->retained || p->readers_count || m->settings->no_default == MR_STREAM))
+            printf("    retained %" PRIu64 ", next offset %" PRIu64 ", readers %zu, %" PRIu64
+                   " bytes on disk\n",
+                   p->retained, p->next_offset, p->readers_count, p->disk_bytes);
         if (p->ids)
             printf("    %" PRIu64 " ids in the dedup window\n", p->ids);
         for (size_t s = 0; s < p->subscriptions_count; s++)

@@ -116,6 +116,8 @@ static int delete_policy(struct cli *cli, char **argv) {
 }
 
 static const char *reach_note(const mr_full_policy *p) {
+    if (p->apply_to == MR_APPLY_TO_STREAMS)
+        return ", only for streams";
     if ((p->flags & POLICY_NO_QUEUES) == POLICY_NO_QUEUES)
         return p->apply_to == MR_APPLY_TO_EXCHANGES ? ", only for exchanges" : ", for no queues";
     if (p->flags & MR_POLICY_ONLY_CLASSIC)

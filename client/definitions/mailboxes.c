@@ -182,6 +182,7 @@ bool settings_read(struct apply *a, json_t *mapping, const char *const *other_ke
             *fields |= row->update;
     }
     document_keys(d, mapping, keys);
+    s->no_default |= s->stream;
     if (d->errors_count == errors && settings_check(s, &detail) != ERR_OK)
         document_error(d, mapping, "%s", detail.text);
     return d->errors_count == errors;

@@ -181,7 +181,7 @@ static bool known_from_stats(struct price *p, const char *name, bool retains, mr
         p->stats ? bsearch(name, p->stats->mailboxes, p->stats->count, sizeof(void *), by_name) : NULL;
     if (!found)
         return false;
-    *out = (mr_price){.removed = (*found)->messages + (*found)->scheduled};
+    *out = (mr_price){.removed = (*found)->messages + (*found)->scheduled + (*found)->retained};
     out->at_most = out->incomplete = (*found)->without_leader != 0;
     return out->incomplete || (p->stats->complete && !out->removed && !retains);
 }

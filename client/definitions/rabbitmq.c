@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "client/definitions/rabbitmq_policies.h"
 #include "client/definitions/vhosts.h"
 #include "client/json/arguments.h"
@@ -138,7 +139,7 @@ static void read_settings(struct translation *t, json_t *queue, const char *pref
                                         .arguments = arguments_in(&typed)};
     struct wrong_argument wrong = queue_settings(&q, s);
     for (struct arguments rest = q.arguments; arguments_next(&rest, &a);)
-        if (!queue_argument_known(&a, false))
+        if (!queue_argument_known(&a, false) || (!s->stream && argument_named(&a, "x-max-age")))
             skip(t, "mailroom has no setting for %.*s", (int)a.name_size, a.name);
     if (arguments_find(q.arguments, "x-" POLICY_KEY_STRATEGY, &a) && !queue_choices(q.arguments).has_strategy)
         skip(t, "x-" POLICY_KEY_STRATEGY " has no effect: expected " POLICY_STRATEGIES_EXPECTED);
@@ -183,11 +184,15 @@ static void read_queue(struct translation *t, json_t *queue) {
         type = rabbitmq_default_type(t->apply, t->default_types, vhost_of(t, queue));
     bool is_open = strcmp(type, "undefined") == 0;
     bool quorum = strstr(type, "quorum"); /* also "rabbit_quorum_queue" */
-    const char *mailbox = mailbox_of(t, prefix, name, !is_open && !quorum && !strstr(type, "classic"));
+    bool stream = strstr(type, "stream") && cluster_keeps_definitions(t->apply);
+    const char *mailbox =
+        mailbox_of(t, prefix, name, !is_open && !quorum && !stream && !strstr(type, "classic"));
     if (!name[0])
         skip(t, "it has no name");
+    else if (!mailbox && strstr(type, "stream"))
+        skip(t, "it is a stream: " TEXT_UNFINISHED);
     else if (!mailbox)
-        skip(t, "queues of type %s are not supported; see 'mailroom mailbox create --retain'", type);
+        skip(t, "queues of type %s are not supported", type);
     if (!mailbox)
         return;
     skip_other_keys(
@@ -195,11 +200,11 @@ static void read_queue(struct translation *t, json_t *queue) {
         (const char *const[]){"name", "vhost", "type", "durable", "auto_delete", "arguments", NULL});
     const mr_declared *existing = existing_mailbox(t->apply, mailbox);
     struct mailbox_settings s;
-    if (has_type)
-        json_object_set_new(arguments, "x-queue-type", json_string(quorum ? "quorum" : "classic"));
+    if (has_type || stream)
+        json_object_set_new(arguments, "x-queue-type", json_string(queue_type_name(stream, quorum)));
     t->default_quorum = (is_open ? t->default_quorum : quorum) && (!existing || existing->own->quorum);
     read_settings(t, queue, prefix, arguments, &s);
-    bool limited = policies_note_queue(&t->policies, vhost_of(t, queue), name, s.quorum);
+    bool limited = !stream && policies_note_queue(&t->policies, vhost_of(t, queue), name, s.quorum);
     if (s.quorum && t->limits_deliveries && !limited && !document_get(arguments, "x-delivery-limit"))
         skip(t, "RabbitMQ's default delivery-limit of 20; see 'mailroom mailbox update --max-deliveries'");
     snprintf(s.declared_name, sizeof s.declared_name, "%s", name);

@@ -152,7 +152,7 @@ static void translate(struct rabbitmq_policies *all, struct rabbitmq_policy *p, 
     if (of_exchanges && !all->typed)
         apply_skip(all->apply, "its pattern '%s' applies to the exchanges of this file, not to later ones",
                    p->pattern);
-    if (policy_is_for_queues(&defined) || (of_exchanges && all->typed))
+    if (policy_is_for_queues(&defined) || ((of_exchanges || policy_is_for_streams(&defined)) && all->typed))
         note_differences(all, &defined);
     else if (!of_exchanges)
         apply_skip(all->apply, "it applies to no classic or quorum queue");
@@ -243,7 +243,7 @@ static void check_keys(struct document *d, const struct rabbitmq_policy *p) {
 
 /* ---- reading ---- */
 
-static bool cluster_keeps_definitions(struct apply *a) {
+bool cluster_keeps_definitions(struct apply *a) {
     const mr_full_policy_list *list = NULL;
     mr_policies_in(a->client, "/", MR_TIMEOUT_DEFAULT, &list, &a->error);
     bool keeps = list && list->keeps_definitions;

@@ -24,5 +24,7 @@ bool policies_note_queue(struct rabbitmq_policies *all, const char *vhost, const
 json_t *policies_of_exchange(struct rabbitmq_policies *all, const char *vhost, const char *exchange);
 /* Notes what the policies would do to the built-in exchanges, which a definitions file does not list. */
 void policies_note_built_in(struct rabbitmq_policies *all);
+/* Whether all nodes have release 0.4. */
+bool cluster_keeps_definitions(struct apply *a);
 
 #endif

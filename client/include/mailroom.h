@@ -901,6 +901,8 @@ typedef struct mr_partition_info {
     const mr_replica_info *standby; /* the copy at the standby site; NULL: none, or not known */
     uint64_t retained;              /* messages that only retention keeps; not in `messages` */
     size_t readers_count;
+    uint64_t next_offset;
+    uint64_t disk_bytes; /* of one replica, with the retained messages */
 } mr_partition_info;
 
 /* Where the settings of a mailbox come from. */
@@ -968,7 +970,7 @@ enum {
     MR_POLICY_ONLY_QUORUM = 4
 };
 
-/* The targets of a policy. There are no streams, so a policy for them is only kept. */
+/* The targets of a policy. */
 enum {
     MR_APPLY_TO_ALL,
     MR_APPLY_TO_CLASSIC,
@@ -1293,6 +1295,9 @@ typedef struct mr_mailbox_stats {
     const mr_verdict *verdict;
     const char *leader;    /* the node of partition 0; "": none, or not known */
     uint64_t memory_bytes; /* as in mr_partition_info */
+    uint64_t retained;     /* likewise */
+    size_t readers_count;
+    int stream;
 } mr_mailbox_stats;
 
 typedef struct mr_stats {

@@ -99,13 +99,18 @@ static json_t *partition_json(const mr_partition_info *p) {
         json_array_append_new(copies, replica_json(p->copies[i]));
     for (size_t i = 0; i < p->subscriptions_count; i++)
         json_array_append_new(subscriptions, subscription_json(p->subscriptions[i]));
-    return json_pack("{s:I, s:s, s:o, s:o, s:I, s:s, s:s, s:b, s:I, s:I, s:I, s:o, s:I, s:o, s:o*}",
-                     "partition", (json_int_t)p->partition, "leader", p->leader, "replicas", replicas,
-                     "copies", copies, "epoch", (json_int_t)p->epoch, "state", p->state, "reason", p->reason,
-                     "no_reply", p->no_reply, "messages", (json_int_t)p->messages, "bytes",
-                     (json_int_t)p->bytes, "scheduled", (json_int_t)p->scheduled, "next_due",
-                     json_time(p->next_due_us), "ids", (json_int_t)p->ids, "subscriptions", subscriptions,
-                     "standby", p->standby ? replica_json(p->standby) : NULL);
+    json_t *all = json_pack("{s:I, s:s, s:o, s:o, s:I, s:s, s:s, s:b, s:I, s:I, s:I, s:o, s:I, s:o, s:o*}",
+                            "partition", (json_int_t)p->partition, "leader", p->leader, "replicas", replicas,
+                            "copies", copies, "epoch", (json_int_t)p->epoch, "state", p->state, "reason",
+                            p->reason, "no_reply", p->no_reply, "messages", (json_int_t)p->messages, "bytes",
+                            (json_int_t)p->bytes, "scheduled", (json_int_t)p->scheduled, "next_due",
+                            json_time(p->next_due_us), "ids", (json_int_t)p->ids, "subscriptions",
+                            subscriptions, "standby", p->standby ? replica_json(p->standby) : NULL);
+    json_object_set_new(all, "retained", json_integer((json_int_t)p->retained));
+    json_object_set_new(all, "readers", json_integer((json_int_t)p->readers_count));
+    json_object_set_new(all, "next_offset", json_integer((json_int_t)p->next_offset));
+    json_object_set_new(all, "disk_bytes", json_integer((json_int_t)p->disk_bytes));
+    return all;
 }
 
 json_t *json_mailbox(const mr_mailbox_info *m) {
@@ -142,6 +147,10 @@ json_t *json_mailbox_stats(const mr_mailbox_stats *m) {
                             "bytes", (json_int_t)m->bytes, "scheduled", (json_int_t)m->scheduled,
                             "subscriptions", subscriptions);
     json_object_set_new(all, "verdict", verdict_json(m->verdict));
+    if (m->stream || m->retained || m->readers_count) {
+        json_object_set_new(all, "retained", json_integer((json_int_t)m->retained));
+        json_object_set_new(all, "readers", json_integer((json_int_t)m->readers_count));
+    }
     json_set_queue(all, m->name, route_queue_declared(m->name, m->declared_name));
     return all;
 }

@@ -12,6 +12,7 @@ enum { HOLDERS_NAMED = 3 };
 struct holding {
     const char *mailbox;
     uint64_t bytes;
+    bool is_history; /* most of its messages are only retained, so consuming frees nothing */
 };
 
 static int by_vhost(const void *a, const void *b) {
@@ -49,8 +50,8 @@ static const char *size_about(uint64_t bytes, char out[32]) {
 }
 
 static uint64_t bytes_of(const Mr__MailboxStats *m, enum shortage shortage) {
-    bool in_memory = shortage == SHORT_OF_MEMORY ||
-                     (shortage == SHORT_IN_VHOST && !m->disk_bytes && m->messages + m->scheduled);
+    bool in_memory = shortage == SHORT_OF_MEMORY || (shortage == SHORT_IN_VHOST && !m->disk_bytes &&
+                                                     m->messages + m->scheduled + m->retained);
     return in_memory ? m->memory_bytes : m->disk_bytes;
 }
 
@@ -62,7 +63,8 @@ const char *holders_text(struct info *info, const Mr__Response *stats, enum shor
     char vhost[ROUTE_NAME_BYTES], size[32];
     size_t count = 0;
     for (size_t i = 0; i < stats->n_stats; i++) {
-        struct holding one = {stats->stats[i]->name, bytes_of(stats->stats[i], shortage)};
+        struct holding one = {stats->stats[i]->name, bytes_of(stats->stats[i], shortage),
+                              stats->stats[i]->retained > stats->stats[i]->messages};
         if (one.bytes && (shortage != SHORT_IN_VHOST || by_vhost(&one, &own) == 0))
             all[count++] = one;
     }
@@ -72,8 +74,9 @@ const char *holders_text(struct info *info, const Mr__Response *stats, enum shor
                                    size_about(largest.bytes, size), what[shortage]);
     qsort(all, count, sizeof *all, largest_first);
     for (size_t i = 0; i < count && i < HOLDERS_NAMED; i++)
-        text = info_format(info, "%s%s %s (%s)", text, i ? "," : "", all[i].mailbox,
-                           size_about(all[i].bytes, size));
+        text = info_format(info, "%s%s %s (%s%s)", text, i ? "," : "", all[i].mailbox,
+                           size_about(all[i].bytes, size),
+                           all[i].is_history ? ", retained: lower its --retain" : "");
     free(all);
     return count ? text : NULL;
 }

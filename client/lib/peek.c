@@ -143,6 +143,16 @@ static int peek_begin(struct peek *p, const char *mailbox, const char *subscript
     return MR_OK;
 }
 
+/* In a stream, "default" stands for all messages, unless a subscription has that name. */
+static bool means_history(const mr_mailbox_info *m, const char *subscription) {
+    if (m->settings->no_default != MR_STREAM || strcmp(subscription, "default") != 0)
+        return false;
+    for (size_t i = 0; m->partitions_count && i < m->partitions[0]->subscriptions_count; i++)
+        if (strcmp(m->partitions[0]->subscriptions[i]->name, subscription) == 0)
+            return false;
+    return true;
+}
+
 int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, struct proxy_place from,
               uint32_t count, uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
               mr_error *error) {
@@ -154,6 +164,7 @@ int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool 
     *list = NULL;
     int code = peek_begin(&p, mailbox, subscription, &info, error);
     p.what.scheduled = scheduled;
+    p.what.stored = code == MR_OK && !scheduled && means_history(info, p.what.subscription);
     p.what.messages = count;
     p.what.bytes = payload_bytes;
     /* always ask the first one: it reports an unknown subscription */

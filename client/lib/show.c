@@ -137,6 +137,8 @@ static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_pa
                              .memory_bytes = in->memory_bytes,
                              .retained = in->retained,
                              .readers_count = in->reader_count,
+                             .next_offset = in->next_offset,
+                             .disk_bytes = in->disk_bytes,
                              .ids = in->ids};
     mr_replica_info **copies = info_list(info, in->n_copies, sizeof **copies);
     for (size_t i = 0; i < in->n_copies; i++)
@@ -182,6 +184,9 @@ static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr
                             .scheduled = in->scheduled,
                             .leader = in->leader,
                             .memory_bytes = in->memory_bytes,
+                            .retained = in->retained,
+                            .readers_count = in->reader_count,
+                            .stream = in->stream,
                             .verdict = verdict_of_mailbox(info, in, now),
                             .without_leader = in->without_leader,
                             .state = in->state,

@@ -261,6 +261,8 @@ static int weight(const mr_verdict *v) {
 
 static mr_verdict without_messages(const struct hearing *h) {
     const Mr__MailboxStats *m = h->mailbox;
+    if (!m->n_subscriptions && (m->stream || m->reader_count))
+        return fine("retaining", line(h, "%s retained for readers", number_of(h, m->retained, "")));
     if (!m->n_subscriptions)
         return (mr_verdict){"no-subscription",
                             MR_LEVEL_NOTE,

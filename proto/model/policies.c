@@ -106,7 +106,18 @@ bool policy_decode(struct decoder *d, struct policy *out) {
     return valid && !d->failed && out->target < POLICY_TARGETS;
 }
 
+/* The setting max-bytes limits a backlog, so it trims a history only in a policy that names streams. */
+bool policy_is_for_streams(const struct policy *p) {
+    uint32_t fit = SETTINGS_RETAIN | SETTINGS_REPLICAS | SETTINGS_DEDUP_WINDOW | SETTINGS_ACK_TIMEOUT |
+                   SETTINGS_RETRY_BACKOFF;
+    if (p->target == POLICY_TO_STREAMS || p->said.fields & SETTINGS_MAX_BYTES)
+        fit |= SETTINGS_MAX_BYTES;
+    return !(p->fields & ~fit) && is_for(p, POLICY_TO_STREAMS, QUEUE_STREAM);
+}
+
 bool policy_aims_at(const struct policy *p, const char *mailbox, const struct mailbox_settings *s) {
+    if (s->stream)
+        return vhost_contains(p->prefix, mailbox) && policy_is_for_streams(p);
     return vhost_contains(p->prefix, mailbox) &&
            !(p->flags & (s->quorum ? POLICY_ONLY_CLASSIC : POLICY_ONLY_QUORUM)) &&
            !route_is_for_replies(mailbox);

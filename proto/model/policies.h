@@ -68,6 +68,7 @@ void policy_encode(const struct policy *p, struct encoder *e);
 void policy_encode_at(const struct policy *p, unsigned level, struct encoder *e);
 /* The definition points into the decoder's bytes. */
 bool policy_decode(struct decoder *d, struct policy *out);
+bool policy_is_for_streams(const struct policy *p);
 /* Whether it applies to this mailbox if its pattern matches. */
 bool policy_aims_at(const struct policy *p, const char *mailbox, const struct mailbox_settings *s);
 bool policy_aims_at_exchanges(const struct policy *p);

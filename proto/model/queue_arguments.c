@@ -114,6 +114,36 @@ bool queue_age_parse(const char *text, size_t size, usec_t *out) {
     return sum > 0;
 }
 
+/* ---- the retention of streams; other queues ignore these rows ---- */
+
+static const char *read_age(struct reader *r) {
+    bool valid = queue_age_parse(r->value.text, strlen(r->value.text), &r->settings->retain_time);
+    return valid ? NULL : "a positive number and one of Y M D h m s, such as 7D";
+}
+
+static bool write_age(const struct row *row, const struct mailbox_settings *s, struct value *out) {
+    snprintf(out->text, sizeof out->text, "%" PRId64 "s", (int64_t)((s->retain_time - 1) / USEC_S + 1));
+    out->is_text = true;
+    return s->stream && s->retain_time;
+}
+
+static bool same_age(const struct mailbox_settings *a, const struct mailbox_settings *b) {
+    return !a->stream || a->retain_time == b->retain_time;
+}
+
+static const char *read_history_size(struct reader *r) {
+    r->settings->max_bytes = 0; /* the meaning of this argument for other queues */
+    return r->value.integer > 0 ? read_number(r) : "more than 0 bytes";
+}
+
+static bool write_history_size(const struct row *row, const struct mailbox_settings *s, struct value *out) {
+    return s->stream && write_number(row, s, out);
+}
+
+static bool same_history_size(const struct mailbox_settings *a, const struct mailbox_settings *b) {
+    return !a->stream || a->retain_bytes == b->retain_bytes;
+}
+
 /* ---- overflow and retries ---- */
 
 static const char *read_overflow(struct reader *r) {
@@ -230,12 +260,12 @@ static const char *read_type(struct reader *r) {
 }
 
 static bool write_type(const struct row *row, const struct mailbox_settings *s, struct value *out) {
-    give_text(out, "quorum");
-    return s->quorum;
+    give_text(out, queue_type_name(s->stream, s->quorum));
+    return s->quorum || s->stream;
 }
 
 static bool same_type(const struct mailbox_settings *a, const struct mailbox_settings *b) {
-    return a->quorum == b->quorum || !b->declared_name[0];
+    return a->stream == b->stream && (a->quorum == b->quorum || !b->declared_name[0]);
 }
 
 static const char *read_priority(struct reader *r) {
@@ -285,6 +315,8 @@ static const char *read_locator(struct reader *r) {
 static const struct conversion as_number = {read_number, write_number};
 static const struct conversion as_lifetime = {read_lifetime, write_number};
 static const struct conversion as_timeout = {read_timeout, .same = same_timeout};
+static const struct conversion as_age = {read_age, write_age, same_age};
+static const struct conversion as_history_size = {read_history_size, write_history_size, same_history_size};
 static const struct conversion as_overflow = {read_overflow, write_overflow};
 static const struct conversion as_redeliveries = {read_redeliveries, write_redeliveries};
 static const struct conversion as_retry_type = {read_retry_type};
@@ -313,6 +345,8 @@ static const struct row rows[] = {
     {"x-dead-letter-strategy", "dead-letter-strategy", {0}, &as_strategy, .only = QUEUE_QUORUM},
     {"x-delivery-limit", "delivery-limit", AT(max_deliveries), &as_redeliveries, .only = QUEUE_QUORUM},
     {"x-queue-type", NULL, AT(quorum), &as_type},
+    {"x-max-age", "max-age", AT(retain_time), &as_age, .only = QUEUE_STREAM},
+    {"x-max-length-bytes", NULL, AT(retain_bytes), &as_history_size, .only = QUEUE_STREAM},
     {"x-max-priority", NULL, AT(priorities), &as_priority},
     {"x-single-active-consumer", NULL, AT(dispatch), &as_single},
     {"x-delayed-retry-type", "delayed-retry-type", {0}, &as_retry_type},
@@ -336,7 +370,6 @@ static const struct row rows[] = {
     {NULL, "ha-sync-mode", .only = QUEUE_CLASSIC},
     {NULL, "ha-promote-on-shutdown", .only = QUEUE_CLASSIC},
     {NULL, "ha-promote-on-failure", .only = QUEUE_CLASSIC},
-    {NULL, "max-age", .only = QUEUE_STREAM},
     {NULL, "stream-max-segment-size-bytes", .only = QUEUE_STREAM},
     {NULL, "initial-cluster-size", .only = QUEUE_STREAM},
 };
@@ -378,10 +411,18 @@ bool queue_policy_key_fields(const char *key, uint32_t *fields) {
     return false;
 }
 
+static bool streams_lack(const struct row *row) {
+    const uint32_t fields =
+        SETTINGS_TTL | SETTINGS_EXPIRES | SETTINGS_MAX_MESSAGES | SETTINGS_OVERFLOW | SETTINGS_DEAD_LETTER;
+    return fields_of(row) & fields || row->only == QUEUE_QUORUM || row->conversion == &as_priority ||
+           row->conversion == &as_single;
+}
+
 const char *queue_policy_unfit_key(struct arguments definition, enum queue_type type) {
     struct argument unused;
     ROWS_EACH(row) {
-        if (row->only && row->only != type && arguments_find(definition, row->policy_key, &unused))
+        if (row->policy_key && row->only && row->only != type &&
+            arguments_find(definition, row->policy_key, &unused))
             return row->policy_key;
     }
     return NULL;
@@ -409,6 +450,7 @@ static struct value value_of(const struct argument *a, bool from_file) {
 
 static struct wrong_argument read_rows(struct reader *r, bool of_policy) {
     struct wrong_argument wrong = {0};
+    const char *not_of_streams = NULL;
     struct argument a;
     settings_default(r->settings);
     r->settings->ack_timeout = QUEUE_ACK_TIMEOUT_US;
@@ -419,6 +461,10 @@ static struct wrong_argument read_rows(struct reader *r, bool of_policy) {
             continue;
         if (r->queue->from_file && a.type == ARGUMENT_NULL)
             continue;
+        if (row->only == QUEUE_STREAM && !of_policy && !r->settings->stream)
+            continue;
+        if (streams_lack(row))
+            not_of_streams = name;
         r->row = row;
         r->value = value_of(&a, r->queue->from_file);
         const char *expected = row->conversion->read(r);
@@ -427,6 +473,8 @@ static struct wrong_argument read_rows(struct reader *r, bool of_policy) {
         else if (!wrong.name)
             wrong = (struct wrong_argument){name, expected};
     }
+    if (r->settings->stream && not_of_streams)
+        wrong = (struct wrong_argument){not_of_streams, "no such argument for a stream"};
     if (r->settings->limit_zero)
         r->settings->max_messages = r->settings->max_bytes = 0;
     return wrong;

@@ -13,6 +13,10 @@
 
 enum queue_type { QUEUE_CLASSIC = 1, QUEUE_QUORUM = 2, QUEUE_STREAM = 4 };
 
+static inline const char *queue_type_name(bool stream, bool quorum) {
+    return stream ? "stream" : quorum ? "quorum" : "classic";
+}
+
 struct queue_declaration {
     const char *prefix; /* of the virtual host */
     bool durable, exclusive, auto_delete;

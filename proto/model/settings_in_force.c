@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "model/policies.h"
+#include "model/removal.h"
 
 enum {
     FIELDS_LENGTH = SETTINGS_MAX_MESSAGES | SETTINGS_MAX_BYTES,
@@ -105,6 +106,21 @@ static void settle_dead_letters(const struct policy *const policies[POLICY_LAYER
     s->keeps_unrouted = strategy->at_least_once;
 }
 
+/* Of a stream's ages, and of its sizes, the lowest counts. But `retain` in an ordinary policy for all
+ * mailboxes is only a default. True: the policy has lowered a limit. */
+static bool limit_history(const struct policy *p, struct mailbox_settings *s) {
+    const struct mailbox_settings *limits = &p->settings, before = *s;
+    bool caps = p->fields & SETTINGS_RETAIN && (p->said.fields & SETTINGS_RETAIN ||
+                                                p->target == POLICY_TO_STREAMS || p->flags & POLICY_OPERATOR);
+    if (caps && limit_is_lower((uint64_t)s->retain_time, (uint64_t)limits->retain_time))
+        s->retain_time = limits->retain_time;
+    if (caps && limit_is_lower(s->retain_bytes, limits->retain_bytes))
+        s->retain_bytes = limits->retain_bytes;
+    if (p->fields & SETTINGS_MAX_BYTES && limit_is_lower(s->retain_bytes, limits->max_bytes))
+        s->retain_bytes = limits->max_bytes;
+    return settings_retain_less(&before, s);
+}
+
 uint32_t settings_chosen_defaults(const struct declaration *d) {
     uint32_t defaults = 0;
     if (d->own.limit_ready || d->own.overflow == OVERFLOW_REJECT)
@@ -136,6 +152,10 @@ void settings_in_force(const struct policy *const policies[POLICY_LAYERS], const
             *out = next;
             d->policies[POLICY_ORDINARY].fields &= ~field;
             d->policies[i].fields |= field;
+        }
+        if (out->stream && limit_history(p, out)) {
+            d->policies[POLICY_ORDINARY].fields &= ~(uint32_t)SETTINGS_RETAIN;
+            d->policies[i].fields |= SETTINGS_RETAIN;
         }
     }
     settle_overflow(policies, d, out);

@@ -51,6 +51,7 @@ const reasons = {
     delayed: 'Waits to retry',
     expiring: 'Waits to expire',
     'dead-letters': 'Dead letters',
+    retaining: 'Retaining',
     'no-subscription': 'No subscription',
     failing: 'A message keeps failing',
     'ack-timeout': 'Acks time out',

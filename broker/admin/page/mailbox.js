@@ -106,12 +106,21 @@ const partitionColumns = [
     ['Size', p => size(p.bytes), 'number'],
 ];
 
+const historyColumns = [
+    ['Partition', p => p.partition],
+    ['Retained', p => brief(p.retained), 'number'],
+    ['On disk', p => size(p.disk_bytes), 'number'],
+    ['Next offset', p => p.next_offset, 'number'],
+    ['Readers', p => brief(p.readers), 'number'],
+];
+const retains = mailbox => Boolean(mailbox?.stream || mailbox?.retain_ms || mailbox?.retain_bytes);
+
 // The subscription whose messages are shown; undefined: the scheduled ones. mailbox: null until it has arrived.
 function shownSubscription(place, mailbox) {
     if (place.scheduled)
         return undefined;
     const names = mailbox ? subscriptionsOf(mailbox).map(s => s.name) : [];
-    return place.subscription ?? (names.length === 0 || names.includes('default') ? 'default' : names[0]);
+    return place.subscription ?? (names.length === 0 || mailbox.stream || names.includes('default') ? 'default' : names[0]);
 }
 
 // ---- settings ----
@@ -159,6 +168,8 @@ function Mailbox({ feeds, place }) {
             body=${() => html`<${Explanation} explanation=${feeds.explain.value} mailbox=${place.mailbox} may=${may} />`} />
         <${Section} title="Last 15 minutes" feed=${feeds.chart}
             body=${() => html`<${Charts} charts=${charts} history=${feeds.chart.value} />`} />
+        ${retains(feed.value) && html`<${Section} title=${feed.value.stream ? 'Stream' : 'History'} feed=${feed}
+            body=${() => html`<${Table} caption="History" columns=${historyColumns} rows=${feed.value.partitions.filter(p => !p.no_reply)} />`} />`}
         <${Section} title="Subscriptions" feed=${feed} body=${() => subscriptions.length === 0
             ? html`<p class="empty">There is no subscription, or no leader that could list them.</p>`
             : subscriptions.map(s => html`<${Subscription} key=${s.name} subscription=${s} path=${may.manage && feed.path} />`)} />

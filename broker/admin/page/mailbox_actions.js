@@ -16,7 +16,7 @@ async function create({ vhost, name, type, args }) {
 export const NewQueue = ({ hosts, place }) => hosts?.length > 0 && html`<${Folded} label="New queue"><${Action} label="Create" run=${create}>
     <${Field} label="Name" name="name" required />
     <${HostChoice} hosts=${hosts} place=${place} />
-    <${Choice} label="Type" name="type" options=${[['', "the virtual host's default"], 'classic', 'quorum']} />
+    <${Choice} label="Type" name="type" options=${[['', "the virtual host's default"], 'classic', 'quorum', 'stream']} />
     <${Lines} label="Arguments" name="args" example="x-max-length=1000" />
 <//><//>`;
 
@@ -49,7 +49,7 @@ async function redrive(path, vhost, fields) {
 async function remove(path) {
     const mailbox = await send('GET', path);
     const known = mailbox.partitions.every(p => p.state === 'ok');
-    const stored = mailbox.partitions.reduce((sum, p) => sum + p.messages + p.scheduled, 0);
+    const stored = mailbox.partitions.reduce((sum, p) => sum + p.messages + p.scheduled + (p.retained ?? 0), 0);
     if (!window.confirm(`Delete ${queueText(mailbox.name, mailbox)} with ${known ? plural(stored, 'stored message') : 'all its messages'}? This cannot be undone.`))
         return;
     await send('DELETE', api`queues/${mailbox.vhost}/${mailbox.queue}?if-empty=${known && !stored}`);

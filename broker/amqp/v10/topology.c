@@ -36,7 +36,8 @@ static bool describe_queue(struct topology_request *r) {
     size_t map = amqp_begin(&r->result, AMQP_MAP32);
     amqp_write_string(field(r, "name"), r->q.queue.name);
     amqp_write_string(field(r, "vhost"), r->vhost);
-    amqp_write_string(field(r, "type"), m->settings->quorum ? "quorum" : "classic");
+    amqp_write_string(field(r, "type"),
+                      queue_type_name(m->settings->no_default == MR_STREAM, m->settings->quorum));
     amqp_write_bool(field(r, "durable"), m->settings->durability == MR_SYNCED);
     amqp_write_bool(field(r, "auto_delete"), m->settings->auto_delete);
     amqp_write_bool(field(r, "exclusive"), m->settings->owner[0]);

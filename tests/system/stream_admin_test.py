@@ -1,0 +1,111 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Declaring and managing streams: arguments, policies, definitions, counts and guards."""
+
+import json
+import os
+import re
+import tempfile
+from pathlib import Path
+
+from pika.exceptions import ChannelClosedByBroker
+
+import harness
+
+STREAM, HOUR_MS = {'x-queue-type': 'stream'}, 3600000
+
+
+class Streams(harness.Case):
+    shared = dict(count=1, tls=True)
+
+    def setUp(self):
+        super().setUp()
+        self.node = self.cluster.nodes[0]
+        self.pika = self.enterContext(self.node.pika())
+
+    def declare(self, arguments, **options):
+        self.pika.channel().queue_declare(**dict(queue=self.name, durable=True) | options, arguments=arguments)
+
+    def api(self, method, path, body=None):
+        status, text = self.node.http(f'/api/{path}', method=method, data=body and json.dumps(body).encode(),
+                                      headers={'Content-Type': 'application/json'})
+        return status, text and json.loads(text)
+
+    def retention(self):
+        shown = self.cluster.json(f'mailbox show {self.name}')
+        self.assertEqual([shown[key] for key in ('stream', 'max_bytes', 'ttl_ms')], [True, 0, 0])
+        return shown['retain_ms'], shown['retain_bytes']
+
+    def fill(self):
+        self.cluster.cli(f'mailbox create {self.name} --stream')
+        self.assertNotIn('subscription', self.cluster.cli(f'publish {self.name} --lines', input='a\nb\nc\n').stderr)
+
+    def test_wrong_declarations(self):
+        for name, value in {'x-message-ttl': 1, 'x-expires': 1, 'x-max-length': 1, 'x-overflow': 'drop-head',
+                            'x-max-priority': 1, 'x-dead-letter-exchange': '', 'x-delivery-limit': 1,
+                            'x-single-active-consumer': True, 'x-max-age': '7d', 'x-max-length-bytes': 0}.items():
+            self.assertRaisesRegex(ChannelClosedByBroker, f'406.*{name}', self.declare, STREAM | {name: value})
+        for flags in dict(durable=False), dict(exclusive=True), dict(auto_delete=True), dict(queue=''):
+            self.assertRaisesRegex(ChannelClosedByBroker, '406', self.declare, STREAM, **flags)
+        self.declare({'x-max-age': '1h'}, queue='plain')
+        self.assertEqual(self.cluster.json('mailbox show plain')['retain_ms'], 0)
+        self.assertRaisesRegex(ChannelClosedByBroker, '406.*x-queue-type', self.declare, STREAM, queue='plain')
+        self.declare(STREAM | {'x-max-age': '100Y'})
+        self.assertRaisesRegex(ChannelClosedByBroker, '406.*x-queue-type', self.declare, {})
+
+    def test_the_lowest_limits_count(self):
+        self.declare(STREAM | {'x-max-age': '2h', 'x-max-length-bytes': 9000})
+        self.assertEqual(self.retention(), (2 * HOUR_MS, 9000))
+        for path, priority, definition, expected in (
+                ('policies/%2F/ttl', 9, {'message-ttl': 1, 'max-length-bytes': 1}, (2 * HOUR_MS, 9000)),
+                ('policies/%2F/size', 1, {'max-age': '3h', 'max-length-bytes': 8000}, (2 * HOUR_MS, 8000)),
+                ('operator-policies/%2F/age', 1, {'max-age': '1h'}, (HOUR_MS, 8000))):
+            body = dict(pattern=self.name, priority=priority, definition=definition)
+            self.assertEqual(self.api('PUT', path, body), (201, ''))
+            self.assertEqual(self.retention(), expected)
+
+    def test_definitions_in_both_formats(self):
+        self.cluster.cli(f'mailbox create {self.name} --stream --retain 1h --retain 1MiB')
+        file = Path(self.enterContext(tempfile.TemporaryDirectory()), 'definitions')
+        for text in (self.cluster.cli('definitions export').stdout, json.dumps(self.api('GET', 'definitions')[1]),
+                     f'mailboxes:\n  {self.name}: {{stream: true, retain: [1h, 1MiB]}}\n'):
+            self.cluster.cli(f'mailbox delete {self.name}')
+            file.write_text(text)
+            for _ in range(2):
+                self.cluster.cli(f'definitions apply {file}')
+                self.assertEqual(self.retention(), (HOUR_MS, 1 << 20))
+
+    def test_retained_messages_are_shown(self):
+        self.fill()
+        self.pika.channel().basic_consume(self.name, print)
+        shown = self.cluster.json(f'mailbox show {self.name}')['partitions'][0]
+        self.assertEqual([shown[key] for key in ('messages', 'retained', 'next_offset', 'readers')], [0, 3, 3, 1])
+        listed = next(q for q in self.api('GET', 'queues')[1] if q['name'] == self.name)
+        for queue in listed, self.api('GET', f'queues/%2F/{self.name}')[1]:
+            self.assertEqual((queue['type'], queue['messages'], queue['consumers']), ('stream', 3, 1))
+        self.assertEqual(self.cluster.cli(f'mailbox peek {self.name} --format raw').stdout, 'a\nb\nc\n')
+        self.assertEqual(self.cluster.json(f'explain {self.name}')['verdict']['state'], 'retaining')
+        harness.until(lambda: self.node.metric('mailroom_mailbox_retained_messages', mailbox=self.name) == 3)
+
+    def test_guards_count_retained_messages(self):
+        self.fill()
+        self.assertEqual(self.api('DELETE', f'queues/%2F/{self.name}?if-empty=true')[0], 400)
+        for line in f'mailbox update {self.name}', f'policy set short {self.name} --apply-to streams':
+            result = self.cluster.cli(f'{line} --retain 1B --dry-run')
+            self.assertIn('3 messages', result.stdout + result.stderr)
+        self.cluster.cli(f'mailbox purge {self.name}')
+        self.assertEqual(self.cluster.json(f'mailbox show {self.name}')['partitions'][0]['retained'], 3)
+
+    def test_examples_of_the_manual(self):
+        page = (Path(__file__).parents[2] / 'docs/streams.md').read_text()
+        env = self.cluster.environment() | {'PATH': f'{Path(harness.MAILROOM).parent}:{os.environ["PATH"]}'}
+        script = ''.join(re.findall('```sh\n(.*?)```', page, re.S))
+        self.assertIn('a\nb\nc\nc\n', harness.run(['sh', '-ec', script], env=env).stdout)
+        self.assertEqual(self.cluster.json('mailbox show events')['retain_ms'], 72 * HOUR_MS)
+        printed = []
+        exec(re.search('```python\n(.*?)```', page, re.S)[1],
+             {'channel': self.pika.channel(), 'print': lambda *values: printed.append(values)})
+        self.assertEqual(printed, [(0, b'hello')])
+
+
+if __name__ == '__main__':
+    harness.main()
