@@ -29,8 +29,8 @@ class Reader:
     """It stalls while its pipe is full."""
 
     def __init__(self, client, name, words=''):
-        self.process = client.background(f'consume {name} --from first --format json --wait {harness.PATIENCE}s {words}',
-                                         stderr=subprocess.PIPE)
+        line = f'consume {name} --from first --format json --wait {harness.PATIENCE}s {words}'
+        self.process = client.background(line, stderr=subprocess.PIPE)
 
     def take(self, count):
         return [json.loads(self.process.stdout.readline() or self.fail()) for _ in range(count)]
@@ -75,8 +75,9 @@ class OneNode(Case):
     def test_mistakes_are_named(self):
         self.cluster.cli('mailbox create plain')
         self.cluster.cli('mailbox create wide --partitions 2 --retain 1h')
-        for words, text in ((self.name, '--from first'), ('plain --from first', 'retain'), ('wide --from 3', 'partition'),
-                            ('wide --from soon', 'first, last, next'), ('wide --from 1 --peek', 'cannot be combined')):
+        for words, text in ((self.name, '--from first'), ('plain --from first', 'retain'),
+                            ('wide --from 3', 'partition'), ('wide --from soon', 'first, last, next'),
+                            ('wide --from 1 --peek', 'cannot be combined')):
             self.refused(self.cluster, 'consume ' + words, text)
 
     def test_exec_ends_at_a_failure(self):

@@ -139,6 +139,13 @@ class Streams(harness.Case):
         self.refused('restore backup --mailbox s', 'administrator', user=user)
         self.assertEqual(self.held(), [])
 
+    def test_the_largest_message_is_restored(self):
+        self.cli('publish s', input='x' * (8 << 20))
+        before = self.fill(1)
+        self.save_and_delete()
+        self.cli('restore backup')
+        self.assertTrue(self.held() == before)
+
     def test_an_import_appends(self):
         self.fill(2)
         self.assertEqual(self.cli('mailbox import s', input=self.cli('mailbox export s').stdout).stderr, '')
