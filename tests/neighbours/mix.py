@@ -20,7 +20,7 @@ DIMENSIONS = {
     'churn': (3, [500, 2000]),
     'requests': (2, [100, 200]),
     'readers': (3, [2000, 10_000]),
-    'history': (10, [200_000, 500_000]),  # single messages in a stream
+    'history': (10, [50_000, 150_000]),  # single messages in a stream
     'replayed': (10_000, [300_000_000, 800_000_000]),  # bytes
 }
 NOT_SCALED = 'names', 'patterns'
