@@ -199,6 +199,9 @@ static void on_query(struct session *s, const Mr__Request *m, enum query_kind ki
         reply_resolved(s, m->request, box, name.mailbox, subscription);
     else if (code)
         request_reply(g, s->number, m->request, code, text);
+    else if (m->what_case == MR__REQUEST__WHAT_MAILBOX_PURGE && box->settings.stream)
+        request_reply(g, s->number, m->request, ERR_INVALID,
+                      "the mailbox is a stream, which cannot be purged: lower its --retain, or delete it");
     else if (peek && peek->backup && !rights_allow(s, MAY_ADMINISTER, ""))
         request_reply(g, s->number, m->request, ERR_DENIED, "only an administrator may hold messages for a backup");
     else if (peek && peek->partition >= box->partition_count)

@@ -279,6 +279,10 @@ struct mailbox_seek mailbox_seek(const struct mailbox *m, int64_t stamp) {
                                  .index = has_parts ? b->index : 0};
 }
 
+bool mailbox_is_history(const struct mailbox *m) {
+    return settings_retain(&m->ledger.settings) && m->ledger.stored_messages > 2 * m->ledger.messages;
+}
+
 static size_t dispatcher_memory(const struct dispatcher *d) {
     size_t sum = scheduler_memory(d) + expiry_memory(d) + d->letters.fetched_bytes + lanes_memory(d) +
                  HASH_COUNT(d->publishers) * (sizeof(struct publisher) + ALLOCATION_BYTES);

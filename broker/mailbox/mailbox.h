@@ -344,6 +344,8 @@ struct mailbox_seek {
 struct mailbox_seek mailbox_seek(const struct mailbox *m, int64_t stamp);
 /* Bytes of memory that grow with its messages, producers and ids. Quick enough for every turn. */
 size_t mailbox_memory(const struct mailbox *m);
+/* Most of its messages are only retained, so consumers cannot free their memory. */
+bool mailbox_is_history(const struct mailbox *m);
 /* Bytes of scheduled messages and dead letters that the leader is reading, moving or sending. */
 size_t mailbox_work_bytes(const struct mailbox *m);
 uint64_t mailbox_next_offset(const struct mailbox *m);

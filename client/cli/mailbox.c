@@ -315,7 +315,9 @@ const struct command command_mailbox_show = {
     "paused, ... 'mailroom explain' says what to do.\n",
     show};
 const struct command command_mailbox_purge = {
-    "mailbox purge", "NAME", "delete all unsettled messages of a mailbox, also those being processed\n",
+    "mailbox purge", "NAME",
+    "delete all unsettled messages of a mailbox, also those being processed\n"
+    "Retained messages are deleted too. A stream cannot be purged.\n",
     purge};
 const struct command command_mailbox_release = {
     "mailbox release", "NAME",

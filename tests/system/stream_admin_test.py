@@ -9,6 +9,7 @@ from pathlib import Path
 
 from pika.exceptions import ChannelClosedByBroker
 
+import earlier
 import harness
 
 STREAM, HOUR_MS = {'x-queue-type': 'stream'}, 3600000
@@ -91,8 +92,8 @@ class Streams(harness.Case):
         self.assertEqual(self.api('DELETE', f'queues/%2F/{self.name}?if-empty=true')[0], 400)
         for line in f'mailbox update {self.name}', f'policy set short {self.name} --apply-to streams':
             result = self.cluster.cli(f'{line} --retain 1B --dry-run')
-            self.assertIn('3 messages', result.stdout + result.stderr)
-        self.cluster.cli(f'mailbox purge {self.name}')
+            self.assertIn('would remove 3 stored messages', result.stdout + result.stderr)
+        self.assertIn('is a stream', self.cluster.cli(f'mailbox purge {self.name}', check=False).stderr)
         self.assertEqual(self.cluster.json(f'mailbox show {self.name}')['partitions'][0]['retained'], 3)
 
     def test_examples_of_the_manual(self):
@@ -105,6 +106,37 @@ class Streams(harness.Case):
         exec(re.search('```python\n(.*?)```', page, re.S)[1],
              {'channel': self.pika.channel(), 'print': lambda *values: printed.append(values)})
         self.assertEqual(printed, [(0, b'hello')])
+
+
+class Limits(harness.Case):
+    def fill(self, cluster, mailbox):
+        """Returns the refusal."""
+        def refused():
+            result = cluster.cli(f'--timeout 1s publish {mailbox} --lines', input=('x' * 100000 + '\n') * 40, check=False)
+            return result.returncode and re.search('memory|max-bytes', result.stderr) and result.stderr
+        return harness.until(refused)
+
+    def test_history_in_memory_stops_only_its_publishers(self):
+        cluster = self.start(config={'limits': {'memory': '64MiB'}})
+        cluster.cli('mailbox create history --no-default --retain 7d --durability none')
+        cluster.cli('mailbox create jobs')
+        self.assertIn('lower --retain', self.fill(cluster, 'history'))
+        self.assertRegex(cluster.cli('explain history', check=False).stdout, 'history .*lower its --retain')
+        cluster.cli('--timeout 5s publish jobs --lines', input='a\n')
+
+    def test_an_earlier_release_gets_no_stream(self):
+        earlier.V0_3.build()
+        cluster = self.start(program=earlier.V0_3.mailroomd)
+        self.assertRegex(cluster.cli('mailbox create log --stream', check=False).stderr, 'release|upgrade')
+        self.assertEqual(cluster.json('mailbox list')['mailboxes'], [])
+
+    def test_a_tenant_pays_for_its_history(self):
+        cluster = self.start()
+        cluster.cli('vhost create shop --max-bytes 6MiB')
+        cluster.cli('mailbox create log --vhost shop --stream')
+        self.fill(cluster, 'log --vhost shop')
+        self.assertIn('lower its --retain', cluster.cli('explain log --vhost shop', check=False).stdout)
+        self.assertRegex(cluster.cli('vhost delete shop --dry-run').stdout, r'[1-9]\d+ stored messages')
 
 
 if __name__ == '__main__':

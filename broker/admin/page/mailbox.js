@@ -174,7 +174,7 @@ function Mailbox({ feeds, place }) {
             ? html`<p class="empty">There is no subscription, or no leader that could list them.</p>`
             : subscriptions.map(s => html`<${Subscription} key=${s.name} subscription=${s} path=${may.manage && feed.path} />`)} />
         ${feeds.messages && html`<${Messages} feed=${feeds.messages} place=${place} subscriptions=${subscriptions} may=${may}
-            subscription=${shownSubscription(place, feed.value)} />`}
+            stream=${feed.value?.stream} subscription=${shownSubscription(place, feed.value)} />`}
         <${Section} title="Bindings" feed=${feeds.bindings} body=${() => html`
             ${may.bind_to && html`<${NewBinding} vhost=${vhost} type="q" destination=${queue}><${Field} label="From exchange" name="source" required /><//>`}
             <${BindingTable} feed=${feeds.bindings} without=${['Goes to']} empty="No exchange is bound to this mailbox." />`} />

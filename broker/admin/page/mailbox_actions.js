@@ -68,9 +68,9 @@ export const Actions = ({ path, mailbox, may }) => html`<div class="actions">
         <${Field} label="At most" name="most" type="number" min="1" max="100000" placeholder="100000" />
         <${Choice} label="Unverified origins" name="unverified" options=${[['', 'stay here'], ['ask', 'list them, then move']]} />
     <//>`}
-    ${may.drain && html`<${Action} label="Purge" run=${() => post(`${path}/purge`).then(() => 'Purged.')}
+    ${may.drain && !mailbox.stream && html`<${Action} label="Purge" run=${() => post(`${path}/purge`).then(() => 'Purged.')}
         question=${`Delete all unsettled messages of ${queueText(mailbox.name, mailbox)}? This cannot be undone.`}>
-        <p>Delete all unsettled messages, also scheduled ones and those being processed.</p>
+        <p>Delete all unsettled messages, also scheduled and retained ones, and those being processed.</p>
     <//>`}
     ${may.manage && html`<${Action} label="Delete" run=${() => remove(path)}><p>Delete the mailbox with its messages and bindings.</p><//>`}
 </div>`;

@@ -153,9 +153,10 @@ const List = ({ place, page: { messages, next } }) => html`
         ${place.from && html`<a href=${link({ ...place, from: undefined })}>First page</a>`}
         ${next && html`<a href=${link({ ...place, from: next })}>Next page</a>`}</p>`}`;
 
-const Which = ({ place: { mailbox }, subscription, subscriptions }) => html`
+const Which = ({ place: { mailbox }, subscription, subscriptions, stream }) => html`
     <select aria-label="Which messages" value=${subscription ?? ''}
         onChange=${e => go(e.target.value ? { mailbox, subscription: e.target.value } : { mailbox, scheduled: 1 })}>
+        ${stream && !subscriptions.some(s => s.name === 'default') && html`<option value="default">Whole stream</option>`}
         ${subscriptions.map(s => html`<option value=${s.name}>Subscription ${s.name}</option>`)}
         <option value="">Scheduled</option>
     </select>`;
@@ -165,6 +166,6 @@ export const Messages = ({ feed, may, ...which }) => {
     const path = more => messagesPath(place.mailbox, subscription, { at: place.message, ...more });
     return html`<${Section} title="Messages" feed=${feed} aside=${html`<${Which} ...${which} />`} body=${() => (place.message
         ? html`<${Whole} key=${path()} path=${path} name=${`${place.mailbox}-${place.message}.bin`} back=${link({ ...place, message: undefined })}>
-            ${may.set_aside && subscription && html`<${SetAside} mailbox=${place.mailbox} subscription=${subscription} place=${place.message} />`}<//>`
+            ${may.set_aside && subscription && !which.stream && html`<${SetAside} mailbox=${place.mailbox} subscription=${subscription} place=${place.message} />`}<//>`
         : html`<${List} place=${place} page=${feed.value} />`)} />`;
 };

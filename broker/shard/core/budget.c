@@ -52,12 +52,14 @@ void budget_count(struct hosted_partition *h) {
         if (b->limit && b->cache_bytes > b->cache_limit)
             replica_shrink_cache(r, b->cache_limit / (s->active_count + 1));
         now.backlog_bytes = mailbox_memory(h->partition->mailbox) + journal_memory(s->journal, h->id);
+        now.history_bytes = mailbox_is_history(h->partition->mailbox) ? now.backlog_bytes : 0;
         now.uncommitted_bytes = replica_uncommitted_bytes(r);
         now.cache_bytes = replica_cache_bytes(r) - now.uncommitted_bytes;
     }
     b->backlog_bytes = b->backlog_bytes - h->memory.backlog_bytes + now.backlog_bytes;
     b->uncommitted_bytes = b->uncommitted_bytes - h->memory.uncommitted_bytes + now.uncommitted_bytes;
     b->cache_bytes = b->cache_bytes - h->memory.cache_bytes + now.cache_bytes;
+    b->history_bytes = b->history_bytes - h->memory.history_bytes + now.history_bytes;
     h->memory = now;
 }
 
@@ -109,6 +111,14 @@ bool peers_memory_full(const struct hosted_partition *h) {
     return h->shard->budget.full || followers_memory_full(h);
 }
 
+/* Large histories leave the last quarter to the other mailboxes. */
+bool budget_history_full(const struct hosted_partition *h) {
+    const struct budget *b = &h->shard->budget;
+    uint64_t quarter = b->backlog_limit / 4;
+    return b->limit && h->memory.history_bytes && b->history_bytes > quarter / b->shards &&
+           node_backlog(b) > 3 * quarter && !MUTATED(memory_not_limited);
+}
+
 bool budget_crowded(const struct shard *s) {
     return journal_unwritten(s->journal) > transit_room(&s->budget);
 }
@@ -119,6 +129,11 @@ enum err budget_refusal(const struct hosted_partition *h, const char **text) {
     *text = NULL;
     if (peers_disk_full(h))
         return ERR_DISK_FULL;
+    if (budget_history_full(h)) {
+        *text =
+            "retained messages have reached a node's memory limit: lower --retain, or raise limits.memory";
+        return ERR_NO_MEMORY;
+    }
     if (peers_memory_full(h)) {
         *text = "stored messages have reached a node's memory limit: raise limits.memory, or let the "
                 "consumers catch up";

@@ -37,6 +37,7 @@ struct resources {
 /* A partition's part of the sums in struct budget. */
 struct partition_memory {
     size_t backlog_bytes, uncommitted_bytes, cache_bytes;
+    size_t history_bytes; /* backlog_bytes if mailbox_is_history */
 };
 
 struct budget {
@@ -45,7 +46,7 @@ struct budget {
     uint64_t cache_limit;                  /* of this shard */
     unsigned shards;
 
-    uint64_t backlog_bytes, uncommitted_bytes, cache_bytes;
+    uint64_t backlog_bytes, uncommitted_bytes, cache_bytes, history_bytes;
     uint64_t siblings_backlog_bytes, siblings_transit_bytes; /* of the node's other shards */
     uint64_t exchanges_bytes; /* of the backlog's part, what the node's copies of that table take */
     bool full;                /* the node's backlog is at its limit */
@@ -74,5 +75,7 @@ bool budget_overrun(const struct shard *s);
 void budget_sent(struct hosted_partition *h, struct peer *p);
 void budget_send(struct shard *s, struct peer *p, bool receiving);
 void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m); /* NULL: its link has ended */
+/* Histories have used up their part of the node's memory, and this partition is one of them. */
+bool budget_history_full(const struct hosted_partition *h);
 
 #endif

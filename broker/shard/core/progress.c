@@ -203,7 +203,7 @@ void progress_check(struct shard *s) {
 const char *shard_obstacle(const struct hosted_partition *h) {
     if (peers_disk_full(h))
         return "disk-full";
-    if (peers_memory_full(h))
+    if (peers_memory_full(h) || budget_history_full(h))
         return "memory-full";
     if (h->shard->progress.stalled && h->settings.durability != DURABILITY_NONE)
         return "disk-stalled";
