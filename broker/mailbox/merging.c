@@ -39,8 +39,9 @@ static bool may_write(const struct dispatcher *d) {
 
 static bool pass_is_due(const struct dispatcher *d) {
     const struct batches *all = &d->ledger->batches;
-    size_t least =
-        d->pressure.memory_full ? PRESSED_PASS : SOURCES_MIN + d->mailbox->options.step / PASS_STEP_PART;
+    size_t least = d->pressure.memory_full || d->pressure.history_full
+                       ? PRESSED_PASS
+                       : SOURCES_MIN + d->mailbox->options.step / PASS_STEP_PART;
     return d->merging.added >= least && all->count - all->dead >= least;
 }
 

@@ -258,9 +258,9 @@ static int show_text(const mr_mailbox_info *m) {
             printf("    %" PRIu64 " scheduled, the next for %s\n", p->scheduled,
                    time_text(p->next_due_us, 3, due));
         if (!p->no_reply && (p->retained || p->readers_count || m->settings->no_default == MR_STREAM))
-            printf("    retained %" PRIu64 ", next offset %" PRIu64 ", readers %zu, %" PRIu64
-                   " bytes on disk\n",
-                   p->retained, p->next_offset, p->readers_count, p->disk_bytes);
+            printf("    retained %" PRIu64 ", first offset %" PRIu64 ", next offset %" PRIu64
+                   ", readers %zu, %" PRIu64 " bytes on disk\n",
+                   p->retained, p->first_offset, p->next_offset, p->readers_count, p->disk_bytes);
         if (p->ids)
             printf("    %" PRIu64 " ids in the dedup window\n", p->ids);
         for (size_t s = 0; s < p->subscriptions_count; s++)

@@ -901,6 +901,7 @@ typedef struct mr_partition_info {
     const mr_replica_info *standby; /* the copy at the standby site; NULL: none, or not known */
     uint64_t retained;              /* messages that only retention keeps; not in `messages` */
     size_t readers_count;
+    uint64_t first_offset; /* of the oldest stored batch; 0 also if that is not known */
     uint64_t next_offset;
     uint64_t disk_bytes; /* of one replica, with the retained messages */
 } mr_partition_info;

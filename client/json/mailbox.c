@@ -108,6 +108,7 @@ static json_t *partition_json(const mr_partition_info *p) {
                             subscriptions, "standby", p->standby ? replica_json(p->standby) : NULL);
     json_object_set_new(all, "retained", json_integer((json_int_t)p->retained));
     json_object_set_new(all, "readers", json_integer((json_int_t)p->readers_count));
+    json_object_set_new(all, "first_offset", json_integer((json_int_t)p->first_offset));
     json_object_set_new(all, "next_offset", json_integer((json_int_t)p->next_offset));
     json_object_set_new(all, "disk_bytes", json_integer((json_int_t)p->disk_bytes));
     return all;

@@ -137,6 +137,7 @@ static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_pa
                              .memory_bytes = in->memory_bytes,
                              .retained = in->retained,
                              .readers_count = in->reader_count,
+                             .first_offset = in->first_offset,
                              .next_offset = in->next_offset,
                              .disk_bytes = in->disk_bytes,
                              .ids = in->ids};

@@ -95,6 +95,8 @@ class Streams(harness.Case):
             self.assertIn('would remove 3 stored messages', result.stdout + result.stderr)
         self.assertIn('is a stream', self.cluster.cli(f'mailbox purge {self.name}', check=False).stderr)
         self.assertEqual(self.cluster.json(f'mailbox show {self.name}')['partitions'][0]['retained'], 3)
+        self.cluster.cli(f'mailbox update {self.name} --retain 1B --yes')
+        harness.until(lambda: self.cluster.json(f'mailbox show {self.name}')['partitions'][0]['first_offset'] == 3)
 
     def test_examples_of_the_manual(self):
         page = (Path(__file__).parents[2] / 'docs/streams.md').read_text()

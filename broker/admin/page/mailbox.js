@@ -110,6 +110,7 @@ const historyColumns = [
     ['Partition', p => p.partition],
     ['Retained', p => brief(p.retained), 'number'],
     ['On disk', p => size(p.disk_bytes), 'number'],
+    ['First offset', p => p.first_offset, 'number'],
     ['Next offset', p => p.next_offset, 'number'],
     ['Readers', p => brief(p.readers), 'number'],
 ];

@@ -46,6 +46,7 @@ void gateways_prepare(struct hosted_partition *h) {
     deliver_waiting(h);
     p->pressure.disk_full = peers_disk_full(h);
     p->pressure.memory_full = peers_memory_full(h);
+    p->pressure.history_full = budget_history_full(h);
     bool leased = shard_now(h->shard) < h->shard->exchanges_until;
     p->exchanges = h->shard->exchanges_known && leased ? &h->shard->exchanges : NULL;
     if (!h->desired_due)

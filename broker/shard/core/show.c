@@ -167,6 +167,7 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     show->wall = h->shard->calls->wall(h->shard->host);
     show->skew = mailbox_skew(m);
     show->ids = stats.ids;
+    show->first_offset = stats.first_offset;
     show->next_offset = stats.next_offset;
     show->messages = stats.messages;
     show->bytes = stats.bytes;

@@ -23,6 +23,7 @@ Test(settings, each_survives_storage_frames_and_the_public_struct) {
     SETTINGS_FOREACH(row) {
         struct mailbox_settings s = changed(row), stored, sent, returned;
         struct encoder e = {0};
+        s.no_default |= s.stream;
         settings_encode(&s, &e);
         cr_assert_eq(e.data[0], row->level ? 2 : 1, "%s: the oldest format that holds it", row->name);
         cr_assert_eq(settings_level(&s), row->level ? row->level : LEVEL_FIRST);
