@@ -200,6 +200,16 @@ async function theTenantIsSavedAndRemoved(page) {
     assert.doesNotMatch(await mailroom('definitions', 'export'), /\bbea\b|shop\/eu/);
 }
 
+async function aStreamShowsItsHistory(page) {
+    await visit(page, {});
+    await submit(await unfold(page, 'New queue'), { name: 'log', type: ['stream'], args: 'x-max-age=7D' }, 'Create', 'Created.');
+    await mailroom('publish', 'log', 'first entry');
+    await visit(page, { mailbox: 'log' });
+    await section(page, 'Stream').getByText('Next offset').waitFor();
+    await section(page, 'Messages').getByText('first entry').waitFor();
+    assert.match(await confirm(page, () => press(page, 'Delete')), /1 stored message/);
+}
+
 async function run(page, checks) {
     for (const check of checks) {
         await check(page).catch(async error => {
@@ -213,7 +223,7 @@ async function run(page, checks) {
 let passed = false;
 try {
     await run(await open(await startCluster()), [aHostIsCreatedByKeyboard, aUserGetsPermissionsAndLimits, theUserWorks,
-        aPolicyShowsItsPriceFirst, aFailingMessageIsSetAside, theTenantIsSavedAndRemoved]);
+        aPolicyShowsItsPriceFirst, aFailingMessageIsSetAside, theTenantIsSavedAndRemoved, aStreamShowsItsHistory]);
     assert.deepEqual(complaints, [], 'the browser complains about nothing');
     passed = true;
 } finally {
