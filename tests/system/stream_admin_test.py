@@ -114,7 +114,8 @@ class Limits(harness.Case):
     def fill(self, cluster, mailbox):
         """Returns the refusal."""
         def refused():
-            result = cluster.cli(f'--timeout 1s publish {mailbox} --lines', input=('x' * 100000 + '\n') * 40, check=False)
+            result = cluster.cli(f'--timeout 1s publish {mailbox} --lines', input=('x' * 100000 + '\n') * 40,
+                                 check=False)
             return result.returncode and re.search('memory|max-bytes', result.stderr) and result.stderr
         return harness.until(refused)
 
