@@ -227,7 +227,9 @@ static bool open_consumer(struct inquiry *q, struct getting *g) {
 
 /* The text of a message for the reply, to be freed. NULL: it cannot be built. */
 static char *describe(const struct inquiry *q, const struct getting *g, const mr_message *m, uint64_t left) {
-    struct content_reader reader = {g->queue.name, g->queue.settings.quorum, FRAMING_FRAME_BYTES_MAX};
+    struct content_reader reader = {.queue = g->queue.name,
+                                    .counts_deliveries = g->queue.settings.quorum,
+                                    .frame_max = FRAMING_FRAME_BYTES_MAX};
     struct encoder scratch = {0};
     struct content c;
     amqp_pool_t pool;

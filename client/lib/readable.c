@@ -29,7 +29,7 @@ void consumer_notify(mr_consumer *k) {
     if (!hands_out(k))
         pthread_cond_broadcast(&k->available);
     else if (k->queue)
-        pthread_cond_signal(&k->available); /* that thread wakes the next one */
+        pthread_cond_signal(&k->available);                     /* that thread wakes the next one */
     if (k->state == CONSUMER_ENDED && k->fd_set && k->readable) /* a proxy without room would not notice */
         k->readable(k->readable_ctx);
     consumer_update_fd(k);

@@ -53,6 +53,8 @@ def report(kind: str, goals: list[int], size: int, config: dict[str, Any]) -> No
             fill(cluster, kind, goal - stored, size)
             memory = most_memory(cluster)
             disk = sum(path.stat().st_size for path in cluster['n1'].data.glob('shard*/**/*.seg')) // MIB
-            stall, start = map(statistics.median, zip(*(fail_over(cluster) for _ in range(FAILOVERS))))
+            failovers = [fail_over(cluster) for _ in range(FAILOVERS)]
+            stall = statistics.median(seconds for seconds, _ in failovers)
+            start = statistics.median(seconds for _, seconds in failovers)
             print(f'| {goal:,} | {memory} MiB | {most_memory(cluster)} MiB | {disk} MiB | {stall * 1000:.0f} ms '
                   f'| {start:.1f} s |', flush=True)

@@ -13,10 +13,10 @@
 struct source { /* a mailbox */
     char *name;
     uint64_t id;
-    uint64_t messages;   /* in its file */
+    uint64_t messages;    /* in its file */
     uint64_t next_offset; /* of a stream */
-    const mr_held *held; /* NULL: not held, or read already */
-    uint64_t listed;     /* its id at the moment T of README.md; 0: it did not exist */
+    const mr_held *held;  /* NULL: not held, or read already */
+    uint64_t listed;      /* its id at the moment T of README.md; 0: it did not exist */
     UT_hash_handle hh;
 
     /* for nodes that know no holds */
@@ -43,7 +43,7 @@ bool backup_goes_on(struct backup *b);
 /* Sets `sources` and `definitions`, and writes the files of messages. */
 void copy_cluster(struct backup *b);
 bool source_is_stream(const struct backup *b, const struct source *s); /* needs `definitions` */
-void source_discard(struct backup *b, struct source *s); /* removes its file */
+void source_discard(struct backup *b, struct source *s);               /* removes its file */
 void sources_free(struct backup *b);
 
 #endif
