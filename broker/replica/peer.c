@@ -106,10 +106,12 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
     }
 }
 
-/* A standby copy gets only committed entries. Its promotion keeps all that it has, and the old site may give
- * the offsets of an uncommitted entry to other messages. */
+/* A peer that may be at the other site gets only committed entries: the standby copy, and the learners of a
+ * switch. A promotion keeps all that they have, and the old site may give the offsets of an uncommitted entry
+ * to other messages. */
 static uint64_t last_to_send(const struct replica *r, const struct peer *p) {
-    return p->standby && !r->config_in_log ? r->commit : r->log.last_index;
+    bool may_be_promoted = p->standby || (p->learner && r->record.standby);
+    return may_be_promoted && !r->config_in_log ? r->commit : r->log.last_index;
 }
 
 /* Send as many entries from the cache as one append may have. */
