@@ -95,6 +95,7 @@ static struct resources of_followers(const struct hosted_partition *h) {
         const struct peer *p = peers_find(h->shard, set->members[i]);
         any.disk_full |= p && p->resources.disk_full;
         any.memory_full |= p && p->resources.memory_full;
+        any.history_full |= p && p->resources.history_full;
     }
     return any;
 }
@@ -112,11 +113,14 @@ bool peers_memory_full(const struct hosted_partition *h) {
 }
 
 /* Large histories leave the last quarter to the other mailboxes. */
-bool budget_history_full(const struct hosted_partition *h) {
-    const struct budget *b = &h->shard->budget;
+static bool histories_are_full(const struct budget *b) {
     uint64_t quarter = b->backlog_limit / 4;
-    return b->limit && h->memory.history_bytes && b->history_bytes > quarter / b->shards &&
-           node_backlog(b) > 3 * quarter && !MUTATED(memory_not_limited);
+    return b->limit && b->history_bytes > quarter / b->shards && node_backlog(b) > 3 * quarter &&
+           !MUTATED(memory_not_limited);
+}
+
+bool budget_history_full(const struct hosted_partition *h) {
+    return h->memory.history_bytes && (histories_are_full(&h->shard->budget) || of_followers(h).history_full);
 }
 
 bool budget_crowded(const struct shard *s) {
@@ -173,7 +177,7 @@ static void resume(struct shard *s, struct peer *p) {
 /* ---- reports ---- */
 
 static bool is_full(const struct resources *r) {
-    return r->disk_full || r->memory_full;
+    return r->disk_full || r->memory_full || r->history_full;
 }
 
 /* Scheduled messages may be waiting for room. */
@@ -188,6 +192,7 @@ void budget_send(struct shard *s, struct peer *p, bool receiving) {
     Mr__DiskState m = MR__DISK_STATE__INIT;
     m.full = r->disk_full;
     m.memory_full = r->memory_full;
+    m.history_full = r->history_full;
     m.behind = r->behind;
     m.receiving = receiving;
     m.backlog_bytes = p->sibling ? r->backlog_bytes : 0;
@@ -200,7 +205,12 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
     struct budget *b = &s->budget;
     struct resources before = p->resources, now = {0};
     if (m)
-        now = (struct resources){m->full, m->memory_full, m->behind, m->backlog_bytes, m->transit_bytes};
+        now = (struct resources){.disk_full = m->full,
+                                 .memory_full = m->memory_full,
+                                 .history_full = m->history_full,
+                                 .behind = m->behind,
+                                 .backlog_bytes = m->backlog_bytes,
+                                 .transit_bytes = m->transit_bytes};
     b->full_peers = b->full_peers - is_full(&before) + is_full(&now);
     b->siblings_backlog_bytes = b->siblings_backlog_bytes - before.backlog_bytes + now.backlog_bytes;
     b->siblings_transit_bytes = b->siblings_transit_bytes - before.transit_bytes + now.transit_bytes;
@@ -227,12 +237,13 @@ void budget_turn(struct shard *s) {
     check_backlog(s);
     struct resources now = {.disk_full = journal_full(s->journal),
                             .memory_full = b->full,
+                            .history_full = histories_are_full(b),
                             .behind = unwritten > transit_room(b) / (before.behind ? 2 : 1),
                             .backlog_bytes = b->backlog_bytes,
                             .transit_bytes =
                                 unwritten > b->uncommitted_bytes ? unwritten : b->uncommitted_bytes};
     bool to_all = now.disk_full != before.disk_full || now.memory_full != before.memory_full ||
-                  now.behind != before.behind;
+                  now.history_full != before.history_full || now.behind != before.behind;
     bool to_siblings =
         b->shards > 1 &&
         (differs(now.backlog_bytes, before.backlog_bytes, b->backlog_limit / REPORT_STEPS / b->shards) ||

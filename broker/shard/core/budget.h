@@ -30,7 +30,8 @@ struct shard;
 /* A shard's report to the others (DISK_STATE). */
 struct resources {
     bool disk_full, memory_full;
-    bool behind; /* too many bytes wait for its disk */
+    bool history_full; /* see budget_history_full */
+    bool behind;       /* too many bytes wait for its disk */
     uint64_t backlog_bytes, transit_bytes;
 };
 
