@@ -53,11 +53,20 @@ static bool place_descriptors(const struct spawn *s) {
 }
 
 /* GnuTLS would write session keys to the file in SSLKEYLOGFILE, and its other variables change what it
- * accepts. */
+ * accepts. The client library within a node must not use the login of the operator's shell. */
+static bool is_withheld(const char *variable) {
+    static const char *const beginnings[] = {"SSLKEYLOGFILE=", "GNUTLS_", "MAILROOM_CREDENTIALS=",
+                                             "MAILROOM_PASSWORD="};
+    for (size_t i = 0; i < sizeof beginnings / sizeof *beginnings; i++)
+        if (strncmp(variable, beginnings[i], strlen(beginnings[i])) == 0)
+            return true;
+    return false;
+}
+
 static void clean_environment(void) {
     char **to = environ;
     for (char **from = environ; *from; from++)
-        if (strncmp(*from, "SSLKEYLOGFILE=", 14) != 0 && strncmp(*from, "GNUTLS_", 7) != 0)
+        if (!is_withheld(*from))
             *to++ = *from;
     *to = NULL;
 }

@@ -48,6 +48,13 @@ class Machine(harness.Case):
         node.cli('mailbox create q')
         self.assertEqual(node.pids(), before)
 
+    def test_the_login_in_the_operators_shell_is_not_the_nodes(self):
+        cluster = self.start(1, start=False)
+        cluster['n1'].env = {'MAILROOM_CREDENTIALS': str(cluster.folder / 'missing')}
+        cluster.start()
+        with cluster['n1'].pika() as connection:
+            self.assertEqual(connection.channel().queue_declare('q').method.queue, 'q')
+
     def test_check_names_the_absolute_folder_and_refuses_one_from_before_the_first_release(self):
         node = self.start(1, start=False)['n1']
         check = [harness.MAILROOMD, '--data', 'old', '--check-config', node.config_file]
