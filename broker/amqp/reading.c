@@ -6,6 +6,7 @@
 #define FILTER_VALUE    "x-stream-filter-value"
 #define VALUES_EXPECTED "a text, or a list of texts with at most 16 KiB"
 #define PAIRS_EXPECTED  "a map of at most 16 names and simple values, with at most 16 KiB"
+#define FIELDS_EXPECTED PAIRS_EXPECTED "; each name is that of a standard property, such as subject"
 
 enum { FILTER_BYTES_MAX = 16 << 10, PAIRS_MAX = 16 };
 
@@ -98,7 +99,7 @@ static bool read_pairs(const struct amqp_value *map, bool of_properties, struct 
         bool simple = v.code != AMQP_DESCRIBED && v.code != AMQP_LIST0 && v.code < AMQP_LIST8;
         if (!simple || (of_properties && property_position(&name) < 0))
             return false;
-        if (v.code != AMQP_NULL) /* null matches everything */
+        if (v.code != AMQP_NULL || !of_properties) /* null matches a missing standard property too */
             encode_raw(out, pair, (size_t)(c.at - pair));
     }
     return true;
@@ -123,7 +124,7 @@ static const struct filter_kind {
     KIND("rabbitmq:stream-offset-spec", 0, read_start, STREAM_OFFSET_EXPECTED),
     KIND("rabbitmq:stream-filter", 0, read_values, VALUES_EXPECTED),
     KIND("rabbitmq:stream-match-unfiltered", 0, read_unfiltered, "a boolean"),
-    KIND("amqp:properties-filter", 0x173, read_properties, PAIRS_EXPECTED),
+    KIND("amqp:properties-filter", 0x173, read_properties, FIELDS_EXPECTED),
     KIND("amqp:application-properties-filter", 0x174, read_application, PAIRS_EXPECTED),
 #undef KIND
 };
@@ -221,6 +222,8 @@ static bool text_matches(struct amqp_value wanted, struct amqp_value has) {
  * have become text. */
 static bool matches(const struct amqp_value *wanted, const struct amqp_value *has, bool untyped) {
     char wanted_text[AMQP_TEXT_BYTES], text[AMQP_TEXT_BYTES];
+    if (wanted->code == AMQP_NULL)
+        return true;
     if (amqp_is_text(wanted))
         return amqp_is_text(has) && text_matches(*wanted, *has);
     if (!amqp_text(wanted, wanted_text))

@@ -202,6 +202,13 @@ bool queue_create(struct declarer *d, struct queue_request *r) {
     return r->created;
 }
 
+/* As a queue of its own, STREAM/NAME would never get the messages of a stream that is declared later. */
+static bool means_subscription(const struct queue_request *r) {
+    struct argument unused;
+    return strchr(r->queue.name, '/') && r->settings.no_default != MR_STREAM &&
+           arguments_find(r->declaration.arguments, STREAM_OFFSET, &unused);
+}
+
 static bool may_create(struct declarer *d, const struct queue_request *r) {
     char exchange[ROUTE_NAME_BYTES];
     if (!r->server_named && bytes_start_with(bytes_text(r->queue.name), "amq."))
@@ -209,6 +216,10 @@ static bool may_create(struct declarer *d, const struct queue_request *r) {
                             r->queue.name);
     if (r->server_named && r->settings.no_default == MR_STREAM)
         return declare_fail(d, AMQP_PRECONDITION_FAILED, "a stream needs a name");
+    if (means_subscription(r))
+        return declare_fail(d, AMQP_NOT_FOUND,
+                            "queue '%s' in vhost '%s' has " STREAM_OFFSET ": declare the stream first",
+                            r->queue.name, d->vhost);
     if (!r->settings.dead_letter_exchange[0])
         return true;
     route_exchange_declared(r->settings.dead_letter_exchange, exchange);

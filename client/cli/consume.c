@@ -434,7 +434,7 @@ const struct command command_consume = {
     "                    --credit messages (default: --count, else 100)\n"
     "  --peek            the same as 'mailroom mailbox peek'\n"
     "  --exec CMD        run 'sh -c CMD' for each message, with the body as standard input and\n"
-    "                    MAILROOM_MAILBOX, MAILROOM_KEY, MAILROOM_ID, MAILROOM_ATTEMPT and\n"
+    "                    MAILROOM_MAILBOX, MAILROOM_KEY, MAILROOM_ID, MAILROOM_OFFSET, MAILROOM_ATTEMPT and\n"
     "                    MAILROOM_REDELIVERED (1: a consumer may have seen it before) set. Exit\n"
     "                    code 0: acknowledge; 65: reject; 126, 127: keep the message and end; any\n"
     "                    other: deliver it again. --count counts runs, --wait the time without one.\n"

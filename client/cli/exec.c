@@ -26,10 +26,11 @@
 #include "base/xalloc.h"
 #include "client/cli/input.h"
 
-enum { SHELL_CANNOT_EXECUTE = 126, SHELL_NOT_FOUND = 127, VARIABLES = 5 };
+enum { SHELL_CANNOT_EXECUTE = 126, SHELL_NOT_FOUND = 127, VARIABLES = 6 };
 
-static const char *const variables[VARIABLES] = {"MAILROOM_MAILBOX", "MAILROOM_KEY", "MAILROOM_ID",
-                                                 "MAILROOM_ATTEMPT", "MAILROOM_REDELIVERED"};
+static const char *const variables[VARIABLES] = {"MAILROOM_MAILBOX",     "MAILROOM_KEY",
+                                                 "MAILROOM_ID",          "MAILROOM_ATTEMPT",
+                                                 "MAILROOM_REDELIVERED", "MAILROOM_OFFSET"};
 
 struct run {
     const struct exec *exec;
@@ -60,6 +61,7 @@ static int spawn(struct run *r, int input, int output) {
     snprintf(own[2], sizeof *own, "%s=%s", variables[2], id ? id : "");
     snprintf(own[3], sizeof *own, "%s=%u", variables[3], mr_message_attempt(r->message));
     snprintf(own[4], sizeof *own, "%s=%d", variables[4], mr_message_redelivered(r->message));
+    snprintf(own[5], sizeof *own, "%s=%" PRIu64, variables[5], mr_message_offset(r->message));
     while (environ[count])
         count++;
     char **environment = xcalloc(count + VARIABLES + 1, sizeof *environment);

@@ -297,8 +297,9 @@ const struct command command_mailbox_create = {
 const struct command command_mailbox_update = {
     "mailbox update", "NAME OPTION..." CONSENT_USAGE,
     "change settings of a mailbox\n" CONSENT_HELP SETTINGS_TABLE(NO_HELP, HELP)
-    "Settings that are not given stay as they are; 0s or '' turns one off. --replicas prints the\n"
-    "progress until the copies are complete.\n",
+    "Settings that are not given stay as they are, but --retain replaces both the time and the size.\n"
+    "0 turns a limit off, 0s a duration, and '' a name. --replicas prints the progress until the\n"
+    "copies are complete.\n",
     update};
 
 const struct command command_mailbox_list = {

@@ -303,9 +303,13 @@ const char *table_text(struct document *d, struct arguments table) {
 }
 
 /* NULL: there are none. */
-static const char *arguments_read(struct document *d, json_t *mailbox) {
+static const char *arguments_read(struct document *d, json_t *mailbox, bool is_stream) {
     struct encoder e = {0};
+    struct argument type;
     const char *text = table_read(d, mailbox, "arguments", &e) ? table_text(d, arguments_in(&e)) : NULL;
+    if (text && !is_stream && arguments_find(arguments_in(&e), "x-queue-type", &type) &&
+        argument_is(&type, "stream"))
+        document_error(d, mailbox, "arguments only record a declaration: add 'stream: true' to get a stream");
     encoder_free(&e);
     return text;
 }
@@ -335,7 +339,7 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
     if (!settings_read(a, mailbox, (const char *const[]){"subscriptions", "name", "arguments", NULL}, &wanted,
                        NULL))
         return 0;
-    const char *arguments = arguments_read(a->document, mailbox);
+    const char *arguments = arguments_read(a->document, mailbox, wanted.stream);
     unsigned chosen = chosen_read(mailbox, &wanted);
     if (wanted.dead_letter[0] && !json_object_get(a->defined, wanted.dead_letter) &&
         !existing_mailbox(a, wanted.dead_letter))

@@ -260,15 +260,20 @@ static int weight(const mr_verdict *v) {
     return 3 * v->level + (state_is(v->state, STATE_EMPTY) ? 0 : state_is(v->state, STATE_MOVING) ? 1 : 2);
 }
 
+static bool only_retains(const Mr__MailboxStats *m) {
+    return !m->n_subscriptions && (m->stream || m->reader_count);
+}
+
 static mr_verdict without_messages(const struct hearing *h) {
     const Mr__MailboxStats *m = h->mailbox;
-    if (!m->n_subscriptions && (m->stream || m->reader_count))
+    if (only_retains(m))
         return fine("retaining", line(h, "%s retained for readers", number_of(h, m->retained, "")));
     if (!m->n_subscriptions)
         return (mr_verdict){"no-subscription",
                             MR_LEVEL_NOTE,
                             0,
-                            "the mailbox has no subscription: nobody can consume its messages",
+                            m->retained ? "the mailbox has no subscription"
+                                        : "the mailbox has no subscription: nobody can consume its messages",
                             line(h, "Create one with 'mailroom subscription create %s NAME'", m->name),
                             ""};
     return m->scheduled ? fine("scheduled", line(h, "%s scheduled", number_of(h, m->scheduled, "")))
@@ -277,12 +282,15 @@ static mr_verdict without_messages(const struct hearing *h) {
 
 const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *m, int64_t now) {
     const char *trouble = !state_is(m->state, STATE_OK) ? m->state : m->unanswered ? "no-leader" : m->reason;
-    mr_verdict v = without_messages(&(struct hearing){info, m, NULL, now});
+    const struct hearing *h = &(struct hearing){info, m, NULL, now};
+    mr_verdict v = without_messages(h);
     for (size_t i = 0; i < m->n_subscriptions; i++) {
         const mr_verdict *other = verdict_of_subscription(info, m, m->subscriptions[i], now);
         if (weight(other) > (v.subscription[0] ? weight(&v) : 0))
             v = *other;
     }
+    if (m->retained && !only_retains(m))
+        v.summary = line(h, "%s; %s retained for readers", v.summary, number_of(h, m->retained, ""));
     if (trouble[0]) {
         int also_stuck = v.stuck;
         v = verdict_of_partitions(info_text(info, trouble));

@@ -117,7 +117,7 @@ class Streams(harness.Case):
         self.cluster.cli('mailbox create plain')
         self.cluster.cli('mailbox create retaining --retain 1h --no-default')
         for filters, address, cause in (({'amqp:sql-filter': 'a = 1', START: 0}, None, 'not-implemented.*SQL'),
-                                        ({PROPERTIES: {symbol('colour'): 'red'}}, None, 'invalid-field'),
+                                        ({PROPERTIES: {symbol('colour'): 'red'}}, None, 'such as subject'),
                                         ({APPLICATION: {'a': [1]}}, None, 'invalid-field'),
                                         ({APPLICATION: {str(i): i for i in range(17)}}, None, 'at most 16'),
                                         ({START: 0}, 'plain', 'not-implemented.*only a stream'),
@@ -128,6 +128,7 @@ class Streams(harness.Case):
             with self.assertRaisesRegex(LinkDetached, cause):
                 self.link(filters, address)
         Reader(self.pika, 'plain', {OFFSET: 'ignored'})
+        harness.until(lambda: "'plain' with arguments for streams" in self.cluster.nodes[0].log(), 'the warning')
 
     def test_the_broker_sets_the_offset(self):
         self.publish(headers={OFFSET: 77, 'n': 1}, expiration='1', priority=1)
@@ -207,7 +208,7 @@ class Streams(harness.Case):
                 ({'subject': 'order.paid'}, {}, [0]), ({'subject': 'order'}, {}, []),
                 ({'subject': '&p:order'}, {}, [0, 1]), ({'subject': '&s:sent'}, {}, [1]),
                 ({'subject': '&&p:o', 'reply-to-group-id': 'r'}, {}, [2]), ({'correlation-id': 'c'}, {}, [3]),
-                ({}, {'n': 1, 'other': None}, [0, 3]), ({'group-id': 'g'}, {'eu': True}, [0]),
+                ({'to': None}, {'n': 1}, [0, 3]), ({}, {'eu': None}, [0]), ({'group-id': 'g'}, {'eu': True}, [0]),
                 ({'group-id': 'g'}, {'eu': False}, [])):
             link = self.link({START: 0, PROPERTIES: {symbol(k): v for k, v in properties.items()},
                               APPLICATION: application})
@@ -243,6 +244,11 @@ class Streams(harness.Case):
         stays.wait(lambda: cancels)
         with self.assertRaisesRegex(LinkDetached, 'not-found'):
             link.receive()
+
+    def test_a_position_needs_its_stream(self):
+        with self.assertRaisesRegex(ChannelClosedByBroker, '404.*declare the stream first'):
+            self.channel.queue_declare('later/billing', durable=True, arguments={OFFSET: 'first'})
+        self.assertNotIn('later', self.cluster.cli('mailbox list').stdout)
 
     def test_a_subscription_remembers_its_position(self):
         self.fill(6)

@@ -84,6 +84,10 @@ class OneNode(Case):
         result = self.refused(self.cluster, f'consume {self.name} --from first --exec "grep -v b"', 'at offset 1')
         self.assertEqual(result.stdout, 'a\n')
 
+    def test_exec_is_told_the_offset(self):
+        result = self.cluster.cli(f'consume {self.name} --from 1 --count 2 --exec', 'echo $MAILROOM_OFFSET')
+        self.assertEqual(result.stdout, '1\n2\n')
+
     def test_an_overtaken_reader_is_told(self):
         reader = Reader(self.cluster, self.name, '--credit 1')
         reader.take(3)

@@ -87,6 +87,30 @@ class Streams(harness.Case):
         self.assertEqual(self.cluster.json(f'explain {self.name}')['verdict']['state'], 'retaining')
         harness.until(lambda: self.node.metric('mailroom_mailbox_retained_messages', mailbox=self.name) == 3)
 
+    def test_explain_counts_the_history_of_other_mailboxes(self):
+        for name, options, state in ('worked', '', 'empty'), ('unread', '--no-default', 'no-subscription'):
+            self.cluster.cli(f'mailbox create {name} --retain 1h {options}')
+            self.cluster.cli(f'publish {name} a b')
+            if not options:
+                self.cluster.consume(name, 2)
+            verdict = self.cluster.json(f'explain {name}')['verdict']
+            self.assertEqual(verdict['state'], state)
+            self.assertIn('2 messages retained for readers', verdict['summary'])
+            self.assertNotIn('nobody', verdict['summary'])
+
+    def test_the_api_gets_no_message_of_a_stream(self):
+        self.fill()
+        status, reply = self.api('POST', f'queues/%2F/{self.name}/get',
+                                 dict(count=1, ackmode='ack_requeue_true', encoding='auto'))
+        self.assertEqual(status, 400)
+        self.assertIn('is a stream', reply['reason'])
+
+    def test_arguments_in_definitions_make_no_stream(self):
+        text = f"mailboxes:\n  {self.name}: {{arguments: '{json.dumps(STREAM)}'}}\n"
+        result = self.cluster.cli('definitions apply /dev/stdin', input=text, check=False)
+        self.assertIn("add 'stream: true'", result.stderr)
+        self.assertNotIn(self.name, self.cluster.cli('mailbox list').stdout)
+
     def test_guards_count_retained_messages(self):
         self.fill()
         self.assertEqual(self.api('DELETE', f'queues/%2F/{self.name}?if-empty=true')[0], 400)
@@ -126,6 +150,20 @@ class Limits(harness.Case):
         self.assertIn('lower --retain', self.fill(cluster, 'history'))
         self.assertRegex(cluster.cli('explain history', check=False).stdout, 'history .*lower its --retain')
         cluster.cli('--timeout 5s publish jobs --lines', input='a\n')
+
+    def test_history_leaves_room_on_a_smaller_follower(self):
+        cluster = self.start(3, config=lambda node: {'limits': {'memory': '64MiB' if node.name == 'n3' else '512MiB'}})
+        for name in 'jobs', *(f'history{i}' for i in range(3)):
+            cluster.cli(f'mailbox create {name} --dispatch key --retain 7d --no-default')
+        history = next(f'history{i}' for i in range(3) if cluster.leader(f'history{i}').name != 'n3')
+        file = cluster.folder / 'lines'  # each key stays in memory
+        file.write_text(''.join(json.dumps(dict(body='', key=str(i))) + '\n' for i in range(500000)))
+
+        def refusal():
+            result = cluster.cli(f'--timeout 2s mailbox import {history} --edited --file {file}', check=False)
+            return 'memory' in result.stderr and result.stderr
+        self.assertIn('lower --retain', harness.until(refusal, 'a refusal', 5 * harness.PATIENCE))
+        cluster.cli('publish jobs a')
 
     def test_an_earlier_release_gets_no_stream(self):
         earlier.V0_3.build()

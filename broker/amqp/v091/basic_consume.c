@@ -8,6 +8,7 @@
 
 #include "amqp/v091/mailboxes.h"
 #include "base/counters.h"
+#include "base/log.h"
 #include "base/xalloc.h"
 #include "front/access.h"
 
@@ -271,6 +272,12 @@ static void run_open(struct call *call) {
         return;
     if (q->settings.no_default == MR_STREAM && !prepare_for_stream(o))
         return;
+    if (q->settings.no_default != MR_STREAM && o->stream_arguments)
+        log_event(
+            LOG_WARN, EVENT_DECLARE_MISMATCH, q->mailbox,
+            "user '%s' consumes queue '%s' with arguments for streams; they have no effect, and its acks "
+            "remove messages",
+            call->by.user, q->name);
     o->options.subscription = q->subscription[0] ? q->subscription : NULL;
     o->options.owner = call->owned ? call->owned->temporary : NULL;
     int code = mr_consumer_open(call->by.client, q->mailbox, &o->options, MR_TIMEOUT_DEFAULT,
