@@ -324,7 +324,7 @@ void mailbox_surroundings(struct mailbox *m, struct mailbox_pressure pressure, u
         return;
     for (size_t i = 0; pressure.memory_full != d->pressure.memory_full && i < d->queues_count; i++)
         d->work = d->queues[i]->dirty = true;
-    d->work |= (d->scheduler || d->merging.count || d->merging.due.total) &&
+    d->work |= (d->scheduler || d->merging.count || d->merging.due.total || d->merging.has_skipped) &&
                memcmp(&pressure, &d->pressure, sizeof pressure) != 0;
     d->pressure = pressure;
     clock_follow_wall(d, wall_offset);

@@ -37,11 +37,13 @@ static bool may_write(const struct dispatcher *d) {
            d->moving_bytes < IN_FLIGHT_BYTES_MAX && !mailbox_purging(d->mailbox);
 }
 
+static bool lacks_memory(const struct dispatcher *d) {
+    return d->pressure.memory_full || d->pressure.history_full;
+}
+
 static bool pass_is_due(const struct dispatcher *d) {
     const struct batches *all = &d->ledger->batches;
-    size_t least = d->pressure.memory_full || d->pressure.history_full
-                       ? PRESSED_PASS
-                       : SOURCES_MIN + d->mailbox->options.step / PASS_STEP_PART;
+    size_t least = lacks_memory(d) ? PRESSED_PASS : SOURCES_MIN + d->mailbox->options.step / PASS_STEP_PART;
     return d->merging.added >= least && all->count - all->dead >= least;
 }
 
@@ -69,6 +71,19 @@ void merging_change(struct dispatcher *d, const struct ledger_change *c) {
         merging_restart(d);
     else if (is_wanted(d) && (c->type == LEDGER_SETTLED || (c->type == LEDGER_STORED && at_once)))
         add_due(d, c->first, c->end);
+}
+
+/* All skipped batches together fit into the memory that counts as ample. Only a shortage returns to them. */
+static void follow_memory(struct dispatcher *d) {
+    struct merging *m = &d->merging;
+    if (lacks_memory(d) && m->has_skipped) {
+        m->has_skipped = false;
+        merging_restart(d);
+    } else if (!lacks_memory(d) && d->pressure.memory_ample && m->due.total) {
+        m->has_skipped = true;
+        ranges_clear(&m->due, 0, d->ledger->next_offset);
+        m->added = m->next = m->end = 0;
+    }
 }
 
 /* ---- which ---- */
@@ -189,6 +204,7 @@ void merging_turn(struct dispatcher *d) {
         return;
     if (m->count)
         propose_merge(d);
+    follow_memory(d);
     if (m->next >= m->end && pass_is_due(d)) {
         m->next = m->added = 0;
         m->end = d->ledger->next_offset;

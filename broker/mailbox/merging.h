@@ -2,6 +2,8 @@
 /*
  * Each batch takes memory in ledger and journal. So the leader rewrites small retained batches as large ones
  * (proto/batch_parts.h), and a long history needs only disk. Messages keep their offsets and times.
+ *
+ * A merged batch goes to all disks and over all links again, so nothing is merged while memory is ample.
  */
 #ifndef MAILROOM_MAILBOX_MERGING_H
 #define MAILROOM_MAILBOX_MERGING_H
@@ -15,6 +17,7 @@ struct merging {
     struct ranges due;  /* offsets whose batches may have become ready for a merge */
     uint64_t added;     /* to `due` since the last pass over it began */
     uint64_t next, end; /* the rest of that pass */
+    bool has_skipped;   /* batches, while memory was ample */
     struct heap_node timer;
     struct merge_source *sources; /* of the merge that is being read */
     size_t count, missing, bytes;

@@ -160,6 +160,17 @@ class Faults(Case):
             self.assertEqual(places(sorted(got, key=lambda message: message['partition'])), places(stored))
             self.assertNotRegex(reader.end(), 'offset')
 
+    def test_a_merged_history_outlives_its_leader(self):
+        count, unmerged_bytes = 50000, 48
+        cluster = self.start(3, config={'limits': {'memory': '64MiB'}})
+        create(cluster, 's', '--durability written')
+        cluster.cli(f'bench publish s --size 16 --window 1 --publishers 50 --count {count}', timeout=600)
+        before = cluster.cli('mailbox export s').stdout.splitlines()
+        for node in cluster.nodes:
+            harness.until(lambda: 0 < node.metric('mailroom_backlog_memory_bytes') < count * unmerged_bytes * 3 / 4)
+        cluster.leader('s').kill()
+        self.assertEqual(places(Reader(cluster, 's').take(count)), places(map(json.loads, before)))
+
     def test_a_switch_a_promotion_and_a_restore_of_its_gap(self):
         sites = self.enterContext(two_sites.Sites())
         create(sites, 's')

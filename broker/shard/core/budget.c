@@ -10,6 +10,7 @@ enum {
     BACKLOG_PERCENT = 58,       /* of the rest; writing a checkpoint needs another third of it */
     TRANSIT_PART = 8,
     CACHE_PART = 16,
+    AMPLE_PART = 32,     /* of the backlog limit: below this, retained batches are not merged */
     KEPT_PART = 16,      /* of the backlog limit, if memory is short: see rlogs.kept_memory_max */
     LINK_QUEUE_PART = 4, /* of the transit limit, for one peer */
     LINK_QUEUE_BYTES_MAX = 64 << 20,
@@ -121,6 +122,10 @@ static bool histories_are_full(const struct budget *b) {
 
 bool budget_history_full(const struct hosted_partition *h) {
     return h->memory.history_bytes && (histories_are_full(&h->shard->budget) || of_followers(h).history_full);
+}
+
+bool budget_is_ample(const struct budget *b) {
+    return b->limit && node_backlog(b) < b->backlog_limit / AMPLE_PART;
 }
 
 bool budget_crowded(const struct shard *s) {

@@ -44,6 +44,27 @@ static void subscribe(struct world *w, enum subscription_from from, uint64_t val
     world_run(w);
 }
 
+STORY(merging, writes_nothing_twice_while_memory_is_ample, STREAM) {
+    w->pressure.memory_ample = true;
+    publish_singly(w, HISTORY, 0);
+    world_restart(w);
+    finish(w);
+    cr_expect(eq(sz, batches(w), HISTORY));
+    w->pressure.memory_ample = false;
+    publish_singly(w, HISTORY, 0);
+    finish(w);
+    cr_expect(batches(w) > HISTORY && batches(w) < HISTORY + HISTORY / 5, "only the new ones are merged");
+}
+
+STORY(merging, catches_up_when_a_follower_lacks_memory, STREAM) {
+    w->pressure.memory_ample = true;
+    publish_singly(w, HISTORY, 0);
+    w->pressure.history_full = true;
+    for (int i = 0; i < 10; i++)
+        finish(w);
+    cr_expect(lt(sz, batches(w), HISTORY / 5));
+}
+
 STORY(merging, messages_keep_offsets_times_and_bytes, STREAM) {
     int64_t first = publish_singly(w, HISTORY, 0);
     uint64_t offset = 0;
