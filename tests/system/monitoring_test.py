@@ -7,12 +7,12 @@ import signal
 
 import harness
 
-MANUAL = (harness.ROOT / 'docs/monitoring.md').read_text()
+MANUAL = 'docs/monitoring.md'
 
 
-def documented(heading):
+def documented(page, heading):
     """The code in the first column of the tables in a section."""
-    section = MANUAL.split(f'\n## {heading}\n')[1].split('\n## ')[0]
+    section = (harness.ROOT / page).read_text().split(f'\n## {heading}\n')[1].split('\n## ')[0]
     return {word for cell in re.findall(r'^\| (`.*?) \|', section, re.M) for word in re.findall('`(.*?)`', cell)}
 
 
@@ -33,17 +33,20 @@ class Monitoring(harness.Case):
             return (f'scheduled_messages{{mailbox="{self.name}"}} 2' in page and
                     f'paused{{mailbox="{self.name}",subscription="default"}} 1' in page and page)
         page = harness.until(complete_page)
-        self.assertEqual(set(re.findall(r'^# TYPE mailroom_(\w+)', page, re.M)), documented('Metrics'))
+        listed = documented('deploy/monitoring/README.md', 'Metrics')
+        self.assertEqual(set(re.findall(r'^# TYPE mailroom_(\w+)', page, re.M)), listed)
+        self.assertEqual(set(re.findall(r'^# HELP mailroom_(\w+) \S', page, re.M)), listed)
+        self.assertLessEqual(documented(MANUAL, 'Metrics'), listed)
         alerts = (harness.ROOT / 'deploy/monitoring/alerts.yaml').read_text()
-        self.assertLessEqual(set(re.findall(r'mailroom_(\w+)', alerts)), documented('Metrics'))
+        self.assertLessEqual(set(re.findall(r'mailroom_(\w+)', alerts)), listed)
 
     def test_every_event_and_route_is_documented(self):
         events = (harness.ROOT / 'proto/base/events.h').read_text()
-        self.assertEqual(set(re.findall(r'X\(\w+, "(.*?)"', events)), documented('Events'))
+        self.assertEqual(set(re.findall(r'X\(\w+, "(.*?)"', events)), documented(MANUAL, 'Events'))
         table = (harness.ROOT / 'broker/admin/api.c').read_text().split('routes[] = {')[1].split('};')[0]
         rows = re.findall(r'\{"v1/(.*?)", \{.*?\}, (\.post)?', table)
         routes = {f'{"POST" if post else "GET"} {path.replace("/K", "/NAME")}' for path, post in rows}
-        self.assertEqual(routes | {'GET node'}, documented('JSON API'))
+        self.assertEqual(routes | {'GET node'}, documented('broker/admin/README.md', 'JSON API'))
         self.cluster.cli('mailbox create n1')
         for method, path in map(str.split, routes):
             status = 200 if method == 'GET' else 405
