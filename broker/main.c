@@ -34,6 +34,7 @@
 #include "supervisor/sandbox.h"
 #include "supervisor/supervisor.h"
 #include "wire/local.h"
+#include "wire/nng/shared_port.h"
 
 const char mailroom_release[] = MAILROOM_VERSION;
 

@@ -19,12 +19,11 @@ supervisor = declare_dependency(
     'ring.c',
     'roles.c',
     'sandbox.c',
-    'shared_port.c',
     'spawn.c',
     'stack.c',
     'supervisor.c',
     'tree.c',
     'upgrade.c',
-    nng_threads,
+    nng_cpu_count, nng_shared_port,
     include_directories: root, dependencies: [base, config, login]),
   include_directories: root, dependencies: [base, config, login])

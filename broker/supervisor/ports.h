@@ -23,7 +23,4 @@ void ports_drop_amqp(struct config *config);
 /* Replace the host names in `listen` by addresses: most processes cannot resolve names in their sandbox. */
 void ports_look_up(struct config *config);
 
-/* shared_port.c: from now on, this process shares its TCP ports with others of the same account that do. */
-void ports_share(void);
-
 #endif

@@ -6,6 +6,6 @@ cli_sources = files(
   'backup/keeper.c', 'backup/missing.c', 'backup/room.c', 'backup/saved.c', 'backup/scope.c', 'backup/stream.c',
   'backup/backup.c', 'backup/copy.c', 'backup/export.c', 'backup/folder.c', 'backup/import.c', 'backup/lines.c', 'backup/restore.c')
 
-mailroom_cli = executable('mailroom', 'main.c', cli_sources, nng_threads, include_directories: root,
+mailroom_cli = executable('mailroom', 'main.c', cli_sources, nng_cpu_count, include_directories: root,
   dependencies: [definitions, client_json, mailroom, base, certificate, expression, login, dep_curses, dep_sodium, dep_threads],
   install: true, install_rpath: '$ORIGIN' / relative['bin to lib'])

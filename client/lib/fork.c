@@ -8,9 +8,6 @@
  * that is still connecting is found in the list that /proc has of nng's poller.
  */
 #include <errno.h>
-#include <fcntl.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -63,77 +60,15 @@ void fork_closes_file(int fd) {
     fork_release();
 }
 
-/* --- nng's poller ------------------------------------------------------------- */
-
-struct polled { /* a line "tfd: 7 events: 19 data: 0 pos:0 ino:3f2a sdev:8", see proc(5) */
-    int fd;
-    unsigned long long data, inode;
-};
-
-static unsigned long long number_after(const char *line, const char *name, int base) {
-    const char *at = strstr(line, name);
-    return at ? strtoull(at + strlen(name), NULL, base) : 0;
-}
-
-/* Visit what an epoll descriptor watches; nothing without /proc. It allocates no memory. */
-static void polled_each(int epoll_fd, void (*visit)(const struct polled *p, void *ctx), void *ctx) {
-    char text[1024];
-    snprintf(text, sizeof text, "/proc/self/fdinfo/%d", epoll_fd);
-    int fd = open(text, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return;
-    size_t kept = 0;
-    for (ssize_t n; (n = read(fd, text + kept, sizeof text - 1 - kept)) > 0;) {
-        char *line = text;
-        text[kept + (size_t)n] = 0;
-        for (char *end; (end = strchr(line, '\n')); line = end + 1) {
-            *end = 0;
-            if (strncmp(line, "tfd:", 4) == 0)
-                visit(&(struct polled){(int)number_after(line, "tfd:", 10), number_after(line, "data:", 16),
-                                       number_after(line, "ino:", 16)},
-                      ctx);
-        }
-        kept = strlen(line);
-        memmove(text, line, kept);
-    }
-    close(fd);
-}
-
-struct guess {
-    int event_fd;
-    unsigned matches, others;
-};
-
-static void guess_check(const struct polled *p, void *ctx) {
-    struct guess *g = ctx;
-    if (p->fd == g->event_fd && p->data == 0)
-        g->matches++;
-    else
-        g->others++;
-}
-
-/* Another thread may have taken the numbers, or the program had started nng itself. A new poller of nng
- * watches only its eventfd, with NULL as data. */
-void fork_closes_nng(int epoll_fd, int event_fd) {
-    struct guess g = {.event_fd = event_fd};
-    polled_each(epoll_fd, guess_check, &g);
-    if (g.matches != 1 || g.others != 0)
-        return;
+void fork_closes_nng(struct poller poller) {
     fork_hold();
-    nng_poller = epoll_fd;
-    fork_closes(epoll_fd, true);
-    fork_closes(event_fd, true);
+    nng_poller = poller.epoll_fd;
+    fork_closes(poller.epoll_fd, true);
+    fork_closes(poller.event_fd, true);
     fork_release();
 }
 
 /* --- in the child ------------------------------------------------------------- */
-
-/* The parent continues to change the list, so a number counts only if it is the same socket here. */
-static void socket_close(const struct polled *p, void *ctx) {
-    struct stat st;
-    if (fstat(p->fd, &st) == 0 && S_ISSOCK(st.st_mode) && st.st_ino == p->inode)
-        close(p->fd);
-}
 
 static bool is_owned(int fd) {
     const struct owned *o = &owned[fd];
@@ -150,7 +85,7 @@ static void on_forked(void) {
             if (is_owned((int)fd) && (int)fd != nng_poller)
                 close((int)fd);
         if (nng_poller >= 0) {
-            polled_each(nng_poller, socket_close, NULL);
+            poller_close_sockets(nng_poller);
             close(nng_poller);
         }
     }

@@ -1,35 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-/*
- * Starts what a process needs once, and keeps the library's threads away from the program's signals.
- *
- * nng starts its threads at its first use and keeps them until the process ends. If one of them cannot be
- * started, nng crashes or hangs while it cleans up. So the library first tries whether there is room.
- */
+/* Starts what a process needs once, and keeps the library's threads away from the program's signals. */
 #include "client/lib/host.h"
 
 #include <dlfcn.h>
 #include <errno.h>
 #include <link.h>
-#include <nng/nng.h>
-#include <sched.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "base/xalloc.h"
 #include "client/lib/client.h"
+#include "wire/nng/trial.h"
 
-enum {
-    NNG_THREADS_FIXED = 7, /* poller, reaper, timer and four resolvers */
-    NNG_THREADS_TASKS_MAX = 16,
-    NNG_THREADS_EXPIRY_MAX = NNG_MAJOR_VERSION == 1 && NNG_MINOR_VERSION < 6 ? 256 : 8,
-    HOST_THREADS_OWN = 2 /* the client's, and one that looks up a name or stretches a password */
-};
-#define HOST_MEMORY_BYTES (16 * MIB)   /* of address space, for a client to connect and work */
-#define HOST_REAPED_USEC  (1 * USEC_S) /* under a debugger, a thread that has ended may stay for longer */
+enum { HOST_THREADS_OWN = 2 };       /* the client's, and one that looks up a name or stretches a password */
+#define HOST_MEMORY_BYTES (16 * MIB) /* of address space, for a client to connect and work */
 
 /* --- threads ---------------------------------------------------------------- */
 
@@ -84,80 +71,24 @@ int host_check_memory(mr_error *error) {
     return code;
 }
 
-static long at_most(long value, long most) {
-    return value < most ? value : most;
-}
-
-static size_t threads_needed(void) {
-    long cores = sysconf(_SC_NPROCESSORS_ONLN);
-    return (size_t)(NNG_THREADS_FIXED + at_most(2 * cores, NNG_THREADS_TASKS_MAX) +
-                    at_most(cores, NNG_THREADS_EXPIRY_MAX) + HOST_THREADS_OWN);
-}
-
-struct probe {
-    pthread_t thread;
-    pid_t id;
-    pthread_mutex_t *gate;
-};
-
-static void *probe_run(void *arg) {
-    struct probe *p = arg;
-    p->id = gettid();
-    pthread_mutex_lock(p->gate);
-    pthread_mutex_unlock(p->gate);
-    return NULL;
-}
-
-/* Run `count` threads at the same time, and end them. Returns 0 or an errno value. */
-static int threads_try(size_t count) {
-    pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
-    struct probe *probes = xcalloc(count, sizeof *probes);
-    size_t started = 0;
-    int rc = 0;
-    pthread_mutex_lock(&gate);
-    while (rc == 0 && started < count) {
-        probes[started].gate = &gate;
-        rc = pthread_create(&probes[started].thread, NULL, probe_run, &probes[started]);
-        started += rc == 0;
-    }
-    pthread_mutex_unlock(&gate);
-    for (size_t i = 0; i < started; i++)
-        pthread_join(probes[i].thread, NULL);
-    /* The kernel counts a thread against the limits for a moment after it was joined. */
-    usec_t deadline = clock_now() + HOST_REAPED_USEC;
-    for (size_t i = 0; i < started; i++)
-        while (tgkill(getpid(), probes[i].id, 0) == 0 && clock_now() < deadline)
-            sched_yield();
-    free(probes);
-    pthread_mutex_destroy(&gate);
-    return rc;
-}
-
 /* With signals blocked, because nng's threads inherit the mask. */
 static int nng_start(mr_error *error) {
-    size_t count = threads_needed();
+    size_t count = trial_nng_threads() + HOST_THREADS_OWN;
     void *memory;
     if (memory_reserve(&memory, error) != MR_OK)
         return MR_EIO;
-    int rc = threads_try(count);
+    int rc = trial_run(count);
     munmap(memory, HOST_MEMORY_BYTES);
     if (rc != 0)
         return error_set(error, MR_EIO, "cannot start the %zu threads that the first client needs: %s", count,
                          strerror(rc));
-    /* nng's poller opens two descriptors, which get the lowest free numbers. */
-    int first = eventfd(0, EFD_CLOEXEC), second = first < 0 ? -1 : eventfd(0, EFD_CLOEXEC);
-    int cause = errno;
-    if (first >= 0)
-        close(first);
-    if (second < 0)
-        return error_set(error, MR_EIO, TEXT_NO_FD, strerror(cause));
-    close(second);
-    nng_aio *aio;
-    rc = nng_aio_alloc(&aio, NULL, NULL);
-    if (rc != 0)
-        return error_set(error, MR_EIO, "cannot start nng: %s", nng_strerror(rc));
-    nng_aio_free(aio);
-    fork_closes_nng(first, second);
+    struct poller poller;
+    if ((rc = poller_guess(&poller)) != 0)
+        return error_set(error, MR_EIO, TEXT_NO_FD, strerror(rc));
+    const char *failure = poller_start(&poller);
+    if (failure)
+        return error_set(error, MR_EIO, "cannot start nng: %s", failure);
+    fork_closes_nng(poller);
     return MR_OK;
 }
 

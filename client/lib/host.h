@@ -8,6 +8,7 @@
 #include <stdbool.h>
 
 #include "client/include/mailroom.h"
+#include "wire/nng/poller.h"
 
 /* ---- host.c ---- */
 
@@ -47,7 +48,7 @@ void fork_closes(int fd, bool closes);
 /* A forked child closes this socket or file if it is still open then; -1 is ignored. For what someone else
  * closes. Call it outside the two calls above. */
 void fork_closes_file(int fd);
-/* nng has just started, and has probably taken these two numbers for its poller. */
-void fork_closes_nng(int epoll_fd, int event_fd);
+/* A forked child closes nng's poller and the sockets that it watches. */
+void fork_closes_nng(struct poller poller);
 
 #endif

@@ -22,9 +22,9 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
-#include "wire/descriptor.h"
 #include "wire/link_private.h"
 #include "wire/local.h"
+#include "wire/nng/descriptor.h"
 #include "wire/turn_meter.h"
 
 static const struct link_handlers no_handlers;

@@ -25,6 +25,10 @@ test('wire_nng',
   executable('wire_nng_test', 'nng_test.c', pair, include_directories: root, dependencies: [wire, dep_criterion],
     link_args: '-Wl,--wrap=nng_aio_abort,--wrap=nng_aio_result'),
   suite: 'unit', timeout: 60)
+test('wire_nng_assumptions',
+  executable('wire_nng_assumptions_test', 'nng_assumptions_test.c', nng_cpu_count, nng_shared_port,
+    include_directories: root, dependencies: wire),
+  suite: 'unit', timeout: 60)
 foreach name : ['requests', 'turn_meter']
   test('wire_' + name,
     executable('wire_' + name + '_test', name + '_test.c', include_directories: root, dependencies: [wire, dep_criterion]),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "wire/descriptor.h"
+#include "wire/nng/descriptor.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,14 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-/*
- * Several gateways listen on one port with SO_REUSEPORT, and the kernel spreads the connections over them.
- * nng 1.5 can neither set that option nor take over a socket, so mailroomd has a bind of its own.
- */
+#include "wire/nng/shared_port.h"
+
 #include <stdbool.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <unistd.h>
-
-#include "supervisor/ports.h"
 
 static bool shared;
 
