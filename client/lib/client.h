@@ -612,6 +612,7 @@ void lease_delivered(struct run *r);
 void lease_handed(mr_message *m, usec_t now);
 usec_t lease_asked(mr_message *m, usec_t length); /* the program extends it; returns the length to send */
 void lease_answered(const struct settlement *extension, int result);
+void leases_extend(mr_consumer *k, usec_t now); /* keep the handed out messages for another ack timeout */
 void leases_resume(mr_consumer *k); /* it has subscribed again: find out which leases have lasted */
 void leases_set_timeout(mr_consumer *k, usec_t timeout); /* the mailbox's ack timeout, which may have changed */
 void leases_drop_ended(mr_consumer *k, usec_t now); /* release the next waiting messages if their lease is over */

@@ -152,7 +152,7 @@ struct mr_consumer {
     bool returning;             /* waiting messages were released whose order matters; not confirmed yet */
     bool renewals;              /* `pending` has renewals */
     bool free_nacks;            /* MR_CONSUMER_FREE_NACKS */
-    usec_t extend_at;           /* proxy_extend does nothing before */
+    usec_t extend_at;           /* leases_extend does nothing before */
     struct run *runs;           /* those with messages that are not both settled and freed */
     struct run *queue;          /* those with messages to hand out */
     uint32_t held;              /* messages queued or handed out; without those being settled */

@@ -11,7 +11,7 @@
  */
 #include "client/lib/client.h"
 
-enum { RENEWALS_PER_LEASE = 3 };
+enum { RENEWALS_PER_LEASE = 3, EXTENSIONS_PER_LEASE = 4 };
 
 static usec_t earlier(usec_t a, usec_t b) {
     return a < b ? a : b;
@@ -83,6 +83,20 @@ void lease_answered(const struct settlement *item, int result) {
         return;
     l->renewing = false;
     look_at(k, l->until ? l->renew_at : 0);
+}
+
+void leases_extend(mr_consumer *k, usec_t now) {
+    if (now < k->extend_at)
+        return;
+    k->extend_at = now + k->lease / EXTENSIONS_PER_LEASE;
+    for (struct run *r = k->runs; r; r = r->next) {
+        for (mr_message *m = r->messages; m < r->messages + r->next_index; m++) {
+            if (m->state != MESSAGE_HANDED || m->freed)
+                continue;
+            m->lease.renew_until = later(m->lease.renew_until, after(now, k->lease));
+            look_at(k, m->lease.renew_at);
+        }
+    }
 }
 
 void leases_resume(mr_consumer *k) {

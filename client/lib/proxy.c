@@ -271,14 +271,7 @@ int proxy_note_ignored(mr_client *client, const char *mailbox, const mr_settings
 }
 
 void proxy_extend(mr_consumer *consumer) {
-    usec_t now = clock_now();
     client_lock(consumer->client);
-    if (!consumer->reader && now >= consumer->extend_at && consumer->pending_count <= consumer->held) {
-        consumer->extend_at = now + consumer->lease / 4;
-        for (struct run *r = consumer->runs; r; r = r->next)
-            for (uint32_t i = 0; i < r->count; i++)
-                if (r->messages[i].state == MESSAGE_HANDED && !r->messages[i].freed)
-                    settle_add(&r->messages[i], MR_EXTEND, 0, NULL, NULL, NULL);
-    }
+    leases_extend(consumer, clock_now());
     client_unlock(consumer->client);
 }
