@@ -12,6 +12,7 @@
 #include "admin/lists.h"
 #include "admin/messages.h"
 #include "admin/own_rights.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "client/json/events.h"
 #include "client/json/json.h"
@@ -19,14 +20,8 @@
 #include "model/settings.h"
 #include "supervisor/child.h"
 
-int64_t api_now_ms(void) {
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
-}
-
 bool api_is_current(const struct api *a, int64_t at_ms) {
-    return at_ms > a->changed_ms && api_now_ms() - at_ms <= API_CACHED_MS;
+    return at_ms > a->changed_ms && now_ms() - at_ms <= API_CACHED_MS;
 }
 
 /* ---- paths; each function returns NULL and fills in *error if there is no reply ---- */
@@ -54,7 +49,7 @@ static const mr_stats *stats_of(struct api *a, struct call *c, mr_error *error) 
         if (mr_stats_get(all ? a->client : c->client, NULL, list_budget_ms(), &s->stats, error) != MR_OK)
             return NULL;
         snprintf(s->identity, sizeof s->identity, "%s", identity);
-        s->at_ms = api_now_ms();
+        s->at_ms = now_ms();
     }
     c->since_ms = s->at_ms;
     return s->stats;
@@ -258,7 +253,7 @@ char *api_answer(struct api *a, struct http_request *request, const struct calle
         if (r->terms.work == WORK_LIST)
             list_budget_return();
     }
-    *since_ms = c->since_ms ? c->since_ms : api_now_ms();
+    *since_ms = c->since_ms ? c->since_ms : now_ms();
     *status = error_status(&error);
     if (!json_is_string(json))
         return json ? json_line(json) : error_json(&error);
@@ -274,7 +269,7 @@ int64_t api_drop_snapshots(struct api *a) {
             mr_info_free(s->stats);
             *s = (struct snapshot){0};
         } else {
-            again_ms = api_now_ms() + API_CACHED_MS;
+            again_ms = now_ms() + API_CACHED_MS;
         }
     return again_ms;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * /api/v1/: the cluster as JSON, as `mailroom --json` prints it. docs/monitoring.md lists the routes.
+ * /api/v1/: the cluster as JSON, as `mailroom --json` prints it. README.md lists the routes.
  *
  * If the gateway does not reply, the response is {"error":{...}} with status 503 or 504,
  * never old data.
@@ -70,6 +70,5 @@ char *api_answer(struct api *a, struct http_request *request, const struct calle
 bool api_is_current(const struct api *a, int64_t at_ms);
 /* Returns when to call it again. */
 int64_t api_drop_snapshots(struct api *a);
-int64_t api_now_ms(void);
 
 #endif

@@ -10,6 +10,7 @@
 #include "admin/exchange_metrics.h"
 #include "admin/metrics.h"
 #include "admin/vhost_metrics.h"
+#include "base/now.h"
 #include "client/json/tally.h"
 #include "client/lib/proxy.h"
 
@@ -60,7 +61,7 @@ static void write_metrics(struct collector *c, const mr_stats *stats) {
     pthread_mutex_lock(&c->lock);
     struct text old = c->metrics;
     c->metrics = t;
-    c->metrics_ms = api_now_ms();
+    c->metrics_ms = now_ms();
     pthread_mutex_unlock(&c->lock);
     text_free(&old);
 }
@@ -88,7 +89,7 @@ static void add_visible(const struct text *all, mr_client *reader, struct text *
 
 void collector_metrics(struct collector *c, mr_client *reader, struct text *out) {
     pthread_mutex_lock(&c->lock);
-    if (c->metrics.size && api_now_ms() - c->metrics_ms < API_METRICS_MS)
+    if (c->metrics.size && now_ms() - c->metrics_ms < API_METRICS_MS)
         add_visible(&c->metrics, reader, out);
     pthread_mutex_unlock(&c->lock);
 }
@@ -113,7 +114,7 @@ void collector_run(struct collector *c) {
     if (stats || (code != MR_ESITE && mr_client_wait(c->client, 0, NULL) == MR_OK))
         list_budget_adapt(stats);
     if (stats && stats->complete) {
-        struct tally t = tally_of(stats, before->stats, (double)(api_now_ms() - before->at_ms) / 1000);
+        struct tally t = tally_of(stats, before->stats, (double)(now_ms() - before->at_ms) / 1000);
         for (int i = HISTORY_published_per_s; i < HISTORY_ready && before->stats; i++)
             values[i] = 0;
         values[HISTORY_ready] = 0;
@@ -134,5 +135,5 @@ void collector_run(struct collector *c) {
     }
     history_add(&c->history, time(NULL), values);
     c->collected[1] = *before;
-    c->collected[0] = (struct collected){.stats = stats, .at_ms = api_now_ms()};
+    c->collected[0] = (struct collected){.stats = stats, .at_ms = now_ms()};
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/base64.h"
 #include "base/xalloc.h"
 #include "config/address.h"
 
@@ -23,8 +24,7 @@ char *head_login(struct MHD_Connection *connection, char **password) {
     value += strlen(scheme);
     size_t size = strlen(value);
     char *user = xcalloc(size + 1, 1);
-    bool decoded = sodium_base642bin((uint8_t *)user, size, value, size, " ", &size, NULL,
-                                     sodium_base64_VARIANT_ORIGINAL) == 0;
+    bool decoded = base64_decode(value, size, sodium_base64_VARIANT_ORIGINAL, " ", user, size, &size);
     char *colon = decoded && strlen(user) == size ? strchr(user, ':') : NULL;
     if (!colon) {
         free(user);

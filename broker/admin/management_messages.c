@@ -9,6 +9,7 @@
 #include "admin/properties.h"
 #include "admin/provisioning.h"
 #include "amqp/v091/content.h"
+#include "base/base64.h"
 #include "base/log.h"
 #include "client/json/json.h"
 #include "client/lib/proxy.h"
@@ -69,8 +70,8 @@ static bool read_payload(struct inquiry *q, mr_publication *out) {
     if (input_is(q, "payload_encoding", "base64")) {
         uint8_t *bytes = pool_alloc(&q->pool, size + 1);
         out->payload = bytes;
-        if (sodium_base642bin(bytes, size, text, size, " \t\r\n", &out->payload_size, NULL,
-                              sodium_base64_VARIANT_ORIGINAL) != 0)
+        if (!base64_decode(text, size, sodium_base64_VARIANT_ORIGINAL, " \t\r\n", bytes, size,
+                           &out->payload_size))
             return inquiry_invalid(q, "wrong payload, expected base64");
     } else if (!input_is(q, "payload_encoding", "string")) {
         return inquiry_invalid(q, "wrong payload_encoding, expected string or base64");

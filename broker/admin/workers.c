@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "admin/lane.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 
 struct cached {
@@ -77,7 +78,7 @@ static struct http_answer reply(void *worker, struct http_request *request) {
     caller_review(&caller, request, &answer);
     caller_end(&caller);
     if (http_posted(request))
-        w->api->changed_ms = api_now_ms();
+        w->api->changed_ms = now_ms();
     return answer;
 }
 
@@ -88,16 +89,16 @@ _Static_assert(API_COLLECT_MS_MAX + API_CALL_MS < API_METRICS_MS,
 
 static void *run(void *worker) {
     struct worker *w = worker;
-    for (int64_t next_ms = api_now_ms();;) {
+    for (int64_t next_ms = now_ms();;) {
         int64_t again_ms = api_drop_snapshots(w->api);
         lane_serve(w->lane, again_ms < next_ms ? again_ms : next_ms);
-        if (api_now_ms() < next_ms)
+        if (now_ms() < next_ms)
             continue;
-        int64_t start = api_now_ms();
+        int64_t start = now_ms();
         if (w->api->logins)
             logins_sweep(w->api->logins);
         collector_run(&w->api->collector);
-        int64_t period = (api_now_ms() - start) * 100 / API_COLLECT_PERCENT;
+        int64_t period = (now_ms() - start) * 100 / API_COLLECT_PERCENT;
         period = period < API_COLLECT_MS_MAX ? period : API_COLLECT_MS_MAX;
         next_ms = start + (period > HISTORY_STEP_S * 1000 ? period : HISTORY_STEP_S * 1000);
     }
@@ -107,7 +108,7 @@ static void *run(void *worker) {
 static void *serve(void *worker) {
     struct worker *w = worker;
     for (;;)
-        lane_serve(w->lane, api_now_ms() + API_COLLECT_MS_MAX);
+        lane_serve(w->lane, now_ms() + API_COLLECT_MS_MAX);
     return NULL;
 }
 

@@ -9,6 +9,7 @@
 #include <time.h>
 #include <utlist.h>
 
+#include "base/now.h"
 #include "config/address.h"
 #include "base/log.h"
 #include "model/password.h"
@@ -75,12 +76,6 @@ static const mr_error busy = {
     .code = MR_EBUSY, .advice = MR_RETRYABLE, .text = "too many logins at the same time; try again"};
 static const mr_error crowded = {
     .code = MR_EBUSY, .advice = MR_RETRYABLE, .text = "too many users at the same time"};
-
-static int64_t now_ms(void) {
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
-}
 
 struct logins *logins_new(const struct logins_options *options) {
     struct logins *l = xcalloc(1, sizeof *l);

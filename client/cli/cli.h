@@ -15,6 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/now.h"
 #include "client/cli/names.h"
 #include "client/definitions/guess.h"
 #include "client/definitions/values.h"
@@ -42,6 +43,7 @@ struct cli {
     mr_client *client;
     struct named named[NAMED_MAX];
     size_t named_count;
+    const char *plain_mailbox; /* the last mailbox that was typed by its stored name; NULL: none */
 };
 
 struct command {
@@ -152,7 +154,6 @@ int cli_operation(struct cli *cli, const char *node, uint64_t operation);
 
 /* ---- output (output.c) ---- */
 
-int64_t now_ms(void); /* CLOCK_BOOTTIME */
 /* The time since then, like "25s"; since_us: microseconds since 1970. */
 const char *age_text(int64_t since_us, char out[32]);
 /* Give a synced file its name, so that a power failure cannot undo it. Returns an errno value. */

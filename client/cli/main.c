@@ -195,6 +195,10 @@ static int unknown(struct cli *cli, char **argv) {
         print_group(stderr, group);
         return args_wrong(cli, group, "incomplete command, expected one of the above");
     }
+    if (strcmp(argv[0], "queue") == 0 || strcmp(argv[0], "queues") == 0) {
+        print_group(stderr, "mailbox");
+        return args_wrong(cli, argv[0], "unknown command; a queue is a mailbox here");
+    }
     struct guess g = guess_command(argv);
     if (g.text[0])
         return args_wrong(cli, argv[words], "unknown command, did you mean %s?", g.text);

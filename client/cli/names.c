@@ -6,9 +6,14 @@
 #include "base/check.h"
 #include "client/cli/cli.h"
 
+enum { SUGGEST_MS = 1000 };
+
 int names_take(struct cli *cli, const char *what, unsigned kind, const char **name) {
-    if (declared_is_stored(cli->vhost, *name))
+    if (declared_is_stored(cli->vhost, *name)) {
+        if (kind == NAME_MAILBOX)
+            cli->plain_mailbox = *name;
         return EXIT_DONE;
+    }
     if (!**name || strlen(*name) >= ROUTE_NAME_BYTES)
         return args_wrong(cli, what, "'%.200s' is not a valid name, expected 1 to %d bytes", *name,
                           ROUTE_NAME_BYTES - 1);
@@ -34,6 +39,23 @@ int names_find(struct cli *cli) {
             return cli_failed(cli, error.code, "%s%s", error.text,
                               error.code == MR_ENOTFOUND && !cli->vhost ? " (see --vhost)" : "");
     return EXIT_DONE;
+}
+
+void names_suggest_vhost(const struct cli *cli) {
+    const mr_mailbox_list *list;
+    char vhost[ROUTE_NAME_BYTES] = "";
+    if (!cli->plain_mailbox || !cli->client || mr_mailboxes(cli->client, SUGGEST_MS, &list, NULL) != MR_OK)
+        return;
+    bool exists = false;
+    for (size_t i = 0; i < list->count; i++) {
+        const mr_mailbox_info *m = list->mailboxes[i];
+        exists |= strcmp(m->name, cli->plain_mailbox) == 0;
+        if (!vhost[0] && strcmp(m->settings->declared_name, cli->plain_mailbox) == 0)
+            route_vhost(m->name, vhost);
+    }
+    if (vhost[0] && !exists)
+        print_line(stderr, "The virtual host '%s' has a queue '%s': see --vhost.", vhost, cli->plain_mailbox);
+    mr_info_free(list);
 }
 
 const char *names_typed(const struct cli *cli, const char *stored) {

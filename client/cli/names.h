@@ -29,6 +29,8 @@ enum { NAMED_MAX = 4 }; /* of one command */
 int names_take(struct cli *cli, const char *what, unsigned kind, const char **name);
 /* For cli_client. */
 int names_find(struct cli *cli);
+/* After "not found": names a virtual host that has a queue of the typed name. */
+void names_suggest_vhost(const struct cli *cli);
 /* The declared name behind a result of names_take; NULL: a stored name was typed. */
 const char *names_typed(const struct cli *cli, const char *stored);
 /* The setting declared_name for a mailbox of names_take that is to be created. */

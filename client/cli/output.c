@@ -28,12 +28,6 @@ int rename_durably(const char *temporary, const char *target) {
     return error;
 }
 
-int64_t now_ms(void) {
-    struct timespec t;
-    clock_gettime(CLOCK_BOOTTIME, &t);
-    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
-}
-
 const char *age_text(int64_t since_us, char out[32]) {
     int64_t age = wall_us() - since_us;
     return duration_about(age > 0 ? age : 0, out);
@@ -233,6 +227,8 @@ int cli_fail(const struct cli *cli, const mr_error *error) {
     const char *text = error->text[0] ? error->text : mr_error_text(error->code);
     print_line(stderr, "mailroom%s%s: %s", cli->command ? " " : "", cli->command ? cli->command->name : "",
                text);
+    if (error->code == MR_ENOTFOUND)
+        names_suggest_vhost(cli);
     if (cli->json)
         json_print(json_pack("{s:o}", "error", json_error(error)));
     return exit_code_of(error->code);

@@ -25,8 +25,8 @@ static int run(struct cli *cli, char **argv) {
     if (cli->json)
         json_print(json_pack("{s:s}", "target", target));
     else
-        printf("message %" PRIu64 "/%" PRIu64 " goes to %s; 'mailroom mailbox redrive %s' brings it back\n",
-               partition, offset, target, target);
+        printf("message %" PRIu64 "/%" PRIu64 " goes to %s; 'mailroom mailbox redrive %s%s' brings it back\n",
+               partition, offset, target, target[0] == '-' ? "-- " : "", target);
     return EXIT_DONE;
 }
 

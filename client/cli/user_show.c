@@ -9,6 +9,8 @@
 #include "base/units.h"
 #include "client/cli/user.h"
 
+enum { NAME_COLUMNS = 24 };
+
 static void print_limits(const mr_user_rule *r) {
     char size[32];
     if (r->mailboxes_max)
@@ -59,9 +61,12 @@ static int list(struct cli *cli, char **argv) {
     if (cli->json) {
         code = json_print(json_users(all));
     } else if (all->count) {
-        printf("%-24s %4s  %s\n", "NAME", "KEYS", "RIGHTS");
+        printf("%-*s %4s  %s\n", NAME_COLUMNS, "NAME", "KEYS", "RIGHTS");
         for (size_t i = 0; i < all->count; i++) {
-            printf("%-24s %4zu  ", all->users[i]->name, all->users[i]->keys_count);
+            const char *name = all->users[i]->name;
+            int padding = NAME_COLUMNS - printable_width(name);
+            print_escaped(stdout, name, strlen(name), "");
+            printf("%*s %4zu  ", padding > 0 ? padding : 0, "", all->users[i]->keys_count);
             print_rights(all->users[i]);
         }
     }
@@ -71,7 +76,8 @@ static int list(struct cli *cli, char **argv) {
 
 static void show_text(const mr_user *u) {
     const mr_access *a = mr_user_access(u);
-    printf("%s\n  rights: ", u->name);
+    print_line(stdout, "%s", u->name);
+    printf("  rights: ");
     print_rights(u);
     for (const mr_user_permission *p = a->permissions; p < a->permissions + a->permissions_count; p++)
         print_line(stdout, "  in %s: configure '%s', write '%s', read '%s'", p->vhost, p->configure, p->write,

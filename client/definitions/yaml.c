@@ -8,6 +8,7 @@
 #include <sodium.h>
 #include <yaml.h>
 
+#include "base/base64.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "base/yaml_hint.h"
@@ -82,7 +83,7 @@ static json_t *read_scalar(struct reader *r, bool is_key) {
         return typed ? typed : json_stringn_nocheck(text, size);
     }
     unsigned char *bytes = xmalloc(size + 1);
-    bool valid = sodium_base642bin(bytes, size, text, size, " \r\n", &size, NULL, BASE64) == 0;
+    bool valid = base64_decode(text, size, BASE64, " \r\n", bytes, size, &size);
     json_t *value = valid ? json_stringn_nocheck((char *)bytes, size)
                           : refuse(r, r->event.start_mark.line, "expected base64");
     free(bytes);

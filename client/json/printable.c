@@ -11,17 +11,11 @@
 #include "base/check.h"
 #include "base/utf8.h"
 
-/* C0 and C1, Unicode's line separators, and what reverses the direction of text. */
-static bool is_control(uint32_t code) {
-    return code < 0x20 || (code >= 0x7f && code < 0xa0) || (code >= 0x2028 && code <= 0x202e) ||
-           (code >= 0x2066 && code <= 0x2069);
-}
-
 bool print_escaped(FILE *to, const char *text, size_t size, const char *kept) {
     for (size_t at = 0; at < size && !ferror(to);) {
         uint32_t code;
         size_t count = utf8_decode(text + at, size - at, &code);
-        if (count && (!is_control(code) || (code && strchr(kept, text[at])))) {
+        if (count && (!utf8_is_control(code) || (code && strchr(kept, text[at])))) {
             fwrite(text + at, 1, count, to);
             at += count;
         } else {
@@ -34,7 +28,7 @@ bool print_escaped(FILE *to, const char *text, size_t size, const char *kept) {
 bool print_json_escaped(FILE *to, const char *json) {
     uint32_t code;
     for (size_t size = strlen(json), count; size && (count = utf8_decode(json, size, &code)); size -= count) {
-        if (is_control(code))
+        if (utf8_is_control(code))
             fprintf(to, "\\u%04x", code);
         else
             fwrite(json, 1, count, to);
@@ -60,7 +54,7 @@ static size_t measure(const char *text, int most, int *width) {
     for (*width = 0; at < size;) {
         uint32_t code;
         size_t count = utf8_decode(text + at, size - at, &code), bytes = count ? count : 1;
-        int columns = count && !is_control(code) ? columns_of(code) : (int)(bytes * strlen("\\xNN"));
+        int columns = count && !utf8_is_control(code) ? columns_of(code) : (int)(bytes * strlen("\\xNN"));
         if (columns > most - *width)
             break;
         *width += columns;

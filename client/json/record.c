@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/base64.h"
 #include "base/crc.h"
 #include "base/units.h"
 #include "base/xalloc.h"
@@ -116,8 +117,8 @@ static const char *bytes_of(struct record *r, json_t *value, const char *name, b
     } else if (value && base64) {
         size_t length = json_string_length(value);
         unsigned char *bytes = xmalloc(length + 1);
-        if (sodium_base642bin(bytes, length, json_string_value(value), length, "\r\n", size, NULL,
-                              sodium_base64_VARIANT_ORIGINAL) == 0)
+        if (base64_decode(json_string_value(value), length, sodium_base64_VARIANT_ORIGINAL, "\r\n", bytes,
+                          length, size))
             value = keep(r, (char *)bytes, *size);
         else
             wrong(r, name, "base64");

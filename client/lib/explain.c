@@ -87,6 +87,10 @@ static uint64_t unsettled(const struct sum *s) {
 
 #define fmt(x, ...) info_format((x)->info, __VA_ARGS__)
 
+static const char *mailbox_with(struct explain *x, const char *options) {
+    return info_arguments(x->info, x->mailbox->name, options);
+}
+
 /* The command that raises one of these limits. An update would stay behind a policy's lower value. */
 static const char *raising(struct explain *x, unsigned field) {
     const mr_declared *d = x->mailbox->declared;
@@ -97,7 +101,7 @@ static const char *raising(struct explain *x, unsigned field) {
         return fmt(x, "%s in the %spolicy '%s' ('mailroom policy list')", option,
                    d->policy_fields & field ? "" : "operator ",
                    d->policy_fields & field ? d->policy : d->operator_policy);
-    return fmt(x, "'mailroom mailbox update %s %s'", x->mailbox->name, option);
+    return fmt(x, "'mailroom mailbox update %s'", mailbox_with(x, fmt(x, " %s", option)));
 }
 
 static void append(char text[TEXT_BYTES], const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -202,9 +206,9 @@ static void explain_dying(struct explain *x, const struct sum *s) {
                  "routes to exist and have room";
     else if (strcmp(s->dying_reason, "NOT_FOUND") == 0)
         advice = fmt(x, "Create it with 'mailroom mailbox create %s', or correct the setting --dead-letter",
-                     name_valid(target) ? target : "NAME");
+                     info_arguments(x->info, name_valid(target) ? target : "NAME", ""));
     else
-        advice = fmt(x, "See why it accepts no messages: 'mailroom explain %s'", target);
+        advice = fmt(x, "See why it accepts no messages: 'mailroom explain %s'", info_arguments(x->info, target, ""));
     add_finding(x, "dead-letter",
                 fmt(x, "%s cannot be moved to the dead-letter %s '%s': %s", messages_text(s->dying, "", number),
                     exchange[0] ? "exchange" : "mailbox", target, why),
@@ -356,7 +360,7 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
         advice = fmt(x,
                      "See the crashes with 'mailroom node deaths %s', then restart it with 'mailroom mailbox "
                      "release %s'",
-                     node, name);
+                     info_arguments(x->info, node, ""), info_arguments(x->info, name, ""));
     } else if (state_is(code, STATE_NO_MAJORITY)) {
         list_copies(p, false, lost);
         text = fmt(x, "%s: no majority of the replicas; unreachable: %s", which, lost);
@@ -428,7 +432,7 @@ static void explain_notes(struct explain *x) {
                         wait < 0 ? "%s scheduled; the next has been due for %s"
                                  : "%s scheduled; the next is due in %s",
                         messages_text(scheduled.delayed, "", number), duration_about(llabs(wait), left)),
-                    fmt(x, "See them with 'mailroom mailbox peek %s --scheduled'", x->mailbox->name),
+                    fmt(x, "See them with 'mailroom mailbox peek %s'", mailbox_with(x, " --scheduled")),
                     &scheduled);
     if (learner)
         add_finding(
@@ -481,7 +485,7 @@ static void explain_ignored(struct explain *x, const struct sum *where) {
             add_finding(x, "declare-mismatch",
                         fmt(x, "a client has declared the queue with another value of %s, which had no effect", names[fixed]),
                         fixed ? "That is fixed at creation: correct the client's declaration, or let it use a queue with a new name"
-                              : fmt(x, "Apply the declaration with 'mailroom mailbox update %s%s'", x->mailbox->name, options),
+                              : fmt(x, "Apply the declaration with 'mailroom mailbox update %s'", mailbox_with(x, options)),
                         where);
 }
 

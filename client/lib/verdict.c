@@ -37,11 +37,24 @@ const char *info_format(struct info *info, const char *format, ...) {
     return info_text(info, text);
 }
 
+const char *info_arguments(struct info *info, const char *names, const char *options) {
+    if (names[0] != '-' && !strstr(names, " -"))
+        return info_format(info, "%s%s", names, options);
+    return info_format(info, "%s%s-- %s", options[0] ? options + 1 : "", options[0] ? " " : "", names);
+}
+
 #define line(h, ...) info_format((h)->info, __VA_ARGS__)
 
 static const char *number_of(const struct hearing *h, uint64_t n, const char *verb) {
     char text[40];
     return info_text(h->info, messages_text(n, verb, text));
+}
+
+/* The mailbox and its subscription in an advised command, with these options before and after the latter. */
+static const char *arguments_of(const struct hearing *h, const char *before, const char *after) {
+    const char *name = h->subscription->name;
+    const char *subscription = strcmp(name, "default") == 0 ? "" : line(h, " --subscription %s", name);
+    return info_arguments(h->info, h->mailbox->name, line(h, "%s%s%s", before, subscription, after));
 }
 
 static const char *time_of(const struct hearing *h, int64_t span) {
@@ -115,16 +128,13 @@ static int64_t idle_of(const struct hearing *h) {
 }
 
 static mr_verdict of_dead_letters(const struct hearing *h) {
-    const char *name = h->mailbox->name, *subscription = h->subscription->name;
-    bool usual = strcmp(subscription, "default") == 0;
     uint64_t n = h->subscription->ready;
     mr_verdict v = fine("dead-letters", line(h, "holds %" PRIu64 " dead letter%s", n, n == 1 ? "" : "s"));
     v.level = MR_LEVEL_NOTE;
-    v.advice = line(
-        h,
-        "See why they died with 'mailroom mailbox peek %s%s%s --format json'. When the cause is fixed, send "
-        "them back with 'mailroom mailbox redrive %s'",
-        name, usual ? "" : " --subscription ", usual ? "" : subscription, name);
+    v.advice = line(h,
+                    "See why they died with 'mailroom mailbox peek %s'. When the cause is fixed, send "
+                    "them back with 'mailroom mailbox redrive %s'",
+                    arguments_of(h, "", " --format json"), info_arguments(h->info, h->mailbox->name, ""));
     return v;
 }
 
@@ -144,16 +154,16 @@ static mr_verdict of_paused(const struct hearing *h) {
     const Mr__SubscriptionShow *s = h->subscription;
     const char *summary = line(h, "deliveries are paused; %s", number_of(h, s->ready, " wait"));
     mr_verdict v = s->ready ? stuck("paused", summary, "") : fine("paused", summary);
-    v.advice = line(h, "Resume them with 'mailroom subscription resume %s %s'", h->mailbox->name, s->name);
+    v.advice = line(h, "Resume them with 'mailroom subscription resume %s'",
+                    info_arguments(h->info, line(h, "%s %s", h->mailbox->name, s->name), ""));
     return v;
 }
 
 static mr_verdict of_unattended(const struct hearing *h) {
     const Mr__SubscriptionShow *s = h->subscription;
-    bool usual = strcmp(s->name, "default") == 0;
     return stuck("no-consumer", line(h, "%s, and no consumer is connected", number_of(h, s->ready, " wait")),
-                 line(h, "Start the program that processes them. 'mailroom mailbox peek %s%s%s' shows them",
-                      h->mailbox->name, usual ? "" : " --subscription ", usual ? "" : s->name));
+                 line(h, "Start the program that processes them. 'mailroom mailbox peek %s' shows them",
+                      arguments_of(h, "", "")));
 }
 
 /* Consumers have all that they take. That is normal for a while. */
@@ -178,7 +188,7 @@ static mr_verdict of_held(const struct hearing *h) {
 
 static mr_verdict of_failing(const struct hearing *h) {
     const Mr__SubscriptionShow *s = h->subscription;
-    bool usual = strcmp(s->name, "default") == 0;
+    const char *place = line(h, " --partition %u --offset %" PRIu64, s->failing_partition, s->failing_offset);
     const char *others =
         s->failing > 1 ? line(h, ", and %" PRIu64 " more keep coming back", s->failing - 1) : "";
     return stuck(
@@ -186,11 +196,9 @@ static mr_verdict of_failing(const struct hearing *h) {
         line(h, "message %u/%" PRIu64 " fails again and again: it has come back %u times%s",
              s->failing_partition, s->failing_offset, s->failing_returns, others),
         line(h,
-             "Take it out of the way with 'mailroom mailbox set-aside %s --partition %u --offset %" PRIu64
-             "%s%s'. For the next one, set a delivery limit (--max-deliveries, with --dead-letter) or a "
-             "back-off (--retry-backoff)",
-             h->mailbox->name, s->failing_partition, s->failing_offset, usual ? "" : " --subscription ",
-             usual ? "" : s->name));
+             "Take it out of the way with 'mailroom mailbox set-aside %s'. For the next one, set a delivery "
+             "limit (--max-deliveries, with --dead-letter) or a back-off (--retry-backoff)",
+             arguments_of(h, place, "")));
 }
 
 static mr_verdict of_messages(const struct hearing *h) {
@@ -274,7 +282,8 @@ static mr_verdict without_messages(const struct hearing *h) {
                             0,
                             m->retained ? "the mailbox has no subscription"
                                         : "the mailbox has no subscription: nobody can consume its messages",
-                            line(h, "Create one with 'mailroom subscription create %s NAME'", m->name),
+                            line(h, "Create one with 'mailroom subscription create %s NAME'",
+                                 info_arguments(h->info, m->name, "")),
                             ""};
     return m->scheduled ? fine("scheduled", line(h, "%s scheduled", number_of(h, m->scheduled, "")))
                         : fine("empty", "no messages wait");

@@ -322,7 +322,7 @@ void log_tick(bool all) {
 static size_t character_size(const unsigned char *p) {
     uint32_t code;
     size_t size = utf8_decode(p, UTF8_CHARACTER_BYTES_MAX, &code);
-    return code < 0x20 || (code >= 0x7f && code < 0xa0) ? 0 : size;
+    return utf8_is_control(code) ? 0 : size;
 }
 
 /* Escape everything that could start a new line or control a terminal as \xNN. The result is UTF-8,

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 #include "base/xalloc.h"
 
@@ -49,8 +50,7 @@ static void to_text(const char *prefix, const uint8_t *bytes, char out[LOGIN_TEX
 static bool from_text(const char *prefix, const char *text, uint8_t *out) {
     size_t size;
     return strncmp(text, prefix, PREFIX_BYTES) == 0 &&
-           sodium_base642bin(out, USER_KEY_BYTES, text + PREFIX_BYTES, strlen(text + PREFIX_BYTES), NULL,
-                             &size, NULL, sodium_base64_VARIANT_URLSAFE_NO_PADDING) == 0 &&
+           base64_decode(text + PREFIX_BYTES, strlen(text + PREFIX_BYTES), sodium_base64_VARIANT_URLSAFE_NO_PADDING, NULL, out, USER_KEY_BYTES, &size) &&
            size == USER_KEY_BYTES;
 }
 

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 
 static const struct method {
@@ -20,8 +21,7 @@ enum { METHODS = sizeof methods / sizeof *methods };
 bool password_hash_parse(const char *text, struct password_hash *out) {
     uint8_t all[PASSWORD_HASH_SALT_BYTES + PASSWORD_HASH_BYTES_MAX];
     size_t size;
-    if (sodium_base642bin(all, sizeof all, text, strlen(text), " \r\n", &size, NULL,
-                          sodium_base64_VARIANT_ORIGINAL) != 0)
+    if (!base64_decode(text, strlen(text), sodium_base64_VARIANT_ORIGINAL, " \r\n", all, sizeof all, &size))
         return false;
     for (const struct method *m = methods; m < methods + METHODS; m++)
         if (size == PASSWORD_HASH_SALT_BYTES + m->size) {

@@ -92,6 +92,14 @@ class CommandLine(harness.Case):
         self.assertEqual(self.peek()[-1], 'b\r')
         self.fails(1, 'UTF-16', 'publish Q --lines --strip', input=b'\xff\xfea')
 
+    def test_base64_has_only_its_own_digits(self):
+        self.cluster.cli('mailbox create digits')
+        for text in 'QUJDéé', 'QUJD\0':
+            result = self.cluster.cli('mailbox import digits --edited', input=json.dumps(dict(body_base64=text)),
+                                      check=False)
+            self.assertIn('base64', result.stderr)
+        self.assertEqual(self.cluster.json('mailbox show digits')['partitions'][0]['messages'], 0)
+
     def test_typed_settings(self):
         self.cli('mailbox create Q --max-bytes "1.5 gib" --ack-timeout 1h30m --ttl 500us --overflow Drop_Oldest '
                  '--retain 7d --retain 10MB')

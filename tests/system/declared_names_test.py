@@ -3,6 +3,7 @@
 """Operators see and find queues and exchanges by the names and virtual hosts that clients have declared."""
 
 import json
+import re
 import urllib.parse
 
 import harness
@@ -64,6 +65,30 @@ class Names(harness.Case):
             self.cli('mailbox purge', name)
             self.cli('mailbox delete', name)
         self.assertEqual(self.json('mailbox list')['mailboxes'], [])
+
+    def test_a_missing_mailbox_points_to_its_virtual_host(self):
+        self.declare('elsewhere')
+        for command in 'mailbox show', 'consume', 'explain':
+            self.assertIn(f"virtual host '{self.vhost}'", self.cluster.cli(command, 'elsewhere', check=False).stderr)
+        self.assertNotIn('virtual host', self.cluster.cli('mailbox show nowhere', check=False).stderr)
+        self.assertIn('mailbox list', self.cluster.cli('queue list', check=False).stderr)
+
+    def test_advice_works_for_a_name_like_an_option(self):
+        self.cluster.cli('mailbox create --no-default -- --help')
+        self.cluster.cli('subscription create -- --help -s')
+        self.cluster.cli('publish -- --help body')
+        advice = re.search("'mailroom (.*?)'", self.cluster.cli('explain -- --help', check=False).stdout)[1]
+        self.assertIn('body', self.cluster.cli(advice).stdout)
+        self.assertNotIn('usage', self.cluster.cli(advice).stdout)
+
+    def test_no_name_reverses_the_text_around_it(self):
+        name = 'a\u202eb'
+        users = [dict(name=name, password='a long password', tags=[])]
+        self.cluster.cli('definitions apply -', input=json.dumps(dict(rabbit_version='4.0.0', users=users)))
+        harness.until(lambda: 'a\\xe2\\x80\\xaeb' in self.node.log(), 'the escaped name in the log')
+        for text in self.cluster.cli('user list').stdout, self.cluster.cli('user show', name).stdout, self.node.log():
+            self.assertIn('a\\xe2\\x80\\xaeb', text)
+            self.assertNotIn(name, text)
 
     def test_other_hosts_are_left_alone(self):
         self.open('/').queue_declare('celery@web-1.pidbox')
