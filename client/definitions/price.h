@@ -49,7 +49,7 @@ bool price_has_risen(struct price *p);
 bool price_settings(struct price *p, const char *mailbox, struct mailbox_settings *out, mr_error *error);
 
 bool price_concerns_messages(const struct price *p); /* some go, may go, or go sooner */
-/* A new value; docs/policies.md has the fields. */
+/* A new value; README.md has the fields. */
 json_t *price_json(const struct price *p);
 
 enum { PRICE_TEXT_BYTES = 768 };

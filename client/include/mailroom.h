@@ -201,7 +201,9 @@ enum {
 };
 
 /* A completion callback for what no call reports. detail is never NULL; its text names the
- * node or mailbox, and the cause. Ignore kinds that you do not know. */
+ * node or mailbox, and the cause. Ignore kinds that you do not know.
+ * MR_NOTICE_DISCONNECTED comes once with MR_ECLOSED, and again if a node then refuses the client, for
+ * example with MR_ELOGIN. While 1,024 callbacks are queued, late settlements are only counted. */
 typedef void (*mr_notice)(void *ctx, int kind, const mr_error *detail);
 
 typedef struct mr_client_options {
@@ -225,7 +227,8 @@ typedef struct mr_client_options {
     mr_notice notice; /* may be NULL; never called after mr_client_close */
     void *ctx;        /* for notice */
     /* The content of a credentials file, instead of `credentials`. The library keeps only
-     * the secret, and wipes it when the client is freed. NULL: none. */
+     * the secret, and wipes it when the client is freed. It goes before $MAILROOM_CREDENTIALS.
+     * A new text needs a new client. NULL: none. */
     const char *credentials_text;
     /* Of `servers`, use the nodes of this site, whether it is active or not. Another site is
      * used only if none of them has ever answered. NULL: the active site. */
@@ -303,6 +306,8 @@ MR_API size_t mr_client_message_limit(mr_client *client);
  * waits, and it runs the completion callbacks. Nothing happens between turns, so on
  * the thread that makes them, a call that would wait returns MR_EUSAGE (MR_EBUSY for a
  * full buffer). Other threads may wait, and mr_client_close takes the loop back.
+ * With a timeout of 0, mr_client_wait, mr_consumer_next, mr_settle, the flushes and the
+ * closes work on any thread.
  *
  * Stop watching *fd before mr_client_return_loop or mr_client_close. The four
  * functions must not run at the same time, nor in a callback.
@@ -623,7 +628,24 @@ MR_API int mr_settle_async(mr_message *message, int kind, int64_t delay_ms, mr_s
  *   MR_ECANCELLED  its consumer is closed */
 MR_API int mr_settle(mr_message *message, int kind, int64_t delay_ms, int64_t timeout_ms, mr_error *error);
 
-/* Short for mr_settle_async(message, KIND, delay, NULL, NULL, NULL). */
+/* Settle a message, or extend its lease, and return at once.
+ * - mr_ack: the work is done.
+ * - mr_nack: the attempt has failed. The message is delivered again after delay_ms; with 0, after the
+ *   mailbox's retry back-off, if it has one. After max_deliveries attempts, it becomes a dead letter.
+ * - mr_reject: give up. The message becomes a dead letter; without a dead-letter target, it is dropped.
+ * - mr_extend: the lease ends after lease_ms (0: the mailbox's ack-timeout). Settle the message later.
+ * - mr_release: the message is delivered again, and no attempt is counted.
+ *
+ * Any thread may call them, also in a callback. They do not free the message: call mr_message_free.
+ *
+ * MR_OK does not mean that the cluster has stored the settlement. Acks that follow each other closely are
+ * sent together, up to 5 ms later; if the program dies before that, the messages are delivered again. If the
+ * lease has ended, MR_NOTICE_SETTLE_TOO_LATE reports it. mr_settle and mr_consumer_flush wait for the
+ * cluster.
+ *   MR_ESETTLED    this handle is already settled
+ *   MR_ECANCELLED  its consumer is closed
+ *   MR_EINVALID    the message is NULL, or the time is negative
+ *   MR_EBUSY       mr_extend: too many settlements wait to be sent */
 MR_API int mr_ack(mr_message *message);
 MR_API int mr_nack(mr_message *message, int64_t delay_ms);
 MR_API int mr_reject(mr_message *message);
