@@ -216,7 +216,7 @@ class Installed(harness.Case):
         self.first_program()
 
     def test_the_packages_on_debian_13(self):
-        """tests/cluster/packages tests the service. No systemd runs here, so the user starts the node."""
+        # tests/cluster/packages tests the service. No systemd runs here, so the user starts the node.
         self.log_in(['--sudo', '13'], '*.deb')
         self.addCleanup(harness.run, [IN_DEBIAN, '--sudo', '13',
                                       'sudo apt-get purge -y --autoremove mailroom libmailroom0'], check=False)
