@@ -219,6 +219,15 @@ static enum err check_sizes(struct reader *r) {
 
 static enum err check_ports(struct reader *r) {
     struct err_detail d;
+    const struct config *c = r->out;
+    for (size_t i = 0; i < c->initial_count; i++)
+        if (strcmp(c->initial[i].name, c->node) != 0 &&
+            c->initial[i].address.port == c->advertise_cluster.port &&
+            strcmp(c->initial[i].address.host, c->advertise_cluster.host) == 0)
+            return config_refuse(r, line_at(r, "node", NULL),
+                                 "this is node %.64s, but its cluster address %.80s is that of %.64s in "
+                                 "cluster.initial; check 'advertise' and 'listen'",
+                                 c->node, c->advertise_cluster.text, c->initial[i].name);
     if (config_check_ports(r->out, r->out->shards ? r->out->shards : 1, &d) == ERR_OK)
         return ERR_OK;
     return config_refuse(r, line_at(r, "listen", "cluster"), "%.200s", d.text);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "supervisor/ports.h"
 
+#include <arpa/inet.h>
 #include <dirent.h>
 #include <errno.h>
 #include <netdb.h>
@@ -18,15 +19,29 @@ enum { PORTS_RETRY_MS = 50, TCP_STATE_LISTEN = 10 /* in /proc/net/tcp */ };
 
 /* ---- the process that uses a port ---- */
 
-/* The socket that listens on the port; 0: not found. */
-static unsigned long listening_inode(const char *table, unsigned port) {
-    char line[512];
+/* digits: an address of /proc/net/tcp or tcp6, which has words of 32 bits in this machine's byte order. */
+static bool overlaps(const char *digits, const char *host) {
+    struct in6_addr a = {0};
+    char text[INET6_ADDRSTRLEN] = "";
+    int words =
+        sscanf(digits, "%8x%8x%8x%8x", &a.s6_addr32[0], &a.s6_addr32[1], &a.s6_addr32[2], &a.s6_addr32[3]);
+    if (words == 1 || IN6_IS_ADDR_V4MAPPED(&a))
+        inet_ntop(AF_INET, &a.s6_addr32[words == 1 ? 0 : 3], text, sizeof text);
+    else
+        inet_ntop(AF_INET6, &a, text, sizeof text);
+    return address_hosts_overlap(text, host);
+}
+
+/* The socket that listens on the port, at this address or at all; 0: not found. */
+static unsigned long listening_inode(const char *table, const char *host, unsigned port) {
+    char line[512], digits[33];
     unsigned long found = 0, inode;
     FILE *f = fopen(table, "re");
     while (f && !found && fgets(line, sizeof line, f)) {
         unsigned at, state;
-        if (sscanf(line, " %*d: %*[0-9A-F]:%x %*s %x %*s %*s %*s %*s %*s %lu", &at, &state, &inode) == 3 &&
-            at == port && state == TCP_STATE_LISTEN)
+        if (sscanf(line, " %*d: %32[0-9A-F]:%x %*s %x %*s %*s %*s %*s %*s %lu", digits, &at, &state,
+                   &inode) == 4 &&
+            at == port && state == TCP_STATE_LISTEN && overlaps(digits, host))
             found = inode;
     }
     if (f)
@@ -51,11 +66,11 @@ static bool has_socket(const char *pid, unsigned long inode) {
 }
 
 /* " by NAME (pid N)", or "" if the process is not visible. */
-static void name_port_user(unsigned port, char *out, size_t size) {
-    unsigned long inode = listening_inode("/proc/net/tcp", port);
+static void name_port_user(const char *host, unsigned port, char *out, size_t size) {
+    unsigned long inode = listening_inode("/proc/net/tcp", host, port);
     out[0] = 0;
     if (!inode)
-        inode = listening_inode("/proc/net/tcp6", port);
+        inode = listening_inode("/proc/net/tcp6", host, port);
     DIR *dir = inode ? opendir("/proc") : NULL;
     for (struct dirent *entry; dir && !out[0] && (entry = readdir(dir));) {
         char path[64], name[32] = "";
@@ -105,7 +120,7 @@ static enum err wait_port(const struct config_address *address, unsigned port, c
     if (error == 0)
         return ERR_OK;
     if (error == EADDRINUSE)
-        name_port_user(port, holder, sizeof holder);
+        name_port_user(address->host, port, holder, sizeof holder);
     return err_set(detail, ERR_BUSY, "cannot listen on %.80s port %u (%s): %s%s", address->host, port,
                    setting, error == EADDRINUSE ? "in use" : strerror(error), holder);
 }
@@ -198,7 +213,7 @@ void ports_drop_amqp(struct config *config) {
     const struct config_address *a = &config->listen_amqp;
     if (!config->amqp_optional || !a->text[0] || try_port(a->host, a->port) == 0)
         return;
-    name_port_user(a->port, holder, sizeof holder);
+    name_port_user(a->host, a->port, holder, sizeof holder);
     log_warn("AMQP is off, because port %u is in use%s; 'listen: { amqp: HOST:PORT }' chooses another one",
              a->port, holder);
     config->listen_amqp = (struct config_address){0};

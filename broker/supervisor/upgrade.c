@@ -230,8 +230,9 @@ static enum err open_binary(struct supervisor *s, const char *asked, struct err_
         return err_set(detail, ERR_NOT_FOUND, "%.180s: %s", path, strerror(errno));
     size_t n = strlen(folder);
     if (strncmp(real, folder, n) != 0 || (real[n] != '/' && n > 1))
-        return err_set(detail, ERR_DENIED, "%.100s is not below %.100s, the folder of upgrade_from", real,
-                       folder);
+        return err_set(detail, ERR_DENIED,
+                       "%.80s is not below %.80s, the folder of upgrade_from; change that key, and reload",
+                       real, folder);
     u->binary = open(real, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (u->binary < 0 || fstat(u->binary, &st) != 0)
         return err_set(detail, ERR_IO, "%.180s: %s", real, strerror(errno));

@@ -55,6 +55,21 @@ class Machine(harness.Case):
         with cluster['n1'].pika() as connection:
             self.assertEqual(connection.channel().queue_declare('q').method.queue, 'q')
 
+    def test_a_port_in_use_names_the_process_at_that_address(self):
+        node = self.start(1, start=False)['n1']
+        for host in (f'127.0.0.{i}' for i in range(1, 30)):  # the kernel lists them in a random order
+            with socket.create_server((host, node.client_port)) as server:
+                holder = node.spawn(['sleep', 'infinity'], pass_fds=[server.fileno()])
+            if host == node.address:
+                expected = f'in use by sleep (pid {holder.pid})'
+        self.assertIn(expected, harness.run([harness.MAILROOMD, '--config', node.config_file], check=False).stderr)
+
+    def test_check_notices_the_address_of_another_node(self):
+        text = ('node: b\ndata: d\nadvertise: {cluster: 127.0.0.1:7410}\n'
+                'cluster: {name: c, initial: {a: 127.0.0.1:7410, b: 127.0.0.2:7410}}')
+        result = harness.run([harness.MAILROOMD, '--check-config', '/dev/stdin'], input=text, check=False)
+        self.assertIn('127.0.0.1:7410 is that of a in cluster.initial', result.stderr)
+
     def test_check_names_the_absolute_folder_and_refuses_one_from_before_the_first_release(self):
         node = self.start(1, start=False)['n1']
         check = [harness.MAILROOMD, '--data', 'old', '--check-config', node.config_file]
