@@ -59,8 +59,8 @@ new.close()
 '''
 
 
-def block(mark, containing=''):
-    return next(text for text in re.findall(rf'<!-- {mark} -->\n```\w+\n(.*?)```', README, re.S) if containing in text)
+def block(mark, containing='', page=README):
+    return next(text for text in re.findall(rf'<!-- {mark} -->\n```\w+\n(.*?)```', page, re.S) if containing in text)
 
 
 def one(folder, pattern):
@@ -199,6 +199,26 @@ class Installed(harness.Case):
 
     def test_the_archive_on_debian_13(self):
         self.archive('13')
+
+    def test_the_archive_as_a_service(self):
+        # No systemd runs here, so a function makes the unit's folders and runs its command.
+        steps = block('archive as a service', page=(harness.ROOT / 'docs/operations.md').read_text())
+        self.log_in(['--sudo', '13'], '*-linux-*')
+        self.assertIn('one tea\n', self.type(f'''sudo bash -e <<'END'
+            trap 'kill $!; wait; userdel mailroom; rm -r /opt/mailroom /etc/mailroom /var/lib/mailroom /run/mailroom \\
+                /etc/systemd/system/mailroom.service' EXIT
+            mkdir -p /etc/systemd/system
+            systemctl() {{
+                install -d -o mailroom /var/lib/mailroom /run/mailroom
+                setpriv --reuid mailroom --regid mailroom --clear-groups \\
+                    $(sed -n 's/^ExecStart=//p' /etc/systemd/system/mailroom.service) &
+            }}
+            {steps}
+            mailroom --timeout 60s mailbox create orders
+            mailroom publish orders 'one tea'
+            cp -a /opt/mailroom/current/ /opt/mailroom/next
+            mailroom --timeout 60s node upgrade n1 --binary /opt/mailroom/next/bin/mailroomd
+            mailroom consume orders --count 1\nEND'''))
 
     def first_program(self):
         self.type(f"cat > hello.c <<'END'\n{block('write hello.c')}END")
