@@ -134,7 +134,7 @@ static bool send_one(void *ctx, const struct publish *p) {
     struct shard_link *l = ctx;
     Mr__ShardPublish m = MR__SHARD_PUBLISH__INIT;
     struct body *body = p->body;
-    m.request = p->number;
+    m.request = inflight_request(p);
     m.partition = p->queue->partition;
     m.only_moves = p->only_moves;
     return l->link && frame_send_shard_publish(l->link, &m, &body, 1) == ERR_OK;
@@ -207,7 +207,7 @@ static usec_t busy_patience(uint32_t reason) {
 
 static void handle_refused(struct gateway *g, const Mr__Refused *r) {
     struct publish *p = inflight_find(&g->inflight, r->request);
-    if (!p)
+    if (!p || inflight_outdated(p, r->request))
         return;
     bool long_busy = r->code == ERR_BUSY && inflight_age(p, loop_now(g->loop)) >= busy_patience(r->reason);
     if (long_busy || !inflight_refused(&g->inflight, p, (enum err)r->code, loop_now(g->loop))) {

@@ -86,7 +86,18 @@ struct publish *inflight_first(const struct inflight_publishes *t, uint64_t part
     return q ? q->first : NULL;
 }
 
-struct publish *inflight_find(struct inflight_publishes *t, uint64_t number) {
+enum { NUMBER_BITS = 56 };
+
+uint64_t inflight_request(const struct publish *p) {
+    return p->number | (uint64_t)p->losses << NUMBER_BITS;
+}
+
+bool inflight_outdated(const struct publish *p, uint64_t request) {
+    return request != inflight_request(p);
+}
+
+struct publish *inflight_find(struct inflight_publishes *t, uint64_t request) {
+    uint64_t number = request & ((UINT64_C(1) << NUMBER_BITS) - 1);
     struct publish *p;
     HASH_FIND(hh, t->by_number, &number, sizeof number, p);
     return p;
@@ -193,8 +204,10 @@ void inflight_lost(struct inflight_publishes *t, uint64_t partition) {
     struct publish_queue *q = queue_find(t, partition);
     if (!q || MUTATED(sent_once))
         return;
-    for (struct publish *p = q->first; p; p = p->next)
+    for (struct publish *p = q->first; p; p = p->next) {
+        p->losses += !p->held;
         queue_hold(q, p);
+    }
     q->retry_at = 0;
 }
 

@@ -42,6 +42,7 @@ struct publish {
     struct body *body; /* a reference */
     usec_t deadline;
     usec_t return_after;         /* see inflight_stalled; 0: never */
+    uint8_t losses;              /* how often inflight_lost has given up on its reply; wraps */
     bool held;                   /* to be sent (again) */
     bool was_sent;               /* without a reply, its outcome is unknown */
     bool only_moves;             /* see ForwardPublish */
@@ -90,7 +91,12 @@ struct publish *inflight_add(struct inflight_publishes *t, uint64_t owner, uint6
                              uint64_t partition, struct body *body, usec_t now);
 /* The oldest publish of a partition, or NULL. */
 struct publish *inflight_first(const struct inflight_publishes *t, uint64_t partition);
-struct publish *inflight_find(struct inflight_publishes *t, uint64_t number);
+/* The request number for the leader: the publish's number, and its `losses` in the highest byte. */
+uint64_t inflight_request(const struct publish *p);
+/* By the request number of any attempt. */
+struct publish *inflight_find(struct inflight_publishes *t, uint64_t request);
+/* The reply is to an attempt that was given up. Its refusal proves nothing: a later attempt may be stored. */
+bool inflight_outdated(const struct publish *p, uint64_t request);
 /* Removes a publish that has its receipt. The leader accepts publishes, so the retry delay is reset. */
 void inflight_receipted(struct inflight_publishes *t, struct publish *p);
 /* Removes a publish that was refused or has timed out. */

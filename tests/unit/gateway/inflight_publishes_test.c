@@ -63,6 +63,21 @@ Test(inflight_publishes, each_is_sent_once_and_found_by_its_number) {
     inflight_free(&table);
 }
 
+Test(inflight_publishes, a_late_reply_is_told_from_that_of_the_next_attempt) {
+    struct publish *p = publish(ALICE, 1, P1);
+    uint64_t first = inflight_request(p);
+    cr_assert_str_eq(turn(9), "71/1 ");
+    cr_assert_not(inflight_outdated(p, first));
+    inflight_lost(&table, P1);
+    inflight_leader(&table, P1);
+    cr_assert_str_eq(turn(9), "71/1 ");
+    cr_assert(inflight_outdated(p, first));
+    cr_assert_not(inflight_outdated(p, inflight_request(p)));
+    cr_assert_eq(inflight_find(&table, first), p, "its receipt still counts");
+    cr_assert_eq(inflight_find(&table, inflight_request(p)), p);
+    inflight_free(&table);
+}
+
 Test(inflight_publishes, a_new_leader_gets_all_publishes_in_order) {
     publish(ALICE, 1, P1);
     publish(BOB, 1, P1);
