@@ -180,6 +180,17 @@ static void warn_of_unknown_strategy(const struct declarer *d, const struct queu
                   d->user, r->queue.name);
 }
 
+/* As a queue of its own, STREAM/NAME never gets the messages of a stream that is declared later. */
+static void warn_of_missing_stream(const struct declarer *d, const struct queue_request *r) {
+    struct argument unused;
+    if (strchr(r->queue.name, '/') && r->settings.no_default != MR_STREAM &&
+        arguments_find(r->declaration.arguments, STREAM_OFFSET, &unused))
+        log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, r->queue.mailbox,
+                  "user '%s' declared queue '%s' with " STREAM_OFFSET ", but there is no such stream: "
+                  "delete the queue, and declare the stream first",
+                  d->user, r->queue.name);
+}
+
 bool queue_create(struct declarer *d, struct queue_request *r) {
     mr_settings s = r->settings;
     char *arguments = arguments_json_text(r->declaration.arguments);
@@ -195,18 +206,13 @@ bool queue_create(struct declarer *d, struct queue_request *r) {
     }
     free(arguments);
     r->created = code == MR_OK;
-    if (r->created)
+    if (r->created) {
         warn_of_unknown_strategy(d, r);
+        warn_of_missing_stream(d, r);
+    }
     if (r->created && (r->exclusive || s.auto_delete))
         unbound_queue_created(d->unbound);
     return r->created;
-}
-
-/* As a queue of its own, STREAM/NAME would never get the messages of a stream that is declared later. */
-static bool means_subscription(const struct queue_request *r) {
-    struct argument unused;
-    return strchr(r->queue.name, '/') && r->settings.no_default != MR_STREAM &&
-           arguments_find(r->declaration.arguments, STREAM_OFFSET, &unused);
 }
 
 static bool may_create(struct declarer *d, const struct queue_request *r) {
@@ -216,10 +222,6 @@ static bool may_create(struct declarer *d, const struct queue_request *r) {
                             r->queue.name);
     if (r->server_named && r->settings.no_default == MR_STREAM)
         return declare_fail(d, AMQP_PRECONDITION_FAILED, "a stream needs a name");
-    if (means_subscription(r))
-        return declare_fail(d, AMQP_NOT_FOUND,
-                            "queue '%s' in vhost '%s' has " STREAM_OFFSET ": declare the stream first",
-                            r->queue.name, d->vhost);
     if (!r->settings.dead_letter_exchange[0])
         return true;
     route_exchange_declared(r->settings.dead_letter_exchange, exchange);

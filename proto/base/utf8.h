@@ -30,8 +30,8 @@ static inline size_t utf8_decode(const void *text, size_t size, uint32_t *code) 
     return *code < least[count] || *code > 0x10ffff || surrogate ? 0 : count;
 }
 
-/* What could start a line or act on a terminal: C0 and C1, Unicode's line separators, and what reverses the
- * direction of text. */
+/* Characters that could start a line or act on a terminal: C0 and C1, Unicode's line separators, and those
+ * that reverse the direction of text. */
 static inline bool utf8_is_control(uint32_t code) {
     return code < 0x20 || (code >= 0x7f && code < 0xa0) || (code >= 0x2028 && code <= 0x202e) ||
            (code >= 0x2066 && code <= 0x2069);

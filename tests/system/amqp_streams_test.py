@@ -245,10 +245,10 @@ class Streams(harness.Case):
         with self.assertRaisesRegex(LinkDetached, 'not-found'):
             link.receive()
 
-    def test_a_position_needs_its_stream(self):
-        with self.assertRaisesRegex(ChannelClosedByBroker, '404.*declare the stream first'):
-            self.channel.queue_declare('later/billing', durable=True, arguments={OFFSET: 'first'})
-        self.assertNotIn('later', self.cluster.cli('mailbox list').stdout)
+    def test_a_position_without_its_stream_is_a_queue_with_a_warning(self):
+        self.channel.queue_declare('later/billing', durable=True, arguments={OFFSET: 'first'})
+        self.channel.queue_declare('later/billing', passive=True)
+        harness.until(lambda: 'declare the stream first' in self.cluster.nodes[0].log(), 'the warning')
 
     def test_a_subscription_remembers_its_position(self):
         self.fill(6)

@@ -749,7 +749,7 @@ STORY(standby, a_follower_keeps_the_log_until_the_copy_has_it, open_standby()) {
     cr_assert_eq(replica_base(follower->replica), replica_last_index(follower->replica));
 }
 
-STORY(standby, gets_only_committed_entries, open_standby()) {
+static void expect_only_committed_entries(struct world *w) {
     w->cut[2] = true;
     publish(w, 1, 1);
     run_for(w, 3 * USEC_S);
@@ -759,17 +759,15 @@ STORY(standby, gets_only_committed_entries, open_standby()) {
     cr_assert_eq(stats(w, 3).published, 1);
 }
 
+STORY(standby, gets_only_committed_entries, open_standby()) {
+    expect_only_committed_entries(w);
+}
+
 STORY(standby, gets_only_committed_entries_as_the_learner_of_a_switch, open_standby()) {
     w->record.version++;
     w->record.learners = (struct replica_set){1, {3}};
     send_record(w);
-    w->cut[2] = true;
-    publish(w, 1, 1);
-    run_for(w, 3 * USEC_S);
-    cr_assert_eq(replica_last_index(at(w, 3)->p->replica), replica_commit(at(w, 1)->p->replica));
-    w->cut[2] = false;
-    run_for(w, 3 * USEC_S);
-    cr_assert_eq(stats(w, 3).published, 1);
+    expect_only_committed_entries(w);
 }
 
 static void publish_and_ack(struct world *w, uint64_t sequence) {

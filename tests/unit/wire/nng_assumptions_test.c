@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What proto/wire/nng/ assumes about nng. These checks need a process in which nng has not started yet, so
- * they do without criterion. */
+/* The assumptions of proto/wire/nng/. These checks need a process in which nng has not started yet, so they
+ * do without criterion. */
 #include <arpa/inet.h>
 #include <dirent.h>
 #include <fcntl.h>
