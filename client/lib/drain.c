@@ -10,6 +10,7 @@
 static void drain_begin(mr_client *c) {
     c->stopping = true;
     consumers_leave(c);
+    flushes_check(c, clock_now()); /* a flush of nothing waits for a turn, and there may be no further one */
     client_wake(c, 0);
     pthread_cond_broadcast(&c->changed); /* for publishers that wait for room */
 }

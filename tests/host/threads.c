@@ -20,6 +20,7 @@
 #include "process.h"
 
 enum { CLIENTS = 3, CONSUMERS = 4, MESSAGES = 32, THREADS_MAX = 64, PAYLOAD_BYTES_MAX = 20000 };
+enum { LINES_MAX = 1000 };
 
 /* Users of a handle hold the lock for reading. Whoever opens or closes it holds the lock for writing. */
 struct slot {
@@ -33,6 +34,7 @@ static struct client {
 } clients[CLIENTS];
 
 static _Atomic(mr_message *) messages[MESSAGES]; /* they outlive their consumer and their client */
+static atomic_long awaited_from[LINES_MAX];      /* callbacks, by the line of this file that has asked */
 static atomic_long awaited, calls, stored, delivered;
 static atomic_bool finished;
 static uint64_t seed;
@@ -95,20 +97,30 @@ static void leave(struct slot *s) {
 }
 
 /* The context of a callback. The sanitizers notice if it is used after its last call. */
-static int *ticket(void) {
+static int *ticket(int line) {
+    int *ctx = malloc(sizeof *ctx);
+    *ctx = line;
+    awaited_from[line]++;
     awaited++;
-    return calloc(1, sizeof(int));
+    return ctx;
 }
 
 static void redeem(void *ctx) {
+    awaited_from[*(int *)ctx]--;
     free(ctx);
     REQUIRE(awaited-- > 0, "a callback was called twice");
+}
+
+static void await_callbacks(void) {
+    for (long long until = now_ms() + PATIENCE_MS; awaited; poll(NULL, 0, 2))
+        for (int line = 0; line < LINES_MAX; line++)
+            REQUIRE(!awaited_from[line] || now_ms() < until, "the call in line %d got no callback", line);
 }
 
 /* `call` passes `ctx` with its callback, which is not called if it fails. */
 #define ASYNC(call)                                                                                          \
     do {                                                                                                     \
-        void *ctx = ticket();                                                                                \
+        void *ctx = ticket(__LINE__);                                                                        \
         if ((call) != MR_OK)                                                                                 \
             redeem(ctx);                                                                                     \
     } while (0)
@@ -192,7 +204,7 @@ static void message_take(mr_message *m) {
 }
 
 static void on_message(void *ctx, mr_consumer *consumer, mr_message *m) {
-    REQUIRE(*(int *)ctx == 0, "the worker's context has changed");
+    REQUIRE(awaited_from[*(int *)ctx] > 0, "the worker's context has changed");
     if (below(8) == 0)
         pause_on(-1, (int)below(50));
     if (below(200) == 0)
@@ -312,7 +324,7 @@ static mr_consumer *consumer_open(mr_client *c) {
     if (below(2)) {
         o.consume = on_message;
         o.ended = on_done;
-        o.ctx = ticket();
+        o.ctx = ticket(__LINE__);
     }
     if (mr_consumer_open(c, mailbox(), &o, timeout(), &consumer, NULL) != MR_OK && o.ctx)
         redeem(o.ctx);
@@ -483,10 +495,10 @@ int main(int argc, char **argv) {
         pthread_join(callers[i].thread, NULL);
 
     clients_close();
-    UNTIL(awaited == 0);
+    await_callbacks();
     for (int i = 0; i < MESSAGES; i++)
         message_finish(atomic_exchange(&messages[i], NULL));
-    UNTIL(awaited == 0);
+    await_callbacks();
     UNTIL(threads_now() <= threads);
     UNTIL(descriptors_now() <= descriptors);
     printf("%ld steps, %ld messages stored, %ld delivered\n", (long)calls, (long)stored, (long)delivered);

@@ -53,6 +53,19 @@ GATEWAY_STORY(flush, each_one_has_its_own_messages_and_deadline) {
     FAKE_WAIT(f, last != PENDING);
 }
 
+/* With a borrowed loop, the client's thread mostly makes no turn between the flush and the close. */
+GATEWAY_STORY(flush, a_flush_of_nothing_gets_its_callback_if_the_client_is_closed_at_once) {
+    f->ignore_hello = true;
+    for (int round = 0; round < 6; round++) {
+        atomic_int result = PENDING;
+        mr_client *client = fake_client(f, WAIT);
+        cr_assert(mr_client_borrow_loop(client, &(int){0}, NULL) == MR_OK);
+        cr_assert(mr_client_flush_async(client, WAIT, on_done, &result, NULL) == MR_OK);
+        mr_client_close(client, round % 2 ? WAIT : 0, NULL);
+        FAKE_WAIT(f, result == MR_OK);
+    }
+}
+
 static atomic_int chained;
 
 static void publish_next(void *client, const mr_receipt *receipt, const mr_error *error) {
