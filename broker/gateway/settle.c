@@ -64,7 +64,7 @@ static void reply_settle(struct gateway *g, struct pending_ack *done) {
     if (s) {
         Mr__Settled m = MR__SETTLED__INIT;
         m.request = done->request;
-        m.resent = done->resent;
+        m.resent = (ProtobufCBinaryData){done->resent ? done->count : 0, done->resent};
         m.results = (ProtobufCBinaryData){done->count, done->results};
         s->settle_items -= weight_of(done);
         frame_send_settled(s->link, &m, NULL, 0);

@@ -68,7 +68,7 @@ struct settlement { /* consecutive messages of one run, settled in the same way 
     bool renewal;             /* an extension that the library has made by itself */
     bool stalled;             /* see Settlement */
     bool strict;              /* see proxy_settle */
-    bool overdue;             /* strict, and the lease had ended before the program settled */
+    bool overdue;             /* the lease had ended before the program settled; only with `settled` */
     struct body *annotations; /* if set, count is 1 */
     usec_t sent_at;
     uint32_t round; /* in consumer.backlog */

@@ -160,11 +160,8 @@ int proxy_settle(mr_message *m, int kind, int64_t delay_ms, struct body *annotat
     int code = settle_add(m, kind, delay_ms * USEC_MS, settled, ctx, error);
     if (code == MR_OK)
         k->pending[k->pending_count - 1].annotations = body_keep(annotations);
-    if (code == MR_OK && (kind == MR_ACK || kind == MR_REJECT)) {
-        struct settlement *item = &k->pending[k->pending_count - 1];
-        item->strict = true;
-        item->overdue = m->lease.until <= clock_now();
-    }
+    if (code == MR_OK && (kind == MR_ACK || kind == MR_REJECT))
+        k->pending[k->pending_count - 1].strict = true;
     client_unlock(k->client);
     return code;
 }

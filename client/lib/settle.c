@@ -90,7 +90,8 @@ int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *
     if (last && !settled && settle_merges(last, m, kind, delay)) {
         last->count++;
     } else {
-        settle_push_new(k, (struct settlement){r, m->index, 1, kind, delay, false, settled, ctx});
+        settle_push_new(k, (struct settlement){r, m->index, 1, kind, delay, false, settled, ctx,
+                                               .overdue = settled && m->lease.until <= clock_now()});
         k->unconfirmed++;
     }
     if (settled || kind != MR_ACK)
@@ -263,7 +264,7 @@ static void settle_send(mr_consumer *k, usec_t now) {
         out->delay_us = item->delay;
         out->unseen = item->first >= item->run->end;
         out->stalled = item->stalled;
-        out->strict = item->strict;
+        out->strict = item->strict || (item->resent && (item->kind == MR_ACK || item->kind == MR_REJECT));
         if (item->annotations)
             out->annotations = (ProtobufCBinaryData){item->annotations->size, item->annotations->data};
     }
@@ -417,7 +418,7 @@ static int result_for_program(const struct settlement *item, int result) {
     if (result != MR_SETTLE_ALREADY)
         return result;
     if (item->overdue)
-        return MR_SETTLE_TOO_LATE;
+        return item->strict ? MR_SETTLE_TOO_LATE : result;
     return item->resent ? MR_SETTLE_DONE : result; /* by an earlier attempt of ours */
 }
 
@@ -436,7 +437,7 @@ void on_settled(struct session *s, const Mr__Settled *m) {
     for (size_t i = 0; i < f->count; i++) {
         struct settlement *item = &f->items[i];
         int result = m->results.data[i];
-        item->resent |= m->resent;
+        item->resent |= i < m->resent.len && m->resent.data[i];
         if (result == SETTLE_RESULT_RETRY) {
             item->resent = true;
             k->renewals |= item->renewal;

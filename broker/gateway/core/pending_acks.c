@@ -35,6 +35,19 @@ static void part_add(struct pending_acks *t, struct pending_ack *s, uint32_t ind
     part->items[part->count++] = index;
 }
 
+/* The items of the part may have been applied. The next leader must tell that from another consumer's ack. */
+static void part_repeat(struct ack_part *part) {
+    struct pending_ack *s = part->ack;
+    if (!s->resent)
+        s->resent = xcalloc(s->count, 1);
+    for (size_t i = 0; i < part->count; i++) {
+        struct settlement *item = &s->items[part->items[i]];
+        item->strict |= item->kind == SETTLEMENT_ACK || item->kind == SETTLEMENT_REJECT;
+        s->resent[part->items[i]] = 1;
+    }
+    part->sent = false;
+}
+
 struct pending_ack *pending_acks_begin(struct pending_acks *t, uint64_t owner, uint64_t request,
                                        const struct ack_consumer *consumer, uint64_t mailbox,
                                        const struct settlement *items, size_t count) {
@@ -84,10 +97,10 @@ bool pending_acks_answer(struct pending_acks *t, struct ack_part *part, const ui
         settled(ctx, s, &s->items[index], (enum settlement_result)results[i]);
     }
     part->count = left;
-    s->resent |= left > 0;
-    part->sent = false;
     if (left == 0)
         part_remove(t, part);
+    else
+        part_repeat(part);
     return true;
 }
 
@@ -102,6 +115,7 @@ void pending_acks_remove(struct pending_acks *t, struct pending_ack *s) {
         free(s->items[i].annotations);
     free(s->items);
     free(s->results);
+    free(s->resent);
     free(s);
 }
 
@@ -126,10 +140,8 @@ void pending_acks_lost(struct pending_acks *t, uint64_t mailbox, uint32_t partit
     struct ack_part *part;
     for (s = pending_acks_of(t, mailbox, NULL); s; s = pending_acks_of(t, mailbox, s)) {
         DL_FOREACH(s->parts, part) {
-            if (part->partition != partition)
-                continue;
-            s->resent |= part->sent;
-            part->sent = false;
+            if (part->partition == partition && part->sent)
+                part_repeat(part);
         }
     }
 }

@@ -74,7 +74,7 @@ struct pending_ack {
     size_t count;
     struct settlement *items;
     uint8_t *results;
-    bool resent; /* see Settled */
+    uint8_t *resent;                 /* see Settled; NULL: no item was */
     struct ack_part *parts;          /* without a reply; NULL: done */
     struct pending_ack *next, *prev; /* all requests, in order of arrival */
     struct pending_ack *next_of_mailbox, *prev_of_mailbox;

@@ -269,7 +269,44 @@ STORY(consume, a_repeated_settlement_succeeds_if_the_first_one_was_applied) {
     fake_disconnect(f);
     FAKE_WAIT(f, atomic_load(&answers) == before + 1);
     cr_assert_eq(answer, MR_SETTLE_DONE);
+    cr_assert(!f->settles[0].strict && f->settles[1].strict, "the leader is asked who has acked");
     mr_message_free(m);
+}
+
+STORY(consume, a_repeated_ack_after_the_end_of_its_lease_claims_no_success, f->ack_timeout_us = 200 * USEC_MS) {
+    mr_consumer *k = open_consumer(client, 100);
+    mr_message *m = NULL;
+    for (uint64_t offset = 0; !m && offset < 30; offset++) { /* a lease can end before the program gets it */
+        fake_deliver(f, &(struct fake_delivery){.first_offset = offset, .count = 1});
+        mr_consumer_next(k, 1000, &m, NULL);
+    }
+    while (mr_message_lease_ms(m))
+        poll(NULL, 0, (int)mr_message_lease_ms(m));
+    static uint8_t all[] = {1, 1, 1, 1};
+    SCRIPT(f, f->settle_result = MR_SETTLE_ALREADY, f->resent = (ProtobufCBinaryData){sizeof all, all});
+    cr_assert_eq(mr_settle(m, MR_ACK, 0, 30000, NULL), MR_ESETTLED);
+    mr_message_free(m);
+}
+
+static void note_result(void *ctx, int result, const mr_error *error) {
+    *(atomic_int *)ctx = result;
+}
+
+STORY(consume, only_the_item_that_the_gateway_has_repeated_counts_as_its_own_success) {
+    static uint8_t second[] = {0, 1};
+    atomic_int results[] = {-1, -1};
+    mr_consumer *k = open_consumer(client, 100);
+    fake_deliver(f, &(struct fake_delivery){.first_offset = 7, .count = 2});
+    mr_message *messages[] = {next(k), next(k)};
+    SCRIPT(f, f->settle_result = MR_SETTLE_ALREADY, f->resent = (ProtobufCBinaryData){sizeof second, second});
+    cr_assert_eq(mr_client_borrow_loop(client, &(int){0}, NULL), MR_OK); /* so that both share a frame */
+    for (int i = 0; i < 2; i++) {
+        cr_assert_eq(mr_settle_async(messages[i], MR_ACK, 0, note_result, &results[i], NULL), MR_OK);
+        mr_message_free(messages[i]);
+    }
+    mr_client_return_loop(client);
+    cr_assert_eq(mr_consumer_flush(k, 30000, NULL), MR_OK);
+    cr_assert(results[0] == MR_SETTLE_ALREADY && results[1] == MR_SETTLE_DONE);
 }
 
 static void answer_slowly(void *ctx, int result, const mr_error *error) {

@@ -203,7 +203,7 @@ static void on_settle(void *ctx, struct link *link, const void *header, struct b
         const Mr__Settlement *x = m->items[i];
         cr_assert(f->settles_count < FAKE_SEEN_MAX);
         f->settles[f->settles_count++] = (struct fake_settle){
-            s->number, m->request, m->consumer, (int)x->kind, x->first_offset, x->count, x->delay_us};
+            s->number, m->request, m->consumer, (int)x->kind, x->first_offset, x->count, x->delay_us, x->strict};
     }
     if (f->ignore_settles > 0) {
         f->ignore_settles--;
@@ -215,6 +215,7 @@ static void on_settle(void *ctx, struct link *link, const void *header, struct b
     done.request = m->request;
     done.results.data = results;
     done.results.len = m->n_items;
+    done.resent = f->resent;
     frame_send_settled(link, &done, NULL, 0);
     free(results);
 }

@@ -42,6 +42,7 @@ struct fake_settle {
     uint64_t first_offset;
     uint32_t count;
     int64_t delay_us;
+    bool strict;
 };
 
 struct fake_held {
@@ -70,6 +71,7 @@ struct fake {
     bool full;                       /* the mailbox has no room for a message */
     uint64_t forget;                 /* refuses this many batches as those of an expired producer */
     int settle_result;               /* result of each settlement */
+    ProtobufCBinaryData resent;      /* in Settled */
     int ignore_settles;              /* ignores this many Settle frames */
     int request_code, request_times; /* refuses the next requests */
     bool ignore_requests, ignore_subscribes;

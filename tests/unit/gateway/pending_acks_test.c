@@ -76,7 +76,8 @@ Test(pending_acks, only_items_with_an_unknown_result_are_retried) {
     struct ack_part *left = pending_acks_find(&table, number);
     cr_assert_eq(left->count, 1);
     cr_assert_eq(s->items[left->items[0]].range.first, 11);
-    cr_assert(s->resent);
+    cr_assert_arr_eq(s->resent, ((uint8_t[]){0, 0, 1, 0, 0}), 5);
+    cr_assert(s->items[2].strict);
     pending_acks_free(&table);
 }
 
@@ -87,7 +88,9 @@ Test(pending_acks, items_of_a_lost_leader_are_sent_again) {
     cr_assert_eq(sent_count, 0);
     cr_assert_not(table.all->resent);
     pending_acks_lost(&table, BOX, 2);
-    cr_assert(table.all->resent);
+    cr_assert_arr_eq(table.all->resent, ((uint8_t[]){0, 1, 0, 1, 0}), 5);
+    for (size_t i = 0; i < 5; i++)
+        cr_assert_eq(table.all->items[i].strict, table.all->resent[i], "item %zu", i);
     pending_acks_lost(&table, BOX + 1, 0);
     send_all();
     cr_assert_eq(sent_count, 1);
