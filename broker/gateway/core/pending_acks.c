@@ -16,6 +16,11 @@ static void part_remove(struct pending_acks *t, struct ack_part *part) {
     free(part);
 }
 
+static void part_number(struct pending_acks *t, struct ack_part *part) {
+    part->number = ++t->last_number;
+    HASH_ADD(hh, t->by_number, number, sizeof part->number, part);
+}
+
 /* Adds an item to the part of its partition. */
 static void part_add(struct pending_acks *t, struct pending_ack *s, uint32_t index) {
     uint32_t partition = s->items[index].partition;
@@ -23,10 +28,9 @@ static void part_add(struct pending_acks *t, struct pending_ack *s, uint32_t ind
     DL_SEARCH_SCALAR(s->parts, part, partition, partition); /* most requests have only one */
     if (!part) {
         part = xcalloc(1, sizeof *part);
-        part->number = ++t->last_number;
         part->ack = s;
         part->partition = partition;
-        HASH_ADD(hh, t->by_number, number, sizeof part->number, part);
+        part_number(t, part);
         DL_APPEND(s->parts, part);
     }
     /* the capacity doubles at powers of two, so it need not be stored */
@@ -101,6 +105,10 @@ bool pending_acks_answer(struct pending_acks *t, struct ack_part *part, const ui
         part_remove(t, part);
     else
         part_repeat(part);
+    if (left > 0 && left < count) { /* another leader may still reply to the longer request */
+        HASH_DEL(t->by_number, part);
+        part_number(t, part);
+    }
     return true;
 }
 

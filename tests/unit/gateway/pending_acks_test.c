@@ -72,8 +72,8 @@ Test(pending_acks, only_items_with_an_unknown_result_are_retried) {
     uint64_t number = sent[0];
     send_all();
     cr_assert_eq(sent_count, 1, "the other request is still in flight");
-    cr_assert_eq(sent[0], number);
-    struct ack_part *left = pending_acks_find(&table, number);
+    cr_assert_null(pending_acks_find(&table, number), "a second reply with three results fits nothing");
+    struct ack_part *left = pending_acks_find(&table, sent[0]);
     cr_assert_eq(left->count, 1);
     cr_assert_eq(s->items[left->items[0]].range.first, 11);
     cr_assert_arr_eq(s->resent, ((uint8_t[]){0, 0, 1, 0, 0}), 5);
