@@ -50,7 +50,8 @@ static void to_text(const char *prefix, const uint8_t *bytes, char out[LOGIN_TEX
 static bool from_text(const char *prefix, const char *text, uint8_t *out) {
     size_t size;
     return strncmp(text, prefix, PREFIX_BYTES) == 0 &&
-           base64_decode(text + PREFIX_BYTES, strlen(text + PREFIX_BYTES), sodium_base64_VARIANT_URLSAFE_NO_PADDING, NULL, out, USER_KEY_BYTES, &size) &&
+           base64_decode(text + PREFIX_BYTES, strlen(text + PREFIX_BYTES),
+                         sodium_base64_VARIANT_URLSAFE_NO_PADDING, NULL, out, USER_KEY_BYTES, &size) &&
            size == USER_KEY_BYTES;
 }
 
