@@ -12,9 +12,7 @@ enum { TRIM_RUNS_PER_TURN = 8192, DEAD_END_STEPS_MAX = 16 };
 
 /* This partition's part of a limit of the whole mailbox; 0: no limit. */
 static uint64_t share(const struct dispatcher *d, uint64_t limit) {
-    uint64_t parts = d->ledger->settings.partitions ? d->ledger->settings.partitions : 1;
-    uint64_t part = limit / parts + (d->mailbox->options.partition < limit % parts);
-    return limit && part == 0 ? 1 : part;
+    return limit_share(&d->ledger->settings, d->mailbox->options.partition, limit);
 }
 
 static uint64_t excess(uint64_t used, uint64_t more, uint64_t limit) {

@@ -14,6 +14,7 @@
 
 #include "client/lib/origins.h"
 #include "client/lib/publish.h"
+#include "client/lib/target_room.h"
 
 enum { REDRIVE_STEP = 256, REDRIVE_STEP_BYTES = 8 << 20, PASSED_MAX = 1024, PASSED_BYTES_MAX = 32 << 20 };
 
@@ -26,6 +27,7 @@ struct redrive {
     int64_t timeout_ms;
     struct origin_finder finder;
     char target[NAME_BYTES_MAX + 1]; /* of the last message */
+    struct target_room room;
     struct {
         mr_message *message;
         struct waiter *waiter;
@@ -76,6 +78,23 @@ static void await_receipts(struct redrive *r) {
     r->count = 0;
 }
 
+/* Before it asks the target again, the messages in flight must have arrived there. */
+static int take_room(struct redrive *r, const mr_message *m, const struct outgoing *o) {
+    size_t body_bytes = o->given.payload_size, stored_bytes = BATCH_HEADER_BYTES + outgoing_bytes(o);
+    if (target_room_take(&r->room, body_bytes, stored_bytes))
+        return MR_OK;
+    await_receipts(r);
+    if (r->error.code)
+        return r->error.code;
+    if (target_room_find(r->client, r->target, r->timeout_ms, &r->room, &r->error) == MR_OK &&
+        !target_room_take(&r->room, body_bytes, stored_bytes))
+        error_set(&r->error, MR_EFULL,
+                  "the mailbox is full, and could drop its oldest message; consume some, or raise its limit");
+    if (r->error.code)
+        name_target(r, m);
+    return r->error.code;
+}
+
 static int publish(struct redrive *r, mr_message *m) {
     struct batch_field fields[BATCH_HEADERS_MAX];
     struct outgoing o;
@@ -88,6 +107,8 @@ static int publish(struct redrive *r, mr_message *m) {
         if (fields[i].name_size < strlen(DEAD_PREFIX) ||
             memcmp(fields[i].name, DEAD_PREFIX, strlen(DEAD_PREFIX)) != 0)
             o.headers[o.headers_count++] = fields[i];
+    if (take_room(r, m, &o) != MR_OK)
+        return r->error.code;
     struct waiter *w = waiter_new();
     o.entry.published = publish_waited;
     o.entry.ctx = w;
@@ -154,8 +175,10 @@ static void move(struct redrive *r, mr_message *m) {
         return;
     }
     bool other = strcmp(target, r->target) != 0;
-    if (other)
+    if (other) {
         await_receipts(r);
+        r->room = (struct target_room){.limited = true};
+    }
     name_copy(r->target, target);
     if (!r->error.code && !target[0])
         error_set(&r->error, MR_EINVALID,
@@ -180,6 +203,7 @@ static void move_all(struct redrive *r, uint64_t most) {
         mr_message *m;
         step = least(step, least(total - before, most - r->moved));
         ready = fetch(r, (uint32_t)step);
+        r->room.messages = 0; /* other publishers may have taken the room */
         while (step-- && !r->error.code && mr_consumer_next(r->consumer, 0, &m, NULL) == MR_OK)
             move(r, m);
         await_receipts(r);

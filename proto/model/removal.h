@@ -17,6 +17,13 @@ static inline bool settings_drop_oldest(const struct mailbox_settings *s) {
     return settings_limit_length(s) && s->overflow == OVERFLOW_DROP_OLDEST;
 }
 
+/* One partition's part of a limit of the whole mailbox; 0: no limit. */
+static inline uint64_t limit_share(const struct mailbox_settings *s, uint32_t partition, uint64_t limit) {
+    uint64_t parts = s->partitions ? s->partitions : 1;
+    uint64_t part = limit / parts + (partition < limit % parts);
+    return limit && part == 0 ? 1 : part;
+}
+
 static inline bool dead_letters_wanted(const struct mailbox_settings *s) {
     return s->dead_letter[0] || s->dead_letter_exchange[0];
 }

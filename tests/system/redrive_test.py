@@ -42,6 +42,35 @@ class Redrive(harness.Case):
                                                headers={'Content-Type': 'application/json'})
         return status, json.loads(text)
 
+    def bodies(self, name):
+        return self.cluster.cli('mailbox peek --count 1000', name).stdout.split()
+
+    def test_a_target_that_keeps_nothing_gets_nothing(self):
+        self.die()
+        self.cluster.cli(f'subscription delete {self.work} default')
+        code, result = self.redrive()
+        self.assertEqual((code, result['moved'], self.bodies(self.dead)), (1, 0, ['genuine']))
+        self.assertIn('keeps no message', result['error']['text'])
+        self.cluster.cli(f'mailbox update {self.work} --retain 1h')
+        self.assertEqual(self.redrive(), (0, {'moved': 1}))
+
+    def test_no_message_is_pushed_out_of_a_target(self):
+        limits = ('max-messages: 300', 'max-messages: 20, partitions: 3', 'max-bytes: 2KiB',
+                  'max-messages: 5, limit-ready: true', 'max-bytes: 1KiB, limit-ready: true')
+        for number, limit in enumerate(limits):
+            with self.subTest(limit):
+                target = f'capped{number}'
+                self.cluster.cli('definitions apply -',
+                                 input=f'mailboxes: {{{target}: {{overflow: drop-oldest, {limit}}}}}')
+                self.cluster.cli(f'publish {target} live')
+                self.cluster.cli('mailbox purge', self.dead)
+                self.cluster.cli(f'publish {self.dead} dead --count 400')
+                code, result = self.redrive(f'--to {target}')
+                self.assertCountEqual(self.bodies(target) + self.bodies(self.dead), ['live'] + 400 * ['dead'])
+                self.assertEqual((code, result['error']['code']), (1, 'FULL'))
+                self.assertGreater(result['moved'], 0)
+        self.assertEqual(len(self.bodies('capped0')), 300)
+
     def test_forged_ones_stay_and_block_no_other(self):
         self.cluster.cli(f'publish {self.dead} planted --count 600 {FORGED}')
         self.die(FORGED)

@@ -158,8 +158,7 @@ void room_settle(struct room *r, bool taken) {
 /* ---- limits ---- */
 
 static uint64_t beyond_share(const struct tally *t, uint32_t partition, uint64_t used, uint64_t limit) {
-    uint64_t share = limit / t->settings.partitions + (partition < limit % t->settings.partitions);
-    share += !share;
+    uint64_t share = limit_share(&t->settings, partition, limit);
     return limit && used > share ? used - share : 0;
 }
 

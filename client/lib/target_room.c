@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/lib/target_room.h"
+
+#include <poll.h>
+
+#include "base/states.h"
+#include "client/lib/client.h"
+#include "client/lib/settings_public.h"
+#include "model/removal.h"
+
+enum { LEADER_PAUSE_MS = 20 };
+
+static uint64_t counted_messages(const struct mailbox_settings *s, const mr_partition_info *p) {
+    uint64_t most_ready = 0;
+    for (size_t i = 0; i < p->subscriptions_count; i++)
+        if (p->subscriptions[i]->ready > most_ready)
+            most_ready = p->subscriptions[i]->ready;
+    return s->limit_ready ? most_ready : p->messages + p->scheduled;
+}
+
+static void lower(uint64_t *room, uint64_t limit, uint64_t used) {
+    uint64_t left = limit > used ? limit - used : 0;
+    if (limit && left < *room)
+        *room = left;
+}
+
+/* MR_EUNAVAILABLE: a leader that must count has not answered. */
+static int measure(const mr_mailbox_info *m, struct target_room *room) {
+    struct mailbox_settings s;
+    size_t answers = 0, subscriptions = 0;
+    settings_from_public(m->settings, &s, NULL);
+    bool holds_some = s.max_messages || s.max_bytes;
+    *room = (struct target_room){settings_drop_oldest(&s), s.limit_ready, holds_some ? UINT64_MAX : 0,
+                                 UINT64_MAX};
+    for (size_t i = 0; i < m->partitions_count; i++) {
+        const mr_partition_info *p = m->partitions[i];
+        answers += !p->no_reply && state_is(p->state, STATE_OK);
+        subscriptions += p->subscriptions_count;
+        lower(&room->messages, limit_share(&s, p->partition, s.max_messages), counted_messages(&s, p));
+        lower(&room->bytes, limit_share(&s, p->partition, s.max_bytes), p->bytes);
+    }
+    if (!answers || (room->limited && answers < m->partitions_count))
+        return MR_EUNAVAILABLE;
+    return subscriptions || settings_retain(&s) ? MR_OK : MR_EUNSAFE;
+}
+
+int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, struct target_room *room,
+                     mr_error *error) {
+    NO_CANCEL;
+    usec_t deadline = 0;
+    deadline_of(c, timeout_ms, &deadline, NULL);
+    for (;; poll(NULL, 0, LEADER_PAUSE_MS)) {
+        const mr_mailbox_info *m;
+        mr_error why;
+        *room = (struct target_room){0};
+        int code = mr_mailbox_show(c, mailbox, timeout_ms, &m, &why);
+        if (code != MR_OK)
+            return code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK
+                                                              : error_set(error, code, "%s", why.text);
+        code = measure(m, room);
+        mr_info_free(m);
+        if (code == MR_OK)
+            return MR_OK;
+        if (code == MR_EUNSAFE)
+            return error_set(error, code, "it has no subscription and no retention, so it keeps no message");
+        if (clock_now() >= deadline)
+            return error_set(error, MR_ETIMEOUT, "timed out: a partition has no leader");
+    }
+}
+
+bool target_room_take(struct target_room *room, size_t body_bytes, size_t stored_bytes) {
+    size_t bytes = room->counts_bodies ? body_bytes : stored_bytes;
+    if (!room->limited)
+        return true;
+    if (!room->messages || room->bytes < bytes)
+        return false;
+    room->messages--;
+    room->bytes -= bytes;
+    return true;
+}

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Some mailboxes confirm a message and lose it, or another one in its place: those that drop their oldest,
+ * and those that nobody subscribes to. A redrive asks here how much its target takes without a loss. */
+#ifndef MAILROOM_LIB_TARGET_ROOM_H
+#define MAILROOM_LIB_TARGET_ROOM_H
+
+#include <stdbool.h>
+
+#include "client/include/mailroom.h"
+
+struct target_room {
+    bool limited;             /* false: the mailbox keeps all that it confirms */
+    bool counts_bodies;       /* the limit leaves out keys and headers */
+    uint64_t messages, bytes; /* at least so many fit into each partition */
+};
+
+/* MR_EUNSAFE: the mailbox keeps no message. A mailbox that is missing or hidden counts as not limited,
+ * because a publish names that cause. */
+int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, struct target_room *room,
+                     mr_error *error);
+/* Takes the room for one message. False: there is not enough. */
+bool target_room_take(struct target_room *room, size_t body_bytes, size_t stored_bytes);
+
+#endif
