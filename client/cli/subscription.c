@@ -26,15 +26,41 @@ static int create(struct cli *cli, char **argv) {
     return cli_done(cli, "created", p.items[1]);
 }
 
+/* before: the mailbox with the subscription. */
+static void report_deletion(const struct cli *cli, const mr_mailbox_info *before, const char *name) {
+    uint64_t unsettled = 0;
+    bool was_last = false;
+    for (size_t i = 0; i < before->partitions_count; i++) {
+        const mr_partition_info *p = before->partitions[i];
+        was_last |= p->subscriptions_count == 1;
+        for (size_t k = 0; k < p->subscriptions_count; k++) {
+            const mr_subscription_state *s = p->subscriptions[k];
+            if (strcmp(s->name, name) == 0)
+                unsettled += s->ready + s->leased + s->delayed + s->dying;
+        }
+    }
+    if (unsettled)
+        cli_warn(cli, "this removes %" PRIu64 " unsettled message%s of the subscription", unsettled,
+                 unsettled == 1 ? "" : "s");
+    const mr_settings *s = before->settings;
+    if (was_last && !s->retain_ms && !s->retain_bytes && s->no_default != MR_STREAM)
+        cli_warn(cli, "mailbox '%s' now has no subscription and no --retain, so it keeps no message", before->name);
+}
+
 static int delete (struct cli *cli, char **argv) {
     struct positionals p;
     int code = cli_begin(cli, NULL, argv, &p, "MAILBOX NAME");
     if (code != EXIT_DONE)
         return code;
     mr_error error;
-    if (mr_subscription_delete(cli->client, p.items[0], p.items[1], MR_TIMEOUT_DEFAULT, &error) != MR_OK)
+    const mr_mailbox_info *before = NULL;
+    if (mr_mailbox_show(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &before, &error) == MR_ETIMEOUT)
         return cli_fail(cli, &error);
-    return cli_done(cli, "deleted", p.items[1]);
+    code = mr_subscription_delete(cli->client, p.items[0], p.items[1], MR_TIMEOUT_DEFAULT, &error);
+    if (code == MR_OK && before)
+        report_deletion(cli, before, p.items[1]);
+    mr_info_free(before);
+    return code == MR_OK ? cli_done(cli, "deleted", p.items[1]) : cli_fail(cli, &error);
 }
 
 static int pause_or_resume(struct cli *cli, char **argv) {
@@ -89,8 +115,11 @@ const struct command command_subscription_create = {
     create};
 const struct command command_subscription_list = {"subscription list", "MAILBOX",
                                                   "list the subscriptions of a mailbox\n", list};
-const struct command command_subscription_delete = {"subscription delete", "MAILBOX NAME",
-                                                    "delete a subscription\n", delete};
+const struct command command_subscription_delete = {
+    "subscription delete", "MAILBOX NAME",
+    "delete a subscription and its unsettled messages\n"
+    "Other subscriptions keep theirs. A mailbox without subscriptions keeps only what it retains.\n",
+    delete};
 const struct command command_subscription_pause = {
     "subscription pause", "MAILBOX NAME",
     "stop the deliveries of a subscription\n"

@@ -272,6 +272,10 @@ static void subscriptions_apply(struct apply *a, const char *mailbox, json_t *al
     json_t *one;
     if (json_object_size(all) && existing_mailbox(a, mailbox))
         mr_subscriptions(a->client, mailbox, MR_TIMEOUT_DEFAULT, &list, &a->error);
+    if (a->error.code == MR_ENOTFOUND && a->options->restoring) { /* it has just expired, or was deleted */
+        a->error.code = MR_OK;
+        return;
+    }
     size_t count = list ? list->count : gets_default;
     json_object_foreach(all, name, one) {
         const mr_subscription_info *has =
@@ -329,6 +333,18 @@ static unsigned chosen_read(json_t *mailbox, const struct mailbox_settings *own)
     return settings_chosen_defaults(&d);
 }
 
+/* A backup implies the subscription "default". If that was deleted since, restored messages would vanish. */
+static json_t *subscriptions_read(struct apply *a, json_t *mailbox) {
+    struct document *d = a->document;
+    json_t *named = document_named(d, mailbox, "subscriptions");
+    if (!a->options->restoring || document_flag(d, mailbox, "no-default", false) ||
+        document_flag(d, mailbox, "stream", false))
+        return named;
+    json_t *all = document_keep(d, json_pack("{s:{}}", "default"), 0);
+    json_object_update(all, named);
+    return all;
+}
+
 /* Returns the number of new partitions. */
 static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
     const mr_declared *existing = existing_mailbox(a, name);
@@ -369,9 +385,9 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
             mr_mailbox_update(a->client, name, chosen, &settings, MR_TIMEOUT_DEFAULT, &a->error);
         apply_note(a, "create", "%s", "");
     }
-    if (!a->error.code)
-        subscriptions_apply(a, name, document_named(a->document, mailbox, "subscriptions"),
-                            !existing && !wanted.no_default);
+    bool is_left_out = a->options->restoring && json_object_get(a->options->restoring->conflicts, name);
+    if (!a->error.code && !is_left_out)
+        subscriptions_apply(a, name, subscriptions_read(a, mailbox), !existing && !wanted.no_default);
     return existing ? 0 : wanted.partitions;
 }
 

@@ -45,6 +45,15 @@ class OneNode(harness.Case):
         self.restore('--accept-loss')
         harness.until(lambda: waiting(self.cluster, 'q') == live[3:])
 
+    def test_a_deleted_default_subscription_comes_back_with_its_messages(self):
+        self.define('{q: , bare: {no-default: true}}')
+        saved = publish(self.cluster, 'q', 3)
+        self.back_up_and_delete()
+        self.assertRegex(self.cluster.cli('subscription delete q default').stderr,
+                         '(?s)3 unsettled messages.*keeps no message')
+        self.assertEqual(self.restore('--mailbox q --mailbox bare')['changes'], 1)
+        self.assertEqual(waiting(self.cluster, 'q'), saved)
+
     def test_live_messages_keep_their_room(self):
         for limit in 'max-messages: 8', 'max-bytes: 24B':
             queue = f'q: {{limit-ready: true, overflow: drop-oldest, {limit}}}'
@@ -302,6 +311,19 @@ class Recovered(harness.Case):
         self.assertTrue(0 < lost < 60)
         self.assertEqual([cluster.json('restore saved')['restored'] for _ in range(2)], [lost, 0])
         self.assertCountEqual(waiting(cluster, 'spread'), map(str, range(60)))
+
+
+class Permissions(harness.Case):
+    def test_a_restored_host_names_the_users_that_it_had(self):
+        cluster = self.start(1, tls=True)
+        for name, host in ('app', 'shop'), ('other', 'bank'):
+            cluster.user(name, '--observe')
+            cluster.cli(f'user permit {name} .* .* .* --vhost {host}')
+        cluster.cli('--vhost shop mailbox create orders')
+        self.assertIn('all virtual hosts', cluster.cli('--vhost shop backup saved').stderr)
+        cluster.cli('vhost delete shop')
+        self.assertEqual(re.findall(r'permissions of user (\w+)', cluster.cli('--vhost shop restore saved').stderr),
+                         ['app'])
 
 
 if __name__ == '__main__':

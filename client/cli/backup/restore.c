@@ -117,10 +117,12 @@ static void narrow(struct restore *r, struct document *d, json_t *only, json_t *
         find_chosen(r, d);
     if (!r->round)
         leave_out_taken(r, d);
-    if (json_object_size(only))
+    if (json_object_size(only)) {
         scope_keep_mailboxes(d, only);
-    else if (r->cli->vhost)
+    } else if (r->cli->vhost) {
+        scope_name_permissions(r->cli, d);
         scope_keep_host(d, r->cli->vhost);
+    }
     if (!cli_credentials(r->cli) && json_object_size(json_object_get(d->root, "users"))) {
         cli_warn(r->cli, "users are left out, because the cluster has no logins");
         json_object_del(d->root, "users");

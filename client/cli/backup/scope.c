@@ -93,7 +93,21 @@ void scope_keep_host(struct document *d, const char *vhost) {
     d->root = document_keep(d, root, 0);
 }
 
-/* ---- policies that stay behind ---- */
+/* ---- permissions and policies that stay behind ---- */
+
+void scope_name_permissions(const struct cli *cli, struct document *d) {
+    const char *name;
+    json_t *user, *permission;
+    size_t i;
+    json_object_foreach(json_object_get(d->root, "users"), name, user) {
+        json_array_foreach(json_object_get(user, "permissions"), i, permission) {
+            if (strcmp(document_text(d, permission, "vhost", "/"), cli->vhost) == 0)
+                cli_warn(cli,
+                         "--vhost does not restore the permissions of user %s; see 'mailroom user permit'",
+                         name);
+        }
+    }
+}
 
 static bool is_listed(const mr_full_policy_list *list, const char *vhost, const char *name) {
     for (size_t i = 0; i < list->count; i++)

@@ -30,4 +30,7 @@ struct host_fit {
 
 void scope_fit_hosts(mr_client *client, struct document *d, const struct host_fit *fit, mr_error *error);
 
+/* Warns of the users that had permissions in the host of --vhost. Call it before scope_keep_host. */
+void scope_name_permissions(const struct cli *cli, struct document *d);
+
 #endif
