@@ -26,7 +26,7 @@
 #include "base/xalloc.h"
 #include "client/cli/input.h"
 
-enum { SHELL_CANNOT_EXECUTE = 126, SHELL_NOT_FOUND = 127, VARIABLES = 6 };
+enum { SHELL_SYNTAX = 2, SHELL_CANNOT_EXECUTE = 126, SHELL_NOT_FOUND = 127, VARIABLES = 6 };
 
 static const char *const variables[VARIABLES] = {"MAILROOM_MAILBOX",     "MAILROOM_KEY",
                                                  "MAILROOM_ID",          "MAILROOM_ATTEMPT",
@@ -113,10 +113,23 @@ static int start_command(struct run *r, int *output) {
     return error;
 }
 
-static void await_command(struct run *r) {
+static int status_of(pid_t pid) {
     int status = 0;
-    while (waitpid(r->pid, &status, 0) < 0 && errno == EINTR) {
+    while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
     }
+    return status;
+}
+
+/* Programs use the shell's exit code for a syntax error too, so ask a shell that only parses. */
+static bool has_wrong_syntax(const char *command) {
+    pid_t pid;
+    char *argv[] = {"sh", "-n", "-c", (char *)command, NULL};
+    return posix_spawn(&pid, "/bin/sh", NULL, NULL, argv, environ) == 0 &&
+           WEXITSTATUS(status_of(pid)) == SHELL_SYNTAX;
+}
+
+static void await_command(struct run *r) {
+    int status = status_of(r->pid);
     r->pid = 0;
     int code = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
     r->settlement = code == 0 ? MR_ACK : code == EX_DATAERR ? MR_REJECT : MR_NACK;
@@ -124,6 +137,10 @@ static void await_command(struct run *r) {
         r->settlement = MR_RELEASE;
     snprintf(r->why, sizeof r->why, code < 0 ? "signal %d" : "exit code %d",
              code < 0 ? WTERMSIG(status) : code);
+    if (code == SHELL_SYNTAX && has_wrong_syntax(r->exec->command)) {
+        r->settlement = MR_RELEASE;
+        snprintf(r->why, sizeof r->why, "syntax error");
+    }
 }
 
 static void send_reply(struct run *r, const struct input *output) {

@@ -23,6 +23,15 @@ static int settings_parse(struct cli *cli, char **argv, struct settings_args *s,
     return code;
 }
 
+static void warn_of_missing_target(const struct cli *cli, const mr_settings *s) {
+    const mr_resolved *target;
+    if (!s->dead_letter[0] || mr_mailbox_resolve(cli->client, s->dead_letter, MR_TIMEOUT_DEFAULT, &target, NULL))
+        return;
+    if (!target->settings)
+        cli_warn(cli, "the dead-letter mailbox '%s' does not exist; dead letters wait for it", s->dead_letter);
+    mr_info_free(target);
+}
+
 static int create(struct cli *cli, char **argv) {
     struct settings_args s;
     struct positionals p;
@@ -40,6 +49,7 @@ static int create(struct cli *cli, char **argv) {
         cli_warn(cli, "--dead-letter-on has no effect without --dead-letter or --dead-letter-exchange");
     if (s.settings.dead_letter_key[0] && !s.settings.dead_letter_exchange[0])
         cli_warn(cli, "--dead-letter-key has no effect without --dead-letter-exchange");
+    warn_of_missing_target(cli, &s.settings);
     return cli_done(cli, "created", p.items[0]);
 }
 
@@ -88,6 +98,7 @@ static int update(struct cli *cli, char **argv) {
                           &operation, &error) != MR_OK)
         return cli_fail(cli, &error);
     warn_of_policies(cli, p.items[0], &s);
+    warn_of_missing_target(cli, &s.settings);
     return operation ? cli_operation(cli, NULL, operation) : cli_done(cli, "updated", p.items[0]);
 }
 

@@ -100,6 +100,20 @@ class CommandLine(harness.Case):
             self.assertIn('base64', result.stderr)
         self.assertEqual(self.cluster.json('mailbox show digits')['partitions'][0]['messages'], 0)
 
+    def test_a_syntax_error_uses_up_no_attempt(self):
+        self.cluster.cli('mailbox create typo --max-deliveries 1')
+        self.cluster.cli('publish typo first second')
+        result = self.cluster.cli('consume typo --count 2 --exec', 'echo "oops', check=False)
+        self.assertEqual(self.cluster.cli('mailbox peek typo').stdout.split(), ['first', 'second'])
+        self.assertEqual(result.returncode, 1)
+        self.assertIn('attempt 1: failed: exit code 2',
+                      self.cluster.cli('consume typo --count 1 --exec "exit 2"').stderr)
+
+    def test_a_missing_dead_letter_mailbox_is_named(self):
+        self.assertIn("'nowhere' does not exist", self.cluster.cli('mailbox create one --dead-letter nowhere').stderr)
+        self.assertEqual(self.cluster.cli('mailbox create two --dead-letter one').stderr, '')
+        self.assertIn("'on' does not exist", self.cluster.cli('mailbox update two --dead-letter on').stderr)
+
     def test_typed_settings(self):
         self.cli('mailbox create Q --max-bytes "1.5 gib" --ack-timeout 1h30m --ttl 500us --overflow Drop_Oldest '
                  '--retain 7d --retain 10MB')
