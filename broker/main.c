@@ -214,6 +214,8 @@ static int order_node(const char *file, unsigned kind, unsigned flags) {
     enum err e = local_order(&c, kind, flags, stdout, &d);
     if (e)
         fprintf(stderr, "mailroomd: %s\n", d.text);
+    if (e == ERR_NOT_FOUND && !file)
+        fputs("mailroomd: name the node's configuration, as in --config /etc/mailroom/mailroom.yaml\n", stderr);
     config_free(&c);
     free(text);
     return e == ERR_NOT_FOUND ? EXIT_NO_NODE : e ? EXIT_REFUSED : EXIT_DONE;

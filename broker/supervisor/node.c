@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/level.h"
+#include "base/log.h"
 #include "config/machine.h"
 #include "supervisor/child.h"
 #include "supervisor/trial_file.h"
@@ -26,7 +27,9 @@ enum {
     NODE_LOCK_ENDING_MS = 500 /* the owner may be ending */
 };
 
-#define FAILED(detail, what, path) err_set((detail), ERR_IO, "%s %.150s: %s", (what), (path), strerror(errno))
+#define FAILED(detail, what, path)                                                                           \
+    err_set((detail), ERR_IO, "%s %.150s: %s%s", (what), (path), strerror(errno),                            \
+            errno == EROFS && getenv("INVOCATION_ID") ? "; see the unit's ReadWritePaths" : "")
 
 static enum err check_folder(const char *path, struct err_detail *detail) {
     struct stat st;
@@ -187,6 +190,46 @@ static enum err check_owner_file(const struct config *config, struct err_detail 
                    config->cluster);
 }
 
+/* ---- the account ---- */
+
+/* A start as root leaves segments that the node's account cannot open. Restarts would not help. */
+static enum err check_segments(const char *data, const char *journal, struct err_detail *detail) {
+    char path[CONFIG_PATH_BYTES_MAX + 32];
+    snprintf(path, sizeof path, "%s/%s", data, journal);
+    DIR *dir = opendir(path);
+    bool denied = !dir && errno == EACCES;
+    for (struct dirent *entry; dir && !denied && (entry = readdir(dir));) {
+        const char *dot = strrchr(entry->d_name, '.');
+        denied = dot && strcmp(dot, ".seg") == 0 && faccessat(dirfd(dir), entry->d_name, R_OK, AT_EACCESS) != 0 &&
+                 errno == EACCES;
+    }
+    if (dir)
+        closedir(dir);
+    if (!denied)
+        return ERR_OK;
+    return err_set(detail, ERR_INVALID,
+                   "%.120s has files that this user cannot read, as after a start as root: run 'chown -R %u' on the "
+                   "data folder",
+                   path, geteuid());
+}
+
+static enum err check_journals(const struct config *config, struct err_detail *detail) {
+    enum err e = check_segments(config->data, "controller", detail);
+    for (unsigned i = 0; !e && i < config->shards; i++) {
+        char name[24];
+        snprintf(name, sizeof name, "shard-%u", i);
+        e = check_segments(config->data, name, detail);
+    }
+    return e;
+}
+
+static void warn_of_root(const char *data) {
+    struct stat st;
+    if (geteuid() == 0 && stat(data, &st) == 0 && st.st_uid != 0)
+        log_warn("this node runs as root in the folder of user %u: run 'chown -R %u' on %s before that user starts it",
+                 st.st_uid, st.st_uid, data);
+}
+
 /* ---- the release level ---- */
 
 /* *level: 0 without the file. */
@@ -277,6 +320,8 @@ enum err node_check(struct config *config, struct err_detail *detail) {
         e = node_check_level(config, detail);
     if (!e)
         e = choose_shards(config, &fresh, detail);
+    if (!e)
+        e = check_journals(config, detail);
     if (!e && !fresh && !has_file(config, "owner") && !has_file(config, "level"))
         e = err_set(
             detail, ERR_INVALID,
@@ -300,6 +345,8 @@ enum err node_open(struct config *config, int *lock, struct err_detail *detail) 
         return e;
     bool fresh;
     e = choose_shards(config, &fresh, detail);
+    if (!e)
+        e = check_journals(config, detail);
     if (!e && fresh) { /* write the files that identify the data folder */
         char shards[16], owner[2 * CONFIG_NAME_BYTES_MAX + 32];
         snprintf(owner, sizeof owner, "node %s of cluster %s\n", config->node, config->cluster);
@@ -313,6 +360,7 @@ enum err node_open(struct config *config, int *lock, struct err_detail *detail) 
         *lock = -1;
         return e;
     }
+    warn_of_root(config->data);
     sweep_sockets(config->run);
     return ERR_OK;
 }

@@ -216,6 +216,7 @@ class Installed(harness.Case):
             {steps}
             mailroom --timeout 60s mailbox create orders
             mailroom publish orders 'one tea'
+            $(sed -n 's/^ExecReload=//p' /etc/systemd/system/mailroom.service) | grep reload
             cp -a /opt/mailroom/current/ /opt/mailroom/next
             mailroom --timeout 60s node upgrade n1 --binary /opt/mailroom/next/bin/mailroomd
             mailroom consume orders --count 1\nEND'''))
