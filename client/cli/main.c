@@ -101,7 +101,8 @@ static void print_help(FILE *to) {
         print_summary(to, commands[i]);
     fprintf(to,
             "\n'mailroom COMMAND --help' explains a command.\n\n"
-            "  --server       any nodes of the cluster; default: $MAILROOM_SERVER, else 127.0.0.1:7400\n"
+            "  --server       any nodes of the cluster; default: $MAILROOM_SERVER, else those in the\n"
+            "                 credentials file, else 127.0.0.1:7400\n"
             "  --credentials  file for a cluster with TLS; default: $MAILROOM_CREDENTIALS\n"
             "  --json         print JSON, also for errors: {\"error\":{\"code\",\"text\",\"retryable\"}}\n"
             "  --timeout      deadline of each request and of each published message (default 10s)\n"

@@ -90,7 +90,7 @@ static void print_notice(const struct cli *cli, int64_t waited_ms) {
     if (!cli->endless)
         strftime(until, sizeof until, "%H:%M:%S", localtime_r(&end, &tm));
     fprintf(stderr, "mailroom %s: cannot reach %s yet, trying until %s\n", cli->command->name,
-            servers && *servers ? servers : "127.0.0.1:7400", until);
+            servers && *servers ? servers : cli_credentials(cli) ? "the cluster" : "127.0.0.1:7400", until);
 }
 
 static void *watch_main(void *arg) {

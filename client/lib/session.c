@@ -518,7 +518,7 @@ void session_tick(mr_client *c, usec_t now) {
     if (c->next && now > session_due(c->next) + loop_late(c->loop))
         session_kill(c->next, c->credentials.user[0]
                                   ? "no reply to the login in time (after many wrong ones, it takes 10 s)"
-                                  : "no reply to HELLO in time");
+                                  : "no reply to HELLO in time: the node hangs, or this is not its client port");
     if (c->next) {
         client_wake(c, session_due(c->next) + 1);
         return;

@@ -444,6 +444,9 @@ static void report_limits(struct hosted_partition *h, const struct mailbox_effec
     else if (e->refused.reason == REASON_MUCH_WAITING)
         shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name, "publishers of mailbox %s wait: %s", h->name,
                     e->refused.text);
+    else if (e->refused.code == ERR_FULL && h->settings.overflow == OVERFLOW_DROP_OLDEST)
+        shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
+                    "mailbox %s is full: it drops its oldest messages, or refuses new ones if all are scheduled", h->name);
     else if (e->refused.code == ERR_FULL)
         shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
                     "mailbox %s is full: publishes are refused until messages are settled", h->name);
