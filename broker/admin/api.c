@@ -58,8 +58,8 @@ static const mr_stats *stats_of(struct api *a, struct call *c, mr_error *error) 
 static json_t *get_mailboxes(struct api *a, struct call *c, mr_error *error) {
     const mr_stats *stats = stats_of(a, c, error);
     const struct collected *last = a->collector.collected;
-    const struct collected *before = &last[c->since_ms - last[0].at_ms < API_RATE_MS_MIN && last[1].stats];
-    return stats ? lists_mailboxes(c, stats, before->stats, (double)(c->since_ms - before->at_ms) / 1000, error)
+    const struct collected *before = &last[c->since_ms - last[0].at_ms < API_RATE_MS_MIN && last[1].marks];
+    return stats ? lists_mailboxes(c, stats, before->marks, (double)(c->since_ms - before->at_ms) / 1000, error)
                  : NULL;
 }
 
@@ -250,8 +250,10 @@ char *api_answer(struct api *a, struct http_request *request, const struct calle
         if (r->terms.work == WORK_LIST)
             list_budget_take();
         json = r->post ? post(a, r, c, &error) : r->get(a, c, &error);
-        if (r->terms.work == WORK_LIST)
+        if (r->terms.work == WORK_LIST) {
+            api_drop_snapshots(a);
             list_budget_return();
+        }
     }
     *since_ms = c->since_ms ? c->since_ms : now_ms();
     *status = error_status(&error);
@@ -265,7 +267,7 @@ char *api_answer(struct api *a, struct http_request *request, const struct calle
 int64_t api_drop_snapshots(struct api *a) {
     int64_t again_ms = INT64_MAX;
     for (struct snapshot *s = a->snapshots; s < a->snapshots + API_SNAPSHOTS; s++)
-        if (!api_is_current(a, s->at_ms)) {
+        if (!api_is_current(a, s->at_ms) || list_budget_is_tight()) {
             mr_info_free(s->stats);
             *s = (struct snapshot){0};
         } else {

@@ -107,15 +107,14 @@ void collector_run(struct collector *c) {
     pthread_mutex_unlock(&c->lock);
     const struct collected *before = &c->collected[0];
     const mr_stats *stats = NULL;
-    mr_info_free(c->collected[1].stats); /* first, because each copy is large */
     int code = mr_stats_get(c->client, NULL, list_budget_ms(), &stats, NULL);
     if (code == MR_OK)
         write_metrics(c, stats);
     if (stats || (code != MR_ESITE && mr_client_wait(c->client, 0, NULL) == MR_OK))
         list_budget_adapt(stats);
     if (stats && stats->complete) {
-        struct tally t = tally_of(stats, before->stats, (double)(now_ms() - before->at_ms) / 1000);
-        for (int i = HISTORY_published_per_s; i < HISTORY_ready && before->stats; i++)
+        struct tally t = tally_of(stats, before->marks, (double)(now_ms() - before->at_ms) / 1000);
+        for (int i = HISTORY_published_per_s; i < HISTORY_ready && before->marks; i++)
             values[i] = 0;
         values[HISTORY_ready] = 0;
         for (size_t i = 0; i < t.count; i++) {
@@ -134,6 +133,8 @@ void collector_run(struct collector *c) {
         mailbox_history_add(&c->mailbox_history, time(NULL), NULL);
     }
     history_add(&c->history, time(NULL), values);
+    free(c->collected[1].marks);
     c->collected[1] = *before;
-    c->collected[0] = (struct collected){.stats = stats, .at_ms = now_ms()};
+    c->collected[0] = (struct collected){tally_mark(stats), now_ms()};
+    mr_info_free(stats);
 }

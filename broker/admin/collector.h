@@ -16,7 +16,7 @@ struct latencies {
 };
 
 struct collected {
-    const mr_stats *stats; /* NULL: none */
+    struct tally_marks *marks; /* NULL: none */
     int64_t at_ms;
 };
 

@@ -39,6 +39,10 @@ int64_t list_budget_ms(void) {
     return deadline_ms;
 }
 
+bool list_budget_is_tight(void) {
+    return 2 * list_bytes > bytes_max;
+}
+
 void list_budget_take(void) {
     pthread_mutex_lock(&lock);
     uint64_t place = ++asked;

@@ -4,6 +4,8 @@
 #ifndef MAILROOM_ADMIN_LIST_BUDGET_H
 #define MAILROOM_ADMIN_LIST_BUDGET_H
 
+#include <stdbool.h>
+
 #include "client/include/mailroom.h"
 
 /* Before the process has other threads. memory: limits.memory. */
@@ -15,5 +17,7 @@ int64_t list_budget_ms(void);
 /* Waits, in the order of the calls, until there is memory for one more list. One list always fits. */
 void list_budget_take(void);
 void list_budget_return(void);
+/* True: only one list fits, so no part of an earlier one should be kept. */
+bool list_budget_is_tight(void);
 
 #endif

@@ -52,8 +52,8 @@ json_t *lists_vhosts(const struct call *c, mr_error *error) {
 
 /* ---- mailboxes ---- */
 
-json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const mr_stats *before, double seconds,
-                        mr_error *error) {
+json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const struct tally_marks *before,
+                        double seconds, mr_error *error) {
     struct tally_query query = {http_argument(c->request, "sort"), http_argument(c->request, "order"),
                                 http_argument(c->request, "search"),
                                 call_count(c, "limit", API_MAILBOXES_DEFAULT, API_MAILBOXES_MAX)};
@@ -66,7 +66,7 @@ json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const mr_st
         if (host_passes(&host, stats->mailboxes[i]->name))
             items[kept.count++] = stats->mailboxes[i];
     struct tally t = tally_of(&kept, before, seconds);
-    json_t *json = tally_json(&t, &query);
+    json_t *json = tally_text(&t, &query);
     tally_free(&t);
     free(items);
     return json ? json

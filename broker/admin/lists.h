@@ -4,10 +4,11 @@
 #define MAILROOM_ADMIN_LISTS_H
 
 #include "admin/call.h"
+#include "client/json/tally.h"
 
-/* before: for the rates, statistics that are `seconds` older; or NULL. */
-json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const mr_stats *before, double seconds,
-                        mr_error *error);
+/* before: for the rates, as in tally_of. The result is a string with the text of the reply. */
+json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const struct tally_marks *before,
+                        double seconds, mr_error *error);
 json_t *lists_vhosts(const struct call *c, mr_error *error);
 /* The result is a string with the text of the reply. */
 json_t *lists_exchanges(const struct call *c, mr_error *error);

@@ -279,7 +279,9 @@ static void measure_names(struct picture *p, bool with_vhosts) {
 /* Show p; the rates are computed from the difference to the previous picture. */
 static void show(struct top *t, struct picture p) {
     double seconds = (double)(p.at_ms - t->shown.at_ms) / 1000;
-    p.tally = tally_of(p.stats, t->shown.stats, seconds);
+    struct tally_marks *before = tally_mark(t->shown.stats);
+    p.tally = tally_of(p.stats, before, seconds);
+    free(before);
     tally_keep(&p.tally, t->cli->vhost);
     measure_names(&p, !t->cli->vhost);
     picture_free(&t->shown);
@@ -558,7 +560,9 @@ static int once(struct top *t) {
     if (!t->cli->json)
         return print(t);
     struct tally_query all = {.sort = orders[t->sort], .limit = SIZE_MAX};
-    json_t *json = tally_json(&t->shown.tally, &all);
+    json_t *text = tally_text(&t->shown.tally, &all);
+    json_t *json = json_loads(json_string_value(text), JSON_ALLOW_NUL, NULL);
+    json_decref(text);
     json_object_set_new(json, "cluster", json_cluster(t->shown.cluster));
     return json_print(json);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/codec.h"
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/json/declared.h"
@@ -30,8 +31,30 @@ static struct sums sums_of(const mr_mailbox_stats *m) {
     return s;
 }
 
-static int by_name(const void *name, const void *item) {
-    return strcmp(name, (*(const mr_mailbox_stats *const *)item)->name);
+struct tally_marks {
+    size_t count;
+    struct mark {
+        char name[MR_NAME_BYTES_MAX + 1];
+        uint32_t without_leader;
+        struct sums sums;
+    } items[];
+};
+
+struct tally_marks *tally_mark(const mr_stats *stats) {
+    if (!stats)
+        return NULL;
+    struct tally_marks *all = xmalloc(sizeof *all + stats->count * sizeof all->items[0]);
+    all->count = stats->count;
+    for (size_t i = 0; i < stats->count; i++) {
+        const mr_mailbox_stats *m = stats->mailboxes[i];
+        all->items[i] = (struct mark){.without_leader = m->without_leader, .sums = sums_of(m)};
+        name_copy(all->items[i].name, m->name);
+    }
+    return all;
+}
+
+static int by_name(const void *name, const void *mark) {
+    return strcmp(name, ((const struct mark *)mark)->name);
 }
 
 /* The counter restarted if it decreased: the partition has another leader, or the mailbox was recreated. */
@@ -39,7 +62,7 @@ static double rate(uint64_t now, uint64_t before, double seconds) {
     return now >= before ? (double)(now - before) / seconds : NAN;
 }
 
-static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const mr_stats *before,
+static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const struct tally_marks *before,
                                        double seconds) {
     struct tally_mailbox m = {
         .stats = stats, .published_per_s = NAN, .delivered_per_s = NAN, .acked_per_s = NAN};
@@ -51,12 +74,10 @@ static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const mr_s
         if (s->oldest_us && (!m.oldest_us || s->oldest_us < m.oldest_us))
             m.oldest_us = s->oldest_us;
     }
-    const mr_mailbox_stats *const *found =
-        before && before->count
-            ? bsearch(stats->name, before->mailboxes, before->count, sizeof *before->mailboxes, by_name)
-            : NULL;
-    if (found && seconds > 0 && (*found)->without_leader == stats->without_leader) {
-        struct sums now = sums_of(stats), then = sums_of(*found);
+    const struct mark *found =
+        before ? bsearch(stats->name, before->items, before->count, sizeof *found, by_name) : NULL;
+    if (found && seconds > 0 && found->without_leader == stats->without_leader) {
+        struct sums now = sums_of(stats), then = found->sums;
         m.published_per_s = rate(now.published, then.published, seconds);
         m.delivered_per_s = rate(now.delivered, then.delivered, seconds);
         m.acked_per_s = rate(now.acked, then.acked, seconds);
@@ -68,7 +89,7 @@ static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const mr_s
     return m;
 }
 
-struct tally tally_of(const mr_stats *stats, const mr_stats *before, double seconds) {
+struct tally tally_of(const mr_stats *stats, const struct tally_marks *before, double seconds) {
     struct tally t = {.count = stats->count, .complete = stats->complete};
     t.mailboxes = xcalloc(t.count + 1, sizeof *t.mailboxes);
     for (size_t i = 0; i < t.count; i++)
@@ -162,10 +183,10 @@ static bool contains(const mr_mailbox_stats *m, const char *text) {
            strcasestr(vhost, text);
 }
 
-json_t *tally_json(struct tally *t, const struct tally_query *query) {
+json_t *tally_text(struct tally *t, const struct tally_query *query) {
     if (!tally_sort(t, query->sort, query->order))
         return NULL;
-    json_t *list = json_array();
+    struct encoder rows = {0};
     size_t total = 0, attention = 0, dead_letters = 0;
     for (size_t i = 0; i < t->count; i++) {
         const struct tally_mailbox *m = &t->mailboxes[i];
@@ -181,9 +202,16 @@ json_t *tally_json(struct tally *t, const struct tally_query *query) {
         json_object_set_new(one, "published_per_s", rate_json(m->published_per_s));
         json_object_set_new(one, "delivered_per_s", rate_json(m->delivered_per_s));
         json_object_set_new(one, "acked_per_s", rate_json(m->acked_per_s));
-        json_array_append_new(list, one);
+        char *row = json_line(one);
+        if (rows.size)
+            encode_raw(&rows, ",", 1);
+        encode_raw(&rows, row, strlen(row));
+        free(row);
     }
-    return json_pack("{s:I, s:I, s:I, s:b, s:o}", "total", (json_int_t)total, "attention",
-                     (json_int_t)attention, "dead_letters", (json_int_t)dead_letters, "complete", t->complete,
-                     "mailboxes", list);
+    encode_raw(&rows, "", 1);
+    json_t *text =
+        json_sprintf("{\"total\":%zu,\"attention\":%zu,\"dead_letters\":%zu,\"complete\":%s,\"mailboxes\":[%s]}",
+                     total, attention, dead_letters, t->complete ? "true" : "false", (const char *)rows.data);
+    encoder_free(&rows);
+    return text;
 }

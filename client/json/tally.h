@@ -21,8 +21,12 @@ struct tally {
     struct tally_mailbox *mailboxes;
 };
 
-/* before: NULL, or earlier statistics that are `seconds` older. `stats` must outlive the tally. */
-struct tally tally_of(const mr_stats *stats, const mr_stats *before, double seconds);
+/* The counters from which later rates start. They take a tenth of the memory of whole statistics. Free the result;
+ * it is NULL if `stats` is. */
+struct tally_marks *tally_mark(const mr_stats *stats);
+
+/* before: NULL, or of statistics that are `seconds` older. `stats` must outlive the tally. */
+struct tally tally_of(const mr_stats *stats, const struct tally_marks *before, double seconds);
 void tally_free(struct tally *t);
 
 /* Leave only the mailboxes of a virtual host; NULL: all. */
@@ -36,7 +40,8 @@ struct tally_query {
 /* Sort by a key of the HTTP API ("ready", ...; NULL: mailboxes with problems first). order: "asc",
  * "desc" or NULL for the key's default. False: unknown word, nothing changed. */
 bool tally_sort(struct tally *t, const char *sort, const char *order);
-/* {"total","attention","dead_letters","complete","mailboxes":[...]}; NULL: unknown `sort` or `order`. Sorts the tally. */
-json_t *tally_json(struct tally *t, const struct tally_query *query);
+/* {"total","attention","dead_letters","complete","mailboxes":[...]} as a JSON string, because a tree of all rows would
+ * take 8 KiB for each. NULL: unknown `sort` or `order`. Sorts the tally. */
+json_t *tally_text(struct tally *t, const struct tally_query *query);
 
 #endif

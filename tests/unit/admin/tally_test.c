@@ -20,12 +20,20 @@
         }                                                                                                    \
     }
 
+static struct tally two_seconds_later(const mr_stats *now, const mr_stats *before) {
+    struct tally_marks *marks = tally_mark(before);
+    struct tally t = tally_of(now, marks, 2);
+    free(marks);
+    return t;
+}
+
 /* The names in the order of the reply, each with its rate of published messages if that is known. */
 static const char *order(const mr_stats *now, const mr_stats *before, struct tally_query query) {
     static char text[256];
-    struct tally t = tally_of(now, before, 2);
+    struct tally t = two_seconds_later(now, before);
     query.limit = 3;
-    json_t *json = tally_json(&t, &query), *one;
+    json_t *reply = tally_text(&t, &query), *json = json_loads(json_string_value(reply), 0, NULL), *one;
+    json_decref(reply);
     size_t i;
     text[0] = 0;
     json_array_foreach(json_object_get(json, "mailboxes"), i, one) {
@@ -80,7 +88,7 @@ Test(tally, the_rate_of_deliveries_survives_a_change_of_the_leader) {
     const mr_mailbox_stats moved = {
         .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .delivered = 30, .acked = 1000)};
     mr_stats now = STATS(&moved, &b, &c), before = STATS(&old, &b, &c);
-    struct tally t = tally_of(&now, &before, 2);
+    struct tally t = two_seconds_later(&now, &before);
     cr_assert_eq(t.mailboxes[0].delivered_per_s, 50);
     tally_free(&t);
 }
