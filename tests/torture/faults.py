@@ -107,6 +107,8 @@ class Tormentor:
             return False
         if kind == 'join' and not self.spare() or kind in NEED_WHOLE and not self.whole():
             return False
+        if kind == 'delay' and not self.undelayed():
+            return False
         fault = Active(kind, getattr(self, f'fault_{kind}')())
         self.run.faults[kind] += 1
         self.run.say(f'begin {fault.text}')
@@ -140,6 +142,9 @@ class Tormentor:
 
     def spare(self):
         return [n for n in self.lab.nodes if not n.member]
+
+    def undelayed(self):
+        return [n for n in self.lab.nodes if n.member and n.delayer is None]
 
     def any_node(self):
         return self.random.choice(self.up() or [None])
@@ -260,8 +265,7 @@ class Tormentor:
 
     def fault_delay(self):
         """Delay a node's connection to another one or to all; each direction separately."""
-        free = [n for n in self.lab.nodes if n.member and n.delayer is None]
-        a = self.random.choice(free)
+        a = self.random.choice(self.undelayed())
         others = [n for n in self.lab.nodes if n.member and n is not a]
         if self.random.random() < 0.5:
             others = [self.random.choice(others)]
