@@ -25,6 +25,7 @@ unsigned error_status(const mr_error *error) {
     case MR_ENOTFOUND:
         return 404;
     case MR_EFULL:
+    case MR_EUNSAFE:
     case MR_EVERSION:
         return 409;
     case MR_ETOOLARGE:

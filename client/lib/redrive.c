@@ -89,7 +89,8 @@ static int take_room(struct redrive *r, const mr_message *m, const struct outgoi
     if (target_room_find(r->client, r->target, r->timeout_ms, &r->room, &r->error) == MR_OK &&
         !target_room_take(&r->room, body_bytes, stored_bytes))
         error_set(&r->error, MR_EFULL,
-                  "the mailbox is full, and could drop its oldest message; consume some, or raise its limit");
+                  "%s is full, and could drop its oldest message; make room, or raise its limit",
+                  r->room.divided ? "a partition" : "the mailbox");
     if (r->error.code)
         name_target(r, m);
     return r->error.code;
@@ -187,7 +188,7 @@ static void move(struct redrive *r, mr_message *m) {
                   (unsigned long long)mr_message_offset(m));
     if (r->error.code || publish(r, m) != MR_OK)
         mr_message_free(m);
-    if (other)
+    if (other || r->room.divided) /* a batch would go to one partition, and fill only that */
         await_receipts(r);
 }
 

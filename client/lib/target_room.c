@@ -27,21 +27,30 @@ static void lower(uint64_t *room, uint64_t limit, uint64_t used) {
 /* MR_EUNAVAILABLE: a leader that must count has not answered. */
 static int measure(const mr_mailbox_info *m, struct target_room *room) {
     struct mailbox_settings s;
-    size_t answers = 0, subscriptions = 0;
+    size_t answers = 0;
+    bool subscribed = false;
     settings_from_public(m->settings, &s, NULL);
-    bool holds_some = s.max_messages || s.max_bytes;
-    *room = (struct target_room){settings_drop_oldest(&s), s.limit_ready, holds_some ? UINT64_MAX : 0,
-                                 UINT64_MAX};
+    *room = (struct target_room){.messages = UINT64_MAX, .bytes = UINT64_MAX};
     for (size_t i = 0; i < m->partitions_count; i++) {
         const mr_partition_info *p = m->partitions[i];
         answers += !p->no_reply && state_is(p->state, STATE_OK);
-        subscriptions += p->subscriptions_count;
-        lower(&room->messages, limit_share(&s, p->partition, s.max_messages), counted_messages(&s, p));
-        lower(&room->bytes, limit_share(&s, p->partition, s.max_bytes), p->bytes);
+        subscribed |= p->subscriptions_count > 0;
+        if (!p->subscriptions_count) {
+            lower(&room->bytes, s.retain_bytes,
+                  s.durability == DURABILITY_NONE ? p->memory_bytes : p->disk_bytes);
+        } else if (s.max_messages || s.max_bytes) {
+            lower(&room->messages, limit_share(&s, p->partition, s.max_messages), counted_messages(&s, p));
+            lower(&room->bytes, limit_share(&s, p->partition, s.max_bytes), p->bytes);
+        } else { /* a length of 0, or no limit */
+            room->messages = 0;
+        }
     }
+    room->limited = subscribed ? settings_drop_oldest(&s) : s.retain_bytes > 0;
+    room->counts_bodies = subscribed && s.limit_ready;
+    room->divided = room->limited && m->partitions_count > 1;
     if (!answers || (room->limited && answers < m->partitions_count))
         return MR_EUNAVAILABLE;
-    return subscriptions || settings_retain(&s) ? MR_OK : MR_EUNSAFE;
+    return subscribed || settings_retain(&s) ? MR_OK : MR_EUNSAFE;
 }
 
 int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, struct target_room *room,

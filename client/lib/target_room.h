@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Some mailboxes confirm a message and lose it, or another one in its place: those that drop their oldest,
- * and those that nobody subscribes to. A redrive asks here how much its target takes without a loss. */
+ * and those that nobody subscribes to, beyond their retention. A redrive asks here how much its target takes
+ * without a loss. */
 #ifndef MAILROOM_LIB_TARGET_ROOM_H
 #define MAILROOM_LIB_TARGET_ROOM_H
 
@@ -11,6 +12,7 @@
 struct target_room {
     bool limited;             /* false: the mailbox keeps all that it confirms */
     bool counts_bodies;       /* the limit leaves out keys and headers */
+    bool divided;             /* the limit is divided among several partitions */
     uint64_t messages, bytes; /* at least so many fit into each partition */
 };
 

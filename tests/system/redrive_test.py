@@ -51,6 +51,7 @@ class Redrive(harness.Case):
         code, result = self.redrive()
         self.assertEqual((code, result['moved'], self.bodies(self.dead)), (1, 0, ['genuine']))
         self.assertIn('keeps no message', result['error']['text'])
+        self.assertEqual(self.post('redrive')[0], 409)
         self.cluster.cli(f'mailbox update {self.work} --retain 1h')
         self.assertEqual(self.redrive(), (0, {'moved': 1}))
 
@@ -70,6 +71,19 @@ class Redrive(harness.Case):
                 self.assertEqual((code, result['error']['code']), (1, 'FULL'))
                 self.assertGreater(result['moved'], 0)
         self.assertEqual(len(self.bodies('capped0')), 300)
+
+    def test_the_room_of_all_partitions_is_used(self):
+        self.cluster.cli('mailbox create divided --partitions 4 --max-messages 200 --overflow drop-oldest')
+        self.cluster.cli(f'publish {self.dead} dead --count 120')
+        self.assertEqual(self.redrive('--to divided'), (0, {'moved': 120}))
+
+    def test_a_stream_gets_only_what_it_retains(self):
+        self.cluster.cli('mailbox create history --stream --retain 64KiB')
+        self.cluster.cli(f'publish {self.dead} --count 200', 1000 * 'x')
+        code, result = self.redrive('--to history')
+        self.assertEqual(code, 1)
+        self.assertIn(result['moved'], range(50, 66))
+        self.assertEqual(self.cluster.json('mailbox show history')['partitions'][0]['retained'], result['moved'])
 
     def test_forged_ones_stay_and_block_no_other(self):
         self.cluster.cli(f'publish {self.dead} planted --count 600 {FORGED}')
