@@ -282,6 +282,11 @@ static void subscriptions_apply(struct apply *a, const char *mailbox, json_t *al
             gets_default && strcmp(name, first.name) == 0 ? &first : subscription_find(list, name);
         if (!a->error.code)
             subscription_apply(a, mailbox, name, one, has);
+        if (!has && a->options->restoring && list && list->count)
+            apply_warn(a,
+                       "subscription %s/%s was deleted, and may lack messages that others still hold; "
+                       "--mailbox without --again stores those once more",
+                       mailbox, name);
         if (!has && count++ == MAILBOX_SUBSCRIPTIONS_MAX)
             document_error(a->document, one, "a mailbox has at most %d", MAILBOX_SUBSCRIPTIONS_MAX);
     }

@@ -54,6 +54,15 @@ class OneNode(harness.Case):
         self.assertEqual(self.restore('--mailbox q --mailbox bare')['changes'], 1)
         self.assertEqual(waiting(self.cluster, 'q'), saved)
 
+    def test_a_subscription_that_stays_empty_is_named(self):
+        self.define('{q: {subscriptions: {audit: }}}')
+        saved = publish(self.cluster, 'q', 3)
+        self.back_up_and_delete()
+        self.cluster.cli('subscription delete q audit')
+        self.assertIn('q/audit was deleted', self.cluster.cli(f'restore {self.name} --mailbox q --again').stderr)
+        self.restore('--mailbox q')
+        self.assertEqual(waiting(self.cluster, 'q', 'audit'), saved)
+
     def test_live_messages_keep_their_room(self):
         for limit in 'max-messages: 8', 'max-bytes: 24B':
             queue = f'q: {{limit-ready: true, overflow: drop-oldest, {limit}}}'
