@@ -226,8 +226,8 @@ static bool restrict_files(const struct sandbox_rights *r) {
     bool done = rules >= 0 && syscall(__NR_landlock_restrict_self, rules, 0) == 0;
     if (!done)
         log_warn(
-            "the sandbox cannot restrict access to files, expected Linux 5.13 or later with Landlock: %s",
-            strerror(errno));
+            "the sandbox cannot restrict access to files, expected Linux 5.13 or later with Landlock: %s%s",
+            strerror(errno), errno == EPERM ? "; a container or unit may filter its system calls" : "");
     if (rules >= 0)
         close(rules);
     return done;
