@@ -101,10 +101,10 @@ def one_round(w):
     """The backup has a policy that `vault` has outgrown by the time of the restore."""
     folder = w.cluster.folder / 'backup'
     insist(w, 'mailbox delete mistake', done_before='NOT_FOUND')
-    insist(w, 'mailbox create mistake --partitions 2')
+    insist(w, 'mailbox create mistake --partitions 2 --dedup-window 24h')  # a restore ignores the window
     deleted = [w.message('mistake') for _ in range(5)]
     for message in deleted:
-        repeat(w, lambda: w.command('publish mistake', message.body()).returncode == 0 or None)
+        repeat(w, lambda: w.command('publish mistake --id', message.id, message.body()).returncode == 0 or None)
     insist(w, f'policy set cap ^vault --max-messages {len(w.history.sent["vault"]) + 1}')
     restore_elsewhere(w, folder, repeat(w, lambda: back_up(w, folder)), now())
     w.history.counts['backups'] += 1
