@@ -216,7 +216,7 @@ class Installed(harness.Case):
             {steps}
             mailroom --timeout 60s mailbox create orders
             mailroom publish orders 'one tea'
-            $(sed -n 's/^ExecReload=//p' /etc/systemd/system/mailroom.service) | grep reload
+            $(sed -n 's/^ExecReload=//p' /etc/systemd/system/mailroom.service) | grep 'in use'
             cp -a /opt/mailroom/current/ /opt/mailroom/next
             mailroom --timeout 60s node upgrade n1 --binary /opt/mailroom/next/bin/mailroomd
             mailroom consume orders --count 1\nEND'''))
