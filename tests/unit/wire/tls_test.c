@@ -542,20 +542,25 @@ Test(tls, unfinished_handshakes_are_disconnected) {
 
 Test(tls, many_silent_connections_do_not_block_others) {
     struct link_security security = security_of("cluster");
-    struct pair *p = pair_listen("tcp", &(struct link_options){.security = &security});
+    struct link_options options = {.security = &security, .dial_timeout = 3600 * USEC_S};
+    struct pair *p = pair_listen("tcp", &options);
     static int crowd[LISTENER_SECURING_MAX + 50];
     enum { CROWD = sizeof crowd / sizeof crowd[0] };
+    unsigned markers = 0;
     for (int i = 0; i < CROWD; i++) {
         crowd[i] = plain_connect(listener_url(p->listener));
-        if (i % 50 == 0)
-            loop_turn(p->loop, 0);
+        if (i % 100 == 0) { /* the kernel queues 128; a closed connection shows when all are accepted */
+            close(plain_connect(listener_url(p->listener)));
+            markers++;
+            UNTIL(p->loop, listener_refusals(p->listener) == markers);
+        }
     }
-    UNTIL(p->loop, listener_refusals(p->listener) == CROWD - LISTENER_SECURING_MAX);
+    UNTIL(p->loop, listener_refusals(p->listener) == markers + CROWD - LISTENER_SECURING_MAX);
     dial(p, &security);
     UNTIL(p->loop, p->client.opened && p->accepted == 1);
     for (int i = 0; i < CROWD; i++)
         close(crowd[i]);
-    UNTIL(p->loop, listener_refusals(p->listener) == CROWD);
+    UNTIL(p->loop, listener_refusals(p->listener) == markers + CROWD);
     pair_free(p);
     tls_keys_drop(security.keys);
 }
