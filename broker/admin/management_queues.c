@@ -13,10 +13,16 @@
 /* ---- numbers ---- */
 
 bool stats_get(struct inquiry *q, const mr_stats **stats) {
-    if (mr_stats_get(q->by.client, NULL, list_budget_ms(), stats, &q->by.error) == MR_OK &&
-        !(*stats)->complete)
-        error_of(&q->by.error, MR_EUNAVAILABLE, "a node has not reported the numbers of its queues in time");
-    return !q->by.error.code;
+    for (int attempt = 1; attempt <= COUNT_ATTEMPTS; attempt++) {
+        if (mr_stats_get(q->by.client, NULL, list_budget_ms(), stats, &q->by.error) != MR_OK)
+            return false;
+        if ((*stats)->complete)
+            return true;
+        mr_info_free(*stats);
+        *stats = NULL;
+    }
+    error_of(&q->by.error, MR_EUNAVAILABLE, "a node has not reported the numbers of its queues in time");
+    return false;
 }
 
 bool is_listed_queue(const char *mailbox, const char *declared_name) {
@@ -284,7 +290,8 @@ bool queue_get(struct inquiry *q) {
         return false;
     if (!queue.exists)
         return inquiry_not_found(q);
-    if (mr_mailbox_show(q->by.client, queue.mailbox, MANAGEMENT_CALL_MS, &m, &q->by.error) != MR_OK)
+    m = queue_show(&q->by, &queue, MANAGEMENT_CALL_MS);
+    if (!m)
         return false;
     struct figures f = figures_of(q->all, m, &queue);
     if (f.totals.counts.incomplete)

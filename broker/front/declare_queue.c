@@ -125,9 +125,27 @@ struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct qu
     return n;
 }
 
+static bool has_slow_leader(const mr_mailbox_info *info) {
+    for (size_t i = 0; i < info->partitions_count; i++)
+        if (info->partitions[i]->no_reply && state_is(info->partitions[i]->state, STATE_OK))
+            return true;
+    return false;
+}
+
+const mr_mailbox_info *queue_show(struct declarer *d, const struct queue_mailbox *q, int64_t timeout_ms) {
+    for (int attempt = 1;; attempt++) {
+        const mr_mailbox_info *info;
+        if (mr_mailbox_show(d->client, q->mailbox, timeout_ms, &info, &d->error) != MR_OK)
+            return NULL;
+        if (attempt == COUNT_ATTEMPTS || !has_slow_leader(info))
+            return info;
+        mr_info_free(info);
+    }
+}
+
 static bool count(struct declarer *d, struct queue_request *r) {
-    const mr_mailbox_info *info;
-    if (mr_mailbox_show(d->client, r->queue.mailbox, MR_TIMEOUT_DEFAULT, &info, &d->error) != MR_OK)
+    const mr_mailbox_info *info = queue_show(d, &r->queue, MR_TIMEOUT_DEFAULT);
+    if (!info)
         return false;
     r->counts = queue_counts_of(info, &r->queue);
     mr_info_free(info);

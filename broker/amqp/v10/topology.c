@@ -28,9 +28,9 @@ static bool owns(struct declarer *d, const struct queue_mailbox *q) {
 }
 
 static bool describe_queue(struct topology_request *r) {
-    const mr_mailbox_info *m;
+    const mr_mailbox_info *m = queue_show(&r->by, &r->q.queue, MR_TIMEOUT_DEFAULT);
     struct encoder arguments = {0};
-    if (mr_mailbox_show(r->by.client, r->q.queue.mailbox, MR_TIMEOUT_DEFAULT, &m, &r->by.error) != MR_OK)
+    if (!m)
         return false;
     struct queue_counts counts = queue_counts_of(m, &r->q.queue);
     size_t map = amqp_begin(&r->result, AMQP_MAP32);
