@@ -8,6 +8,7 @@ import time
 
 import harness
 import lean
+import polls
 from pika import spec
 
 VHOST = 'quiet'
@@ -47,11 +48,7 @@ def declaration(node, user):
 
 
 def request(node, user):
-    def step():
-        status, text = node.http(f'/api/queues/{VHOST}/{node.name}', user)
-        if status != 200:
-            raise harness.Failed(f'{status} {text[:200]}')
-    return step
+    return lambda: polls.get(node, f'/api/queues/{VHOST}/{node.name}', user)
 
 
 KINDS = message, declaration, request

@@ -13,6 +13,7 @@ import urllib.parse
 
 import harness
 import lean
+import polls
 import streams
 from pika import spec
 
@@ -176,9 +177,7 @@ class Tenant:
 
     def ask(self):
         def get(path):
-            status, text = self.cluster.nodes[0].http(path, self.user if path != '/metrics' else None)
-            if status != 200:
-                raise harness.Failed(f'GET {path}: {status} {text[:200]}')
+            polls.get(self.cluster.nodes[0], path, self.user if path != '/metrics' else None)
 
         pattern = urllib.parse.quote(BACKTRACKS if self.mix.patterns else '^q1')
         paths = [f'/api/queues/{VHOST}', f'/api/queues/{VHOST}/{self.queues[0]}', f'/api/bindings/{VHOST}',
