@@ -67,8 +67,9 @@ json_t *action_redrive(mr_client *client, const char *name, json_t *input, mr_er
     json_t *trust = NULL;
     json_int_t count = REDRIVE_COUNT_MAX;
     uint64_t moved = 0;
-    if (!unpack(input, error, "{s?s, s?s, s?I, s?o}", "to", &to, "vhost", &vhost, "count", &count, "trust",
-                &trust))
+    int allow_drops = 0;
+    if (!unpack(input, error, "{s?s, s?s, s?I, s?o, s?b}", "to", &to, "vhost", &vhost, "count", &count,
+                "trust", &trust, "allow_drops", &allow_drops))
         return NULL;
     if (count < 1 || count > REDRIVE_COUNT_MAX) {
         error_of(error, MR_EINVALID, "wrong count, expected 1 to %d", REDRIVE_COUNT_MAX);
@@ -85,9 +86,13 @@ json_t *action_redrive(mr_client *client, const char *name, json_t *input, mr_er
             return NULL;
         to = target.name;
     }
-    int code = trust ? mr_mailbox_redrive_trusting(client, name, origins, json_array_size(trust),
-                                                   (uint64_t)count, ACTION_MS, &moved, error)
-                     : mr_mailbox_redrive(client, name, to, (uint64_t)count, ACTION_MS, &moved, error);
+    mr_redrive_options how = {.struct_size = sizeof how,
+                              .to = to,
+                              .origins = origins,
+                              .origins_count = json_array_size(trust),
+                              .most = (uint64_t)count,
+                              .flags = allow_drops ? MR_REDRIVE_ALLOW_DROPS : 0};
+    int code = mr_mailbox_redrive_with(client, name, &how, ACTION_MS, &moved, error);
     return json_pack("{s:I, s:o*}", "moved", (json_int_t)moved, "error", code ? json_error(error) : NULL);
 }
 

@@ -436,8 +436,9 @@ const struct command command_consume = {
     "  --exec CMD        run 'sh -c CMD' for each message, with the body as standard input and\n"
     "                    MAILROOM_MAILBOX, MAILROOM_KEY, MAILROOM_ID, MAILROOM_OFFSET, MAILROOM_ATTEMPT and\n"
     "                    MAILROOM_REDELIVERED (1: a consumer may have seen it before) set. Exit\n"
-    "                    code 0: acknowledge; 65: reject; 126, 127: keep the message and end; any\n"
-    "                    other: deliver it again. --count counts runs, --wait the time without one.\n"
+    "                    code 0: acknowledge; 65: reject; 126, 127, or a syntax error in CMD: keep\n"
+    "                    the message and end; any other: deliver it again.\n"
+    "                    --count counts runs, --wait the time without one.\n"
     "                    SIGTERM lets running commands finish; a second one is passed on to them\n"
     "  --jobs N          run up to N commands at a time (default 1)\n"
     "  --reply           send the output of a successful command to the message's reply-to\n",

@@ -8,7 +8,7 @@
 struct options {
     const char *from, *to;
     uint64_t most;
-    bool unverified, dry_run;
+    bool unverified, dry_run, allow_drops;
     struct declared_names names;
 };
 
@@ -39,13 +39,15 @@ static int move(struct cli *cli, struct options *o, const mr_origin_list *truste
     const char *names[MR_ORIGINS_MAX];
     uint64_t moved = 0;
     mr_error error = {0};
+    mr_redrive_options how = {.struct_size = sizeof how,
+                              .to = o->to,
+                              .origins = names,
+                              .most = o->most,
+                              .flags = o->allow_drops ? MR_REDRIVE_ALLOW_DROPS : 0};
     for (size_t i = 0; trusted && i < trusted->count; i++)
-        names[i] = trusted->origins[i]->mailbox;
-    if (!trusted)
-        mr_mailbox_redrive(cli->client, o->from, o->to, o->most, MR_TIMEOUT_DEFAULT, &moved, &error);
-    else if (!o->dry_run && agreed(trusted))
-        mr_mailbox_redrive_trusting(cli->client, o->from, names, trusted->count, o->most, MR_TIMEOUT_DEFAULT,
-                                    &moved, &error);
+        names[how.origins_count++] = trusted->origins[i]->mailbox;
+    if (!trusted || (!o->dry_run && agreed(trusted)))
+        mr_mailbox_redrive_with(cli->client, o->from, &how, MR_TIMEOUT_DEFAULT, &moved, &error);
     if (error.code)
         print_line(stderr, "mailroom mailbox redrive: %s%s", error.text,
                    error.code == MR_EINVALID && !o->to && !trusted ? " (see --to and --unverified)" : "");
@@ -64,6 +66,7 @@ static int run(struct cli *cli, char **argv) {
                                {"--count", ARG_NUMBER, &o.most, .min = 1},
                                {"--unverified", ARG_FLAG, &o.unverified},
                                {"--dry-run", ARG_FLAG, &o.dry_run},
+                               {"--allow-drops", ARG_FLAG, &o.allow_drops},
                                {.kind = ARG_END}};
     const mr_origin_list *origins = NULL;
     struct positionals p;
@@ -88,7 +91,7 @@ static int run(struct cli *cli, char **argv) {
 }
 
 const struct command command_mailbox_redrive = {
-    "mailbox redrive", "NAME [--to MAILBOX | --unverified [--dry-run]] [--count N]",
+    "mailbox redrive", "NAME [--to MAILBOX | --unverified [--dry-run]] [--count N] [--allow-drops]",
     "move dead letters back to the mailboxes in which they died\n"
     "Takes the messages that are ready now, and keeps their bodies, keys and headers. Each is\n"
     "removed only after its copy is stored. Stops at a message that it cannot move. If the command\n"
@@ -99,5 +102,8 @@ const struct command command_mailbox_redrive = {
     "                (within their virtual host). Any publisher can set these, so it lists the\n"
     "                targets first; on a terminal, it asks before it moves anything\n"
     "  --dry-run     only list them\n"
-    "  --count N     move at most N messages\n",
+    "  --count N     move at most N messages\n"
+    "  --allow-drops\n"
+    "                go on if a target drops messages: its oldest, with drop-oldest or at the size\n"
+    "                limit of its retention; or all, if it has neither a subscription nor retention\n",
     run};

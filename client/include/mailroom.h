@@ -832,6 +832,18 @@ MR_API int mr_mailbox_origins(mr_client *client, const char *mailbox, uint64_t m
 MR_API int mr_mailbox_redrive_trusting(mr_client *client, const char *from, const char *const *origins,
                                        size_t count, uint64_t most, int64_t timeout_ms, uint64_t *moved,
                                        mr_error *error);
+typedef struct mr_redrive_options {
+    size_t struct_size;
+    const char *to;             /* as for mr_mailbox_redrive */
+    const char *const *origins; /* without `to`: as for mr_mailbox_redrive_trusting */
+    size_t origins_count;
+    uint64_t most;
+    uint64_t flags;
+} mr_redrive_options;
+enum { MR_REDRIVE_ALLOW_DROPS = 1 }; /* a target may drop messages, as it does for any publisher */
+/* mr_mailbox_redrive with options, which may be NULL. */
+MR_API int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redrive_options *options,
+                                   int64_t timeout_ms, uint64_t *moved, mr_error *error);
 /* Discard all unsettled messages, including those that consumers hold. */
 MR_API int mr_mailbox_purge(mr_client *client, const char *mailbox, int64_t timeout_ms, mr_error *error);
 /* The last resort if a majority of the replicas is lost for good: continue with the

@@ -21,9 +21,7 @@ enum { REDRIVE_STEP = 256, REDRIVE_STEP_BYTES = 8 << 20, PASSED_MAX = 1024, PASS
 struct redrive {
     mr_client *client;
     mr_consumer *consumer;
-    const char *to;
-    const char *const *trusted;
-    size_t trusted_count;
+    mr_redrive_options options;
     int64_t timeout_ms;
     struct origin_finder finder;
     char target[NAME_BYTES_MAX + 1]; /* of the last message */
@@ -89,7 +87,7 @@ static int take_room(struct redrive *r, const mr_message *m, const struct outgoi
     if (target_room_find(r->client, r->target, r->timeout_ms, &r->room, &r->error) == MR_OK &&
         !target_room_take(&r->room, body_bytes, stored_bytes))
         error_set(&r->error, MR_EFULL,
-                  "%s is full, and could drop its oldest message; make room, or raise its limit",
+                  "%s is full, and could drop its oldest message; make room, raise its limit, or allow drops",
                   r->room.divided ? "a partition" : "the mailbox");
     if (r->error.code)
         name_target(r, m);
@@ -134,10 +132,10 @@ static bool origin_of(const mr_message *m, struct origin *out) {
 static bool is_trusted(struct redrive *r, const mr_message *m, struct origin *o) {
     if (!m->run->unverified && !o->queue[0])
         return true;
-    if (o->queue[0] && r->trusted_count && origin_resolve(&r->finder, o, &r->error) != MR_OK)
+    if (o->queue[0] && r->options.origins_count && origin_resolve(&r->finder, o, &r->error) != MR_OK)
         return false;
-    for (size_t i = 0; o->mailbox[0] && i < r->trusted_count; i++)
-        if (r->trusted[i] && strcmp(r->trusted[i], o->mailbox) == 0)
+    for (size_t i = 0; o->mailbox[0] && i < r->options.origins_count; i++)
+        if (r->options.origins[i] && strcmp(r->options.origins[i], o->mailbox) == 0)
             return true;
     return false;
 }
@@ -168,17 +166,17 @@ static void pass(struct redrive *r, mr_message *m) {
 
 static void move(struct redrive *r, mr_message *m) {
     struct origin origin;
-    const char *target = r->to ? r->to : origin.mailbox;
+    const char *target = r->options.to ? r->options.to : origin.mailbox;
     if (m->view.bytes > r->largest)
         r->largest = m->view.bytes;
-    if (!r->to && origin_of(m, &origin) && !is_trusted(r, m, &origin)) {
+    if (!r->options.to && origin_of(m, &origin) && !is_trusted(r, m, &origin)) {
         pass(r, m);
         return;
     }
     bool other = strcmp(target, r->target) != 0;
     if (other) {
         await_receipts(r);
-        r->room = (struct target_room){.limited = true};
+        r->room = (struct target_room){.limited = !(r->options.flags & MR_REDRIVE_ALLOW_DROPS)};
     }
     name_copy(r->target, target);
     if (!r->error.code && !target[0])
@@ -227,33 +225,43 @@ static void move_all(struct redrive *r, uint64_t most) {
         mr_message_free(r->passed[--r->passed_count]);
 }
 
-static int redrive(struct redrive *r, const char *from, uint64_t most, uint64_t *moved, mr_error *error) {
-    mr_consumer_options options = {
-        .struct_size = sizeof options, .flags = MR_CONSUMER_PASSIVE, .renew_ms = INT64_MAX};
-    r->finder = (struct origin_finder){.client = r->client, .holder = from, .timeout_ms = r->timeout_ms};
-    if ((!r->to || name_check("mailbox", r->to, &r->error) == MR_OK) &&
-        (!r->trusted_count || argument_check(r->trusted, "origins", &r->error) == MR_OK) &&
-        mr_consumer_open(r->client, from, &options, r->timeout_ms, &r->consumer, &r->error) == MR_OK) {
-        move_all(r, most ? most : UINT64_MAX);
-        mr_consumer_close(r->consumer, r->timeout_ms, r->error.code ? NULL : &r->error);
+static bool options_read(struct redrive *r, const mr_redrive_options *given) {
+    mr_redrive_options *o = &r->options;
+    return options_copy(o, sizeof *o, given, "options", &r->error) == MR_OK &&
+           flags_check(o->flags, MR_REDRIVE_ALLOW_DROPS, "flags", &r->error) == MR_OK &&
+           (!o->to || name_check("mailbox", o->to, &r->error) == MR_OK) &&
+           (!o->origins_count || argument_check(o->origins, "origins", &r->error) == MR_OK);
+}
+
+int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redrive_options *options,
+                            int64_t timeout_ms, uint64_t *moved, mr_error *error) {
+    struct redrive r = {.client = client,
+                        .timeout_ms = timeout_ms,
+                        .finder = {.client = client, .holder = from, .timeout_ms = timeout_ms}};
+    mr_consumer_options passive = {
+        .struct_size = sizeof passive, .flags = MR_CONSUMER_PASSIVE, .renew_ms = INT64_MAX};
+    if (options_read(&r, options) &&
+        mr_consumer_open(client, from, &passive, timeout_ms, &r.consumer, &r.error) == MR_OK) {
+        move_all(&r, r.options.most ? r.options.most : UINT64_MAX);
+        mr_consumer_close(r.consumer, timeout_ms, r.error.code ? NULL : &r.error);
     }
-    free(r->finder.known);
+    free(r.finder.known);
     if (moved)
-        *moved = r->moved;
+        *moved = r.moved;
     if (error)
-        *error = r->error;
-    return r->error.code;
+        *error = r.error;
+    return r.error.code;
 }
 
 int mr_mailbox_redrive(mr_client *client, const char *from, const char *to, uint64_t most, int64_t timeout_ms,
                        uint64_t *moved, mr_error *error) {
-    struct redrive r = {.client = client, .to = to, .timeout_ms = timeout_ms};
-    return redrive(&r, from, most, moved, error);
+    mr_redrive_options o = {.struct_size = sizeof o, .to = to, .most = most};
+    return mr_mailbox_redrive_with(client, from, &o, timeout_ms, moved, error);
 }
 
 int mr_mailbox_redrive_trusting(mr_client *client, const char *from, const char *const *origins, size_t count,
                                 uint64_t most, int64_t timeout_ms, uint64_t *moved, mr_error *error) {
-    struct redrive r = {
-        .client = client, .trusted = origins, .trusted_count = count, .timeout_ms = timeout_ms};
-    return redrive(&r, from, most, moved, error);
+    mr_redrive_options o = {
+        .struct_size = sizeof o, .origins = origins, .origins_count = count, .most = most};
+    return mr_mailbox_redrive_with(client, from, &o, timeout_ms, moved, error);
 }

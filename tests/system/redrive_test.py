@@ -55,6 +55,17 @@ class Redrive(harness.Case):
         self.cluster.cli(f'mailbox update {self.work} --retain 1h')
         self.assertEqual(self.redrive(), (0, {'moved': 1}))
 
+    def test_drops_can_be_allowed(self):
+        self.cluster.cli('mailbox update victim --max-messages 1 --overflow drop-oldest')
+        self.cluster.cli('publish victim live')
+        for body in 'first', 'second':
+            self.cluster.cli('publish', self.dead, body)
+        self.assertIn('allow drops', self.redrive('--to victim')[1]['error']['text'])
+        self.assertEqual(self.redrive('--to victim --allow-drops --count 1'), (0, {'moved': 1}))
+        self.assertEqual(self.bodies('victim'), ['first'])
+        self.assertEqual(self.post('redrive', to='victim', allow_drops=True), (200, {'moved': 1}))
+        self.assertEqual((self.bodies('victim'), self.bodies(self.dead)), (['second'], []))
+
     def test_no_message_is_pushed_out_of_a_target(self):
         limits = ('max-messages: 300', 'max-messages: 20, partitions: 3', 'max-bytes: 2KiB',
                   'max-messages: 5, limit-ready: true', 'max-bytes: 1KiB, limit-ready: true')
