@@ -36,7 +36,9 @@ def cell(runs: list[dict[str, float]], figure: str) -> str:
 
 
 def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    return ''.join(f'| {" | ".join(row)} |\n' for row in [heads, ['---'] * len(heads), *rows])
+    """Leaves out empty columns."""
+    columns = [(head, '---', *cells) for head, *cells in zip(heads, *rows) if any(cells)]
+    return ''.join(f'| {" | ".join(row)} |\n' for row in zip(*columns))
 
 
 def advantage(contenders: dict[str, list[dict[str, float]]], peer: str) -> float:
@@ -48,17 +50,22 @@ def advantage(contenders: dict[str, list[dict[str, float]]], peer: str) -> float
     return median(ours, 'score') / median(contenders[peer], 'score')
 
 
+def ratio_cell(ratio: float) -> str:
+    return f'**{number(ratio)}**' if 0 < ratio < 1 else number(ratio)
+
+
 def part_table(part: str, workloads: dict[str, dict[str, list[dict[str, float]]]]) -> str:
     if part.startswith('Everyday'):
         names = list(next(iter(workloads.values())))
         peers = [name for name in names if name != 'mailroom']
         return table(['per second', *names, *(f'ratio to {peer}' for peer in peers)],
                      ([title, *(number(median(row.get(name, []), 'score')) for name in names),
-                       *(number(advantage(row, peer)) for peer in peers)] for title, row in workloads.items()))
+                       *(ratio_cell(advantage(row, peer)) for peer in peers)] for title, row in workloads.items()))
     columns = COLUMNS[part]
     return table(['workload', 'broker', *columns.values(), 'ratio'],
                  ([title if i == 0 else '', name, *(cell(row[name], figure) for figure in columns),
-                   number(advantage(row, name))] for title, row in workloads.items() for i, name in enumerate(row)))
+                   ratio_cell(advantage(row, name))]
+                  for title, row in workloads.items() for i, name in enumerate(row)))
 
 
 def ratios(runs: Runs) -> list[tuple[str, str, float]]:
@@ -67,9 +74,7 @@ def ratios(runs: Runs) -> list[tuple[str, str, float]]:
 
 
 def markdown(runs: Runs) -> str:
-    lost = ''.join(f'- {part}; {what} ({ratio:.2f})\n' for part, what, ratio in ratios(runs) if ratio < 1)
-    text = ''.join(f'\n### {part}\n\n{part_table(part, workloads)}' for part, workloads in runs.items())
-    return text + ('\n### Where mailroom loses\n\n' + (lost or 'In none of these.\n') if ratios(runs) else '')
+    return ''.join(f'\n### {part}\n\n{part_table(part, workloads)}' for part, workloads in runs.items())
 
 
 def chart(runs: Runs) -> str:
