@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/states.h"
 #include "client/cli/cli.h"
 
 static const char *const from_names[] = {"new", "first", "offset", "time"};
@@ -29,10 +30,11 @@ static int create(struct cli *cli, char **argv) {
 /* before: the mailbox with the subscription. */
 static void report_deletion(const struct cli *cli, const mr_mailbox_info *before, const char *name) {
     uint64_t unsettled = 0;
-    bool was_last = false;
+    bool was_last = false, uncounted = false;
     for (size_t i = 0; i < before->partitions_count; i++) {
         const mr_partition_info *p = before->partitions[i];
         was_last |= p->subscriptions_count == 1;
+        uncounted |= p->no_reply || !state_is(p->state, STATE_OK);
         for (size_t k = 0; k < p->subscriptions_count; k++) {
             const mr_subscription_state *s = p->subscriptions[k];
             if (strcmp(s->name, name) == 0)
@@ -42,6 +44,8 @@ static void report_deletion(const struct cli *cli, const mr_mailbox_info *before
     if (unsettled)
         cli_warn(cli, "this removes %" PRIu64 " unsettled message%s of the subscription", unsettled,
                  unsettled == 1 ? "" : "s");
+    if (uncounted)
+        cli_warn(cli, "a partition could not count the subscription's messages; they are removed too");
     const mr_settings *s = before->settings;
     if (was_last && !s->retain_ms && !s->retain_bytes && s->no_default != MR_STREAM)
         cli_warn(cli, "mailbox '%s' now has no subscription and no --retain, so it keeps no message", before->name);

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Requests that count a queue's messages wait for a leader that is slow."""
+"""Requests that count a queue's messages while its leader is slow or missing."""
 
 import concurrent.futures
 import json
@@ -39,6 +39,13 @@ class SlowCounts(harness.Case):
                 node.signal(signal.SIGCONT, 'shard')
                 result, seconds = asked.result()
                 self.assertTrue(result == 1 or seconds >= DEADLINE, f'{result} after {seconds:.1f} s')
+
+    def test_a_deletion_says_that_it_could_not_count(self):
+        cluster = self.start(3)
+        cluster.cli('mailbox create jobs --replicas 1')
+        cluster.cli('publish jobs x')
+        cluster.leader('jobs').kill()
+        self.assertIn('could not count', cluster.cli('subscription delete jobs default').stderr)
 
 
 if __name__ == '__main__':
