@@ -65,6 +65,16 @@ static void on_calm(struct sim *s, struct event *e) {
     schedule(s, REST_US, on_rested, 0, s->pumps);
 }
 
+/* With the smallest steps, retention falls behind the publishers. e->b: the deadline. */
+static void await_retention(struct sim *s, struct event *e) {
+    struct mailbox_stats stats;
+    mailbox_stats(shard_partition(leader_of(s), 1)->mailbox, &stats);
+    if (stats.stored_bytes - stats.bytes > RETAINED_BYTES && s->now < (usec_t)e->b)
+        schedule(s, POLL_US, await_retention, 0, e->b);
+    else
+        schedule(s, CALM_US, on_calm, 0, 0);
+}
+
 /* e->b: the deadline. */
 static void on_poll(struct sim *s, struct event *e) {
     const struct replica *follower = shard_partition(sim_shard(s, (int)e->a, 0), 1)->replica;
@@ -72,7 +82,7 @@ static void on_poll(struct sim *s, struct event *e) {
     if (replica_counts(follower) && replica_last_index(follower) + CURRENT_ENTRIES > commit) {
         sim_trace(s, "the follower has caught up");
         s->publishers_stopped = true;
-        schedule(s, CALM_US, on_calm, 0, 0);
+        await_retention(s, e);
     } else if (s->now > (usec_t)e->b) {
         sim_violation(s, "live",
                       "a follower does not catch up under steady load: it has %llu of %llu entries",

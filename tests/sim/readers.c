@@ -139,6 +139,7 @@ static void on_delivery(struct sim *s, struct sim_reader *r, const Mr__Delivery 
               (int)(r->first_partition + d->partition), (unsigned long long)d->first_offset, d->count,
               (unsigned long long)d->epoch);
     read_check_received(s, r, d, run);
+    s->readers->received_at = s->now;
     maybe_lose(s, r, d);
     r->lanes[d->partition].position = d->first_offset + d->count;
     r->lanes[d->partition].epoch = d->epoch;
@@ -227,6 +228,10 @@ void sim_readers_start(struct sim *s) {
         start_anew(s, r);
         sim_at(s, s->now, on_tick)->a = i;
     }
+}
+
+bool sim_readers_at_full_pace(const struct sim *s) {
+    return s->readers && s->now - s->readers->received_at < RETRY_US;
 }
 
 bool sim_readers_done(struct sim *s, char *reason, size_t size) {

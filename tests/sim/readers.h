@@ -35,6 +35,7 @@ struct sim_readers {
     struct rng dice;
     struct sim_reader all[SIM_READERS];
     struct stored_message *stored; /* hash */
+    usec_t received_at;            /* the latest delivery to any of them */
 };
 
 /* readers.c */
@@ -42,6 +43,8 @@ bool sim_has_readers(const struct sim *s);
 void sim_readers_draw_box(struct sim *s, struct box *b);
 void sim_readers_start(struct sim *s);
 bool sim_readers_done(struct sim *s, char *reason, size_t size);
+/* A reader settles once in a tick, so with little credit, a long history takes minutes. */
+bool sim_readers_at_full_pace(const struct sim *s);
 
 /* check_readers.c */
 void read_check_applies(struct sim *s, const struct partition *at, const struct entry *e);

@@ -9,6 +9,7 @@
 #include "base/xalloc.h"
 #include "clients.h"
 #include "kept.h"
+#include "readers.h"
 #include "sites.h"
 #include "wire/loop.h"
 
@@ -90,7 +91,7 @@ void sim_begin(struct sim *s) {
 static void drain(struct sim *s) {
     char reason[200] = "";
     usec_t until = s->now + DRAIN_US_MAX;
-    while (s->now < until) {
+    while (s->now < until || (s->now < until + 10 * DRAIN_US_MAX && sim_readers_at_full_pace(s))) {
         sim_until(s, s->now + POLL_US);
         if (clients_done(s, reason, sizeof reason) && faults_settled(s, reason, sizeof reason) &&
             checker_receipted_all_delivered(s, reason, sizeof reason) &&
