@@ -330,6 +330,10 @@ static void arm_retain_time(struct dispatcher *d) {
         heap_put(&d->timers, &d->retention_timer, due_at(d, b, age));
 }
 
+bool outlasts_size_limit(const struct ledger *l, const struct stored_batch *b) {
+    return l->settings.stream && batch_end(b) == l->next_offset;
+}
+
 void on_retention(struct dispatcher *d) {
     const struct ledger *l = d->ledger;
     const struct mailbox_settings *s = &l->settings;
@@ -343,7 +347,7 @@ void on_retention(struct dispatcher *d) {
     b = batches_from(&l->batches, 0);
     size_t most = d->mailbox->options.step;
     for (; s->retain_bytes && b && retained > s->retain_bytes && most; b = batches_next(&l->batches, b))
-        if (!b->unsettled) {
+        if (!b->unsettled && !outlasts_size_limit(l, b)) {
             most--;
             retained -= b->bytes;
             end = batch_end(b) > end ? batch_end(b) : end;

@@ -166,6 +166,8 @@ static uint64_t count_released(struct count *c) {
     const struct stored_batch *b = batches_from(&l->batches, 0);
     for (; b && (b->base < below || (s->retain_bytes && bytes > s->retain_bytes)) && c->steps-- > 0;
          b = batches_next(&l->batches, b)) {
+        if (b->base >= below && outlasts_size_limit(l, b))
+            break;
         released += b->count - b->unsettled;
         bytes -= b->unsettled ? 0 : b->bytes;
     }

@@ -139,6 +139,17 @@ STORY(merging, a_short_ttl_only_delays_a_merge,
     cr_expect(lt(sz, batches(w), HISTORY / 4));
 }
 
+STORY(merging, a_stream_keeps_its_newest_batch,
+      LATEST(.stream = true, .no_default = true, .retain_bytes = 100)) {
+    struct mailbox_stats stats;
+    for (uint64_t i = 1; i <= 3; i++) {
+        world_publish(w, 'p', i, i - 1, 20);
+        world_wait(w, 0);
+        mailbox_stats(w->leader, &stats);
+        cr_expect_eq(stats.retained, 20);
+    }
+}
+
 STORY(merging, retention_stays_close_to_its_limit, LATEST(.no_default = true, .retain_bytes = 100000)) {
     publish_singly(w, 2 * HISTORY, 0);
     cr_expect(gt(u64, w->leader->ledger.stored_messages, 2000));
