@@ -61,6 +61,8 @@ struct queue_counts {
     uint64_t messages; /* that wait for a consumer, also after a failed delivery */
     uint64_t unacked, scheduled, published, delivered, acked;
     uint32_t consumers;
+    /* What would end with the mailbox, although the numbers above leave it out. */
+    bool other_messages, other_consumers;
     bool subscribed; /* a partition has the subscription */
     bool incomplete; /* a partition did not answer */
 };

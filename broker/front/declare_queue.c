@@ -97,12 +97,28 @@ bool queue_open(struct declarer *d, struct queue_mailbox *q) {
            (q->exists || declare_not_found(d, "queue", q->name));
 }
 
+static void note_others(struct queue_counts *n, const mr_partition_info *p) {
+    bool has_default = false;
+    for (size_t i = 0; i < p->subscriptions_count; i++) {
+        const mr_subscription_state *s = p->subscriptions[i];
+        bool is_default = strcmp(s->name, "default") == 0;
+        has_default |= is_default;
+        n->other_messages |= !is_default && (s->ready || s->leased || s->delayed);
+        n->other_messages |= s->dying && s->dying_reason[0];
+        n->other_consumers |= !is_default && s->consumers_count;
+    }
+    n->other_messages |= !has_default && p->retained;
+    n->other_consumers |= p->readers_count > 0;
+}
+
 struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct queue_mailbox *q) {
     struct queue_counts n = {0};
     for (size_t i = 0; i < info->partitions_count; i++) {
         const mr_partition_info *p = info->partitions[i];
         n.incomplete |= p->no_reply || !state_is(p->state, STATE_OK);
         n.scheduled += p->scheduled;
+        if (!q->subscription[0])
+            note_others(&n, p);
         if (info->settings->no_default == MR_STREAM && !q->subscription[0]) {
             n.messages += p->messages + p->retained;
             n.consumers = (uint32_t)p->readers_count;
@@ -389,6 +405,10 @@ static bool may_delete(struct declarer *d, const struct queue_request *r) {
         obstacle = "not empty";
     else if (r->if_unused && n->consumers)
         obstacle = "in use";
+    else if (r->if_empty && n->other_messages)
+        obstacle = "not empty: it has messages of other subscriptions, retained messages or dead letters";
+    else if (r->if_unused && n->other_consumers)
+        obstacle = "in use by another subscription or a reader";
     else if ((r->if_empty || r->if_unused) && n->incomplete)
         obstacle = "has no leader that could count its messages and consumers";
     return !obstacle || declare_fail(d, AMQP_PRECONDITION_FAILED, "queue '%s' in vhost '%s' %s",

@@ -38,7 +38,7 @@ static void report_deletion(const struct cli *cli, const mr_mailbox_info *before
         for (size_t k = 0; k < p->subscriptions_count; k++) {
             const mr_subscription_state *s = p->subscriptions[k];
             if (strcmp(s->name, name) == 0)
-                unsettled += s->ready + s->leased + s->delayed + s->dying;
+                unsettled += s->ready + s->leased + s->delayed + s->dying + p->scheduled;
         }
     }
     if (unsettled)
