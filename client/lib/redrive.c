@@ -17,6 +17,7 @@
 #include "client/lib/target_room.h"
 
 enum { REDRIVE_STEP = 256, REDRIVE_STEP_BYTES = 8 << 20, PASSED_MAX = 1024, PASSED_BYTES_MAX = 32 << 20 };
+enum { ROOM_PARTS = 4 }; /* one part is used before the next look, because others may publish too */
 
 struct redrive {
     mr_client *client;
@@ -89,6 +90,8 @@ static int take_room(struct redrive *r, const mr_message *m, const struct outgoi
         error_set(&r->error, MR_EFULL,
                   "%s is full, and could drop its oldest message; make room, raise its limit, or allow drops",
                   r->room.divided ? "a partition" : "the mailbox");
+    r->room.messages /= ROOM_PARTS;
+    r->room.bytes /= ROOM_PARTS;
     if (r->error.code)
         name_target(r, m);
     return r->error.code;

@@ -55,6 +55,13 @@ class Redrive(harness.Case):
         self.cluster.cli(f'mailbox update {self.work} --retain 1h')
         self.assertEqual(self.redrive(), (0, {'moved': 1}))
 
+    def test_a_time_to_live_of_zero_needs_consent(self):
+        with self.cluster['n1'].pika() as connection:
+            connection.channel().queue_declare('fleeting', durable=True, arguments={'x-message-ttl': 0})
+        self.die()
+        self.assertEqual((self.redrive('--to fleeting')[0], self.bodies(self.dead)), (1, ['genuine']))
+        self.assertEqual(self.redrive('--to fleeting --allow-drops'), (0, {'moved': 1}))
+
     def test_drops_can_be_allowed(self):
         self.cluster.cli('mailbox update victim --max-messages 1 --overflow drop-oldest')
         self.cluster.cli('publish victim live')
