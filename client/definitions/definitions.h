@@ -17,6 +17,7 @@ struct restoring {
     bool (*too_tight)(void *arg, const char *mailbox, const struct mailbox_settings *settings);
     void *arg;
     json_t *conflicts; /* gets as keys the mailboxes that exist with other fixed settings */
+    json_t *revived;   /* gets, by existing mailbox, a list of the subscriptions that it lacked */
 };
 
 struct definitions_options {

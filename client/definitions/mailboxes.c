@@ -277,19 +277,20 @@ static void subscriptions_apply(struct apply *a, const char *mailbox, json_t *al
         return;
     }
     size_t count = list ? list->count : gets_default;
+    json_t *lacked = json_array();
     json_object_foreach(all, name, one) {
         const mr_subscription_info *has =
             gets_default && strcmp(name, first.name) == 0 ? &first : subscription_find(list, name);
         if (!a->error.code)
             subscription_apply(a, mailbox, name, one, has);
-        if (!has && a->options->restoring && list && list->count)
-            apply_warn(a,
-                       "subscription %s/%s was deleted, and may lack messages that others still hold; "
-                       "--mailbox without --again stores those once more",
-                       mailbox, name);
+        if (!has && a->options->restoring && list)
+            json_array_append_new(lacked, json_string(name));
         if (!has && count++ == MAILBOX_SUBSCRIPTIONS_MAX)
             document_error(a->document, one, "a mailbox has at most %d", MAILBOX_SUBSCRIPTIONS_MAX);
     }
+    if (a->options->restoring && json_array_size(lacked))
+        json_object_set(a->options->restoring->revived, mailbox, lacked);
+    json_decref(lacked);
     mr_info_free(list);
 }
 

@@ -54,14 +54,44 @@ class OneNode(harness.Case):
         self.assertEqual(self.restore('--mailbox q --mailbox bare')['changes'], 1)
         self.assertEqual(waiting(self.cluster, 'q'), saved)
 
-    def test_a_subscription_that_stays_empty_is_named(self):
+    def test_a_deleted_subscription_gets_what_others_still_hold(self):
         self.define('{q: {subscriptions: {audit: }}}')
         saved = publish(self.cluster, 'q', 3)
         self.back_up_and_delete()
+        for deleted in 'audit', 'default':
+            self.cluster.cli('subscription delete q', deleted)
+            if deleted == 'default':
+                self.assertRegex(self.cluster.cli('restore', self.name).stderr, 'q/default was deleted.*--again')
+            counts = [self.restore('--mailbox q --again' + more)['restored'] for more in (' --dry-run', '', '')]
+            self.assertEqual(counts, [3, 3, 0])
+            self.assertEqual([waiting(self.cluster, 'q', name) for name in ('default', 'audit')], [saved, saved])
+
+    def test_equal_messages_count_for_each_subscription(self):
+        self.define('{q: {subscriptions: {audit: }}}')
+        self.cluster.cli('publish q x x x x')
+        self.cluster.consume('q', 1)
+        self.back_up_and_delete()
+        self.cluster.consume('q', 1)
+        self.cluster.consume('q', 3, '--subscription', 'audit')
+        for _ in range(2):
+            self.restore('--mailbox q --again')
+            self.assertEqual([len(waiting(self.cluster, 'q', name)) for name in ('default', 'audit')], [3, 4])
+
+    def test_a_dry_run_counts_the_room_of_a_deleted_subscription(self):
+        self.define('{q: {max-messages: 12, overflow: drop-oldest, subscriptions: {audit: }}}')
+        publish(self.cluster, 'q', 10)
+        self.cluster.consume('q', 4)
+        self.back_up_and_delete()
         self.cluster.cli('subscription delete q audit')
-        self.assertIn('q/audit was deleted', self.cluster.cli(f'restore {self.name} --mailbox q --again').stderr)
-        self.restore('--mailbox q')
-        self.assertEqual(waiting(self.cluster, 'q', 'audit'), saved)
+        for more in '--dry-run', '':
+            self.assertIn('left out', self.cluster.cli(f'restore {self.name} --mailbox q {more}', check=False).stderr)
+
+    def test_a_deleted_subscription_of_a_stream_is_named(self):
+        self.define('{q: {stream: true, subscriptions: {audit: }}}')
+        publish(self.cluster, 'q', 3)
+        self.back_up_and_delete()
+        self.cluster.cli('subscription delete q audit')
+        self.assertRegex(self.cluster.cli('restore', self.name).stderr, 'q/audit was deleted.*--from')
 
     def test_live_messages_keep_their_room(self):
         for limit in 'max-messages: 8', 'max-bytes: 24B':

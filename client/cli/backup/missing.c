@@ -14,9 +14,15 @@
 
 enum method { TAKE_IN_ORDER, TAKE_COMPARED, TAKE_NONE };
 
+struct copies {
+    uint32_t count, matched;
+};
+
 struct held { /* messages with equal content */
-    uint64_t fingerprint, count, matched;
+    uint64_t fingerprint;
     UT_hash_handle hh;
+    struct copies all;
+    struct copies unsettled[]; /* with `again`: by subscription */
 };
 
 struct missing_partition {
@@ -52,6 +58,20 @@ static struct held *held_find(const struct missing_partition *p, uint64_t print)
     return h;
 }
 
+static const char *subscription_name(const struct missing *m, uint32_t partition, size_t index) {
+    const mr_partition_info *live = m->live->partitions[partition];
+    return index < live->subscriptions_count
+               ? live->subscriptions[index]->name
+               : json_string_value(json_array_get(m->planned, index - live->subscriptions_count));
+}
+
+static bool is_among(const char *name, const char *const *names, size_t count) {
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(names[i], name) == 0)
+            return true;
+    return false;
+}
+
 /* ---- reading the missing lines ---- */
 
 struct filter {
@@ -64,7 +84,22 @@ struct filter {
 /* Each message of the partition stands for one line. */
 static bool match_held(struct missing_partition *p, const struct record *line, bool only_retained) {
     struct held *h = p->held ? held_find(p, fingerprint(&line->message, only_retained)) : NULL;
-    return h && h->matched++ < h->count;
+    return h && h->all.matched++ < h->all.count;
+}
+
+/* Visits the line for the subscriptions that lack it, if there are any. False: the visit has failed. */
+static bool visit_for_lacking(const struct filter *f, struct held *h, const struct record *line) {
+    size_t subscriptions = f->missing->partitions[line->partition].subscriptions;
+    struct record rest = *line;
+    rest.settled_count = 0;
+    for (size_t i = 0; i < subscriptions && i < RECORD_SETTLED_MAX; i++) {
+        const char *name = subscription_name(f->missing, line->partition, i);
+        if (is_among(name, line->settled, line->settled_count) ||
+            h->unsettled[i].matched++ < h->unsettled[i].count)
+            rest.settled[rest.settled_count++] = name;
+    }
+    bool is_scheduled = line->message.at_us; /* such a message can only be stored for all */
+    return rest.settled_count == subscriptions || f->visit(f->ctx, is_scheduled ? line : &rest);
 }
 
 static bool is_missing(struct missing_partition *p, const struct record *line) {
@@ -79,7 +114,12 @@ static bool is_missing(struct missing_partition *p, const struct record *line) {
 
 static bool filter_line(void *ctx, const struct record *line) {
     struct filter *f = ctx;
-    f->stopped = is_missing(&f->missing->partitions[line->partition], line) && !f->visit(f->ctx, line);
+    struct missing_partition *p = &f->missing->partitions[line->partition];
+    bool by_subscription =
+        f->missing->again && p->method == TAKE_COMPARED && line->settled_count < p->subscriptions;
+    bool missing = is_missing(p, line);
+    struct held *h = by_subscription ? held_find(p, fingerprint(&line->message, false)) : NULL;
+    f->stopped = h ? !visit_for_lacking(f, h, line) : missing && !f->visit(f->ctx, line);
     return !f->stopped;
 }
 
@@ -87,8 +127,11 @@ void missing_read(struct missing *m, saved_visit visit, void *ctx, mr_error *err
     struct filter f = {m, visit, ctx};
     for (uint32_t i = 0; i < m->saved->partitions_count; i++) {
         m->partitions[i].read = 0;
-        for (struct held *h = m->partitions[i].held; h; h = h->hh.next)
-            h->matched = 0;
+        for (struct held *h = m->partitions[i].held; h; h = h->hh.next) {
+            h->all.matched = 0;
+            for (size_t k = 0; m->again && k < m->partitions[i].subscriptions; k++)
+                h->unsettled[k].matched = 0;
+        }
     }
     if (!saved_read(m->saved, filter_line, &f) && !f.stopped)
         *error = (mr_error){.code = MR_EIO, .text = "its file has changed during the restore"};
@@ -115,7 +158,7 @@ static void ask_partition(struct missing *m, uint32_t number, mr_error *error) {
     if (!error->code)
         mr_restore_continue(m->of_all, number, &of_all, error);
     p->has_other_backup = of_all > p->in_order + p->compared;
-    p->subscriptions = live->subscriptions_count;
+    p->subscriptions = live->subscriptions_count + json_array_size(m->planned);
     for (size_t i = 0; i < live->subscriptions_count; i++) {
         const mr_subscription_state *s = live->subscriptions[i];
         p->lost_some |= s->dropped || s->expired || s->purged;
@@ -128,15 +171,22 @@ static int note_held(void *ctx, const mr_peeked *message) {
     struct missing_partition *p = &m->partitions[message->partition];
     const struct saved_partition *saved = &m->saved->partitions[message->partition];
     const mr_publication content = record_publication(message);
-    uint64_t print = fingerprint(&content, message->settled_count >= p->subscriptions);
+    bool scheduled = state_is(message->state, STATE_SCHEDULED);
+    /* a planned subscription will begin after all that has an offset */
+    size_t holders =
+        scheduled || !p->subscriptions ? p->subscriptions : p->subscriptions - json_array_size(m->planned);
+    uint64_t print = fingerprint(&content, message->settled_count >= holders);
     struct held *h = held_find(p, print);
     if (!h) {
-        h = xcalloc(1, sizeof *h);
+        h = xcalloc(1, sizeof *h + (m->again ? p->subscriptions : 0) * sizeof *h->unsettled);
         h->fingerprint = print;
         HASH_ADD(hh, p->held, fingerprint, sizeof print, h);
     }
-    h->count++;
-    if (!state_is(message->state, STATE_SCHEDULED) && message->offset < saved->end) {
+    h->all.count++;
+    for (size_t i = 0; m->again && i < holders; i++)
+        h->unsettled[i].count +=
+            !is_among(subscription_name(m, message->partition, i), message->settled, message->settled_count);
+    if (!scheduled && message->offset < saved->end) {
         p->holds_last |= message->offset + 1 == saved->end && message->time_us == saved->last_time_us;
         p->reused_offsets |= message->time_us > saved->last_time_us;
     }

@@ -16,7 +16,8 @@ struct missing {
     struct saved *saved;
     const mr_mailbox_info *live; /* NULL: a dry run has not created the mailbox */
     bool chosen;                 /* also add to partitions that have survived */
-    bool again;                  /* also add what consumers may have settled */
+    bool again;                  /* also add what consumers may have settled, for each subscription */
+    const json_t *planned;       /* names of the subscriptions that a dry run has not created; may be NULL */
 
     /* from missing_find */
     uint64_t count;

@@ -42,7 +42,7 @@ struct restore {
     bool dry_run, yes, accepts_loss, again, skips_damage;
     struct progress progress;
     struct definitions_result definitions;
-    json_t *conflicts;            /* see struct restoring */
+    json_t *conflicts, *revived;  /* see struct restoring */
     json_t *expiring;             /* for the keeper */
     json_t *crowded, *untargeted; /* see scope.h */
     json_t *taken;                /* see stream_is_taken */
@@ -203,7 +203,7 @@ static int restore_definitions(struct restore *r, json_t *only, struct definitio
         code = cli_fail(r->cli, &r->folder.error);
     const struct apply_mode mode = {.dry_run = r->dry_run,
                                     .yes = r->yes,
-                                    .restoring = &(struct restoring){too_tight, r, r->conflicts},
+                                    .restoring = &(struct restoring){too_tight, r, r->conflicts, r->revived},
                                     .keeps = r->accepts_loss ? PRICE_ANY : PRICE_KEEPS_LIVES,
                                     .result = result};
     if (code == EXIT_DONE)
@@ -331,6 +331,7 @@ static void restore_mailbox(struct restore *r, struct target *t, int64_t rest_ms
     mr_error error = {0};
     struct missing *m = &r->missing;
     *m = (struct missing){&t->saved, show(r, &t->saved, &error), json_object_size(r->only), r->again};
+    m->planned = json_object_get(r->room.planned, name);
     missing_find(m, r->folder.id, &error);
     if (m->known && m->live && !error.code)
         room_reserve(&r->room, m, rest_ms, &error);
@@ -510,8 +511,9 @@ static int restore_messages(struct restore *r) {
     do {
         r->repeats = false;
         room_free(&r->room);
-        r->room = (struct room){r->cli->client, r->definitions.price,
-                                json_object_size(r->only) ? r->untargeted : NULL};
+        r->room =
+            (struct room){r->cli->client, r->definitions.price,
+                          json_object_size(r->only) ? r->untargeted : NULL, r->dry_run ? r->revived : NULL};
         struct keeper *keeper = keeper_start(r->cli->client, json_incref(r->expiring));
         if (++r->round == 1)
             survey_all(r);
@@ -550,6 +552,22 @@ static void name_conflicts(struct restore *r) {
         mailbox_failed(r, name, MR_EUNSAFE,
                        "left out: its virtual host is full; raise the limit with 'mailroom vhost update "
                        "--max-queues', and run it again");
+    }
+}
+
+static void name_empty_subscriptions(const struct restore *r) {
+    json_t *intact, *subscription;
+    size_t i, k;
+    json_array_foreach(r->intact, i, intact) {
+        const char *name = json_string_value(intact);
+        const json_t *entry = json_object_get(json_object_get(r->index, "mailboxes"), name);
+        const char *advice = saved_of(r, name, entry).is_stream
+                                 ? "to start earlier, delete it and create it with --from"
+                                 : "--mailbox NAME --again adds its messages";
+        json_array_foreach(json_object_get(r->revived, name), k, subscription) {
+            cli_warn(r->cli, "subscription %s/%s was deleted, and comes back empty; %s", name,
+                     json_string_value(subscription), advice);
+        }
     }
 }
 
@@ -626,6 +644,7 @@ static int restore_all(struct restore *r) {
     if (code != EXIT_DONE)
         return code;
     name_conflicts(r);
+    name_empty_subscriptions(r);
     name_unsaved(r);
     return report(r);
 }
@@ -639,6 +658,7 @@ static int run_restore(struct cli *cli, char **argv) {
                         .untargeted = json_object(),
                         .expiring = json_object(),
                         .conflicts = json_object(),
+                        .revived = json_object(),
                         .intact = json_array(),
                         .failed = json_array(),
                         .progress = {"read", isatty(STDERR_FILENO) ? PROGRESS_TERMINAL : PROGRESS_LINES}};
@@ -663,6 +683,7 @@ static int run_restore(struct cli *cli, char **argv) {
     room_free(&r.room);
     definitions_result_free(&r.definitions);
     json_decref(r.conflicts);
+    json_decref(r.revived);
     json_decref(r.expiring);
     folder_close(&r.folder);
     json_decref(r.index);
@@ -686,7 +707,7 @@ const struct command command_restore = {
     "With --vhost, only that virtual host is restored, without users.\n"
     "  --mailbox NAME  only this mailbox and its bindings, also if it still exists; may be repeated\n"
     "  --accept-loss   restore also what makes a limit or time to live remove messages\n"
-    "  --again         store all that a mailbox does not hold now, even if consumers have had it\n"
+    "  --again         give each subscription all that it lacks now, even if consumers have had it\n"
     "  --skip-damaged  go on after damaged or missing lines, and use edited definitions\n"
     "  --dry-run       change nothing, but check all files, and print what would change\n"
     "  --yes           with --accept-loss: do not ask; only a terminal is asked\n",

@@ -33,7 +33,7 @@ struct load { /* of a partition */
 struct tally {
     char name[NAME_BYTES_MAX + 1];
     struct mailbox_settings settings;
-    size_t subscriptions;
+    size_t subscriptions, planned; /* the former include the latter */
     int64_t rest_ms;
     struct load *live, *added;
     struct amount expiring; /* during the restore */
@@ -89,7 +89,8 @@ static int count_live(void *ctx, const mr_peeked *message) {
     struct tally *t = ctx;
     const mr_publication m = record_publication(message);
     if (message->partition < t->settings.partitions)
-        t->has_live |= load_add(t, &t->live[message->partition], &m, message->settled_count, wait_ms_of(&m));
+        t->has_live |= load_add(t, &t->live[message->partition], &m, message->settled_count + t->planned,
+                                wait_ms_of(&m));
     return 0;
 }
 
@@ -110,7 +111,8 @@ static void tally_begin(struct room *r, struct tally *t, const mr_mailbox_info *
     const struct mailbox_settings *s = &t->settings;
     t->live = xcalloc(s->partitions, sizeof *t->live);
     t->added = xcalloc(s->partitions, sizeof *t->added);
-    t->subscriptions = live ? live->partitions[0]->subscriptions_count : 1;
+    t->planned = live ? json_array_size(json_object_get(r->planned, live->name)) : 0;
+    t->subscriptions = live ? live->partitions[0]->subscriptions_count + t->planned : 1;
     if (live && (settings_drop_oldest(s) || s->retain_bytes))
         mr_mailbox_read(r->client, live->name, NULL, count_live, t, MR_TIMEOUT_DEFAULT, error);
     for (size_t i = 0; live && i < live->partitions_count && i < s->partitions; i++)

@@ -7,10 +7,11 @@
 #include "client/cli/backup/missing.h"
 #include "client/definitions/definitions.h"
 
-struct room { /* set the first three */
+struct room { /* set the first four */
     mr_client *client;
     struct price *price; /* of the restored definitions */
     json_t *untargeted;  /* see scope_check_policies; NULL: all policies and routes are restored */
+    json_t *planned;     /* by mailbox, see struct missing; may be NULL */
     struct tally *tallies, *touched; /* by name; those that the latest check has added to */
     struct exchanges exchanges;
     bool has_exchanges;
