@@ -633,8 +633,6 @@ void limits_moved(struct queue *q, const struct range *r, enum message_state to)
 void limits_arm(struct dispatcher *d);
 void limits_changed(struct dispatcher *d); /* a SETTINGS entry is committed */
 void limits_drop_committed(struct dispatcher *d, const struct proposal *p);
-/* A stream keeps its newest batch at any size, so that readers can get it. */
-bool outlasts_size_limit(const struct ledger *l, const struct stored_batch *b);
 void on_retention(struct dispatcher *d);
 
 /* weighing.c */

@@ -288,6 +288,8 @@ bool last_delivery_is_later(const struct subscription *s, uint64_t first, uint64
 uint8_t holder_roles(const struct subscription *s, const struct holder *h);
 
 uint64_t batch_end(const struct stored_batch *b);
+/* A stream keeps its newest batch at any size, so that readers can get it. */
+bool outlasts_size_limit(const struct ledger *l, const struct stored_batch *b);
 struct stored_batch *batches_at(const struct batches *b, uint64_t offset); /* contains the offset; or NULL */
 struct stored_batch *batches_from(const struct batches *b, uint64_t offset); /* the first that ends above */
 struct stored_batch *batches_next(const struct batches *b, const struct stored_batch *r);

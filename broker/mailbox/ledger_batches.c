@@ -25,6 +25,10 @@ uint64_t batch_end(const struct stored_batch *b) {
     return b->base + b->count;
 }
 
+bool outlasts_size_limit(const struct ledger *l, const struct stored_batch *b) {
+    return l->settings.stream && batch_end(b) == l->next_offset;
+}
+
 /* ---- lookups ---- */
 
 size_t batches_position(const struct batches *b, uint64_t offset) {

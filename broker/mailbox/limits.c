@@ -330,10 +330,6 @@ static void arm_retain_time(struct dispatcher *d) {
         heap_put(&d->timers, &d->retention_timer, due_at(d, b, age));
 }
 
-bool outlasts_size_limit(const struct ledger *l, const struct stored_batch *b) {
-    return l->settings.stream && batch_end(b) == l->next_offset;
-}
-
 void on_retention(struct dispatcher *d) {
     const struct ledger *l = d->ledger;
     const struct mailbox_settings *s = &l->settings;
