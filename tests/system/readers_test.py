@@ -92,9 +92,9 @@ class OneNode(Case):
         reader = Reader(self.cluster, self.name, '--credit 1')
         reader.take(3)
         publish(self.cluster, self.name, 100, size=10_000)
-        self.cluster.cli('mailbox update --retain 1KiB --yes', self.name)
-        harness.until(lambda: '"body"' not in self.cluster.cli('mailbox export', self.name).stdout, 'retention')
         self.cluster.cli('publish', self.name, 'kept')
+        self.cluster.cli('mailbox update --retain 1KiB --yes', self.name)
+        harness.until(lambda: self.cluster.cli('mailbox export', self.name).stdout.count('"body"') == 1, 'retention')
         position = 3
         while (message := reader.take(1)[0])['offset'] == position:
             position += 1

@@ -113,12 +113,13 @@ class Streams(harness.Case):
 
     def test_guards_count_retained_messages(self):
         self.fill()
+        self.cluster.cli('publish', self.name, 'the newest batch stays')
         self.assertEqual(self.api('DELETE', f'queues/%2F/{self.name}?if-empty=true')[0], 400)
         for line in f'mailbox update {self.name}', f'policy set short {self.name} --apply-to streams':
             result = self.cluster.cli(f'{line} --retain 1B --dry-run')
             self.assertIn('would remove 3 stored messages', result.stdout + result.stderr)
         self.assertIn('is a stream', self.cluster.cli(f'mailbox purge {self.name}', check=False).stderr)
-        self.assertEqual(self.cluster.json(f'mailbox show {self.name}')['partitions'][0]['retained'], 3)
+        self.assertEqual(self.cluster.json(f'mailbox show {self.name}')['partitions'][0]['retained'], 4)
         self.cluster.cli(f'mailbox update {self.name} --retain 1B --yes')
         harness.until(lambda: self.cluster.json(f'mailbox show {self.name}')['partitions'][0]['first_offset'] == 3)
 
