@@ -262,7 +262,8 @@ static void send_effect(struct shard_peer *s, const struct control_effect *e) {
         SEND(link, hold, .partition = e->partition, .target = e->hold.target, .at_most_us = e->hold.at_most);
         break;
     case CONTROL_SEND_DROP:
-        SEND(link, drop_replica, .partition = e->partition, .epoch = e->drop.epoch);
+        SEND(link, drop_replica, .partition = e->partition, .epoch = e->drop.epoch,
+             .removed = e->drop.removed);
         break;
     case CONTROL_SEND_RESTORE_PROMISE:
         SEND(link, restore_promise, .partition = e->partition, .epoch = e->restore_promise.epoch,

@@ -506,6 +506,8 @@ static void on_drop_replica(struct shard_link *l, struct hosted_partition *h, co
         return;
     }
     if (h) {
+        if (m->removed) /* this frame has overtaken the record of the deletion */
+            price_report(h, NULL);
         drop(h, m->epoch);
         return;
     }
