@@ -105,5 +105,6 @@ const struct command command_mailbox_redrive = {
     "  --count N     move at most N messages\n"
     "  --allow-drops\n"
     "                go on if a target drops messages: its oldest, with drop-oldest or at the size\n"
-    "                limit of its retention; or all, if it has neither a subscription nor retention\n",
+    "                limit of its retention; or all, if it has neither a subscription nor retention,\n"
+    "                or a time to live of 0\n",
     run};
