@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import { launch } from './browser.mjs';
 import { mailroom } from './nodes.mjs';
 
-const WAIT_MS = 30000;
+const WAIT_MS = 60000;
+const OPEN_MS = 180000; // the first page also waits for the start of the browser's own services
 
 export const complaints = [];
 let browser;
@@ -20,7 +21,7 @@ export async function open(url) {
         if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
             complaints.push(message.text());
     });
-    await page.goto(url);
+    await page.goto(url, { timeout: OPEN_MS });
     return page;
 }
 

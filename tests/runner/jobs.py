@@ -94,6 +94,12 @@ def run(job: Job, deadline: float) -> Result:
                   usage.ru_utime + usage.ru_stime)
 
 
+def has_place(job: Job, running: list[Job]) -> bool:
+    """A job that computes also takes a place of the other lane. Its lower priority only counts within its session
+    (see "autogroup" in sched(7)), and the nodes of the tests have sessions of their own."""
+    return sum(other.lane in (job.lane, 'computes') for other in running) < LANE_WIDTHS[job.lane]
+
+
 def run_all(waiting: list[Job]) -> list[Result]:
     LOGS.mkdir(exist_ok=True)
     for number in signal.SIGTERM, signal.SIGINT:  # in the background, tests would inherit an ignored SIGINT
@@ -105,7 +111,7 @@ def run_all(waiting: list[Job]) -> list[Result]:
         try:
             while waiting or running:
                 for job in sorted(waiting, key=lambda j: -j.rank):
-                    if sum(other.lane == job.lane for other in running.values()) < LANE_WIDTHS[job.lane]:
+                    if has_place(job, list(running.values())):
                         waiting.remove(job)
                         running[threads.submit(run, job, started + DEADLINE_S)] = job
                 for future in wait(running, return_when=FIRST_COMPLETED).done:

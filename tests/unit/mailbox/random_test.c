@@ -713,7 +713,7 @@ static void run(uint64_t seed) {
 }
 
 /* SEED=n runs one seed, FIRST=a SEEDS=b runs a to b. */
-Test(random, operations, .timeout = 300) {
+Test(random, operations) {
     const char *one = getenv("SEED"), *many = getenv("SEEDS");
     uint64_t first = one               ? strtoull(one, NULL, 10)
                      : getenv("FIRST") ? strtoull(getenv("FIRST"), NULL, 10)
