@@ -377,6 +377,15 @@ static int take_over(const char *file, int fd, char *const *arguments) {
     return code;
 }
 
+/* Large lists keep several threads of the admin process busy. At equal priority, these threads can leave a
+ * shard so little processor time that the shard counts as dead. */
+static void give_way_to_messages(void) {
+    enum { ADMIN_NICE = 5 }; /* three such threads weigh as much as one ordinary thread */
+    errno = 0;
+    if (nice(ADMIN_NICE) == -1 && errno)
+        log_warn("cannot lower the priority of this process: %s", strerror(errno));
+}
+
 /* Everything else is forbidden to the process; the gateway needs no files. /proc has the CPU and
  * memory use of the node's processes, and the machine's boot id. */
 static void enter_sandbox(const struct config *c, const char *role) {
@@ -415,6 +424,8 @@ static int run_role(const char *name, unsigned index) {
     const struct config *c = child_config(child);
     /* Together, the processes of the node retain at most a quarter of its memory limit. */
     memory_keep(c->memory_bytes_max / KEPT_PART / (c->shards + OTHER_ROLES + c->gateways + node_amqp_processes(c)));
+    if (strcmp(name, "admin") == 0) /* before any thread starts */
+        give_way_to_messages();
     matcher_start();
     local_node = &node;
     if (strcmp(name, "gateway") == 0) /* for its local socket: the sandbox forbids chmod */
