@@ -6,6 +6,7 @@
 #include <uthash.h>
 
 #include "base/level.h"
+#include "base/patience.h"
 #include "base/remote_clock.h"
 #include "gateway/core/consumers.h"
 #include "gateway/core/inflight_publishes.h"
@@ -187,6 +188,8 @@ struct shard_link {
     uint64_t owner;        /* number of this connection, for the publishes of its dead letters */
     uint64_t show_request; /* the ShowLed that the shard is replying to; 0: none */
     unsigned peeks;        /* without a reply */
+    usec_t returned_at;    /* when a publish that this shard had not answered last went back to its client */
+    struct patience patience;
     struct remote_clock clock;
     UT_hash_handle hh;     /* by member, while `link` is set */
     struct shard_link *next, *prev;

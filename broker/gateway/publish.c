@@ -166,12 +166,18 @@ static void send_forward_reply(struct gateway *g, uint64_t owner, uint64_t reque
     frame_send_forward_reply(l->link, &m, NULL, 0);
 }
 
-static void handle_receipt(struct gateway *g, const Mr__Receipt *r) {
+static void handle_receipt(struct shard_link *l, const Mr__Receipt *r) {
+    struct gateway *g = l->gateway;
     struct publish *p = inflight_find(&g->inflight, r->request);
-    if (!p)
-        return; /* its session has ended, or an earlier attempt has got the reply */
+    usec_t now = loop_now(g->loop);
+    if (!p) { /* the publish was returned too early, its session has ended, or another attempt got the reply */
+        if (now < l->returned_at + PATIENCE_USEC_MAX)
+            patience_note_reply(&l->patience, now - PATIENCE_USEC_MAX, now);
+        return;
+    }
     struct session *s = sessions_find(g, p->owner);
-    usec_t age = inflight_age(p, loop_now(g->loop));
+    usec_t age = inflight_age(p, now);
+    patience_note_reply(&l->patience, now - age, now);
     if (s) {
         struct publish_result *result = session_add_result(s, p->request);
         result->base_offset = r->base_offset;
@@ -184,7 +190,7 @@ static void handle_receipt(struct gateway *g, const Mr__Receipt *r) {
         send_forward_reply(g, p->owner, p->request, ERR_OK, "", NULL);
     }
     map_measure(&g->map, p->queue->partition, age);
-    p->queue->receipt_at = loop_now(g->loop);
+    p->queue->receipt_at = now;
     inflight_receipted(&g->inflight, p);
 }
 
@@ -223,7 +229,7 @@ void on_shard_receipts(void *ctx, struct link *link, const void *header, struct 
     struct shard_link *l = ctx;
     const Mr__ShardReceipts *m = header;
     for (size_t i = 0; i < m->n_receipts; i++)
-        handle_receipt(l->gateway, m->receipts[i]);
+        handle_receipt(l, m->receipts[i]);
     for (size_t i = 0; i < m->n_refused; i++)
         handle_refused(l->gateway, m->refused[i]);
 }
@@ -244,15 +250,21 @@ static void give_up(struct gateway *g, struct publish *p) {
 }
 
 /* Frees the window and this gateway's memory for partitions that work. While a slow link still has bytes to
- * send, the client's next copy would only add to them. */
+ * send, the client's next copy would only add to them. A slow leader gets more time, or each of its receipts
+ * would come after the return, and the client would never see one. */
 static void return_stalled(struct gateway *g, const struct publish_queue *q, usec_t now) {
     struct publish *p = inflight_stalled(q->first, now), *next;
     const struct map_partition *partition = p ? map_find_partition(&g->map, q->partition) : NULL;
-    const struct shard_link *l = partition ? shards_leader(g, partition) : NULL;
+    struct shard_link *l = partition ? shards_leader(g, partition) : NULL;
     for (; p; p = next) {
         next = inflight_stalled(p->next, now);
-        if (p->held || !l || link_queued_bytes(l->link) < p->body->size)
+        if (p->held || !l) {
             give_up(g, p);
+        } else if (link_queued_bytes(l->link) < p->body->size &&
+                   patience_end(&l->patience, now - inflight_age(p, now), p->return_after) <= now) {
+            l->returned_at = now;
+            give_up(g, p);
+        }
     }
 }
 

@@ -16,6 +16,7 @@
 #include "base/check.h"
 #include "base/heap.h"
 #include "base/level.h"
+#include "base/patience.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 #include "mailbox/merging.h"
@@ -285,7 +286,8 @@ struct letters { /* dead_letters.c */
     struct lane *lanes;  /* hash */
     size_t copies, packed_bytes;
     size_t recent, recent_bytes; /* copies without a reply that were sent in this period */
-    usec_t period_end;
+    usec_t period_start;
+    struct patience patience;
     struct { /* over all lanes; it may take several turns */
         struct lane *next; /* NULL: none is in progress */
         enum err refusal;

@@ -28,7 +28,7 @@ enum {
     RECENT_BYTES_MAX = 4 << 20, /* in flight on all lanes */
     PACKED_BYTES_MAX = 8 << 20,
     RECENT_COPIES_MAX = 256,
-    PERIOD_US = 1000000,      /* copies of earlier periods do not count: their targets may be stuck */
+    PERIOD_US = 1000000,      /* at least; copies of earlier periods do not count (base/patience.h) */
     KEPT_BYTES_MAX = 16 << 10 /* of a packed intent that waits for a target which refuses */
 };
 
@@ -40,7 +40,7 @@ struct copy {
     struct copy *prev, *next;
     enum copy_state state;
     uint32_t bytes;
-    usec_t period_end;       /* of the period in which it was sent */
+    usec_t sent_at;
     uint64_t routes_checked; /* a version of the exchanges by which it still has this target */
 };
 
@@ -353,7 +353,7 @@ static void send_copy(struct dispatcher *d, const struct dead_letter *l, struct 
     e->dead_letter.body = body_copy(sent->packed.data, sent->packed.size);
     copy_set(c, COPY_SENT);
     c->bytes = (uint32_t)sent->packed.size;
-    c->period_end = d->letters.period_end;
+    c->sent_at = d->now;
     d->letters.recent++;
     d->letters.recent_bytes += c->bytes;
 }
@@ -419,11 +419,15 @@ static struct lane *pass_on(struct dispatcher *d, struct lane *lane) {
     return lane;
 }
 
+static usec_t period_end(const struct letters *all) {
+    return patience_end(&all->patience, all->period_start, PERIOD_US);
+}
+
 void lanes_send(struct dispatcher *d) {
     struct letters *all = &d->letters;
     lanes_add_intents(d);
-    if (d->now >= all->period_end) {
-        all->period_end = d->now + PERIOD_US;
+    if (d->now >= period_end(all)) {
+        all->period_start = d->now;
         all->recent = all->recent_bytes = 0;
     }
     if (all->pass.next)
@@ -431,7 +435,7 @@ void lanes_send(struct dispatcher *d) {
     if (!all->pass.next)
         all->pass.next = pass_on(d, all->lanes);
     if (window_is_full(all))
-        dead_letters_wake(d, all->period_end);
+        dead_letters_wake(d, period_end(all));
 }
 
 /* ---- replies ---- */
@@ -461,11 +465,12 @@ void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, en
         return;
     struct copy *c = &sent->copies[copy];
     const struct dead_letter *l = intent_of(d, c);
-    if (c->period_end == d->letters.period_end) {
+    if (c->sent_at >= d->letters.period_start) {
         d->letters.recent--;
         d->letters.recent_bytes -= c->bytes;
     }
     if (code == ERR_OK) {
+        patience_note_reply(&d->letters.patience, c->sent_at, d->now);
         c->lane->error = ERR_OK;
         copy_set(c, COPY_STORED);
         copy_leave(c);

@@ -23,6 +23,7 @@
 #include "base/err.h"
 #include "base/heap.h"
 #include "base/level.h"
+#include "base/patience.h"
 #include "base/remote_clock.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
@@ -196,6 +197,7 @@ struct pacing {
     struct pacing_line *lines; /* those with batches, in the order of their turns */
     struct batch *admitted;    /* oldest first */
     size_t count, bytes;       /* of these */
+    struct patience patience;
 };
 
 struct lane {                    /* batches for one partition, or for any */

@@ -4,8 +4,7 @@
  * gateway and shards stay short for other messages.
  *
  * Such a batch has its place in its lane, but waits in the line of its publisher. The lines take turns. An
- * admitted batch counts against the limits below until it ends, or for PACING_STUCK_USEC: targets that do not
- * answer must not stop the others.
+ * admitted batch counts against the limits below until it ends, or its target seems stuck (base/patience.h).
  */
 #include "client/lib/publish.h"
 
@@ -36,6 +35,15 @@ void pacing_leave(struct batch *b) {
     }
 }
 
+void pacing_note_receipt(const struct batch *b) {
+    if (b->admitted_at && b->sent_at == b->first_sent)
+        patience_note_reply(&b->mailbox->client->pacing.patience, b->admitted_at, clock_now());
+}
+
+static usec_t oldest_stuck_at(const struct pacing *all) {
+    return patience_end(&all->patience, all->admitted->admitted_at, PACING_STUCK_USEC);
+}
+
 static void admit_one(struct batch *b) {
     struct mailbox *m = b->mailbox;
     struct pacing *all = &m->client->pacing;
@@ -58,7 +66,7 @@ void pacing_admit(struct batch *b) {
 void pacing_pump(mr_client *c, usec_t now) {
     struct pacing *all = &c->pacing;
     size_t most = c->session->window / 4 < PACING_BYTES_MAX ? c->session->window / 4 : PACING_BYTES_MAX;
-    while (all->admitted && all->admitted->admitted_at + PACING_STUCK_USEC <= now)
+    while (all->admitted && oldest_stuck_at(all) <= now)
         pacing_leave(all->admitted);
     while (all->lines && all->count < PACING_BATCHES_MAX && all->bytes <= most) {
         struct pacing_line *line = all->lines;
@@ -67,5 +75,5 @@ void pacing_pump(mr_client *c, usec_t now) {
         pacing_admit(line->batches);
     }
     if (all->lines && all->admitted)
-        client_wake(c, all->admitted->admitted_at + PACING_STUCK_USEC);
+        client_wake(c, oldest_stuck_at(all));
 }

@@ -92,8 +92,10 @@ static void done_push(mr_client *c, struct batch *b) {
 void batch_complete(struct batch *b, const mr_receipt *receipt, int code, const char *text) {
     mr_client *c = b->mailbox->client;
     batch_detach(b);
-    if (receipt)
+    if (receipt) {
         b->receipt = *receipt;
+        pacing_note_receipt(b);
+    }
     if (code == MR_EFULL && batch_is_patient(b)) /* after an exchange, the caller cannot know which one */
         error_set(&b->error, code, "%s: %s", b->mailbox->target, text);
     else

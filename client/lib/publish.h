@@ -124,6 +124,7 @@ void batch_requeue(struct batch *b, struct lane *lane, uint32_t most);
 /* pacing.c */
 void pacing_join(struct pacing_line *line, struct batch *b);
 void pacing_admit(struct batch *b); /* at once, with the batches before it in its lane */
+void pacing_note_receipt(const struct batch *b);
 void pacing_leave(struct batch *b);
 void pacing_pump(mr_client *c, usec_t now);
 

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Replication with disks that stall or fill up, and over slow and long links."""
+"""Replication with disks that stall or fill up, over slow and long links, and with little processor time."""
 import contextlib
 import os
 import unittest
 
 import harness
+import lean
 import network
 from harness import until
+from pika import spec
 
 MIB = 1 << 20
 
@@ -91,6 +93,32 @@ class Links(harness.Case):
         self.net.delay(350)
         self.cluster.cli('publish q x --count 9')
         self.assertEqual(len(self.cluster.consume('q', 10)), 10)
+
+
+class SlowLeader(harness.Case):
+    def test_amqp_gets_confirms_that_take_longer_than_a_stall(self):
+        net = self.enterContext(network.Network())
+        cluster = self.start(3, {'failure': {'heartbeat': '500ms', 'timeout': '15s'}}, network=net)
+        cluster.cli('mailbox create q')
+        node = next(node for node in cluster.nodes if node is not cluster.leader('q'))
+        publisher = lean.Connection((node.address, node.amqp_port), timeout=harness.PATIENCE)
+        self.addCleanup(publisher.drop)
+        publisher.call(spec.Confirm.Select())
+        net.delay(800)
+        for _ in range(3):
+            publisher.publish('', 'q', delivery_mode=2)
+            publisher.await_confirms()
+        net.heal()
+        until(lambda: cluster.json('mailbox show q')['partitions'][0]['messages'] == 3, 'each message once')
+
+
+class Processor(harness.Case):
+    def test_all_threads_of_the_admin_process_give_way(self):
+        node = self.start(1)['n1']
+        until(lambda: node.metric('mailroom_sandboxed') is not None, 'the admin port')
+        shard = os.getpriority(os.PRIO_PROCESS, node.pids('shard')[0])
+        threads = os.listdir(f'/proc/{node.pids("admin")[0]}/task')
+        self.assertEqual({os.getpriority(os.PRIO_PROCESS, int(thread)) for thread in threads}, {min(shard + 5, 19)})
 
 
 if __name__ == '__main__':
