@@ -429,6 +429,12 @@ void batch_finish_placed(struct batch_builder *b, const struct producer_id *prod
     set_version(b, BATCH_VERSION_PLACED);
 }
 
+struct body *batch_builder_body(struct batch_builder *b) {
+    struct encoder bytes = {.data = b->data, .size = b->size, .capacity = b->capacity};
+    *b = (struct batch_builder){0};
+    return encoder_body(&bytes);
+}
+
 void batch_builder_free(struct batch_builder *b) {
     free(b->data);
     *b = (struct batch_builder){0};

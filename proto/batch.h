@@ -199,6 +199,8 @@ void batch_finish_merged(struct batch_builder *b, const void *list, size_t size)
 void batch_finish_placed(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,
                          uint64_t after, int64_t first_time);
 void batch_builder_free(struct batch_builder *b);
+/* Empties the builder. A large batch is not copied. */
+struct body *batch_builder_body(struct batch_builder *b);
 
 /* xxHash64 with seed 0. Route by key: hash modulo the number of partitions. */
 uint64_t batch_key_hash(const void *key, size_t size);

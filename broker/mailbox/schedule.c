@@ -311,8 +311,8 @@ static void move_propose(struct dispatcher *d, struct move *m, const struct gene
     batch_finish(&m->built, &(struct producer_id){{0}}, 0, list.size, log_time(d),
                  BATCH_FLAG_MOVED | (generation ? BATCH_FLAG_SCHEDULED : 0) |
                      (at >= GENERATIONS ? BATCH_FLAG_WALL_TIME : 0));
-    struct body *body = body_copy(m->built.data, m->built.size);
-    struct proposal p = {.messages = generation ? 0 : m->built.count, .bytes = body->size};
+    struct proposal p = {.messages = generation ? 0 : m->built.count, .bytes = m->built.size};
+    struct body *body = batch_builder_body(&m->built);
     encoder_free(&list);
     move_free(m);
     d->moving_bytes += body->size;
