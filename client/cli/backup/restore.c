@@ -92,7 +92,8 @@ static const mr_mailbox_info *show(const struct restore *r, const struct saved *
         else if (has_all_counts(r->cli->client, live, error))
             return live;
         else if (!error->code && now_ms() > until)
-            *error = (mr_error){.code = MR_EUNAVAILABLE, .text = "a partition has no leader"};
+            *error = (mr_error){.code = MR_EUNAVAILABLE,
+                                .text = "a partition has no leader that knows all subscriptions"};
         mr_info_free(live);
         poll(NULL, 0, SHOW_PAUSE_MS);
     }
