@@ -5,9 +5,11 @@ import contextlib
 import subprocess
 
 import pika
+from pika import spec
 
 import earlier
 import harness
+import lean
 from many_bindings import bind_all
 
 BINDINGS = 400
@@ -56,6 +58,24 @@ class News(harness.Case):
                 publisher.basic_publish('amq.direct', long_key(0), b'', mandatory=True)
         table = BINDINGS * len(long_key(0))
         self.assertLess(self.gateway_bytes(), 50 * table)
+
+    def test_large_changes_that_arrive_together_all_reach_the_publisher(self):
+        node = self.start(1)['n1']
+        admins = [lean.Connection((node.address, node.amqp_port)) for _ in range(24)]
+        for admin in admins:
+            self.addCleanup(admin.drop)
+        queues = [f'q{number}' for number in range(8)]
+        lean.together(admins, (spec.Queue.Declare(queue=name) for name in queues))
+        lean.together(admins, (spec.Queue.Bind(queue=name, exchange='amq.direct', routing_key=long_key(number))
+                               for name in queues for number in range(BINDINGS)))
+        publisher = self.enterContext(node.pika()).channel()
+        publisher.confirm_delivery()
+        publisher.basic_publish('amq.direct', long_key(0), b'')
+        for method in spec.Queue.Delete, spec.Queue.Declare:
+            lean.together(admins, (method(queue=name) for name in queues[2:]))
+        publisher.basic_publish('amq.direct', long_key(BINDINGS - 1), b'')
+        self.assertEqual([publisher.queue_declare(name).method.message_count for name in queues], [2, 2, *[0] * 6])
+        self.assertNotIn('malformed or missing', node.log())
 
     def test_a_publisher_follows_changes_of_its_rights_and_of_bindings_that_it_may_not_see(self):
         admin, user = self.channel(), self.cluster.user('limited', '--publish mine --publish front')

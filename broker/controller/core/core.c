@@ -286,10 +286,11 @@ void controller_hang_up(struct controller *c) {
 void controller_free(struct controller *c) {
     requests_close(c);
     promotion_free(c);
+    exchanges_drop_edits(c);
     group_close(c);
     shards_free(c);
     stored_sums_free(&c->stored);
     controllers_free(c);
-    encoder_free(&c->news.bytes);
+    free(c->earlier_news);
     free(c->seen);
 }

@@ -311,7 +311,9 @@ struct controller {
     uint64_t exchanges_changed; /* metadata index of the first change that is not sent yet; 0: none */
     bool exchanges_differ;      /* these changes include exchanges or bindings */
     bool settings_differ;       /* they include settings or subscriptions of a mailbox */
-    struct exchange_news news;  /* their edits of the table */
+    struct exchange_news news;  /* their latest edits of the table */
+    struct exchange_news *earlier_news; /* see exchanges_cut_edits */
+    size_t earlier_count, earlier_capacity;
 
     /* leases.c */
     usec_t lease_until, lease_renew_at; /* of this node's table of exchanges */
@@ -580,6 +582,9 @@ controller_handler on_applied;
 /* These send the table, or what the link lacks of it. */
 void exchanges_table(struct controller_link *l);
 void exchanges_update(struct controller_link *l);
+/* After a command. A receiver applies each exchange_news in one turn, so large edits of several commands are
+ * sent apart. */
+void exchanges_cut_edits(struct controller *c);
 void exchanges_drop_edits(struct controller *c); /* links that lack them get the table */
 void exchanges_turn(struct controller *c);
 /* The metadata index up to which all changes have taken effect on this node. */
