@@ -9,6 +9,7 @@
 enum {
     MS_MAX = 30000,
     MS_PER_MAILBOX = 1,
+    QUEUES_MARGIN_MS = 4000,
     BYTES_PER_MAILBOX = 4096, /* while its settings and statistics are decoded */
     MEMORY_SHARE = 8,         /* of limits.memory */
     MAPPED_BYTES = 1 << 20    /* a larger block returns to the system when it is freed */
@@ -37,6 +38,10 @@ void list_budget_adapt(const mr_stats *stats) {
 
 int64_t list_budget_ms(void) {
     return deadline_ms;
+}
+
+int64_t list_budget_queues_ms(void) {
+    return deadline_ms + QUEUES_MARGIN_MS;
 }
 
 bool list_budget_is_tight(void) {

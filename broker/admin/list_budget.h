@@ -14,6 +14,9 @@ void list_budget_start(uint64_t memory);
 void list_budget_adapt(const mr_stats *stats);
 /* The deadline of a request to the gateway for a whole list. */
 int64_t list_budget_ms(void);
+/* A longer one for all queues: their number may have grown since list_budget_adapt, and their leaders may be
+ * slow. */
+int64_t list_budget_queues_ms(void);
 /* Waits, in the order of the calls, until there is memory for one more list. One list always fits. */
 void list_budget_take(void);
 void list_budget_return(void);

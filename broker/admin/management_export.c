@@ -51,7 +51,7 @@ static bool list_vhosts(struct inquiry *q) {
 
 static bool list_queues(struct inquiry *q) {
     const mr_mailbox_list *list;
-    mr_mailboxes(q->by.client, list_budget_ms(), &list, &q->by.error);
+    mr_mailboxes(q->by.client, list_budget_queues_ms(), &list, &q->by.error);
     for (size_t i = 0; list && i < list->count; i++) {
         const mr_mailbox_info *m = list->mailboxes[i];
         const mr_settings *s = m->declared->own;

@@ -10,11 +10,16 @@
 #include "client/json/json.h"
 #include "client/json/policy.h"
 
+enum {
+    COUNT_ATTEMPTS = 3,  /* for a leader that is slow to count; the gateway waits at least a second each time */
+    COUNT_CALL_MS = 5000 /* more than the gateway gives a slow leader */
+};
+
 /* ---- numbers ---- */
 
 bool stats_get(struct inquiry *q, const mr_stats **stats) {
     for (int attempt = 1; attempt <= COUNT_ATTEMPTS; attempt++) {
-        if (mr_stats_get(q->by.client, NULL, list_budget_ms(), stats, &q->by.error) != MR_OK)
+        if (mr_stats_get(q->by.client, NULL, list_budget_queues_ms(), stats, &q->by.error) != MR_OK)
             return false;
         if ((*stats)->complete)
             return true;
@@ -243,8 +248,8 @@ static int by_name(const void *name, const void *stats) {
 bool queues_list(struct inquiry *q) {
     const mr_mailbox_list *list = NULL;
     const mr_stats *stats = NULL;
-    bool done =
-        mr_mailboxes(q->by.client, list_budget_ms(), &list, &q->by.error) == MR_OK && stats_get(q, &stats);
+    bool done = mr_mailboxes(q->by.client, list_budget_queues_ms(), &list, &q->by.error) == MR_OK &&
+                stats_get(q, &stats);
     for (size_t i = 0; done && stats->count && i < list->count; i++) {
         const mr_mailbox_info *m = list->mailboxes[i];
         const mr_mailbox_stats *const *found =
@@ -290,7 +295,7 @@ bool queue_get(struct inquiry *q) {
         return false;
     if (!queue.exists)
         return inquiry_not_found(q);
-    m = queue_show(&q->by, &queue, MANAGEMENT_CALL_MS);
+    m = queue_show(&q->by, &queue, COUNT_CALL_MS);
     if (!m)
         return false;
     struct figures f = figures_of(q->all, m, &queue);

@@ -87,8 +87,7 @@ bool queue_resolve(struct declarer *d, struct queue_mailbox *q);
 bool queue_unlocked(struct declarer *d, const struct queue_mailbox *q);
 /* Both; also fails if it does not exist. */
 bool queue_open(struct declarer *d, struct queue_mailbox *q);
-enum { COUNT_ATTEMPTS = 3 }; /* for a leader that is slow to count; the gateway waits a second each time */
-/* mr_mailbox_show, with that many attempts. NULL: an error. */
+/* mr_mailbox_show, repeated for 3 s while a leader is slow or changes. NULL: an error. */
 const mr_mailbox_info *queue_show(struct declarer *d, const struct queue_mailbox *q, int64_t timeout_ms);
 struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct queue_mailbox *q);
 /* Create the mailbox of a resolved queue. */

@@ -2,6 +2,7 @@
 #include "base/states.h"
 #include "front/declare.h"
 
+#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,6 +10,7 @@
 #include <time.h>
 
 #include "base/log.h"
+#include "base/now.h"
 #include "client/lib/proxy.h"
 #include "front/access.h"
 
@@ -17,6 +19,8 @@ enum {
     RESOLVE_MS = 30000,   /* it waits for the end of an exclusive queue whose owner is lost */
     MATCH_MS = 60000,     /* for a slow expression of a permission */
     COMPLETE_MS = 3000,
+    COUNT_MS = 3000,
+    COUNT_PAUSE_MS = 20,
     NOTE_MS = 1000
 };
 
@@ -141,19 +145,23 @@ struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct qu
     return n;
 }
 
-static bool has_slow_leader(const mr_mailbox_info *info) {
-    for (size_t i = 0; i < info->partitions_count; i++)
-        if (info->partitions[i]->no_reply && state_is(info->partitions[i]->state, STATE_OK))
+/* A leader is slow, or is just changing. */
+static bool may_count_soon(const mr_mailbox_info *info) {
+    for (size_t i = 0; i < info->partitions_count; i++) {
+        const mr_partition_info *p = info->partitions[i];
+        if (state_is(p->state, STATE_ELECTING) || state_is(p->state, STATE_ACTIVATING) ||
+            (p->no_reply && state_is(p->state, STATE_OK)))
             return true;
+    }
     return false;
 }
 
 const mr_mailbox_info *queue_show(struct declarer *d, const struct queue_mailbox *q, int64_t timeout_ms) {
-    for (int attempt = 1;; attempt++) {
+    for (int64_t until = now_ms() + COUNT_MS;; poll(NULL, 0, COUNT_PAUSE_MS)) {
         const mr_mailbox_info *info;
         if (mr_mailbox_show(d->client, q->mailbox, timeout_ms, &info, &d->error) != MR_OK)
             return NULL;
-        if (attempt == COUNT_ATTEMPTS || !has_slow_leader(info))
+        if (now_ms() >= until || !may_count_soon(info))
             return info;
         mr_info_free(info);
     }

@@ -187,8 +187,9 @@ struct shard_link {
     uint32_t generation;
     uint64_t owner;        /* number of this connection, for the publishes of its dead letters */
     uint64_t show_request; /* the ShowLed that the shard is replying to; 0: none */
+    usec_t show_sent_at;   /* of that ShowLed */
     unsigned peeks;        /* without a reply */
-    usec_t returned_at;    /* when a publish that this shard had not answered last went back to its client */
+    usec_t gave_up_at;     /* see shards_give_up */
     struct patience patience;
     struct remote_clock clock;
     UT_hash_handle hh;     /* by member, while `link` is set */
@@ -232,7 +233,7 @@ struct partition_query {
     uint64_t session;
     uint64_t client_request;
     uint64_t mailbox;
-    usec_t deadline;
+    usec_t deadline, client_deadline;
     struct permit permit;
     size_t count, left;
     struct query_part *parts;
@@ -577,6 +578,9 @@ void shards_close(struct gateway *g);
 struct shard_link *shards_leader(const struct gateway *g, const struct map_partition *p);
 struct shard_link *shards_connected(const struct gateway *g, uint64_t member); /* NULL: not connected */
 struct shard_link *shards_owner(const struct gateway *g, uint64_t owner);
+/* Whether to stop waiting for a reply: after `least`, or later if the shard is slow (base/patience.h). */
+bool shards_give_up(struct shard_link *l, usec_t sent_at, usec_t least);
+void shards_unawaited_reply(struct shard_link *l); /* soon after giving up, a sign that the shard is slow */
 
 /* ---- controller.c ---- */
 void controller_up(struct gateway *g, const char *path);

@@ -125,6 +125,7 @@ static void begin_query(struct session *s, const Mr__Request *m, enum query_kind
     q->client_request = m->request;
     q->mailbox = box->id;
     q->deadline = kind != QUERY_PURGE && kind != QUERY_PEEK && show_deadline < deadline ? show_deadline : deadline;
+    q->client_deadline = deadline;
     q->permit = permit_begin(s, m);
     if (q->permit.until && q->permit.until < q->deadline)
         q->deadline = q->permit.until;
@@ -518,8 +519,10 @@ void on_show_partition_reply(void *ctx, struct link *link, const void *header, s
     l->peeks -= m->knows_peek && l->peeks;
     struct partition_query *q;
     struct query_part *part = find_part(g, m->request, m->partition, &q);
-    if (!part)
+    if (!part) {
+        shards_unawaited_reply(l);
         return;
+    }
     if (q->kind == QUERY_PEEK && err_advice((int)m->code) != ERR_ADVICE_RETRY) {
         reply_peek(g, q, m);
         return;
@@ -587,12 +590,25 @@ void partition_queries_ponged(const struct session *s, usec_t sent_at) {
             permit_ponged(&q->permit, sent_at); /* the next tick sends it */
 }
 
+/* After SHOW_TIMEOUT_US. An incomplete reply must still reach the client in time. */
+static bool awaits_slow_leader(struct gateway *g, const struct partition_query *q,
+                               const struct map_mailbox *box) {
+    if (q->kind != QUERY_SHOW || loop_now(g->loop) + SHOW_TIMEOUT_US / 2 >= q->client_deadline)
+        return false;
+    for (size_t i = 0; i < box->partition_count; i++) {
+        struct shard_link *l = q->parts[i].state == QUERY_SENT ? shards_leader(g, box->partitions[i]) : NULL;
+        if (l && !shards_give_up(l, q->deadline - SHOW_TIMEOUT_US, SHOW_TIMEOUT_US))
+            return true;
+    }
+    return false;
+}
+
 void partition_queries_tick(struct gateway *g) {
     struct partition_query *q, *tmp;
     usec_t now = loop_now(g->loop);
     HASH_ITER(hh, g->queries, q, tmp) {
         const struct map_mailbox *box = map_find_id(&g->map, q->mailbox);
-        if (!box || q->deadline <= now)
+        if (!box || (q->deadline <= now && !awaits_slow_leader(g, q, box)))
             finish_query(g, q);
         else
             send_queries(g, q, box);

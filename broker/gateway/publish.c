@@ -171,8 +171,7 @@ static void handle_receipt(struct shard_link *l, const Mr__Receipt *r) {
     struct publish *p = inflight_find(&g->inflight, r->request);
     usec_t now = loop_now(g->loop);
     if (!p) { /* the publish was returned too early, its session has ended, or another attempt got the reply */
-        if (now < l->returned_at + PATIENCE_USEC_MAX)
-            patience_note_reply(&l->patience, now - PATIENCE_USEC_MAX, now);
+        shards_unawaited_reply(l);
         return;
     }
     struct session *s = sessions_find(g, p->owner);
@@ -258,13 +257,10 @@ static void return_stalled(struct gateway *g, const struct publish_queue *q, use
     struct shard_link *l = partition ? shards_leader(g, partition) : NULL;
     for (; p; p = next) {
         next = inflight_stalled(p->next, now);
-        if (p->held || !l) {
+        if (p->held || !l ||
+            (link_queued_bytes(l->link) < p->body->size &&
+             shards_give_up(l, now - inflight_age(p, now), p->return_after)))
             give_up(g, p);
-        } else if (link_queued_bytes(l->link) < p->body->size &&
-                   patience_end(&l->patience, now - inflight_age(p, now), p->return_after) <= now) {
-            l->returned_at = now;
-            give_up(g, p);
-        }
     }
 }
 

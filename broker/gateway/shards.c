@@ -27,6 +27,20 @@ struct shard_link *shards_leader(const struct gateway *g, const struct map_parti
     return p->leader && p->led ? shards_connected(g, p->leader) : NULL;
 }
 
+bool shards_give_up(struct shard_link *l, usec_t sent_at, usec_t least) {
+    usec_t now = loop_now(l->gateway->loop);
+    if (now < patience_end(&l->patience, sent_at, least))
+        return false;
+    l->gave_up_at = now;
+    return true;
+}
+
+void shards_unawaited_reply(struct shard_link *l) {
+    usec_t now = loop_now(l->gateway->loop);
+    if (now < l->gave_up_at + PATIENCE_USEC_MAX)
+        patience_note_reply(&l->patience, now - PATIENCE_USEC_MAX, now);
+}
+
 struct shard_link *shards_owner(const struct gateway *g, uint64_t owner) {
     struct shard_link *l;
     DL_FOREACH(g->shards, l) {

@@ -350,6 +350,7 @@ static void send_show(struct gateway *g, struct shard_link *l) {
             continue;
         part->state = QUERY_SENT;
         l->show_request = m.request;
+        l->show_sent_at = loop_now(g->loop);
     }
     if (l->show_request)
         frame_send_show_led(l->link, &m, NULL, 0);
@@ -428,10 +429,14 @@ void on_show_led_reply(void *ctx, struct link *link, const void *header, struct 
         return;
     if (m->last)
         l->show_request = 0;
+    /* A request waits on for a shard that is replying, or whose late reply to an earlier request has ended. */
+    usec_t took = m->last ? loop_now(g->loop) - l->show_sent_at : 0;
+    bool is_slow = took > SHOW_TIMEOUT_US / 2 && took < PATIENCE_USEC_MAX;
+    usec_t patient_until = loop_now(g->loop) + SHOW_TIMEOUT_US + took;
     DL_FOREACH_SAFE(g->stats, r, tmp) {
         struct stats_shard *part = find_shard(r, l);
-        usec_t patient_until = loop_now(g->loop) + SHOW_TIMEOUT_US;
-        if (part && part->state != QUERY_DONE && !m->last)
+        bool waits_on = part && (m->last ? is_slow && part->state == QUERY_WAITING : part->state != QUERY_DONE);
+        if (waits_on && r->deadline < patient_until)
             r->deadline = patient_until < r->client_deadline ? patient_until : r->client_deadline;
         if (!part || part->state != QUERY_SENT)
             continue;

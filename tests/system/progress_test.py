@@ -96,20 +96,32 @@ class Links(harness.Case):
 
 
 class SlowLeader(harness.Case):
-    def test_amqp_gets_confirms_that_take_longer_than_a_stall(self):
-        net = self.enterContext(network.Network())
-        cluster = self.start(3, {'failure': {'heartbeat': '500ms', 'timeout': '15s'}}, network=net)
-        cluster.cli('mailbox create q')
-        node = next(node for node in cluster.nodes if node is not cluster.leader('q'))
-        publisher = lean.Connection((node.address, node.amqp_port), timeout=harness.PATIENCE)
+    """Each reply takes longer than the gateway waits for a leader that is stuck."""
+
+    def setUp(self):
+        self.net = self.enterContext(network.Network())
+        self.cluster = self.start(3, {'failure': {'heartbeat': '500ms', 'timeout': '15s'}}, network=self.net)
+        self.node = self.cluster.controller()  # so that only the queue's leader is far away
+        self.queue = next(name for name in 'abcdefghi'
+                          if self.cluster.cli('mailbox create', name) and self.cluster.leader(name) is not self.node)
+        self.cluster.cli(f'publish {self.queue} first')
+
+    def test_amqp_gets_confirms(self):
+        publisher = lean.Connection((self.node.address, self.node.amqp_port), timeout=harness.PATIENCE)
         self.addCleanup(publisher.drop)
         publisher.call(spec.Confirm.Select())
-        net.delay(800)
+        self.net.delay(800)
         for _ in range(3):
-            publisher.publish('', 'q', delivery_mode=2)
+            publisher.publish('', self.queue, delivery_mode=2)
             publisher.await_confirms()
-        net.heal()
-        until(lambda: cluster.json('mailbox show q')['partitions'][0]['messages'] == 3, 'each message once')
+        self.net.heal()
+        until(lambda: self.cluster.json('mailbox show', self.queue)['partitions'][0]['messages'] == 4,
+              'each message once')
+
+    def test_http_gets_counts(self):
+        self.net.delay(1300)
+        for path in f'/api/queues/%2F/{self.queue}', '/api/overview':
+            until(lambda path=path: '"messages":1,' in self.node.http(path)[1], f'the count in {path}')
 
 
 class Processor(harness.Case):
