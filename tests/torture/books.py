@@ -39,10 +39,11 @@ class Slow(NamedTuple):
 
 
 class Faults:
-    """The times of all faults: [(begin us, end us)]; of blackouts; and the slow paths: [Slow]."""
+    """The times of all faults: [(begin us, end us)]; of blackouts; the slow paths: [Slow]; and the nodes without a
+    network: [(begin us, end us, address)]."""
 
-    def __init__(self, spans=(), blackouts=(), slow=()):
-        self.slow = slow
+    def __init__(self, spans=(), blackouts=(), slow=(), unplugged=()):
+        self.slow, self.unplugged = slow, unplugged
         self.spans = sorted((a - BEFORE_US, b + AFTER_US) for a, b in spans)
         self.latest = []
         for _, b in self.spans:
@@ -159,6 +160,13 @@ class Reader:
                 any(d.time > delivered and d.time in acked and d.until is not None and d.until <= answered
                     for d in self.deliveries[key]))
 
+    def was_under_way(self, key: tuple[int, int], late: Delivery) -> bool:
+        """An earlier delivery, which TCP has kept while its gateway was unplugged and another consumer acked."""
+        acked = next((d for d in self.deliveries[key] if d.time == min(self.done[key])[1]), None)
+        return (acked is not None and acked.consumer != late.consumer and late.attempt <= acked.attempt and
+                any(address in late.gateways and begin <= acked.time <= end and late.time <= end + AFTER_US
+                    for begin, end, address in self.books.faults.unplugged))
+
     def check_settled(self):
         for key, answers in self.done.items():
             for answer in [a for a in answers if len(answers) > 1 and self.repeated_in_vain(key, *a)]:
@@ -170,6 +178,8 @@ class Reader:
             after = [d for d in self.deliveries[key] if d.time > min(times)]
             if after and self.taken_back(key):
                 self.books.excused['came again after an ack that a blackout took'] += 1
+            elif len(after) == 1 and self.was_under_way(key, after[0]):
+                self.books.excused['arrived late from an unplugged node'] += 1
             elif after:
                 self.error(f'{key} was delivered again after its ack was confirmed at {min(times)}: {after[0]}')
 

@@ -60,7 +60,7 @@ class Tormentor:
         self.kinds = {k: w for k, w in WEIGHTS.items()
                       if (not kinds or k in kinds) and (namespaces or k not in NEED_NAMESPACES)}
         self.active = []
-        self.spans, self.blackouts, self.slow = [], [], []  # in us, for books.py
+        self.spans, self.blackouts, self.slow, self.unplugged = [], [], [], []  # in us, for books.py
         self.busy = set()  # nodes with a longer fault
         self.hurt_disk = None  # the last node that lost power or its disk; None: the cluster has recovered
 
@@ -249,9 +249,11 @@ class Tormentor:
 
     def fault_unplug(self):
         node = self.any_node()
+        begin = time.monotonic_ns() // 1000
         node.unplug()
         yield f'unplug {node.name}', self.random.choice([0.3, 1, 3, 6])
         node.unplug(False)
+        self.unplugged.append((begin, time.monotonic_ns() // 1000, node.address))
 
     def fault_cut(self):
         a, b = self.random.sample(self.up(), 2)
