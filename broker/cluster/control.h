@@ -205,6 +205,11 @@ void control_standby_follows(struct control *c, bool follows); /* all copies are
 
 /* ---- requests ---- */
 
+/* After a large slice of mailboxes has got its policies, the next one waits until the shards have read the
+ * records. Otherwise, the records of other tenants' new mailboxes would queue up behind all slices. */
+usec_t control_slice_applied_at(const struct control *c);       /* the latest such slice; 0: no walk waits */
+void control_shards_have_read(struct control *c, usec_t until); /* all that was sent until then */
+
 /* How far the choice of one mailbox's policies has come. It starts zeroed. */
 struct policy_search {
     uint64_t version; /* of the policies */

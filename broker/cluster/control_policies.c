@@ -20,6 +20,8 @@ enum {
     POLICIES_PER_WORK = 64, /* and so does looking at this many policies */
     WARNING_WORK = 64,      /* a warning about the match limit */
     SLICES_MAX = 4,         /* on their way, of all hosts together */
+    LARGE_PARTITIONS = 128, /* see control_slice_applied_at */
+    SHARDS_US = 1000000,    /* a walk waits at most so long for the shards */
     MATCHES_MIN = 8         /* of a search, also while others have used up the time */
 };
 
@@ -28,6 +30,8 @@ struct walker {
     char prefix[ROUTE_PREFIX_BYTES];
     struct policy_walk tried; /* where the last slice begins */
     bool proposed;            /* that slice is on its way */
+    bool large;               /* that slice has at least LARGE_PARTITIONS */
+    usec_t applied_at;        /* of a large slice that some shard has not read yet; 0: none */
     usec_t again_at;
     struct policy_match at;      /* the mailbox or exchange at which the walk stands, */
     struct policy_search search; /* and its policies so far */
@@ -97,7 +101,7 @@ struct slice {
     struct control_effects *fx;
     struct walker *walker;
     struct command command;
-    size_t work;
+    size_t work, partitions;
 };
 
 /* Adds the mailbox or the exchange. False: the slice ends before that one. */
@@ -117,6 +121,7 @@ static bool slice_add(struct slice *s, const struct metadata_mailbox *b, const s
         return false;
     s->work += b ? b->partitions_count + b->declaration_size / DECLARATION_TEXT_BYTES_MAX : 1 + e->count;
     s->work += w->search.next / POLICIES_PER_WORK + WARNING_WORK * (s->fx->count - effects);
+    s->partitions += b ? b->partitions_count : 0;
     match.choice = w->search.choice;
     s->command.matched.items[s->command.matched.count++] = match;
     return true;
@@ -174,6 +179,7 @@ static void slice_propose(struct control *c, struct walker *w, usec_t now, struc
     name_copy(s.command.matched.first_exchange, walk->exchange);
     bool ended = walk->next == POLICY_WALK_EXCHANGES ? slice_exchanges(&s, walk) : slice_mailboxes(&s, walk);
     w->proposed = ended || s.command.matched.count;
+    w->large = s.partitions >= LARGE_PARTITIONS;
     w->again_at = now + (w->proposed ? control_wait(c, CONTROL_PROPOSE_US) : MATCHER_AGAIN_US);
     if (w->proposed)
         control_propose(c, &s.command, fx);
@@ -213,6 +219,10 @@ static unsigned walkers_follow_metadata(struct control *c, usec_t now) {
         const struct policy_walk *walk = &metadata_policy_scope(c->m, w->prefix)->walk;
         bool has_moved = walk->version != w->tried.version || walk->next != w->tried.next ||
                          strcmp(walk->exchange, w->tried.exchange) != 0;
+        if (has_moved && w->proposed && w->large)
+            w->applied_at = now;
+        else if (now >= w->applied_at + SHARDS_US)
+            w->applied_at = 0;
         if (has_moved || now >= w->again_at) {
             w->tried = *walk;
             w->proposed = false;
@@ -225,12 +235,25 @@ static unsigned walkers_follow_metadata(struct control *c, usec_t now) {
     return proposed;
 }
 
+usec_t control_slice_applied_at(const struct control *c) {
+    usec_t latest = 0;
+    for (const struct walker *w = c->walkers; w; w = w->hh.next)
+        latest = w->applied_at > latest ? w->applied_at : latest;
+    return latest;
+}
+
+void control_shards_have_read(struct control *c, usec_t until) {
+    for (struct walker *w = c->walkers; w; w = w->hh.next)
+        if (w->applied_at <= until)
+            w->applied_at = 0;
+}
+
 /* The hosts take turns, and one that waits for a slow pattern holds up no other. */
 void control_walk_policies(struct control *c, usec_t now, struct control_effects *fx) {
     unsigned slices = walkers_follow_metadata(c, now), left = HASH_COUNT(c->walkers);
     for (struct walker *w = c->walkers, *next; left > 0; w = next, left--) {
         next = w->hh.next;
-        if (!w->again_at && slices++ < SLICES_MAX) {
+        if (!w->again_at && !w->applied_at && slices++ < SLICES_MAX) {
             slice_propose(c, w, now, fx);
             HASH_DEL(c->walkers, w);
             HASH_ADD_STR(c->walkers, prefix, w);

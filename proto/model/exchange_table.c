@@ -192,6 +192,16 @@ const struct exchange *exchanges_with_alternate(const struct exchanges *x, const
     return e && strcmp(e->alternate, alternate) == 0 ? e : NULL;
 }
 
+size_t exchanges_bindings_to(const struct exchanges *x, const char *mailbox) {
+    struct edge edge = {mailbox, false, ""};
+    size_t count = 0;
+    for (const struct target *t = target_from(x, &edge, false); t; t = target_from(x, &edge, true)) {
+        count += t->count;
+        edge.source = t->source->exchange.name;
+    }
+    return count;
+}
+
 bool exchange_binds(const struct exchanges *x, const struct exchange *e, const char *target,
                     bool to_exchange) {
     return avl_find(x->targets.root, by_target, &(struct edge){target, to_exchange, e->name});

@@ -125,6 +125,7 @@ const struct exchange *exchanges_bound_to(const struct exchanges *x, const char 
 /* The same for the exchanges that have this alternate. */
 const struct exchange *exchanges_with_alternate(const struct exchanges *x, const char *alternate,
                                                 const struct exchange *after);
+size_t exchanges_bindings_to(const struct exchanges *x, const char *mailbox); /* of all exchanges */
 bool exchange_binds(const struct exchanges *x, const struct exchange *e, const char *target,
                     bool to_exchange);
 

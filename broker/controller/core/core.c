@@ -236,6 +236,7 @@ void controller_turn(struct controller *c) {
     requests_turn(c);
     group_turn(c);
     shards_turn(c);
+    shards_pace_policies(c);
     safe_point_turn(c);
     stored_sums_turn(c);
     exchanges_turn(c);
@@ -286,11 +287,10 @@ void controller_hang_up(struct controller *c) {
 void controller_free(struct controller *c) {
     requests_close(c);
     promotion_free(c);
-    exchanges_drop_edits(c);
     group_close(c);
     shards_free(c);
     stored_sums_free(&c->stored);
     controllers_free(c);
-    free(c->earlier_news);
+    encoder_free(&c->news.bytes);
     free(c->seen);
 }

@@ -184,6 +184,7 @@ struct request {
     usec_t started_at;
     struct policy_search search; /* of a new mailbox */
     bool matching;               /* that search has paused */
+    bool serial;                 /* such changes enter the log one at a time */
     char recover_mailbox[NAME_BYTES_MAX + 1];
     char recover_node[NODE_NAME_BYTES_MAX + 1];
     bool to_node;          /* forwarded to the controller of the node that it names */
@@ -282,7 +283,7 @@ struct controller {
     bool leads;   /* the replica is an active leader, so control runs */
     usec_t hand_over_at, seek_at;
     bool caught_up;       /* the metadata has caught up with the leader's commit index since startup */
-    bool user_waits;      /* a change of a user waits for the one before it */
+    bool serial_waits;    /* a serial request waits for the one before it */
     uint64_t users_saved; /* their version at the last checkpoint that was written for them */
     usec_t users_save_at; /* the next checkpoint for them is written no earlier */
     bool set_back;        /* as last sent to the other controllers */
@@ -298,6 +299,7 @@ struct controller {
     uint64_t applied_sent;     /* metadata index in the last heartbeats */
     uint64_t heartbeats;       /* sent so far */
     bool beat_wanted;          /* send heartbeats at the end of this turn */
+    usec_t paced_at;           /* see shards_pace_policies */
     usec_t round_trip;         /* to the most distant controller */
     usec_t beat_due, ping_due; /* the next heartbeats to controllers, and pings to shards */
     struct peer *peers;
@@ -311,9 +313,7 @@ struct controller {
     uint64_t exchanges_changed; /* metadata index of the first change that is not sent yet; 0: none */
     bool exchanges_differ;      /* these changes include exchanges or bindings */
     bool settings_differ;       /* they include settings or subscriptions of a mailbox */
-    struct exchange_news news;  /* their latest edits of the table */
-    struct exchange_news *earlier_news; /* see exchanges_cut_edits */
-    size_t earlier_count, earlier_capacity;
+    struct exchange_news news;  /* their edits of the table */
 
     /* leases.c */
     usec_t lease_until, lease_renew_at; /* of this node's table of exchanges */
@@ -496,6 +496,7 @@ void shards_sweep(struct shard_peer *s, const Mr__Inventory *m);
 void shards_lead(struct controller *c);
 void shards_level(struct controller *c); /* sends the cluster's release level to own shards */
 void shards_ping(struct controller *c);
+void shards_pace_policies(struct controller *c); /* after shards_turn */
 void shards_turn(struct controller *c);
 void shards_free(struct controller *c);
 
@@ -582,9 +583,6 @@ controller_handler on_applied;
 /* These send the table, or what the link lacks of it. */
 void exchanges_table(struct controller_link *l);
 void exchanges_update(struct controller_link *l);
-/* After a command. A receiver applies each exchange_news in one turn, so large edits of several commands are
- * sent apart. */
-void exchanges_cut_edits(struct controller *c);
 void exchanges_drop_edits(struct controller *c); /* links that lack them get the table */
 void exchanges_turn(struct controller *c);
 /* The metadata index up to which all changes have taken effect on this node. */

@@ -9,10 +9,7 @@
  * Shards also confirm changed settings and subscriptions, whose records were sent earlier in the turn, so
  * that no later publish misses a new subscription.
  */
-#include "base/xalloc.h"
 #include "controller/core/core.h"
-
-enum { NEWS_CUT_BYTES = 64 << 10 };
 
 static void send_news(struct controller_link *l, const struct exchange_news *news) {
     const struct metadata *m = l->controller->metadata;
@@ -41,27 +38,13 @@ void exchanges_table(struct controller_link *l) {
 void exchanges_update(struct controller_link *l) {
     struct controller *c = l->controller;
     c->news.to = metadata_exchanges(c->metadata)->version;
-    for (size_t i = 0; i < c->earlier_count; i++)
-        if (c->earlier_news[i].from <= l->table_version && l->table_version < c->earlier_news[i].to)
-            send_news(l, &c->earlier_news[i]);
     if (l->table_version < c->news.from)
         exchanges_table(l);
     else if (l->table_version != c->news.to)
         send_news(l, &c->news);
 }
 
-void exchanges_cut_edits(struct controller *c) {
-    if (c->news.bytes.size < NEWS_CUT_BYTES)
-        return;
-    c->news.to = metadata_exchanges(c->metadata)->version;
-    xgrow(&c->earlier_news, &c->earlier_capacity, c->earlier_count + 1, sizeof *c->earlier_news);
-    c->earlier_news[c->earlier_count++] = c->news;
-    c->news = (struct exchange_news){.from = c->news.to};
-}
-
 void exchanges_drop_edits(struct controller *c) {
-    while (c->earlier_count)
-        encoder_free(&c->earlier_news[--c->earlier_count].bytes);
     encoder_free(&c->news.bytes);
     c->news.from = metadata_exchanges(c->metadata)->version;
 }

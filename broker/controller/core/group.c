@@ -74,7 +74,6 @@ static void metadata_changed(struct controller *c) {
     c->settings_differ |= m->settings;
     if (m->everything || !c->caught_up)
         exchanges_drop_edits(c);
-    exchanges_cut_edits(c);
     if (m->exchanges || m->everything || deleted)
         c->routes_index = metadata_index(c->metadata);
     if ((c->exchanges_differ || c->settings_differ || deleted) && !c->exchanges_changed)

@@ -183,18 +183,26 @@ static enum err check_memory(struct controller *c, const struct command *create,
     return err;
 }
 
-/* A change of a user names the version of the whole table, so these changes enter the log one at a time. */
-static bool user_change_is_proposed(const struct controller *c) {
+/* A change of a user names the version of the whole table. Several deletions of many bindings would make one
+ * long turn in each process that has the exchanges. */
+static bool is_serial(const struct controller *c, const struct command *command) {
+    enum { MANY_BINDINGS = 256 };
+    return command->type == COMMAND_USER ||
+           (command->type == COMMAND_MAILBOX_DELETE &&
+            exchanges_bindings_to(metadata_exchanges(c->metadata), command->mailbox.name) >= MANY_BINDINGS);
+}
+
+static bool serial_is_proposed(const struct controller *c) {
     for (const struct request *r = c->requests; r; r = r->next)
-        if (r->proposed && !r->applied && r->command && r->command->data[0] == COMMAND_USER)
+        if (r->proposed && !r->applied && r->serial)
             return true;
     return false;
 }
 
 void requests_turn(struct controller *c) {
-    if (!c->user_waits || user_change_is_proposed(c))
+    if (!c->serial_waits || serial_is_proposed(c))
         return;
-    c->user_waits = false;
+    c->serial_waits = false;
     requests_go(c);
 }
 
@@ -240,9 +248,11 @@ static void propose_here(struct controller *c, struct request *r) {
     }
     r->matching =
         !control_choose_policies(c->control, &command, &r->search, controller_now(c), &c->control_effects);
-    if (r->matching) {
+    r->serial = is_serial(c, &command);
+    if (r->matching || (r->serial && serial_is_proposed(c))) {
+        c->serial_waits |= r->serial;
         command_free(&command);
-        return; /* a later tick goes on */
+        return; /* a later tick or requests_turn() goes on */
     }
     err = complete(c, r, &command, &detail);
     if (err == ERR_OK)
@@ -307,8 +317,8 @@ static void process_request(struct controller *c, struct request *r) {
         return;
     }
     if (c->leads && election_proposable(c->election)) {
-        if (r->command && r->command->data[0] == COMMAND_USER && user_change_is_proposed(c))
-            c->user_waits = true;
+        if (r->serial && serial_is_proposed(c))
+            c->serial_waits = true;
         else
             propose_here(c, r);
         return;

@@ -312,6 +312,22 @@ void shards_ping(struct controller *c) {
         SEND(s->link.link, ping, .sent_at = controller_now(c));
 }
 
+/* A ping follows the records of a slice, so its pong shows that the shard has read them. */
+void shards_pace_policies(struct controller *c) {
+    usec_t slice_at = c->leads ? control_slice_applied_at(c->control) : 0, read_until = controller_now(c);
+    if (!slice_at)
+        return;
+    if (c->paced_at != slice_at)
+        shards_ping(c);
+    c->paced_at = slice_at;
+    SHARDS_EACH(c, s) {
+        if (s->link.link && s->ponged < read_until && detector_member(c->detector, s->member) == DETECTOR_UP &&
+            !sites_apart(c, metadata_node(c->metadata, s->node)))
+            read_until = s->ponged;
+    }
+    control_shards_have_read(c->control, read_until);
+}
+
 /* ---- messages of shards ---- */
 
 void on_seal_replies(struct controller_link *l, const void *message, struct body *body) {

@@ -175,6 +175,31 @@ STORY(policies, a_new_controller_continues_the_walk_and_a_checkpoint_has_it, sto
     }
 }
 
+STORY(policies, a_large_slice_waits_for_the_shards_but_not_for_ever, story_new(3, 1)) {
+    enum { PLAIN = 130, COSTLY = 40 }; /* two slices, because the costly names reach the match limit */
+    char last[64];
+    for (int i = 0; i < PLAIN + COSTLY; i++) {
+        snprintf(last, sizeof last, "%s-%d", i < PLAIN ? "q" : "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa", i);
+        create(s, last, 1, 3);
+    }
+    struct command slow = change_of("slow", "^(a+)+$", 1, 9);
+    fixture_apply(s->m, &slow, NULL);
+    for (unsigned limit = 1; limit <= 2; limit++) {
+        struct command all = change_of("all", "", 0, limit);
+        fixture_apply(s->m, &all, NULL);
+        lead_metadata(s);
+        world_run(s->world, MS(200));
+        control_shards_have_read(s->control, control_slice_applied_at(s->control) - 1);
+        world_run(s->world, MS(200));
+        cr_expect(limit_of(s->m, "q-0") == limit && limit_of(s->m, last) != limit);
+        bool shards_reply = limit == 1;
+        if (shards_reply)
+            control_shards_have_read(s->control, control_slice_applied_at(s->control));
+        world_run(s->world, shards_reply ? MS(200) : MS(1000));
+        cr_expect_eq(limit_of(s->m, last), limit);
+    }
+}
+
 STORY(policies, a_change_leaves_other_hosts_alone, story_new(3, 1)) {
     create(s, "vh.a.q", 1, 3);
     struct command c = change_of("p", "", 0, 1);
