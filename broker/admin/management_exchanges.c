@@ -212,8 +212,8 @@ static bool list_bindings(struct inquiry *q, struct ends ends) {
     const mr_exchange_list *list = NULL;
     const mr_mailbox_list *queues = NULL;
     bool defaults = !ends.source || route_is_default(ends.source);
-    bool done = list_all(q, &list) &&
-                (ends.target || mr_mailboxes(q->by.client, list_budget_queues_ms(), &queues, &q->by.error) == MR_OK);
+    bool done = list_all(q, &list) && (ends.target || mr_mailboxes(q->by.client, list_budget_queues_ms(),
+                                                                   &queues, &q->by.error) == MR_OK);
     if (done && defaults && ends.queue)
         add_default_binding(q, ends.target, ends.queue);
     for (size_t i = 0; defaults && queues && i < queues->count; i++) {

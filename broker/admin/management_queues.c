@@ -11,7 +11,7 @@
 #include "client/json/policy.h"
 
 enum {
-    COUNT_ATTEMPTS = 3,  /* for a leader that is slow to count; the gateway waits at least a second each time */
+    COUNT_ATTEMPTS = 3,  /* for a slow leader; the gateway waits at least a second each time */
     COUNT_CALL_MS = 5000 /* more than the gateway gives a slow leader */
 };
 

@@ -3,8 +3,8 @@
  * How long a batch without a reply keeps its place in a window that many targets share.
  *
  * A batch for a target that is stuck must leave the window soon, or the other targets would get nothing. A
- * batch for a target that is only slow must stay, or ever more batches would queue up in front of that target's
- * other clients. Replies that arrive late show that targets are slow.
+ * batch for a target that is only slow must stay, or ever more batches would queue up in front of that
+ * target's other clients. Replies that arrive late show that targets are slow.
  */
 #ifndef MAILROOM_BASE_PATIENCE_H
 #define MAILROOM_BASE_PATIENCE_H
