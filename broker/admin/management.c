@@ -154,6 +154,21 @@ bool inquiry_flag(const struct inquiry *q, const char *argument) {
     return value && strcmp(value, "true") == 0;
 }
 
+bool inquiry_condition(const struct inquiry *q, const char *argument) {
+    const char *word = argument + strlen("if-");
+    for (const char *at = strchr(http_target(q->request), '?'); at; at = strchr(at, '&')) {
+        if (strncasecmp(++at, "if", 2) != 0)
+            continue;
+        at += 2 + strspn(at + 2, "-_");
+        if (strncasecmp(at, word, strlen(word)) != 0)
+            continue;
+        at += strlen(word);
+        if (!*at || *at == '&' || (*at == '=' && at[1] && strchr("tTyY1", at[1])))
+            return true;
+    }
+    return inquiry_flag(q, argument); /* with percent escapes */
+}
+
 bool inquiry_not_found(struct inquiry *q) {
     return declare_fail(&q->by, AMQP_NOT_FOUND, "Not Found");
 }

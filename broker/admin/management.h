@@ -87,6 +87,8 @@ bool listing_write(struct inquiry *q);              /* or the object; frees both
 
 /* management.c */
 bool inquiry_flag(const struct inquiry *q, const char *argument);
+/* A flag such as if-empty=true. A deletion must not go ahead because of if_empty, True or 1. */
+bool inquiry_condition(const struct inquiry *q, const char *argument);
 bool inquiry_not_found(struct inquiry *q);
 /* Does the stored name belong to the virtual host of the path, if that has one? */
 bool inquiry_covers(const struct inquiry *q, const char *stored);

@@ -102,16 +102,14 @@ bool queue_open(struct declarer *d, struct queue_mailbox *q) {
 }
 
 static void note_others(struct queue_counts *n, const mr_partition_info *p) {
-    bool has_default = false;
     for (size_t i = 0; i < p->subscriptions_count; i++) {
         const mr_subscription_state *s = p->subscriptions[i];
         bool is_default = strcmp(s->name, "default") == 0;
-        has_default |= is_default;
         n->other_messages |= !is_default && (s->ready || s->leased || s->delayed);
         n->other_messages |= s->dying && s->dying_reason[0];
         n->other_consumers |= !is_default && s->consumers_count;
     }
-    n->other_messages |= !has_default && p->retained;
+    n->other_messages |= p->retained > 0;
     n->other_consumers |= p->readers_count > 0;
 }
 

@@ -46,7 +46,8 @@ static int measure(const mr_mailbox_info *m, struct target_room *room) {
         }
     }
     room->limited = subscribed ? settings_drop_oldest(&s) : s.retain_bytes > 0;
-    room->expires_at_once = s.ttl_zero && !s.dead_letter[0] && !s.dead_letter_exchange[0];
+    bool ttl_zero = s.ttl_zero || s.ttl == USEC_MS; /* a policy gives 1 ms for 0 */
+    room->expires_at_once = ttl_zero && !s.dead_letter[0] && !s.dead_letter_exchange[0];
     room->counts_bodies = subscribed && s.limit_ready;
     room->divided = room->limited && m->partitions_count > 1;
     if (!answers || (room->limited && answers < m->partitions_count))
@@ -70,7 +71,8 @@ int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, stru
         code = measure(m, room);
         mr_info_free(m);
         if (room->expires_at_once)
-            return error_set(error, MR_EUNSAFE, "its time to live is 0; allow drops to use it all the same");
+            return error_set(error, MR_EUNSAFE,
+                             "its time to live is 0 or 1 ms; allow drops to use it all the same");
         if (code == MR_OK)
             return MR_OK;
         if (code == MR_EUNSAFE)

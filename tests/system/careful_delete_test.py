@@ -23,6 +23,25 @@ class CarefulDelete(harness.Case):
         self.do('mailbox create @ --no-default --retain 1h', 'publish @ x')
         self.assertIn('not empty', self.delete('if-empty')[1])
 
+    def test_a_history_behind_an_empty_queue(self):
+        self.do('mailbox create @ --retain 1h', 'publish @ x', 'consume @ --count 1')
+        self.assertIn('not empty', self.delete('if-empty')[1])
+
+    def test_other_spellings_of_a_condition(self):
+        self.do('mailbox create @', 'publish @ x')
+        node, path = self.cluster['n1'], f'/api/queues/%2F/{self.name}?'
+        for query in 'if-empty=True', 'if-empty=1', 'if_empty=true', 'if-empty', 'a&ifEmpty=yes', 'if%2Dempty=true':
+            self.assertIn('not empty', node.http(path + query, method='DELETE')[1], query)
+        self.assertEqual(node.http(path + 'if-empty=False&if-unused=True', method='DELETE')[0], 204)
+
+    def test_a_redrive_into_a_policy_without_time_to_live(self):
+        self.do('mailbox create @', 'mailbox create @.target', 'publish @ x')
+        self.cluster['n1'].http('/api/policies/%2F/zero', method='PUT', headers={'Content-Type': 'application/json'},
+                                data=b'{"pattern": "target$", "definition": {"message-ttl": 0}}')
+        result = self.cluster.cli(f'mailbox redrive {self.name} --to {self.name}.target', check=False)
+        self.assertIn('time to live', result.stderr)
+        self.assertEqual(self.cluster.consume(self.name, 1)[0]['body'], 'x')
+
     def test_a_dead_letter_that_waits_for_its_target(self):
         self.do('mailbox create @ --dead-letter missing', 'publish @ x', 'consume @ --count 1 --exec "exit 65"')
         harness.until(lambda: 'NOT_FOUND' in self.do('--json mailbox show @').stdout)
