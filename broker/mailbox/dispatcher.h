@@ -16,9 +16,9 @@
 #include "base/check.h"
 #include "base/heap.h"
 #include "base/level.h"
-#include "base/patience.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
+#include "mailbox/letters.h"
 #include "mailbox/merging.h"
 #include "mailbox/purge.h"
 #include "mailbox/ranges.h"
@@ -267,40 +267,6 @@ struct queue {
     uint32_t refused_bytes;  /* largest size that a consumer's credit did not allow in the last dispatch */
     struct key *keys;        /* hash */
     struct key *blocked;     /* the same for keys without an owner */
-};
-
-struct letters { /* dead_letters.c */
-    struct fetched *fetched; /* hash */
-    size_t fetched_bytes, reading_bytes;
-    size_t proposed; /* intents in flight */
-    size_t proposed_copies; /* of these, at most */
-    size_t steps;           /* of routing, in the turn at `routed_at` */
-    usec_t routed_at;
-    size_t next_queue;
-    bool due; /* something has changed */
-    struct heap_node timer;
-    usec_t pause, retry_at;
-    enum err error; /* of reading or routing */
-    /* lanes.c */
-    struct letter *open; /* hash */
-    struct lane *lanes;  /* hash */
-    size_t copies, packed_bytes;
-    size_t recent, recent_bytes; /* copies without a reply that were sent in this period */
-    usec_t period_start;
-    struct patience patience;
-    struct { /* over all lanes; it may take several turns */
-        struct lane *next; /* NULL: none is in progress */
-        enum err refusal;
-        bool overtaking;
-    } pass;
-    struct encoder done, cancelled, splitting; /* intents for the next entries */
-    enum err refusal;                          /* of some target */
-    struct { /* after the dead-letter exchange was missing: see awaits_bindings */
-        usec_t until, quiet_at;
-        uint64_t version; /* of the exchanges */
-    } bindings;
-    uint32_t dead_end_ahead;                   /* see mailbox_dead_end_ahead; 0: none */
-    bool overtaking;                           /* later intents could pass some that wait */
 };
 
 struct lifetime {
