@@ -18,6 +18,8 @@ struct peek {
     mr_visit visit; /* gets each message instead */
     void *ctx;
     uint64_t end; /* visit: the first offset to leave out */
+    uint64_t reached; /* visit: the offset after the last stored message that was read */
+    bool only_due;    /* visit: leave out stored messages that have never been scheduled */
     uint8_t owner[16];
     struct proxy_place start;
     const Mr__HoldState *held; /* NULL, or the hold from which each page must come */
@@ -45,9 +47,14 @@ static int fetch_page(const struct peek *p, Mr__MailboxPeek *what, Mr__Response 
 static int visit_page(struct peek *p, Mr__Response *response, mr_error *error) {
     const mr_peeked_list *page = NULL;
     int code = info_read(MR__REQUEST__WHAT_MAILBOX_PEEK, response, &page, error);
-    for (size_t i = 0; code == MR_OK && i < page->count; i++)
-        if ((p->what.scheduled || page->messages[i]->offset < p->end) && p->visit(p->ctx, page->messages[i]))
+    for (size_t i = 0; code == MR_OK && i < page->count; i++) {
+        const mr_peeked *m = page->messages[i];
+        if (!p->what.scheduled && m->offset >= p->end)
+            continue;
+        p->reached = m->offset + 1;
+        if ((m->due_us || !p->only_due) && p->visit(p->ctx, m))
             code = error_set(error, MR_ECANCELLED, "reading was stopped");
+    }
     mr_info_free(page);
     return code;
 }
@@ -200,17 +207,20 @@ int mr_mailbox_peek_scheduled(mr_client *c, const char *mailbox, uint32_t count,
     return peek_from(c, mailbox, NULL, true, (struct proxy_place){0}, count, payload_bytes, timeout_ms, list, error);
 }
 
-/* Reads each partition up to the offset at which it ends now. */
-static int read_stored(struct peek *p, mr_error *error) {
+/* Reads each partition from its offset up to where it ends now, and advances the offsets. */
+static int read_stored(struct peek *p, uint64_t *offsets, size_t partitions, mr_error *error) {
     Mr__Response *response = NULL;
     Mr__MailboxName what = MR__MAILBOX_NAME__INIT;
     what.name = p->what.name;
     int code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_SHOW, &what, p->timeout_ms, &response, error);
     const Mr__MailboxShow *show = response ? response->mailbox_show : NULL;
-    for (uint32_t i = 0; code == MR_OK && show && i < show->n_partitions; i++) {
+    for (uint32_t i = 0; code == MR_OK && show && i < show->n_partitions && i < partitions; i++) {
         const Mr__PartitionShow *part = show->partitions[i];
         p->end = part->no_reply || !state_is(part->state, STATE_OK) ? UINT64_MAX : part->next_offset;
+        p->start = (struct proxy_place){.partition = i, .offset = offsets[i]};
+        p->reached = offsets[i];
         code = peek_partition(p, i, error);
+        offsets[i] = p->reached;
     }
     mr__response__free_unpacked(response, NULL);
     return code;
@@ -239,14 +249,36 @@ static int check_same_mailbox(const struct peek *p, const mr_mailbox_info *befor
     return code;
 }
 
-/* Scheduled messages come first: one that becomes due meanwhile is then read twice, rather than never. */
-static int read_scheduled(struct peek *p, size_t partitions, mr_error *error) {
+/* The caller reads the stored messages afterwards: one that becomes due meanwhile is then read twice, rather
+ * than never. */
+static int read_scheduled(const struct peek *p, size_t partitions, mr_visit visit, mr_error *error) {
+    struct peek own = {.client = p->client, .what = p->what, .timeout_ms = p->timeout_ms, .visit = visit,
+                       .ctx = p->ctx, .end = UINT64_MAX};
     int code = MR_OK;
-    p->what.messages = READ_PAGE_MESSAGES;
-    p->what.whole = p->what.scheduled = true;
+    own.what.scheduled = true;
+    own.what.stored = false;
     for (uint32_t i = 0; code == MR_OK && i < partitions; i++)
-        code = peek_partition(p, i, error);
-    p->what.scheduled = false;
+        code = peek_partition(&own, i, error);
+    return code;
+}
+
+static int stop_at_first(void *ctx, const mr_peeked *message) {
+    return 1;
+}
+
+/* In the order of delivery: a scheduled message that is due by the time of an import must not pass older ones. */
+static int read_all(struct peek *p, size_t partitions, mr_error *error) {
+    uint64_t *offsets = xcalloc(partitions + 1, sizeof *offsets);
+    int code = read_scheduled(p, partitions, stop_at_first, error);
+    if (code == MR_ECANCELLED) { /* some messages are scheduled */
+        code = read_stored(p, offsets, partitions, error);
+        if (code == MR_OK)
+            code = read_scheduled(p, partitions, p->visit, error);
+        p->only_due = true;
+    }
+    if (code == MR_OK)
+        code = read_stored(p, offsets, partitions, error);
+    free(offsets);
     return code;
 }
 
@@ -255,9 +287,9 @@ int peek_held(mr_client *c, Mr__MailboxPeek what, const Mr__HoldState *held, mr_
     struct peek p = {.client = c, .what = what, .timeout_ms = timeout_ms, .visit = visit, .ctx = ctx, .held = held};
     p.end = UINT64_MAX;
     p.what.messages = READ_PAGE_MESSAGES;
-    p.what.whole = p.what.scheduled = true;
+    p.what.whole = true;
     int code = peek_partition(&p, what.partition, error);
-    p.what.scheduled = false;
+    p.what.scheduled = true; /* last, as in read_all */
     return code == MR_OK ? peek_partition(&p, what.partition, error) : code;
 }
 
@@ -269,11 +301,11 @@ int mr_mailbox_read(mr_client *c, const char *mailbox, const char *subscription,
     if (!visit)
         return argument_check(NULL, "visit", error);
     int code = peek_begin(&p, mailbox, subscription, &info, error);
-    if (code == MR_OK)
-        code = read_scheduled(&p, info->partitions_count, error);
+    p.what.messages = READ_PAGE_MESSAGES;
+    p.what.whole = true;
     p.what.stored = !subscription;
     if (code == MR_OK)
-        code = read_stored(&p, error);
+        code = read_all(&p, info->partitions_count, error);
     if (code == MR_OK)
         code = check_same_mailbox(&p, info, true, error);
     mr_info_free(info);
@@ -290,12 +322,13 @@ int mr_mailbox_read_from(mr_client *c, const char *mailbox, uint64_t *offsets, s
     if (flags_check(flags, MR_READ_SCHEDULED, "flags", error) != MR_OK)
         return MR_EINVALID;
     int code = peek_begin(&p, mailbox, NULL, &info, error);
-    p.what.for_backup = true;
+    p.what.messages = READ_PAGE_MESSAGES;
+    p.what.whole = p.what.for_backup = true;
     if (code == MR_OK && info->partitions_count != partitions)
         code = error_set(error, MR_ENOTFOUND, "mailbox '%s' has %zu partitions, not %zu", mailbox,
                          info->partitions_count, partitions);
-    if (code == MR_OK)
-        code = read_scheduled(&p, flags & MR_READ_SCHEDULED ? partitions : 0, error);
+    if (code == MR_OK && flags & MR_READ_SCHEDULED)
+        code = read_scheduled(&p, partitions, visit, error);
     p.what.stored = true;
     for (uint32_t i = 0; code == MR_OK && i < partitions; i++) {
         p.start = (struct proxy_place){.partition = i, .offset = offsets[i]};

@@ -112,16 +112,21 @@ static int on_message(void *ctx, const mr_peeked *message) {
     return !goes_on(c) || !writer_add(&c->writer, message);
 }
 
-/* flags: for mr_mailbox_read_from. */
+static int read_on(struct copy *c, struct source *s, unsigned flags, mr_error *error) {
+    return mr_mailbox_read_from(c->client, s->name, s->offsets, s->partitions, flags, on_message, c,
+                                MR_TIMEOUT_DEFAULT, error);
+}
+
+/* flags: for mr_mailbox_read_from. Scheduled messages follow the stored ones, which they must not pass in a
+ * restore. */
 static void read_source(struct copy *c, struct source *s, unsigned flags, mr_error *error) {
     folder_messages_name(s->id, s->name, c->file);
     c->writer = (struct writer){.with_settled = true, .progress = &c->backup->progress};
     c->whole = 0;
     if (s->held)
         mr_snapshot_read(c->snapshot, s->held, on_message, c, MR_TIMEOUT_DEFAULT, error);
-    else
-        mr_mailbox_read_from(c->client, s->name, s->offsets, s->partitions, flags, on_message, c,
-                             MR_TIMEOUT_DEFAULT, error);
+    else if (read_on(c, s, 0, error) == MR_OK && flags)
+        read_on(c, s, flags, error);
     if (c->writer.to) {
         writer_end(&c->writer, !error->code);
         folder_finish(&c->backup->folder, c->file, c->writer.to, c->writer.error);
