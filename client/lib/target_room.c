@@ -2,11 +2,13 @@
 #include "client/lib/target_room.h"
 
 #include <poll.h>
+#include <string.h>
 
 #include "base/states.h"
 #include "client/lib/client.h"
 #include "client/lib/settings_public.h"
 #include "model/removal.h"
+#include "model/route.h"
 
 enum { LEADER_PAUSE_MS = 20 };
 
@@ -46,13 +48,34 @@ static int measure(const mr_mailbox_info *m, struct target_room *room) {
         }
     }
     room->limited = subscribed ? settings_drop_oldest(&s) : s.retain_bytes > 0;
-    bool ttl_zero = s.ttl_zero || s.ttl == USEC_MS; /* a policy gives 1 ms for 0 */
-    room->expires_at_once = ttl_zero && !s.dead_letter[0] && !s.dead_letter_exchange[0];
     room->counts_bodies = subscribed && s.limit_ready;
     room->divided = room->limited && m->partitions_count > 1;
     if (!answers || (room->limited && answers < m->partitions_count))
         return MR_EUNAVAILABLE;
     return subscribed || settings_retain(&s) ? MR_OK : MR_EUNSAFE;
+}
+
+/* Dead letters wait for an exchange that is missing, but are dropped by one without bindings. */
+static bool is_unbound(mr_client *c, const char *exchange, int64_t timeout_ms) {
+    const mr_exchange_list *list = NULL;
+    bool unbound = false;
+    if (exchange[0] && !route_is_default(exchange))
+        mr_exchanges(c, 0, timeout_ms, &list, NULL);
+    for (size_t i = 0; list && i < list->count; i++) {
+        const mr_exchange *x = list->exchanges[i];
+        if (strcmp(x->name, exchange) == 0)
+            unbound = !x->bindings_count && !x->alternate[0] && !x->policy_alternate[0];
+    }
+    mr_info_free(list);
+    return unbound;
+}
+
+/* True: a message is lost unless a consumer is waiting. */
+static bool expires_at_once(mr_client *c, const mr_mailbox_info *m, int64_t timeout_ms) {
+    struct mailbox_settings s;
+    settings_from_public(m->settings, &s, NULL);
+    bool ttl_zero = s.ttl_zero || s.ttl == USEC_MS; /* a policy gives 1 ms for 0 */
+    return ttl_zero && (!settings_forward_expired(&s) || is_unbound(c, s.dead_letter_exchange, timeout_ms));
 }
 
 int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, struct target_room *room,
@@ -69,8 +92,9 @@ int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, stru
             return code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK
                                                               : error_set(error, code, "%s", why.text);
         code = measure(m, room);
+        bool expires = expires_at_once(c, m, timeout_ms);
         mr_info_free(m);
-        if (room->expires_at_once)
+        if (expires)
             return error_set(error, MR_EUNSAFE,
                              "its time to live is 0 or 1 ms; allow drops to use it all the same");
         if (code == MR_OK)

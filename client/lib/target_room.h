@@ -12,7 +12,6 @@
 struct target_room {
     bool limited;             /* false: the mailbox keeps all that it confirms */
     bool counts_bodies;       /* the limit leaves out keys and headers */
-    bool expires_at_once;     /* a message is lost unless a consumer is waiting */
     bool divided;             /* the limit is divided among several partitions */
     uint64_t messages, bytes; /* at least so many fit into each partition */
 };

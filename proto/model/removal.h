@@ -28,6 +28,10 @@ static inline bool dead_letters_wanted(const struct mailbox_settings *s) {
     return s->dead_letter[0] || s->dead_letter_exchange[0];
 }
 
+static inline bool settings_forward_expired(const struct mailbox_settings *s) {
+    return s->dead_letter_on & DEAD_LETTER_ON_EXPIRED && dead_letters_wanted(s);
+}
+
 /* cause: DEAD_LETTER_ON_*. True: such messages became dead letters, and are dropped from now on. */
 static inline bool settings_end_dead_letters(const struct mailbox_settings *before,
                                              const struct mailbox_settings *after, unsigned cause) {

@@ -279,14 +279,10 @@ static bool check_exchange(struct room *r, const struct tally *t, mr_error *erro
     return reached;
 }
 
-static bool forwards_expired(const struct mailbox_settings *s) {
-    return s->dead_letter_on & DEAD_LETTER_ON_EXPIRED && dead_letters_wanted(s);
-}
-
 /* Adds the dying messages to their targets. False: they would be dropped. */
 static bool follow_expiry(struct room *r, const struct tally *t, mr_error *error) {
     const struct mailbox_settings *s = &t->settings;
-    if (!forwards_expired(s))
+    if (!settings_forward_expired(s))
         return false;
     if (s->dead_letter_exchange[0])
         return check_exchange(r, t, error) || s->keeps_unrouted;
@@ -298,7 +294,7 @@ static bool follow_expiry(struct room *r, const struct tally *t, mr_error *error
 static void check_expiry(struct room *r, const struct tally *t, bool exists, mr_error *error) {
     const char *policy = json_string_value(json_object_get(r->untargeted, t->name));
     int64_t ttl_ms = room_ttl_ms(&t->settings, 0);
-    bool forwards = forwards_expired(&t->settings);
+    bool forwards = settings_forward_expired(&t->settings);
     char text[COUNTED_BYTES];
     if (follow_expiry(r, t, error) || (forwards && !exists))
         return;
