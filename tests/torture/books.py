@@ -18,6 +18,7 @@ SHOWN_MAX = 20
 BEFORE_US, AFTER_US = 1_000_000, 4_000_000  # a fault explains events so long before and after it
 LEASE_US = 5_000_000 - 1_000_000  # the ack timeout, minus the time until the application gets a message
 FLUSH_US = 500_000  # after a delay has ended, until its last packets have reached the consumer
+NACK_DELAY_US = 300_000  # the longest that workload.c asks for
 WRITTEN_US = 3_000_000  # with `written`, a blackout may undo receipts of this time before it
 WORDS = {NACK: 'nack', RELEASE: 'release', REJECT: 'reject', FREED: 'freed', ACK: 'ack'}
 
@@ -161,10 +162,15 @@ class Reader:
                     for d in self.deliveries[key]))
 
     def was_under_way(self, key: tuple[int, int], late: Delivery) -> bool:
-        """An earlier delivery, which TCP has kept while its gateway was unplugged and another consumer acked."""
+        """An earlier delivery, which TCP has kept while its gateway was unplugged and another consumer acked.
+
+        The logs lack the time of sending. So the message must have come back from a nack just as the network failed,
+        when the leader still had its lease."""
         acked = next((d for d in self.deliveries[key] if d.time == min(self.done[key])[1]), None)
+        nacks = [d.until for d in self.deliveries[key] if d.kind == NACK]
         return (acked is not None and acked.consumer != late.consumer and late.attempt <= acked.attempt and
-                any(address in late.gateways and begin <= acked.time <= end and late.time <= end + AFTER_US
+                any(address in late.gateways and begin <= acked.time <= end and late.time <= end + AFTER_US and
+                    any(abs(begin - nack) <= NACK_DELAY_US for nack in nacks)
                     for begin, end, address in self.books.faults.unplugged))
 
     def check_settled(self):
