@@ -17,11 +17,23 @@ enum {
 
 /* ---- numbers ---- */
 
+/* A silent leader matters only to the virtual hosts whose queues it has. */
+static bool has_all_numbers(const struct inquiry *q, const mr_stats *stats) {
+    bool names_silent = false;
+    for (size_t i = 0; !stats->complete && i < stats->count; i++) {
+        const mr_mailbox_stats *m = stats->mailboxes[i];
+        if (m->unanswered && inquiry_covers(q, m->name))
+            return false;
+        names_silent |= m->unanswered > 0;
+    }
+    return stats->complete || names_silent;
+}
+
 bool stats_get(struct inquiry *q, const mr_stats **stats) {
     for (int attempt = 1; attempt <= COUNT_ATTEMPTS; attempt++) {
         if (mr_stats_get(q->by.client, NULL, list_budget_queues_ms(), stats, &q->by.error) != MR_OK)
             return false;
-        if ((*stats)->complete)
+        if (has_all_numbers(q, *stats))
             return true;
         mr_info_free(*stats);
         *stats = NULL;

@@ -1335,6 +1335,7 @@ typedef struct mr_mailbox_stats {
     uint64_t retained;     /* likewise */
     size_t readers_count;
     int stream;
+    uint32_t unanswered; /* partitions whose leader did not reply in time */
 } mr_mailbox_stats;
 
 typedef struct mr_stats {

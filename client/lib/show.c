@@ -188,6 +188,7 @@ static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr
                             .retained = in->retained,
                             .readers_count = in->reader_count,
                             .stream = in->stream,
+                            .unanswered = in->unanswered,
                             .verdict = verdict_of_mailbox(info, in, now),
                             .without_leader = in->without_leader,
                             .state = in->state,

@@ -40,6 +40,20 @@ class SlowCounts(harness.Case):
                 result, seconds = asked.result()
                 self.assertTrue(result == 1 or seconds >= DEADLINE, f'{result} after {seconds:.1f} s')
 
+    def test_a_silent_leader_of_another_virtual_host(self):
+        cluster = self.start(3, {'failure': {'timeout': '30s', 'watchdog': '10m'}})
+        hosts = {}
+        for host in 'abcd':
+            cluster.cli(f'vhost create {host}')
+            cluster.cli(f'--vhost {host} mailbox create q --replicas 1')
+            cluster.cli(f'--vhost {host} publish q x')
+            hosts[cluster.leader(f'vh.{host}.q')] = host
+        (silent, affected), (node, other), *_ = hosts.items()
+        silent.signal(signal.SIGSTOP, 'shard')
+        self.addCleanup(silent.signal, signal.SIGCONT, 'shard')
+        harness.until(lambda: '"messages":1' in node.http(f'/api/queues/{other}')[1], 'the list', timeout=20)
+        self.assertNotIn('"messages"', node.http(f'/api/queues/{affected}')[1])
+
     def test_a_deletion_says_that_it_could_not_count(self):
         cluster = self.start(3)
         cluster.cli('mailbox create jobs --replicas 1')
