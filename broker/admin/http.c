@@ -218,6 +218,24 @@ const char *http_argument(const struct http_request *r, const char *name) {
     return MHD_lookup_connection_value(r->connection, MHD_GET_ARGUMENT_KIND, name);
 }
 
+struct visitor {
+    http_visit *visit;
+    void *ctx;
+    bool goes_on;
+};
+
+static enum MHD_Result visit_argument(void *visitor, enum MHD_ValueKind kind, const char *name, const char *value) {
+    struct visitor *v = visitor;
+    v->goes_on = v->visit(v->ctx, name, value);
+    return v->goes_on ? MHD_YES : MHD_NO;
+}
+
+bool http_arguments(const struct http_request *r, http_visit *visit, void *ctx) {
+    struct visitor v = {visit, ctx, true};
+    MHD_get_connection_values(r->connection, MHD_GET_ARGUMENT_KIND, visit_argument, &v);
+    return v.goes_on;
+}
+
 const struct text *http_posted(const struct http_request *r) {
     return r->post ? &r->upload : NULL;
 }

@@ -112,6 +112,9 @@ void http_peer(const struct http_request *request, char *out, size_t size);
 /* NULL: missing. */
 const char *http_header(const struct http_request *request, const char *name);
 const char *http_argument(const struct http_request *request, const char *name);
+/* Visits the arguments of the query until a visit returns false. value NULL: the argument has no "=". */
+typedef bool http_visit(void *ctx, const char *name, const char *value);
+bool http_arguments(const struct http_request *request, http_visit *visit, void *ctx);
 /* Readable when http_turn has something to do. */
 int http_fd(const struct http *h);
 /* How long http_turn can wait at most. */

@@ -154,21 +154,6 @@ bool inquiry_flag(const struct inquiry *q, const char *argument) {
     return value && strcmp(value, "true") == 0;
 }
 
-bool inquiry_condition(const struct inquiry *q, const char *argument) {
-    const char *word = argument + strlen("if-");
-    for (const char *at = strchr(http_target(q->request), '?'); at; at = strchr(at, '&')) {
-        if (strncasecmp(++at, "if", 2) != 0)
-            continue;
-        at += 2 + strspn(at + 2, "-_");
-        if (strncasecmp(at, word, strlen(word)) != 0)
-            continue;
-        at += strlen(word);
-        if (!*at || *at == '&' || (*at == '=' && at[1] && strchr("tTyY1", at[1])))
-            return true;
-    }
-    return inquiry_flag(q, argument); /* with percent escapes */
-}
-
 bool inquiry_not_found(struct inquiry *q) {
     return declare_fail(&q->by, AMQP_NOT_FOUND, "Not Found");
 }
@@ -248,20 +233,6 @@ static bool unsupported(struct inquiry *q, const struct resource *r) {
         http_method(q->request), http_path(q->request));
 }
 
-/* A dry run that is not understood must not become a real one. */
-static bool check_dry_run(struct inquiry *q, management_route *route) {
-    const char *value = http_argument(q->request, "dry-run");
-    bool has_price =
-        route == policy_put || route == policy_remove || route == vhost_remove || route == definitions_post;
-    const char *query = strchrnul(http_target(q->request), '?');
-    if (!value) /* the argument may lack "=", or be misspelt */
-        value = strcasestr(query, "?dry") || strcasestr(query, "&dry") ? "" : "false";
-    if (strcmp(value, "false") == 0 || (has_price && strcmp(value, "true") == 0))
-        return true;
-    return inquiry_invalid(q, has_price ? "expected dry-run=true or dry-run=false"
-                                        : "this request has no dry-run");
-}
-
 static bool may_change(struct inquiry *q) {
     if (!q->all->logins) {
         q->answer.status = 403;
@@ -306,7 +277,7 @@ static bool run(struct inquiry *q) {
     bool lists = r->reads_all && route == r->get;
     if (lists)
         list_budget_take();
-    bool done = (route == r->get ? listing_check(q) : may_change(q) && check_dry_run(q, route)) && route(q);
+    bool done = (route == r->get ? listing_check(q) : may_change(q) && safeguards_read(q, route)) && route(q);
     if (lists)
         list_budget_return();
     q->by.client = own;

@@ -63,6 +63,7 @@ struct inquiry {
     struct management_path path;
     const char *vhost; /* NULL: the path names none */
     char prefix[ROUTE_PREFIX_BYTES];
+    bool dry_run, if_empty, if_unused;
     json_t *input;          /* of a change */
     amqp_table_t arguments; /* of the input */
     amqp_pool_t pool;
@@ -87,13 +88,14 @@ bool listing_write(struct inquiry *q);              /* or the object; frees both
 
 /* management.c */
 bool inquiry_flag(const struct inquiry *q, const char *argument);
-/* A flag such as if-empty=true. A deletion must not go ahead because of if_empty, True or 1. */
-bool inquiry_condition(const struct inquiry *q, const char *argument);
 bool inquiry_not_found(struct inquiry *q);
 /* Does the stored name belong to the virtual host of the path, if that has one? */
 bool inquiry_covers(const struct inquiry *q, const char *stored);
 json_t *inquiry_vhost(const struct inquiry *q, const char *stored);
 void text_add_escaped(struct text *t, const char *name); /* for a URL */
+
+/* management_safeguards.c */
+bool safeguards_read(struct inquiry *q, management_route *route); /* sets dry_run, if_empty and if_unused */
 
 /* management_queues.c */
 struct totals {

@@ -146,7 +146,7 @@ bool exchange_put(struct inquiry *q) {
 }
 
 bool exchange_remove(struct inquiry *q) {
-    struct exchange_request x = {.exchange = name_of(q, 2), .if_unused = inquiry_condition(q, "if-unused")};
+    struct exchange_request x = {.exchange = name_of(q, 2), .if_unused = q->if_unused};
     bool exists;
     q->answer.status = 204;
     return has_exchange(q, x.exchange.stored, &exists) && delete_exchange(&q->by, &x) &&

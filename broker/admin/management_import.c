@@ -8,10 +8,6 @@
 
 enum { NOTES_LOGGED_MAX = 20 };
 
-static bool is_dry_run(const struct inquiry *q) {
-    return inquiry_flag(q, "dry-run");
-}
-
 static void reply_with_price(struct inquiry *q, const struct price *price) {
     char text[PRICE_TEXT_BYTES];
     json_t *mailbox;
@@ -19,13 +15,13 @@ static void reply_with_price(struct inquiry *q, const struct price *price) {
     q->answer.status = 200;
     q->object = price_json(price);
     json_array_foreach(json_object_get(q->object, "mailboxes"), i, mailbox) {
-        json_object_set_new(mailbox, "text", json_string(price_text(mailbox, !is_dry_run(q), text)));
+        json_object_set_new(mailbox, "text", json_string(price_text(mailbox, !q->dry_run, text)));
     }
 }
 
 bool inquiry_change(struct inquiry *q, const struct change *c) {
     q->answer.status = 204;
-    if (!is_dry_run(q))
+    if (!q->dry_run)
         return change_make(q->by.client, c, &q->by.error) == MR_OK;
     struct price *price = price_new(q->by.client);
     if (price_add(price, c, PRICE_ANY, &q->by.error))
@@ -127,7 +123,7 @@ static bool apply(struct inquiry *q, json_t *root, bool is_single) {
                                                 .logged_in = true,
                                                 .user = q->by.user,
                                                 .exact = is_single,
-                                                .dry_run = is_dry_run(q),
+                                                .dry_run = q->dry_run,
                                                 .agrees = is_single ? NULL : before_import,
                                                 .arg = q};
     struct document d = {.file = "body"};

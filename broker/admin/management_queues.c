@@ -293,8 +293,7 @@ bool queues_detailed(struct inquiry *q) {
 }
 
 static struct queue_request request_of(const struct inquiry *q) {
-    struct queue_request r = {.if_empty = inquiry_condition(q, "if-empty"),
-                              .if_unused = inquiry_condition(q, "if-unused")};
+    struct queue_request r = {.if_empty = q->if_empty, .if_unused = q->if_unused};
     memcpy(r.queue.name, q->path.parts[2], sizeof r.queue.name);
     return r;
 }

@@ -163,7 +163,7 @@ bool vhost_put(struct inquiry *q) {
 
 bool vhost_remove(struct inquiry *q) {
     enum { DELETE_MS = 60000 }; /* a host may have 50,000 queues */
-    if (inquiry_flag(q, "dry-run"))
+    if (q->dry_run)
         return inquiry_change(q, &(struct change){CHANGE_VHOST_DELETE, .name = q->vhost});
     q->answer.status = 204;
     return mr_vhost_delete(q->by.client, q->vhost, DELETE_MS, &q->by.error) == MR_OK;

@@ -19,7 +19,7 @@ admin = declare_dependency(
     static_library('admin', 'actions.c', 'api.c', 'call.c', 'errors.c', 'history.c', 'http.c', 'http_tls.c', 'lists.c',
       'mailbox_history.c', 'mailbox_metrics.c', 'main.c', 'messages.c', 'metrics.c', 'page.c', 'processes.c', page_files,
       'management.c', 'management_cluster.c', 'management_exchanges.c', 'management_list.c', 'management_queues.c',
-      'management_connections.c', 'management_health.c',
+      'management_connections.c', 'management_health.c', 'management_safeguards.c',
       'management_vhosts.c', 'rates.c', 'vhost_metrics.c', 'http_door.c', 'http_head.c', 'http_room.c', 'lane.c', 'list_budget.c',
       'collector.c', 'own_rights.c', 'router.c', 'workers.c', 'management_messages.c', 'properties.c',
       'exchange_figures.c', 'exchange_metrics.c',

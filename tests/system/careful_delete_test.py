@@ -30,9 +30,26 @@ class CarefulDelete(harness.Case):
     def test_other_spellings_of_a_condition(self):
         self.do('mailbox create @', 'publish @ x')
         node, path = self.cluster['n1'], f'/api/queues/%2F/{self.name}?'
-        for query in 'if-empty=True', 'if-empty=1', 'if_empty=true', 'if-empty', 'a&ifEmpty=yes', 'if%2Dempty=true':
+        for query in 'if-empty=True', 'if-empty=1', 'if_empty=true', 'if-empty', 'a&ifEmpty=on', 'if%2Dempty=true':
             self.assertIn('not empty', node.http(path + query, method='DELETE')[1], query)
         self.assertEqual(node.http(path + 'if-empty=False&if-unused=True', method='DELETE')[0], 204)
+
+    def test_a_condition_that_is_unknown_or_misplaced(self):
+        self.do('vhost create @', '--vhost @ mailbox create q', '--vhost @ publish q x')
+        for path in 'queues/@/q?if-emtpy=true', 'queues/@/q/contents?if-unused=true', 'vhosts/@?if-empty=true':
+            status, text = self.cluster['n1'].http('/api/' + path.replace('@', self.name), method='DELETE')
+            self.assertEqual((status, 'condition' in text), (400, True), path)
+        self.assertEqual(self.do('--vhost @ consume q --count 1').stdout, 'x\n')
+
+    def test_a_redrive_needs_a_place_for_expired_messages(self):
+        self.do('mailbox create @', 'mailbox create @.dead', 'exchange create @.x --type fanout', 'publish @ x',
+                'mailbox create @.drops --ttl 1ms --dead-letter @.dead',
+                'mailbox create @.passes --ttl 1ms --dead-letter-exchange @.x --dead-letter-on expired')
+        for target in 'drops', 'passes':
+            result = self.cluster.cli(f'mailbox redrive {self.name} --to {self.name}.{target}', check=False)
+            self.assertIn('time to live', result.stderr, target)
+        self.do('exchange bind @.x @.dead', 'mailbox redrive @ --to @.passes')
+        self.assertEqual(self.do('consume @.dead --count 1').stdout, 'x\n')
 
     def test_a_redrive_into_a_policy_without_time_to_live(self):
         self.do('mailbox create @', 'mailbox create @.target', 'publish @ x')
