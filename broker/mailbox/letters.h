@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What a leader keeps about the dead letters that it sends: a part of the dispatcher. */
+/* The state of the dead letters that a leader sends: a part of the dispatcher. */
 #ifndef MAILROOM_MAILBOX_LETTERS_H
 #define MAILROOM_MAILBOX_LETTERS_H
 

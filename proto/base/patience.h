@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * How long a batch without a reply keeps its place in a window that many targets share.
+ * The time for which a batch without a reply keeps its place in a window that many targets share.
  *
  * A batch for a target that is stuck must leave the window soon, or the other targets would get nothing. A
  * batch for a target that is only slow must stay, or ever more batches would queue up in front of that
