@@ -161,6 +161,7 @@ struct batch {
     bool fresh; /* sent less than SENDER_FRESH_USEC ago, no reply yet */
     bool part;  /* one half of a batch that was refused as too large */
     bool asked; /* all its messages were accepted before the mailbox's last LOOKUP was sent */
+    bool in_doubt; /* an attempt got no answer from a leader: it may be stored, now or later */
     bool restored; /* restore.c has finished it; it has one entry, and built.count is 1 */
     uint32_t restored_partition;
     struct batch_builder built;

@@ -10,6 +10,9 @@
  * If a leader did not accept a batch, the client resends it unchanged and in order, after a pause that
  * doubles each time. It may change `after` only if the leader has just reported that it did not store
  * the batch (OUT_OF_ORDER, FORGOTTEN) and the batch named in `after` was abandoned.
+ *
+ * A refusal holds for one attempt. So a session has at most one attempt of a batch in flight, and a batch with an
+ * unanswered attempt is never reported as not stored.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -169,6 +172,22 @@ void partition_remove(struct batch *b) {
     mailbox_dirty(b->mailbox);
 }
 
+/* A patient batch keeps the code of its refusal, because an AMQP nack does not promise that nothing is stored. A
+ * restore continues after whatever is stored. */
+static void batch_mark_in_doubt(struct batch *b) {
+    b->in_doubt = !batch_is_patient(b) && !b->restored;
+}
+
+static void batch_refuse(struct batch *b, int code, const char *text) {
+    mr_error error;
+    if (b->in_doubt && code != MR_EFORGOTTEN)
+        error_set(&error, MR_EUNKNOWN, "outcome unknown, an earlier attempt may be stored: %s", text);
+    else
+        error_set(&error, code, "%s", text);
+    b->mailbox->unsure |= b->in_doubt;
+    batch_complete(b, NULL, error.code, error.text);
+}
+
 static void batch_send(struct batch *b, usec_t now) {
     mr_client *c = b->mailbox->client;
     Mr__Publish m = MR__PUBLISH__INIT;
@@ -179,7 +198,7 @@ static void batch_send(struct batch *b, usec_t now) {
     m.return_after_ms = batch_return_after_ms(b);
     enum err e = frame_send_publish(c->session->link, &m, (struct body *[]){b->body, b->shared}, 2);
     if (e == ERR_TOO_LARGE) {
-        batch_complete(b, NULL, MR_ETOOLARGE, TEXT_LARGE_BATCH);
+        batch_refuse(b, MR_ETOOLARGE, TEXT_LARGE_BATCH);
         return;
     }
     batch_unmark_resend(b); /* if the link refuses it, the session ends and the next one resends it */
@@ -230,9 +249,10 @@ static void batch_place(struct batch *b, struct partition *p, usec_t now) {
 /* --- splitting a batch: the mailbox has no room for all of it, or this gateway takes smaller ones --- */
 
 /* The mailbox has no room for all messages of the batch. The leader stored neither this batch nor
- * those behind it, because each names the one before it in `after`. */
+ * those behind it, because each names the one before it in `after`. Parts get new sequences, so those of a
+ * batch in doubt could be stored beside its earlier attempt. */
 static bool is_oversized(const struct batch *b) {
-    return b->refusal.code == ERR_FULL && b->built.count > 1;
+    return b->refusal.code == ERR_FULL && b->built.count > 1 && !b->in_doubt;
 }
 
 void batch_requeue(struct batch *b, struct lane *lane, uint32_t most) {
@@ -461,6 +481,8 @@ static void partition_pause(struct partition *p) {
 void sender_lost(mr_client *c) {
     struct batch *b, *next_batch;
     HASH_ITER(hh, c->requests, b, next_batch) {
+        if (b->state == BATCH_IN_FLIGHT)
+            batch_mark_in_doubt(b);
         batch_mark_resend(b);
         b->mailbox->unsure = true;
     }
@@ -509,17 +531,14 @@ static void on_receipt(mr_client *c, const Mr__Receipt *r) {
 }
 
 /* The leader has stored nothing after sequence `taken`. Let each batch name the previous one that
- * still exists. */
-static void partition_relink(struct partition *p, uint64_t taken, uint64_t upto) {
+ * still exists. Batches in flight wait for their own replies. */
+static void partition_relink(struct batch *refused, uint64_t taken) {
     uint64_t before = taken;
-    struct batch *b;
-    DL_FOREACH(p->queue, b) {
-        if (b->sequence > upto)
-            break;
+    batch_mark_resend(refused);
+    for (struct batch *b = refused->partition->queue; b != refused->next; b = b->next) {
         if (b->sequence <= taken)
             continue;
-        batch_mark_resend(b);
-        if (b->after > before)
+        if (b->state == BATCH_RESEND && b->after > before)
             batch_seal_again(b, before);
         before = b->sequence;
     }
@@ -555,6 +574,8 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
     struct partition *p = b->partition;
     usec_t age = loop_now(c->loop) - b->first_sent;
     err_set(&b->refusal, (enum err)r->code, "%s", r->text);
+    if (r->code == ERR_UNKNOWN)
+        batch_mark_in_doubt(b);
     if (r->reason == REASON_VHOST_FULL || r->reason == REASON_MUCH_WAITING) {
         p->at_limit = true;
         c->at_limit_until = loop_now(c->loop) + SENDER_BLOCKED_USEC;
@@ -569,15 +590,15 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
     } else if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && b->sequence <= p->full_until &&
         !may_fit(b, p)) {
         /* it was sent behind one that had no room */
-        batch_complete(b, NULL, (int)p->full, err_text((int)p->full));
+        batch_refuse(b, (int)p->full, err_text((int)p->full));
     } else if (r->code == ERR_OUT_OF_ORDER) {
-        partition_relink(p, r->last, b->sequence);
+        partition_relink(b, r->last);
         partition_pause(p);
     } else if (r->code == ERR_FORGOTTEN && (age < SENDER_REMEMBERED_USEC || batch_is_patient(b))) {
         /* The leader cannot have stored and then forgotten a batch that was first sent recently. For an old
          * patient one, a second copy is better than none. */
         p->last_receipted = 0;
-        partition_relink(p, 0, b->sequence);
+        partition_relink(b, 0);
         partition_pause(p);
     } else if (is_oversized(b)) {
         batch_mark_resend(b);
@@ -600,7 +621,7 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
         }
         if (r->code == ERR_FULL && b->part)
             refuse_other_parts(b, r->text);
-        batch_complete(b, NULL, r->code ? (int)r->code : MR_EPROTOCOL, r->text);
+        batch_refuse(b, r->code ? (int)r->code : MR_EPROTOCOL, r->text);
     }
 }
 

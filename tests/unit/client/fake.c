@@ -424,6 +424,21 @@ void fake_deliver(struct fake *f, const struct fake_delivery *d) {
     fake_do(f, deliver, &(struct delivering){d, run_of(d)});
 }
 
+struct refusing {
+    size_t index;
+    int code;
+};
+
+static void refuse_published(struct fake *f, void *arg) {
+    const struct refusing *r = arg;
+    const struct fake_publish *p = &f->published[r->index];
+    refuse(f->link, p->request, r->code, f->last[p->partition]);
+}
+
+void fake_refuse(struct fake *f, size_t index, int code) {
+    fake_do(f, refuse_published, &(struct refusing){index, code});
+}
+
 struct ending {
     int code;
     const char *text;

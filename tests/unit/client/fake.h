@@ -122,6 +122,8 @@ void fake_unlock(struct fake *f);
 void fake_do(struct fake *f, void (*what)(struct fake *f, void *arg), void *arg);
 void fake_disconnect(struct fake *f);
 void fake_goaway(struct fake *f);
+/* Refuses published[index], which has been ignored. */
+void fake_refuse(struct fake *f, size_t index, int code);
 /* Delivers the messages "m<offset>" to the last subscribed consumer. */
 struct fake_delivery {
     uint32_t partition;
