@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The arguments that hold a change back: dry-run, if-empty and if-unused. A request with a safeguard that is
- * misspelt, or that its route lacks, is refused instead of running without the safeguard. */
+ * misspelt, or that its route lacks, is refused instead of running without the safeguard. Requests that
+ * remove no messages ignore conditions, as in RabbitMQ, and an exchange is always empty. */
 #include <ctype.h>
 #include <string.h>
 
@@ -43,8 +44,10 @@ static bool read_dry_run(const struct reading *r, const char *name, const char *
 
 static bool read_condition(const struct reading *r, const char *name) {
     struct inquiry *q = r->inquiry;
-    if (r->route != queue_remove && r->route != exchange_remove)
+    if (r->route == queue_empty || r->route == vhost_remove || r->route == policy_remove)
         return inquiry_invalid(q, "only the deletion of a queue or exchange has conditions");
+    if (r->route != queue_remove && r->route != exchange_remove)
+        return true;
     if (spells(name, "ifempty"))
         q->if_empty = true;
     else if (spells(name, "ifunused"))
@@ -56,10 +59,9 @@ static bool read_condition(const struct reading *r, const char *name) {
 
 static bool read_argument(void *reading, const char *name, const char *value) {
     const struct reading *r = reading;
-    bool deletes = strcmp(http_method(r->inquiry->request), "DELETE") == 0;
     if (strncasecmp(name, "dry", strlen("dry")) == 0)
         return read_dry_run(r, name, value);
-    if (deletes && strncasecmp(name, "if", strlen("if")) == 0 && !is_off(value))
+    if (strncasecmp(name, "if", strlen("if")) == 0 && !is_off(value))
         return read_condition(r, name);
     return true;
 }

@@ -34,6 +34,12 @@ class CarefulDelete(harness.Case):
             self.assertIn('not empty', node.http(path + query, method='DELETE')[1], query)
         self.assertEqual(node.http(path + 'if-empty=False&if-unused=True', method='DELETE')[0], 204)
 
+    def test_a_deletion_that_removes_no_messages_ignores_conditions(self):
+        self.do('mailbox create @', 'exchange create @.x --type fanout', 'exchange bind @.x @')
+        for path in 'bindings/%2F/e/@.x/q/@/~?if-unused=true', 'exchanges/%2F/@.x?if-empty=true&if-unused=true':
+            status, text = self.cluster['n1'].http('/api/' + path.replace('@', self.name), method='DELETE')
+            self.assertEqual(status, 204, text)
+
     def test_a_condition_that_is_unknown_or_misplaced(self):
         self.do('vhost create @', '--vhost @ mailbox create q', '--vhost @ publish q x')
         for path in 'queues/@/q?if-emtpy=true', 'queues/@/q/contents?if-unused=true', 'vhosts/@?if-empty=true':
