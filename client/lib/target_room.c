@@ -56,26 +56,34 @@ static int measure(const mr_mailbox_info *m, struct target_room *room) {
 }
 
 /* Dead letters wait for an exchange that is missing, but are dropped by one without bindings. */
-static bool is_unbound(mr_client *c, const char *exchange, int64_t timeout_ms) {
+static int find_unbound(mr_client *c, const char *exchange, int64_t timeout_ms, bool *unbound,
+                        mr_error *error) {
     const mr_exchange_list *list = NULL;
-    bool unbound = false;
-    if (exchange[0] && !route_is_default(exchange))
-        mr_exchanges(c, 0, timeout_ms, &list, NULL);
+    int code =
+        exchange[0] && !route_is_default(exchange) ? mr_exchanges(c, 0, timeout_ms, &list, error) : MR_OK;
+    *unbound = false;
     for (size_t i = 0; list && i < list->count; i++) {
         const mr_exchange *x = list->exchanges[i];
         if (strcmp(x->name, exchange) == 0)
-            unbound = !x->bindings_count && !x->alternate[0] && !x->policy_alternate[0];
+            *unbound = !x->bindings_count && !x->alternate[0] && !x->policy_alternate[0];
     }
     mr_info_free(list);
-    return unbound;
+    return code;
 }
 
-/* True: a message is lost unless a consumer is waiting. */
-static bool expires_at_once(mr_client *c, const mr_mailbox_info *m, int64_t timeout_ms) {
+/* MR_EUNSAFE: a message is lost unless a consumer is waiting. */
+static int check_expiry(mr_client *c, const mr_mailbox_info *m, int64_t timeout_ms, mr_error *error) {
     struct mailbox_settings s;
+    bool drops = true;
     settings_from_public(m->settings, &s, NULL);
-    bool ttl_zero = s.ttl_zero || s.ttl == USEC_MS; /* a policy gives 1 ms for 0 */
-    return ttl_zero && (!settings_forward_expired(&s) || is_unbound(c, s.dead_letter_exchange, timeout_ms));
+    if (!s.ttl_zero && s.ttl != USEC_MS) /* a policy gives 1 ms for 0 */
+        return MR_OK;
+    int code = settings_forward_expired(&s)
+                   ? find_unbound(c, s.dead_letter_exchange, timeout_ms, &drops, error)
+                   : MR_OK;
+    if (code != MR_OK || !drops)
+        return code;
+    return error_set(error, MR_EUNSAFE, "its time to live is 0 or 1 ms; allow drops to use it all the same");
 }
 
 int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, struct target_room *room,
@@ -92,11 +100,10 @@ int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, stru
             return code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK
                                                               : error_set(error, code, "%s", why.text);
         code = measure(m, room);
-        bool expires = expires_at_once(c, m, timeout_ms);
+        int expiry = check_expiry(c, m, timeout_ms, error);
         mr_info_free(m);
-        if (expires)
-            return error_set(error, MR_EUNSAFE,
-                             "its time to live is 0 or 1 ms; allow drops to use it all the same");
+        if (expiry != MR_OK)
+            return expiry;
         if (code == MR_OK)
             return MR_OK;
         if (code == MR_EUNSAFE)
