@@ -1177,8 +1177,8 @@ MR_API int mr_mailbox_peek_scheduled(mr_client *client, const char *mailbox, uin
 typedef int (*mr_visit)(void *ctx, const mr_peeked *message);
 
 /* Read the unsettled messages of a subscription (NULL: all stored ones) and the scheduled ones,
- * without changing anything. Later messages are left out. timeout_ms applies to each step.
- * MR_ENOTFOUND also if the mailbox was deleted meanwhile. */
+ * without changing anything. Later messages are left out, but some with a delay may be read.
+ * timeout_ms applies to each step. MR_ENOTFOUND also if the mailbox was deleted meanwhile. */
 MR_API int mr_mailbox_read(mr_client *client, const char *mailbox, const char *subscription, mr_visit visit,
                            void *ctx, int64_t timeout_ms, mr_error *error);
 
