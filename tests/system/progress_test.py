@@ -3,6 +3,7 @@
 import contextlib
 import os
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 import harness
 import lean
@@ -93,6 +94,23 @@ class Links(harness.Case):
         self.net.delay(350)
         self.cluster.cli('publish q x --count 9')
         self.assertEqual(len(self.cluster.consume('q', 10)), 10)
+
+
+class BusyFollowers(harness.Case):
+    def test_replies_that_wait_behind_large_frames_cause_no_failover(self):
+        net = self.enterContext(network.Network())
+        cluster = self.start(3, {'failure': {'heartbeat': '300ms', 'timeout': '2s'}}, network=net)
+        led = {cluster.leader(name): name for name in 'abcdefghi' if cluster.cli('mailbox create', name)}
+        quiet, *loud = cluster.nodes
+        (cluster.folder / 'large').write_bytes(os.urandom(6 * MIB))
+        for node in loud:
+            net.rate(node, '12mbit')
+        with ThreadPoolExecutor() as pool:
+            large = [pool.submit(node.cli, f'--timeout 60s publish {led[node]} --file large') for node in loud]
+            while not all(publish.done() for publish in large):
+                quiet.cli(f'--timeout 60s publish {led[quiet]} small')
+        self.assertEqual([publish.result().returncode for publish in large], [0, 0])
+        self.assertFalse([node.name for node in cluster.nodes if 'no timely reply' in node.log()])
 
 
 class SlowLeader(harness.Case):

@@ -171,7 +171,7 @@ static void on_disk_state(struct shard_link *l, struct hosted_partition *none, c
         return;
     budget_received(l->shard, l->peer, m);
     if (m->receiving)
-        l->peer->progress.receiving_until = l->shard->progress.awake + 2 * PROGRESS_REPORT_US;
+        progress_frame_moves(l->shard, l->peer);
 }
 
 /* ---- leases: the link's confirmation ---- */

@@ -28,12 +28,19 @@ static void check_disk(struct shard *s) {
     }
 }
 
-/* The sender cannot see how far a large frame has come. */
+void progress_frame_moves(struct shard *s, struct peer *p) {
+    p->progress.receiving_until = s->progress.awake + 2 * PROGRESS_REPORT_US;
+}
+
+/* The sender cannot see how far a large frame has come. The sender's replies to this shard wait behind the
+ * frame too. */
 static void report_receiving(struct shard *s) {
     for (struct peer *p = s->peers; p; p = p->hh.next) {
         usec_t heard = p->link && link_partial_bytes(p->link->link) ? link_heard(p->link->link) : 0;
-        if (p->progress.heard && heard > p->progress.heard)
+        if (p->progress.heard && heard > p->progress.heard) {
             budget_send(s, p, true);
+            progress_frame_moves(s, p);
+        }
         p->progress.heard = heard;
     }
 }

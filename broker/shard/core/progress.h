@@ -11,7 +11,8 @@
  * and is stuck where no majority answers.
  *
  * A leader is not stuck while its bytes reach a majority, however slowly, or wait behind other appends that
- * are being answered. Time in which the process did not run does not count.
+ * are being answered, or while the replies wait behind large frames that are arriving. Time in which the
+ * process did not run does not count.
  */
 #ifndef MAILROOM_SHARD_PROGRESS_H
 #define MAILROOM_SHARD_PROGRESS_H
@@ -37,7 +38,7 @@ struct partition_progress {
 };
 
 struct peer_progress {
-    usec_t receiving_until; /* it has reported that a frame of ours is arriving */
+    usec_t receiving_until; /* a large frame to or from the peer is arriving */
     usec_t heard;           /* link_heard at the last look, if a frame was incomplete; else 0 */
     usec_t answered;        /* the latest sent_at in its replies to appends */
     usec_t busy_until;      /* it is working through a line of appends */
@@ -61,6 +62,7 @@ void progress_watch(struct hosted_partition *h); /* after each pump */
 void progress_probe(struct shard *s);            /* a gateway's link has fallen silent */
 void progress_check(struct shard *s);            /* every SHARD_CONFIRM_US, unless the shard is idle */
 void progress_answered(struct shard *s, struct peer *p, usec_t sent_at); /* it has replied to an append */
+void progress_frame_moves(struct shard *s, struct peer *p);              /* in either direction */
 void progress_postpone_probes(struct hosted_partition *h);               /* before each tick */
 /* For `mailbox show`: "disk-full", "memory-full", "disk-stalled" or "no-progress"; NULL: none of them. */
 const char *shard_obstacle(const struct hosted_partition *h);
