@@ -56,9 +56,16 @@ void journal_carry(struct journal *j, uint64_t partition) {
     if (!p || p->pruning)
         return;
     struct position at = {p->checkpoint.segment, p->checkpoint.offset};
-    if (p->checkpoint.bytes / JOURNAL_STEP_ITEM_BYTES <= j->state.step) {
+    size_t bytes = RECORD_HEADER_BYTES + (size_t)p->checkpoint.bytes;
+    bool is_small = p->checkpoint.bytes / JOURNAL_STEP_ITEM_BYTES <= j->state.step;
+    bool is_on_disk = at.segment && position_before(at, j->writer.proven);
+    if (!is_small && (j->carry || !is_on_disk))
+        return;
+    if (is_on_disk && reclaim_awaits_disk(j, store_prefetch(&j->store, at.segment, at.offset, bytes)))
+        return;
+    if (is_small) {
         carry_at_once(j, p);
-    } else if (!j->carry && position_before(at, j->writer.proven)) {
+    } else {
         j->carry = xmalloc(sizeof *j->carry);
         *j->carry = (struct carry){.partition = partition, .at = at};
         j->carry->crc = segment_seed(j->writer.identity, at.segment);

@@ -3,7 +3,7 @@
  * The journal's interface to a disk. disk_posix.c implements it for real disks, the simulator and the tests
  * for disks that can tear or lose unsynced writes.
  *
- * All functions return 0 or an errno value. Paths are as given in the journal's options. Several
+ * A result of type int is 0 or an errno value. Paths are as given in the journal's options. Several
  * threads can use one file: read() can run at the same time as write() and sync(), which are called by
  * one thread at a time.
  *
@@ -13,6 +13,7 @@
 #ifndef MAILROOM_JOURNAL_DISK_H
 #define MAILROOM_JOURNAL_DISK_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/uio.h>
@@ -50,6 +51,9 @@ struct disk {
     int (*space)(struct disk *d, const char *folder, uint64_t *free_bytes, uint64_t *total);
     /* Cut the file to `bytes`. EMLINK: it has a second name. May be NULL: files are only removed whole. */
     int (*shrink)(struct disk *d, struct disk_file *f, uint64_t bytes);
+    /* False: a read of this range would wait for the device, which now fetches the range in the background.
+     * May be NULL: reads never wait. */
+    bool (*prefetch)(struct disk *d, struct disk_file *f, uint64_t offset, size_t size);
 };
 
 /* The real disk; static, do not free it. */

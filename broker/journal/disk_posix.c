@@ -177,6 +177,25 @@ static int posix_read(struct disk *d, struct disk_file *f, uint64_t offset, void
     return 0;
 }
 
+/* The kernel limits how much one request reads ahead, so each piece gets its own. Errors are left to the read;
+ * so is the waiting on a file system without RWF_NOWAIT. */
+static bool posix_prefetch(struct disk *d, struct disk_file *f, uint64_t offset, size_t size) {
+    char piece[64 << 10];
+    bool cached = true;
+    for (uint64_t end = offset + size; offset < end;) {
+        struct iovec v = {piece, end - offset < sizeof piece ? (size_t)(end - offset) : sizeof piece};
+        ssize_t n = preadv2(f->fd, &v, 1, (off_t)offset, RWF_NOWAIT);
+        if (n == 0 || (n < 0 && errno != EAGAIN))
+            break;
+        if (n < 0) {
+            posix_fadvise(f->fd, (off_t)offset, (off_t)v.iov_len, POSIX_FADV_WILLNEED);
+            cached = false;
+        }
+        offset += n < 0 ? v.iov_len : (size_t)n;
+    }
+    return cached;
+}
+
 static int64_t clock_usec(void) {
     struct timespec t;
     clock_gettime(CLOCK_MONOTONIC, &t);
@@ -231,6 +250,7 @@ struct disk *disk_posix(void) {
                                .rename = posix_rename,
                                .remove = posix_remove,
                                .space = posix_space,
-                               .shrink = posix_shrink};
+                               .shrink = posix_shrink,
+                               .prefetch = posix_prefetch};
     return &disk;
 }

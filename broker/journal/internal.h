@@ -37,6 +37,8 @@ struct journal {
     struct scan copies; /* its next records */
     struct seal_reader seal; /* the others */
     bool copies_loaded;
+    bool victim_is_cold; /* a prefetch has needed the disk */
+    unsigned cold_since; /* `reclaims` when reclaiming began to wait for a prefetch; 0: it does not wait */
     size_t copied;  /* number of records that are done */
     size_t covered; /* number of its partitions that are covered by synced checkpoints */
     size_t carried; /* number of its partitions that were checked for having no owner */
@@ -49,6 +51,8 @@ struct journal {
 /* Write a record about p that exists nowhere else. */
 struct position journal_put(struct journal *j, struct partition *p, struct record *r, const void *prefix,
                             size_t prefix_size, struct body *body);
+/* Whether to put a read off until a later call. cached: the result of store_prefetch. */
+bool reclaim_awaits_disk(struct journal *j, bool cached);
 /* Read a record's body; *header must have the expected header. Any thread. */
 enum err journal_read_at(struct store *s, uint64_t identity, struct position at, uint32_t bytes,
                          struct record *header, struct body **out);

@@ -285,17 +285,17 @@ void journal_set_aside(struct journal *j, uint64_t partition, bool aside);
 enum journal_progress {
     JOURNAL_IDLE,   /* there is nothing to reclaim */
     JOURNAL_WORKED, /* one step is done; call again in a later turn */
-    JOURNAL_WAITS   /* waits for a sync, or for checkpoints: see journal_needs_checkpoint */
+    JOURNAL_WAITS   /* waits for a sync or a read, or for checkpoints: see journal_needs_checkpoint */
 };
 /* Do one step between turns: delete an unused segment, or copy at most 1 MiB of a mostly unused one
- * forward (this reads from the disk). Its records are written with the next flush. */
+ * forward, once that is in the page cache. Its records are written with the next flush. */
 enum journal_progress journal_reclaim(struct journal *j);
 /* Call `each` for the partitions whose old records block the deletion of the next segment; some
  * thousands per call at most. Write a checkpoint for each, or call journal_carry. `each` may write.
  * Returns their number. */
 size_t journal_needs_checkpoint(struct journal *j, void (*each)(void *ctx, uint64_t partition), void *ctx);
 /* Repeat the latest checkpoint (or write an empty one), for a partition whose owner cannot create one now.
- * With steps, that may happen later, or only when journal_needs_checkpoint asks again. */
+ * That may happen later, or only when journal_needs_checkpoint asks again. */
 void journal_carry(struct journal *j, uint64_t partition);
 
 /* journal_space: free bytes on the disk, as measured when a segment was created or removed, or in one

@@ -23,6 +23,7 @@ enum {
     RECLAIM_STEP_COPIES = 256,          /* each needs a read */
     RECLAIM_STEP_CHECKS = 4096,         /* records or partitions checked per step */
     RECLAIM_CALLS_PER_MEASUREMENT = 10, /* how often to measure the free space */
+    RECLAIM_PREFETCH_CALLS = 100,       /* then a read waits, because the page cache may keep nothing */
     RECLAIM_LIVE_PERCENT = 25,          /* mostly dead: less than this is live */
     RECLAIM_CROWDED_PERCENT = 90, /* if the journal is too large: copy a segment if less than this is live */
     RECLAIM_ROUND_PERCENT = 50    /* if more is still referenced, copying is not worthwhile */
@@ -93,8 +94,8 @@ static bool too_much_used(const struct journal *j) {
 static void victim_clear(struct journal *j) {
     scan_free(&j->copies);
     seal_close(&j->seal);
-    j->copies_loaded = false;
-    j->victim = 0;
+    j->copies_loaded = j->victim_is_cold = false;
+    j->victim = j->cold_since = 0;
     j->copied = j->covered = j->carried = 0;
 }
 
@@ -150,17 +151,26 @@ static bool is_at(const struct slot *slot, struct position at) {
     return slot && slot->segment == at.segment && slot->offset == at.offset;
 }
 
+/* NULL: nothing references this record. */
+static struct slot *reference_to(struct journal *j, const struct segment *g, const struct scan_item *item) {
+    struct position at = {g->number, item->offset};
+    bool entry = item->what != SCAN_GAP && record_has_entry(item->record.kind);
+    struct partition *p = entry ? partition_find(&j->state, item->record.partition) : NULL;
+    struct slot *slot = p ? partition_slot(p, item->record.index, NULL) : NULL;
+    if (p && !is_at(slot, at))
+        slot = live_find(&p->staged, item->record.index, NULL);
+    return is_at(slot, at) ? slot : NULL;
+}
+
 /* Returns the number of copied bytes. */
 static size_t copy_record(struct journal *j, const struct segment *g, const struct scan_item *item) {
     struct position from = {g->number, item->offset};
-    struct partition *p = partition_find(&j->state, item->record.partition);
-    struct slot *slot = p ? partition_slot(p, item->record.index, NULL) : NULL;
+    struct slot *slot = reference_to(j, g, item);
     struct body *body = NULL;
     struct record r;
-    if (p && !is_at(slot, from))
-        slot = live_find(&p->staged, item->record.index, NULL);
-    if (!is_at(slot, from))
-        return 0; /* nothing references this record */
+    if (!slot)
+        return 0;
+    struct partition *p = partition_find(&j->state, item->record.partition);
     enum err e = journal_read_at(&j->store, j->writer.identity, from, slot->bytes, &r, &body);
     if (e != ERR_OK) {
         store_fail(&j->store, e == ERR_IO ? EIO : 0, "read", "segment");
@@ -211,24 +221,46 @@ static bool load_copies(struct journal *j, const struct segment *g) {
     return scan_segment(&j->store, identity, g->number, g->end, &j->copies) == ERR_OK;
 }
 
-/* False: the segment cannot be read. */
+bool reclaim_awaits_disk(struct journal *j, bool cached) {
+    if (cached || !j->cold_since)
+        j->cold_since = cached ? 0 : j->reclaims;
+    j->victim_is_cold |= !cached;
+    return !cached && j->reclaims - j->cold_since < RECLAIM_PREFETCH_CALLS;
+}
+
+/* Finds where the next step ends in j->copies. False: some of its records are not in memory yet. */
+static bool prefetch_step(struct journal *j, const struct segment *g, size_t *end) {
+    size_t bytes = 0, copies = 0;
+    bool cached = true;
+    for (*end = j->copied; *end < j->copies.count && bytes < RECLAIM_STEP_BYTES &&
+                           copies < RECLAIM_STEP_COPIES && *end - j->copied < RECLAIM_STEP_CHECKS;) {
+        const struct slot *slot = reference_to(j, g, &j->copies.items[(*end)++]);
+        if (!slot)
+            continue;
+        cached &= store_prefetch(&j->store, g->number, slot->offset, RECORD_HEADER_BYTES + (size_t)slot->bytes);
+        bytes += RECORD_HEADER_BYTES + (size_t)slot->bytes;
+        copies++;
+    }
+    return cached;
+}
+
+/* False: the segment cannot be read, or not without waiting. The seal follows the data, and is smaller. */
 static bool copy_step(struct journal *j, const struct segment *g) {
-    size_t bytes = 0, looks = 0, copies = 0;
+    size_t end;
+    if (!j->copies_loaded && reclaim_awaits_disk(j, store_prefetch(&j->store, g->number, g->bytes, g->bytes)))
+        return false;
     if (!j->copies_loaded || (j->copied == j->copies.count && j->seal.left))
         j->copies_loaded = load_copies(j, g);
     if (!j->copies_loaded) {
         store_fail(&j->store, EIO, "read", "segment");
         return false;
     }
-    while (g->refs > 0 && j->copied < j->copies.count && bytes < RECLAIM_STEP_BYTES &&
-           copies < RECLAIM_STEP_COPIES && looks++ < RECLAIM_STEP_CHECKS) {
-        const struct scan_item *item = &j->copies.items[j->copied++];
-        bool entry = item->what != SCAN_GAP && record_has_entry(item->record.kind);
-        size_t copied = entry ? copy_record(j, g, item) : 0;
-        bytes += copied;
-        copies += copied > 0;
-    }
-    j->statistics.moved_bytes += bytes;
+    if (reclaim_awaits_disk(j, prefetch_step(j, g, &end)))
+        return false;
+    while (g->refs > 0 && j->copied < end)
+        j->statistics.moved_bytes += copy_record(j, g, &j->copies.items[j->copied++]);
+    if (j->victim_is_cold) /* the disk works until the next call */
+        prefetch_step(j, g, &end);
     if (g->refs > 0 && j->copied == j->copies.count && !j->seal.left)
         report_missing(j, g->number);
     return true;
@@ -275,7 +307,7 @@ static bool carry_ownerless(struct journal *j, const struct segment *g) {
         if (!p || !(p->dropped || p->aside) || covered(j, p->id, g) != COVER_NONE)
             continue;
         journal_carry(j, p->id);
-        if (covered(j, p->id, g) == COVER_NONE) { /* a large checkpoint: ask again */
+        if (covered(j, p->id, g) == COVER_NONE) { /* a large or cold checkpoint: ask again */
             j->carried--;
             return carried > 0;
         }

@@ -476,3 +476,13 @@ enum err store_read(struct store *s, uint32_t number, uint64_t offset, void *dat
     file_release(s, f);
     return error ? ERR_IO : ERR_OK;
 }
+
+bool store_prefetch(struct store *s, uint32_t number, uint64_t offset, size_t size) {
+    int error;
+    struct store_file *f = s->disk->prefetch ? file_hold(s, number, &error) : NULL;
+    if (!f)
+        return true;
+    bool cached = s->disk->prefetch(s->disk, f->file, offset, size);
+    file_release(s, f);
+    return cached;
+}

@@ -2,8 +2,8 @@
 /*
  * The segment files of a journal: names, handles, the spare file.
  *
- * Threads: while the journal is open, any thread may call store_read and read free_bytes; only the
- * journal's thread may call the rest (while opening and closing, the owner's). If a file is removed
+ * Threads: while the journal is open, any thread may call store_read and store_prefetch, and read free_bytes;
+ * only the journal's thread may call the rest (while opening and closing, the owner's). If a file is removed
  * during a read, it stays open until the read is done, and is not recycled.
  *
  * After the first failure, store_failed is true and writes do nothing.
@@ -120,5 +120,7 @@ void store_measure(struct store *s);
 
 /* ERR_STALE: the segment does not exist (any more). ERR_IO. *got is smaller only at the end. */
 enum err store_read(struct store *s, uint32_t number, uint64_t offset, void *data, size_t size, size_t *got);
+/* False: store_read would wait for the disk. See disk.prefetch. */
+bool store_prefetch(struct store *s, uint32_t number, uint64_t offset, size_t size);
 
 #endif

@@ -72,7 +72,8 @@ static const unsigned write_calls[] = {
     __NR_rename,    __NR_unlink,    __NR_mkdir,     __NR_chmod,
 #endif
     __NR_renameat,  __NR_renameat2, __NR_unlinkat,  __NR_mkdirat, __NR_fchmodat, __NR_pwrite64, __NR_pwritev,
-    __NR_fdatasync, __NR_fsync,     __NR_fallocate, __NR_flock,   __NR_statfs,   __NR_fstatfs};
+    __NR_fdatasync, __NR_fsync,     __NR_fallocate, __NR_flock,   __NR_statfs,   __NR_fstatfs,  __NR_preadv2,
+    __NR_fadvise64};
 
 /* An argument that must have one of these values. */
 struct condition {
