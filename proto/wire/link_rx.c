@@ -109,6 +109,10 @@ static unsigned body_room(const struct link *link, nng_iov iov[2]) {
     if (room > RX_IDLE_BYTES)
         room = RX_IDLE_BYTES;
     iov[0] = (nng_iov){.iov_buf = rx->body->data + rx->body_have, .iov_len = rx->body->size - rx->body_have};
+    if (iov[0].iov_len > LOOP_TURN_BYTES_MAX) {
+        iov[0].iov_len = LOOP_TURN_BYTES_MAX;
+        room = 0;
+    }
     iov[1] = (nng_iov){.iov_buf = rx->data + rx->end, .iov_len = room};
     return room ? 2 : 1;
 }
@@ -367,15 +371,21 @@ static void received(struct link *link, const uint8_t *data, size_t count) {
     rx->start = rx->end = 0;
 }
 
+/* A body is charged to the turn only when it is complete, so the received bytes need a limit of their own.
+ * began: the loop's bytes_in before this event. */
+static bool turn_has_room(const struct link *link, uint64_t began) {
+    return link->loop->turn_bytes < LOOP_TURN_BYTES_MAX && link->loop->stats->bytes_in - began < LOOP_TURN_BYTES_MAX;
+}
+
 /* Receive everything that is available, as long as it fills the offered space. */
-static int receive_records(struct link *link, size_t *count) {
+static int receive_records(struct link *link, uint64_t began, size_t *count) {
     struct pool *pool = &link->loop->receive_pool;
     int rv = 0;
     if (*count < link->rx.posted)
         return 0;
     uint8_t *data = pool_get(pool);
     for (*count = pool->size; rv == 0 && *count == pool->size && link->state == LINK_OPEN &&
-                              !link->rx.unfinished && link->loop->turn_bytes < LOOP_TURN_BYTES_MAX;) {
+                              !link->rx.unfinished && turn_has_room(link, began);) {
         nng_iov iov = {.iov_buf = data, .iov_len = pool->size};
         rv = link_directly(link, nng_stream_recv, 1, &iov, count);
         if (rv == 0)
@@ -388,11 +398,11 @@ static int receive_records(struct link *link, size_t *count) {
 /* Often more of the body is available already. `count`: bytes of the last receive. */
 static int receive_directly(struct link *link, size_t *count) {
     int rv = 0;
+    uint64_t began = link->loop->stats->bytes_in - *count;
     if (link->tls && link->state == LINK_OPEN)
-        return receive_records(link, count);
+        return receive_records(link, began, count);
     size_t offered = link->rx.posted;
-    while (rv == 0 && *count == offered && link->state == LINK_OPEN && link->rx.body &&
-           link->loop->turn_bytes < LOOP_TURN_BYTES_MAX) {
+    while (rv == 0 && *count == offered && link->state == LINK_OPEN && link->rx.body && turn_has_room(link, began)) {
         nng_iov iov[2];
         unsigned iovs = body_room(link, iov);
         offered = iov[0].iov_len + iov[1].iov_len;

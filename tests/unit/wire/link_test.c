@@ -89,6 +89,27 @@ STORY(link, random_frames_arrive_unchanged_and_in_order,
     free(header);
 }
 
+/* A large socket buffer stands for a sender that is as fast as the receiver. */
+STORY(link, a_large_body_is_received_over_several_turns,
+      pair_new("tcp", &(struct link_options){.queued_bytes = GIB}, NULL)) {
+    size_t size = 4 * LOOP_TURN_BYTES_MAX;
+    if (setsockopt(link_descriptor(p->server.link), SOL_SOCKET, SO_RCVBUFFORCE, &(int){2 * (int)size}, sizeof(int)))
+        cr_skip_test("a large socket buffer needs root");
+    struct body *body = pattern_body(size, 5);
+    p->server.keep_bodies = true;
+    link_hold(p->server.link, true);
+    cr_assert_eq(link_send(p->client.link, 9, NULL, &body, 1), ERR_OK);
+    body_drop(body);
+    UNTIL(p->loop, link_queued_bytes(p->client.link) == 0);
+    link_hold(p->server.link, false);
+    while (!p->server.frames) {
+        uint64_t before = loop_stats(p->loop)->bytes_in;
+        loop_turn(p->loop, USEC_S);
+        cr_assert_leq(loop_stats(p->loop)->bytes_in - before, 2 * LOOP_TURN_BYTES_MAX);
+    }
+    cr_assert(pattern_matches(p->server.received[0].body, size, 5));
+}
+
 STORY(link, a_frame_can_have_several_bodies, pair_new("tcp", NULL, NULL)) {
     p->server.keep_bodies = true;
     struct body *whole = pattern_body(70000, 3);
