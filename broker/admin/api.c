@@ -10,6 +10,7 @@
 #include "admin/actions.h"
 #include "admin/errors.h"
 #include "admin/lists.h"
+#include "admin/management.h"
 #include "admin/messages.h"
 #include "admin/own_rights.h"
 #include "base/now.h"
@@ -211,12 +212,28 @@ struct api_terms api_terms_of(struct http_request *request) {
 
 /* ---- replies ---- */
 
+static bool is_not_dry_run(void *ctx, const char *name, const char *value) {
+    return !safeguard_is_dry_run(name) || (value && strcmp(value, "false") == 0);
+}
+
+static bool wants_dry_run(const struct http_request *request, json_t *input) {
+    const char *name;
+    json_t *value;
+    json_object_foreach(input, name, value) {
+        if (safeguard_is_dry_run(name) && !json_is_false(value))
+            return true;
+    }
+    return !http_arguments(request, is_not_dry_run, NULL);
+}
+
 static json_t *post(struct api *a, const struct path *r, const struct call *c, mr_error *error) {
     const struct text *body = http_posted(c->request);
     size_t flags = JSON_REJECT_DUPLICATES | (r->post == action_publish ? JSON_ALLOW_NUL : 0);
     json_t *input = body->size ? json_loadb(body->data, body->size, flags, NULL) : json_object(),
            *json = NULL;
-    if (!a->logins)
+    if (wants_dry_run(c->request, input))
+        error_of(error, MR_EINVALID, "this request has no dry-run");
+    else if (!a->logins)
         error_of(error, MR_EDENIED, ERROR_NEEDS_LOGIN);
     else if (r->post != action_publish && http_given_up(c->request)) /* it must see no later effect */
         error_of(error, MR_ECANCELLED, "the client has closed its connection");

@@ -95,6 +95,7 @@ json_t *inquiry_vhost(const struct inquiry *q, const char *stored);
 void text_add_escaped(struct text *t, const char *name); /* for a URL */
 
 /* management_safeguards.c */
+bool safeguard_is_dry_run(const char *name);                      /* also if it is misspelt */
 bool safeguards_read(struct inquiry *q, management_route *route); /* sets dry_run, if_empty and if_unused */
 
 /* management_queues.c */

@@ -42,12 +42,14 @@ static bool read_dry_run(const struct reading *r, const char *name, const char *
            inquiry_invalid(r->inquiry, "expected dry-run=true or dry-run=false");
 }
 
-static bool read_condition(const struct reading *r, const char *name) {
+static bool read_condition(const struct reading *r, const char *name, const char *value) {
     struct inquiry *q = r->inquiry;
     if (r->route == queue_empty || r->route == vhost_remove || r->route == policy_remove)
         return inquiry_invalid(q, "only the deletion of a queue or exchange has conditions");
     if (r->route != queue_remove && r->route != exchange_remove)
         return true;
+    if (value && strchr(value, '='))
+        return inquiry_invalid(q, "expected & between conditions");
     if (spells(name, "ifempty"))
         q->if_empty = true;
     else if (spells(name, "ifunused"))
@@ -57,12 +59,22 @@ static bool read_condition(const struct reading *r, const char *name) {
     return true;
 }
 
+bool safeguard_is_dry_run(const char *name) {
+    size_t size = strlen(name), tail = strlen("run");
+    return strcasestr(name, "dry") || (size > tail && strcasecmp(name + size - tail, "run") == 0);
+}
+
+static bool is_condition(const char *name) {
+    return strncasecmp(name, "if", strlen("if")) == 0 || strcasestr(name, "empty") ||
+           strcasestr(name, "unused");
+}
+
 static bool read_argument(void *reading, const char *name, const char *value) {
     const struct reading *r = reading;
-    if (strncasecmp(name, "dry", strlen("dry")) == 0)
+    if (safeguard_is_dry_run(name))
         return read_dry_run(r, name, value);
-    if (strncasecmp(name, "if", strlen("if")) == 0 && !is_off(value))
-        return read_condition(r, name);
+    if (is_condition(name) && !is_off(value))
+        return read_condition(r, name, value);
     return true;
 }
 
