@@ -55,13 +55,12 @@ static int measure(const mr_mailbox_info *m, struct target_room *room) {
     return subscribed || settings_retain(&s) ? MR_OK : MR_EUNSAFE;
 }
 
-/* Dead letters wait for an exchange that is missing, but are dropped by one without bindings. */
+/* An exchange without bindings drops dead letters. One that is hidden from this user may have none. */
 static int find_unbound(mr_client *c, const char *exchange, int64_t timeout_ms, bool *unbound,
                         mr_error *error) {
     const mr_exchange_list *list = NULL;
-    int code =
-        exchange[0] && !route_is_default(exchange) ? mr_exchanges(c, 0, timeout_ms, &list, error) : MR_OK;
-    *unbound = false;
+    *unbound = !route_is_default(exchange);
+    int code = *unbound ? mr_exchanges(c, 0, timeout_ms, &list, error) : MR_OK;
     for (size_t i = 0; list && i < list->count; i++) {
         const mr_exchange *x = list->exchanges[i];
         if (strcmp(x->name, exchange) == 0)
@@ -71,16 +70,37 @@ static int find_unbound(mr_client *c, const char *exchange, int64_t timeout_ms, 
     return code;
 }
 
-/* MR_EUNSAFE: a message is lost unless a consumer is waiting. */
+static bool expires_at_once(const mr_mailbox_info *m, struct mailbox_settings *s) {
+    settings_from_public(m->settings, s, NULL);
+    return s->ttl_zero || s->ttl == USEC_MS; /* a policy gives 1 ms for 0 */
+}
+
+/* Whether a dead-letter mailbox may drop what it gets. Dead letters wait for one that is missing. */
+static int find_dropping(mr_client *c, const char *mailbox, int64_t timeout_ms, bool *drops,
+                         mr_error *error) {
+    const mr_mailbox_info *m;
+    struct mailbox_settings s;
+    struct target_room room;
+    mr_error why;
+    int code = mr_mailbox_show(c, mailbox, timeout_ms, &m, &why);
+    *drops = code == MR_EDENIED;
+    if (code != MR_OK)
+        return code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK : error_set(error, code, "%s", why.text);
+    *drops = measure(m, &room) != MR_OK || room.limited || expires_at_once(m, &s);
+    mr_info_free(m);
+    return MR_OK;
+}
+
+/* MR_EUNSAFE: a message may be lost unless a consumer is waiting. */
 static int check_expiry(mr_client *c, const mr_mailbox_info *m, int64_t timeout_ms, mr_error *error) {
     struct mailbox_settings s;
     bool drops = true;
-    settings_from_public(m->settings, &s, NULL);
-    if (!s.ttl_zero && s.ttl != USEC_MS) /* a policy gives 1 ms for 0 */
+    int code = MR_OK;
+    if (!expires_at_once(m, &s))
         return MR_OK;
-    int code = settings_forward_expired(&s)
-                   ? find_unbound(c, s.dead_letter_exchange, timeout_ms, &drops, error)
-                   : MR_OK;
+    if (settings_forward_expired(&s))
+        code = s.dead_letter_exchange[0] ? find_unbound(c, s.dead_letter_exchange, timeout_ms, &drops, error)
+                                         : find_dropping(c, s.dead_letter, timeout_ms, &drops, error);
     if (code != MR_OK || !drops)
         return code;
     return error_set(error, MR_EUNSAFE, "its time to live is 0 or 1 ms; allow drops to use it all the same");

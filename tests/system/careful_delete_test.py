@@ -40,6 +40,17 @@ class CarefulDelete(harness.Case):
             status, text = self.cluster['n1'].http('/api/' + path.replace('@', self.name), method='DELETE')
             self.assertEqual(status, 204, text)
 
+    def test_a_safeguard_that_is_garbled_or_not_offered(self):
+        self.do('mailbox create @', 'publish @ x')
+        node = self.cluster['n1']
+        for query in 'is-empty=true', '?if-empty=true', 'only-unused', 'dyr-run=true', 'if-unused=true;if-empty=true':
+            self.assertEqual(node.http(f'/api/queues/%2F/{self.name}?{query}', method='DELETE')[0], 400, query)
+        for query, body in ('?dry-run=true', b'{}'), ('', b'{"dry_run": true}'):
+            status, text = node.http(f'/api/v1/mailboxes/{self.name}/purge{query}', data=body,
+                                     headers={'Content-Type': 'application/json'})
+            self.assertEqual((status, 'dry-run' in text), (400, True), text)
+        self.assertEqual(self.do('consume @ --count 1').stdout, 'x\n')
+
     def test_a_condition_that_is_unknown_or_misplaced(self):
         self.do('vhost create @', '--vhost @ mailbox create q', '--vhost @ publish q x')
         for path in 'queues/@/q?if-emtpy=true', 'queues/@/q/contents?if-unused=true', 'vhosts/@?if-empty=true':
@@ -50,8 +61,14 @@ class CarefulDelete(harness.Case):
     def test_a_redrive_needs_a_place_for_expired_messages(self):
         self.do('mailbox create @', 'mailbox create @.dead', 'exchange create @.x --type fanout', 'publish @ x',
                 'mailbox create @.drops --ttl 1ms --dead-letter @.dead',
-                'mailbox create @.passes --ttl 1ms --dead-letter-exchange @.x --dead-letter-on expired')
-        for target in 'drops', 'passes':
+                'mailbox create @.passes --ttl 1ms --dead-letter-exchange @.x --dead-letter-on expired',
+                'mailbox create @.small --max-messages 5 --overflow drop-oldest',
+                'mailbox create @.overflows --ttl 1ms --dead-letter @.small --dead-letter-on expired',
+                'mailbox create @.unseen --ttl 1ms --dead-letter-exchange @.none --dead-letter-on expired',
+                'mailbox create @.returns --ttl 1ms --dead-letter @ --dead-letter-on expired')
+        self.do('mailbox redrive @ --to @.returns')
+        harness.until(lambda: self.cluster.json('mailbox show', self.name)['partitions'][0]['messages'] == 1)
+        for target in 'drops', 'passes', 'overflows', 'unseen':
             result = self.cluster.cli(f'mailbox redrive {self.name} --to {self.name}.{target}', check=False)
             self.assertIn('time to live', result.stderr, target)
         self.do('exchange bind @.x @.dead', 'mailbox redrive @ --to @.passes')
