@@ -99,6 +99,7 @@ void batch_without_attributes(struct batch *b) {
         batch_builder_free(&one);
     }
     c->buffered -= b->buffered - plain->buffered;
+    plain->rank = b->rank;
     if (plain->built.count)
         lane_push(b->mailbox, b->lane, plain, true);
     else

@@ -179,6 +179,7 @@ struct batch {
     uint64_t request;
     uint64_t sequence;
     uint64_t after;
+    uint64_t rank; /* place of its first message among those sent from mailbox.any; 0: none yet */
     int64_t published; /* by our wall clock */
     usec_t first_sent;
     usec_t sent_at;
@@ -216,6 +217,7 @@ struct partition {
     uint32_t resend, slow;   /* of these: to be resent; without a reply for long */
     size_t bytes;            /* of it */
     uint64_t last_receipted; /* last sequence with a receipt */
+    uint64_t rank;           /* a batch with a lower rank would be out of order here */
     usec_t receipted_at;     /* time of the last receipt */
     enum err full;           /* why there was no room: FULL, DISK_FULL or NO_MEMORY */
     uint64_t full_until;     /* last sequence that was sent before the client knew that */
@@ -258,6 +260,7 @@ struct mailbox {
     uint32_t partitions_count;
     uint32_t turn;       /* round-robin: next partition */
     struct lane any;     /* the route chooses their partitions */
+    uint64_t ranked;     /* messages that have been sent from `any` */
     struct lane *lanes;  /* those that are not empty */
     uint32_t batches;    /* in client.batches */
     struct batch *fresh; /* see batch.fresh; oldest first */

@@ -212,6 +212,8 @@ static void mailbox_replaced(struct mailbox *m) {
         while (p->queue)
             batch_requeue(p->queue->prev, &m->any, UINT32_MAX);
     }
+    for (struct batch *b = m->any.batches; b; b = b->next)
+        b->rank = 0;
     mailbox_forget(m);
 }
 

@@ -393,7 +393,7 @@ struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, cons
     /* A batch is resent unchanged, which must not include a patient message that has timed out. */
     bool may_join = b && (!e->account || b->earliest == e->deadline);
     if (may_join && b->built.size + bytes <= PUBLISH_BATCH_BYTES && b->built.count < BATCH_MESSAGES_MAX &&
-        !b->asked && !b->restored && !b->shared && batch_takes(&b->built, a))
+        !b->asked && !b->restored && !b->shared && !b->rank && batch_takes(&b->built, a))
         return b;
     b = batch_new(m);
     lane_push(m, lane, b, false);

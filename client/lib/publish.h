@@ -138,7 +138,7 @@ void partition_set_stalled(struct partition *p, bool stalled);
 bool partition_stalls(struct batch *b);
 
 /* route.c */
-struct partition *route_choose(struct mailbox *m);
+struct partition *route_choose(struct mailbox *m); /* for the first batch of m->any; gives it its rank */
 /* The lane for messages with this key and id. */
 struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id);
 /* Distribute the waiting batches by key and id, once the mailbox's partitions are known. */

@@ -14,12 +14,18 @@ enum {
     ROUTE_CHANCE_MAX = 1 << 30
 };
 
+/* A part of a refused batch must not follow later messages. The partition that refused the batch has none. */
+static bool keeps_order(const struct partition *p) {
+    uint64_t rank = p->mailbox->any.batches->rank;
+    return !rank || p->rank <= rank;
+}
+
 static bool usable(const struct partition *p) {
-    return !p->retry_at && !p->resend && !p->slow && !p->stalled && p->queued < ROUTE_PARTITION_MAX;
+    return keeps_order(p) && !p->retry_at && !p->resend && !p->slow && !p->stalled && p->queued < ROUTE_PARTITION_MAX;
 }
 
 static bool usable_if_needed(const struct partition *p) {
-    return !p->retry_at && !p->resend && !p->stalled && p->queued < ROUTE_SLOW_MAX;
+    return keeps_order(p) && !p->retry_at && !p->resend && !p->stalled && p->queued < ROUTE_SLOW_MAX;
 }
 
 static struct partition *next_in_turn(struct mailbox *m, bool (*good)(const struct partition *)) {
@@ -60,7 +66,17 @@ struct partition *route_choose(struct mailbox *m) {
     struct partition *p = m->route == ROUTE_LEAST_LOADED ? least_loaded(m) : NULL;
     if (!p)
         p = next_in_turn(m, usable);
-    return p ? p : next_in_turn(m, usable_if_needed);
+    if (!p)
+        p = next_in_turn(m, usable_if_needed);
+    if (!p)
+        return NULL;
+    struct batch *b = m->any.batches;
+    if (!b->rank) {
+        b->rank = m->ranked + 1;
+        m->ranked += b->built.count;
+    }
+    p->rank = b->rank;
+    return p;
 }
 
 struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id) {

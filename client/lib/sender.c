@@ -47,6 +47,18 @@ void lane_push(struct mailbox *m, struct lane *lane, struct batch *b, bool first
     b->lane = lane;
 }
 
+/* Puts a batch back at the front of a lane, but behind earlier ones that have returned from other partitions. */
+static void lane_return(struct lane *lane, struct batch *b) {
+    struct batch *earlier = NULL;
+    for (struct batch *at = lane->batches; at && at->rank && at->rank < b->rank; at = at->next)
+        earlier = at;
+    if (earlier)
+        DL_APPEND_ELEM(lane->batches, earlier, b);
+    else
+        lane_push(b->mailbox, lane, b, true);
+    b->lane = lane;
+}
+
 void lane_remove(struct batch *b) {
     struct lane *lane = b->lane;
     DL_DELETE(lane->batches, b);
@@ -271,10 +283,16 @@ void batch_requeue(struct batch *b, struct lane *lane, uint32_t most) {
         if (b->entries[i].deadline)
             batch_copy(parts[taken++ >= most], &view, &b->entries[i]);
     parts[0]->buffered += b->buffered - parts[0]->buffered - parts[1]->buffered;
+    if (b->rank) {
+        parts[0]->rank = b->rank;
+        parts[1]->rank = b->rank + parts[0]->built.count;
+    }
+    if (b->rank && b->partition) /* the batches behind b have returned already */
+        b->partition->rank = b->rank;
     for (int i = 1; i >= 0; i--) {
         parts[i]->part = b->part || is_oversized(b);
         if (parts[i]->built.count)
-            lane_push(m, lane, parts[i], true);
+            lane_return(lane, parts[i]);
         else
             batch_discard(parts[i]);
     }
@@ -573,7 +591,8 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
         return;
     struct partition *p = b->partition;
     usec_t age = loop_now(c->loop) - b->first_sent;
-    err_set(&b->refusal, (enum err)r->code, "%s", r->text);
+    err_set(&b->refusal, (enum err)r->code, "%s",
+            r->code == ERR_OUT_OF_ORDER ? "it waited behind an earlier message that was refused" : r->text);
     if (r->code == ERR_UNKNOWN)
         batch_mark_in_doubt(b);
     if (r->reason == REASON_VHOST_FULL || r->reason == REASON_MUCH_WAITING) {

@@ -118,7 +118,7 @@ static void answer_publish(struct fake *f, struct link *link, const Mr__Publish 
         receipt(link, m->request, 0, true);
     } else if (h->after > *last) {
         refuse(link, m->request, ERR_OUT_OF_ORDER, *last);
-    } else if (f->full) {
+    } else if (f->full || (f->room[m->partition] && h->count > f->room[m->partition])) {
         refuse(link, m->request, ERR_FULL, *last);
     } else {
         *last = h->sequence;

@@ -69,6 +69,7 @@ struct fake {
     unsigned frozen;                 /* number of a session whose frames are ignored */
     int refuse_code, refuse_times;   /* refuses the next publishes */
     bool full;                       /* the mailbox has no room for a message */
+    uint32_t room[FAKE_PARTITIONS_MAX]; /* a batch with more messages does not fit; 0: no limit */
     uint64_t forget;                 /* refuses this many batches as those of an expired producer */
     int settle_result;               /* result of each settlement */
     ProtobufCBinaryData resent;      /* in Settled */
