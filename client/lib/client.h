@@ -34,6 +34,7 @@
 #include "client/lib/flush.h"
 #include "client/lib/host.h"
 #include "client/lib/sites.h"
+#include "client/lib/waiter.h"
 #include "model/login.h"
 #include "model/password.h"
 #include "model/route.h"
@@ -60,31 +61,6 @@ enum {
 /* How long past its deadline a call waits for the client's thread, which may be blocked in a callback
  * or stopped. */
 #define CLIENT_GRACE_USEC (1 * USEC_S)
-
-/* ---- what a blocking call and the client's thread share (waiter.c); the last user frees it ---- */
-
-struct waiter {
-    pthread_mutex_t lock;
-    pthread_cond_t done_cond;
-    int refs;
-    bool done;
-    mr_error error;
-    mr_receipt receipt;
-    int result;      /* of a settlement */
-    mr_message *reply;
-    uint8_t *answer; /* of a request: the packed Response */
-    size_t answer_size;
-    void *ctx; /* of call_async */
-};
-struct waiter *waiter_new(void);
-/* False: not done before the deadline; the caller then only drops its reference. */
-bool waiter_wait(struct waiter *w, usec_t deadline);
-void waiter_done(struct waiter *w); /* wakes the caller and drops the thread's reference */
-void waiter_drop(struct waiter *w);
-/* A condition variable that uses the monotonic clock. steady_wait returns false at `deadline` (as
- * clock_now counts). */
-void steady_cond_init(pthread_cond_t *cond);
-bool steady_wait(pthread_cond_t *cond, pthread_mutex_t *lock, usec_t deadline);
 
 /* ---- errors (error.c) ---- */
 
