@@ -25,6 +25,7 @@
 #include "base/level.h"
 #include "base/patience.h"
 #include "base/remote_clock.h"
+#include "base/rng.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
 #include "client/lib/abi.h"
@@ -236,6 +237,8 @@ struct mailbox {
     uint32_t partitions_count;
     uint32_t turn;       /* round-robin: next partition */
     struct lane any;     /* the route chooses their partitions */
+    bool routes_early;   /* `any` takes no more messages: see route.c */
+    struct rng rng;      /* calling threads route too, so they cannot use the loop's */
     uint64_t ranked;     /* messages that have been sent from `any` */
     struct lane *lanes;  /* those that are not empty */
     uint32_t batches;    /* in client.batches */

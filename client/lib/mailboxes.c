@@ -231,6 +231,8 @@ static void mailbox_learn(struct mailbox *m, const Mr__MailboxInfo *info) {
         p->lane.partition = p;
     }
     m->route = (int)info->route;
+    m->routes_early = false;
+    m->rng.state = loop_random(m->client->loop, UINT64_MAX);
     route_by_key(m);
 }
 

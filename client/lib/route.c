@@ -2,6 +2,9 @@
 /*
  * Chooses the partition of a batch. Partitions that pause before a retry, or have not replied for a
  * while, are skipped if there are others: they are probably changing their leader.
+ *
+ * A key or an id ties a message to a partition, and so to that partition's lane. Lanes are independent, so from
+ * then on the other messages get their partition at once too, and those lanes wait until mailbox.any is empty.
  */
 #include "client/lib/publish.h"
 #include "model/settings.h"
@@ -28,6 +31,10 @@ static bool usable_if_needed(const struct partition *p) {
     return keeps_order(p) && !p->retry_at && !p->resend && !p->stalled && p->queued < ROUTE_SLOW_MAX;
 }
 
+static bool responds(const struct partition *p) {
+    return !p->retry_at && !p->slow && !p->stalled;
+}
+
 static struct partition *next_in_turn(struct mailbox *m, bool (*good)(const struct partition *)) {
     for (uint32_t i = 0; i < m->partitions_count; i++) {
         struct partition *p = &m->partitions[(m->turn + i) % m->partitions_count];
@@ -41,20 +48,20 @@ static struct partition *next_in_turn(struct mailbox *m, bool (*good)(const stru
 
 /* A partition's chance is the inverse of its expected wait. So a slow one gets little even
  * if most are slow, and clients with the same table of loads do not all choose the same one. */
-static uint64_t chance(const struct partition *p) {
+static uint64_t chance(const struct partition *p, bool (*good)(const struct partition *)) {
     uint64_t wait = p->load + p->bytes / ROUTE_BYTES_PER_USEC;
-    if (!usable(p))
+    if (!good(p))
         return 0;
     return wait < ROUTE_CHANCE_MAX ? ROUTE_CHANCE_MAX / (ROUTE_EVEN_USEC + wait) + 1 : 1;
 }
 
-static struct partition *least_loaded(struct mailbox *m) {
+static struct partition *least_loaded(struct mailbox *m, bool (*good)(const struct partition *)) {
     uint64_t sum = 0;
     for (uint32_t i = 0; i < m->partitions_count; i++)
-        sum += chance(&m->partitions[i]);
-    uint64_t drawn = sum ? loop_random(m->client->loop, sum) : 0;
+        sum += chance(&m->partitions[i], good);
+    uint64_t drawn = sum ? rng_below(&m->rng, sum) : 0;
     for (uint32_t i = 0; i < m->partitions_count && sum; i++) {
-        uint64_t own = chance(&m->partitions[i]);
+        uint64_t own = chance(&m->partitions[i], good);
         if (drawn < own)
             return &m->partitions[i];
         drawn -= own;
@@ -62,10 +69,12 @@ static struct partition *least_loaded(struct mailbox *m) {
     return NULL;
 }
 
+static struct partition *choose(struct mailbox *m, bool (*good)(const struct partition *)) {
+    return m->route == ROUTE_LEAST_LOADED ? least_loaded(m, good) : next_in_turn(m, good);
+}
+
 struct partition *route_choose(struct mailbox *m) {
-    struct partition *p = m->route == ROUTE_LEAST_LOADED ? least_loaded(m) : NULL;
-    if (!p)
-        p = next_in_turn(m, usable);
+    struct partition *p = choose(m, usable);
     if (!p)
         p = next_in_turn(m, usable_if_needed);
     if (!p)
@@ -81,9 +90,13 @@ struct partition *route_choose(struct mailbox *m) {
 
 struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id) {
     struct batch_string by = m->route == ROUTE_KEY && key_size ? (struct batch_string){key, key_size} : id;
-    if (m->partitions_count < 2 || !by.size)
+    if (m->partitions_count < 2 || (!by.size && !m->routes_early))
         return &m->any;
-    return &m->partitions[batch_key_hash(by.data, by.size) % m->partitions_count].lane;
+    m->routes_early = true;
+    if (by.size)
+        return &m->partitions[batch_key_hash(by.data, by.size) % m->partitions_count].lane;
+    struct partition *p = choose(m, responds);
+    return p ? &p->lane : &m->partitions[rng_below(&m->rng, m->partitions_count)].lane;
 }
 
 void route_by_key(struct mailbox *m) {

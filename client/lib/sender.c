@@ -65,6 +65,8 @@ void lane_remove(struct batch *b) {
     b->lane = NULL;
     if (!lane->batches)
         DL_DELETE(b->mailbox->lanes, lane);
+    if (!lane->batches && !lane->partition && b->mailbox->lanes) /* the others have waited for this lane */
+        mailbox_dirty(b->mailbox);
 }
 
 /* When a small batch may follow those in flight. A receipt lets the batch go sooner. After a batch of many
@@ -86,7 +88,7 @@ bool lane_ready(const struct mailbox *m, const struct lane *lane) {
     if (!lane->batches)
         return false;
     const struct partition *p = lane->partition;
-    if (p && (p->retry_at || p->resend || p->stalled))
+    if (p && (p->retry_at || p->resend || p->stalled || m->any.batches))
         return false;
     uint32_t in_flight = p ? p->queued : m->fresh_count;
     if (in_flight >= (p ? SENDER_PARTITION_IN_FLIGHT_MAX : SENDER_MAILBOX_IN_FLIGHT_MAX))
@@ -241,6 +243,8 @@ static bool window_has_room(const struct batch *b) {
 static void batch_place(struct batch *b, struct partition *p, usec_t now) {
     mr_client *c = b->mailbox->client;
     b->home = b->lane;
+    if (b->lane->partition) /* its messages are later than all of mailbox.any */
+        p->rank = UINT64_MAX;
     b->mailbox->used_at = now;
     lane_remove(b);
     batch_sort(b);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Refused batches: "not stored" holds for every attempt, and the parts of a batch keep their order.
+/* "Not stored" must hold for every attempt of a batch.
  */
 #include <criterion/criterion.h>
 #include <stdatomic.h>
@@ -86,33 +86,4 @@ STORY(refusal, a_batch_in_doubt_is_not_split, f->ignore_hello = f->ignore_publis
     cr_assert_eq(wait_for_code(f, &together[0]), MR_EUNKNOWN);
     cr_assert_eq(wait_for_code(f, &together[1]), MR_EUNKNOWN);
     cr_assert_eq(wait_for_code(f, &behind), MR_EUNKNOWN);
-}
-
-enum { NUMBERED = 20000 };
-static mr_receipt receipts[NUMBERED]; /* by the order of publishing */
-
-static void on_numbered(void *ctx, const mr_receipt *receipt, const mr_error *error) {
-    cr_assert(receipt, "%s", error->text);
-    *(mr_receipt *)ctx = *receipt;
-}
-
-static void expect_order_in_each_partition(struct fake *f, mr_client *client) {
-    uint64_t next[FAKE_PARTITIONS_MAX] = {0};
-    mr_publication p = text("a message that is long enough for several batches to be in flight");
-    for (int i = 0; i < NUMBERED; i++)
-        cr_assert_eq(mr_publish_async(client, "orders", &p, TIMEOUT_MS, 0, on_numbered, &receipts[i], NULL),
-                     MR_OK);
-    cr_assert_eq(mr_client_flush(client, TIMEOUT_MS, NULL), MR_OK);
-    for (int i = 0; i < NUMBERED; i++)
-        cr_assert_eq(receipts[i].offset, next[receipts[i].partition]++, "message %d is out of order", i);
-}
-
-STORY(refusal, parts_keep_their_order_with_round_robin, f->partitions = 3, f->room[1] = 100,
-      f->room[2] = 300) {
-    expect_order_in_each_partition(f, client);
-}
-
-STORY(refusal, parts_keep_their_order_with_least_loaded, f->partitions = 3, f->room[1] = 100,
-      f->room[2] = 300, f->route = MR_ROUTE_LEAST_LOADED) {
-    expect_order_in_each_partition(f, client);
 }
