@@ -56,15 +56,16 @@ static int measure(const mr_mailbox_info *m, struct target_room *room) {
 }
 
 /* An exchange without bindings drops dead letters. One that is hidden from this user may have none. */
-static int find_unbound(mr_client *c, const char *exchange, int64_t timeout_ms, bool *unbound,
-                        mr_error *error) {
+static int find_exchange_room(mr_client *c, const char *exchange, int64_t timeout_ms, uint64_t *kept,
+                              mr_error *error) {
     const mr_exchange_list *list = NULL;
-    *unbound = !route_is_default(exchange);
-    int code = *unbound ? mr_exchanges(c, 0, timeout_ms, &list, error) : MR_OK;
+    *kept = route_is_default(exchange) ? UINT64_MAX : 0;
+    int code = *kept ? MR_OK : mr_exchanges(c, 0, timeout_ms, &list, error);
     for (size_t i = 0; list && i < list->count; i++) {
         const mr_exchange *x = list->exchanges[i];
-        if (strcmp(x->name, exchange) == 0)
-            *unbound = !x->bindings_count && !x->alternate[0] && !x->policy_alternate[0];
+        if (strcmp(x->name, exchange) == 0 &&
+            (x->bindings_count || x->alternate[0] || x->policy_alternate[0]))
+            *kept = UINT64_MAX;
     }
     mr_info_free(list);
     return code;
@@ -75,35 +76,53 @@ static bool expires_at_once(const mr_mailbox_info *m, struct mailbox_settings *s
     return s->ttl_zero || s->ttl == USEC_MS; /* a policy gives 1 ms for 0 */
 }
 
-/* Whether a dead-letter mailbox may drop what it gets. Dead letters wait for one that is missing. */
-static int find_dropping(mr_client *c, const char *mailbox, int64_t timeout_ms, bool *drops,
-                         mr_error *error) {
+/* How many more dead letters a mailbox keeps. Dead letters wait for a mailbox that is missing. Their size is
+ * not known yet, so a limit in bytes counts as no room. */
+static int find_dead_letter_room(mr_client *c, const char *mailbox, int64_t timeout_ms, uint64_t *kept,
+                                 mr_error *error) {
     const mr_mailbox_info *m;
     struct mailbox_settings s;
     struct target_room room;
     mr_error why;
     int code = mr_mailbox_show(c, mailbox, timeout_ms, &m, &why);
-    *drops = code == MR_EDENIED;
+    *kept = code == MR_ENOTFOUND ? UINT64_MAX : 0;
     if (code != MR_OK)
         return code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK : error_set(error, code, "%s", why.text);
-    *drops = measure(m, &room) != MR_OK || room.limited || expires_at_once(m, &s);
+    code = measure(m, &room);
+    if (code == MR_OK && !expires_at_once(m, &s) && (!room.limited || room.bytes == UINT64_MAX))
+        *kept = room.limited ? room.messages : UINT64_MAX;
     mr_info_free(m);
-    return MR_OK;
+    return code == MR_EUNSAFE ? MR_OK : code;
 }
 
-/* MR_EUNSAFE: a message may be lost unless a consumer is waiting. */
-static int check_expiry(mr_client *c, const mr_mailbox_info *m, int64_t timeout_ms, mr_error *error) {
+/* A mailbox whose messages expire at once has only the room of its dead-letter target. MR_EUNSAFE: a message
+ * may be lost unless a consumer is waiting. */
+static int limit_by_expiry(mr_client *c, const mr_mailbox_info *m, int64_t timeout_ms,
+                           struct target_room *room, mr_error *error) {
     struct mailbox_settings s;
-    bool drops = true;
+    uint64_t kept = 0, on_their_way = 0, copies = 1;
     int code = MR_OK;
     if (!expires_at_once(m, &s))
         return MR_OK;
     if (settings_forward_expired(&s))
-        code = s.dead_letter_exchange[0] ? find_unbound(c, s.dead_letter_exchange, timeout_ms, &drops, error)
-                                         : find_dropping(c, s.dead_letter, timeout_ms, &drops, error);
-    if (code != MR_OK || !drops)
+        code = s.dead_letter_exchange[0]
+                   ? find_exchange_room(c, s.dead_letter_exchange, timeout_ms, &kept, error)
+                   : find_dead_letter_room(c, s.dead_letter, timeout_ms, &kept, error);
+    if (code != MR_OK || kept == UINT64_MAX)
         return code;
-    return error_set(error, MR_EUNSAFE, "its time to live is 0 or 1 ms; allow drops to use it all the same");
+    for (size_t i = 0; i < m->partitions_count; i++) {
+        on_their_way += m->partitions[i]->messages + m->partitions[i]->scheduled;
+        if (m->partitions[i]->subscriptions_count > copies)
+            copies = m->partitions[i]->subscriptions_count;
+    }
+    if (kept / copies <= on_their_way)
+        return error_set(error, MR_EUNSAFE,
+                         "its time to live is 0 or 1 ms, and no dead-letter target is sure to keep the "
+                         "message; allow drops to use it all the same");
+    if (!room->limited)
+        *room = (struct target_room){.limited = true, .messages = UINT64_MAX, .bytes = UINT64_MAX};
+    lower(&room->messages, kept / copies, on_their_way);
+    return MR_OK;
 }
 
 int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, struct target_room *room,
@@ -120,14 +139,13 @@ int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, stru
             return code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK
                                                               : error_set(error, code, "%s", why.text);
         code = measure(m, room);
-        int expiry = check_expiry(c, m, timeout_ms, error);
-        mr_info_free(m);
-        if (expiry != MR_OK)
-            return expiry;
         if (code == MR_OK)
-            return MR_OK;
-        if (code == MR_EUNSAFE)
-            return error_set(error, code, "it has no subscription and no retention, so it keeps no message");
+            code = limit_by_expiry(c, m, timeout_ms, room, &why);
+        else if (code == MR_EUNSAFE)
+            error_set(&why, code, "it has no subscription and no retention, so it keeps no message");
+        mr_info_free(m);
+        if (code != MR_EUNAVAILABLE)
+            return code == MR_OK ? MR_OK : error_set(error, code, "%s", why.text);
         if (clock_now() >= deadline)
             return error_set(error, MR_ETIMEOUT, "timed out: a partition has no leader");
     }

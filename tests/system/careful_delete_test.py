@@ -62,7 +62,7 @@ class CarefulDelete(harness.Case):
         self.do('mailbox create @', 'mailbox create @.dead', 'exchange create @.x --type fanout', 'publish @ x',
                 'mailbox create @.drops --ttl 1ms --dead-letter @.dead',
                 'mailbox create @.passes --ttl 1ms --dead-letter-exchange @.x --dead-letter-on expired',
-                'mailbox create @.small --max-messages 5 --overflow drop-oldest',
+                'mailbox create @.small --max-messages 1 --overflow drop-oldest', 'publish @.small x',
                 'mailbox create @.overflows --ttl 1ms --dead-letter @.small --dead-letter-on expired',
                 'mailbox create @.unseen --ttl 1ms --dead-letter-exchange @.none --dead-letter-on expired',
                 'mailbox create @.returns --ttl 1ms --dead-letter @ --dead-letter-on expired')
@@ -73,6 +73,17 @@ class CarefulDelete(harness.Case):
             self.assertIn('time to live', result.stderr, target)
         self.do('exchange bind @.x @.dead', 'mailbox redrive @ --to @.passes')
         self.assertEqual(self.do('consume @.dead --count 1').stdout, 'x\n')
+
+    def test_a_redrive_uses_the_room_of_the_dead_letter_mailbox(self):
+        self.do('mailbox create @', 'publish @ ' + ' '.join(map(str, range(30))),
+                'mailbox create @.small --max-messages 20 --overflow drop-oldest',
+                'mailbox create @.target --ttl 1ms --dead-letter @.small --dead-letter-on expired',
+                'mailbox redrive @ --to @.target --count 5')
+        result = self.cluster.cli(f'mailbox redrive {self.name} --to {self.name}.target', check=False)
+        self.assertIn('time to live', result.stderr)
+        moved = int(self.do('consume @ --count 1').stdout)
+        self.assertLessEqual(moved, 20)
+        self.assertCountEqual(self.do(f'consume @.small --count {moved}').stdout.split(), map(str, range(moved)))
 
     def test_a_redrive_into_a_policy_without_time_to_live(self):
         self.do('mailbox create @', 'mailbox create @.target', 'publish @ x')
