@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What a blocking call and the client's thread share. The last user frees the waiter. */
+/* A blocking call shares a waiter with the client's thread. The last user frees the waiter. */
 #ifndef MAILROOM_LIB_WAITER_H
 #define MAILROOM_LIB_WAITER_H
 
