@@ -206,6 +206,12 @@ struct partition {
     uint64_t load; /* expected wait in usec, as reported by the gateway */
 };
 
+struct early_route {    /* for messages without a key or id among those with one: see route.c */
+    bool is_on;         /* mailbox.any takes no more messages */
+    uint32_t partition; /* takes the next bytes_left */
+    size_t bytes_left;
+};
+
 enum mailbox_state { MAILBOX_STALE, MAILBOX_LOOKED_UP, MAILBOX_KNOWN };
 
 struct mailbox {
@@ -237,7 +243,7 @@ struct mailbox {
     uint32_t partitions_count;
     uint32_t turn;       /* round-robin: next partition */
     struct lane any;     /* the route chooses their partitions */
-    bool routes_early;   /* `any` takes no more messages: see route.c */
+    struct early_route early;
     struct rng rng;      /* calling threads route too, so they cannot use the loop's */
     uint64_t ranked;     /* messages that have been sent from `any` */
     struct lane *lanes;  /* those that are not empty */

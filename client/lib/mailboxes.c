@@ -231,7 +231,7 @@ static void mailbox_learn(struct mailbox *m, const Mr__MailboxInfo *info) {
         p->lane.partition = p;
     }
     m->route = (int)info->route;
-    m->routes_early = false;
+    m->early = (struct early_route){0};
     m->rng.state = loop_random(m->client->loop, UINT64_MAX);
     route_by_key(m);
 }

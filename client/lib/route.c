@@ -3,8 +3,9 @@
  * Chooses the partition of a batch. Partitions that pause before a retry, or have not replied for a
  * while, are skipped if there are others: they are probably changing their leader.
  *
- * A key or an id ties a message to a partition, and so to that partition's lane. Lanes are independent, so from
- * then on the other messages get their partition at once too, and those lanes wait until mailbox.any is empty.
+ * A key or an id ties a message to a partition, and so to that partition's lane. Lanes are independent. To keep
+ * the order, the partitions' lanes wait until mailbox.any is empty, and messages without a key or id also go to a
+ * partition's lane, until the mailbox has no batch left.
  */
 #include "client/lib/publish.h"
 #include "model/settings.h"
@@ -88,15 +89,26 @@ struct partition *route_choose(struct mailbox *m) {
     return p;
 }
 
-struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id) {
+/* Stays with one partition for about a batch, because a choice may look at every partition. */
+static struct lane *early_lane(struct mailbox *m, size_t bytes) {
+    struct partition *p = &m->partitions[m->early.partition];
+    if (bytes > m->early.bytes_left || !p->lane.batches || !responds(p)) {
+        p = choose(m, responds);
+        m->early.partition = p ? p->number : (uint32_t)rng_below(&m->rng, m->partitions_count);
+        m->early.bytes_left = bytes > PUBLISH_BATCH_BYTES ? bytes : PUBLISH_BATCH_BYTES;
+    }
+    m->early.bytes_left -= bytes;
+    return &m->partitions[m->early.partition].lane;
+}
+
+struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id, size_t bytes) {
     struct batch_string by = m->route == ROUTE_KEY && key_size ? (struct batch_string){key, key_size} : id;
-    if (m->partitions_count < 2 || (!by.size && !m->routes_early))
+    m->early.is_on = m->partitions_count > 1 && (by.size || (m->early.is_on && m->batches));
+    if (!m->early.is_on)
         return &m->any;
-    m->routes_early = true;
-    if (by.size)
-        return &m->partitions[batch_key_hash(by.data, by.size) % m->partitions_count].lane;
-    struct partition *p = choose(m, responds);
-    return p ? &p->lane : &m->partitions[rng_below(&m->rng, m->partitions_count)].lane;
+    if (!by.size)
+        return early_lane(m, bytes);
+    return &m->partitions[batch_key_hash(by.data, by.size) % m->partitions_count].lane;
 }
 
 void route_by_key(struct mailbox *m) {
@@ -119,7 +131,7 @@ void route_by_key(struct mailbox *m) {
         for (uint32_t i = 0; batch_next(&cursor, &view); i++) {
             struct batch_attributes a;
             attributes_read(view.attributes, &a);
-            struct lane *lane = lane_of(m, view.key.data, view.key.size, a.id);
+            struct lane *lane = lane_of(m, view.key.data, view.key.size, a.id, view.bytes);
             if (moves_whole)
                 lane_push(m, lane, b, false);
             else

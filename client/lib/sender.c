@@ -12,7 +12,7 @@
  * the batch (OUT_OF_ORDER, FORGOTTEN) and the batch named in `after` was abandoned.
  *
  * A refusal holds for one attempt. So a session has at most one attempt of a batch in flight, and a batch with an
- * unanswered attempt is never reported as not stored.
+ * unanswered attempt is never reported as not stored. Patient batches are an exception: see batch_mark_in_doubt.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -243,8 +243,8 @@ static bool window_has_room(const struct batch *b) {
 static void batch_place(struct batch *b, struct partition *p, usec_t now) {
     mr_client *c = b->mailbox->client;
     b->home = b->lane;
-    if (b->lane->partition) /* its messages are later than all of mailbox.any */
-        p->rank = UINT64_MAX;
+    if (b->lane->partition) /* the batch is later than all that have been sent from mailbox.any */
+        p->rank = b->mailbox->ranked + 1;
     b->mailbox->used_at = now;
     lane_remove(b);
     batch_sort(b);

@@ -14,10 +14,11 @@ static void on_receipt(void *ctx, const mr_receipt *receipt, const mr_error *err
     *(mr_receipt *)ctx = *receipt;
 }
 
+static mr_receipt receipts[MESSAGES];
+
 /* In the second half, every third message has the mark. */
 static void expect_order(mr_client *client, enum mark mark) {
-    static mr_receipt receipts[MESSAGES];
-    uint64_t next[PARTITIONS] = {0};
+    static uint64_t next[PARTITIONS];
     for (int i = 0; i < MESSAGES; i++) {
         char number[16];
         size_t size = (size_t)snprintf(number, sizeof number, "%d", i);
@@ -59,4 +60,31 @@ STORY(order, with_and_without_keys, script(f, MR_ROUTE_KEY, false)) {
 
 STORY(order, split_batches_with_and_without_ids, script(f, MR_ROUTE_LEAST_LOADED, true)) {
     expect_order(client, ID);
+}
+
+STORY(order, split_batches_after_the_last_id, script(f, MR_ROUTE_LEAST_LOADED, true)) {
+    expect_order(client, ID);
+    expect_order(client, NONE);
+}
+
+/* A callback runs in the client's thread, so nothing is sent before all messages have their partition. */
+static void publish_behind_an_id(void *client, const mr_receipt *receipt, const mr_error *error) {
+    cr_assert(receipt, "%s", error->text);
+    for (int i = 0; i < MESSAGES; i++) {
+        mr_publication p = text("a message that is long enough for several batches to be in flight");
+        p.id = i ? NULL : "first";
+        cr_assert_eq(mr_publish_async(client, "orders", &p, TIMEOUT_MS, 0, on_receipt, &receipts[i], NULL),
+                     MR_OK);
+    }
+}
+
+STORY(order, whole_batches_are_routed_behind_an_id, script(f, MR_ROUTE_ROUND_ROBIN, false)) {
+    mr_publication p = text("start");
+    int changes = 0;
+    cr_assert_eq(mr_publish_async(client, "orders", &p, TIMEOUT_MS, 0, publish_behind_an_id, client, NULL),
+                 MR_OK);
+    cr_assert_eq(mr_client_flush(client, TIMEOUT_MS, NULL), MR_OK);
+    for (int i = 1; i < MESSAGES; i++)
+        changes += receipts[i].partition != receipts[i - 1].partition;
+    cr_assert(changes >= PARTITIONS && changes < MESSAGES / 100, "%d changes of the partition", changes);
 }
