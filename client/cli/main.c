@@ -200,6 +200,8 @@ static int unknown(struct cli *cli, char **argv) {
         print_group(stderr, "mailbox");
         return args_wrong(cli, argv[0], "unknown command; a queue is a mailbox here");
     }
+    if (strcmp(group, "definitions") == 0 && strcmp(argv[words], "import") == 0) /* not a misspelt export */
+        return args_wrong(cli, argv[words], "unknown command, did you mean 'definitions apply'?");
     struct guess g = guess_command(argv);
     if (g.text[0])
         return args_wrong(cli, argv[words], "unknown command, did you mean %s?", g.text);

@@ -111,6 +111,7 @@ Test(cli, wrong_usage_names_the_argument_and_what_was_expected) {
         {"mailbox", "mailbox create", "incomplete"},
         {"mailbox frob", "mailbox create", "frob: unknown command of 'mailbox'"},
         {"mailbox crate q", "crate: unknown command", "did you mean 'mailbox create'?"},
+        {"definitions import x", "import: unknown command", "did you mean 'definitions apply'?"},
         {"mialbox", "unknown command", "did you mean 'mailbox'?"},
         {"user key", "user key add", "user key: incomplete"},
         {"user key ad web", "ad: unknown command", "did you mean 'user key add'?"},
