@@ -375,7 +375,8 @@ typedef struct mr_receipt {
  *   MR_EFULL, MR_EDISKFULL, MR_EQUARANTINED   refused; not stored
  *   MR_ETOOLARGE   larger than the cluster accepts
  *   MR_ETIMEOUT    timed out; not stored
- *   MR_EUNKNOWN, MR_EFORGOTTEN   sent, but not confirmed: it may be stored */
+ *   MR_EUNKNOWN, MR_EFORGOTTEN   sent, but not confirmed: it may be stored. Before the deadline, too, if
+ *                                an attempt got no answer and the next one was refused */
 MR_API int mr_publish(mr_client *client, const char *mailbox, const mr_publication *message,
                       int64_t timeout_ms, mr_receipt *receipt, mr_error *error);
 
