@@ -208,8 +208,8 @@ struct partition {
 
 struct early_route {    /* for messages without a key or id among those with one: see route.c */
     bool is_on;         /* mailbox.any takes no more messages */
-    uint32_t partition; /* takes the next bytes_left */
-    size_t bytes_left;
+    uint32_t partition; /* the last choice */
+    uint32_t repeats;   /* further messages that follow the last choice */
 };
 
 enum mailbox_state { MAILBOX_STALE, MAILBOX_LOOKED_UP, MAILBOX_KNOWN };

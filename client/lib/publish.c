@@ -13,6 +13,8 @@
 #include "client/lib/publish.h"
 #include "model/settings.h"
 
+#define PUBLISH_BATCH_BYTES (256 * KIB) /* limit for a batch of several messages */
+
 enum { PUBLISH_ENTRY_BYTES = sizeof(struct entry) };
 
 /* --- batches ---------------------------------------------------------------- */
@@ -424,13 +426,12 @@ int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, con
         return error_set(error, why.code, "%s", why.text);
     if (e->account && m->alias)
         e->account->by_address = true;
-    size_t needed = outgoing_bytes(o);
-    struct lane *lane = lane_of(m, o->given.key, o->given.key_size, o->attributes.id, needed);
+    struct lane *lane = lane_of(m, o->given.key, o->given.key_size, o->attributes.id);
     if (lane->batches && lane->batches->prev->line) { /* it must not wait for the rest of a broadcast */
         pacing_admit(lane->batches->prev);
         client_kick(c);
     }
-    struct batch *b = lane_room(m, lane, needed, &o->attributes, e);
+    struct batch *b = lane_room(m, lane, outgoing_bytes(o), &o->attributes, e);
     size_t size = b->built.count ? b->built.size : BATCH_HEADER_BYTES;
     outgoing_encode(o, &b->built);
     size_t bytes = b->built.size - size;
@@ -462,7 +463,7 @@ void shared_encode(const struct outgoing *o, bool by_reference, struct shared_me
 void shared_accept(struct mailbox *m, const struct shared_message *message, const struct entry *e,
                    struct pacing_line *line) {
     const struct batch_message *view = &message->view;
-    struct lane *lane = lane_of(m, view->key.data, view->key.size, message->attributes.id, view->bytes);
+    struct lane *lane = lane_of(m, view->key.data, view->key.size, message->attributes.id);
     struct batch *b =
         message->by_reference ? batch_new(m) : lane_room(m, lane, view->bytes, &message->attributes, e);
     size_t before = b->buffered;

@@ -6,8 +6,6 @@
 #include "client/lib/client.h"
 #include "client/lib/proxy.h"
 
-#define PUBLISH_BATCH_BYTES (256 * KIB) /* limit for a batch of several messages */
-
 /* Leaders short of memory forget producers that are idle for 10 min. After a pause of this length, the
  * next batch has `after` = 0. Nothing is in flight then, so no message can be stored twice. */
 #define SENDER_REMEMBERED_USEC (300 * USEC_S)
@@ -142,7 +140,7 @@ bool partition_stalls(struct batch *b);
 /* route.c */
 struct partition *route_choose(struct mailbox *m); /* for the first batch of m->any; gives it its rank */
 /* The lane for messages with this key and id. */
-struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id, size_t bytes);
+struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id);
 /* Distribute the waiting batches by key and id, once the mailbox's partitions are known. */
 void route_by_key(struct mailbox *m);
 

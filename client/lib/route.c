@@ -15,6 +15,7 @@ enum {
     ROUTE_SLOW_MAX = 2,        /* the same for a partition that does not reply, if there is no other */
     ROUTE_BYTES_PER_USEC = 64, /* converts our own bytes without a receipt into expected wait */
     ROUTE_EVEN_USEC = 500,     /* smaller differences in the expected wait hardly matter */
+    ROUTE_LOOKS_MAX = 64,      /* partitions that are looked at for one message, on average */
     ROUTE_CHANCE_MAX = 1 << 30
 };
 
@@ -89,25 +90,26 @@ struct partition *route_choose(struct mailbox *m) {
     return p;
 }
 
-/* Stays with one partition for about a batch, because a choice may look at every partition. */
-static struct lane *early_lane(struct mailbox *m, size_t bytes) {
-    struct partition *p = &m->partitions[m->early.partition];
-    if (bytes > m->early.bytes_left || !p->lane.batches || !responds(p)) {
-        p = choose(m, responds);
+/* These messages cannot leave a full partition, so they are spread one by one. Least-loaded looks at every
+ * partition, so among many, one choice serves several messages. */
+static struct lane *early_lane(struct mailbox *m) {
+    if (m->early.repeats && responds(&m->partitions[m->early.partition])) {
+        m->early.repeats--;
+    } else {
+        struct partition *p = choose(m, responds);
         m->early.partition = p ? p->number : (uint32_t)rng_below(&m->rng, m->partitions_count);
-        m->early.bytes_left = bytes > PUBLISH_BATCH_BYTES ? bytes : PUBLISH_BATCH_BYTES;
+        m->early.repeats = m->route == ROUTE_LEAST_LOADED ? m->partitions_count / ROUTE_LOOKS_MAX : 0;
     }
-    m->early.bytes_left -= bytes;
     return &m->partitions[m->early.partition].lane;
 }
 
-struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id, size_t bytes) {
+struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id) {
     struct batch_string by = m->route == ROUTE_KEY && key_size ? (struct batch_string){key, key_size} : id;
     m->early.is_on = m->partitions_count > 1 && (by.size || (m->early.is_on && m->batches));
     if (!m->early.is_on)
         return &m->any;
     if (!by.size)
-        return early_lane(m, bytes);
+        return early_lane(m);
     return &m->partitions[batch_key_hash(by.data, by.size) % m->partitions_count].lane;
 }
 
@@ -131,7 +133,7 @@ void route_by_key(struct mailbox *m) {
         for (uint32_t i = 0; batch_next(&cursor, &view); i++) {
             struct batch_attributes a;
             attributes_read(view.attributes, &a);
-            struct lane *lane = lane_of(m, view.key.data, view.key.size, a.id, view.bytes);
+            struct lane *lane = lane_of(m, view.key.data, view.key.size, a.id);
             if (moves_whole)
                 lane_push(m, lane, b, false);
             else

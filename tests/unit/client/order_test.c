@@ -6,7 +6,7 @@
 #include "base/level.h"
 #include "fake.h"
 
-enum { MESSAGES = 20000, PARTITIONS = 3, TIMEOUT_MS = 30000 };
+enum { MESSAGES = 20000, BURST = 300, PARTITIONS = 3, TIMEOUT_MS = 30000 };
 enum mark { NONE, KEY, ID };
 
 static void on_receipt(void *ctx, const mr_receipt *receipt, const mr_error *error) {
@@ -67,24 +67,32 @@ STORY(order, split_batches_after_the_last_id, script(f, MR_ROUTE_LEAST_LOADED, t
     expect_order(client, NONE);
 }
 
-/* A callback runs in the client's thread, so nothing is sent before all messages have their partition. */
-static void publish_behind_an_id(void *client, const mr_receipt *receipt, const mr_error *error) {
+static const char *first_id;
+
+/* A callback runs in the client's thread, so nothing is sent before the whole burst is queued. */
+static void publish_burst(void *client, const mr_receipt *receipt, const mr_error *error) {
     cr_assert(receipt, "%s", error->text);
-    for (int i = 0; i < MESSAGES; i++) {
-        mr_publication p = text("a message that is long enough for several batches to be in flight");
-        p.id = i ? NULL : "first";
+    for (int i = 0; i < BURST; i++) {
+        mr_publication p = text("short");
+        p.id = i ? NULL : first_id;
         cr_assert_eq(mr_publish_async(client, "orders", &p, TIMEOUT_MS, 0, on_receipt, &receipts[i], NULL),
                      MR_OK);
     }
 }
 
-STORY(order, whole_batches_are_routed_behind_an_id, script(f, MR_ROUTE_ROUND_ROBIN, false)) {
+/* How often a message of a burst has another partition than the message before. */
+static int changes_in_burst(mr_client *client, const char *id) {
     mr_publication p = text("start");
     int changes = 0;
-    cr_assert_eq(mr_publish_async(client, "orders", &p, TIMEOUT_MS, 0, publish_behind_an_id, client, NULL),
-                 MR_OK);
+    first_id = id;
+    cr_assert_eq(mr_publish_async(client, "orders", &p, TIMEOUT_MS, 0, publish_burst, client, NULL), MR_OK);
     cr_assert_eq(mr_client_flush(client, TIMEOUT_MS, NULL), MR_OK);
-    for (int i = 1; i < MESSAGES; i++)
+    for (int i = 1; i < BURST; i++)
         changes += receipts[i].partition != receipts[i - 1].partition;
-    cr_assert(changes >= PARTITIONS && changes < MESSAGES / 100, "%d changes of the partition", changes);
+    return changes;
+}
+
+STORY(order, only_messages_behind_an_id_are_spread_one_by_one, script(f, MR_ROUTE_ROUND_ROBIN, false)) {
+    cr_assert_geq(changes_in_burst(client, "first"), BURST - 2);
+    cr_assert_eq(changes_in_burst(client, NULL), 0);
 }
