@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+#include "model/removal.h"
 
 enum { LOADS_PER_TICK = 8 }; /* for each mailbox whose loads have changed */
 
@@ -117,6 +118,7 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
     info.level = s->gateway->map.level > LEVEL_OLDEST ? s->gateway->map.level : LEVEL_OLDEST;
     /* at a limit, the order of publishing decides which messages stay */
     info.priorities = box->settings.max_messages || box->settings.max_bytes ? 0 : box->settings.priorities;
+    info.drops_oldest = settings_drop_oldest(&box->settings);
     if (routes_by_load(box) || link_level(link) < LEVEL_JOBS)
         remember(s, box);
     frame_send_mailbox_info(link, &info, NULL, 0);

@@ -206,7 +206,7 @@ struct partition {
     uint64_t load; /* expected wait in usec, as reported by the gateway */
 };
 
-struct early_route {    /* for messages without a key or id among those with one: see route.c */
+struct early_route {    /* for messages without a key or id among those with one, or with drop-oldest: see route.c */
     bool is_on;         /* mailbox.any takes no more messages */
     uint32_t partition; /* the last choice */
     uint32_t repeats;   /* further messages that follow the last choice */
@@ -231,6 +231,7 @@ struct mailbox {
     bool unsure; /* a copy of some batch may still be on its way */
     usec_t used_at;
     uint32_t level, priorities; /* see MailboxInfo */
+    bool drops_oldest;          /* the same */
     uint32_t part_messages;     /* half of the last batch that was too large for the mailbox */
     enum mailbox_state state; /* in this session */
     uint64_t request;         /* of the LOOKUP */

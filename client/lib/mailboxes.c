@@ -261,6 +261,7 @@ void on_mailbox_info(struct session *s, const Mr__MailboxInfo *info) {
     }
     if (m->id && (m->id != info->mailbox_id || m->partitions_count != info->partitions))
         mailbox_replaced(m);
+    m->drops_oldest = info->drops_oldest;
     if (!m->id)
         mailbox_learn(m, info);
     HASH_DELETE(hh_lookup, c->lookups, m);

@@ -6,6 +6,9 @@
  * A key or an id ties a message to a partition, and so to that partition's lane. Lanes are independent. To keep
  * the order, the partitions' lanes wait until mailbox.any is empty, and messages without a key or id also go to a
  * partition's lane, until the mailbox has no batch left.
+ *
+ * A mailbox that drops its oldest always uses the partitions' lanes. A whole batch could overflow one partition
+ * while the others are empty, and no refusal would tell the client to split the batch.
  */
 #include "client/lib/publish.h"
 #include "model/settings.h"
@@ -105,7 +108,7 @@ static struct lane *early_lane(struct mailbox *m) {
 
 struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id) {
     struct batch_string by = m->route == ROUTE_KEY && key_size ? (struct batch_string){key, key_size} : id;
-    m->early.is_on = m->partitions_count > 1 && (by.size || (m->early.is_on && m->batches));
+    m->early.is_on = m->partitions_count > 1 && (by.size || m->drops_oldest || (m->early.is_on && m->batches));
     if (!m->early.is_on)
         return &m->any;
     if (!by.size)

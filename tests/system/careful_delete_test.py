@@ -85,6 +85,13 @@ class CarefulDelete(harness.Case):
         self.assertLessEqual(moved, 20)
         self.assertCountEqual(self.do(f'consume @.small --count {moved}').stdout.split(), map(str, range(moved)))
 
+    def test_a_burst_that_fits_into_partitions_that_drop_their_oldest(self):
+        self.do('mailbox create @ --partitions 8 --max-messages 400 --overflow drop-oldest')
+        for burst in range(2):
+            self.do('publish @ ' + ' '.join(map(str, range(200))))
+        partitions = self.cluster.json('mailbox show', self.name)['partitions']
+        self.assertEqual([p['messages'] for p in partitions], [50] * 8)
+
     def test_a_redrive_into_a_policy_without_time_to_live(self):
         self.do('mailbox create @', 'mailbox create @.target', 'publish @ x')
         self.cluster['n1'].http('/api/policies/%2F/zero', method='PUT', headers={'Content-Type': 'application/json'},
