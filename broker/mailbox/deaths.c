@@ -7,10 +7,6 @@
 #include "mailbox/annotate.h"
 #include "model/dead_letter_key.h"
 
-/* The properties of an AMQP 0-9-1 message. If they start with a zero byte, `subject` is not its routing key.
- */
-#define PROPERTIES_HEADER "amqp-0-9-1"
-
 enum { NUMBER_BYTES = 24, ADDED_HEADERS_MAX = 8 };
 
 static struct batch_string text(const char *s) {
@@ -37,7 +33,7 @@ static struct batch_string header(const struct batch_message *m, const char *wan
 static struct batch_string published_key(const struct mailbox *box, const struct batch_message *m) {
     struct batch_string key = header(m, ROUTE_KEY_HEADER), properties = header(m, PROPERTIES_HEADER);
     const char *declared = box->options.settings.declared_name;
-    if (key.data && (header(m, ROUTE_EXCHANGE_HEADER).data || !properties.size || properties.data[0]))
+    if (key.data && subject_is_key(header(m, ROUTE_EXCHANGE_HEADER).data, properties.data, properties.size))
         return key;
     return text(*declared ? declared : box->options.name);
 }

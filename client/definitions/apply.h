@@ -97,7 +97,6 @@ void policies_apply(struct apply *a);
 /* mailboxes: bindings to others are left out. */
 json_t *exchanges_export(mr_client *client, json_t *mailboxes, mr_error *error);
 /* False: its key or headers are too long. */
-bool binding_change(const char *exchange, const mr_binding *b, struct exchange_change *c);
 void exchanges_apply(struct apply *a, json_t *exchanges);
 void bindings_apply(struct apply *a, json_t *exchanges);
 

@@ -81,23 +81,6 @@ json_t *exchanges_export(mr_client *client, json_t *mailboxes, mr_error *error) 
 
 /* ---- apply ---- */
 
-bool binding_change(const char *exchange, const mr_binding *b, struct exchange_change *c) {
-    struct route_header headers[MR_HEADERS_MAX];
-    *c = (struct exchange_change){.action = EXCHANGE_BIND,
-                                  .binding = {.to_exchange = b->to_exchange, .match_any = b->match_any},
-                                  .declared = declared_from_public(&b->declared)};
-    if (strlen(b->key) > EXCHANGE_KEY_BYTES_MAX || b->headers_count > MR_HEADERS_MAX)
-        return false;
-    name_copy(c->exchange, exchange);
-    name_copy(c->binding.mailbox, b->mailbox);
-    snprintf(c->binding.key, sizeof c->binding.key, "%s", b->key);
-    for (size_t i = 0; i < b->headers_count; i++) {
-        const mr_header *h = &b->headers[i];
-        headers[i] = (struct route_header){h->name, strlen(h->name), h->value, h->value_size};
-    }
-    return exchange_change_headers(c, headers, b->headers_count);
-}
-
 /* True: the cluster needs the change. */
 static bool try_change(struct apply *a, json_t *source, struct exchange_change *c) {
     struct err_detail detail;

@@ -95,36 +95,10 @@ const mr_declared *existing_mailbox(struct apply *a, const char *name) {
 
 /* ---- exchanges ---- */
 
-/* list may be NULL. True: some exchange routes by headers. */
-static bool add_list(const mr_exchange_list *list, struct exchanges *table) {
-    bool by_headers = false;
-    for (size_t i = 0; list && i < list->count; i++) {
-        const mr_exchange *x = list->exchanges[i];
-        struct exchange e = {.type = (enum exchange_type)x->type,
-                             .auto_delete = x->auto_delete,
-                             .internal = x->internal,
-                             .delayed = x->delayed,
-                             .declared = declared_from_public(&x->declared)};
-        by_headers |= e.type == EXCHANGE_HEADERS && x->bindings_count;
-        name_copy(e.name, x->name);
-        name_copy(e.alternate, x->alternate);
-        exchanges_put(table, &e);
-        exchanges_set_policy_alternate(table, x->name, x->policy_alternate);
-    }
-    for (size_t i = 0; list && i < list->count; i++)
-        for (size_t k = 0; k < list->exchanges[i]->bindings_count; k++) {
-            struct exchange_change c;
-            if (binding_change(list->exchanges[i]->name, list->exchanges[i]->bindings[k], &c))
-                exchanges_change(table, &c, NULL);
-        }
-    table->with_records = list && list->records;
-    return by_headers;
-}
-
 bool exchanges_fetch(mr_client *client, struct exchanges *table, mr_error *error) {
     const mr_exchange_list *list = NULL;
     mr_exchanges(client, 0, MR_TIMEOUT_DEFAULT, &list, error);
-    bool by_headers = add_list(list, table);
+    bool by_headers = exchanges_from_public(list, table);
     mr_info_free(list);
     return by_headers;
 }
@@ -136,7 +110,7 @@ static void fetch_part(struct apply *a, const char *exchange, const char *key, c
     if (!a->existing.by_name || a->error.code)
         return;
     mr_binding_find(a->client, &o, MR_TIMEOUT_DEFAULT, &list, &a->error);
-    add_list(list, &a->exchanges);
+    exchanges_from_public(list, &a->exchanges);
     mr_info_free(list);
 }
 
@@ -180,7 +154,7 @@ size_t existing_lacks_bindings(struct apply *a, const mr_vhost *host) {
     size_t together = 0, has = 0;
     if (mr_exchanges(a->client, 0, MR_TIMEOUT_DEFAULT, &list, NULL) != MR_OK)
         return SIZE_MAX;
-    add_list(list, &a->exchanges);
+    exchanges_from_public(list, &a->exchanges);
     EXCHANGES_EACH(&a->exchanges, e) {
         together += is_in_host(e->name, host) ? e->count : 0;
     }

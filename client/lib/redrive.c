@@ -85,7 +85,7 @@ static int take_room(struct redrive *r, const mr_message *m, const struct outgoi
     await_receipts(r);
     if (r->error.code)
         return r->error.code;
-    if (target_room_find(r->client, r->target, r->timeout_ms, &r->room, &r->error) == MR_OK &&
+    if (target_room_find(r->client, r->target, o, r->timeout_ms, &r->room, &r->error) == MR_OK &&
         !target_room_take(&r->room, body_bytes, stored_bytes))
         error_set(&r->error, MR_EFULL,
                   "%s is full, and could drop its oldest message; make room, raise its limit, or allow drops",

@@ -5,8 +5,9 @@
 #include <string.h>
 
 #include "base/states.h"
-#include "client/lib/client.h"
+#include "client/lib/exchanges_public.h"
 #include "client/lib/settings_public.h"
+#include "model/dead_letter_key.h"
 #include "model/removal.h"
 #include "model/route.h"
 
@@ -55,78 +56,146 @@ static int measure(const mr_mailbox_info *m, struct target_room *room) {
     return subscribed || settings_retain(&s) ? MR_OK : MR_EUNSAFE;
 }
 
-/* An exchange without bindings drops dead letters. One that is hidden from this user may have none. */
-static int find_exchange_room(mr_client *c, const char *exchange, int64_t timeout_ms, uint64_t *kept,
-                              mr_error *error) {
-    const mr_exchange_list *list = NULL;
-    *kept = route_is_default(exchange) ? UINT64_MAX : 0;
-    int code = *kept ? MR_OK : mr_exchanges(c, 0, timeout_ms, &list, error);
-    for (size_t i = 0; list && i < list->count; i++) {
-        const mr_exchange *x = list->exchanges[i];
-        if (strcmp(x->name, exchange) == 0 &&
-            (x->bindings_count || x->alternate[0] || x->policy_alternate[0]))
-            *kept = UINT64_MAX;
-    }
-    mr_info_free(list);
-    return code;
-}
+/* ---- a target whose messages expire at once ---- */
+
+struct expiry { /* where a message would go as a dead letter */
+    mr_client *client;
+    int64_t timeout_ms;
+    mr_error *error;
+    bool is_kept;    /* a mailbox stores the dead letter, or the dead letter waits */
+    bool by_message; /* another key or other headers may take another way */
+    uint64_t room;   /* for dead letters, before any of their mailboxes drops its oldest message */
+};
 
 static bool expires_at_once(const mr_mailbox_info *m, struct mailbox_settings *s) {
     settings_from_public(m->settings, s, NULL);
     return s->ttl_zero || s->ttl == USEC_MS; /* a policy gives 1 ms for 0 */
 }
 
-/* How many more dead letters a mailbox keeps. Dead letters wait for a mailbox that is missing. Their size is
- * not known yet, so a limit in bytes counts as no room. */
-static int find_dead_letter_room(mr_client *c, const char *mailbox, int64_t timeout_ms, uint64_t *kept,
-                                 mr_error *error) {
+/* Dead letters wait for a mailbox that is missing. One that is hidden from this user may keep nothing. */
+static int follow_to_unseen(struct expiry *x, const mr_error *why) {
+    x->is_kept |= why->code == MR_ENOTFOUND;
+    return why->code == MR_ENOTFOUND || why->code == MR_EDENIED
+               ? MR_OK
+               : error_set(x->error, why->code, "%s", why->text);
+}
+
+/* The size of the dead letter is not known yet, so a limit in bytes counts as no room. */
+static int follow_to_mailbox(struct expiry *x, const char *mailbox) {
     const mr_mailbox_info *m;
     struct mailbox_settings s;
     struct target_room room;
     mr_error why;
-    int code = mr_mailbox_show(c, mailbox, timeout_ms, &m, &why);
-    *kept = code == MR_ENOTFOUND ? UINT64_MAX : 0;
-    if (code != MR_OK)
-        return code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK : error_set(error, code, "%s", why.text);
-    code = measure(m, &room);
-    if (code == MR_OK && !expires_at_once(m, &s) && (!room.limited || room.bytes == UINT64_MAX))
-        *kept = room.limited ? room.messages : UINT64_MAX;
+    if (mr_mailbox_show(x->client, mailbox, x->timeout_ms, &m, &why) != MR_OK)
+        return follow_to_unseen(x, &why);
+    int code = measure(m, &room);
+    if (code == MR_OK && !expires_at_once(m, &s)) {
+        uint64_t left = !room.limited ? UINT64_MAX : room.bytes == UINT64_MAX ? room.messages : 0;
+        x->is_kept = true;
+        x->room = left < x->room ? left : x->room;
+    }
     mr_info_free(m);
     return code == MR_EUNSAFE ? MR_OK : code;
 }
 
-/* A mailbox whose messages expire at once has only the room of its dead-letter target. MR_EUNSAFE: a message
- * may be lost unless a consumer is waiting. */
-static int limit_by_expiry(mr_client *c, const mr_mailbox_info *m, int64_t timeout_ms,
-                           struct target_room *room, mr_error *error) {
+static int follow_to_queue(struct expiry *x, const char *address) {
+    const mr_resolved *queue;
+    mr_error why;
+    if (mr_mailbox_resolve(x->client, address, x->timeout_ms, &queue, &why) != MR_OK)
+        return follow_to_unseen(x, &why);
+    int code = follow_to_mailbox(x, queue->mailbox);
+    mr_info_free(queue);
+    return code;
+}
+
+/* value NULL: there is no such header. */
+static struct route_header header_named(const struct route_message *m, const char *name) {
+    for (const struct route_header *h = m->headers; h < m->headers + m->headers_count; h++)
+        if (h->name_size == strlen(name) && memcmp(h->name, name, h->name_size) == 0)
+            return *h;
+    return (struct route_header){0};
+}
+
+static void write_routing_key(const mr_mailbox_info *m, const struct route_message *message,
+                              char out[ROUTE_NAME_BYTES]) {
+    const mr_settings *s = m->settings;
+    struct route_header subject = header_named(message, ROUTE_KEY_HEADER);
+    struct route_header properties = header_named(message, PROPERTIES_HEADER);
+    bool through_exchange = header_named(message, ROUTE_EXCHANGE_HEADER).value;
+    if (s->dead_letter_key[0])
+        snprintf(out, ROUTE_NAME_BYTES, "%s", dead_letter_key_read(s->dead_letter_key));
+    else if (subject.value && subject_is_key(through_exchange, properties.value, properties.value_size))
+        snprintf(out, ROUTE_NAME_BYTES, "%.*s", (int)subject.value_size, subject.value);
+    else
+        snprintf(out, ROUTE_NAME_BYTES, "%s", s->declared_name[0] ? s->declared_name : m->name);
+}
+
+/* Routes the message as its leader would (broker/mailbox/deaths.c). An exchange that the list lacks may be
+ * hidden from this user, and keep nothing. */
+static int follow_exchange(struct expiry *x, const mr_mailbox_info *m, const struct mailbox_settings *s,
+                           const struct outgoing *o) {
+    struct route_header headers[sizeof o->headers / sizeof *o->headers];
+    char key[ROUTE_NAME_BYTES];
+    const struct route_message message = {.key = key, .headers = headers, .headers_count = o->headers_count};
+    const mr_exchange_list *list = NULL;
+    struct exchanges table = {0};
+    struct routes routes = {0};
+    for (size_t i = 0; i < o->headers_count; i++) {
+        const struct batch_field *h = &o->headers[i];
+        headers[i] = (struct route_header){h->name, h->name_size, h->value, h->value_size};
+    }
+    write_routing_key(m, &message, key);
+    int code = route_is_default(s->dead_letter_exchange)
+                   ? MR_OK
+                   : mr_exchanges(x->client, 0, x->timeout_ms, &list, x->error);
+    exchanges_from_public(list, &table);
+    if (code == MR_OK && route_targets(&table, s->dead_letter_exchange, &message, &routes)) {
+        x->is_kept = !routes.count && s->keeps_unrouted;
+        x->by_message = routes.by_headers || (routes.by_key && !s->dead_letter_key[0]);
+    }
+    for (size_t i = 0; code == MR_OK && i < routes.count; i++)
+        code = follow_to_queue(x, routes.items[i].mailbox);
+    routes_free(&routes);
+    exchanges_free(&table);
+    mr_info_free(list);
+    return code;
+}
+
+/* Such a mailbox has only the room of its dead-letter targets. MR_EUNSAFE: the message may be lost unless a
+ * consumer is waiting. */
+static int limit_by_expiry(struct expiry *x, const mr_mailbox_info *m, const struct outgoing *o,
+                           struct target_room *room) {
     struct mailbox_settings s;
-    uint64_t kept = 0, on_their_way = 0, copies = 1;
+    uint64_t on_their_way = 0, copies = 1;
     int code = MR_OK;
     if (!expires_at_once(m, &s))
         return MR_OK;
     if (settings_forward_expired(&s))
-        code = s.dead_letter_exchange[0]
-                   ? find_exchange_room(c, s.dead_letter_exchange, timeout_ms, &kept, error)
-                   : find_dead_letter_room(c, s.dead_letter, timeout_ms, &kept, error);
-    if (code != MR_OK || kept == UINT64_MAX)
+        code = s.dead_letter_exchange[0] ? follow_exchange(x, m, &s, o) : follow_to_mailbox(x, s.dead_letter);
+    if (code != MR_OK)
         return code;
     for (size_t i = 0; i < m->partitions_count; i++) {
         on_their_way += m->partitions[i]->messages + m->partitions[i]->scheduled;
         if (m->partitions[i]->subscriptions_count > copies)
             copies = m->partitions[i]->subscriptions_count;
     }
-    if (kept / copies <= on_their_way)
-        return error_set(error, MR_EUNSAFE,
-                         "its time to live is 0 or 1 ms, and no dead-letter target is sure to keep the "
-                         "message; allow drops to use it all the same");
+    if (!x->is_kept || x->room / copies <= on_their_way)
+        return error_set(x->error, MR_EUNSAFE, "its time to live is 0 or 1 ms, and %s, or allow drops",
+                         x->is_kept ? "a dead-letter target could drop its oldest message; make room there"
+                                    : "no dead-letter target is sure to keep the message; bind or set one");
     if (!room->limited)
-        *room = (struct target_room){.limited = true, .messages = UINT64_MAX, .bytes = UINT64_MAX};
-    lower(&room->messages, kept / copies, on_their_way);
+        *room = (struct target_room){
+            .limited = x->by_message || x->room != UINT64_MAX, .messages = UINT64_MAX, .bytes = UINT64_MAX};
+    lower(&room->messages, x->room / copies, on_their_way);
+    if (x->by_message)
+        lower(&room->messages, 1, 0);
     return MR_OK;
 }
 
-int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, struct target_room *room,
-                     mr_error *error) {
+/* ---- any target ---- */
+
+int target_room_find(mr_client *c, const char *mailbox, const struct outgoing *next, int64_t timeout_ms,
+                     struct target_room *room, mr_error *error) {
     NO_CANCEL;
     usec_t deadline = 0;
     deadline_of(c, timeout_ms, &deadline, NULL);
@@ -140,7 +209,7 @@ int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, stru
                                                               : error_set(error, code, "%s", why.text);
         code = measure(m, room);
         if (code == MR_OK)
-            code = limit_by_expiry(c, m, timeout_ms, room, &why);
+            code = limit_by_expiry(&(struct expiry){c, timeout_ms, &why, .room = UINT64_MAX}, m, next, room);
         else if (code == MR_EUNSAFE)
             error_set(&why, code, "it has no subscription and no retention, so it keeps no message");
         mr_info_free(m);

@@ -7,7 +7,7 @@
 
 #include <stdbool.h>
 
-#include "client/include/mailroom.h"
+#include "client/lib/publish.h"
 
 struct target_room {
     bool limited;             /* false: the mailbox keeps all that it confirms */
@@ -16,10 +16,10 @@ struct target_room {
     uint64_t messages, bytes; /* at least so many fit into each partition */
 };
 
-/* MR_EUNSAFE: the mailbox keeps no message. A mailbox that is missing or hidden counts as not limited,
- * because a publish names that cause. */
-int target_room_find(mr_client *c, const char *mailbox, int64_t timeout_ms, struct target_room *room,
-                     mr_error *error);
+/* MR_EUNSAFE: the mailbox would not keep the next message. A mailbox that is missing or hidden counts as not
+ * limited, because a publish names that cause. */
+int target_room_find(mr_client *c, const char *mailbox, const struct outgoing *next, int64_t timeout_ms,
+                     struct target_room *room, mr_error *error);
 /* Takes the room for one message. False: there is not enough. */
 bool target_room_take(struct target_room *room, size_t body_bytes, size_t stored_bytes);
 

@@ -4,6 +4,7 @@
 #ifndef MAILROOM_MODEL_DEAD_LETTER_KEY_H
 #define MAILROOM_MODEL_DEAD_LETTER_KEY_H
 
+#include <stdbool.h>
 #include <string.h>
 
 #define DEAD_LETTER_KEY_EMPTY "\"\""
@@ -11,6 +12,15 @@
 /* The routing key that the setting stands for. */
 static inline const char *dead_letter_key_read(const char *setting) {
     return strcmp(setting, DEAD_LETTER_KEY_EMPTY) == 0 ? "" : setting;
+}
+
+/* The properties of an AMQP 0-9-1 message. If they start with a zero byte, `subject` is not its routing key.
+ */
+#define PROPERTIES_HEADER "amqp-0-9-1"
+
+/* True: the header `subject` is the message's own key. Otherwise, that key is the name of its queue. */
+static inline bool subject_is_key(bool came_through_exchange, const char *properties, size_t size) {
+    return came_through_exchange || !size || properties[0];
 }
 
 #endif

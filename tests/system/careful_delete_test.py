@@ -85,6 +85,37 @@ class CarefulDelete(harness.Case):
         self.assertLessEqual(moved, 20)
         self.assertCountEqual(self.do(f'consume @.small --count {moved}').stdout.split(), map(str, range(moved)))
 
+    def declare_expiring(self, name, exchange, **arguments):
+        with self.cluster['n1'].pika() as connection:
+            connection.channel().queue_declare(name, durable=True, arguments={
+                'x-message-ttl': 0, 'x-dead-letter-exchange': exchange,
+                **{'x-' + key.replace('_', '-'): value for key, value in arguments.items()}})
+
+    def test_a_redrive_follows_dead_letters_through_an_exchange(self):
+        n = self.name
+        self.do('mailbox create @', 'publish @ x', 'mailbox create @.dead', 'mailbox create @.nobody --no-default',
+                'mailbox create @.full --max-messages 1 --overflow drop-oldest', 'publish @.full x',
+                'exchange create @.x --type direct', 'exchange bind @.x @.dead --key good',
+                'exchange bind @.x @.dead --key both', 'exchange bind @.x @.full --key both',
+                'exchange bind @.x @.nobody --key good', 'exchange bind @.x @.nobody --key nobody')
+        ways = {'cycle': ('', None), 'default': ('', f'{n}.full'), 'own': (f'{n}.x', None),
+                **{key: (f'{n}.x', key) for key in ('unbound', 'both', 'nobody', 'good')}}
+        for way, (exchange, key) in ways.items():
+            self.declare_expiring(f'{n}.to.{way}', exchange, **({'dead_letter_routing_key': key} if key else {}))
+            result = self.cluster.cli(f'mailbox redrive {n} --to {n}.to.{way}', check=False)
+            self.assertEqual('time to live' in result.stderr, way != 'good', way)
+        self.assertEqual(self.do('consume @.dead --count 1').stdout, 'x\n')
+
+    def test_a_redrive_routes_each_message_by_its_own_key(self):
+        n = self.name
+        self.do('mailbox create @', 'mailbox create @.dead', 'exchange create @.x --type topic',
+                'exchange bind @.x @.dead --key good.*',
+                *(f'publish @ {key} --header subject={key}' for key in ('good.1', 'good.2', 'bad.3')))
+        self.declare_expiring(f'{n}.target', f'{n}.x')
+        self.assertIn('time to live', self.cluster.cli(f'mailbox redrive {n} --to {n}.target', check=False).stderr)
+        self.assertEqual(self.do('consume @.dead --count 2').stdout.split(), ['good.1', 'good.2'])
+        self.assertEqual(self.do('consume @ --count 1').stdout, 'bad.3\n')
+
     def test_a_burst_that_fits_into_partitions_that_drop_their_oldest(self):
         self.do('mailbox create @ --partitions 8 --max-messages 400 --overflow drop-oldest')
         for burst in range(2):
