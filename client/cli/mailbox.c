@@ -49,6 +49,10 @@ static int create(struct cli *cli, char **argv) {
         cli_warn(cli, "--dead-letter-on has no effect without --dead-letter or --dead-letter-exchange");
     if (s.settings.dead_letter_key[0] && !s.settings.dead_letter_exchange[0])
         cli_warn(cli, "--dead-letter-key has no effect without --dead-letter-exchange");
+    if (s.settings.dispatch == MR_DISPATCH_KEY && s.settings.partitions > 1 &&
+        s.settings.route != MR_ROUTE_KEY)
+        cli_warn(cli,
+                 "without --route key, messages of one key go to several partitions and lose their order");
     warn_of_missing_target(cli, &s.settings);
     return cli_done(cli, "created", p.items[0]);
 }

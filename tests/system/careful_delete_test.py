@@ -123,6 +123,10 @@ class CarefulDelete(harness.Case):
         partitions = self.cluster.json('mailbox show', self.name)['partitions']
         self.assertEqual([p['messages'] for p in partitions], [50] * 8)
 
+    def test_dispatch_by_key_without_that_route_gets_a_warning(self):
+        self.assertIn('--route key', self.do('mailbox create @ --partitions 2 --dispatch key').stderr)
+        self.assertEqual(self.do('mailbox create @.right --partitions 2 --dispatch key --route key').stderr, '')
+
     def test_a_redrive_into_a_policy_without_time_to_live(self):
         self.do('mailbox create @', 'mailbox create @.target', 'publish @ x')
         self.cluster['n1'].http('/api/policies/%2F/zero', method='PUT', headers={'Content-Type': 'application/json'},
