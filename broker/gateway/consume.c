@@ -101,6 +101,7 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     m.owner = rights_owner(p->mailbox, owner); /* on_subscribe has checked it */
     m.sole = c->sole;
     m.passive = c->passive;
+    m.only_moves = c->only_moves;
     m.priority = c->priority;
     m.newcomer = c->newcomer;
     m.partial = c->partial || n < part->unacked.count;
@@ -386,6 +387,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->mute = mute;
     c->sole = m->flags & SUBSCRIBE_SOLE;
     c->passive = m->flags & SUBSCRIBE_PASSIVE;
+    c->only_moves = m->flags & SUBSCRIBE_ONLY_MOVES;
     c->priority = m->priority;
     c->newcomer = !m->mailbox_id;
     c->partial = m->n_held >= SUBSCRIBE_RANGES_MAX;

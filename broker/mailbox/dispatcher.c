@@ -452,7 +452,9 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
             break;
         case TIMER_CONSUMER: {
             struct consumer *c = OWNER_OF(n, struct consumer, timer);
-            consumer_remove(c, c->leaving ? c->leaves_as : c->sent_away ? RETURN_RELEASED : RETURN_FAILED);
+            consumer_remove(c, c->leaving     ? c->leaves_as
+                               : c->sent_away ? RETURN_RELEASED
+                                              : return_after_silence(c));
             break;
         }
         case TIMER_RECOVERY:

@@ -221,6 +221,10 @@ void lease_end(struct lease *l, enum return_kind kind) {
     }
 }
 
+enum return_kind return_after_silence(const struct consumer *c) {
+    return c->role.only_moves ? RETURN_RELEASED : RETURN_FAILED;
+}
+
 void lease_time_out(struct lease *l) {
     struct queue *q = l->queue;
     uint64_t at = l->first;
@@ -235,7 +239,7 @@ void lease_time_out(struct lease *l) {
     }
     q->timed_out += l->live;
     effect_notice(q->dispatcher, NOTICE_TIMED_OUT, l->live);
-    lease_end(l, RETURN_FAILED);
+    lease_end(l, return_after_silence(l->consumer));
 }
 
 void on_delay_timer(struct queue *q) {

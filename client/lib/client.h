@@ -572,6 +572,9 @@ mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_o
 int consumer_wait_open(mr_consumer *k, usec_t deadline, mr_error *error);
 void consumer_abandon(mr_consumer *k);
 void consumer_send_credit(mr_consumer *k, uint32_t fetch);
+/* mr_consumer_open, without the lock. own_flags: SUBSCRIBE_* that programs cannot set. */
+int consumer_open_with(mr_client *c, const char *mailbox, const mr_consumer_options *options,
+                       unsigned own_flags, int64_t timeout_ms, mr_consumer **consumer, mr_error *error);
 void consumer_dirty(mr_consumer *k);
 void consumers_pump(mr_client *c, usec_t now);
 void consumers_forget(mr_client *c); /* empty the list of dirty ones */

@@ -507,8 +507,8 @@ int mr_consumer_open_async(mr_client *c, const char *mailbox, const mr_consumer_
     return MR_OK;
 }
 
-int mr_consumer_open(mr_client *c, const char *mailbox, const mr_consumer_options *options,
-                     int64_t timeout_ms, mr_consumer **consumer, mr_error *error) {
+int consumer_open_with(mr_client *c, const char *mailbox, const mr_consumer_options *options,
+                       unsigned own_flags, int64_t timeout_ms, mr_consumer **consumer, mr_error *error) {
     error_clear(error);
     if (argument_check(consumer, "consumer", error) != MR_OK)
         return MR_EINVALID;
@@ -520,6 +520,7 @@ int mr_consumer_open(mr_client *c, const char *mailbox, const mr_consumer_option
         code = consumer_begin(c, mailbox, options, timeout_ms, &deadline, &k, error);
     if (code != MR_OK)
         return code;
+    k->flags |= own_flags;
     atomic_fetch_add(&k->refs, 1);
     code = consumer_wait_open(k, deadline, error);
     if (code == MR_OK && k->consume)
@@ -534,6 +535,11 @@ int mr_consumer_open(mr_client *c, const char *mailbox, const mr_consumer_option
         consumer_drop(k);
     consumer_drop(k);
     return code;
+}
+
+int mr_consumer_open(mr_client *c, const char *mailbox, const mr_consumer_options *options,
+                     int64_t timeout_ms, mr_consumer **consumer, mr_error *error) {
+    return consumer_open_with(c, mailbox, options, 0, timeout_ms, consumer, error);
 }
 
 static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr_error *error) {

@@ -77,19 +77,25 @@ static void await_receipts(struct redrive *r) {
     r->count = 0;
 }
 
-/* Before it asks the target again, the messages in flight must have arrived there. */
+/* Before it asks the target again, the messages in flight must have arrived there. A message that the target
+ * may refuse travels alone, so that no later one passes the message. */
 static int take_room(struct redrive *r, const mr_message *m, const struct outgoing *o) {
+    bool may_drop = r->options.flags & MR_REDRIVE_ALLOW_DROPS;
     size_t body_bytes = o->given.payload_size, stored_bytes = BATCH_HEADER_BYTES + outgoing_bytes(o);
     if (target_room_take(&r->room, body_bytes, stored_bytes))
         return MR_OK;
     await_receipts(r);
     if (r->error.code)
         return r->error.code;
-    if (target_room_find(r->client, r->target, o, r->timeout_ms, &r->room, &r->error) == MR_OK &&
-        !target_room_take(&r->room, body_bytes, stored_bytes))
-        error_set(&r->error, MR_EFULL,
-                  "%s is full, and could drop its oldest message; make room, raise its limit, or allow drops",
-                  r->room.divided ? "a partition" : "the mailbox");
+    if (target_room_find(r->client, r->target, o, may_drop, r->timeout_ms, &r->room, &r->error) == MR_OK &&
+        !target_room_take(&r->room, body_bytes, stored_bytes)) {
+        r->room.messages = 0;
+        if (r->room.drops)
+            error_set(
+                &r->error, MR_EFULL,
+                "%s is full, and could drop its oldest message; make room, raise its limit, or allow drops",
+                r->room.divided ? "a partition" : "the mailbox");
+    }
     r->room.messages /= ROOM_PARTS;
     r->room.bytes /= ROOM_PARTS;
     if (r->error.code)
@@ -179,7 +185,7 @@ static void move(struct redrive *r, mr_message *m) {
     bool other = strcmp(target, r->target) != 0;
     if (other) {
         await_receipts(r);
-        r->room = (struct target_room){.limited = !(r->options.flags & MR_REDRIVE_ALLOW_DROPS)};
+        r->room = (struct target_room){.limited = true};
     }
     name_copy(r->target, target);
     if (!r->error.code && !target[0])
@@ -211,7 +217,10 @@ static void move_all(struct redrive *r, uint64_t most) {
         await_receipts(r);
         if (!r->error.code) /* with dispatch by key, the next messages wait for these acks */
             mr_consumer_flush(r->consumer, r->timeout_ms, &r->error);
-        if (r->error.code || r->moved + r->passed_count > before || !ready)
+        bool advanced = r->moved + r->passed_count > before;
+        if (!r->error.code && advanced && !ready) /* messages return if their lease ends before their turn */
+            ready = fetch(r, 0);
+        if (r->error.code || advanced || !ready)
             continue;
         if (r->passed_count) /* the others wait behind their keys */
             report_passed(r, " or more");
@@ -243,8 +252,8 @@ int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redriv
                         .finder = {.client = client, .holder = from, .timeout_ms = timeout_ms}};
     mr_consumer_options passive = {
         .struct_size = sizeof passive, .flags = MR_CONSUMER_PASSIVE, .renew_ms = INT64_MAX};
-    if (options_read(&r, options) &&
-        mr_consumer_open(client, from, &passive, timeout_ms, &r.consumer, &r.error) == MR_OK) {
+    if (options_read(&r, options) && consumer_open_with(client, from, &passive, SUBSCRIBE_ONLY_MOVES,
+                                                        timeout_ms, &r.consumer, &r.error) == MR_OK) {
         move_all(&r, r.options.most ? r.options.most : UINT64_MAX);
         mr_consumer_close(r.consumer, timeout_ms, r.error.code ? NULL : &r.error);
     }

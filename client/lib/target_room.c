@@ -48,10 +48,11 @@ static int measure(const mr_mailbox_info *m, struct target_room *room) {
             room->messages = 0;
         }
     }
-    room->limited = subscribed ? settings_drop_oldest(&s) : s.retain_bytes > 0;
+    room->limited = subscribed ? settings_limit_length(&s) : s.retain_bytes > 0;
+    room->drops = room->limited && (!subscribed || settings_drop_oldest(&s));
     room->counts_bodies = subscribed && s.limit_ready;
-    room->divided = room->limited && m->partitions_count > 1;
-    if (!answers || (room->limited && answers < m->partitions_count))
+    room->divided = room->drops && m->partitions_count > 1;
+    if (!answers || (room->drops && answers < m->partitions_count))
         return MR_EUNAVAILABLE;
     return subscribed || settings_retain(&s) ? MR_OK : MR_EUNSAFE;
 }
@@ -90,7 +91,7 @@ static int follow_to_mailbox(struct expiry *x, const char *mailbox) {
         return follow_to_unseen(x, &why);
     int code = measure(m, &room);
     if (code == MR_OK && !expires_at_once(m, &s)) {
-        uint64_t left = !room.limited ? UINT64_MAX : room.bytes == UINT64_MAX ? room.messages : 0;
+        uint64_t left = !room.drops ? UINT64_MAX : room.bytes == UINT64_MAX ? room.messages : 0;
         x->is_kept = true;
         x->room = left < x->room ? left : x->room;
     }
@@ -194,8 +195,8 @@ static int limit_by_expiry(struct expiry *x, const mr_mailbox_info *m, const str
 
 /* ---- any target ---- */
 
-int target_room_find(mr_client *c, const char *mailbox, const struct outgoing *next, int64_t timeout_ms,
-                     struct target_room *room, mr_error *error) {
+int target_room_find(mr_client *c, const char *mailbox, const struct outgoing *next, bool may_drop,
+                     int64_t timeout_ms, struct target_room *room, mr_error *error) {
     NO_CANCEL;
     usec_t deadline = 0;
     deadline_of(c, timeout_ms, &deadline, NULL);
@@ -208,10 +209,14 @@ int target_room_find(mr_client *c, const char *mailbox, const struct outgoing *n
             return code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK
                                                               : error_set(error, code, "%s", why.text);
         code = measure(m, room);
-        if (code == MR_OK)
+        if (may_drop && (code != MR_OK || room->drops)) {
+            *room = (struct target_room){0};
+            code = MR_OK;
+        } else if (code == MR_OK && !may_drop) {
             code = limit_by_expiry(&(struct expiry){c, timeout_ms, &why, .room = UINT64_MAX}, m, next, room);
-        else if (code == MR_EUNSAFE)
+        } else if (code == MR_EUNSAFE) {
             error_set(&why, code, "it has no subscription and no retention, so it keeps no message");
+        }
         mr_info_free(m);
         if (code != MR_EUNAVAILABLE)
             return code == MR_OK ? MR_OK : error_set(error, code, "%s", why.text);

@@ -3,6 +3,7 @@
 """A redrive trusts only the origins that a broker has recorded."""
 
 import json
+import signal
 
 import earlier
 import harness
@@ -102,6 +103,47 @@ class Redrive(harness.Case):
         self.assertEqual(code, 1)
         self.assertIn(result['moved'], range(50, 66))
         self.assertEqual(self.cluster.json('mailbox show history')['partitions'][0]['retained'], result['moved'])
+
+    def frozen_redrive(self, settings):
+        """Stops a redrive of 20 messages while it holds the rest of them, and waits for room in its target's host."""
+        target = f'vh.{self.name}.q'
+        for line in (f'mailbox update {self.dead} {settings}', f'publish {self.dead} ' + ' '.join(map(str, range(20))),
+                     f'vhost create {self.name} --max-messages 2',
+                     f'mailbox create {target} --partitions 2 --max-messages 999 --overflow drop-oldest'):
+            self.cluster.cli(line)
+        process = self.cluster.background(f'--json mailbox redrive {self.dead} --to {target}')
+        harness.until(lambda: self.counts(self.dead)['leased'] > 5, 'messages in the hands of the redrive')
+        harness.freeze(process)
+        return process
+
+    def assert_all_return(self):
+        counts = harness.until(lambda: (c := self.counts(self.dead))['leased'] + c['dying'] == 0 and c, 'the return')
+        self.assertEqual((counts['ready'] + counts['acked'], counts['dropped']), (20, 0))
+
+    def test_a_killed_redrive_uses_up_no_attempt(self):
+        self.frozen_redrive('--max-deliveries 1').kill()
+        self.assert_all_return()
+
+    def test_a_stopped_redrive_uses_up_no_attempt(self):
+        self.frozen_redrive('--max-deliveries 1 --ack-timeout 3s')
+        self.assert_all_return()
+
+    def test_messages_whose_lease_ends_before_their_turn_are_moved_too(self):
+        process = self.frozen_redrive('--ack-timeout 3s')
+        self.assert_all_return()
+        self.cluster.cli(f'vhost update {self.name} --max-messages none')
+        process.send_signal(signal.SIGCONT)
+        self.assertEqual(json.loads(process.communicate(timeout=harness.PATIENCE)[0]), {'moved': 20})
+
+    def test_no_message_passes_one_that_is_refused(self):
+        self.cluster.cli(f'mailbox update {self.work} --max-bytes 3000B')
+        bodies = ['first', 'second', 'x' * 4000, *map(str, range(50))]
+        for options in '', '--allow-drops':
+            for name in self.dead, self.work:
+                self.cluster.cli('mailbox purge', name)
+            self.cluster.cli('publish', self.dead, *bodies)
+            self.assertEqual(self.redrive(f'--to {self.work} {options}')[1]['moved'], 2)
+            self.assertEqual(self.bodies(self.work), bodies[:2])
 
     def test_forged_ones_stay_and_block_no_other(self):
         self.cluster.cli(f'publish {self.dead} planted --count 600 {FORGED}')

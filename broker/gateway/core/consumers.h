@@ -155,7 +155,7 @@ struct consumer {
     char client[CONSUMER_CLIENT_BYTES + 1];
     char host[CONSUMER_CLIENT_BYTES + 1]; /* "": that of its session */
     bool mute;                            /* it only owns its mailbox, and never gets credit */
-    bool sole, passive;                   /* see Attach */
+    bool sole, passive, only_moves;       /* see Attach */
     bool newcomer, partial;               /* likewise */
     bool unseen, planned;                 /* see Detach */
     bool any_order;                       /* see Subscribed */

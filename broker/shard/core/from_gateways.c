@@ -194,6 +194,7 @@ static void on_attach(struct shard_link *l, struct hosted_partition *h, const vo
     struct consumer_role role = {.priority = m->priority,
                                  .sole = m->sole,
                                  .passive = m->passive,
+                                 .only_moves = m->only_moves,
                                  .newcomer = m->newcomer,
                                  .partial = m->partial};
     if (m->owner.len == sizeof role.owner.bytes)
