@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/counters.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
 
@@ -255,8 +254,6 @@ static void epoch_changed(struct control *c, struct watch *w, const struct metad
     if (w->op) {
         if ((w->op->kind == OP_MOVE && !w->op->before_change) || w->op->kind == OP_CHANGE)
             w->cool_until = control_cool_until(c, &p->record, now);
-        if (w->op->kind == OP_SEAL)
-            counters_time(HISTOGRAM_failover_seconds, now - w->op->started_at, 1);
         op_end(c, w->op);
     }
     w->epoch = p->record.epoch;

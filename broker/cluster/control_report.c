@@ -160,8 +160,12 @@ void control_report_epoch(struct control *c, struct watch *w, const struct metad
         control_log(c, fx, LOG_DEBUG, "%s: new epoch (leader %s, epoch %llu)", name, leader, epoch);
         return;
     }
-    control_log(c, fx, LOG_DEBUG, "%s: %s (leader %s, epoch %llu, took %.1f ms)", name, op->why, leader,
-                epoch, (double)(now - op->started_at) / USEC_MS);
+    /* A partition is also sealed while its leader is healthy, such as after an interrupted move. */
+    bool seal = op->kind == OP_SEAL, leader_failed = op->failover || op->hand_over || w->cannot_epoch == w->epoch;
+    if (seal && leader_failed)
+        counters_time(HISTOGRAM_failover_seconds, now - op->started_at, 1);
+    control_log(c, fx, seal && !leader_failed ? LOG_INFO : LOG_DEBUG, "%s: %s (leader %s, epoch %llu, took %.1f ms)",
+                name, op->why, leader, epoch, (double)(now - op->started_at) / USEC_MS);
     if (op->lossy || op->kind == OP_RECOVER)
         control_event(c, fx, LOG_ERROR, EVENT_DATA_LOSS, name,
                       op->kind == OP_RECOVER

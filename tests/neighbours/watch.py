@@ -34,7 +34,7 @@ class Watch:
                         self.at_peak = ', '.join(f'{role} {node.memory(role) >> 20}' for role in ROLES)
 
     def faults(self, timed):
-        """With `timed`, long turns are faults too."""
+        """With `timed`, long turns and leaders that take seconds to begin are faults too."""
         self.stop.set()
         yield from (f'{name} has died' for name, pids in self._pids().items() if pids != self.pids[name])
         if self.peak_mib > MEMORY_MIB:
@@ -47,6 +47,9 @@ class Watch:
         for node in self.cluster.nodes:
             series = re.findall(r'^mailroom_longest_turn_seconds{role="(\w+)".* (\S+)$', node.http('/metrics')[1], re.M)
             self.turn = max([self.turn, *((1000 * float(seconds), role) for role, seconds in series)])
+        if timed:
+            yield from (line for node in self.cluster.nodes
+                        for line in re.findall(r'.*no leader has reported.*', node.log())[:3])
         if timed and self.turn[0] > TURN_MS:
             lines = [line for node in self.cluster.nodes for line in re.findall(r'.*long turn.*', node.log())[:3]]
             yield '\n    '.join([f'a turn of {self.turn[0]:.0f} ms', *lines])

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/counters.h"
 #include "cluster/election.h"
 #include "control_story.h"
 #include "fixture.h"
@@ -274,4 +275,49 @@ STORY(balance, a_move_from_a_slow_leader_does_not_wait_for_its_lease, story_new(
     world_run(s->world, MS(200));
     cr_assert_neq(record(s, 1)->leader, s->slow);
     cr_assert_not(record(s, 1)->wait_lease);
+}
+
+/* ---- what counts as a failover ---- */
+
+static uint64_t failovers(void) {
+    uint64_t sum = 0;
+    for (size_t i = 0; i < COUNTERS_BUCKETS; i++)
+        sum += counters->histograms[HISTOGRAM_failover_seconds].buckets[i];
+    return sum;
+}
+
+/* The first consumer changes the record, so the controller's proposal for the move may be outdated. */
+Test(balance, an_interrupted_move_is_no_failover) {
+    unsigned interrupted = 0;
+    for (usec_t delay = 0; delay < MS(3); delay += WORLD_TRIP_US) {
+        struct story *s = story_new(3, 15);
+        struct control_effects fx = {0};
+        create(s, "orders", 1, 3);
+        member_t leader = record(s, 1)->leader;
+        cr_assert_eq(control_vacate(s->control, leader, world_now(s->world), &fx), 1);
+        control_call_end(s, &fx);
+        world_run(s->world, delay);
+        propose_command(s, &(struct command){.type = COMMAND_MAILBOX_USED,
+                                             .lifetime.mailbox = metadata_partition(s->m, 1)->mailbox});
+        world_run(s->world, USEC_S);
+        expect_all_led(s, "after the move");
+        interrupted += record(s, 1)->leader == leader && record(s, 1)->epoch > 1;
+        story_free(s);
+    }
+    cr_expect_gt(interrupted, 0);
+    cr_expect_eq(failovers(), 0);
+}
+
+STORY(balance, a_leader_that_stalls_restarts_or_dies_causes_a_failover, story_new(3, 16)) {
+    create(s, "orders", 1, 3);
+    report_leader(s, CONTROL_NO_COMMIT);
+    cr_expect_eq(failovers(), 1);
+    unsigned node = leader_node(s, 1);
+    kill_node(s, node, false);
+    start_node(s, node);
+    world_run(s->world, MS(250));
+    cr_expect_eq(failovers(), 2);
+    kill_node(s, leader_node(s, 1), true);
+    world_run(s->world, MS(250));
+    cr_expect_eq(failovers(), 3);
 }
