@@ -452,7 +452,7 @@ void messages_requeue(struct queue *q, struct range r, enum return_kind kind, in
 void messages_drop(struct queue *q, const struct range *r, enum dead_letter_reason reason);
 void lease_end(struct lease *l, enum return_kind kind);
 void lease_time_out(struct lease *l);                            /* ends the lease, and reports that */
-enum return_kind return_after_silence(const struct consumer *c); /* it is lost, or a lease has ended */
+enum return_kind return_after_silence(const struct consumer *c); /* the consumer is lost, or a lease has ended */
 void on_delay_timer(struct queue *q);
 
 /* consumers.c */

@@ -105,7 +105,7 @@ struct consumer_role {
     struct consumer_id owner; /* of a temporary mailbox */
     bool newcomer;            /* no leader has admitted it before */
     bool partial;             /* it holds more deliveries than it can report */
-    bool only_moves;          /* it does not try the messages, so it uses up none of their attempts */
+    bool only_moves;          /* the consumer does not try the messages, and uses up none of their attempts */
 };
 
 struct due { /* scheduled messages are ordered by this */

@@ -563,7 +563,7 @@ static void on_notice(struct hosted_partition *h, enum mailbox_notice kind, uint
         shard_event(
             h->shard, LOG_WARN, EVENT_ACK_TIMEOUT, h->name,
             "mailbox %s: a consumer did not settle %" PRIu64 " message%s within the ack timeout of %s, "
-            "which counts as a failed attempt; a later ack has no effect",
+            "which counts as a failed attempt, except in a redrive; a later ack has no effect",
             h->name, messages, messages == 1 ? "" : "s", duration_about(h->settings.ack_timeout, timeout));
         break;
     }
