@@ -26,6 +26,7 @@ struct redrive {
     int64_t timeout_ms;
     struct origin_finder finder;
     char target[NAME_BYTES_MAX + 1]; /* of the last message */
+    struct target_search search;
     struct target_room room;
     struct {
         mr_message *message;
@@ -80,15 +81,13 @@ static void await_receipts(struct redrive *r) {
 /* Before it asks the target again, the messages in flight must have arrived there. A message that the target
  * may refuse travels alone, so that no later one passes the message. */
 static int take_room(struct redrive *r, const mr_message *m, const struct outgoing *o) {
-    bool may_drop = r->options.flags & MR_REDRIVE_ALLOW_DROPS;
-    size_t body_bytes = o->given.payload_size, stored_bytes = BATCH_HEADER_BYTES + outgoing_bytes(o);
-    if (target_room_take(&r->room, body_bytes, stored_bytes))
+    if (target_room_take(&r->room, o))
         return MR_OK;
     await_receipts(r);
     if (r->error.code)
         return r->error.code;
-    if (target_room_find(r->client, r->target, o, may_drop, r->timeout_ms, &r->room, &r->error) == MR_OK &&
-        !target_room_take(&r->room, body_bytes, stored_bytes)) {
+    if (target_room_find(&r->search, r->target, o, &r->room, &r->error) == MR_OK &&
+        !target_room_take(&r->room, o)) {
         r->room.messages = 0;
         if (r->room.drops)
             error_set(
@@ -214,6 +213,7 @@ static void move_all(struct redrive *r, uint64_t most) {
         r->room.messages = 0; /* other publishers may have taken the room */
         while (step-- && !r->error.code && mr_consumer_next(r->consumer, 0, &m, NULL) == MR_OK)
             move(r, m);
+        target_search_forget(&r->search);
         await_receipts(r);
         if (!r->error.code) /* with dispatch by key, the next messages wait for these acks */
             mr_consumer_flush(r->consumer, r->timeout_ms, &r->error);
@@ -254,6 +254,8 @@ int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redriv
         .struct_size = sizeof passive, .flags = MR_CONSUMER_PASSIVE, .renew_ms = INT64_MAX};
     if (options_read(&r, options) && consumer_open_with(client, from, &passive, SUBSCRIBE_ONLY_MOVES,
                                                         timeout_ms, &r.consumer, &r.error) == MR_OK) {
+        r.search = (struct target_search){
+            .client = client, .timeout_ms = timeout_ms, .may_drop = r.options.flags & MR_REDRIVE_ALLOW_DROPS};
         move_all(&r, r.options.most ? r.options.most : UINT64_MAX);
         mr_consumer_close(r.consumer, timeout_ms, r.error.code ? NULL : &r.error);
     }

@@ -12,6 +12,8 @@
 #include "model/route.h"
 
 enum { LEADER_PAUSE_MS = 20 };
+/* The headers and the history that a first death adds, with the longest names. */
+enum { DEATH_BYTES_MAX = 2560 };
 
 static uint64_t counted_messages(const struct mailbox_settings *s, const mr_partition_info *p) {
     uint64_t most_ready = 0;
@@ -25,6 +27,11 @@ static void lower(uint64_t *room, uint64_t limit, uint64_t used) {
     uint64_t left = limit > used ? limit - used : 0;
     if (limit && left < *room)
         *room = left;
+}
+
+static uint64_t counted_bytes(const struct target_room *room, const struct outgoing *o) {
+    return room->added_bytes +
+           (room->counts_bodies ? o->given.payload_size : BATCH_HEADER_BYTES + outgoing_bytes(o));
 }
 
 /* MR_EUNAVAILABLE: a leader that must count has not answered. */
@@ -60,13 +67,30 @@ static int measure(const mr_mailbox_info *m, struct target_room *room) {
 /* ---- a target whose messages expire at once ---- */
 
 struct expiry { /* where a message would go as a dead letter */
-    mr_client *client;
-    int64_t timeout_ms;
+    struct target_search *search;
     mr_error *error;
-    bool is_kept;    /* a mailbox stores the dead letter, or the dead letter waits */
-    bool by_message; /* another key or other headers may take another way */
-    uint64_t room;   /* for dead letters, before any of their mailboxes drops its oldest message */
+    bool is_kept;            /* a mailbox stores the dead letter, or the dead letter waits */
+    bool by_message;         /* another key or other headers may take another way */
+    struct target_room room; /* for dead letters, before any of their mailboxes drops its oldest message */
 };
+
+static const struct target_room unlimited = {
+    .counts_bodies = true, .messages = UINT64_MAX, .bytes = UINT64_MAX};
+
+/* To what fits into both. */
+static void narrow(struct target_room *room, const struct target_room *other) {
+    if (!other->limited)
+        return;
+    if (!room->limited)
+        *room = unlimited;
+    room->limited = true;
+    room->messages = other->messages < room->messages ? other->messages : room->messages;
+    if (other->bytes == UINT64_MAX)
+        return;
+    room->counts_bodies = other->counts_bodies && (room->counts_bodies || room->bytes == UINT64_MAX);
+    room->bytes = other->bytes < room->bytes ? other->bytes : room->bytes;
+    room->added_bytes = other->added_bytes > room->added_bytes ? other->added_bytes : room->added_bytes;
+}
 
 static bool expires_at_once(const mr_mailbox_info *m, struct mailbox_settings *s) {
     settings_from_public(m->settings, s, NULL);
@@ -81,19 +105,19 @@ static int follow_to_unseen(struct expiry *x, const mr_error *why) {
                : error_set(x->error, why->code, "%s", why->text);
 }
 
-/* The size of the dead letter is not known yet, so a limit in bytes counts as no room. */
 static int follow_to_mailbox(struct expiry *x, const char *mailbox) {
     const mr_mailbox_info *m;
     struct mailbox_settings s;
     struct target_room room;
     mr_error why;
-    if (mr_mailbox_show(x->client, mailbox, x->timeout_ms, &m, &why) != MR_OK)
+    if (mr_mailbox_show(x->search->client, mailbox, x->search->timeout_ms, &m, &why) != MR_OK)
         return follow_to_unseen(x, &why);
     int code = measure(m, &room);
     if (code == MR_OK && !expires_at_once(m, &s)) {
-        uint64_t left = !room.drops ? UINT64_MAX : room.bytes == UINT64_MAX ? room.messages : 0;
         x->is_kept = true;
-        x->room = left < x->room ? left : x->room;
+        room.added_bytes = room.counts_bodies ? 0 : DEATH_BYTES_MAX;
+        if (room.drops)
+            narrow(&x->room, &room);
     }
     mr_info_free(m);
     return code == MR_EUNSAFE ? MR_OK : code;
@@ -102,7 +126,7 @@ static int follow_to_mailbox(struct expiry *x, const char *mailbox) {
 static int follow_to_queue(struct expiry *x, const char *address) {
     const mr_resolved *queue;
     mr_error why;
-    if (mr_mailbox_resolve(x->client, address, x->timeout_ms, &queue, &why) != MR_OK)
+    if (mr_mailbox_resolve(x->search->client, address, x->search->timeout_ms, &queue, &why) != MR_OK)
         return follow_to_unseen(x, &why);
     int code = follow_to_mailbox(x, queue->mailbox);
     mr_info_free(queue);
@@ -131,6 +155,24 @@ static void write_routing_key(const mr_mailbox_info *m, const struct route_messa
         snprintf(out, ROUTE_NAME_BYTES, "%s", s->declared_name[0] ? s->declared_name : m->name);
 }
 
+static int fetch_exchanges(struct target_search *search, mr_error *error) {
+    const mr_exchange_list *list;
+    if (search->has_exchanges)
+        return MR_OK;
+    int code = mr_exchanges(search->client, 0, search->timeout_ms, &list, error);
+    if (code != MR_OK)
+        return code;
+    exchanges_from_public(list, &search->exchanges);
+    search->has_exchanges = true;
+    mr_info_free(list);
+    return MR_OK;
+}
+
+void target_search_forget(struct target_search *search) {
+    exchanges_free(&search->exchanges);
+    search->has_exchanges = false;
+}
+
 /* Routes the message as its leader would (broker/mailbox/deaths.c). An exchange that the list lacks may be
  * hidden from this user, and keep nothing. */
 static int follow_exchange(struct expiry *x, const mr_mailbox_info *m, const struct mailbox_settings *s,
@@ -138,28 +180,38 @@ static int follow_exchange(struct expiry *x, const mr_mailbox_info *m, const str
     struct route_header headers[sizeof o->headers / sizeof *o->headers];
     char key[ROUTE_NAME_BYTES];
     const struct route_message message = {.key = key, .headers = headers, .headers_count = o->headers_count};
-    const mr_exchange_list *list = NULL;
-    struct exchanges table = {0};
     struct routes routes = {0};
     for (size_t i = 0; i < o->headers_count; i++) {
         const struct batch_field *h = &o->headers[i];
         headers[i] = (struct route_header){h->name, h->name_size, h->value, h->value_size};
     }
     write_routing_key(m, &message, key);
-    int code = route_is_default(s->dead_letter_exchange)
-                   ? MR_OK
-                   : mr_exchanges(x->client, 0, x->timeout_ms, &list, x->error);
-    exchanges_from_public(list, &table);
-    if (code == MR_OK && route_targets(&table, s->dead_letter_exchange, &message, &routes)) {
+    int code = route_is_default(s->dead_letter_exchange) ? MR_OK : fetch_exchanges(x->search, x->error);
+    if (code == MR_OK && route_targets(&x->search->exchanges, s->dead_letter_exchange, &message, &routes)) {
         x->is_kept = !routes.count && s->keeps_unrouted;
         x->by_message = routes.by_headers || (routes.by_key && !s->dead_letter_key[0]);
     }
     for (size_t i = 0; code == MR_OK && i < routes.count; i++)
         code = follow_to_queue(x, routes.items[i].mailbox);
     routes_free(&routes);
-    exchanges_free(&table);
-    mr_info_free(list);
     return code;
+}
+
+static uint64_t share_left(uint64_t room, uint64_t copies, uint64_t used) {
+    return room == UINT64_MAX ? room : room / copies > used ? room / copies - used : 0;
+}
+
+/* Each subscription makes a dead letter of its own, also of the messages that are there already. */
+static void leave_room_for_contents(struct target_room *room, const mr_mailbox_info *m) {
+    uint64_t messages = 0, bytes = 0, copies = 1;
+    for (size_t i = 0; i < m->partitions_count; i++) {
+        const mr_partition_info *p = m->partitions[i];
+        messages += p->messages + p->scheduled;
+        bytes += p->bytes;
+        copies = p->subscriptions_count > copies ? p->subscriptions_count : copies;
+    }
+    room->messages = share_left(room->messages, copies, messages);
+    room->bytes = share_left(room->bytes, copies, bytes + messages * room->added_bytes);
 }
 
 /* Such a mailbox has only the room of its dead-letter targets. MR_EUNSAFE: the message may be lost unless a
@@ -167,7 +219,6 @@ static int follow_exchange(struct expiry *x, const mr_mailbox_info *m, const str
 static int limit_by_expiry(struct expiry *x, const mr_mailbox_info *m, const struct outgoing *o,
                            struct target_room *room) {
     struct mailbox_settings s;
-    uint64_t on_their_way = 0, copies = 1;
     int code = MR_OK;
     if (!expires_at_once(m, &s))
         return MR_OK;
@@ -175,45 +226,37 @@ static int limit_by_expiry(struct expiry *x, const mr_mailbox_info *m, const str
         code = s.dead_letter_exchange[0] ? follow_exchange(x, m, &s, o) : follow_to_mailbox(x, s.dead_letter);
     if (code != MR_OK)
         return code;
-    for (size_t i = 0; i < m->partitions_count; i++) {
-        on_their_way += m->partitions[i]->messages + m->partitions[i]->scheduled;
-        if (m->partitions[i]->subscriptions_count > copies)
-            copies = m->partitions[i]->subscriptions_count;
-    }
-    if (!x->is_kept || x->room / copies <= on_their_way)
+    leave_room_for_contents(&x->room, m);
+    if (!x->is_kept || !x->room.messages || x->room.bytes < counted_bytes(&x->room, o))
         return error_set(x->error, MR_EUNSAFE, "its time to live is 0 or 1 ms, and %s, or allow drops",
                          x->is_kept ? "a dead-letter target could drop its oldest message; make room there"
                                     : "no dead-letter target is sure to keep the message; bind or set one");
-    if (!room->limited)
-        *room = (struct target_room){
-            .limited = x->by_message || x->room != UINT64_MAX, .messages = UINT64_MAX, .bytes = UINT64_MAX};
-    lower(&room->messages, x->room / copies, on_their_way);
-    if (x->by_message)
-        lower(&room->messages, 1, 0);
+    narrow(room, &x->room);
+    narrow(room, &(struct target_room){.limited = x->by_message, .messages = 1, .bytes = UINT64_MAX});
     return MR_OK;
 }
 
 /* ---- any target ---- */
 
-int target_room_find(mr_client *c, const char *mailbox, const struct outgoing *next, bool may_drop,
-                     int64_t timeout_ms, struct target_room *room, mr_error *error) {
+int target_room_find(struct target_search *search, const char *mailbox, const struct outgoing *next,
+                     struct target_room *room, mr_error *error) {
     NO_CANCEL;
     usec_t deadline = 0;
-    deadline_of(c, timeout_ms, &deadline, NULL);
+    deadline_of(search->client, search->timeout_ms, &deadline, NULL);
     for (;; poll(NULL, 0, LEADER_PAUSE_MS)) {
         const mr_mailbox_info *m;
         mr_error why;
         *room = (struct target_room){0};
-        int code = mr_mailbox_show(c, mailbox, timeout_ms, &m, &why);
+        int code = mr_mailbox_show(search->client, mailbox, search->timeout_ms, &m, &why);
         if (code != MR_OK)
             return code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK
                                                               : error_set(error, code, "%s", why.text);
         code = measure(m, room);
-        if (may_drop && (code != MR_OK || room->drops)) {
+        if (search->may_drop && (code != MR_OK || room->drops)) {
             *room = (struct target_room){0};
             code = MR_OK;
-        } else if (code == MR_OK && !may_drop) {
-            code = limit_by_expiry(&(struct expiry){c, timeout_ms, &why, .room = UINT64_MAX}, m, next, room);
+        } else if (code == MR_OK && !search->may_drop) {
+            code = limit_by_expiry(&(struct expiry){search, &why, .room = unlimited}, m, next, room);
         } else if (code == MR_EUNSAFE) {
             error_set(&why, code, "it has no subscription and no retention, so it keeps no message");
         }
@@ -225,10 +268,10 @@ int target_room_find(mr_client *c, const char *mailbox, const struct outgoing *n
     }
 }
 
-bool target_room_take(struct target_room *room, size_t body_bytes, size_t stored_bytes) {
-    size_t bytes = room->counts_bodies ? body_bytes : stored_bytes;
+bool target_room_take(struct target_room *room, const struct outgoing *o) {
     if (!room->limited)
         return true;
+    uint64_t bytes = counted_bytes(room, o);
     if (!room->messages || room->bytes < bytes)
         return false;
     room->messages--;

@@ -8,20 +8,32 @@
 #include <stdbool.h>
 
 #include "client/lib/publish.h"
+#include "model/exchanges.h"
 
 struct target_room {
     bool limited;             /* false: any number of messages may be sent */
     bool drops;               /* beyond its room, the mailbox loses messages instead of refusing them */
     bool counts_bodies;       /* the limit leaves out keys and headers */
-    bool divided;             /* it drops, and its limit is divided among several partitions */
+    bool divided;             /* the mailbox drops, and its limit is divided among several partitions */
     uint64_t messages, bytes; /* at least so many fit into each partition */
+    uint64_t added_bytes;     /* for each message, which grows as a dead letter */
+};
+
+struct target_search {
+    mr_client *client;
+    int64_t timeout_ms;
+    bool may_drop;
+    bool has_exchanges; /* they are fetched for the first dead-letter exchange */
+    struct exchanges exchanges;
 };
 
 /* MR_EUNSAFE: the mailbox would not keep the next message. A mailbox that is missing or hidden counts as not
  * limited, because a publish names that cause. With may_drop, so does one that would lose messages. */
-int target_room_find(mr_client *c, const char *mailbox, const struct outgoing *next, bool may_drop,
-                     int64_t timeout_ms, struct target_room *room, mr_error *error);
+int target_room_find(struct target_search *search, const char *mailbox, const struct outgoing *next,
+                     struct target_room *room, mr_error *error);
+/* Frees the exchanges, so that the next search fetches them again. */
+void target_search_forget(struct target_search *search);
 /* Takes the room for one message. False: there is not enough. */
-bool target_room_take(struct target_room *room, size_t body_bytes, size_t stored_bytes);
+bool target_room_take(struct target_room *room, const struct outgoing *o);
 
 #endif

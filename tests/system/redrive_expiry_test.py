@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A redrive into a mailbox whose messages expire at once follows their dead letters."""
+
+import json
+
+import harness
+
+
+class RedriveExpiry(harness.Case):
+    shared = dict(count=1, tls=True)
+
+    def do(self, *lines):
+        return [self.cluster.cli(line.replace('@', self.name)) for line in lines][-1]
+
+    def test_a_redrive_needs_a_place_for_expired_messages(self):
+        self.do('mailbox create @', 'mailbox create @.dead', 'exchange create @.x --type fanout', 'publish @ x',
+                'mailbox create @.drops --ttl 1ms --dead-letter @.dead',
+                'mailbox create @.passes --ttl 1ms --dead-letter-exchange @.x --dead-letter-on expired',
+                'mailbox create @.small --max-messages 1 --overflow drop-oldest', 'publish @.small x',
+                'mailbox create @.overflows --ttl 1ms --dead-letter @.small --dead-letter-on expired',
+                'mailbox create @.unseen --ttl 1ms --dead-letter-exchange @.none --dead-letter-on expired',
+                'mailbox create @.returns --ttl 1ms --dead-letter @ --dead-letter-on expired')
+        self.do('mailbox redrive @ --to @.returns')
+        harness.until(lambda: self.cluster.json('mailbox show', self.name)['partitions'][0]['messages'] == 1)
+        for target in 'drops', 'passes', 'overflows', 'unseen':
+            result = self.cluster.cli(f'mailbox redrive {self.name} --to {self.name}.{target}', check=False)
+            self.assertIn('time to live', result.stderr, target)
+        self.do('exchange bind @.x @.dead', 'mailbox redrive @ --to @.passes')
+        self.assertEqual(self.do('consume @.dead --count 1').stdout, 'x\n')
+
+    def test_a_redrive_uses_the_room_of_the_dead_letter_mailbox(self):
+        self.do('mailbox create @', 'publish @ ' + ' '.join(map(str, range(30))),
+                'mailbox create @.small --max-messages 20 --overflow drop-oldest',
+                'mailbox create @.target --ttl 1ms --dead-letter @.small --dead-letter-on expired',
+                'mailbox redrive @ --to @.target --count 5')
+        result = self.cluster.cli(f'mailbox redrive {self.name} --to {self.name}.target', check=False)
+        self.assertIn('time to live', result.stderr)
+        moved = int(self.do('consume @ --count 1').stdout)
+        self.assertLessEqual(moved, 20)
+        self.assertCountEqual(self.do(f'consume @.small --count {moved}').stdout.split(), map(str, range(moved)))
+
+    def fill_through_expiry(self, limit):
+        """Redrives 100 kB until nothing more moves. Returns how many messages have arrived."""
+        bodies = [f'{number:01000}' for number in range(100)]
+        self.cluster.cli('definitions apply -',
+                         input=f'mailboxes: {{{self.name}.small: {{overflow: drop-oldest, {limit}}}}}')
+        self.do('mailbox create @', 'publish @ ' + ' '.join(bodies),
+                'mailbox create @.target --ttl 1ms --dead-letter @.small --dead-letter-on expired')
+        target, result = f'{self.name}.target', {'moved': True}
+        while result['moved']:  # a redrive may stop early while dead letters are on their way
+            output = self.cluster.cli('--json mailbox redrive', self.name, '--to', target, check=False).stdout
+            result = json.loads(output)
+            self.assertIn('make room', result['error']['text'])
+            harness.until(lambda: not self.cluster.json('mailbox show', target)['partitions'][0]['messages'])
+        moved, left = (self.do(f'mailbox peek --count 100 {name}').stdout.split() for name in ('@.small', '@'))
+        self.assertEqual(sorted(moved + left), bodies)
+        return len(moved)
+
+    def test_a_dead_letter_mailbox_that_limits_stored_bytes(self):
+        self.assertGreaterEqual(self.fill_through_expiry('max-bytes: 50000B'), 30)
+
+    def test_a_dead_letter_mailbox_that_limits_bodies(self):
+        self.assertGreaterEqual(self.fill_through_expiry('max-bytes: 50000B, limit-ready: true'), 30)
+
+    def declare_expiring(self, name, exchange, **arguments):
+        with self.cluster['n1'].pika() as connection:
+            connection.channel().queue_declare(name, durable=True, arguments={
+                'x-message-ttl': 0, 'x-dead-letter-exchange': exchange,
+                **{'x-' + key.replace('_', '-'): value for key, value in arguments.items()}})
+
+    def test_a_redrive_follows_dead_letters_through_an_exchange(self):
+        n = self.name
+        self.do('mailbox create @', 'publish @ x', 'mailbox create @.dead', 'mailbox create @.nobody --no-default',
+                'mailbox create @.full --max-messages 1 --overflow drop-oldest', 'publish @.full x',
+                'exchange create @.x --type direct', 'exchange bind @.x @.dead --key good',
+                'exchange bind @.x @.dead --key both', 'exchange bind @.x @.full --key both',
+                'exchange bind @.x @.nobody --key good', 'exchange bind @.x @.nobody --key nobody')
+        ways = {'cycle': ('', None), 'default': ('', f'{n}.full'), 'own': (f'{n}.x', None),
+                **{key: (f'{n}.x', key) for key in ('unbound', 'both', 'nobody', 'good')}}
+        for way, (exchange, key) in ways.items():
+            self.declare_expiring(f'{n}.to.{way}', exchange, **({'dead_letter_routing_key': key} if key else {}))
+            result = self.cluster.cli(f'mailbox redrive {n} --to {n}.to.{way}', check=False)
+            self.assertEqual('time to live' in result.stderr, way != 'good', way)
+        self.assertEqual(self.do('consume @.dead --count 1').stdout, 'x\n')
+
+    def test_a_redrive_routes_each_message_by_its_own_key(self):
+        n = self.name
+        self.do('mailbox create @', 'mailbox create @.dead', 'exchange create @.x --type topic',
+                'exchange bind @.x @.dead --key good.*',
+                *(f'publish @ {key} --header subject={key}' for key in ('good.1', 'good.2', 'bad.3')))
+        self.declare_expiring(f'{n}.target', f'{n}.x')
+        self.assertIn('time to live', self.cluster.cli(f'mailbox redrive {n} --to {n}.target', check=False).stderr)
+        self.assertEqual(self.do('consume @.dead --count 2').stdout.split(), ['good.1', 'good.2'])
+        self.assertEqual(self.do('consume @ --count 1').stdout, 'bad.3\n')
+
+    def test_a_redrive_into_a_policy_without_time_to_live(self):
+        self.do('mailbox create @', 'mailbox create @.target', 'publish @ x')
+        self.cluster['n1'].http('/api/policies/%2F/zero', method='PUT', headers={'Content-Type': 'application/json'},
+                                data=b'{"pattern": "target$", "definition": {"message-ttl": 0}}')
+        result = self.cluster.cli(f'mailbox redrive {self.name} --to {self.name}.target', check=False)
+        self.assertIn('time to live', result.stderr)
+        self.assertEqual(self.cluster.consume(self.name, 1)[0]['body'], 'x')
+
+
+if __name__ == '__main__':
+    harness.main()
