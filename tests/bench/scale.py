@@ -31,6 +31,8 @@ FAN_OUTS = [('1 MB', 1_000_000, 1500), ('16 MiB', 16 << 20, 100), ('100 B', 100,
 FLOOD = 'a confirm, while another connection floods'
 STUCK = 'a confirm, while another connection floods a queue without a leader'
 LOGINS = 'logins with passwords at once'
+IDLE = 'an idle second'
+IDLE_RUN_S = 12  # the admin process collects the figures of many mailboxes only so often (API_COLLECT_MS_MAX)
 
 
 class Amqp(lean.Connection):
@@ -93,7 +95,7 @@ def waiting_consumers(broker: brokers.Broker, sizes: list[int]) -> Iterator[Step
     step = one.echo('', one.own_queue())
     for begin, end in itertools.pairwise([0, *sizes]):
         together(several, (consume(f'quiet{i}') for i in range(begin, end)))
-        yield {'an idle second': lambda: time.sleep(1), 'a message': step}
+        yield {IDLE: lambda: time.sleep(1), 'a message': step}
 
 
 def channels(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
@@ -182,16 +184,16 @@ class Scale:
     def size(self, count: int) -> int:
         return max(4, round(count * float(self.options.population))) if count else 0
 
-    def repeat(self, step: Callable[[], object]) -> list[float]:
+    def repeat(self, step: Callable[[], object], least_s: float = 0) -> list[float]:
         """For the length of a run; returns how long each step took."""
         times = [time.monotonic()]
-        while times[-1] < times[0] + self.options.seconds:
+        while times[-1] < times[0] + max(self.options.seconds, least_s):
             step()
             times.append(time.monotonic())
         return [end - begin for begin, end in itertools.pairwise(times)]
 
-    def cost(self, broker: brokers.Broker, step: Callable[[], object]) -> float:
-        before, count = broker.cpu_seconds(), len(self.repeat(step))
+    def cost(self, broker: brokers.Broker, step: Callable[[], object], least_s: float) -> float:
+        before, count = broker.cpu_seconds(), len(self.repeat(step, least_s))
         return (broker.cpu_seconds() - before) * 1e6 / count
 
     def beside(self, cleanup: contextlib.ExitStack, what: str, grow: Callable[..., Iterator[Steps]], few: int,
@@ -215,7 +217,7 @@ class Scale:
             steps = {name: next(population) for name, population in growing.items()}
             for turn, name in itertools.product(range(1 + self.options.rounds), running):
                 for title, step in steps[name].items():
-                    cost = self.cost(running[name], step)
+                    cost = self.cost(running[name], step, IDLE_RUN_S if title == IDLE else 0)
                     if turn:  # the first run has the remaining work of a start, and of the new population
                         costs.setdefault((title, name), []).append(cost)
         for (title, name), runs in costs.items():
