@@ -11,16 +11,31 @@
 #include "model/removal.h"
 #include "model/route.h"
 
-enum { LEADER_PAUSE_MS = 20 };
+enum { LEADER_PAUSE_MS = 20, HOPS_MAX = 8 };
 /* The headers and the history that a first death adds, with the longest names. */
 enum { DEATH_BYTES_MAX = 2560 };
+
+/* Even if a limit counts only ready messages, scheduled ones push out others when they are due. */
+static bool counts_scheduled(const struct mailbox_settings *s) {
+    return !s->limit_ready || settings_drop_oldest(s);
+}
 
 static uint64_t counted_messages(const struct mailbox_settings *s, const mr_partition_info *p) {
     uint64_t most_ready = 0;
     for (size_t i = 0; i < p->subscriptions_count; i++)
         if (p->subscriptions[i]->ready > most_ready)
             most_ready = p->subscriptions[i]->ready;
-    return s->limit_ready ? most_ready : p->messages + p->scheduled;
+    return (s->limit_ready ? most_ready : p->messages) + (counts_scheduled(s) ? p->scheduled : 0);
+}
+
+static uint64_t stored_bytes(const struct mailbox_settings *s, const mr_partition_info *p) {
+    return s->durability == DURABILITY_NONE ? p->memory_bytes : p->disk_bytes;
+}
+
+/* A leader reports the size of scheduled messages only together with that of retained ones. */
+static uint64_t unsettled_bytes(const struct mailbox_settings *s, const mr_partition_info *p) {
+    return p->scheduled && counts_scheduled(s) && stored_bytes(s, p) > p->bytes ? stored_bytes(s, p)
+                                                                                : p->bytes;
 }
 
 static void lower(uint64_t *room, uint64_t limit, uint64_t used) {
@@ -46,11 +61,10 @@ static int measure(const mr_mailbox_info *m, struct target_room *room) {
         answers += !p->no_reply && state_is(p->state, STATE_OK);
         subscribed |= p->subscriptions_count > 0;
         if (!p->subscriptions_count) {
-            lower(&room->bytes, s.retain_bytes,
-                  s.durability == DURABILITY_NONE ? p->memory_bytes : p->disk_bytes);
+            lower(&room->bytes, s.retain_bytes, stored_bytes(&s, p));
         } else if (s.max_messages || s.max_bytes) {
             lower(&room->messages, limit_share(&s, p->partition, s.max_messages), counted_messages(&s, p));
-            lower(&room->bytes, limit_share(&s, p->partition, s.max_bytes), p->bytes);
+            lower(&room->bytes, limit_share(&s, p->partition, s.max_bytes), unsettled_bytes(&s, p));
         } else { /* a length of 0, or no limit */
             room->messages = 0;
         }
@@ -69,6 +83,7 @@ static int measure(const mr_mailbox_info *m, struct target_room *room) {
 struct expiry { /* where a message would go as a dead letter */
     struct target_search *search;
     mr_error *error;
+    const char *first;       /* the mailbox into which the message is published */
     bool is_kept;            /* a mailbox stores the dead letter, or the dead letter waits */
     bool by_message;         /* another key or other headers may take another way */
     struct target_room room; /* for dead letters, before any of their mailboxes drops its oldest message */
@@ -105,11 +120,16 @@ static int follow_to_unseen(struct expiry *x, const mr_error *why) {
                : error_set(x->error, why->code, "%s", why->text);
 }
 
-static int follow_to_mailbox(struct expiry *x, const char *mailbox) {
+/* hops: further mailboxes that the dead letter has left at once. The route through their exchanges, and the
+ * room behind those mailboxes, are not worked out, and so count as no room. */
+static int follow_to_mailbox(struct expiry *x, const char *mailbox, int hops) {
+    static const struct target_room none = {.limited = true, .bytes = UINT64_MAX};
     const mr_mailbox_info *m;
     struct mailbox_settings s;
     struct target_room room;
     mr_error why;
+    if (strcmp(mailbox, x->first) == 0) /* a dead letter skips a mailbox in which it has expired */
+        return MR_OK;
     if (mr_mailbox_show(x->search->client, mailbox, x->search->timeout_ms, &m, &why) != MR_OK)
         return follow_to_unseen(x, &why);
     int code = measure(m, &room);
@@ -117,7 +137,12 @@ static int follow_to_mailbox(struct expiry *x, const char *mailbox) {
         x->is_kept = true;
         room.added_bytes = room.counts_bodies ? 0 : DEATH_BYTES_MAX;
         if (room.drops)
-            narrow(&x->room, &room);
+            narrow(&x->room, hops ? &none : &room);
+    } else if (code == MR_OK && settings_forward_expired(&s)) {
+        if (s.dead_letter_exchange[0] || hops == HOPS_MAX)
+            narrow(&x->room, &none);
+        else
+            code = follow_to_mailbox(x, s.dead_letter, hops + 1);
     }
     mr_info_free(m);
     return code == MR_EUNSAFE ? MR_OK : code;
@@ -128,7 +153,7 @@ static int follow_to_queue(struct expiry *x, const char *address) {
     mr_error why;
     if (mr_mailbox_resolve(x->search->client, address, x->search->timeout_ms, &queue, &why) != MR_OK)
         return follow_to_unseen(x, &why);
-    int code = follow_to_mailbox(x, queue->mailbox);
+    int code = follow_to_mailbox(x, queue->mailbox, 0);
     mr_info_free(queue);
     return code;
 }
@@ -202,12 +227,13 @@ static uint64_t share_left(uint64_t room, uint64_t copies, uint64_t used) {
 }
 
 /* Each subscription makes a dead letter of its own, also of the messages that are there already. */
-static void leave_room_for_contents(struct target_room *room, const mr_mailbox_info *m) {
+static void leave_room_for_contents(struct target_room *room, const mr_mailbox_info *m,
+                                    const struct mailbox_settings *s) {
     uint64_t messages = 0, bytes = 0, copies = 1;
     for (size_t i = 0; i < m->partitions_count; i++) {
         const mr_partition_info *p = m->partitions[i];
         messages += p->messages + p->scheduled;
-        bytes += p->bytes;
+        bytes += unsettled_bytes(s, p);
         copies = p->subscriptions_count > copies ? p->subscriptions_count : copies;
     }
     room->messages = share_left(room->messages, copies, messages);
@@ -223,10 +249,11 @@ static int limit_by_expiry(struct expiry *x, const mr_mailbox_info *m, const str
     if (!expires_at_once(m, &s))
         return MR_OK;
     if (settings_forward_expired(&s))
-        code = s.dead_letter_exchange[0] ? follow_exchange(x, m, &s, o) : follow_to_mailbox(x, s.dead_letter);
+        code =
+            s.dead_letter_exchange[0] ? follow_exchange(x, m, &s, o) : follow_to_mailbox(x, s.dead_letter, 0);
     if (code != MR_OK)
         return code;
-    leave_room_for_contents(&x->room, m);
+    leave_room_for_contents(&x->room, m, &s);
     if (!x->is_kept || !x->room.messages || x->room.bytes < counted_bytes(&x->room, o))
         return error_set(x->error, MR_EUNSAFE, "its time to live is 0 or 1 ms, and %s, or allow drops",
                          x->is_kept ? "a dead-letter target could drop its oldest message; make room there"
@@ -256,7 +283,7 @@ int target_room_find(struct target_search *search, const char *mailbox, const st
             *room = (struct target_room){0};
             code = MR_OK;
         } else if (code == MR_OK && !search->may_drop) {
-            code = limit_by_expiry(&(struct expiry){search, &why, .room = unlimited}, m, next, room);
+            code = limit_by_expiry(&(struct expiry){search, &why, m->name, .room = unlimited}, m, next, room);
         } else if (code == MR_EUNSAFE) {
             error_set(&why, code, "it has no subscription and no retention, so it keeps no message");
         }

@@ -62,6 +62,19 @@ class RedriveExpiry(harness.Case):
     def test_a_dead_letter_mailbox_that_limits_bodies(self):
         self.assertGreaterEqual(self.fill_through_expiry('max-bytes: 50000B, limit-ready: true'), 30)
 
+    def test_a_redrive_follows_dead_letters_that_expire_again(self):
+        expires = '--ttl 1ms --dead-letter-on expired'
+        self.do('mailbox create @', 'publish @ x y', 'mailbox create @.keeps', 'exchange create @.x --type fanout',
+                'mailbox create @.end --max-messages 1 --overflow drop-oldest', 'publish @.end old',
+                f'mailbox create @.again {expires} --dead-letter @.end',
+                f'mailbox create @.target {expires} --dead-letter-exchange @.x',
+                *(f'exchange bind @.x @.{name}' for name in ('keeps', 'again', 'target')))
+        result = self.cluster.cli(f'mailbox redrive {self.name} --to {self.name}.target', check=False)
+        self.assertIn('could drop its oldest', result.stderr)
+        self.do('mailbox update @.end --max-messages 0', 'exchange unbind @.x @.keeps',
+                'mailbox redrive @ --to @.target')
+        self.assertCountEqual(self.do('consume @.end --count 3').stdout.split(), ['old', 'x', 'y'])
+
     def declare_expiring(self, name, exchange, **arguments):
         with self.cluster['n1'].pika() as connection:
             connection.channel().queue_declare(name, durable=True, arguments={

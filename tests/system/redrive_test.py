@@ -91,6 +91,19 @@ class Redrive(harness.Case):
                 self.assertGreater(result['moved'], 0)
         self.assertEqual(len(self.bodies('capped0')), 300)
 
+    def test_scheduled_messages_keep_their_room(self):
+        limits = ('max-bytes: 20KiB', 'max-bytes: 20KiB, durability: none', 'max-bytes: 20KiB, limit-ready: true',
+                  'max-messages: 20, limit-ready: true')
+        self.cluster.cli(f'publish {self.dead} --count 100', 1000 * 'x')
+        for number, limit in enumerate(limits):
+            with self.subTest(limit):
+                target = f'scheduled{number}'
+                self.cluster.cli('definitions apply -',
+                                 input=f'mailboxes: {{{target}: {{overflow: drop-oldest, {limit}}}}}')
+                self.cluster.cli(f'publish {target} --count 10 --delay 1h', 1000 * 'x')
+                self.assertIn(self.redrive(f'--to {target}')[1]['moved'], range(1, 11))
+                self.assertEqual(self.counts(target)['dropped'], 0)
+
     def test_the_room_of_all_partitions_is_used(self):
         self.cluster.cli('mailbox create divided --partitions 4 --max-messages 200 --overflow drop-oldest')
         self.cluster.cli(f'publish {self.dead} dead --count 120')
