@@ -588,6 +588,8 @@ struct amount {
 bool limits_by_queue(const struct dispatcher *d, const struct mailbox_settings *s);
 uint64_t limits_counted_kinds(const struct dispatcher *d);
 struct amount limits_queue_amount(const struct queue *q);
+/* The part of the ledger's bytes that a limit on bodies leaves out, in the fullest queue. 0: not known yet. */
+uint64_t limits_uncounted_bytes(const struct dispatcher *d);
 /* By how much `has` and the scheduled messages exceed the limits of these settings. */
 struct amount limits_excess(const struct dispatcher *d, const struct mailbox_settings *s, struct amount has);
 bool limits_publishers_wait(const struct dispatcher *d);

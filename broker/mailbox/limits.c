@@ -139,6 +139,15 @@ struct amount limits_queue_amount(const struct queue *q) {
     return sum;
 }
 
+uint64_t limits_uncounted_bytes(const struct dispatcher *d) {
+    uint64_t most = 0;
+    if (!ledger_counts_bodies(&d->ledger->settings) || weighing_is_due(d))
+        return 0;
+    for (size_t i = 0; i < d->queues_count; i++)
+        most = d->queues[i]->limited_bytes > most ? d->queues[i]->limited_bytes : most;
+    return d->ledger->bytes > most ? d->ledger->bytes - most : 0;
+}
+
 /* Scheduled messages count, but drop-oldest cannot remove them. */
 static struct amount scheduled(const struct dispatcher *d) {
     const struct schedule *s = &d->ledger->schedule;

@@ -355,6 +355,7 @@ void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out) {
         .bytes = m->ledger.bytes,
         .retained = settings_retain(&m->ledger.settings) ? m->ledger.stored_messages - m->ledger.messages : 0,
         .stored_bytes = mailbox_stored_bytes(m),
+        .uncounted_bytes = m->dispatcher ? limits_uncounted_bytes(m->dispatcher) : 0,
         .scheduled = m->ledger.schedule.messages,
         .next_due = m->dispatcher ? scheduler_next(m->dispatcher) : 0,
         .ids = m->dispatcher ? ids_remembered(m->dispatcher) : 0,

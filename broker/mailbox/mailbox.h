@@ -614,6 +614,7 @@ struct mailbox_stats {
     uint64_t ids;           /* on the leader: within the dedup window */
     uint64_t retained;      /* messages that only retention keeps */
     uint64_t stored_bytes;  /* also retained and scheduled ones */
+    uint64_t uncounted_bytes; /* on the leader: the part of `bytes` that a limit on bodies leaves out */
     uint64_t next_offset;
     uint64_t first_offset; /* oldest still stored */
     bool full;             /* on the leader: publishes are refused because of a limit */

@@ -940,7 +940,8 @@ typedef struct mr_partition_info {
     size_t readers_count;
     uint64_t first_offset; /* of the oldest stored batch; 0 also if that is not known */
     uint64_t next_offset;
-    uint64_t disk_bytes; /* of one replica, with the retained messages */
+    uint64_t disk_bytes;      /* of one replica, with the retained messages */
+    uint64_t uncounted_bytes; /* with limit_ready: the part of `bytes` that max_bytes leaves out; 0: not known */
 } mr_partition_info;
 
 /* Where the settings of a mailbox come from. */

@@ -140,6 +140,7 @@ static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_pa
                              .first_offset = in->first_offset,
                              .next_offset = in->next_offset,
                              .disk_bytes = in->disk_bytes,
+                             .uncounted_bytes = in->uncounted_bytes,
                              .ids = in->ids};
     mr_replica_info **copies = info_list(info, in->n_copies, sizeof **copies);
     for (size_t i = 0; i < in->n_copies; i++)

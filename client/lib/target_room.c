@@ -11,7 +11,7 @@
 #include "model/removal.h"
 #include "model/route.h"
 
-enum { LEADER_PAUSE_MS = 20, HOPS_MAX = 8 };
+enum { LOOK_AGAIN_MS = 20, HOPS_MAX = 8 };
 /* The headers and the history that a first death adds, with the longest names. */
 enum { DEATH_BYTES_MAX = 2560 };
 
@@ -33,9 +33,12 @@ static uint64_t stored_bytes(const struct mailbox_settings *s, const mr_partitio
 }
 
 /* A leader reports the size of scheduled messages only together with that of retained ones. */
-static uint64_t unsettled_bytes(const struct mailbox_settings *s, const mr_partition_info *p) {
-    return p->scheduled && counts_scheduled(s) && stored_bytes(s, p) > p->bytes ? stored_bytes(s, p)
-                                                                                : p->bytes;
+static uint64_t scheduled_bytes(const struct mailbox_settings *s, const mr_partition_info *p) {
+    return p->scheduled && stored_bytes(s, p) > p->bytes ? stored_bytes(s, p) - p->bytes : 0;
+}
+
+static uint64_t counted_bytes(const struct mailbox_settings *s, const mr_partition_info *p) {
+    return p->bytes - p->uncounted_bytes + (counts_scheduled(s) ? scheduled_bytes(s, p) : 0);
 }
 
 static void lower(uint64_t *room, uint64_t limit, uint64_t used) {
@@ -44,9 +47,13 @@ static void lower(uint64_t *room, uint64_t limit, uint64_t used) {
         *room = left;
 }
 
-static uint64_t counted_bytes(const struct target_room *room, const struct outgoing *o) {
+static uint64_t needed_bytes(const struct target_room *room, const struct outgoing *o) {
     return room->added_bytes +
            (room->counts_bodies ? o->given.payload_size : BATCH_HEADER_BYTES + outgoing_bytes(o));
+}
+
+static bool fits(const struct target_room *room, const struct outgoing *o) {
+    return !room->limited || (room->messages && room->bytes >= needed_bytes(room, o));
 }
 
 /* MR_EUNAVAILABLE: a leader that must count has not answered. */
@@ -64,7 +71,7 @@ static int measure(const mr_mailbox_info *m, struct target_room *room) {
             lower(&room->bytes, s.retain_bytes, stored_bytes(&s, p));
         } else if (s.max_messages || s.max_bytes) {
             lower(&room->messages, limit_share(&s, p->partition, s.max_messages), counted_messages(&s, p));
-            lower(&room->bytes, limit_share(&s, p->partition, s.max_bytes), unsettled_bytes(&s, p));
+            lower(&room->bytes, limit_share(&s, p->partition, s.max_bytes), counted_bytes(&s, p));
         } else { /* a length of 0, or no limit */
             room->messages = 0;
         }
@@ -83,16 +90,21 @@ static int measure(const mr_mailbox_info *m, struct target_room *room) {
 struct expiry { /* where a message would go as a dead letter */
     struct target_search *search;
     mr_error *error;
-    const char *first;       /* the mailbox into which the message is published */
-    bool is_kept;            /* a mailbox stores the dead letter, or the dead letter waits */
-    bool by_message;         /* another key or other headers may take another way */
-    struct target_room room; /* for dead letters, before any of their mailboxes drops its oldest message */
+    const struct outgoing *next;
+    const char *first;        /* the mailbox into which the message is published */
+    uint64_t messages, bytes; /* that are there already, and may still die */
+    uint64_t copies;          /* each subscription there makes a dead letter of its own */
+    bool is_emptying;         /* messages are on their way out of that mailbox */
+    bool is_kept;             /* a mailbox stores the dead letter, or the dead letter waits */
+    bool by_message;          /* another key or other headers may take another way */
+    struct target_room room;  /* for dead letters, before any of their mailboxes drops its oldest message */
+    char full[NAME_BYTES_MAX + 1]; /* one of those mailboxes that has no room for the next dead letter */
 };
 
 static const struct target_room unlimited = {
     .counts_bodies = true, .messages = UINT64_MAX, .bytes = UINT64_MAX};
 
-/* To what fits into both. */
+/* Reduces `room` to the messages that also fit into `other`. */
 static void narrow(struct target_room *room, const struct target_room *other) {
     if (!other->limited)
         return;
@@ -110,6 +122,20 @@ static void narrow(struct target_room *room, const struct target_room *other) {
 static bool expires_at_once(const mr_mailbox_info *m, struct mailbox_settings *s) {
     settings_from_public(m->settings, s, NULL);
     return s->ttl_zero || s->ttl == USEC_MS; /* a policy gives 1 ms for 0 */
+}
+
+static uint64_t share_left(uint64_t room, uint64_t copies, uint64_t used) {
+    return room == UINT64_MAX ? room : room / copies > used ? room / copies - used : 0;
+}
+
+/* The dead letters reach a mailbox that drops its oldest message beyond this room. */
+static void limit_dead_letters(struct expiry *x, const char *mailbox, struct target_room room) {
+    room.added_bytes = room.counts_bodies ? 0 : DEATH_BYTES_MAX;
+    room.messages = share_left(room.messages, x->copies, x->messages);
+    room.bytes = share_left(room.bytes, x->copies, x->bytes + x->messages * room.added_bytes);
+    narrow(&x->room, &room);
+    if (!x->full[0] && !fits(&x->room, x->next))
+        name_copy(x->full, mailbox);
 }
 
 /* Dead letters wait for a mailbox that is missing. One that is hidden from this user may keep nothing. */
@@ -135,12 +161,11 @@ static int follow_to_mailbox(struct expiry *x, const char *mailbox, int hops) {
     int code = measure(m, &room);
     if (code == MR_OK && !expires_at_once(m, &s)) {
         x->is_kept = true;
-        room.added_bytes = room.counts_bodies ? 0 : DEATH_BYTES_MAX;
         if (room.drops)
-            narrow(&x->room, hops ? &none : &room);
+            limit_dead_letters(x, mailbox, hops ? none : room);
     } else if (code == MR_OK && settings_forward_expired(&s)) {
         if (s.dead_letter_exchange[0] || hops == HOPS_MAX)
-            narrow(&x->room, &none);
+            limit_dead_letters(x, mailbox, none);
         else
             code = follow_to_mailbox(x, s.dead_letter, hops + 1);
     }
@@ -200,8 +225,8 @@ void target_search_forget(struct target_search *search) {
 
 /* Routes the message as its leader would (broker/mailbox/deaths.c). An exchange that the list lacks may be
  * hidden from this user, and keep nothing. */
-static int follow_exchange(struct expiry *x, const mr_mailbox_info *m, const struct mailbox_settings *s,
-                           const struct outgoing *o) {
+static int follow_exchange(struct expiry *x, const mr_mailbox_info *m, const struct mailbox_settings *s) {
+    const struct outgoing *o = x->next;
     struct route_header headers[sizeof o->headers / sizeof *o->headers];
     char key[ROUTE_NAME_BYTES];
     const struct route_message message = {.key = key, .headers = headers, .headers_count = o->headers_count};
@@ -222,42 +247,45 @@ static int follow_exchange(struct expiry *x, const mr_mailbox_info *m, const str
     return code;
 }
 
-static uint64_t share_left(uint64_t room, uint64_t copies, uint64_t used) {
-    return room == UINT64_MAX ? room : room / copies > used ? room / copies - used : 0;
+/* A message also counts as leased while its expiry is being stored. */
+static bool is_emptying(const mr_subscription_state *s) {
+    return s->ready || (s->dying && !s->dying_reason[0]) || (s->leased && !s->consumers_count);
 }
 
-/* Each subscription makes a dead letter of its own, also of the messages that are there already. */
-static void leave_room_for_contents(struct target_room *room, const mr_mailbox_info *m,
-                                    const struct mailbox_settings *s) {
-    uint64_t messages = 0, bytes = 0, copies = 1;
+static void count_contents(struct expiry *x, const mr_mailbox_info *m, const struct mailbox_settings *s) {
+    x->copies = 1;
     for (size_t i = 0; i < m->partitions_count; i++) {
         const mr_partition_info *p = m->partitions[i];
-        messages += p->messages + p->scheduled;
-        bytes += unsettled_bytes(s, p);
-        copies = p->subscriptions_count > copies ? p->subscriptions_count : copies;
+        x->messages += p->messages + p->scheduled;
+        x->bytes += p->bytes + scheduled_bytes(s, p);
+        x->copies = p->subscriptions_count > x->copies ? p->subscriptions_count : x->copies;
+        for (size_t k = 0; k < p->subscriptions_count; k++)
+            x->is_emptying |= is_emptying(p->subscriptions[k]);
     }
-    room->messages = share_left(room->messages, copies, messages);
-    room->bytes = share_left(room->bytes, copies, bytes + messages * room->added_bytes);
 }
 
 /* Such a mailbox has only the room of its dead-letter targets. MR_EUNSAFE: the message may be lost unless a
  * consumer is waiting. */
-static int limit_by_expiry(struct expiry *x, const mr_mailbox_info *m, const struct outgoing *o,
-                           struct target_room *room) {
+static int limit_by_expiry(struct expiry *x, const mr_mailbox_info *m, struct target_room *room) {
     struct mailbox_settings s;
     int code = MR_OK;
     if (!expires_at_once(m, &s))
         return MR_OK;
+    count_contents(x, m, &s);
     if (settings_forward_expired(&s))
-        code =
-            s.dead_letter_exchange[0] ? follow_exchange(x, m, &s, o) : follow_to_mailbox(x, s.dead_letter, 0);
+        code = s.dead_letter_exchange[0] ? follow_exchange(x, m, &s) : follow_to_mailbox(x, s.dead_letter, 0);
     if (code != MR_OK)
         return code;
-    leave_room_for_contents(&x->room, m, &s);
-    if (!x->is_kept || !x->room.messages || x->room.bytes < counted_bytes(&x->room, o))
-        return error_set(x->error, MR_EUNSAFE, "its time to live is 0 or 1 ms, and %s, or allow drops",
-                         x->is_kept ? "a dead-letter target could drop its oldest message; make room there"
-                                    : "no dead-letter target is sure to keep the message; bind or set one");
+    if (!x->is_kept)
+        return error_set(
+            x->error, MR_EUNSAFE,
+            "its time to live is 0 or 1 ms, and no dead-letter target is sure to keep the message; "
+            "bind or set one, or allow drops");
+    if (x->full[0])
+        return error_set(x->error, MR_EUNSAFE,
+                         "its time to live is 0 or 1 ms, and '%.30s' could drop its oldest message; "
+                         "make room there, or allow drops",
+                         x->full);
     narrow(room, &x->room);
     narrow(room, &(struct target_room){.limited = x->by_message, .messages = 1, .bytes = UINT64_MAX});
     return MR_OK;
@@ -270,7 +298,7 @@ int target_room_find(struct target_search *search, const char *mailbox, const st
     NO_CANCEL;
     usec_t deadline = 0;
     deadline_of(search->client, search->timeout_ms, &deadline, NULL);
-    for (;; poll(NULL, 0, LEADER_PAUSE_MS)) {
+    for (;; poll(NULL, 0, LOOK_AGAIN_MS)) {
         const mr_mailbox_info *m;
         mr_error why;
         *room = (struct target_room){0};
@@ -278,16 +306,20 @@ int target_room_find(struct target_search *search, const char *mailbox, const st
         if (code != MR_OK)
             return code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK
                                                               : error_set(error, code, "%s", why.text);
+        struct expiry expiry = {search, &why, next, m->name, .room = unlimited};
         code = measure(m, room);
         if (search->may_drop && (code != MR_OK || room->drops)) {
             *room = (struct target_room){0};
             code = MR_OK;
         } else if (code == MR_OK && !search->may_drop) {
-            code = limit_by_expiry(&(struct expiry){search, &why, m->name, .room = unlimited}, m, next, room);
+            code = limit_by_expiry(&expiry, m, room);
         } else if (code == MR_EUNSAFE) {
             error_set(&why, code, "it has no subscription and no retention, so it keeps no message");
         }
         mr_info_free(m);
+        bool is_full = expiry.full[0] || !fits(room, next);
+        if (is_full && expiry.is_emptying && clock_now() < deadline)
+            continue; /* a dead letter on its way is counted both here and where it arrives */
         if (code != MR_EUNAVAILABLE)
             return code == MR_OK ? MR_OK : error_set(error, code, "%s", why.text);
         if (clock_now() >= deadline)
@@ -298,10 +330,9 @@ int target_room_find(struct target_search *search, const char *mailbox, const st
 bool target_room_take(struct target_room *room, const struct outgoing *o) {
     if (!room->limited)
         return true;
-    uint64_t bytes = counted_bytes(room, o);
-    if (!room->messages || room->bytes < bytes)
+    if (!fits(room, o))
         return false;
     room->messages--;
-    room->bytes -= bytes;
+    room->bytes -= needed_bytes(room, o);
     return true;
 }

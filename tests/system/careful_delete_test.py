@@ -7,9 +7,6 @@ import harness
 class CarefulDelete(harness.Case):
     shared = dict(count=1, tls=True)
 
-    def do(self, *lines):
-        return [self.cluster.cli(line.replace('@', self.name)) for line in lines][-1]
-
     def delete(self, condition):
         return self.cluster['n1'].http(f'/api/queues/%2F/{self.name}?{condition}=true', method='DELETE')
 

@@ -508,6 +508,10 @@ class Case(unittest.TestCase):
         """A Cluster for this test alone."""
         return self.enterContext(Cluster(*arguments, **options))
 
+    def do(self, *lines, **options):
+        """Run commands on self.cluster, with self.name for each @. Returns the last result."""
+        return [self.cluster.cli(line.replace('@', self.name), **options) for line in lines][-1]
+
 
 class _Result(unittest.TextTestResult):
     def _exc_info_to_string(self, err, test):

@@ -7,9 +7,6 @@ import harness
 class Partitions(harness.Case):
     shared = dict(count=1)
 
-    def do(self, *lines):
-        return [self.cluster.cli(line.replace('@', self.name)) for line in lines][-1]
-
     def test_a_burst_that_fits_into_partitions_that_drop_their_oldest(self):
         self.do('mailbox create @ --partitions 8 --max-messages 400 --overflow drop-oldest')
         for burst in range(2):

@@ -9,9 +9,6 @@ import harness
 class RedriveExpiry(harness.Case):
     shared = dict(count=1, tls=True)
 
-    def do(self, *lines):
-        return [self.cluster.cli(line.replace('@', self.name)) for line in lines][-1]
-
     def test_a_redrive_needs_a_place_for_expired_messages(self):
         self.do('mailbox create @', 'mailbox create @.dead', 'exchange create @.x --type fanout', 'publish @ x',
                 'mailbox create @.drops --ttl 1ms --dead-letter @.dead',
@@ -35,9 +32,22 @@ class RedriveExpiry(harness.Case):
                 'mailbox redrive @ --to @.target --count 5')
         result = self.cluster.cli(f'mailbox redrive {self.name} --to {self.name}.target', check=False)
         self.assertIn('time to live', result.stderr)
-        moved = int(self.do('consume @ --count 1').stdout)
-        self.assertLessEqual(moved, 20)
-        self.assertCountEqual(self.do(f'consume @.small --count {moved}').stdout.split(), map(str, range(moved)))
+        self.assertEqual(self.do('consume @ --count 1').stdout, '20\n')
+        self.assertCountEqual(self.do('consume @.small --count 20').stdout.split(), map(str, range(20)))
+
+    def test_the_full_mailbox_is_named(self):
+        self.do('mailbox create @', 'publish @ x', 'exchange create @.x --type fanout',
+                *(f'mailbox create {name} --max-messages 1 --overflow drop-oldest' for name in ('a', 'b', 'c')),
+                *(f'exchange bind @.x {name}' for name in ('a', 'b', 'c')), 'publish b x',
+                'mailbox create @.target --ttl 1ms --dead-letter-exchange @.x --dead-letter-on expired')
+        self.assertIn("'b' could drop", self.do('mailbox redrive @ --to @.target', check=False).stderr)
+
+    def test_a_small_target_gets_time_to_pass_its_messages_on(self):
+        self.do('mailbox create @', 'mailbox create @.dead', 'publish @ x --count 200',
+                'mailbox create @.target --ttl 1ms --dead-letter @.dead --dead-letter-on expired '
+                '--max-messages 1 --overflow drop-oldest')
+        self.assertEqual(self.do('mailbox redrive @ --to @.target').stdout, 'moved 200 messages\n')
+        self.do('consume @.dead --count 200')
 
     def fill_through_expiry(self, limit):
         """Redrives 100 kB until nothing more moves. Returns how many messages have arrived."""
@@ -46,12 +56,7 @@ class RedriveExpiry(harness.Case):
                          input=f'mailboxes: {{{self.name}.small: {{overflow: drop-oldest, {limit}}}}}')
         self.do('mailbox create @', 'publish @ ' + ' '.join(bodies),
                 'mailbox create @.target --ttl 1ms --dead-letter @.small --dead-letter-on expired')
-        target, result = f'{self.name}.target', {'moved': True}
-        while result['moved']:  # a redrive may stop early while dead letters are on their way
-            output = self.cluster.cli('--json mailbox redrive', self.name, '--to', target, check=False).stdout
-            result = json.loads(output)
-            self.assertIn('make room', result['error']['text'])
-            harness.until(lambda: not self.cluster.json('mailbox show', target)['partitions'][0]['messages'])
+        self.assertIn('make room', self.do('mailbox redrive @ --to @.target', check=False).stderr)
         moved, left = (self.do(f'mailbox peek --count 100 {name}').stdout.split() for name in ('@.small', '@'))
         self.assertEqual(sorted(moved + left), bodies)
         return len(moved)
@@ -80,6 +85,28 @@ class RedriveExpiry(harness.Case):
             connection.channel().queue_declare(name, durable=True, arguments={
                 'x-message-ttl': 0, 'x-dead-letter-exchange': exchange,
                 **{'x-' + key.replace('_', '-'): value for key, value in arguments.items()}})
+
+    def test_scheduled_messages_keep_their_room_as_dead_letters(self):
+        n = self.name
+        with self.cluster['n1'].pika() as connection:
+            connection.channel().queue_declare(f'{n}.dead', durable=True, arguments={'x-max-length-bytes': 20000})
+        self.declare_expiring(f'{n}.target', '', dead_letter_routing_key=f'{n}.dead')
+        body = 1000 * 'x'
+        self.do('mailbox create @', f'publish @ {body} --count 15', f'publish @.target {body} --count 10 --delay 1h')
+        result = self.do('--json mailbox redrive @ --to @.target', check=False)
+        self.assertIn(json.loads(result.stdout)['moved'], range(1, 11))
+
+    def test_long_names_in_a_history_need_room(self):
+        target, exchange, key, subscription = 128 * 't', 128 * 'x', 255 * 'k', 64 * 's'
+        self.do('mailbox create @', 'mailbox create @.small --max-bytes 20000B --overflow drop-oldest',
+                f'exchange create {exchange} --type fanout', f'exchange bind {exchange} @.small',
+                f'mailbox create {target} --no-default --ttl 1ms --dead-letter-on expired '
+                f'--dead-letter-exchange {exchange} --dead-letter-key {key}',
+                f'subscription create {target} {subscription}', 'publish @ x y',
+                f'mailbox redrive @ --to {target} --count 1')
+        size = harness.until(lambda: self.cluster.json(f'mailbox show {self.name}.small')['partitions'][0]['bytes'])
+        self.do(f'mailbox update @.small --max-bytes {2 * size - 1}B')
+        self.assertIn('make room', self.do(f'mailbox redrive @ --to {target}', check=False).stderr)
 
     def test_a_redrive_follows_dead_letters_through_an_exchange(self):
         n = self.name

@@ -94,15 +94,24 @@ class Redrive(harness.Case):
     def test_scheduled_messages_keep_their_room(self):
         limits = ('max-bytes: 20KiB', 'max-bytes: 20KiB, durability: none', 'max-bytes: 20KiB, limit-ready: true',
                   'max-messages: 20, limit-ready: true')
-        self.cluster.cli(f'publish {self.dead} --count 100', 1000 * 'x')
         for number, limit in enumerate(limits):
             with self.subTest(limit):
                 target = f'scheduled{number}'
+                self.cluster.cli('mailbox purge', self.dead)
+                self.cluster.cli(f'publish {self.dead} --count 100', 1000 * 'x')
                 self.cluster.cli('definitions apply -',
                                  input=f'mailboxes: {{{target}: {{overflow: drop-oldest, {limit}}}}}')
                 self.cluster.cli(f'publish {target} --count 10 --delay 1h', 1000 * 'x')
                 self.assertIn(self.redrive(f'--to {target}')[1]['moved'], range(1, 11))
                 self.assertEqual(self.counts(target)['dropped'], 0)
+
+    def test_a_limit_on_bodies_is_used_up(self):
+        with self.cluster['n1'].pika() as connection:
+            connection.channel().queue_declare('bodies', durable=True, arguments={'x-max-length-bytes': 3000})
+        self.cluster.cli('publish bodies 0123456789 --count 100 --header', 'note=' + 100 * 'x')
+        self.cluster.cli(f'publish {self.dead} 0123456789 --count 201 --header', 'note=' + 100 * 'x')
+        code, result = self.redrive('--to bodies')
+        self.assertEqual((code, result['moved'], self.counts('bodies')['dropped']), (1, 200, 0))
 
     def test_the_room_of_all_partitions_is_used(self):
         self.cluster.cli('mailbox create divided --partitions 4 --max-messages 200 --overflow drop-oldest')
