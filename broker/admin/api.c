@@ -184,8 +184,8 @@ static const struct path {
     {"v1/mailboxes/K/publish", {MAY_ASK}, .post = action_publish},
     {"v1/mailboxes/K/purge", {MAY_ASK}, .post = action_purge},
     {"v1/mailboxes/K/set-aside", {MAY_ASK}, .post = action_set_aside},
-    {"v1/mailboxes/K/redrive", {MAY_ASK}, .post = action_redrive},
-    {"v1/mailboxes/K/origins", {MAY_ASK}, .post = action_origins},
+    {"v1/mailboxes/K/redrive", {MAY_ASK, WORK_REDRIVE}, .post = action_redrive},
+    {"v1/mailboxes/K/origins", {MAY_ASK, WORK_REDRIVE}, .post = action_origins},
     {"v1/mailboxes/K/pause", {MAY_ASK}, .post = action_pause},
     {"v1/mailboxes/K/resume", {MAY_ASK}, .post = action_resume},
 };

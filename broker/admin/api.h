@@ -17,6 +17,7 @@
 enum {
     API_CACHED_MAX = 32,         /* cached replies per thread */
     API_EXPLAINERS = 4,          /* threads */
+    API_REDRIVERS = 6,           /* threads */
     API_MANAGERS = 6,            /* threads for admin/management.h, */
     API_LISTERS = 4,             /* and for those of its routes that read all queues or exchanges */
     API_UNSENT_SHARE = 16,       /* of limits.memory, for the replies of a lane that are being sent */
@@ -51,7 +52,7 @@ struct api {
 };
 
 /* Where a request is answered: workers.c */
-enum api_work { WORK_MAIN, WORK_LIST, WORK_ONE_MAILBOX, WORK_AT_ONCE };
+enum api_work { WORK_MAIN, WORK_LIST, WORK_ONE_MAILBOX, WORK_AT_ONCE, WORK_REDRIVE };
 
 struct api_terms {
     enum user_action action; /* MAY_ASK: it runs on the user's connection; otherwise on the node's */

@@ -26,6 +26,7 @@ struct workers {
     struct api *api;
     struct worker explainers[API_EXPLAINERS];
     struct worker changer;
+    struct worker redriver; /* a redrive can take minutes; several threads share it, without its cache */
     struct worker managers[MANAGEMENT_WORKS]; /* several threads share each, without its cache */
     struct worker main;                       /* for all other requests; it also runs the collector */
 };
@@ -116,9 +117,9 @@ static void *serve(void *worker) {
 static struct worker *worker_for(struct workers *all, struct http_request *request) {
     if (router_is_management(request))
         return &all->managers[management_work_of(request)];
-    if (http_posted(request))
-        return &all->changer;
     enum api_work work = api_terms_of(request).work;
+    if (http_posted(request))
+        return work == WORK_REDRIVE ? &all->redriver : &all->changer;
     if (work != WORK_ONE_MAILBOX)
         return work == WORK_AT_ONCE ? NULL : &all->main;
     size_t sum = 0; /* the same thread always gets the same path, because it has the cached reply */
@@ -144,7 +145,7 @@ static int start(struct workers *all, struct worker *w, void *(*work)(void *work
     w->lane = lane_new(
         &(struct lane_options){.threads = threads,
                                .unsent_bytes = a->management.config->memory_bytes_max / API_UNSENT_SHARE,
-                               .costly = w == &all->managers[MANAGEMENT_READS_ALL],
+                               .costly = w == &all->managers[MANAGEMENT_READS_ALL] || w == &all->redriver,
                                .answer = reply,
                                .ctx = w});
     int e = 0;
@@ -161,6 +162,8 @@ struct workers *workers_start(struct api *api, struct err_detail *detail) {
         e = start(all, &all->explainers[i], serve, 1);
     if (!e)
         e = start(all, &all->changer, serve, 1);
+    if (!e)
+        e = start(all, &all->redriver, serve, API_REDRIVERS);
     for (int i = 0; i < MANAGEMENT_WORKS && !e; i++)
         e = start(all, &all->managers[i], serve, i == MANAGEMENT_READS_ALL ? API_LISTERS : API_MANAGERS);
     if (!e)
