@@ -106,5 +106,5 @@ const struct command command_mailbox_redrive = {
     "  --allow-drops\n"
     "                go on if a target drops messages: its oldest, with drop-oldest or at the size\n"
     "                limit of its retention; or all, if it has neither a subscription nor retention,\n"
-    "                or a time to live of 0 or 1 ms and no place for expired messages\n",
+    "                or if its messages die at once and their dead letters have no place\n",
     run};

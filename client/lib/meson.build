@@ -1,6 +1,6 @@
 mailroom_sources = files(
   'abi.c', 'broadcast.c', 'equal_bodies.c', 'pacing.c', 'drain.c', 'flush.c', 'notices.c', 'connections.c', 'fork.c', 'host.c',
-  'attributes.c', 'fetch.c', 'lease.c', 'mailboxes.c', 'origins.c', 'redrive.c', 'target_room.c', 'set_aside.c', 'reply.c', 'router.c', 'temporary.c', 'turns.c',
+  'attributes.c', 'fetch.c', 'lease.c', 'mailboxes.c', 'origins.c', 'redrive.c', 'target_room.c', 'mailbox_room.c', 'set_aside.c', 'reply.c', 'router.c', 'temporary.c', 'turns.c',
   'admin.c', 'client.c', 'connect.c', 'consumer.c', 'credentials.c', 'credit.c', 'surplus.c',
   'delivery.c', 'error.c', 'find.c', 'traffic.c',
   'exchanges.c', 'explain.c', 'holders.c', 'peek.c', 'policies.c', 'price.c', 'vhosts.c', 'publish.c', 'requests.c', 'restore.c',

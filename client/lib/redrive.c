@@ -17,7 +17,6 @@
 #include "client/lib/target_room.h"
 
 enum { REDRIVE_STEP = 256, REDRIVE_STEP_BYTES = 8 << 20, PASSED_MAX = 1024, PASSED_BYTES_MAX = 32 << 20 };
-enum { ROOM_PARTS = 4 }; /* one part is used before the next look, because others may publish too */
 
 struct redrive {
     mr_client *client;
@@ -26,8 +25,7 @@ struct redrive {
     int64_t timeout_ms;
     struct origin_finder finder;
     char target[NAME_BYTES_MAX + 1]; /* of the last message */
-    struct target_search search;
-    struct target_room room;
+    struct target_rooms rooms;
     struct {
         mr_message *message;
         struct waiter *waiter;
@@ -78,28 +76,21 @@ static void await_receipts(struct redrive *r) {
     r->count = 0;
 }
 
-/* Before it asks the target again, the messages in flight must have arrived there. A message that the target
- * may refuse travels alone, so that no later one passes the message. */
+/* Before it asks the target again, the messages in flight must have arrived there. */
 static int take_room(struct redrive *r, const mr_message *m, const struct outgoing *o) {
-    if (target_room_take(&r->room, o))
-        return MR_OK;
-    await_receipts(r);
-    if (r->error.code)
-        return r->error.code;
-    if (target_room_find(&r->search, r->target, o, &r->room, &r->error) == MR_OK &&
-        !target_room_take(&r->room, o)) {
-        r->room.messages = 0;
-        if (r->room.drops)
-            error_set(
-                &r->error, MR_EFULL,
-                "%s is full, and could drop its oldest message; make room, raise its limit, or allow drops",
-                r->room.divided ? "a partition" : "the mailbox");
+    mr_error why = {0};
+    int code = target_rooms_take(&r->rooms, r->target, o, &why);
+    if (code == MR_EFULL || code == MR_EUNSAFE) {
+        await_receipts(r);
+        if (r->error.code)
+            return r->error.code;
+        code = target_rooms_look_and_take(&r->rooms, r->target, o, &why);
     }
-    r->room.messages /= ROOM_PARTS;
-    r->room.bytes /= ROOM_PARTS;
-    if (r->error.code)
+    if (code != MR_OK) {
+        r->error = why;
         name_target(r, m);
-    return r->error.code;
+    }
+    return code;
 }
 
 static int publish(struct redrive *r, mr_message *m) {
@@ -182,10 +173,8 @@ static void move(struct redrive *r, mr_message *m) {
         return;
     }
     bool other = strcmp(target, r->target) != 0;
-    if (other) {
+    if (other)
         await_receipts(r);
-        r->room = (struct target_room){.limited = true};
-    }
     name_copy(r->target, target);
     if (!r->error.code && !target[0])
         error_set(&r->error, MR_EINVALID,
@@ -194,7 +183,7 @@ static void move(struct redrive *r, mr_message *m) {
                   (unsigned long long)mr_message_offset(m));
     if (r->error.code || publish(r, m) != MR_OK)
         mr_message_free(m);
-    if (other || r->room.divided) /* a batch would go to one partition, and fill only that */
+    if (other)
         await_receipts(r);
 }
 
@@ -210,10 +199,9 @@ static void move_all(struct redrive *r, uint64_t most) {
         mr_message *m;
         step = least(step, least(total - before, most - r->moved));
         ready = fetch(r, (uint32_t)step);
-        r->room.messages = 0; /* other publishers may have taken the room */
+        target_rooms_outdate(&r->rooms);
         while (step-- && !r->error.code && mr_consumer_next(r->consumer, 0, &m, NULL) == MR_OK)
             move(r, m);
-        target_search_forget(&r->search);
         await_receipts(r);
         if (!r->error.code) /* with dispatch by key, the next messages wait for these acks */
             mr_consumer_flush(r->consumer, r->timeout_ms, &r->error);
@@ -254,11 +242,12 @@ int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redriv
         .struct_size = sizeof passive, .flags = MR_CONSUMER_PASSIVE, .renew_ms = INT64_MAX};
     if (options_read(&r, options) && consumer_open_with(client, from, &passive, SUBSCRIBE_ONLY_MOVES,
                                                         timeout_ms, &r.consumer, &r.error) == MR_OK) {
-        r.search = (struct target_search){
+        r.rooms = (struct target_rooms){
             .client = client, .timeout_ms = timeout_ms, .may_drop = r.options.flags & MR_REDRIVE_ALLOW_DROPS};
         move_all(&r, r.options.most ? r.options.most : UINT64_MAX);
         mr_consumer_close(r.consumer, timeout_ms, r.error.code ? NULL : &r.error);
     }
+    target_rooms_free(&r.rooms);
     free(r.finder.known);
     if (moved)
         *moved = r.moved;

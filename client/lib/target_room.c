@@ -2,337 +2,394 @@
 #include "client/lib/target_room.h"
 
 #include <poll.h>
+#include <stdlib.h>
 #include <string.h>
 
-#include "base/states.h"
+#include "base/xalloc.h"
 #include "client/lib/exchanges_public.h"
-#include "client/lib/settings_public.h"
 #include "model/dead_letter_key.h"
 #include "model/removal.h"
 #include "model/route.h"
 
-enum { LOOK_AGAIN_MS = 20, HOPS_MAX = 8 };
-/* The headers and the history that a first death adds, with the longest names. */
+enum { LOOK_AGAIN_MS = 20, CONSUMERS_WAIT_MS = 1000, HOPS_MAX = 8, VISITS_MAX = 200000 };
+/* The headers and the history that a death adds, with the longest names. */
 enum { DEATH_BYTES_MAX = 2560 };
+/* One part of the room is used before the next look, because others may publish too. A batch goes to one
+ * partition, so only small parts fill several partitions evenly. */
+enum { ROOM_PARTS = 4, DIVIDED_ROOM_PARTS = 32 };
 
-/* Even if a limit counts only ready messages, scheduled ones push out others when they are due. */
-static bool counts_scheduled(const struct mailbox_settings *s) {
-    return !s->limit_ready || settings_drop_oldest(s);
-}
+/* ---- the mailboxes that were met ---- */
 
-static uint64_t counted_messages(const struct mailbox_settings *s, const mr_partition_info *p) {
-    uint64_t most_ready = 0;
-    for (size_t i = 0; i < p->subscriptions_count; i++)
-        if (p->subscriptions[i]->ready > most_ready)
-            most_ready = p->subscriptions[i]->ready;
-    return (s->limit_ready ? most_ready : p->messages) + (counts_scheduled(s) ? p->scheduled : 0);
-}
-
-static uint64_t stored_bytes(const struct mailbox_settings *s, const mr_partition_info *p) {
-    return s->durability == DURABILITY_NONE ? p->memory_bytes : p->disk_bytes;
-}
-
-/* A leader reports the size of scheduled messages only together with that of retained ones. */
-static uint64_t scheduled_bytes(const struct mailbox_settings *s, const mr_partition_info *p) {
-    return p->scheduled && stored_bytes(s, p) > p->bytes ? stored_bytes(s, p) - p->bytes : 0;
-}
-
-static uint64_t counted_bytes(const struct mailbox_settings *s, const mr_partition_info *p) {
-    return p->bytes - p->uncounted_bytes + (counts_scheduled(s) ? scheduled_bytes(s, p) : 0);
-}
-
-static void lower(uint64_t *room, uint64_t limit, uint64_t used) {
-    uint64_t left = limit > used ? limit - used : 0;
-    if (limit && left < *room)
-        *room = left;
-}
-
-static uint64_t needed_bytes(const struct target_room *room, const struct outgoing *o) {
-    return room->added_bytes +
-           (room->counts_bodies ? o->given.payload_size : BATCH_HEADER_BYTES + outgoing_bytes(o));
-}
-
-static bool fits(const struct target_room *room, const struct outgoing *o) {
-    return !room->limited || (room->messages && room->bytes >= needed_bytes(room, o));
-}
-
-/* MR_EUNAVAILABLE: a leader that must count has not answered. */
-static int measure(const mr_mailbox_info *m, struct target_room *room) {
-    struct mailbox_settings s;
-    size_t answers = 0;
-    bool subscribed = false;
-    settings_from_public(m->settings, &s, NULL);
-    *room = (struct target_room){.messages = UINT64_MAX, .bytes = UINT64_MAX};
-    for (size_t i = 0; i < m->partitions_count; i++) {
-        const mr_partition_info *p = m->partitions[i];
-        answers += !p->no_reply && state_is(p->state, STATE_OK);
-        subscribed |= p->subscriptions_count > 0;
-        if (!p->subscriptions_count) {
-            lower(&room->bytes, s.retain_bytes, stored_bytes(&s, p));
-        } else if (s.max_messages || s.max_bytes) {
-            lower(&room->messages, limit_share(&s, p->partition, s.max_messages), counted_messages(&s, p));
-            lower(&room->bytes, limit_share(&s, p->partition, s.max_bytes), counted_bytes(&s, p));
-        } else { /* a length of 0, or no limit */
-            room->messages = 0;
-        }
-    }
-    room->limited = subscribed ? settings_limit_length(&s) : s.retain_bytes > 0;
-    room->drops = room->limited && (!subscribed || settings_drop_oldest(&s));
-    room->counts_bodies = subscribed && s.limit_ready;
-    room->divided = room->drops && m->partitions_count > 1;
-    if (!answers || (room->drops && answers < m->partitions_count))
-        return MR_EUNAVAILABLE;
-    return subscribed || settings_retain(&s) ? MR_OK : MR_EUNSAFE;
-}
-
-/* ---- a target whose messages expire at once ---- */
-
-struct expiry { /* where a message would go as a dead letter */
-    struct target_search *search;
-    mr_error *error;
-    const struct outgoing *next;
-    const char *first;        /* the mailbox into which the message is published */
-    uint64_t messages, bytes; /* that are there already, and may still die */
-    uint64_t copies;          /* each subscription there makes a dead letter of its own */
-    bool is_emptying;         /* messages are on their way out of that mailbox */
-    bool is_kept;             /* a mailbox stores the dead letter, or the dead letter waits */
-    bool by_message;          /* another key or other headers may take another way */
-    struct target_room room;  /* for dead letters, before any of their mailboxes drops its oldest message */
-    char full[NAME_BYTES_MAX + 1]; /* one of those mailboxes that has no room for the next dead letter */
+struct place {
+    struct avl_node node;
+    int code;              /* MR_OK, MR_ENOTFOUND or MR_EDENIED */
+    struct place *mailbox; /* itself, unless the name is the address of a queue */
+    struct place *next_passing, *next_reached;
+    struct mailbox_room room;
+    struct room_amount expected; /* its own part of target_rooms.expected */
+    struct room_amount taken;    /* since the look */
+    struct room_amount arriving; /* with the message that is being checked */
+    int hops;                    /* the most deaths on a way here */
+    char name[ROUTE_ADDRESS_BYTES];
 };
 
-static const struct target_room unlimited = {
-    .counts_bodies = true, .messages = UINT64_MAX, .bytes = UINT64_MAX};
-
-/* Reduces `room` to the messages that also fit into `other`. */
-static void narrow(struct target_room *room, const struct target_room *other) {
-    if (!other->limited)
-        return;
-    if (!room->limited)
-        *room = unlimited;
-    room->limited = true;
-    room->messages = other->messages < room->messages ? other->messages : room->messages;
-    if (other->bytes == UINT64_MAX)
-        return;
-    room->counts_bodies = other->counts_bodies && (room->counts_bodies || room->bytes == UINT64_MAX);
-    room->bytes = other->bytes < room->bytes ? other->bytes : room->bytes;
-    room->added_bytes = other->added_bytes > room->added_bytes ? other->added_bytes : room->added_bytes;
+static int place_compare(const void *name, const struct avl_node *node) {
+    return strcmp(name, AVL_ITEM(node, struct place, node)->name);
 }
 
-static bool expires_at_once(const mr_mailbox_info *m, struct mailbox_settings *s) {
-    settings_from_public(m->settings, s, NULL);
-    return s->ttl_zero || s->ttl == USEC_MS; /* a policy gives 1 ms for 0 */
+static void place_free(struct avl_node *node) {
+    free(AVL_ITEM(node, struct place, node));
 }
 
-static uint64_t share_left(uint64_t room, uint64_t copies, uint64_t used) {
-    return room == UINT64_MAX ? room : room / copies > used ? room / copies - used : 0;
+static void add(struct room_amount *sum, struct room_amount more) {
+    sum->messages += more.messages;
+    sum->bytes += more.bytes;
 }
 
-/* The dead letters reach a mailbox that drops its oldest message beyond this room. */
-static void limit_dead_letters(struct expiry *x, const char *mailbox, struct target_room room) {
-    room.added_bytes = room.counts_bodies ? 0 : DEATH_BYTES_MAX;
-    room.messages = share_left(room.messages, x->copies, x->messages);
-    room.bytes = share_left(room.bytes, x->copies, x->bytes + x->messages * room.added_bytes);
-    narrow(&x->room, &room);
-    if (!x->full[0] && !fits(&x->room, x->next))
-        name_copy(x->full, mailbox);
+/* Each subscription makes a dead letter of its own. */
+static double copies(const struct place *p) {
+    return p->room.subscriptions ? (double)p->room.subscriptions : 1;
 }
 
-/* Dead letters wait for a mailbox that is missing. One that is hidden from this user may keep nothing. */
-static int follow_to_unseen(struct expiry *x, const mr_error *why) {
-    x->is_kept |= why->code == MR_ENOTFOUND;
-    return why->code == MR_ENOTFOUND || why->code == MR_EDENIED
-               ? MR_OK
-               : error_set(x->error, why->code, "%s", why->text);
-}
-
-/* hops: further mailboxes that the dead letter has left at once. The route through their exchanges, and the
- * room behind those mailboxes, are not worked out, and so count as no room. */
-static int follow_to_mailbox(struct expiry *x, const char *mailbox, int hops) {
-    static const struct target_room none = {.limited = true, .bytes = UINT64_MAX};
-    const mr_mailbox_info *m;
-    struct mailbox_settings s;
-    struct target_room room;
-    mr_error why;
-    if (strcmp(mailbox, x->first) == 0) /* a dead letter skips a mailbox in which it has expired */
-        return MR_OK;
-    if (mr_mailbox_show(x->search->client, mailbox, x->search->timeout_ms, &m, &why) != MR_OK)
-        return follow_to_unseen(x, &why);
-    int code = measure(m, &room);
-    if (code == MR_OK && !expires_at_once(m, &s)) {
-        x->is_kept = true;
-        if (room.drops)
-            limit_dead_letters(x, mailbox, hops ? none : room);
-    } else if (code == MR_OK && settings_forward_expired(&s)) {
-        if (s.dead_letter_exchange[0] || hops == HOPS_MAX)
-            limit_dead_letters(x, mailbox, none);
-        else
-            code = follow_to_mailbox(x, s.dead_letter, hops + 1);
+static int measure(struct target_rooms *t, struct place *p, mr_error *error) {
+    usec_t deadline = 0;
+    deadline_of(t->client, t->timeout_ms, &deadline, NULL);
+    for (;; poll(NULL, 0, LOOK_AGAIN_MS)) {
+        const mr_mailbox_info *m;
+        int code = mr_mailbox_show(t->client, p->name, t->timeout_ms, &m, error);
+        if (code != MR_OK)
+            return code;
+        bool is_measured = mailbox_room_measure(m, &p->room);
+        mr_info_free(m);
+        if (is_measured || t->may_drop)
+            break;
+        if (clock_now() >= deadline)
+            return error_set(error, MR_ETIMEOUT, "timed out: a partition has no leader");
     }
-    mr_info_free(m);
-    return code == MR_EUNSAFE ? MR_OK : code;
+    if (!t->may_drop && mailbox_room_deaths(&p->room)) {
+        p->expected =
+            (struct room_amount){copies(p) * p->room.contents.messages, copies(p) * p->room.contents.bytes};
+        add(&t->expected, p->expected);
+        p->next_passing = t->passing;
+        t->passing = p;
+    }
+    return MR_OK;
 }
 
-static int follow_to_queue(struct expiry *x, const char *address) {
+static struct place *find(struct target_rooms *t, const char *name, mr_error *error);
+
+static int resolve(struct target_rooms *t, struct place *address, mr_error *error) {
     const mr_resolved *queue;
-    mr_error why;
-    if (mr_mailbox_resolve(x->search->client, address, x->search->timeout_ms, &queue, &why) != MR_OK)
-        return follow_to_unseen(x, &why);
-    int code = follow_to_mailbox(x, queue->mailbox, 0);
+    int code = mr_mailbox_resolve(t->client, address->name, t->timeout_ms, &queue, error);
+    if (code != MR_OK)
+        return code;
+    address->mailbox = find(t, queue->mailbox, error);
     mr_info_free(queue);
+    return address->mailbox ? MR_OK : error->code;
+}
+
+/* NULL: see *error. */
+static struct place *find(struct target_rooms *t, const char *name, mr_error *error) {
+    struct avl_node *known = avl_find(t->places.root, place_compare, name);
+    struct queue_names names;
+    mr_error why;
+    if (known)
+        return AVL_ITEM(known, struct place, node)->mailbox;
+    struct place *p = xcalloc(1, sizeof *p);
+    snprintf(p->name, sizeof p->name, "%s", name);
+    p->mailbox = p;
+    p->code = route_candidates(name, &names) ? resolve(t, p, &why) : measure(t, p, &why);
+    if (p->code != MR_OK && p->code != MR_ENOTFOUND && p->code != MR_EDENIED) {
+        error_set(error, p->code, "%s", why.text);
+        free(p);
+        return NULL;
+    }
+    avl_insert(&t->places, &p->node, avl_from(t->places.root, place_compare, name));
+    return p->mailbox;
+}
+
+/* Starts with the mailboxes that may still pass messages on, in the order of their way. So a dead letter that
+ * moves meanwhile may be counted twice, but is not missed. */
+static int look_again(struct target_rooms *t, mr_error *error) {
+    struct avl earlier = t->places;
+    const struct place *passing = t->passing;
+    int code = MR_OK;
+    t->places = (struct avl){0};
+    t->passing = NULL;
+    t->expected = (struct room_amount){0};
+    t->has_exchanges = false;
+    t->is_current = true;
+    for (int hops = 0; hops <= HOPS_MAX; hops++)
+        for (const struct place *p = passing; p && code == MR_OK; p = p->next_passing) {
+            if (p->hops != hops || p->taken.messages + p->room.contents.messages < 1)
+                continue;
+            struct place *again = find(t, p->name, error);
+            if (again)
+                again->hops = hops;
+            else
+                code = error->code;
+        }
+    avl_clear(&earlier, place_free);
     return code;
 }
 
+static int fetch_exchanges(struct target_rooms *t, mr_error *error) {
+    const mr_exchange_list *list = NULL;
+    int code =
+        t->has_exchanges ? MR_OK : mr_exchanges(t->client, t->exchanges.version, t->timeout_ms, &list, error);
+    t->has_exchanges = code == MR_OK;
+    if (list) {
+        exchanges_free(&t->exchanges);
+        exchanges_from_public(list, &t->exchanges);
+        t->exchanges.version = list->version;
+        mr_info_free(list);
+    }
+    return code;
+}
+
+/* ---- the way of one message ---- */
+
+struct way {
+    struct target_rooms *rooms;
+    const struct outgoing *message;
+    mr_error *error;
+    struct route_header headers[MR_HEADERS_MAX + OUTGOING_OWN_HEADERS];
+    struct place *target;
+    struct place *reached; /* a list */
+    size_t visits;
+    bool is_kept;      /* a mailbox stores the message, or its dead letter waits */
+    bool lacks_room;   /* waiting may help, */
+    bool has_consumer; /* also for consumers */
+};
+
+struct hop {
+    const struct hop *before; /* NULL: it leads to the target */
+    int deaths;
+    struct place *place;
+    const char *key; /* the routing key that the message has; NULL: none */
+    double copies;
+};
+
+/* What makes a target pass its messages on, as the start of an error. */
+static const char *cause(const struct way *w) {
+    return mailbox_room_deaths(&w->target->room) & DEAD_LETTER_ON_EXPIRED ? "its time to live is 0 or 1 ms"
+                                                                          : "its length limit is 0";
+}
+
+static int unsure(struct way *w, const char *name) {
+    return error_set(w->error, MR_EUNSAFE,
+                     "%s, and the way of dead letters from '%.30s' is unknown; simplify it, or allow drops",
+                     cause(w), name);
+}
+
+static int unseen(struct way *w, const char *name) {
+    return error_set(w->error, MR_EUNSAFE,
+                     "%s, and '%.30s' is missing or hidden from you; create it, get a right, or allow drops",
+                     cause(w), name);
+}
+
+static int arrive(struct way *w, const struct hop *hop);
+
+static int go_to(struct way *w, const struct hop *from, const char *name, const char *key) {
+    struct place *p = find(w->rooms, name, w->error);
+    if (!p)
+        return w->error->code;
+    if (p->code == MR_EDENIED)
+        return unseen(w, name);
+    w->is_kept |= p->code == MR_ENOTFOUND; /* dead letters wait for a mailbox that is missing */
+    for (const struct hop *h = from; h; h = h->before)
+        if (h->place == p) /* and skip one in which they have died unattended */
+            return MR_OK;
+    if (from->deaths == HOPS_MAX || ++w->visits > VISITS_MAX)
+        return unsure(w, from->place->name);
+    return p->code
+               ? MR_OK
+               : arrive(w, &(struct hop){from, from->deaths + 1, p, key, from->copies * copies(from->place)});
+}
+
+/* Routes the dead letter as its leader would (broker/mailbox/deaths.c). */
+static int go_through_exchange(struct way *w, const struct hop *from) {
+    const struct mailbox_settings *s = &from->place->room.settings;
+    const char *key = s->dead_letter_key[0] ? dead_letter_key_read(s->dead_letter_key)
+                      : from->key           ? from->key
+                      : s->declared_name[0] ? s->declared_name
+                                            : from->place->name;
+    const struct route_message message = {
+        .key = key, .headers = w->headers, .headers_count = w->message->headers_count};
+    struct routes routes = {0};
+    int code = route_is_default(s->dead_letter_exchange) ? MR_OK : fetch_exchanges(w->rooms, w->error);
+    if (code == MR_OK && !route_targets(&w->rooms->exchanges, s->dead_letter_exchange, &message, &routes))
+        code = unseen(w, s->dead_letter_exchange);
+    if (code == MR_OK && routes.by_headers && from->deaths) /* a death changes the headers */
+        code = unsure(w, from->place->name);
+    w->is_kept |= !routes.count && s->keeps_unrouted;
+    for (size_t i = 0; code == MR_OK && i < routes.count; i++)
+        code = go_to(w, from, routes.items[i].mailbox, key);
+    routes_free(&routes);
+    return code;
+}
+
+static int arrive(struct way *w, const struct hop *hop) {
+    struct place *p = hop->place;
+    const struct mailbox_settings *s = &p->room.settings;
+    unsigned deaths = mailbox_room_deaths(&p->room);
+    size_t bytes = p->room.counts_bodies ? w->message->given.payload_size
+                                         : BATCH_HEADER_BYTES + outgoing_bytes(w->message) +
+                                               (size_t)hop->deaths * DEATH_BYTES_MAX;
+    if (p->arriving.messages < 1) {
+        p->next_reached = w->reached;
+        w->reached = p;
+    }
+    add(&p->arriving, (struct room_amount){hop->copies, hop->copies * (double)bytes});
+    p->hops = hop->deaths > p->hops ? hop->deaths : p->hops;
+    if (w->rooms->may_drop || !deaths || !p->room.subscriptions) {
+        w->is_kept |= w->rooms->may_drop || p->room.subscriptions || settings_retain(s);
+        return MR_OK;
+    }
+    if (!dead_letters_wanted(s) || deaths & ~s->dead_letter_on)
+        return MR_OK;
+    return s->dead_letter_exchange[0] ? go_through_exchange(w, hop) : go_to(w, hop, s->dead_letter, hop->key);
+}
+
 /* value NULL: there is no such header. */
-static struct route_header header_named(const struct route_message *m, const char *name) {
-    for (const struct route_header *h = m->headers; h < m->headers + m->headers_count; h++)
+static struct route_header header_named(const struct way *w, const char *name) {
+    for (const struct route_header *h = w->headers; h < w->headers + w->message->headers_count; h++)
         if (h->name_size == strlen(name) && memcmp(h->name, name, h->name_size) == 0)
             return *h;
     return (struct route_header){0};
 }
 
-static void write_routing_key(const mr_mailbox_info *m, const struct route_message *message,
-                              char out[ROUTE_NAME_BYTES]) {
-    const mr_settings *s = m->settings;
-    struct route_header subject = header_named(message, ROUTE_KEY_HEADER);
-    struct route_header properties = header_named(message, PROPERTIES_HEADER);
-    bool through_exchange = header_named(message, ROUTE_EXCHANGE_HEADER).value;
-    if (s->dead_letter_key[0])
-        snprintf(out, ROUTE_NAME_BYTES, "%s", dead_letter_key_read(s->dead_letter_key));
-    else if (subject.value && subject_is_key(through_exchange, properties.value, properties.value_size))
-        snprintf(out, ROUTE_NAME_BYTES, "%.*s", (int)subject.value_size, subject.value);
-    else
-        snprintf(out, ROUTE_NAME_BYTES, "%s", s->declared_name[0] ? s->declared_name : m->name);
-}
-
-static int fetch_exchanges(struct target_search *search, mr_error *error) {
-    const mr_exchange_list *list;
-    if (search->has_exchanges)
-        return MR_OK;
-    int code = mr_exchanges(search->client, 0, search->timeout_ms, &list, error);
-    if (code != MR_OK)
-        return code;
-    exchanges_from_public(list, &search->exchanges);
-    search->has_exchanges = true;
-    mr_info_free(list);
-    return MR_OK;
-}
-
-void target_search_forget(struct target_search *search) {
-    exchanges_free(&search->exchanges);
-    search->has_exchanges = false;
-}
-
-/* Routes the message as its leader would (broker/mailbox/deaths.c). An exchange that the list lacks may be
- * hidden from this user, and keep nothing. */
-static int follow_exchange(struct expiry *x, const mr_mailbox_info *m, const struct mailbox_settings *s) {
-    const struct outgoing *o = x->next;
-    struct route_header headers[sizeof o->headers / sizeof *o->headers];
+static int follow(struct way *w) {
     char key[ROUTE_NAME_BYTES];
-    const struct route_message message = {.key = key, .headers = headers, .headers_count = o->headers_count};
-    struct routes routes = {0};
-    for (size_t i = 0; i < o->headers_count; i++) {
-        const struct batch_field *h = &o->headers[i];
-        headers[i] = (struct route_header){h->name, h->name_size, h->value, h->value_size};
+    struct hop first = {.place = w->target, .copies = 1};
+    for (size_t i = 0; i < w->message->headers_count; i++) {
+        const struct batch_field *h = &w->message->headers[i];
+        w->headers[i] = (struct route_header){h->name, h->name_size, h->value, h->value_size};
     }
-    write_routing_key(m, &message, key);
-    int code = route_is_default(s->dead_letter_exchange) ? MR_OK : fetch_exchanges(x->search, x->error);
-    if (code == MR_OK && route_targets(&x->search->exchanges, s->dead_letter_exchange, &message, &routes)) {
-        x->is_kept = !routes.count && s->keeps_unrouted;
-        x->by_message = routes.by_headers || (routes.by_key && !s->dead_letter_key[0]);
+    struct route_header subject = header_named(w, ROUTE_KEY_HEADER),
+                        properties = header_named(w, PROPERTIES_HEADER);
+    if (subject.value && subject_is_key(header_named(w, ROUTE_EXCHANGE_HEADER).value, properties.value,
+                                        properties.value_size)) {
+        snprintf(key, sizeof key, "%.*s", (int)subject.value_size, subject.value);
+        first.key = key;
     }
-    for (size_t i = 0; code == MR_OK && i < routes.count; i++)
-        code = follow_to_queue(x, routes.items[i].mailbox);
-    routes_free(&routes);
+    int code = arrive(w, &first);
+    if (code != MR_OK || w->is_kept)
+        return code;
+    if (!w->target->room.subscriptions)
+        return error_set(w->error, MR_EUNSAFE,
+                         "it has no subscription and no retention, so it keeps no message");
+    return error_set(
+        w->error, MR_EUNSAFE,
+        "%s, and no dead-letter target is sure to keep the message; bind or set one, or allow drops",
+        cause(w));
+}
+
+/* ---- room along the way ---- */
+
+static bool loses(const struct target_rooms *t, const struct place *p) {
+    return p->room.drops && !t->may_drop;
+}
+
+static bool fits(const struct target_rooms *t, const struct place *p, double parts) {
+    struct room_amount needed = p->taken, expected = {0};
+    if (loses(t, p))
+        expected = (struct room_amount){t->expected.messages - p->expected.messages,
+                                        t->expected.bytes - p->expected.bytes};
+    if (!p->room.counts_bodies)
+        expected.bytes += expected.messages * DEATH_BYTES_MAX;
+    add(&needed, p->arriving);
+    return needed.messages * parts + expected.messages * p->arriving.messages <= p->room.left.messages &&
+           needed.bytes * parts + expected.bytes * p->arriving.messages <= p->room.left.bytes;
+}
+
+static int report_full(struct way *w, const struct place *p) {
+    bool lacks_sizes = p->room.lacks_sizes;
+    for (const struct place *from = w->rooms->passing; from; from = from->next_passing)
+        lacks_sizes |= from->room.lacks_sizes;
+    w->lacks_room = true;
+    w->has_consumer = p->room.is_consumed;
+    if (lacks_sizes)
+        return error_set(
+            w->error, MR_EUNSAFE,
+            "a node of an earlier release does not tell the room in '%.30s'; upgrade it, or allow drops",
+            p->name);
+    if (p != w->target)
+        return error_set(w->error, MR_EUNSAFE,
+                         "%s, and '%.30s' could drop its oldest message; make room there, or allow drops",
+                         cause(w), p->name);
+    return error_set(
+        w->error, MR_EFULL,
+        "%s is full, and could drop its oldest message; make room, raise its limit, or allow drops",
+        p->room.settings.partitions > 1 ? "a partition" : "the mailbox");
+}
+
+/* A message that the target may refuse is sent only after a new look, and so alone: no later one passes it.
+ */
+static int check(struct way *w, const struct place *p, bool after_look) {
+    const struct target_rooms *t = w->rooms;
+    bool is_divided = p == w->target && p->room.drops && p->room.settings.partitions > 1;
+    bool may_refuse = p == w->target && !p->room.drops && !after_look;
+    if (!loses(t, p) && !may_refuse)
+        return MR_OK;
+    return fits(t, p,
+                after_look   ? 1
+                : is_divided ? DIVIDED_ROOM_PARTS
+                             : ROOM_PARTS)
+               ? MR_OK
+               : report_full(w, p);
+}
+
+static int take(struct way *w, const char *mailbox, bool after_look) {
+    w->target = find(w->rooms, mailbox, w->error);
+    if (!w->target || w->target->code)
+        return w->target ? MR_OK : w->error->code;
+    int code = follow(w);
+    for (const struct place *p = w->reached; p && code == MR_OK; p = p->next_reached)
+        code = check(w, p, after_look);
+    for (struct place *p = w->reached; p; p = p->next_reached) {
+        if (code == MR_OK)
+            add(&p->taken, p->arriving);
+        p->arriving = (struct room_amount){0};
+    }
     return code;
 }
 
-/* A message also counts as leased while its expiry is being stored. */
-static bool is_emptying(const mr_subscription_state *s) {
-    return s->ready || (s->dying && !s->dying_reason[0]) || (s->leased && !s->consumers_count);
+int target_rooms_take(struct target_rooms *t, const char *mailbox, const struct outgoing *o,
+                      mr_error *error) {
+    NO_CANCEL;
+    return t->is_current ? take(&(struct way){t, o, error}, mailbox, false) : MR_EFULL;
 }
 
-static void count_contents(struct expiry *x, const mr_mailbox_info *m, const struct mailbox_settings *s) {
-    x->copies = 1;
-    for (size_t i = 0; i < m->partitions_count; i++) {
-        const mr_partition_info *p = m->partitions[i];
-        x->messages += p->messages + p->scheduled;
-        x->bytes += p->bytes + scheduled_bytes(s, p);
-        x->copies = p->subscriptions_count > x->copies ? p->subscriptions_count : x->copies;
-        for (size_t k = 0; k < p->subscriptions_count; k++)
-            x->is_emptying |= is_emptying(p->subscriptions[k]);
-    }
+static bool letters_are_moving(const struct target_rooms *t) {
+    for (const struct place *p = t->passing; p; p = p->next_passing)
+        if (p->room.is_emptying)
+            return true;
+    return false;
 }
 
-/* Such a mailbox has only the room of its dead-letter targets. MR_EUNSAFE: the message may be lost unless a
- * consumer is waiting. */
-static int limit_by_expiry(struct expiry *x, const mr_mailbox_info *m, struct target_room *room) {
-    struct mailbox_settings s;
-    int code = MR_OK;
-    if (!expires_at_once(m, &s))
-        return MR_OK;
-    count_contents(x, m, &s);
-    if (settings_forward_expired(&s))
-        code = s.dead_letter_exchange[0] ? follow_exchange(x, m, &s) : follow_to_mailbox(x, s.dead_letter, 0);
-    if (code != MR_OK)
-        return code;
-    if (!x->is_kept)
-        return error_set(
-            x->error, MR_EUNSAFE,
-            "its time to live is 0 or 1 ms, and no dead-letter target is sure to keep the message; "
-            "bind or set one, or allow drops");
-    if (x->full[0])
-        return error_set(x->error, MR_EUNSAFE,
-                         "its time to live is 0 or 1 ms, and '%.30s' could drop its oldest message; "
-                         "make room there, or allow drops",
-                         x->full);
-    narrow(room, &x->room);
-    narrow(room, &(struct target_room){.limited = x->by_message, .messages = 1, .bytes = UINT64_MAX});
-    return MR_OK;
-}
-
-/* ---- any target ---- */
-
-int target_room_find(struct target_search *search, const char *mailbox, const struct outgoing *next,
-                     struct target_room *room, mr_error *error) {
+int target_rooms_look_and_take(struct target_rooms *t, const char *mailbox, const struct outgoing *o,
+                               mr_error *error) {
     NO_CANCEL;
     usec_t deadline = 0;
-    deadline_of(search->client, search->timeout_ms, &deadline, NULL);
+    deadline_of(t->client, t->timeout_ms, &deadline, NULL);
     for (;; poll(NULL, 0, LOOK_AGAIN_MS)) {
-        const mr_mailbox_info *m;
-        mr_error why;
-        *room = (struct target_room){0};
-        int code = mr_mailbox_show(search->client, mailbox, search->timeout_ms, &m, &why);
-        if (code != MR_OK)
-            return code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK
-                                                              : error_set(error, code, "%s", why.text);
-        struct expiry expiry = {search, &why, next, m->name, .room = unlimited};
-        code = measure(m, room);
-        if (search->may_drop && (code != MR_OK || room->drops)) {
-            *room = (struct target_room){0};
-            code = MR_OK;
-        } else if (code == MR_OK && !search->may_drop) {
-            code = limit_by_expiry(&expiry, m, room);
-        } else if (code == MR_EUNSAFE) {
-            error_set(&why, code, "it has no subscription and no retention, so it keeps no message");
-        }
-        mr_info_free(m);
-        bool is_full = expiry.full[0] || !fits(room, next);
-        if (is_full && expiry.is_emptying && clock_now() < deadline)
-            continue; /* a dead letter on its way is counted both here and where it arrives */
-        if (code != MR_EUNAVAILABLE)
-            return code == MR_OK ? MR_OK : error_set(error, code, "%s", why.text);
-        if (clock_now() >= deadline)
-            return error_set(error, MR_ETIMEOUT, "timed out: a partition has no leader");
+        struct way w = {t, o, error};
+        int code = look_again(t, error);
+        if (code == MR_OK)
+            code = take(&w, mailbox, true);
+        bool may_get_room = letters_are_moving(t) || (w.has_consumer && clock_now() < t->consumers_until);
+        if (!w.lacks_room || !may_get_room || clock_now() >= deadline)
+            return code;
     }
 }
 
-bool target_room_take(struct target_room *room, const struct outgoing *o) {
-    if (!room->limited)
-        return true;
-    if (!fits(room, o))
-        return false;
-    room->messages--;
-    room->bytes -= needed_bytes(room, o);
-    return true;
+void target_rooms_outdate(struct target_rooms *t) {
+    t->is_current = false;
+    t->consumers_until = clock_now() + CONSUMERS_WAIT_MS * USEC_MS;
+}
+
+void target_rooms_free(struct target_rooms *t) {
+    avl_clear(&t->places, place_free);
+    exchanges_free(&t->exchanges);
 }

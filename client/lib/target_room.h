@@ -1,39 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Some mailboxes confirm a message and lose it, or another one in its place: those that drop their oldest,
- * and those that nobody subscribes to, beyond their retention. A redrive asks here how much its target takes
- * without a loss or a refusal. */
+ * and those that nobody subscribes to, beyond their retention. Others pass it on to such a mailbox at once,
+ * as a dead letter. A redrive takes room here for each message, in every mailbox that the message will reach.
+ */
 #ifndef MAILROOM_LIB_TARGET_ROOM_H
 #define MAILROOM_LIB_TARGET_ROOM_H
 
 #include <stdbool.h>
 
+#include "base/avl.h"
+#include "client/lib/mailbox_room.h"
 #include "client/lib/publish.h"
 #include "model/exchanges.h"
 
-struct target_room {
-    bool limited;             /* false: any number of messages may be sent */
-    bool drops;               /* beyond its room, the mailbox loses messages instead of refusing them */
-    bool counts_bodies;       /* the limit leaves out keys and headers */
-    bool divided;             /* the mailbox drops, and its limit is divided among several partitions */
-    uint64_t messages, bytes; /* at least so many fit into each partition */
-    uint64_t added_bytes;     /* for each message, which grows as a dead letter */
-};
-
-struct target_search {
+/* The caller sets the first three fields, and zeroes the others. */
+struct target_rooms {
     mr_client *client;
     int64_t timeout_ms;
     bool may_drop;
-    bool has_exchanges; /* they are fetched for the first dead-letter exchange */
+    bool is_current;             /* false: the next message needs a new look */
+    usec_t consumers_until;      /* until then, a full mailbox may get room from its consumers */
+    struct avl places;           /* the mailboxes that were met since the last look, by name */
+    struct place *passing;       /* a list of those whose messages die at once */
+    struct room_amount expected; /* the dead letters that their contents will become, in any of the others */
+    bool has_exchanges;          /* they were checked since the last look */
     struct exchanges exchanges;
 };
 
-/* MR_EUNSAFE: the mailbox would not keep the next message. A mailbox that is missing or hidden counts as not
- * limited, because a publish names that cause. With may_drop, so does one that would lose messages. */
-int target_room_find(struct target_search *search, const char *mailbox, const struct outgoing *next,
-                     struct target_room *room, mr_error *error);
-/* Frees the exchanges, so that the next search fetches them again. */
-void target_search_forget(struct target_search *search);
-/* Takes the room for one message. False: there is not enough. */
-bool target_room_take(struct target_room *room, const struct outgoing *o);
+/* Takes room by the last look. MR_EFULL or MR_EUNSAFE: wait for all receipts, and call the next function. */
+int target_rooms_take(struct target_rooms *t, const char *mailbox, const struct outgoing *o, mr_error *error);
+/* Takes room by a new look. MR_OK also if the publish will be refused, because its error names the cause. */
+int target_rooms_look_and_take(struct target_rooms *t, const char *mailbox, const struct outgoing *o,
+                               mr_error *error);
+/* Others may have used up the room, or changed the mailboxes. */
+void target_rooms_outdate(struct target_rooms *t);
+void target_rooms_free(struct target_rooms *t);
 
 #endif

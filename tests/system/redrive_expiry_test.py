@@ -108,6 +108,32 @@ class RedriveExpiry(harness.Case):
         self.do(f'mailbox update @.small --max-bytes {2 * size - 1}B')
         self.assertIn('make room', self.do(f'mailbox redrive @ --to {target}', check=False).stderr)
 
+    def test_a_chain_of_queues_that_pass_messages_on(self):
+        n = self.name
+        self.do('mailbox create @', 'publish @ x --count 30', 'exchange create @.x --type topic',
+                'mailbox create @.end --max-messages 20 --overflow drop-oldest', 'exchange bind @.x @.end --key *.last')
+        self.declare_expiring(f'{n}.first', '', dead_letter_routing_key=f'{n}.last')
+        self.declare_expiring(f'{n}.last', f'{n}.x', message_ttl=60000, max_length=0)
+        result = self.do('--json mailbox redrive @ --to @.first', check=False)
+        self.assertEqual(json.loads(result.stdout)['moved'], 20)
+        self.do('consume @.end --count 20')
+
+    def test_origins_that_share_a_dead_letter_mailbox(self):
+        origins = [f'{self.name}.{number}' for number in range(10)]
+        self.do('mailbox create @', 'mailbox create @.end --max-messages 15 --overflow drop-oldest')
+        for origin in origins:
+            self.do(f'mailbox create {origin} --ttl 1ms --dead-letter @.end --dead-letter-on expired',
+                    f'publish {origin} x --delay 1h', f'publish @ x --header mailroom-dead-mailbox={origin}')
+        result = self.do('--json mailbox redrive @ --unverified', check=False)
+        self.assertEqual(json.loads(result.stdout)['moved'], 7)  # each brings a scheduled message along
+
+    def test_a_hidden_dead_letter_mailbox_is_named(self):
+        self.do('mailbox create @', 'publish @ x', 'mailbox create hidden',
+                'mailbox create @.target --ttl 1ms --dead-letter hidden --dead-letter-on expired')
+        user = self.cluster.user('narrow', f'--consume {self.name} --publish {self.name}.target')
+        result = self.do('mailbox redrive @ --to @.target', user=user, check=False)
+        self.assertIn("'hidden' is missing or hidden", result.stderr)
+
     def test_a_redrive_follows_dead_letters_through_an_exchange(self):
         n = self.name
         self.do('mailbox create @', 'publish @ x', 'mailbox create @.dead', 'mailbox create @.nobody --no-default',

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A redrive trusts only the origins that a broker has recorded."""
 
+import concurrent.futures
 import json
 import signal
 
@@ -37,8 +38,8 @@ class Redrive(harness.Case):
         result = self.cluster.cli(f'--json mailbox redrive {self.dead} {options}', check=False)
         return result.returncode, json.loads(result.stdout)
 
-    def post(self, action, **fields):
-        status, text = self.cluster['n1'].http(f'/api/v1/mailboxes/{self.dead}/{action}', method='POST',
+    def post(self, action, source=None, **fields):
+        status, text = self.cluster['n1'].http(f'/api/v1/mailboxes/{source or self.dead}/{action}', method='POST',
                                                data=json.dumps(fields).encode(),
                                                headers={'Content-Type': 'application/json'})
         return status, json.loads(text)
@@ -113,10 +114,31 @@ class Redrive(harness.Case):
         code, result = self.redrive('--to bodies')
         self.assertEqual((code, result['moved'], self.counts('bodies')['dropped']), (1, 200, 0))
 
+    def test_held_and_delayed_messages_keep_their_room(self):
+        with self.cluster['n1'].pika() as connection:
+            channel = connection.channel()
+            channel.queue_declare('held', durable=True, arguments={'x-max-length': 20})
+            self.do('mailbox update held --retry-backoff 1h..1h', 'publish held x --count 10',
+                    'publish @.dead x --count 20')
+            tags = [channel.basic_get('held')[0].delivery_tag for _ in range(10)]
+            channel.basic_nack(tags[4], multiple=True)
+            harness.until(lambda: self.counts('held')['delayed'] == 5, 'the delays')
+            self.assertEqual(self.redrive('--to held')[1]['moved'], 10)
+
+    def test_scheduled_messages_get_room_to_grow(self):
+        self.do('mailbox create @ --no-default --retain 40KiB', 'publish @ x --count 200 --delay 5s',
+                f'publish @.dead {100 * "x"} --count 400')
+        moved = self.redrive(f'--to {self.name}')[1]['moved']
+        harness.until(lambda: not self.cluster.json('mailbox show', self.name)['partitions'][0]['scheduled'])
+        self.do('subscription create @ all --from first')
+        self.assertEqual(harness.until(lambda: self.counts(self.name)['ready']), 200 + moved)
+
     def test_the_room_of_all_partitions_is_used(self):
         self.cluster.cli('mailbox create divided --partitions 4 --max-messages 200 --overflow drop-oldest')
         self.cluster.cli(f'publish {self.dead} dead --count 120')
         self.assertEqual(self.redrive('--to divided'), (0, {'moved': 120}))
+        self.do('mailbox update divided --max-messages 8000', 'publish @.dead dead --count 7000')
+        self.assertEqual(self.redrive('--to divided'), (0, {'moved': 7000}))
 
     def test_a_stream_gets_only_what_it_retains(self):
         self.cluster.cli('mailbox create history --stream --retain 64KiB')
@@ -156,6 +178,27 @@ class Redrive(harness.Case):
         self.cluster.cli(f'vhost update {self.name} --max-messages none')
         process.send_signal(signal.SIGCONT)
         self.assertEqual(json.loads(process.communicate(timeout=harness.PATIENCE)[0]), {'moved': 20})
+
+    def test_a_change_of_the_target_is_noticed(self):
+        target = f'vh.{self.name}.q'  # the redrive waits for room in this host
+        self.do('publish @.dead x --count 3000', 'vhost create @ --max-messages 2', f'mailbox create {target}')
+        process = self.cluster.background(f'--json mailbox redrive {self.dead} --to {target}')
+        harness.until(lambda: self.counts(self.dead)['acked'], 'the first move')
+        self.do(f'mailbox update {target} --max-messages 2000 --overflow drop-oldest',
+                'vhost update @ --max-messages none')
+        self.assertEqual(json.loads(process.communicate(timeout=harness.PATIENCE)[0])['moved'], 2000)
+
+    def test_a_long_redrive_over_http_lets_other_changes_pass(self):
+        self.do('publish @.dead x --count 50000', 'publish victim x',
+                'mailbox create @.slow --ttl 1ms --dead-letter @.work --dead-letter-on expired --max-messages 1 '
+                '--overflow drop-oldest')
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            long = pool.submit(self.post, 'redrive', to=f'{self.name}.slow')
+            harness.until(lambda: self.counts(self.dead)['acked'], 'the first move')
+            self.assertEqual(self.post('redrive', source='victim', to=self.work), (200, {'moved': 1}))
+            self.assertEqual(self.post('purge', source='victim')[0], 200)
+            self.assertFalse(long.done())
+            self.do('mailbox delete @.dead')
 
     def test_no_message_passes_one_that_is_refused(self):
         self.cluster.cli(f'mailbox update {self.work} --max-bytes 3000B')
@@ -201,6 +244,17 @@ class Redrive(harness.Case):
 
 
 class Upgrade(harness.Case):
+    def test_an_older_leader_does_not_tell_what_is_stored(self):
+        earlier.V0_3.build()
+        self.cluster = self.start(program=earlier.V0_3.mailroomd)
+        self.do('mailbox create dead', 'publish dead x', 'mailbox create retains --no-default --retain 64KiB',
+                'mailbox create waits --max-bytes 64KiB --overflow drop-oldest', 'publish retains x',
+                'publish waits x --delay 1h', 'mailbox create empty --max-bytes 64KiB --overflow drop-oldest')
+        for target in 'retains', 'waits':
+            self.assertIn('earlier release', self.do(f'mailbox redrive dead --to {target}', check=False).stderr)
+            harness.until(lambda: '"ready":1' in self.do('--json mailbox show dead').stdout, 'the return')
+        self.assertEqual(self.do('mailbox redrive dead --to empty').stdout, 'moved 1 message\n')
+
     def test_older_dead_letters_need_the_option(self):
         earlier.V0_2.build()
         cluster = self.start(program=earlier.V0_2.mailroomd)
