@@ -96,7 +96,7 @@ enum err err_set(struct err_detail *detail, enum err code, const char *format, .
 #define TEXT_OTHER_SHARD     "the shard has another identity than the metadata names: its disk was replaced"
 #define TEXT_NODE_STOPS      "this node is stopping"
 #define TEXT_MAILBOX_DELETED "the mailbox was deleted"
-#define TEXT_CATCHING_UP     "this node is still catching up with the cluster, see 'mailroom cluster status'"
+#define TEXT_CATCHING_UP     "this node is still catching up, or has no majority; see 'mailroom cluster status'"
 #define TEXT_SUPERSEDED      "this node has founded a second cluster, see 'mailroom cluster status'"
 #define TEXT_OTHER_GENERATION "the peer belongs to another generation"
 #define TEXT_UNKNOWN_YET     "%s '%.140s' is not known yet: " TEXT_CATCHING_UP
