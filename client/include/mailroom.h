@@ -812,7 +812,7 @@ MR_API int mr_mailbox_set_aside(mr_client *client, const char *mailbox, const ch
  * timeout_ms applies to each step. *moved (may be NULL) is also set after an error.
  * Without `to`, unverified messages (see mr_peeked) stay, and the result is MR_EINVALID.
  *   MR_EFULL    a target is full, also one that would drop its oldest message
- *   MR_EUNSAFE  a target has neither a subscription nor retention, or a time to live of 0 */
+ *   MR_EUNSAFE  a target keeps no message, or passes messages on to where they or others may be lost */
 MR_API int mr_mailbox_redrive(mr_client *client, const char *from, const char *to, uint64_t most,
                               int64_t timeout_ms, uint64_t *moved, mr_error *error);
 enum { MR_ORIGINS_MAX = 1000 };

@@ -246,6 +246,7 @@ int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redriv
             .client = client, .timeout_ms = timeout_ms, .may_drop = r.options.flags & MR_REDRIVE_ALLOW_DROPS};
         move_all(&r, r.options.most ? r.options.most : UINT64_MAX);
         mr_consumer_close(r.consumer, timeout_ms, r.error.code ? NULL : &r.error);
+        target_rooms_settle(&r.rooms);
     }
     target_rooms_free(&r.rooms);
     free(r.finder.known);

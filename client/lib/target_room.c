@@ -11,12 +11,20 @@
 #include "model/removal.h"
 #include "model/route.h"
 
-enum { LOOK_AGAIN_MS = 20, CONSUMERS_WAIT_MS = 1000, HOPS_MAX = 8, VISITS_MAX = 200000 };
+enum { PAUSE_MS_MAX = 20, PROGRESS_WAIT_MS = 1000, HOPS_MAX = 8, VISITS_MAX = 200000 };
+/* A look waits for each leader that is down. Such looks take at most one part of the time. */
+enum { SLOW_LOOK_MS = 500, TIME_PARTS = 10 };
 /* The headers and the history that a death adds, with the longest names. */
 enum { DEATH_BYTES_MAX = 2560 };
 /* One part of the room is used before the next look, because others may publish too. A batch goes to one
  * partition, so only small parts fill several partitions evenly. */
 enum { ROOM_PARTS = 4, DIVIDED_ROOM_PARTS = 32 };
+
+/* Each pause is longer than the last. *ms starts at 0. */
+static void pause_longer(int *ms) {
+    *ms += *ms < PAUSE_MS_MAX;
+    poll(NULL, 0, *ms);
+}
 
 /* ---- the mailboxes that were met ---- */
 
@@ -54,7 +62,7 @@ static double copies(const struct place *p) {
 static int measure(struct target_rooms *t, struct place *p, mr_error *error) {
     usec_t deadline = 0;
     deadline_of(t->client, t->timeout_ms, &deadline, NULL);
-    for (;; poll(NULL, 0, LOOK_AGAIN_MS)) {
+    for (int pause_ms = 0;; pause_longer(&pause_ms)) {
         const mr_mailbox_info *m;
         int code = mr_mailbox_show(t->client, p->name, t->timeout_ms, &m, error);
         if (code != MR_OK)
@@ -64,7 +72,7 @@ static int measure(struct target_rooms *t, struct place *p, mr_error *error) {
         if (is_measured || t->may_drop)
             break;
         if (clock_now() >= deadline)
-            return error_set(error, MR_ETIMEOUT, "timed out: a partition has no leader");
+            return error_set(error, MR_ETIMEOUT, "timed out: a partition of '%.60s' has no leader", p->name);
     }
     if (!t->may_drop && mailbox_room_deaths(&p->room)) {
         p->expected =
@@ -108,8 +116,8 @@ static struct place *find(struct target_rooms *t, const char *name, mr_error *er
     return p->mailbox;
 }
 
-/* Starts with the mailboxes that may still pass messages on, in the order of their way. So a dead letter that
- * moves meanwhile may be counted twice, but is not missed. */
+/* Starts with the mailboxes that have messages to pass on, and those behind them, in the order of the way. So
+ * a dead letter that moves meanwhile may be counted twice, but is not missed. */
 static int look_again(struct target_rooms *t, mr_error *error) {
     struct avl earlier = t->places;
     const struct place *passing = t->passing;
@@ -119,10 +127,12 @@ static int look_again(struct target_rooms *t, mr_error *error) {
     t->expected = (struct room_amount){0};
     t->has_exchanges = false;
     t->is_current = true;
-    for (int hops = 0; hops <= HOPS_MAX; hops++)
+    for (int hops = 0, first_busy = HOPS_MAX; hops <= HOPS_MAX; hops++)
         for (const struct place *p = passing; p && code == MR_OK; p = p->next_passing) {
-            if (p->hops != hops || p->taken.messages + p->room.contents.messages < 1)
+            bool is_busy = p->taken.messages + p->room.contents.messages > 0;
+            if (p->hops != hops || (!is_busy && hops <= first_busy))
                 continue;
+            first_busy = hops < first_busy ? hops : first_busy;
             struct place *again = find(t, p->name, error);
             if (again)
                 again->hops = hops;
@@ -158,12 +168,12 @@ struct way {
     struct place *reached; /* a list */
     size_t visits;
     bool is_kept;      /* a mailbox stores the message, or its dead letter waits */
-    bool lacks_room;   /* waiting may help, */
-    bool has_consumer; /* also for consumers */
+    bool lacks_room;   /* the error is about a full mailbox */
+    bool has_consumer; /* consumers hold messages of that mailbox */
 };
 
 struct hop {
-    const struct hop *before; /* NULL: it leads to the target */
+    const struct hop *before; /* NULL: this hop leads to the target */
     int deaths;
     struct place *place;
     const char *key; /* the routing key that the message has; NULL: none */
@@ -198,13 +208,12 @@ static int go_to(struct way *w, const struct hop *from, const char *name, const 
         return unseen(w, name);
     w->is_kept |= p->code == MR_ENOTFOUND; /* dead letters wait for a mailbox that is missing */
     for (const struct hop *h = from; h; h = h->before)
-        if (h->place == p) /* and skip one in which they have died unattended */
+        if (h->place == p) /* a dead letter skips a mailbox in which it has died unattended */
             return MR_OK;
     if (from->deaths == HOPS_MAX || ++w->visits > VISITS_MAX)
         return unsure(w, from->place->name);
-    return p->code
-               ? MR_OK
-               : arrive(w, &(struct hop){from, from->deaths + 1, p, key, from->copies * copies(from->place)});
+    const struct hop next = {from, from->deaths + 1, p, key, from->copies * copies(from->place)};
+    return p->code == MR_OK ? arrive(w, &next) : MR_OK;
 }
 
 /* Routes the dead letter as its leader would (broker/mailbox/deaths.c). */
@@ -324,20 +333,13 @@ static int report_full(struct way *w, const struct place *p) {
         p->room.settings.partitions > 1 ? "a partition" : "the mailbox");
 }
 
-/* A message that the target may refuse is sent only after a new look, and so alone: no later one passes it.
- */
+/* A message that the target may refuse travels alone, after a new look, so that no later one passes. */
 static int check(struct way *w, const struct place *p, bool after_look) {
     const struct target_rooms *t = w->rooms;
     bool is_divided = p == w->target && p->room.drops && p->room.settings.partitions > 1;
     bool may_refuse = p == w->target && !p->room.drops && !after_look;
-    if (!loses(t, p) && !may_refuse)
-        return MR_OK;
-    return fits(t, p,
-                after_look   ? 1
-                : is_divided ? DIVIDED_ROOM_PARTS
-                             : ROOM_PARTS)
-               ? MR_OK
-               : report_full(w, p);
+    double parts = after_look ? 1 : is_divided ? DIVIDED_ROOM_PARTS : ROOM_PARTS;
+    return (loses(t, p) || may_refuse) && !fits(t, p, parts) ? report_full(w, p) : MR_OK;
 }
 
 static int take(struct way *w, const char *mailbox, bool after_look) {
@@ -348,8 +350,10 @@ static int take(struct way *w, const char *mailbox, bool after_look) {
     for (const struct place *p = w->reached; p && code == MR_OK; p = p->next_reached)
         code = check(w, p, after_look);
     for (struct place *p = w->reached; p; p = p->next_reached) {
-        if (code == MR_OK)
+        if (code == MR_OK) {
             add(&p->taken, p->arriving);
+            w->rooms->guards_letters |= p != w->target && loses(w->rooms, p);
+        }
         p->arriving = (struct room_amount){0};
     }
     return code;
@@ -373,11 +377,14 @@ int target_rooms_look_and_take(struct target_rooms *t, const char *mailbox, cons
     NO_CANCEL;
     usec_t deadline = 0;
     deadline_of(t->client, t->timeout_ms, &deadline, NULL);
-    for (;; poll(NULL, 0, LOOK_AGAIN_MS)) {
+    for (int pause_ms = 0;; pause_longer(&pause_ms)) {
         struct way w = {t, o, error};
+        usec_t began = clock_now();
         int code = look_again(t, error);
         if (code == MR_OK)
             code = take(&w, mailbox, true);
+        usec_t took = clock_now() - began;
+        t->kept_until = took > SLOW_LOOK_MS * USEC_MS ? began + took * TIME_PARTS : 0;
         bool may_get_room = letters_are_moving(t) || (w.has_consumer && clock_now() < t->consumers_until);
         if (!w.lacks_room || !may_get_room || clock_now() >= deadline)
             return code;
@@ -385,8 +392,24 @@ int target_rooms_look_and_take(struct target_rooms *t, const char *mailbox, cons
 }
 
 void target_rooms_outdate(struct target_rooms *t) {
-    t->is_current = false;
-    t->consumers_until = clock_now() + CONSUMERS_WAIT_MS * USEC_MS;
+    t->is_current &= clock_now() < t->kept_until;
+    t->consumers_until = clock_now() + PROGRESS_WAIT_MS * USEC_MS;
+}
+
+void target_rooms_settle(struct target_rooms *t) {
+    NO_CANCEL;
+    usec_t deadline = 0, moved_at = clock_now();
+    mr_error ignored; /* the messages have moved, whatever happens here */
+    deadline_of(t->client, t->timeout_ms, &deadline, NULL);
+    for (int pause_ms = 0; t->guards_letters && clock_now() < deadline; pause_longer(&pause_ms)) {
+        double before = t->expected.messages;
+        if (look_again(t, &ignored) != MR_OK || t->expected.messages < 1)
+            return;
+        if (letters_are_moving(t) || t->expected.messages < before)
+            moved_at = clock_now();
+        if (clock_now() - moved_at > PROGRESS_WAIT_MS * USEC_MS)
+            return;
+    }
 }
 
 void target_rooms_free(struct target_rooms *t) {

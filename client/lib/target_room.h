@@ -19,6 +19,8 @@ struct target_rooms {
     int64_t timeout_ms;
     bool may_drop;
     bool is_current;             /* false: the next message needs a new look */
+    usec_t kept_until;           /* a slow look stays current until then */
+    bool guards_letters;         /* a dead letter was sent towards a mailbox that drops */
     usec_t consumers_until;      /* until then, a full mailbox may get room from its consumers */
     struct avl places;           /* the mailboxes that were met since the last look, by name */
     struct place *passing;       /* a list of those whose messages die at once */
@@ -34,6 +36,8 @@ int target_rooms_look_and_take(struct target_rooms *t, const char *mailbox, cons
                                mr_error *error);
 /* Others may have used up the room, or changed the mailboxes. */
 void target_rooms_outdate(struct target_rooms *t);
+/* Waits until dead letters have arrived where they take room, so that the next redrive sees them. */
+void target_rooms_settle(struct target_rooms *t);
 void target_rooms_free(struct target_rooms *t);
 
 #endif

@@ -118,6 +118,14 @@ class RedriveExpiry(harness.Case):
         self.assertEqual(json.loads(result.stdout)['moved'], 20)
         self.do('consume @.end --count 20')
 
+    def test_a_redrive_ends_when_its_dead_letters_have_arrived(self):
+        self.do('mailbox create @', 'publish @ x --count 2000',
+                'mailbox create @.8 --max-messages 9000 --overflow drop-oldest',
+                *(f'mailbox create @.{i} --ttl 1ms --dead-letter @.{i + 1} --dead-letter-on expired'
+                  for i in reversed(range(8))))
+        shown = self.do('mailbox redrive @ --to @.0', '--json mailbox show @.8').stdout
+        self.assertEqual(json.loads(shown)['partitions'][0]['messages'], 2000)
+
     def test_origins_that_share_a_dead_letter_mailbox(self):
         origins = [f'{self.name}.{number}' for number in range(10)]
         self.do('mailbox create @', 'mailbox create @.end --max-messages 15 --overflow drop-oldest')
