@@ -155,7 +155,9 @@ class Move(Site):
         return sent
 
     def start_consumers(self, host):
-        """Two Celery workers, and a consumer that holds some invoices. They end with the result."""
+        """Two Celery workers, and a consumer that holds some invoices.
+
+        Returns a stack that ends them, and a function that waits for the invoices."""
         running = self.enterContext(contextlib.ExitStack())
         for name in 'w1', 'w2':
             with (self.place.folder / name).open('a') as output:
@@ -166,8 +168,8 @@ class Move(Site):
         channel, held = running.enter_context(shop.connect(host, 'app@corp')).channel(), []
         channel.basic_qos(prefetch_count=HELD)
         channel.basic_consume('invoices.open', lambda *delivery: held.append(delivery))
-        harness.until(lambda: channel.connection.process_data_events(0) or len(held) == HELD, 'the invoices')
-        return running
+        return running, lambda: harness.until(lambda: channel.connection.process_data_events(0) or len(held) == HELD,
+                                              'the invoices')
 
     def celery(self, host):
         return dict(celery().env, BROKERS=shop.url(host, 'celery', 'shop'))
@@ -232,16 +234,20 @@ class Move(Site):
 
     def test_a_running_site_moves_without_a_loss(self):
         self.tasks, sent = [], self.fill()
-        consumers = self.start_consumers(OLD)
+        old_consumers, await_invoices = self.start_consumers(OLD)
+        await_invoices()
         with self.publishing(OLD):
             self.expect_tasks(10)
         self.expect_tasks()
         seen = self.look_at_rabbitmq()
         with self.publishing(OLD):
-            for name in 'start', 'definitions', 'shovels':
+            for name in 'start', 'user', 'definitions':
                 self.step(name)
-            consumers.close()
-            consumers = self.start_consumers(NEW)
+            consumers, await_invoices = self.start_consumers(NEW)
+            for name in 'shovels', 'definitions', 'shovels':  # as after a queue has been added
+                self.step(name)
+            await_invoices()
+            old_consumers.close()
             self.expect_tasks(10)
         with self.publishing(NEW):
             self.expect_tasks(10)
