@@ -31,8 +31,7 @@ FAN_OUTS = [('1 MB', 1_000_000, 1500), ('16 MiB', 16 << 20, 100), ('100 B', 100,
 FLOOD = 'a confirm, while another connection floods'
 STUCK = 'a confirm, while another connection floods a queue without a leader'
 LOGINS = 'logins with passwords at once'
-IDLE = 'an idle second'
-IDLE_RUN_S = 12  # the admin process collects the figures of many mailboxes only so often (API_COLLECT_MS_MAX)
+COLLECTED_S = 12  # the admin process collects the figures of many mailboxes only so often (API_COLLECT_MS_MAX)
 
 
 class Amqp(lean.Connection):
@@ -95,7 +94,7 @@ def waiting_consumers(broker: brokers.Broker, sizes: list[int]) -> Iterator[Step
     step = one.echo('', one.own_queue())
     for begin, end in itertools.pairwise([0, *sizes]):
         together(several, (consume(f'quiet{i}') for i in range(begin, end)))
-        yield {IDLE: lambda: time.sleep(1), 'a message': step}
+        yield {'an idle second': lambda: time.sleep(1), 'a message': step}
 
 
 def channels(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
@@ -217,7 +216,7 @@ class Scale:
             steps = {name: next(population) for name, population in growing.items()}
             for turn, name in itertools.product(range(1 + self.options.rounds), running):
                 for title, step in steps[name].items():
-                    cost = self.cost(running[name], step, IDLE_RUN_S if title == IDLE else 0)
+                    cost = self.cost(running[name], step, COLLECTED_S if grow is waiting_consumers else 0)
                     if turn:  # the first run has the remaining work of a start, and of the new population
                         costs.setdefault((title, name), []).append(cost)
         for (title, name), runs in costs.items():
