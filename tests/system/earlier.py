@@ -42,7 +42,8 @@ class Release:
 V0_1 = Release('0.1.0', '8c52574')
 V0_2 = Release('0.2.0', '245fcf9')
 V0_3 = Release('0.3.0', 'ed6234dd')
-ALL = V0_1, V0_2, V0_3
+V0_4 = Release('0.4.0', '4608831e')
+ALL = V0_1, V0_2, V0_3, V0_4
 
 if __name__ == '__main__':
     try:
