@@ -1,27 +1,34 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The earlier releases, each built once from the repository's history into .cache/.
+"""The earlier releases, each built once from the repository's history into the tests' cache (tests/README.md).
 
-Run this file to build them in advance.
+Run this file to build them in advance; .cache/release-VERSION then links to each. If TEST_RELEASES is set, it lists
+the versions to use, and a test case that needs another one is left out.
 """
 
 import fcntl
 import os
 import shutil
 import unittest
+from pathlib import Path
 
 import harness
+
+CACHE = Path(os.environ.get('TEST_CACHE') or Path.home() / '.cache/mailroom-tests')
 
 
 class Release:
     def __init__(self, version, commit):
         self.version, self.commit = version, commit
-        self.folder = harness.ROOT / f'.cache/release-{version}'
+        self.folder = CACHE / f'release-{commit}'
         self.built = self.folder / 'build'
         self.mailroomd, self.mailroom = self.built / 'broker/mailroomd', self.built / 'client/cli/mailroom'
+        self.chosen = version in os.environ.get('TEST_RELEASES', version).split()
 
     def build(self):
-        """Skips the test in a copy of the sources that lacks the history."""
-        self.folder.parent.mkdir(exist_ok=True)
+        """Skips the test if the release is not chosen, or in a copy of the sources that lacks the history."""
+        if not self.chosen:
+            raise unittest.SkipTest(f'left to --all: needs release {self.version}')
+        CACHE.mkdir(parents=True, exist_ok=True)
         with open(f'{self.folder}.lock', 'w') as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if (self.folder / 'complete').exists():
@@ -38,16 +45,26 @@ class Release:
             harness.run(['ninja', '-C', self.built], env=plain, timeout=1200)
             (self.folder / 'complete').touch()
 
+    def link(self):
+        link = harness.ROOT / f'.cache/release-{self.version}'
+        link.parent.mkdir(exist_ok=True)
+        if link.is_symlink():
+            link.unlink()
+        if not link.exists():
+            link.symlink_to(self.folder)
+
 
 V0_1 = Release('0.1.0', '8c52574')
 V0_2 = Release('0.2.0', '245fcf9')
 V0_3 = Release('0.3.0', 'ed6234dd')
 V0_4 = Release('0.4.0', '4608831e')
 ALL = V0_1, V0_2, V0_3, V0_4
+CHOSEN = tuple(release for release in ALL if release.chosen)
 
 if __name__ == '__main__':
     try:
-        for release in ALL:
+        for release in CHOSEN:
             release.build()
+            release.link()
     except unittest.SkipTest as reason:
         print(reason)
