@@ -12,7 +12,7 @@ import release_test
 
 LIBRARY = release_test.NEW_LIBRARY
 HEADER = harness.ROOT / 'client/include/mailroom.h'
-RELEASES = earlier.ALL
+RELEASES = earlier.CHOSEN
 # In structs that programs pass, padding follows these fields. The list must not grow.
 PADDED = {'mr_publication.priority', 'mr_consumer_options.credit', 'mr_consumer_options.threads',
           'mr_exchange_options.passive', 'mr_client_counters.server', 'mr_settings.dead_letter',
@@ -73,7 +73,7 @@ def symbols(folder):
 class Case(harness.Case):
     @classmethod
     def setUpClass(cls):
-        for release in RELEASES:
+        for release in RELEASES or earlier.ALL:  # skips the class if no release is chosen
             release.build()
         super().setUpClass()
 
@@ -113,6 +113,8 @@ class Layouts(Case):
             self.assertEqual(padded, {field for field in PADDED if field.startswith(name + '.')})
 
     def test_each_function_has_the_version_of_its_first_release(self):
+        for release in earlier.ALL:
+            release.build()
         first = {name.split('@')[0]: release.version for release in reversed(RELEASES)
                  for name in symbols(release.built / 'client/lib') if name.startswith('mr_')}
         current = re.search(r'MR_VERSION "(.*)"', HEADER.read_text())[1]
@@ -136,6 +138,7 @@ class Programs(Case):
 
     def copies_settings(self, release, *link):
         """Returns the settings of the mailboxes that it has created from its copies."""
+        release.build()
         name = f'{self.name}.{release.version}'
         self.cluster.cli(f'mailbox create {name} --max-messages 500 --dedup-window 1h')
         self.run_with_new_library(self.compile('copies_settings.c', header_of(release), *link), name)
@@ -156,6 +159,10 @@ class Programs(Case):
 
     def test_a_program_of_0_3_passes_copied_settings_back(self):
         found = self.copies_settings(earlier.V0_3, '-DPRIORITIES=4', earlier.V0_3.built / 'client/lib/libmailroom.so')
+        self.assertEqual(found, [(3600000, 4)] * 3)
+
+    def test_a_program_of_0_4_passes_copied_settings_back(self):
+        found = self.copies_settings(earlier.V0_4, '-DPRIORITIES=4', earlier.V0_4.built / 'client/lib/libmailroom.so')
         self.assertEqual(found, [(3600000, 4)] * 3)
 
     def test_an_object_of_0_1_links_with_the_static_library(self):

@@ -40,6 +40,7 @@ SITE = definitions(
 
 class Release(release_0_2_test.Release):
     release = earlier.V0_3
+    holds_messages_for_backups = False
     test_a_rolling_upgrade_is_refused_and_a_stop_of_all_works = None
 
     def store(self, cluster):
@@ -93,7 +94,7 @@ class Release(release_0_2_test.Release):
         old = self.old_cluster(1)
         self.store(old)
         old.cli('backup whole', **self.old)
-        self.assertTrue(old.json('backup by_new')['may_lack_moved'])
+        self.assertEqual(old.json('backup by_new')['may_lack_moved'], not self.holds_messages_for_backups)
         old.kill()
         for folder, how in (('whole', {}), ('whole', self.old), ('by_new', {})):
             new = self.start(tls=True)

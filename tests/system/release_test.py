@@ -13,7 +13,7 @@ import earlier
 import harness
 
 NEW_LIBRARY = harness.BUILD / 'client/lib'
-LEVEL = '6'
+LEVEL = '7'
 NUMBERS = [str(i) for i in range(300)]
 PROPERTIES = dict(delivery_mode=2, priority=5, expiration='86400000', headers={'n': 7, 'list': [1, 'two']})
 
