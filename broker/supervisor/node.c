@@ -252,10 +252,6 @@ enum err node_check_level(const struct config *config, struct err_detail *detail
     unsigned level;
     char release[32];
     enum err e = read_level(config, &level, release, detail);
-    uint64_t tried = trial_file_read(config).level;
-    bool skips_trial = level < tried && tried < mailroom_level;
-    if (!e && skips_trial)
-        return err_set(detail, ERR_INVALID, "the release before is still on trial: run " TEXT_FINISH_COMMAND " with it");
     if (e || level <= mailroom_level)
         return e;
     return err_set(

@@ -36,8 +36,7 @@ enum err node_check(struct config *config, struct err_detail *detail);
  * runs. */
 enum err node_take_over(const struct config *now, struct config *next, struct err_detail *detail);
 
-/* ERR_INVALID: the cluster has been upgraded to a release level that this binary does not have, or an
- * earlier release is still on trial. */
+/* ERR_INVALID: the cluster has been upgraded to a release level that this binary does not have. */
 enum err node_check_level(const struct config *config, struct err_detail *detail);
 /* For the controller: from now on, the metadata need this release level. */
 enum err node_note_level(const struct config *config, unsigned level, struct err_detail *detail);

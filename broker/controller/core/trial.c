@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The trial of an upgrade. The cluster keeps LEVEL_OLDEST, so that its nodes can go back, until each node has
- * run this release for upgrade_trial, or an operator finishes the upgrade.
+ * The trial of an upgrade. The cluster keeps the level that it has, so that its nodes can go back to any
+ * release that reads this level, until each node has run its release for upgrade_trial, or an operator finishes
+ * the upgrade. Only data below LEVEL_OLDEST rise at once, to that level.
  *
  * The metadata cannot hold the trial, because their format must not change yet. So each node counts its own
  * time (supervisor/trial_file.h), and tells the others in its introduction how much is left.
@@ -25,10 +26,15 @@ static usec_t time_left(struct controller *c) {
     return ends > now ? ends - now : 0;
 }
 
+static uint32_t kept_level(const struct controller *c) {
+    uint32_t level = metadata_level(c->metadata);
+    return level > LEVEL_OLDEST ? level : LEVEL_OLDEST;
+}
+
 uint32_t trial_level(struct controller *c) {
     const char *lowest;
     uint32_t level = forming_level(c, &lowest);
-    return level > LEVEL_OLDEST && time_left(c) ? LEVEL_OLDEST : level;
+    return level > kept_level(c) && time_left(c) ? kept_level(c) : level;
 }
 
 /* Names a node that could not work at this release's level. False: there is none. */
@@ -51,7 +57,11 @@ static enum err check_raise(struct controller *c, uint32_t wanted, bool *wait, s
     char obstacle[ERR_DETAIL_BYTES];
     const char *lowest;
     uint32_t level = forming_level(c, &lowest);
-    if (wanted <= level || wanted <= metadata_level(c->metadata))
+    uint32_t agreed = metadata_level(c->metadata);
+    /* A node of an earlier release asks for its own level, and would report that the trial is over. */
+    if (wanted <= agreed && agreed < c->level)
+        return err_set(detail, ERR_VERSION, TEXT_CANNOT_FINISH "the connected node runs an earlier release");
+    if (wanted <= level || wanted <= agreed)
         return ERR_OK;
     *wait = level < LEVEL_OLDEST || !shards_own_known(c); /* a node has only just started or gone */
     return err_set(detail, ERR_VERSION, TEXT_CANNOT_FINISH "%.200s",

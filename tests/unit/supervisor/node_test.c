@@ -100,20 +100,20 @@ STORY(node, a_folder_belongs_to_one_node_of_one_cluster) {
     cr_assert_not_null(strstr(d.text, "owner is damaged"), "%s", d.text);
 }
 
-STORY(node, a_further_release_cannot_start_during_a_trial) {
+STORY(node, the_trial_of_another_release_does_not_prevent_a_start) {
     struct config c = config_with(1);
     struct err_detail d = {0};
     int lock;
     cr_assert_eq(node_open(&c, &lock, &d), ERR_OK, "%s", d.text);
     close(lock);
     cr_expect_eq(node_note_level(&c, LEVEL_OLDEST, &d), ERR_OK);
+    trial_file_write(&c, &(struct trial_note){.level = LEVEL_TENANTS});
+    cr_expect_eq(node_check(&c, &d), ERR_OK, "%s", d.text);
     trial_file_write(&c, &(struct trial_note){.level = RELEASE_LEVEL});
-    cr_expect_eq(node_check(&c, &d), ERR_OK);
-    mailroom_level = RELEASE_LEVEL + 1;
-    cr_expect_eq(node_check(&c, &d), ERR_INVALID);
-    cr_expect_not_null(strstr(d.text, "finish-upgrade"), "%s", d.text);
+    cr_expect_eq(node_note_level(&c, LEVEL_TENANTS, &d), ERR_OK);
+    cr_expect_eq(trial_file_read(&c).level, RELEASE_LEVEL, "the trial goes on at a level in between");
     cr_expect_eq(node_note_level(&c, RELEASE_LEVEL, &d), ERR_OK);
-    cr_expect_eq(node_check(&c, &d), ERR_OK);
+    cr_expect_eq(trial_file_read(&c).level, 0);
     config_free(&c);
 }
 
