@@ -3,8 +3,8 @@
  * Commands of the metadata group. They are proposed, stored as ENTRY_COMMAND, and applied by every
  * controller (cluster/metadata.h). Journals contain the numbers: only append, never renumber.
  *
- * To change a command: give it a new number, keep the old reader, and raise the release level, so that
- * it is not used before all nodes can read it.
+ * To add a part or a value to a command: keep the old reader, and call encoder_needs() where the part is
+ * written, so that it is not proposed before all nodes can read it.
  *
  * A struct command owns its arrays; command_free frees them.
  */
@@ -229,7 +229,8 @@ struct command {
     };
 };
 
-/* The release level that all nodes need before this command may be proposed. */
+/* The release level that all nodes need before this command may be proposed: the highest of the parts
+ * that command_encode writes. Logs of 0.4.0 can have commands above their level, which must still be applied. */
 uint32_t command_level(const struct command *c);
 
 void command_encode(const struct command *c, struct encoder *e);

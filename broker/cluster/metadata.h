@@ -121,8 +121,11 @@ void metadata_free(struct metadata *m);
  *
  * RECORDS applies the changes that are current and counts the others in `stale`. ERR_STALE: none was
  * current. A command whose id is remembered only gets the earlier result.
+ *
+ * False: this release cannot read the command, and nothing has changed. Apply no later command: other nodes
+ * may have applied this one, and would give other ids to all later mailboxes and partitions.
  */
-void metadata_apply(struct metadata *m, uint64_t index, const void *command, size_t size,
+bool metadata_apply(struct metadata *m, uint64_t index, const void *command, size_t size,
                     struct metadata_result *result, struct metadata_changes *changes);
 /* False: no command with this id is remembered. */
 bool metadata_request_result(const struct metadata *m, uint64_t id, struct metadata_result *out);

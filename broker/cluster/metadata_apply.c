@@ -619,16 +619,16 @@ void metadata_skip(struct metadata *m, uint64_t index) {
     m->index = index;
 }
 
-void metadata_apply(struct metadata *m, uint64_t index, const void *command, size_t size,
+bool metadata_apply(struct metadata *m, uint64_t index, const void *command, size_t size,
                     struct metadata_result *result, struct metadata_changes *changes) {
     struct apply a = {.m = m, .result = result, .changes = changes};
     struct command c;
-    metadata_skip(m, index);
     memset(result, 0, sizeof *result);
     if (!command_decode(command, size, &c)) {
         refuse(&a, ERR_INVALID, "%s", TEXT_NEWER_REQUEST);
-        return;
+        return false;
     }
+    metadata_skip(m, index);
     uint64_t exchanges = m->exchanges.version;
     if (!metadata_request_result(m, c.id, result)) {
         m->exchanges.edits = changes->exchange_edits;
@@ -640,4 +640,5 @@ void metadata_apply(struct metadata *m, uint64_t index, const void *command, siz
     }
     changes->exchanges |= m->exchanges.version != exchanges;
     command_free(&c);
+    return true;
 }

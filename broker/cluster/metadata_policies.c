@@ -78,7 +78,7 @@ void apply_policy(struct apply *a, const struct command *c) {
     const struct policy_scope *before = metadata_policy_scope(a->m, p->prefix);
     bool with_exchanges = p->alternate[0] || before->alternates || before->walk.with_exchanges;
     struct err_detail detail = {0};
-    if (a->m->level < command_level(c))
+    if (a->m->level < (p->typed ? LEVEL_TENANTS : LEVEL_SAFETY))
         refuse(a, ERR_VERSION, TEXT_UNFINISHED);
     else if ((c->policy.removed ? policies_remove : policies_put)(&a->m->policies, p, &detail))
         refuse(a, detail.code, "%s", detail.text);

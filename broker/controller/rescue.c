@@ -53,6 +53,7 @@ struct contents {
     struct metadata *m; /* with all entries that can be read, committed or not */
     uint64_t promise;
     bool whole;
+    bool is_newer; /* this release cannot read the next command; that is no damage, and must not be cut off */
 };
 
 static bool read_checkpoint(struct journal *j, struct metadata *m, struct metadata_changes *changes) {
@@ -73,7 +74,9 @@ static struct contents read_journal(struct journal *j) {
     struct journal_partition jp = {0};
     c.whole = journal_get(j, GROUP_PARTITION, &jp) && (!jp.base_index || read_checkpoint(j, c.m, &changes));
     metadata_changes_free(&changes);
-    c.whole = c.whole && group_apply_rest(j, c.m) && !jp.damaged;
+    enum err rest = c.whole ? group_apply_rest(j, c.m) : ERR_IO;
+    c.is_newer = rest == ERR_VERSION;
+    c.whole = rest == ERR_OK && !jp.damaged;
     c.promise = jp.promise;
     return c;
 }
@@ -122,7 +125,8 @@ enum err rescue_open(const struct config *config, const struct journal_options *
     /* If the readable part is ahead, the copy is outdated: a power failure or an earlier release has left it.
      */
     struct metadata *best = behind ? spare : c.m;
-    if ((behind || !c.whole) && metadata_nodes_in(best) < 3 && metadata_node_named(best, config->node)) {
+    bool is_damaged = !c.is_newer && (behind || !c.whole);
+    if (is_damaged && metadata_nodes_in(best) < 3 && metadata_node_named(best, config->node)) {
         journal_close(*out);
         err = replace_journal(config, best, epoch > c.promise ? epoch : c.promise, aside, detail);
         if (err == ERR_OK) {
@@ -257,6 +261,9 @@ static enum err continue_together(const struct config *config, const struct meta
 static enum err recover(const struct config *config, const struct contents *c, const char *keep,
                         bool accept_loss, FILE *out, struct err_detail *detail) {
     struct node_set kept = {0};
+    if (c->is_newer)
+        return err_set(detail, ERR_VERSION, TEXT_UNREADABLE_COMMAND,
+                       (unsigned long long)metadata_index(c->m) + 1);
     if (keep_node(c->m, config->node, &kept, detail) || (keep && keep_others(c->m, keep, &kept, detail)))
         return detail->code;
     struct rescue r = {.kept = &kept, .shards = xcalloc(kept.count * NODE_SHARDS_MAX, sizeof *r.shards)};

@@ -100,7 +100,8 @@ void spare_remove(struct spare *s, const char *data) {
         s->removed = unlink(path_of(data, "", path)) == 0 ? spare_sync_folder(data) : errno == ENOENT;
 }
 
-static bool read_record(struct decoder *file, struct metadata *m, uint64_t *epoch) {
+/* *known becomes false at a command that this release cannot read. */
+static bool read_record(struct decoder *file, struct metadata *m, uint64_t *epoch, bool *known) {
     struct metadata_changes changes = {0};
     struct metadata_result result;
     uint32_t size = decode_u32(file), crc = decode_u32(file);
@@ -113,7 +114,7 @@ static bool read_record(struct decoder *file, struct metadata *m, uint64_t *epoc
         return false;
     *epoch = its_epoch;
     if (metadata_index(m))
-        metadata_apply(m, index, bytes + d.position, decoder_left(&d), &result, &changes);
+        *known = metadata_apply(m, index, bytes + d.position, decoder_left(&d), &result, &changes);
     else
         metadata_restore(m, &d, &changes);
     metadata_changes_free(&changes);
@@ -123,9 +124,10 @@ static bool read_record(struct decoder *file, struct metadata *m, uint64_t *epoc
 struct metadata *spare_decode(const void *bytes, size_t size, uint64_t *epoch) {
     struct decoder file = decoder_of(bytes, size);
     struct metadata *m = metadata_new();
-    while (read_record(&file, m, epoch))
+    bool known = true;
+    while (known && read_record(&file, m, epoch, &known))
         continue;
-    if (metadata_cluster_id(m))
+    if (known && metadata_cluster_id(m))
         return m;
     metadata_free(m);
     return NULL;

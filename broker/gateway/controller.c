@@ -17,6 +17,7 @@
 #include "gateway/gateway_private.h"
 #include "gateway/lists.h"
 #include "gateway/vhosts.h"
+#include "wire/request_level.h"
 
 /* ---- administration ---- */
 
@@ -29,8 +30,20 @@ static void request_free(struct gateway *g, struct request *r) {
     free(r);
 }
 
+/* While a node changes its release, the controller may be older than the gateway. Such a controller would drop
+ * the parts that it does not know, or may overlook that the cluster lacks their level. */
+static bool is_too_new(const struct gateway *g, const Mr__Request *m) {
+    if (link_level(g->controller_link) >= mailroom_level)
+        return false;
+    unsigned level = request_parts_level(m);
+    return level > LEVEL_OLDEST && level > g->map.level;
+}
+
 static void request_send(struct gateway *g, struct request *r) {
     if (r->sent || !r->permit.until || !g->controller_link || !link_is_open(g->controller_link))
+        return;
+    r->too_new = is_too_new(g, r->message);
+    if (r->too_new)
         return;
     r->message->request = r->number;
     r->message->deadline_us = r->deadline - loop_now(g->loop);
@@ -161,6 +174,13 @@ void controller_tick(struct gateway *g) {
     if (g->controller_link && now >= g->traffic.due)
         traffic_send(&g->traffic, g->controller_link);
     HASH_ITER(hh, g->requests, r, tmp) {
+        if (r->too_new) /* the map may have brought a higher level since */
+            request_send(g, r);
+        if (r->too_new && g->map.confirmed) {
+            request_reply(g, r->session, r->client_request, ERR_VERSION, TEXT_UNFINISHED);
+            request_free(g, r);
+            continue;
+        }
         if (r->deadline > now)
             continue;
         request_reply(g, r->session, r->client_request, ERR_TIMEOUT,

@@ -213,6 +213,7 @@ struct request {
     Mr__Request *message; /* owned */
     bool sent;
     bool sent_before; /* on an earlier connection: it may have been applied */
+    bool too_new;     /* for the controller: the next tick refuses the request */
     UT_hash_handle hh;
 };
 

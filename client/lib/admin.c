@@ -13,9 +13,8 @@
 
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
-#include "model/settings.h"
+#include "wire/request_level.h"
 #include "wire/requests.h"
-#include "wire/settings_message.h"
 
 #define CALL_PAUSE_MIN_USEC (20 * USEC_MS)
 #define CALL_PAUSE_MAX_USEC (500 * USEC_MS)
@@ -188,39 +187,6 @@ void on_response(struct session *s, const Mr__Response *m) {
 }
 
 /* --- on the caller's thread ----------------------------------------------------- */
-
-static unsigned user_change_level(const Mr__UserChange *m) {
-    struct user_change change;
-    bool limits = user_change_decode(m->change.data, m->change.len, &change) && change.user.has_limits;
-    user_free(&change.user);
-    return limits ? LEVEL_TENANTS : 0;
-}
-
-/* An older gateway would ignore the parts that it does not know. */
-static unsigned request_level(const Mr__Request *m) {
-    struct mailbox_settings settings;
-    struct exchange_change change;
-    struct decoder d;
-    switch (m->what_case) {
-    case MR__REQUEST__WHAT_MAILBOX_CREATE:
-        return settings_read_message(m->mailbox_create->settings, &settings) ? settings_level(&settings) : 0;
-    case MR__REQUEST__WHAT_MAILBOX_UPDATE:
-        return settings_read_message(m->mailbox_update->settings, &settings) ? settings_level(&settings) : 0;
-    case MR__REQUEST__WHAT_POLICY_CHANGE:
-        return policy_change_level(m->policy_change);
-    case MR__REQUEST__WHAT_MAILBOX_PEEK:
-        if (m->mailbox_peek->for_backup)
-            return LEVEL_SAFETY;
-        return m->mailbox_peek->scheduled || m->mailbox_peek->whole ? LEVEL_JOBS : 0;
-    case MR__REQUEST__WHAT_USER_CHANGE:
-        return user_change_level(m->user_change);
-    case MR__REQUEST__WHAT_EXCHANGE_CHANGE:
-        d = decoder_of(m->exchange_change->change.data, m->exchange_change->change.len);
-        return exchange_change_decode(&d, &change) ? exchange_change_level(&change) : 0;
-    default:
-        return request_row(m->what_case)->level;
-    }
-}
 
 /* With the lock. The caller drops the call's waiter. */
 static struct call *call_start(mr_client *c, Mr__Request__WhatCase what_case, void *what, usec_t deadline) {

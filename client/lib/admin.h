@@ -44,7 +44,6 @@ void *info_list(struct info *info, size_t count, size_t each);
 int info_read(Mr__Request__WhatCase what_case, Mr__Response *response, void *out, mr_error *error);
 
 /* policies.c */
-unsigned policy_change_level(const Mr__PolicyChange *m);
 /* bytes: model/declaration.h. Never NULL. */
 const mr_declared *declared_read(struct info *info, ProtobufCBinaryData bytes, const mr_settings *in_force);
 /* temporary.c: mr_temporary_open that keeps the arguments. */

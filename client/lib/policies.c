@@ -82,10 +82,6 @@ static int text_take(char *out, size_t size, const char *text, const char *what,
     return MR_OK;
 }
 
-unsigned policy_change_level(const Mr__PolicyChange *m) {
-    return m->target || strlen(m->definition) > strlen(NO_DEFINITION) ? LEVEL_TENANTS : LEVEL_SAFETY;
-}
-
 static int change(mr_client *c, const mr_full_policy *in, bool removed, int64_t timeout_ms, mr_error *error) {
     struct policy p = {.priority = in->priority, .flags = in->flags, .fields = in->fields};
     struct err_detail detail;

@@ -20,6 +20,7 @@ struct encoder {
     uint8_t *data; /* owned, until encoder_free or encoder_body */
     size_t size;
     size_t capacity;
+    uint32_t level; /* the highest that encoder_needs was given */
 };
 
 struct decoder {
@@ -33,6 +34,12 @@ void encoder_free(struct encoder *e);
 void encoder_reserve(struct encoder *e, size_t more);
 /* Return the bytes as a body with one reference. The encoder is empty afterwards. */
 struct body *encoder_body(struct encoder *e);
+
+/* Notes that only releases from this level on (base/level.h) understand the part that is being written. */
+static inline void encoder_needs(struct encoder *e, uint32_t level) {
+    if (level > e->level)
+        e->level = level;
+}
 
 void encode_u8(struct encoder *e, uint8_t v);
 void encode_u16(struct encoder *e, uint16_t v);

@@ -10,7 +10,7 @@
  *   a partition    has the level of its log and checkpoints; at most the cluster's
  *
  * Features that need a level are disabled until the cluster has it; until then, any node can return to
- * the previous release. Afterwards, earlier releases refuse the data folder. If a process still finds
+ * the release it came from. Afterwards, earlier releases refuse the data folder. If a process still finds
  * newer data, it stops with an error. It never skips what it cannot read.
  *
  * To change a format:
@@ -19,7 +19,10 @@
  * 2. Read the new format, and continue to read the old one.
  * 3. Write or send the new format only from that level on. Check the level here:
  *
- *      metadata command          command_level(), cluster/command.c
+ *      metadata command          its row in `codecs`, cluster/command.c
+ *      part of a command         encoder_needs(), beside the code that writes the part or the new value
+ *      effect of an old command  m->level, where cluster/ applies it: all controllers must agree
+ *      part of a request         request_parts_level(), wire/request_level.c
  *      mailbox setting           its row in model/settings_table.h
  *      metadata checkpoint       format_of(), cluster/metadata_codec.c
  *      entry of a partition      ledger->level, where mailbox/ proposes it; new types: base/entry.h
@@ -30,7 +33,7 @@
  *                                that older releases may ignore need no level
  *
  * 4. Test both formats. The simulator (--theme releases) and tests/cluster/upgrade_test.c run
- *    clusters of mixed levels.
+ *    clusters of mixed levels. Add a row for each way to use the feature to tests/system/trial_features_test.py.
  *
  * LEVEL_SAFETY has examples: the entry CLOCK and its field in checkpoints (mailbox/), and the news of
  * exchanges (controller/core/exchanges.c). In a cluster of two releases, refuse a new feature; never imitate it.

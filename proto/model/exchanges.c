@@ -64,6 +64,7 @@ struct as_declared binding_declared(const struct binding *b) {
 
 /* A byte of DECLARED_*, then the name with its NUL, then the arguments. */
 void as_declared_encode(const struct as_declared *d, struct encoder *e) {
+    encoder_needs(e, LEVEL_TENANTS);
     encode_u8(e, (uint8_t)(d->recorded * DECLARED_RECORDED | d->transient * DECLARED_TRANSIENT |
                            (d->name ? DECLARED_NAME : 0) | (d->arguments.size ? DECLARED_ARGUMENTS : 0)));
     if (d->name)
@@ -285,14 +286,18 @@ unsigned exchange_change_level(const struct exchange_change *c) {
 }
 
 void exchange_change_encode(const struct exchange_change *c, struct encoder *e) {
-    bool extended = exchange_change_level(c) >= LEVEL_JOBS;
+    unsigned level = exchange_change_level(c);
+    bool extended = level >= LEVEL_JOBS;
     struct binding b = exchange_change_binding(c);
+    encoder_needs(e, level);
     encode_u8(e, (uint8_t)(c->action | (extended ? CHANGE_EXTENDED : 0)));
     encode_string(e, c->exchange);
     encode_u8(e, (uint8_t)c->type);
     encode_u8(e, c->auto_delete);
     binding_encode(&b, extended, e);
     if (extended) {
+        if (c->alternate_by_policy)
+            encoder_needs(e, LEVEL_TENANTS);
         encode_u8(e,
                   (uint8_t)(c->internal | c->delayed << 1 | c->if_unused << 2 | c->alternate_by_policy << 3));
         encode_string(e, c->alternate);

@@ -80,6 +80,7 @@ void policy_encode_at(const struct policy *p, unsigned level, struct encoder *e)
     encode_varint(e, p->fields);
     settings_encode(&p->settings, e);
     if (typed) {
+        encoder_needs(e, LEVEL_TENANTS);
         encode_u8(e, (uint8_t)p->target);
         encode_bytes(e, p->definition.data, p->definition.size);
     }

@@ -223,7 +223,9 @@ enum err settings_check(const struct mailbox_settings *s, struct err_detail *det
 }
 
 void settings_encode(const struct mailbox_settings *s, struct encoder *e) {
-    bool tagged = settings_level(s) > LEVEL_FIRST;
+    uint32_t level = settings_level(s);
+    bool tagged = level > LEVEL_FIRST;
+    encoder_needs(e, level);
     encode_u8(e, tagged ? FORMAT_TAGGED : FORMAT_POSITIONAL);
     SETTINGS_FOREACH(row) {
         if (row->level && !setting_is_on(row, s))

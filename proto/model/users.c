@@ -134,17 +134,6 @@ enum err user_check(const struct user *u, struct err_detail *detail) {
     return permissions_check(u, detail);
 }
 
-unsigned user_level(const struct user *u) {
-    if (u->has_limits || u->hash_check || u->tag_names)
-        return LEVEL_TENANTS;
-    if (u->tags || u->permissions_count || !name_valid(u->name))
-        return LEVEL_SAFETY;
-    for (uint32_t i = 0; i < u->rules_count; i++)
-        if (in_default_host(u->rules[i].pattern))
-            return LEVEL_SAFETY;
-    return LEVEL_PARTITIONS;
-}
-
 static void user_hide_newer(struct user *u) {
     uint32_t kept = 0;
     u->admin &= !(u->tags & USER_IMPORTED); /* an export of these would give it more rights */
@@ -232,7 +221,12 @@ static void user_encode(const struct user *u, unsigned known, struct encoder *e)
                      (u->hash_check ? FLAG_HASH_CHECK : 0) | (u->tag_names ? FLAG_TAG_NAMES : 0);
     flags &= known;
     flags |= (u->admin ? FLAG_ADMIN : 0) | (u->observe ? FLAG_OBSERVE : 0) | (tagged ? FLAG_TAGS : 0);
+    encoder_needs(e, name_valid(u->name) ? LEVEL_PARTITIONS : LEVEL_SAFETY);
     encode_string(e, u->name);
+    if (flags & FLAG_TAGS)
+        encoder_needs(e, LEVEL_SAFETY);
+    if (flags & FLAGS_OF_TENANTS)
+        encoder_needs(e, LEVEL_TENANTS);
     encode_u8(e, (uint8_t)flags);
     encode_varint(e, u->keys_count);
     for (uint32_t i = 0; i < u->keys_count; i++) {
@@ -243,6 +237,8 @@ static void user_encode(const struct user *u, unsigned known, struct encoder *e)
     encode_varint(e, u->rules_count);
     for (uint32_t i = 0; i < u->rules_count; i++) {
         encode_u8(e, u->rules[i].rights);
+        if (in_default_host(u->rules[i].pattern))
+            encoder_needs(e, LEVEL_SAFETY);
         encode_string(e, u->rules[i].pattern);
         encode_varint(e, u->rules[i].mailboxes_max);
         encode_varint(e, u->rules[i].bytes_max);
@@ -255,6 +251,14 @@ static void user_encode(const struct user *u, unsigned known, struct encoder *e)
         encode_u64(e, u->hash_check);
     if (flags & FLAG_TAG_NAMES)
         encode_string(e, u->tag_names);
+}
+
+unsigned user_level(const struct user *u) {
+    struct encoder e = {0};
+    user_encode(u, FLAGS_ALL, &e);
+    unsigned level = e.level;
+    encoder_free(&e);
+    return level;
 }
 
 size_t user_bytes(const struct user *u) {

@@ -410,7 +410,10 @@ void controller_give_up(struct controller *c, const char *format, ...) __attribu
 
 /* Carries out the effects of the last event. */
 void group_run(struct controller *c);
-/* Proposes an encoded command. ERR_OK: *index is its log index. ERR_NOT_LEADER: this node does not lead. */
+#define TEXT_UNREADABLE_COMMAND \
+    "metadata: this release cannot read the command in log entry %llu: start the release that has written it"
+/* Proposes an encoded command. ERR_OK: *index is its log index. ERR_NOT_LEADER: this node does not lead.
+ * ERR_VERSION: the command is malformed, or needs a level that the cluster lacks. */
 enum err group_propose(struct controller *c, struct body *command, uint64_t *index);
 /* for the files of this folder */
 void group_open(struct controller *c);
@@ -524,6 +527,7 @@ void forming_met_oldest(struct controller *c, const char *node);
 const char *forming_founder(const struct controller *c); /* the lowest name of `initial`; "": joins */
 
 /* ---- trial.c; for the files of this folder ---- */
+uint32_t trial_kept_level(const struct controller *c); /* the cluster's, but at least LEVEL_OLDEST */
 uint32_t trial_level(struct controller *c); /* to which the cluster may rise without an operator */
 /* Whether the release levels allow the command. *wait: ask again at a later tick, whatever the result. */
 enum err trial_check(struct controller *c, const struct command *command, bool by_operator, bool *wait,

@@ -96,7 +96,10 @@ static void apply(void *owner, const struct entry *entry, usec_t now) {
     c->empty = false;
     if (entry->type == ENTRY_COMMAND) {
         counters_add(COUNTER_metadata_commits, 1);
-        metadata_apply(c->metadata, entry->index, entry->body->data, entry->body->size, &result, &c->changes);
+        if (!metadata_apply(c->metadata, entry->index, entry->body->data, entry->body->size, &result, &c->changes)) {
+            controller_give_up(c, TEXT_UNREADABLE_COMMAND, (unsigned long long)entry->index);
+            return;
+        }
     } else {
         metadata_skip(c->metadata, entry->index);
     }
@@ -269,9 +272,24 @@ static void change_voters(struct controller *c) {
     body_drop(body);
 }
 
+/* Every command passes here as it will be stored. One that a node cannot read would stop that node. */
+static bool all_can_read(const struct controller *c, const struct body *encoded) {
+    struct command command;
+    if (!command_decode(encoded->data, encoded->size, &command))
+        return false;
+    uint32_t level = command.type == COMMAND_FORM ? command.form.level : trial_kept_level(c);
+    bool readable = command_level(&command) <= level;
+    command_free(&command);
+    return readable;
+}
+
 enum err group_propose(struct controller *c, struct body *command, uint64_t *index) {
     if (!c->leads || !election_proposable(c->election))
         return ERR_NOT_LEADER;
+    if (!all_can_read(c, command)) {
+        controller_say(c, LOG_ERROR, "metadata: a command is not proposed, because not all nodes could read it");
+        return ERR_VERSION;
+    }
     return replica_propose(c->replica, ENTRY_COMMAND, command, controller_now(c), index, &c->replica_effects);
 }
 

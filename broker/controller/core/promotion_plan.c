@@ -169,7 +169,8 @@ struct metadata *promotion_metadata(struct controller *c) {
     struct decoder d = decoder_of(e.data, e.size);
     CHECK(metadata_restore(m, &d, &(struct metadata_changes){0}));
     encoder_free(&e);
-    group_apply_rest(c->logs.journal, m);
+    if (group_apply_rest(c->logs.journal, m) == ERR_VERSION)
+        controller_give_up(c, TEXT_UNREADABLE_COMMAND, (unsigned long long)metadata_index(m) + 1);
     return m;
 }
 

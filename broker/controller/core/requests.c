@@ -264,6 +264,7 @@ static void propose_here(struct controller *c, struct request *r) {
         err = check_table_memory(c, &command.exchange, &detail);
     if (err == ERR_OK && command.type == COMMAND_SITE_SWITCH)
         err = sites_check_switch(c, command.site.name, &wait, &detail);
+    command.id = metadata_level(c->metadata) >= LEVEL_SAFETY ? r->terms.id : 0;
     if (err == ERR_OK) /* last: a removal that is impossible must not raise the level */
         err = trial_check(c, &command, r->terms.from != FROM_SELF, &wait, &detail);
     if (wait) {
@@ -271,7 +272,6 @@ static void propose_here(struct controller *c, struct request *r) {
         return; /* a later tick proposes it */
     }
     struct encoder e = {0};
-    command.id = metadata_level(c->metadata) >= LEVEL_SAFETY ? r->terms.id : 0;
     if (err == ERR_OK)
         command_encode(&command, &e);
     command_free(&command);
@@ -284,11 +284,14 @@ static void propose_here(struct controller *c, struct request *r) {
     body_drop(body);
     r->proposed = err == ERR_OK;
     r->passed_on |= r->proposed;
+    if (err == ERR_VERSION)
+        answer(c, r, err, "not all nodes could read this change");
 }
 
 /* ---- all waiting requests ---- */
 
-/* A leader of an earlier release could only say that it does not know the command. True: it is refused. */
+/* A leader of an earlier release may not know the command, or may overlook that the cluster lacks the command's
+ * level. True: do not forward the request. It is refused, or waits until this node knows the cluster's level. */
 static bool refuse_if_newer(struct controller *c, struct request *r, const struct peer *leader) {
     unsigned level = link_level(leader->link->link);
     char text[ERR_DETAIL_BYTES];
@@ -296,8 +299,10 @@ static bool refuse_if_newer(struct controller *c, struct request *r, const struc
     if (level >= RELEASE_LEVEL || !r->command || !command_decode(r->command->data, r->command->size, &command))
         return false;
     bool finishes = command.type == COMMAND_LEVEL;
-    bool newer = (finishes ? command.level : command_level(&command)) > level;
+    bool newer = finishes ? command.level > level : command_level(&command) > trial_kept_level(c);
     command_free(&command);
+    if (newer && !c->caught_up)
+        return true;
     snprintf(text, sizeof text, "%snode %.64s runs an earlier release",
              finishes ? TEXT_CANNOT_FINISH : TEXT_UNFINISHED "; ", leader->name);
     if (newer)

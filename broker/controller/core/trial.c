@@ -26,7 +26,7 @@ static usec_t time_left(struct controller *c) {
     return ends > now ? ends - now : 0;
 }
 
-static uint32_t kept_level(const struct controller *c) {
+uint32_t trial_kept_level(const struct controller *c) {
     uint32_t level = metadata_level(c->metadata);
     return level > LEVEL_OLDEST ? level : LEVEL_OLDEST;
 }
@@ -34,7 +34,7 @@ static uint32_t kept_level(const struct controller *c) {
 uint32_t trial_level(struct controller *c) {
     const char *lowest;
     uint32_t level = forming_level(c, &lowest);
-    return level > kept_level(c) && time_left(c) ? kept_level(c) : level;
+    return level > trial_kept_level(c) && time_left(c) ? trial_kept_level(c) : level;
 }
 
 /* Names a node that could not work at this release's level. False: there is none. */

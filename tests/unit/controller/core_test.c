@@ -595,6 +595,39 @@ Test(controller_core, the_new_level_is_refused_until_all_nodes_are_upgraded) {
     world_free(w);
 }
 
+Test(controller_core, no_command_is_proposed_that_a_node_could_not_read) {
+    struct world *w = world_new(3);
+    struct encoder e = {0};
+    w->hosts[2].level = LEVEL_SAFETY;
+    world_form(w);
+    command_encode(&(struct command){.type = COMMAND_POLICIES_MATCHED, .matched.by_host = true}, &e);
+    struct body *commands[] = {encoder_body(&e), body_copy("\x7f", 1)};
+    for (size_t i = 0; i < 2; i++) {
+        cr_expect_eq(group_propose(&world_leader(w)->core, commands[i], &(uint64_t){0}), ERR_VERSION);
+        body_drop(commands[i]);
+    }
+    world_free(w);
+}
+
+Test(controller_core, every_node_stops_at_a_committed_command_that_it_cannot_read) {
+    struct world *w = world_new(3);
+    world_form(w);
+    struct controller *c = &world_leader(w)->core;
+    struct body *unknown = body_copy("\x7f", 1);
+    uint64_t index;
+    cr_assert_eq(replica_propose(c->replica, ENTRY_COMMAND, unknown, controller_now(c), &index, &c->replica_effects),
+                 ERR_OK);
+    body_drop(unknown);
+    group_run(c);
+    world_run(w, USEC_S);
+    for (int i = 0; i < 3; i++) {
+        cr_expect_not_null(strstr(w->hosts[i].failure, "cannot read the command in log entry"), "n%d", i + 1);
+        cr_expect_eq(metadata_index(w->hosts[i].core.metadata), index - 1);
+    }
+    cr_expect_eq(group_apply_rest(c->logs.journal, c->metadata), ERR_VERSION, "nor does a recovery skip it");
+    world_free(w);
+}
+
 /* During an upgrade, the controller of a node may be restarted before its shards. */
 Test(controller_core, a_node_has_the_release_level_of_its_shards) {
     struct world *w = world_new(3);

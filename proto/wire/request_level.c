@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "wire/request_level.h"
+
+#include <string.h>
+
+#include "base/level.h"
+#include "model/exchanges.h"
+#include "model/users.h"
+#include "wire/settings_message.h"
+
+static unsigned level_of_settings(const Mr__Settings *m) {
+    struct mailbox_settings settings;
+    return m && settings_read_message(m, &settings) ? settings_level(&settings) : 0;
+}
+
+static unsigned level_of_policy(const Mr__PolicyChange *m) {
+    return m->target || strlen(m->definition) > strlen("{}") ? LEVEL_TENANTS : LEVEL_SAFETY;
+}
+
+static unsigned level_of_user(const Mr__UserChange *m) {
+    struct user_change change;
+    bool limits = user_change_decode(m->change.data, m->change.len, &change) && change.user.has_limits;
+    user_free(&change.user);
+    return limits ? LEVEL_TENANTS : 0;
+}
+
+static unsigned level_of_exchange(const Mr__ExchangeChange *m) {
+    struct exchange_change change;
+    struct decoder d = decoder_of(m->change.data, m->change.len);
+    return exchange_change_decode(&d, &change) ? exchange_change_level(&change) : 0;
+}
+
+unsigned request_parts_level(const Mr__Request *m) {
+    switch (m->what_case) {
+    case MR__REQUEST__WHAT_MAILBOX_CREATE:
+        return level_of_settings(m->mailbox_create->settings);
+    case MR__REQUEST__WHAT_MAILBOX_IGNORED:
+        return level_of_settings(m->mailbox_ignored->settings);
+    case MR__REQUEST__WHAT_MAILBOX_UPDATE:
+        return level_of_settings(m->mailbox_update->settings);
+    case MR__REQUEST__WHAT_POLICY_CHANGE:
+        return level_of_policy(m->policy_change);
+    case MR__REQUEST__WHAT_MAILBOX_PEEK:
+        if (m->mailbox_peek->for_backup)
+            return LEVEL_SAFETY;
+        return m->mailbox_peek->scheduled || m->mailbox_peek->whole ? LEVEL_JOBS : 0;
+    case MR__REQUEST__WHAT_USER_CHANGE:
+        return level_of_user(m->user_change);
+    case MR__REQUEST__WHAT_EXCHANGE_CHANGE:
+        return level_of_exchange(m->exchange_change);
+    default:
+        return 0;
+    }
+}
+
+unsigned request_level(const Mr__Request *m) {
+    unsigned of_type = request_row(m->what_case)->level, of_parts = request_parts_level(m);
+    return of_parts > of_type ? of_parts : of_type;
+}

@@ -1,0 +1,296 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A trial lets nothing new through: each feature, through each way in, during a trial from each earlier release.
+
+For a new feature, add a row to FEATURES for each way in.
+"""
+
+import contextlib
+import json
+import re
+import typing
+import uuid
+
+import pika
+import proton.reactor
+
+import earlier
+import harness
+from harness import Failed, until
+from release_test import bodies
+
+FINISH = 'cluster finish-upgrade'
+STREAM = {'x-queue-type': 'stream'}
+TENANTS = 'mail', 'bank', 'shop'
+
+
+# ---- The ways in. Each returns a function of a node and a name, which replaces every @.
+# That function returns the reply as text, or raises Failed.
+
+def named(value, name):
+    return json.loads(json.dumps(value).replace('@', name))
+
+
+def cli(line, document=None):
+    def use(node, name):
+        result = node.cli(named(line, name), input=document and json.dumps(named(document, name)))
+        return result.stdout + result.stderr
+    return use
+
+
+def apply(**document):
+    return cli('definitions apply -', document)
+
+
+def rabbitmq(**document):
+    return dict(document, rabbit_version='4.2.5')
+
+
+def restore(*lines):
+    """Restores the backup of another cluster, on which these commands have run."""
+    def use(node, name):
+        if not (node.cluster.folder / name).exists():
+            with harness.Cluster() as other:
+                for line in lines:
+                    other.cli(named(line, name))
+                other.cli('backup', node.cluster.folder / name)
+        return cli('restore @')(node, name)
+    return use
+
+
+def http(method, path, **body):
+    def use(node, name):
+        status, text = node.http(named(path, name), method=method, data=json.dumps(named(body, name)).encode(),
+                                 headers={'Content-Type': 'application/json'})
+        if status >= 300:
+            raise Failed(f'{status} {text}')
+        return text
+    return use
+
+
+def amqp091(method, **arguments):
+    def use(node, name):
+        try:
+            with node.pika() as connection:
+                return str(getattr(connection.channel(), method)(**named(arguments, name)))
+        except pika.exceptions.AMQPError as error:
+            raise Failed(str(error)) from error
+    return use
+
+
+def amqp10(method, path, **body):
+    def use(node, name):
+        with contextlib.closing(node.proton()) as link:
+            sender, receiver = (create('/management', name='pair', options=proton.reactor.AtMostOnce())
+                                for create in (link.create_sender, link.create_receiver))
+            sender.send(proton.Message(named(body, name), id=uuid.uuid4(), subject=method,
+                                       address=named(path, name), reply_to='$me'))
+            reply = receiver.receive()
+        if int(reply.subject) >= 300:
+            raise Failed(f'{reply.subject} {reply.body}')
+        return str(reply.body)
+    return use
+
+
+class Row(typing.NamedTuple):
+    level: int
+    use: typing.Callable
+    shown: tuple  # a command, and an expression that its JSON matches only if the feature has taken effect
+    needs: tuple = ()  # commands that run first, on the earlier release
+    refusal: str = 'finish-upgrade'  # in the reply; in the log, if the way in goes on without the feature
+
+
+IS_STREAM = 'mailbox show @', '"stream": ?true'
+IS_QUORUM = 'vhost show @', '"quorum"'
+HOST_LIMIT = 'vhost show @', r'\b4711\b'
+USER_LIMIT = 'user show @', r'\b4711\b'
+HAS_POLICY = 'policy list', '"@"'
+IS_ASIDE = 'mailbox peek @.aside', 'first'
+HOST = ('vhost create @',)
+USER = ('user create @ --observe --credentials @.credentials',)
+MESSAGE = 'mailbox create @ --retain 1h', 'publish @ first'
+STREAM_ENTRY = dict(name='@', vhost='/', durable=True, auto_delete=False, arguments=STREAM)
+SIZE_POLICY = {'pattern': '^@$', 'apply-to': 'streams', 'definition': {'max-length-bytes': 4711}}
+ALTERNATE_POLICY = {'pattern': '^@$', 'apply-to': 'exchanges', 'definition': {'alternate-exchange': 'rest'}}
+DECLARE_STREAM = amqp091('queue_declare', queue='@', durable=True, arguments=STREAM)
+
+FEATURES = {
+    'stream-cli': Row(6, cli('mailbox create @ --stream'), IS_STREAM),
+    'stream-amqp091': Row(6, DECLARE_STREAM, IS_STREAM),
+    'stream-amqp10': Row(6, amqp10('PUT', '/queues/@', arguments=STREAM), IS_STREAM),
+    'stream-http': Row(6, http('PUT', '/api/queues/%2F/@', durable=True, arguments=STREAM), IS_STREAM),
+    'stream-apply': Row(6, apply(mailboxes=[{'name': '@', 'stream': True}]), IS_STREAM),
+    'stream-import': Row(6, apply(**rabbitmq(queues=[STREAM_ENTRY])), IS_STREAM),
+    'stream-http-import': Row(6, http('POST', '/api/definitions', **rabbitmq(queues=[STREAM_ENTRY])), IS_STREAM),
+    'stream-restore': Row(6, restore('mailbox create @ --stream', 'publish @ first'), IS_STREAM),
+    'reader-cli': Row(6, cli('consume @ --from first --count 1'), (), MESSAGE, 'all nodes to be upgraded'),
+    'queue-type-cli': Row(6, cli('vhost create @ --default-queue-type quorum'), IS_QUORUM),
+    'queue-type-http': Row(6, http('PUT', '/api/vhosts/@', default_queue_type='quorum'), IS_QUORUM),
+    'queue-type-import': Row(6, apply(**rabbitmq(vhosts=[{'name': '@', 'default_queue_type': 'quorum'}])), IS_QUORUM),
+    'host-notes-http': Row(6, http('PUT', '/api/vhosts/@', description='noted'), ('vhost show @', 'noted')),
+    'host-limit-cli': Row(6, cli('vhost update @ --max-queues 4711'), HOST_LIMIT, HOST),
+    'host-limit-http': Row(6, http('PUT', '/api/vhost-limits/@/max-queues', value=4711), HOST_LIMIT, HOST),
+    'host-limit-apply': Row(6, apply(vhosts={'@': {'max-queues': 4711}}), HOST_LIMIT),
+    'host-limit-restore': Row(6, restore('vhost create @ --max-queues 4711'), HOST_LIMIT),
+    'user-limit-cli': Row(6, cli('user update @ --max-connections 4711'), USER_LIMIT, USER),
+    'user-limit-http': Row(6, http('PUT', '/api/user-limits/@/max-channels', value=4711), USER_LIMIT, USER),
+    'stream-policy-cli': Row(6, cli('policy set @ ^@$ --apply-to streams --retain 1d'), HAS_POLICY),
+    'stream-policy-http': Row(6, http('PUT', '/api/operator-policies/%2F/@', **SIZE_POLICY), HAS_POLICY),
+    'alternate-cli': Row(6, cli('policy set @ ^@$ --alternate rest'), HAS_POLICY),
+    'alternate-http': Row(6, http('PUT', '/api/policies/%2F/@', **ALTERNATE_POLICY), HAS_POLICY),
+    'alternate-import': Row(6, apply(**rabbitmq(policies=[dict(ALTERNATE_POLICY, name='@', vhost='/')])), HAS_POLICY,
+                            refusal='not to later ones'),
+    'strategy-cli': Row(6, cli('policy set @ ^@$ --dead-letter-strategy at-least-once'), HAS_POLICY),
+    'transient-cli': Row(6, cli('exchange create @ --type direct --transient'), ('exchange list', '"@"')),
+    'aside-cli': Row(6, cli('mailbox set-aside @ --offset 0'), IS_ASIDE, MESSAGE),
+    'aside-http': Row(6, http('POST', '/api/v1/mailboxes/@/set-aside', place='0-0-0'), IS_ASIDE, MESSAGE),
+}
+
+
+def run_as(node, program):
+    node.stop()
+    node.program = program
+    node.cluster.start()
+
+
+def level(node):
+    return int((node.data / 'level').read_text().split()[0])
+
+
+def is_shown(node, name, shown):
+    line, expression = named(shown, name)
+    return re.search(expression, node.cli('--json ' + line, check=False).stdout)
+
+
+def fill_tenants(node):
+    """A node that has skipped the creation of a mailbox mixes up the later ones."""
+    for tenant in TENANTS:
+        node.cli(f'mailbox create vh.{tenant}.jobs')
+        node.cli(f'publish vh.{tenant}.jobs {tenant}')
+
+
+class Features(harness.Case):
+    def old_cluster(self, release, count=1):
+        release.build()
+        return self.start(count, tls=True, program=release.mailroomd,
+                          config={'processes': {'gateway': 1, 'amqp': 1}})
+
+    def check_tenants(self, node):
+        for tenant in TENANTS:
+            self.assertEqual(bodies(node.consume(f'vh.{tenant}.jobs', 1)), [tenant])
+
+    def check_refused(self, node, rows):
+        for name, row in rows.items():
+            with self.subTest(refused=name):
+                logged = len(node.log())
+                try:
+                    reply = row.use(node, name)
+                except Failed as error:
+                    self.assertIn(row.refusal, str(error))
+                else:
+                    self.assertFalse(row.shown and is_shown(node, name, row.shown))
+                    until(lambda: row.refusal in reply + node.log()[logged:], f'a reason besides {reply!r}')
+                self.assertFalse(row.shown and is_shown(node, name, row.shown))
+
+    def check_working(self, node, rows):
+        for name, row in rows.items():
+            with self.subTest(works=name):
+                row.use(node, name)
+                self.assertTrue(not row.shown or is_shown(node, name, row.shown))
+
+    def prepare(self, node):
+        """Returns the rows that the cluster's level allows, and the others."""
+        node.cli('policy set some ^some --ttl 1h')  # the leader now adds its choice of policies to commands
+        for name, row in FEATURES.items():
+            for line in row.needs:
+                node.cli(named(line, name))
+        known = {name: row for name, row in FEATURES.items() if row.level <= level(node)}
+        return known, {name: row for name, row in FEATURES.items() if name not in known}
+
+    def round_trip(self, release, kept_level):
+        node = self.old_cluster(release)['n1']
+        run_as(node, harness.MAILROOMD)
+        known, new = self.prepare(node)
+        self.check_refused(node, new)
+        self.check_working(node, known)
+        fill_tenants(node)
+        self.assertEqual(level(node), kept_level)
+        defined = node.json('definitions export', program=release.mailroom)
+        run_as(node, release.mailroomd)
+        self.assertEqual(node.json('definitions export', program=release.mailroom), defined)
+        self.check_tenants(node)
+        run_as(node, harness.MAILROOMD)
+        node.cli(FINISH)
+        self.check_working(node, new)
+
+    def test_from_0_3(self):
+        self.round_trip(earlier.V0_3, 5)
+
+    def test_from_0_4(self):
+        self.round_trip(earlier.V0_4, 6)
+
+    def lead(self, node):
+        def leads():
+            leader = node.cluster.controller()
+            if leader is not node:
+                leader.kill()
+                node.cluster.controller()
+                node.cluster.start()
+            return leader is node
+        until(leads, f'the election of {node}', 3 * harness.PATIENCE)
+
+    def test_three_releases_with_an_earlier_leader(self):
+        earlier.V0_4.build()
+        cluster = self.old_cluster(earlier.V0_3, 3)
+        oldest = cluster.controller()
+        previous, newest = (node for node in cluster.nodes if node is not oldest)
+        run_as(previous, earlier.V0_4.mailroomd)
+        run_as(newest, harness.MAILROOMD)
+        _, new = self.prepare(newest)
+        for leader in oldest, previous:
+            self.lead(leader)
+            self.check_refused(newest, new)
+        fill_tenants(newest)
+        self.check_tenants(oldest)
+
+        run_as(oldest, harness.MAILROOMD)
+        until(lambda: previous.cli(FINISH), 'the end of the trial of 0.4.0')
+        until(lambda: level(newest) == 6, 'the level of 0.4.0')
+        self.check_working(newest, {'stream': FEATURES['stream-amqp091']})
+        if cluster.controller() is previous:
+            previous.kill()
+            cluster.controller()
+            cluster.start()
+        for node in previous, newest:
+            until(lambda: 'runs an earlier release' in node.cli(FINISH, check=False).stderr, 'the refusal')
+        run_as(previous, harness.MAILROOMD)
+        until(lambda: previous.cli(FINISH), 'the end of the trial')
+        until(lambda: level(newest) > 6, 'the level of this release')
+
+    def test_streams_that_0_4_has_stored_during_its_trial_are_whole(self):
+        earlier.V0_4.build()
+        node = self.old_cluster(earlier.V0_3)['n1']
+        streams = 'in-checkpoint', 'in-log'
+        for name in streams:
+            node.configure({'zone': name})  # a changed node causes a checkpoint
+            run_as(node, earlier.V0_4.mailroomd)
+            until(lambda: node.json('cluster status')['nodes'][0]['zone'] == name, 'the change of the node')
+            DECLARE_STREAM(node, name)
+            node.cli('publish', name, 'before')
+        fill_tenants(node)
+        node.kill()
+        node.program = harness.MAILROOMD
+        node.cluster.start()
+        self.assertEqual(level(node), 5)
+        self.check_tenants(node)
+        for name in streams:
+            for way in 'amqp091', 'amqp10', 'http':
+                FEATURES[f'stream-{way}'].use(node, name)  # as programs do at each start
+            node.cli('publish', name, 'during')
+        run_as(node, harness.MAILROOMD)
+        node.cli(FINISH)
+        for name in streams:
+            self.assertEqual(bodies(node.consume(name, 2, '--from', 'first')), ['before', 'during'])
+
+
+if __name__ == '__main__':
+    harness.main()
