@@ -26,6 +26,7 @@
 #include "peering/security.h"
 #include "shard/shard.h"
 #include "supervisor/child.h"
+#include "supervisor/default_port.h"
 #include "supervisor/handover.h"
 #include "supervisor/keys.h"
 #include "supervisor/node.h"
@@ -173,6 +174,8 @@ static int check_config(const char *file) {
     struct err_detail d;
     struct keys keys;
     enum err e = node_check(&c, &d);
+    if (!e)
+        e = default_port_check(&c, &d);
     if (!e && (e = open_keys(&c, &keys, &d)) == ERR_OK)
         keys_close(&keys);
     if (e)
@@ -267,6 +270,20 @@ static void stop_at_once(int number) {
     _exit(EXIT_DONE);
 }
 
+/* A start that fails decides nothing: all the ports may belong to a mailroomd that someone is trying out. */
+static enum err await_ports(const char *file, struct config *c, struct err_detail *detail) {
+    if (is_first_try(file)) {
+        ports_drop_amqp(c);
+        return ports_wait(c, detail);
+    }
+    enum err e = default_port_choose(c, detail);
+    if (!e)
+        e = ports_wait(c, detail);
+    if (!e)
+        default_port_remember(c, false);
+    return e;
+}
+
 static int run_node(const char *file, char *const *arguments) {
     struct config c;
     struct err_detail d = {0};
@@ -283,10 +300,8 @@ static int run_node(const char *file, char *const *arguments) {
     enum err e = open_keys(&c, &keys, &d);
     if (!e)
         e = node_open(&c, &lock, &d);
-    if (!e) {
-        ports_drop_amqp(&c);
-        e = ports_wait(&c, &d);
-    }
+    if (!e)
+        e = await_ports(file, &c, &d);
     if (e)
         fprintf(stderr, "mailroomd: %s\n", d.text);
     code = e ? refusal(e) : supervise(&c, &keys, file, text, size, lock, NULL, arguments);
@@ -308,13 +323,11 @@ static enum err read_config(const char *file, int fd, struct config *out, struct
     return e ? err_set(detail, e, "%.250s", errors.text) : ERR_OK;
 }
 
-/* AMQP stays off if its port was in use when the node started. */
-static void follow_amqp(struct config *c, const struct handover *h) {
+static bool serves_amqp(const struct handover *h) {
     bool runs = false;
     for (uint32_t i = 0; i < h->head.children_count; i++)
         runs |= strcmp(h->children[i].role, "amqp") == 0;
-    if (c->amqp_optional && (!runs || h->head.lacks_amqp))
-        c->listen_amqp = (struct config_address){0};
+    return runs && !h->head.lacks_amqp;
 }
 
 /* Read the state and the configuration that this binary should continue with. */
@@ -327,8 +340,8 @@ static enum err prepare(const char *file, int fd, struct handover *h, struct con
         e = read_config(file, h->head.config, next, detail);
     if (!e && h->head.operation.old_config >= 0)
         e = read_config(file, h->head.operation.old_config, &now, detail);
-    follow_amqp(next, h);
-    follow_amqp(&now, h);
+    if (!e)
+        e = default_port_follow(now.cluster[0] ? &now : NULL, next, serves_amqp(h), detail);
     unsigned changes = !e && now.cluster[0] ? config_changes(&now, next) : CONFIG_ROLES;
     h->head.kept = h->head.operation.kind == CHILD_ORDER_RELOAD ? ~changes & CONFIG_ROLES : 0;
     h->head.closes |= (changes & CONFIG_CONNECTIONS) != 0;
@@ -372,6 +385,8 @@ static int take_over(const char *file, int fd, char *const *arguments) {
     }
     close(fd);
     log_open(c.node, "supervisor", c.log);
+    if (!is_first_try(file)) /* an earlier release may have started without regard to the stored decision */
+        default_port_remember(&c, h.head.operation.kind == CHILD_ORDER_UPGRADE);
     int code = supervise(&c, &keys, file, "", 0, h.head.lock, &h, arguments);
     config_free(&c);
     return code;

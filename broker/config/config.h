@@ -17,7 +17,7 @@
  *   listen.client   host:port               127.0.0.1:7400
  *   listen.cluster  host:port               127.0.0.1:7410; shard i listens on port + 1 + i
  *   listen.admin    host:port               127.0.0.1:7480
- *   listen.amqp     host:port               none; 127.0.0.1:5672 for a node without `cluster`, if it is free
+ *   listen.amqp     host:port               none; 127.0.0.1:5672 for a node without `cluster`, if free at first
  *   listen.amqp_plain, listen.admin_plain   none; the same services with logins, but without TLS
  *   advertise.*     host:port               as listen.*: what other nodes and clients connect to;
  *                                           required where listen.* is a wildcard address
@@ -112,7 +112,7 @@ struct config {
     struct config_address listen_amqp;                           /* text "": there is no such port */
     struct config_address listen_amqp_plain, listen_admin_plain; /* likewise */
     struct config_address listen_admin_insecure; /* it is copied to listen_admin_plain */
-    bool amqp_optional;                     /* by default: the node also runs without that port */
+    unsigned amqp_default_port;             /* not 0: listen_amqp is only the default, and may be turned off */
     struct config_address advertise_client; /* never a wildcard address */
     struct config_address advertise_cluster;
     struct config_address advertise_admin;

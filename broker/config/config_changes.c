@@ -27,7 +27,7 @@ static const struct use uses[] = {
     USE(listen_amqp, CONFIG_AMQP),
     USE(listen_amqp_plain, CONFIG_AMQP),
     USE(listen_admin_plain, CONFIG_ADMIN),
-    USE(amqp_optional, 0),
+    USE(amqp_default_port, 0),
     USE(gateways, CONFIG_CONTROLLER | CONFIG_GATEWAY),
     USE(amqp_processes, CONFIG_AMQP),
     USE(publish_timeout, CONFIG_AMQP),

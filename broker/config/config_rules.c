@@ -30,8 +30,8 @@ static enum err check_members(struct reader *r) {
         strcpy(c->initial[0].name, c->node);
         c->initial[0].address = c->advertise_cluster.text[0] ? c->advertise_cluster : c->listen_cluster;
         if (!c->listen_amqp.text[0]) {
-            c->amqp_optional = true;
             address_parse(c->tls_folder[0] ? "127.0.0.1:5671" : "127.0.0.1:5672", &c->listen_amqp);
+            c->amqp_default_port = c->listen_amqp.port;
         }
         return ERR_OK;
     }

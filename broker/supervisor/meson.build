@@ -6,6 +6,7 @@ supervisor = declare_dependency(
     'child.c',
     'control.c',
     'deaths.c',
+    'default_port.c',
     'events.c',
     'handover.c',
     'keys.c',

@@ -140,6 +140,11 @@ static enum err write_file(const char *folder, const char *name, const char *tex
     return ERR_OK;
 }
 
+enum err node_write_file(const struct config *config, const char *name, const char *text,
+                         struct err_detail *detail) {
+    return write_file(config->data, name, text, detail);
+}
+
 /* The number in the data folder, else that of the configuration. *fresh: the data folder is new. */
 static enum err choose_shards(struct config *config, bool *fresh, struct err_detail *detail) {
     char path[CONFIG_PATH_BYTES_MAX + 8], text[16] = "", *end;

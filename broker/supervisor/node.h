@@ -11,6 +11,7 @@
  *   level    the release level of the cluster's metadata (base/level.h), and a release that has
  *            it: earlier releases must not start here any more
  *   trial    the progress of an upgrade's trial (trial_file.h)
+ *   port-N   whether the node serves this default port of AMQP (default_port.h)
  *   deaths   the last obituaries (deaths.h)
  *   events   the last events (events.h)
  */
@@ -46,6 +47,10 @@ unsigned node_level(const struct config *config);
 enum err node_note_superseded(const struct config *config, const char *peer, struct err_detail *detail);
 /* That peer; "": none was noted. */
 void node_superseded(const struct config *config, char *peer, size_t size);
+
+/* Replace a small file in the data folder, atomically and durably. */
+enum err node_write_file(const struct config *config, const char *name, const char *text,
+                         struct err_detail *detail);
 
 /* Fill out[TREE_CHILDREN_MAX] with the node's children; returns their number. */
 unsigned node_children(const struct config *config, struct child_spec *out);

@@ -208,10 +208,14 @@ static void log_names(const struct config *config, const struct config *numeric)
             log_info("listen.%s: %s has the address %s", keys[i], named[i]->host, bound[i]->host);
 }
 
+bool ports_has_listener(const struct config_address *a) {
+    return listening_inode("/proc/net/tcp", a->host, a->port) || listening_inode("/proc/net/tcp6", a->host, a->port);
+}
+
 void ports_drop_amqp(struct config *config) {
     char holder[96] = "";
     const struct config_address *a = &config->listen_amqp;
-    if (!config->amqp_optional || !a->text[0] || try_port(a->host, a->port) == 0)
+    if (!config->amqp_default_port || !a->text[0] || try_port(a->host, a->port) == 0)
         return;
     name_port_user(a->host, a->port, holder, sizeof holder);
     log_warn("AMQP is off, because port %u is in use%s; 'listen: { amqp: HOST:PORT }' chooses another one",

@@ -17,6 +17,8 @@ enum err ports_wait(const struct config *config, struct err_detail *detail);
 enum err ports_wait_child(const struct config *config, const char *role, unsigned index,
                           struct err_detail *detail);
 
+/* Whether a program listens there. Binds nothing, so a program that is starting is not disturbed. */
+bool ports_has_listener(const struct config_address *address);
 /* If only the default asks for AMQP and its port is in use, log this and switch AMQP off. */
 void ports_drop_amqp(struct config *config);
 
