@@ -2,7 +2,6 @@
 /* The routes of the management API for the cluster and its nodes. */
 #include <string.h>
 
-#include "admin/errors.h"
 #include "admin/exchange_figures.h"
 #include "admin/management.h"
 #include "base/states.h"
@@ -73,18 +72,12 @@ bool overview_get(struct inquiry *q) {
     return q->object;
 }
 
+/* Unlike the other health checks, this route also has the field "error" when it fails. */
 bool aliveness_get(struct inquiry *q) {
-    const mr_cluster_info *cluster;
-    if (mr_cluster_status(q->all->client, MANAGEMENT_CALL_MS, &cluster, &q->by.error) != MR_OK)
-        return false;
-    if (!site_serves(cluster))
-        error_of(&q->by.error, MR_ESITE, "%s", mr_error_text(MR_ESITE));
-    else if (cluster->cut_off || cluster->waiting_count)
-        error_of(&q->by.error, MR_EUNAVAILABLE, "this node is not part of a working cluster");
-    else
-        q->object = json_pack("{s:s}", "status", "ok");
-    mr_info_free(cluster);
-    return q->object;
+    health_node(q);
+    if (q->answer.status == 503)
+        json_object_set_new(q->object, "error", json_string("unavailable"));
+    return true;
 }
 
 bool cluster_name_get(struct inquiry *q) {
@@ -115,11 +108,30 @@ bool feature_flag_enable(struct inquiry *q) {
 
 /* ---- nodes ---- */
 
-static json_t *describe_node(const mr_node_info *n) {
+/* Whether the answering node has lost contact with this node of its site. */
+static bool is_unreachable(const mr_cluster_info *cluster, const mr_node_info *n) {
+    return site_lists_node(cluster, n) && state_is(n->state, STATE_DEAD);
+}
+
+/* Network partitions: the names of the nodes from which `n` is separated. The answering node knows only its
+ * own links, so each broken link is listed at both of its ends. */
+static json_t *describe_partitions(const mr_cluster_info *cluster, const mr_node_info *n) {
+    if (is_unreachable(cluster, n))
+        return json_pack("[s]", cluster->node);
+    json_t *names = json_array();
+    if (strcmp(n->name, cluster->node) != 0)
+        return names;
+    for (size_t i = 0; i < cluster->nodes_count; i++)
+        if (is_unreachable(cluster, cluster->nodes[i]))
+            json_array_append_new(names, json_string(cluster->nodes[i]->name));
+    return names;
+}
+
+static json_t *describe_node(const mr_cluster_info *cluster, const mr_node_info *n) {
     bool drains = state_is(n->state, STATE_DRAINING) || state_is(n->state, STATE_DRAINED);
     bool running = !state_is(n->state, STATE_DEAD) && n->processes_count;
-    json_t *json = json_pack("{s:s, s:s, s:b, s:b, s:[]}", "name", n->name, "type", "disc", "running",
-                             running, "being_drained", drains, "partitions");
+    json_t *json = json_pack("{s:s, s:s, s:b, s:b, s:o}", "name", n->name, "type", "disc", "running", running,
+                             "being_drained", drains, "partitions", describe_partitions(cluster, n));
     if (running)
         json_object_update_new(
             json, json_pack("{s:I, s:I, s:b, s:I, s:I, s:b, s:I, s:I, s:I}", "mem_used",
@@ -140,7 +152,8 @@ static json_t *describe_node(const mr_node_info *n) {
 }
 
 /* name NULL: all of them, as a list. */
-static bool describe_nodes(struct inquiry *q, const char *name, json_t *(*describe)(const mr_node_info *n)) {
+static bool describe_nodes(struct inquiry *q, const char *name,
+                           json_t *(*describe)(const mr_cluster_info *cluster, const mr_node_info *n)) {
     const mr_cluster_info *cluster;
     if (name && bytes_start_with(bytes_text(name), NODE_PREFIX))
         name += strlen(NODE_PREFIX);
@@ -151,15 +164,15 @@ static bool describe_nodes(struct inquiry *q, const char *name, json_t *(*descri
         if (state_is(n->state, STATE_LEFT))
             continue;
         if (!name)
-            listing_add(q, describe(n));
+            listing_add(q, describe(cluster, n));
         else if (!q->object && strcmp(n->name, name) == 0)
-            q->object = describe(n);
+            q->object = describe(cluster, n);
     }
     mr_info_free(cluster);
     return !name || q->object || inquiry_not_found(q);
 }
 
-static json_t *describe_memory(const mr_node_info *n) {
+static json_t *describe_memory(const mr_cluster_info *cluster, const mr_node_info *n) {
     json_int_t bytes = (json_int_t)n->memory_bytes;
     return json_pack("{s:{s:I, s:{s:I, s:I}}}", "memory", "other_system", bytes, "total", "rss", bytes,
                      "allocated", bytes);

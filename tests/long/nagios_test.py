@@ -51,6 +51,12 @@ class Nagios(harness.Case):
         self.node.cli('mailbox create hoard --durability none')
         self.node.background('publish hoard --count 3000', 'x' * 100_000)
         self.expect(CRITICAL, 'watermark --node n1', 'mem_alarm')
+        self.expect(CRITICAL, 'aliveness')
+
+    def test_partition(self):
+        self.node.cluster.add()
+        self.node.cluster.add().kill()
+        self.expect(CRITICAL, 'partition --node n1', 'n3')
 
 
 if __name__ == '__main__':

@@ -189,8 +189,10 @@ class Observed(harness.Case):
 
 class Health(harness.Case):
     def expect(self, node, check, reason=None):
+        paths = {'node': 'healthchecks/node', 'aliveness': 'aliveness-test/%2F'}
+
         def judged():
-            status, reply = ask(node, 'healthchecks/node' if check == 'node' else 'health/checks/' + check)
+            status, reply = ask(node, paths.get(check, 'health/checks/' + check))
             wanted = (503, 'failed') if reason else (200, 'ok')
             return (status, reply.get('status')) == wanted and (reason or '') in reply.get('reason', '') and reply
         return until(judged, f'{check} on {node}: {reason}')
@@ -204,18 +206,22 @@ class Health(harness.Case):
             self.expect(node, check)
         full.background('publish hoard --count 1000', 'x' * 100_000)
         self.assertEqual(self.expect(node, 'alarms', 'full')['alarms'], [{'node': full.name, 'resource': 'memory'}])
-        for check in 'local-alarms', 'node':
+        for check in 'local-alarms', 'node', 'aliveness':
             self.expect(full, check, 'full')
             self.expect(node, check)
         node.signal(signal.SIGSTOP, 'amqp')
         self.expect(node, f'port-listener/{node.amqp_port}', 'listener')
         node.signal(signal.SIGCONT, 'amqp')
+        node.signal(signal.SIGSTOP, 'shard')
+        self.expect(node, 'aliveness', 'shard')
+        node.signal(signal.SIGCONT, 'shard')
         full.kill()
         self.expect(node, 'node-is-quorum-critical', 'majority')
         self.expect(node, 'virtual-hosts')
         until(lambda: ask(node, 'channels') == (200, []), 'a list without the lost node')
         third.kill()
         self.expect(node, 'virtual-hosts', 'working cluster')
+        self.assertEqual(self.expect(node, 'aliveness', 'working cluster')['error'], 'unavailable')
 
 
 if __name__ == '__main__':
