@@ -23,12 +23,11 @@
 #include "base/codec.h"
 #include "base/units.h"
 #include "base/xalloc.h"
+#include "client/cli/bench_guard.h"
 #include "client/cli/cli.h"
 #include "client/cli/histogram.h"
 
 enum {
-    BENCH_STAMP_BYTES = 32,
-    BENCH_MAGIC = 0x6d726231,
     BENCH_THREADS_MAX = 256,
     BENCH_TICK_MS = 100,  /* how often consumers check whether the run is over */
     BENCH_LINGER_MS = 500 /* --verify: time to wait for duplicates */
@@ -44,10 +43,11 @@ struct bench {
     int what;
     uint64_t size, count, window, rate, publishers, consumers;
     bool verify;
+    struct bench_guard guard;
     atomic_uint_fast64_t run; /* random, in each stamp; consume: taken from the first message, 0: none yet */
     usec_t start;
     atomic_uint_fast8_t *seen; /* --verify: one bit per number */
-    atomic_uint_fast64_t delivered, distinct, duplicates, foreign;
+    atomic_uint_fast64_t delivered, distinct, duplicates;
     atomic_uint_fast64_t receipted_all;
     atomic_bool published_all;
     pthread_mutex_t lock;
@@ -123,6 +123,7 @@ static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *e
     pthread_mutex_unlock(&p->lock);
     if (error)
         note(p->bench, error);
+    bench_guard_answered(&p->bench->guard, receipt != NULL);
     free(s);
 }
 
@@ -149,6 +150,10 @@ static void publish_one(struct publisher *p, uint8_t *payload, uint64_t i) {
     struct bench *b = p->bench;
     struct shot *s = xmalloc(sizeof *s);
     *s = (struct shot){p, wait_until_due(p, i)};
+    if (!bench_guard_may_publish(&b->guard)) {
+        free(s);
+        return;
+    }
     pthread_mutex_lock(&p->lock);
     while (p->flying >= b->window)
         pthread_cond_wait(&p->room, &p->lock); /* returns, because each message has a deadline */
@@ -165,6 +170,7 @@ static void publish_one(struct publisher *p, uint8_t *payload, uint64_t i) {
         put_u64(payload + 24, (uint64_t)s->due);
     }
     mr_publication m = {.struct_size = sizeof m, .payload = payload, .payload_size = b->size};
+    bench_mark(&m);
     mr_error error;
     if (mr_publish_async(p->client, b->mailbox, &m, MR_TIMEOUT_DEFAULT, 0, on_published, s, &error) != MR_OK)
         on_published(s, NULL, &error);
@@ -174,7 +180,7 @@ static void *publisher_main(void *arg) {
     struct publisher *p = arg;
     uint8_t *payload = xmalloc(p->bench->size);
     memset(payload, 'x', p->bench->size);
-    for (uint64_t i = 0; i < p->count && !interrupted; i++)
+    for (uint64_t i = 0; i < p->count && !interrupted && !p->bench->guard.stopped; i++)
         publish_one(p, payload, i);
     mr_client_flush(p->client, p->bench->cli->timeout_ms + 2 * CLI_CLOSE_MS, NULL);
     free(payload);
@@ -207,9 +213,8 @@ static void record_delivery(struct consumer *k, mr_message *m) {
         uint8_t bit = (uint8_t)(1u << number % 8);
         bool again = b->seen && atomic_fetch_or(&b->seen[number / 8], bit) & bit;
         atomic_fetch_add(again ? &b->duplicates : &b->distinct, 1);
-    } else {
-        atomic_fetch_add(b->size < BENCH_STAMP_BYTES || b->what == BENCH_CONSUME ? &b->distinct : &b->foreign,
-                         1);
+    } else if (b->size < BENCH_STAMP_BYTES || b->what == BENCH_CONSUME) {
+        atomic_fetch_add(&b->distinct, 1);
     }
     mr_ack(m);
     mr_message_free(m);
@@ -226,10 +231,15 @@ static void *consumer_main(void *arg) {
     struct consumer *k = arg;
     struct bench *b = k->bench;
     usec_t quiet = now_us();
-    for (;;) {
+    while (!b->guard.stopped) {
         mr_message *m;
         mr_error error;
         int code = mr_consumer_next(k->consumer, BENCH_TICK_MS, &m, &error);
+        if (code == MR_OK && !bench_guard_may_ack(&b->guard, m)) {
+            mr_consumer_stop(k->consumer);
+            mr_message_free(m);
+            break;
+        }
         if (code == MR_OK) {
             record_delivery(k, m);
             quiet = now_us();
@@ -248,6 +258,10 @@ static void *consumer_main(void *arg) {
                        silent >= b->cli->timeout_ms * USEC_MS;
         if (over || nothing)
             break;
+    }
+    if (b->guard.stopped) { /* at once, because a lease that runs out costs an attempt */
+        mr_consumer_close(k->consumer, b->cli->timeout_ms, NULL);
+        k->consumer = NULL;
     }
     return NULL;
 }
@@ -370,6 +384,8 @@ static int bench_run(struct bench *b) {
     }
     for (uint64_t i = 0; i < b->publishers; i++)
         mr_client_close(publishers[i].client, CLI_CLOSE_MS, NULL);
+    if (code == EXIT_DONE && b->guard.stopped)
+        code = cli_fail(b->cli, &b->guard.error);
     if (code == EXIT_DONE) {
         struct totals *t = xcalloc(1, sizeof *t);
         totals_add(b, t, publishers, consumers);
@@ -426,6 +442,7 @@ static int run(struct cli *cli, char **argv) {
                       .consumers = 1,
                       .lock = PTHREAD_MUTEX_INITIALIZER};
     struct settings_args s;
+    bool accepts_loss = false;
     const struct arg own[] = {
         {"--size", ARG_SIZE, &b.size},
         {"--count", ARG_NUMBER, &b.count, NULL, "1 to 1000000000", 1, BENCH_COUNT_MAX},
@@ -434,6 +451,7 @@ static int run(struct cli *cli, char **argv) {
         {"--publishers", ARG_NUMBER, &b.publishers, NULL, "1 to 256", 1, BENCH_THREADS_MAX},
         {"--consumers", ARG_NUMBER, &b.consumers, NULL, "1 to 256", 1, BENCH_THREADS_MAX},
         {"--verify", ARG_FLAG, &b.verify},
+        {"--accept-loss", ARG_FLAG, &accepts_loss},
     };
     enum { OWN = sizeof own / sizeof *own };
     struct arg args[OWN + SETTINGS_ARGS + 1] = {0};
@@ -453,6 +471,14 @@ static int run(struct cli *cli, char **argv) {
         code = mailbox_ready(&b, &s);
     if (code != EXIT_DONE)
         return code;
+    const struct bench_plan plan = {.mailbox = b.mailbox,
+                                    .size = b.size,
+                                    .publishes = b.what & BENCH_PUBLISH ? b.count : 0,
+                                    .consumes = b.what & BENCH_CONSUME,
+                                    .asks_auto_delete = s.settings.auto_delete,
+                                    .accepts_loss = accepts_loss};
+    if (!bench_guard_start(&b.guard, cli->client, &plan))
+        return cli_fail(cli, &b.guard.error);
     uint64_t drawn = 0;
     if (b.what & BENCH_PUBLISH)
         atomic_store(&b.run,
@@ -469,10 +495,12 @@ static int run(struct cli *cli, char **argv) {
 const struct command command_bench = {
     "bench",
     "publish|consume|both NAME [--size N] [--count N] [--window N] [--rate N] [--publishers N]\n"
-    "         [--consumers N] [--verify] [options of 'mailbox create']",
+    "         [--consumers N] [--verify] [--accept-loss] [options of 'mailbox create']",
     "measure throughput and latency\n"
-    "Uses an existing mailbox or creates it. Prints one JSON object: published, receipted, failed,\n"
-    "delivered, lost, duplicates, seconds, msgs_per_s, mb_per_s, p50_us, p99_us, p999_us, max_us.\n"
+    "Creates the mailbox if it is missing. Give it one of its own: it stops (exit 1) rather than\n"
+    "consume or push out a message that no bench has published.\n"
+    "Prints one JSON object: published, receipted, failed, delivered, lost, duplicates, seconds,\n"
+    "msgs_per_s, mb_per_s, p50_us, p99_us, p999_us, max_us.\n"
     "Latency is measured from publishing to the receipt (publish) or to the delivery (consume,\n"
     "both).\n"
     "  --size N        bytes per message (default 256)\n"
@@ -483,5 +511,6 @@ const struct command command_bench = {
     "  --publishers N  number of publishers (default 1)\n"
     "  --consumers N   number of consumers (default 1)\n"
     "  --verify        fail (exit 1) if messages are lost or delivered twice\n"
+    "  --accept-loss   skip the checks: messages of other programs may be removed\n"
     "Ctrl-C stops publishing and prints the result so far.\n",
     run};

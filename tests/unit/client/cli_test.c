@@ -520,7 +520,7 @@ GATEWAY_STORY(cli, administration_maps_codes_to_exits) {
 }
 
 GATEWAY_STORY(cli, bench_prints_one_object) {
-    struct result *r = run(f, "bench publish q --count 2000 --size 64 --partitions 1");
+    struct result *r = run(f, "bench publish q --count 2000 --size 64 --partitions 1 --accept-loss");
     expect(r, 0, NULL, "");
     json_t *all = json_loads(r->out, 0, NULL);
     json_int_t published, receipted, failed, p50, max;

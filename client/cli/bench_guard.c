@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cli/bench_guard.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/codec.h"
+
+#define MARK "mrb1" /* the name of a header */
+
+enum { OVERHEAD_BYTES_MAX = 128 /* that a limit counts for a message, beside its payload */ };
+
+/* Stops the run, and returns false. The first cause is kept. */
+static bool stop(struct bench_guard *g, int code, const char *cause, const char *detail) {
+    if (atomic_exchange(&g->stopped, true))
+        return false;
+    g->error.code = code;
+    snprintf(g->error.text, sizeof g->error.text, "%.90s%.110s; use another mailbox, or add --accept-loss",
+             cause, detail);
+    return false;
+}
+
+static bool refuse(struct bench_guard *g, const char *cause) {
+    return stop(g, MR_EINUSE, cause, "");
+}
+
+static bool cannot_check(struct bench_guard *g, const mr_error *error) {
+    return stop(g, error->code, "cannot check for messages of other programs: ", error->text);
+}
+
+/* ---- whose message it is ---- */
+
+void bench_mark(mr_publication *message) {
+    static const mr_header mark = {.name = MARK, .value = "1", .value_size = 1};
+    if (message->payload_size >= BENCH_STAMP_BYTES)
+        return;
+    message->headers = &mark;
+    message->headers_count = 1;
+}
+
+static bool is_own_payload(const struct bench_guard *g, const uint8_t *payload, size_t size, size_t headers) {
+    if (size >= BENCH_STAMP_BYTES)
+        return get_u32(payload) == BENCH_MAGIC && get_u32(payload + 4) == 0;
+    /* Before 0.5.0, small messages had no mark. `bench consume --size N` asks for those. */
+    if (g->plan.publishes || size != g->plan.size || headers)
+        return false;
+    for (size_t i = 0; i < size; i++)
+        if (payload[i] != 'x')
+            return false;
+    return true;
+}
+
+bool bench_guard_may_ack(struct bench_guard *g, const mr_message *message) {
+    size_t size;
+    const uint8_t *payload = mr_message_payload(message, &size);
+    if (g->plan.accepts_loss || is_own_payload(g, payload, size, mr_message_headers(message)))
+        return true;
+    if (mr_message_header_get(message, MARK, NULL))
+        return true;
+    return refuse(g, "a message of another program has arrived, and was left in the mailbox");
+}
+
+static int is_foreign(void *guard, const mr_peeked *m) {
+    for (size_t i = 0; i < m->headers_count; i++)
+        if (strcmp(m->headers[i].name, MARK) == 0)
+            return false;
+    return !is_own_payload(guard, m->payload, m->payload_shown, m->headers_count);
+}
+
+/* subscription NULL: checks all stored messages. */
+static bool check_messages(struct bench_guard *g, const char *subscription) {
+    mr_error error;
+    int code =
+        mr_mailbox_read(g->client, g->plan.mailbox, subscription, is_foreign, g, MR_TIMEOUT_DEFAULT, &error);
+    if (code == MR_ECANCELLED)
+        return refuse(g, "the mailbox has messages of other programs, which this run could remove");
+    return code == MR_OK || cannot_check(g, &error);
+}
+
+/* ---- limits that drop old messages ---- */
+
+static uint64_t left_of(uint64_t limit, uint64_t used) {
+    return limit > used ? limit - used : 0;
+}
+
+/* How many of the run's messages the partition surely takes before it drops one. UINT64_MAX: any number. */
+static uint64_t free_capacity(const struct bench_guard *g, const mr_settings *s, const mr_partition_info *p) {
+    uint64_t count = UINT64_MAX, bytes = g->plan.size + OVERHEAD_BYTES_MAX;
+    if (s->retain_bytes)
+        count = left_of(s->retain_bytes, MAX(p->bytes, p->disk_bytes)) / bytes;
+    if (s->overflow != MR_OVERFLOW_DROP_OLDEST)
+        return count;
+    if (s->max_messages)
+        count = MIN(count, left_of(s->max_messages / s->partitions, p->messages + p->scheduled));
+    if (s->max_bytes)
+        count = MIN(count, left_of(s->max_bytes / s->partitions, p->bytes) / bytes);
+    return count;
+}
+
+static uint64_t capacity(const struct bench_guard *g, const mr_settings *s) {
+    return free_capacity(g, s, &(mr_partition_info){0});
+}
+
+static bool drops_messages(const struct bench_guard *g, const mr_settings *s) {
+    return capacity(g, s) != UINT64_MAX;
+}
+
+/* Whether the rest of the run drops nothing, even if all of its messages go to this partition. */
+static bool rest_fits(const struct bench_guard *g, const mr_settings *s, const mr_partition_info *p) {
+    if (p->no_reply || !p->leader[0])
+        return false;
+    if (s->retain_bytes && !p->disk_bytes) /* the size of the history may be unknown */
+        return false;
+    return free_capacity(g, s, p) >= MAX(g->plan.publishes - g->published, 1);
+}
+
+static bool begin_round(struct bench_guard *g, const mr_mailbox_info *info) {
+    uint64_t end = 0;
+    bool fits = true;
+    for (size_t i = 0; i < info->partitions_count; i++) {
+        end += info->partitions[i]->next_offset;
+        fits &= rest_fits(g, info->settings, info->partitions[i]);
+    }
+    g->round_left = MAX(capacity(g, info->settings) / 2, 1);
+    bool all_own = end && end == g->own_end;
+    if (fits || all_own)
+        return true;
+    g->own_end = end;
+    return check_messages(g, NULL);
+}
+
+static void next_round(struct bench_guard *g) {
+    const mr_mailbox_info *info;
+    mr_error error;
+    if (mr_mailbox_show(g->client, g->plan.mailbox, MR_TIMEOUT_DEFAULT, &info, &error) != MR_OK) {
+        cannot_check(g, &error);
+        return;
+    }
+    begin_round(g, info);
+    mr_info_free(info);
+}
+
+bool bench_guard_may_publish(struct bench_guard *g) {
+    if (!g->has_rounds)
+        return !g->stopped;
+    pthread_mutex_lock(&g->lock);
+    while (!g->round_left && g->unanswered)
+        pthread_cond_wait(&g->all_answered, &g->lock); /* each publish has a deadline */
+    if (!g->round_left && !g->stopped)
+        next_round(g);
+    bool may = !g->stopped;
+    if (may) {
+        g->round_left--;
+        g->published++;
+        g->unanswered++;
+    }
+    pthread_mutex_unlock(&g->lock);
+    return may;
+}
+
+void bench_guard_answered(struct bench_guard *g, bool stored) {
+    if (!g->has_rounds)
+        return;
+    pthread_mutex_lock(&g->lock);
+    g->own_end += stored;
+    if (--g->unanswered == 0)
+        pthread_cond_broadcast(&g->all_answered);
+    pthread_mutex_unlock(&g->lock);
+}
+
+/* ---- dead letters ---- */
+
+static bool has_consumers(const mr_mailbox_info *info) {
+    for (size_t i = 0; i < info->partitions_count; i++)
+        for (size_t k = 0; k < info->partitions[i]->subscriptions_count; k++)
+            if (info->partitions[i]->subscriptions[k]->consumers_count)
+                return true;
+    return false;
+}
+
+static bool may_send_dead_letters(const mr_mailbox_info *info) {
+    const mr_settings *s = info->settings;
+    if (!s->dead_letter[0] && !s->dead_letter_exchange[0])
+        return false;
+    bool expires = s->ttl_ms || s->ttl_zero;
+    bool has_limit = s->max_messages || s->max_bytes || s->limit_zero;
+    return expires || has_limit || has_consumers(info);
+}
+
+/* The run's dead letters may go only to a mailbox that keeps everything. Routes are not followed. */
+static bool check_dead_letter_target(struct bench_guard *g, const mr_settings *s) {
+    static const char cause[] = "dead letters of this run could push messages out of other mailboxes";
+    const mr_mailbox_info *target;
+    mr_error error;
+    if (s->dead_letter_exchange[0])
+        return refuse(g, cause);
+    int code = mr_mailbox_show(g->client, s->dead_letter, MR_TIMEOUT_DEFAULT, &target, &error);
+    if (code != MR_OK)
+        return code == MR_ENOTFOUND || cannot_check(g, &error);
+    bool keeps_all = !drops_messages(g, target->settings) && !may_send_dead_letters(target);
+    mr_info_free(target);
+    return keeps_all || refuse(g, cause);
+}
+
+/* ---- the start ---- */
+
+static bool has_backlog(const mr_mailbox_info *info) {
+    for (size_t i = 0; i < info->partitions_count; i++)
+        if (info->partitions[i]->messages || info->partitions[i]->scheduled)
+            return true;
+    return false;
+}
+
+static bool check_consuming(struct bench_guard *g, const mr_mailbox_info *info) {
+    if (!info->settings->auto_delete)
+        return !has_backlog(info) || check_messages(g, "default");
+    if (g->plan.asks_auto_delete)
+        return check_messages(g, NULL);
+    return refuse(g, "the mailbox has auto-delete, so the end of this run could delete it");
+}
+
+static bool check_mailbox(struct bench_guard *g, const mr_mailbox_info *info) {
+    if (g->plan.consumes && !check_consuming(g, info))
+        return false;
+    bool sends_dead_letters = g->plan.publishes && may_send_dead_letters(info);
+    if (sends_dead_letters && !check_dead_letter_target(g, info->settings))
+        return false;
+    g->has_rounds = drops_messages(g, info->settings);
+    return !g->has_rounds || begin_round(g, info);
+}
+
+bool bench_guard_start(struct bench_guard *g, mr_client *client, const struct bench_plan *plan) {
+    const mr_mailbox_info *info;
+    mr_error error;
+    *g = (struct bench_guard){.plan = *plan,
+                              .client = client,
+                              .lock = PTHREAD_MUTEX_INITIALIZER,
+                              .all_answered = PTHREAD_COND_INITIALIZER};
+    if (plan->accepts_loss)
+        return true;
+    if (mr_mailbox_show(client, plan->mailbox, MR_TIMEOUT_DEFAULT, &info, &error) != MR_OK)
+        return cannot_check(g, &error);
+    bool is_safe = check_mailbox(g, info);
+    mr_info_free(info);
+    return is_safe;
+}
