@@ -207,10 +207,12 @@ static enum err read_bool(struct reader *r, const yaml_node_t *value, void *fiel
 static enum err read_version(struct reader *r, const yaml_node_t *value, void *field) {
     const char *text = config_scalar(value);
     int size = 0;
+    if (text && strcmp(text, "none") == 0)
+        return ERR_OK;
     if (text)
         sscanf(text, "%*4[0-9].%*4[0-9].%*4[0-9]%n", &size);
     if (!size || text[size])
-        return REFUSE(r, value, "%s is not a version, expected three numbers like 4.2.0",
+        return REFUSE(r, value, "%s is not a version, expected three numbers like 4.2.0, or none",
                       value_text(r, value));
     strcpy(field, text);
     return ERR_OK;
@@ -404,7 +406,8 @@ static const struct key limits_keys[] = {{"message", read_size, FIELD(message_by
 static const struct key processes_keys[] = {
     {"gateway", read_processes, FIELD(gateways)}, {"amqp", read_processes, FIELD(amqp_processes)}, {0}};
 
-static const struct key amqp_keys[] = {{"strict_declarations", read_bool, FIELD(strict_declarations)},
+static const struct key amqp_keys[] = {{"rabbitmq_compatible", read_bool, FIELD(rabbitmq_compatible)},
+                                       {"strict_declarations", read_bool, FIELD(strict_declarations)},
                                        {"exact_answers", read_bool, FIELD(exact_answers)},
                                        {"rabbitmq_version", read_version, FIELD(rabbitmq_version)},
                                        {"publish_timeout", read_duration, FIELD(publish_timeout)},

@@ -26,6 +26,8 @@
  *   shards          auto, 1 .. 64           auto (0 here; see node_open)
  *   processes.gateway  auto, 1 .. 8         auto (0 here; see node_gateways)
  *   processes.amqp  auto, 1 .. 8            auto (0 here; see node_amqp_processes)
+ *   amqp.rabbitmq_compatible  true, false   false; true: strict_declarations and exact_answers default to
+ *                                           true, and rabbitmq_version to 4.2.0
  *   amqp.strict_declarations  true, false   false; true: refuse a declaration that would have no effect
  *   amqp.publish_timeout      duration      0s: a held publish waits without a limit
  *   amqp.consumer_timeout     duration      0s: QUEUE_ACK_TIMEOUT_US stays
@@ -121,7 +123,7 @@ struct config {
     unsigned shards;         /* 0: auto; never 0 in a child process */
     unsigned gateways;       /* 0: auto. A child gets the actual number */
     unsigned amqp_processes; /* 0: auto */
-    bool strict_declarations, exact_answers, open_start_page;
+    bool rabbitmq_compatible, strict_declarations, exact_answers, open_start_page;
     usec_t publish_timeout; /* 0: none */
     usec_t consumer_timeout, amqp_heartbeat;
     char rabbitmq_version[32]; /* "" = report our own */

@@ -35,6 +35,7 @@ static const struct use uses[] = {
     USE(amqp_heartbeat, CONFIG_AMQP),
     USE(tls_always, CONFIG_ADMIN | CONFIG_AMQP),
     USE(listen_admin_insecure, CONFIG_ADMIN),
+    USE(rabbitmq_compatible, 0), /* it acts through the next three */
     USE(exact_answers, CONFIG_ADMIN | CONFIG_AMQP),
     USE(strict_declarations, CONFIG_ADMIN | CONFIG_AMQP),
     USE(rabbitmq_version, CONFIG_ADMIN | CONFIG_AMQP),

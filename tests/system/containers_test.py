@@ -20,9 +20,11 @@ import pika
 import yaml
 
 DEPLOY = harness.ROOT / 'deploy'
-IMAGE = dict(line.split(' ', 1) for line in (DEPLOY / 'Containerfile').read_text().replace('\\\n', '').splitlines()
-             if line[:1].isupper())
-IMAGE_ENV = dict(word.split('=', 1) for word in shlex.split(IMAGE['ENV']))
+STAGES = {stage.split('\n')[0].partition(' AS ')[2]: dict(re.findall(r'^([A-Z]+) (.*)', stage, re.M))
+          for stage in (DEPLOY / 'Containerfile').read_text().replace('\\\n', '').split('\nFROM ')[1:]}
+IMAGE = {**STAGES['node'], **STAGES['']}
+IMAGE_ENV, RABBITMQ_ENV = (dict(word.split('=', 1) for word in shlex.split(stage['ENV']))
+                           for stage in (IMAGE, STAGES['rabbitmq']))
 COMMAND = json.loads(IMAGE['ENTRYPOINT']) + json.loads(IMAGE['CMD'])
 
 
@@ -59,7 +61,8 @@ class Engine(harness.Case):
                   *([f'mount -t overlay -o lowerdir={etc}:/etc none /etc'] if etc else []),
                   *(f'mkdir -p {to}; mount --bind {of} {to}' for of, to in [(data, IMAGE['VOLUME']), *mounts]),
                   'mount -o remount,bind,ro /', 'exec "$@"']
-        variables = [f'{k}={v}' for k, v in {**IMAGE_ENV, **environment}.items()] + self.paths
+        environment = {**IMAGE_ENV, **(RABBITMQ_ENV if root else {}), **environment}
+        variables = [f'{k}={v}' for k, v in environment.items()] + self.paths
         self.running[name] = self.place.spawn(
             [*host.prefix, 'unshare', '--uts', '--pid', '--kill-child', '--mount-proc', 'sh', '-ec', '\n'.join(script),
              'sh', 'setpriv', *([] if root else [f'--reuid={self.uid}', f'--regid={self.gid}']), '--clear-groups',
@@ -352,6 +355,24 @@ class InPlaceOfRabbitMQ(Engine):
         self.assertEqual({path.stat().st_uid for path in (volume, volume / 'mnesia', volume / 'mnesia/theirs')}, {999})
         self.assertEqual(volume.stat().st_mode & 0o777, 0o700)
         self.stop_container('mq')
+
+    def starts_compatible(self, root, **environment):
+        self.launch({'MAILROOMD_INSECURE': 'true', **environment}, root=root)
+        with self.connect('guest', 'guest') as connection:
+            version = connection._impl.server_properties['version']
+        self.stop_container('mq')
+        return version == '4.2.0'
+
+    def test_a_new_folder_of_the_target_rabbitmq_stays_compatible(self):
+        self.assertTrue(self.starts_compatible(root=True, RABBITMQ_DEFAULT_PASS='guest'))
+        self.assertFalse(self.starts_compatible(root=True, MAILROOMD_AMQP_RABBITMQ_COMPATIBLE='false'))
+        self.assertTrue(self.starts_compatible(root=True))
+
+    def test_an_older_folder_keeps_its_behaviour(self):
+        self.assertFalse(self.starts_compatible(root=False, MAILROOMD_DATA='/var/lib/mailroom/mq'))
+        self.assertFalse(self.starts_compatible(root=True, MAILROOMD_DATA='/var/lib/mailroom/mq'))
+        self.assertFalse(self.starts_compatible(root=True, MAILROOMD_DATA='/var/lib/mailroom/${HOSTNAME}'))
+        self.assertTrue(self.starts_compatible(root=True, MAILROOMD_DATA='/var/lib/mailroom/${HOSTNAME}-new'))
 
     def test_stays_closed(self):
         names = '(?s)RABBITMQ_DEFAULT_USER.*MAILROOMD_TLS_FOLDER.*MAILROOMD_INSECURE'

@@ -94,3 +94,18 @@ make_data_folder() {
             "give the volume to that user with chown, or run the container as the volume's owner"
     fi
 }
+
+# Turns on amqp.rabbitmq_compatible for a data folder that was new when the target rabbitmq first used it.
+# Other folders keep their behaviour, because their programs may rely on it.
+choose_compatibility() {
+    local folder=$MAILROOMD_DATA record
+    if [[ $folder = *[\$~]* ]]; then
+        folder=$(mailroomd --check-config /dev/null) # only the node can expand the path
+        folder=${folder#*, data in }
+    fi
+    record=$folder/container-rabbitmq-compatible
+    if [[ ${MAILROOM_IMAGE_TARGET:-} = rabbitmq && ! -e $folder/shards ]]; then
+        (umask 027 && mkdir -p "$folder" && touch "$record") || fail "cannot write to the data folder $folder"
+    fi
+    [ ! -e "$record" ] || export MAILROOMD_AMQP_RABBITMQ_COMPATIBLE=${MAILROOMD_AMQP_RABBITMQ_COMPATIBLE:-true}
+}
