@@ -67,24 +67,36 @@ static void write_metrics(struct collector *c, const mr_stats *stats) {
 }
 
 /* A series of a mailbox has its stored name, which needs no escapes, as the first label. */
+static const char mailbox_label[] = "{mailbox=\"";
+
+static bool is_of_mailbox(const char *line) {
+    return strncmp(line + strcspn(line, "{ "), mailbox_label, strlen(mailbox_label)) == 0;
+}
+
 static bool is_visible(const char *line, mr_client *reader) {
-    static const char label[] = "{mailbox=\"";
     char name[MR_NAME_BYTES_MAX + 1];
     const char *at = line + strcspn(line, "{ ");
-    if (strncmp(at, label, strlen(label)) != 0)
+    if (!is_of_mailbox(line))
         return !vhost_metrics_hidden(at, reader) && !exchange_metrics_hidden(at, reader);
-    at += strlen(label);
+    at += strlen(mailbox_label);
     snprintf(name, sizeof name, "%.*s", (int)strcspn(at, "\""), at);
     return name_valid(name) && access_sees(reader, name);
 }
 
+/* The reader learns that mailboxes are left out, but not which or how many. */
 static void add_visible(const struct text *all, mr_client *reader, struct text *out) {
     bool sees_all = access_allows(reader, MAY_SEE_ALL, "");
+    bool lacks_rights = false;
     for (size_t at = 0, size; at < all->size; at += size) {
         size = sees_all ? all->size : strcspn(all->data + at, "\n") + 1;
         if (sees_all || is_visible(all->data + at, reader))
             text_add_bytes(out, all->data + at, size);
+        else if (is_of_mailbox(all->data + at))
+            lacks_rights = true;
     }
+    metrics_head(out, "mailroom_scrape_lacks_rights", "gauge",
+                 "1 if this page leaves out mailboxes that its user may not see");
+    text_add(out, "mailroom_scrape_lacks_rights %d\n", lacks_rights);
 }
 
 void collector_metrics(struct collector *c, mr_client *reader, struct text *out) {

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/crc.h"
+#include "base/counters.h"
 #include "base/log.h"
 #include "client/lib/exchanges_public.h"
 #include "front/access.h"
@@ -141,9 +142,11 @@ static bool compare(struct declarer *d, const struct exchange_request *x) {
         return declare_fail(
             d, AMQP_PRECONDITION_FAILED, "inequivalent arg '%s' for exchange '%s' in vhost '%s': %s", differs,
             x->exchange.declared, d->vhost, cause.code ? cause.text : "it exists with another value");
-    if (cause.code)
+    if (cause.code) {
+        counters_add(COUNTER_ignored_declarations, 1);
         log_event(LOG_WARN, EVENT_EXCHANGE_MISMATCH, o->name,
                   "user '%s' declared exchange '%s' without its alternate, which it keeps", d->user, o->name);
+    }
     return true;
 }
 

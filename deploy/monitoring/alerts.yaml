@@ -171,6 +171,13 @@ groups:
       # mailroom_mailbox_state is the verdict of 'mailroom explain'.
       - record: mailbox:mailroom_mailbox_state:max
         expr: max without (instance) (mailroom_mailbox_state)
+      - alert: MailroomScrapeLacksRights
+        expr: max by (job) (mailroom_scrape_lacks_rights) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The metrics leave out mailboxes that the user of Prometheus may not see, so these raise no alerts"
+          action: "Scrape as a new user from 'mailroom user create NAME --observe'."
       # Three states have alerts of their own below. The state may change while the mailbox stays stuck.
       - alert: MailroomMailboxNeedsAttention
         expr: max without (state, level) (mailbox:mailroom_mailbox_state:max{level="attention", state!~"no-consumer|ack-timeout|failing"})
@@ -243,6 +250,16 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} messages a second are refused: {{ $labels.reason }}"
           action: "Publishers get this error; 'full' means a limit of the mailbox."
+      # Programs declare when they connect, which may be before the first scrape of a new process.
+      - alert: MailroomDeclarationIgnored
+        expr: >
+          sum without (role, index) (
+            increase(mailroom_ignored_declarations_total[1h]) > 0
+            or (mailroom_ignored_declarations_total > 0 and time() - mailroom_process_start_time_seconds < 3600))
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has ignored a declaration that differs from its queue or exchange, which can cost messages"
+          action: "The event declare-mismatch names it. Apply the change or correct the program. Set amqp.rabbitmq_compatible to refuse such declarations."
       - alert: MailroomUserNearLimit
         expr: >-
           max without (instance) (mailroom_user_connections / (mailroom_user_connections_limit > 0)) >= 0.9

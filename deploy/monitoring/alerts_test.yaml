@@ -429,3 +429,39 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="MailroomSiteSuperseded"}', value: 1}
+  - name: declarations are ignored, on n1 before the first scrape
+    interval: 1m
+    input_series:
+      - {series: 'mailroom_ignored_declarations_total{instance="n1",role="amqp"}', values: '2x150'}
+      - {series: 'mailroom_ignored_declarations_total{instance="n2",role="amqp"}', values: '0x70 1x80'}
+      - {series: 'mailroom_process_start_time_seconds{instance="n1",role="amqp"}', values: '1x150'}
+      - {series: 'mailroom_process_start_time_seconds{instance="n2",role="amqp"}', values: '1x150'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: MailroomDeclarationIgnored
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations:
+              summary: "n1 has ignored a declaration that differs from its queue or exchange, which can cost messages"
+              action: "The event declare-mismatch names it. Apply the change or correct the program. Set amqp.rabbitmq_compatible to refuse such declarations."
+      - eval_time: 75m
+        alertname: MailroomDeclarationIgnored
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n2}
+            exp_annotations:
+              summary: "n2 has ignored a declaration that differs from its queue or exchange, which can cost messages"
+              action: "The event declare-mismatch names it. Apply the change or correct the program. Set amqp.rabbitmq_compatible to refuse such declarations."
+      - {eval_time: 140m, alertname: MailroomDeclarationIgnored, exp_alerts: []}
+  - name: a scrape lacks rights until its user is replaced
+    interval: 1m
+    input_series:
+      - {series: 'mailroom_scrape_lacks_rights{job="mailroom",instance="n1"}', values: '1x5 0x5'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: MailroomScrapeLacksRights
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mailroom}
+            exp_annotations:
+              summary: "The metrics leave out mailboxes that the user of Prometheus may not see, so these raise no alerts"
+              action: "Scrape as a new user from 'mailroom user create NAME --observe'."
+      - {eval_time: 8m, alertname: MailroomScrapeLacksRights, exp_alerts: []}

@@ -4,6 +4,7 @@
 import json
 import re
 import signal
+import types
 
 import harness
 
@@ -51,6 +52,24 @@ class Monitoring(harness.Case):
         for method, path in map(str.split, routes):
             status = 200 if method == 'GET' else 405
             harness.until(lambda: self.cluster['n1'].http('/api/v1/' + path.replace('NAME', 'n1'))[0] == status, path)
+
+    def test_a_scrape_says_that_it_lacks_rights(self):
+        hosts = {'blind': [], 'partial': ['/'], 'everywhere': ['/', 'payroll']}
+        self.cluster.cli('definitions apply -', input=json.dumps({
+            'users': [dict(name=name, password='a long password', tags=['monitoring']) for name in hosts],
+            'permissions': [dict(user=name, vhost=host, configure='', write='', read='')
+                            for name in hosts for host in hosts[name]],
+            'queues': [dict(name='wages', vhost='payroll')]}))
+        blind, partial, everywhere = (types.SimpleNamespace(name=name, secret='a long password') for name in hosts)
+
+        def scrape(user):
+            return self.cluster.controller().http('/metrics', user)[1]
+        for user in self.cluster.user('prometheus', '--observe'), everywhere:
+            page = harness.until(lambda: 'wages' in (text := scrape(user)) and text, 'the mailbox')
+            self.assertIn('\nmailroom_scrape_lacks_rights 0\n', page)
+        for user in blind, partial:
+            page = harness.until(lambda: '\nmailroom_scrape_lacks_rights 1\n' in (text := scrape(user)) and text)
+            self.assertNotRegex(page, 'payroll|wages')
 
     def test_certificate_expiry_is_in_seconds(self):
         left = self.cluster['n1'].metric('mailroom_certificate_expires_seconds', role='gateway')
