@@ -41,12 +41,52 @@ struct wrong_argument arguments_settings(struct queue_declaration q, const char 
     return wrong;
 }
 
+static const char *first_difference(const struct mailbox_settings *declared,
+                                    const struct mailbox_settings *existing) {
+    struct queue_difference found[QUEUE_DIFFERENCES_MAX];
+    return queue_differences(declared, existing, found) ? found[0].name : NULL;
+}
+
 const char *arguments_mismatch(const mr_settings *declared, const mr_settings *existing) {
     struct mailbox_settings a, b;
-    struct queue_difference found[QUEUE_DIFFERENCES_MAX];
     settings_from_public(declared, &a, NULL);
     settings_from_public(existing, &b, NULL);
-    return queue_differences(&a, &b, found) ? found[0].name : NULL;
+    return first_difference(&a, &b);
+}
+
+/* Returns an argument against loss that the queue's record lacks, or NULL. The settings show neither a
+ * dead-letter strategy, nor the overflow of a queue that leaves its limit to a policy. */
+static const char *added_protection(struct arguments arguments, struct arguments recorded,
+                                    bool settings_show_overflow) {
+    struct queue_choices wanted = queue_choices(arguments), has = queue_choices(recorded);
+    if (wanted.at_least_once && !has.at_least_once)
+        return "x-dead-letter-strategy";
+    if (settings_show_overflow)
+        return NULL;
+    return wanted.overflow == OVERFLOW_REJECT && has.overflow != OVERFLOW_REJECT ? "x-overflow" : NULL;
+}
+
+struct comparison arguments_compare(const char *prefix, struct arguments arguments, const mr_settings *wanted,
+                                    const mr_settings *own, const mr_declared *declared) {
+    struct mailbox_settings asked, has;
+    struct encoder record = {0};
+    settings_from_public(wanted, &asked, NULL);
+    settings_from_public(own, &has, NULL);
+    struct comparison result = {.differs = first_difference(&asked, &has)};
+    result.other_settings = result.differs;
+    bool has_record = arguments_from_text(declared->arguments, &record);
+    if (has_record && queue_undo_updates(prefix, arguments_in(&record), &has)) {
+        const char *changed = first_difference(&asked, &has);
+        result.other_record = changed;
+        if (result.other_settings)
+            result.differs = changed;
+    }
+    if (!result.differs && has_record && mr_declared_complete(declared)) {
+        bool shown = settings_limit_length(&asked) || mr_declared_chosen(declared) & MR_UPDATE_OVERFLOW;
+        result.differs = added_protection(arguments, arguments_in(&record), shown);
+    }
+    encoder_free(&record);
+    return result;
 }
 
 struct arguments arguments_shown(const char *recorded, const mr_settings *own, struct encoder *out) {

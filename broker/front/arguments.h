@@ -15,6 +15,19 @@ struct wrong_argument arguments_settings(struct queue_declaration q, const char 
 /* The flag or argument in which a declaration differs from an existing mailbox; NULL: none. */
 const char *arguments_mismatch(const mr_settings *declared, const mr_settings *existing);
 
+/* How a declaration relates to an existing queue. */
+struct comparison {
+    /* A flag or argument that would be ignored. NULL: the declaration agrees with the queue's own settings,
+     * or with the declaration that created the queue. */
+    const char *differs;
+    bool other_settings; /* than the queue has now */
+    bool other_record;   /* the queue is known to have been created with other settings */
+};
+
+/* wanted: the settings for `arguments`. own: declared->own, with the queue's owner. */
+struct comparison arguments_compare(const char *prefix, struct arguments arguments, const mr_settings *wanted,
+                                    const mr_settings *own, const mr_declared *declared);
+
 /* Fills an empty encoder with mr_declared.arguments; if these are not known, with those for the settings. */
 struct arguments arguments_shown(const char *recorded, const mr_settings *own, struct encoder *out);
 

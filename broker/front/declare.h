@@ -27,10 +27,7 @@ struct queue_mailbox {
     bool exists;
     bool owned;           /* it is an exclusive queue of the declarer */
     mr_settings settings; /* without its policies */
-    mr_settings ignored;  /* of the last declaration that had no effect; struct_size 0: none */
     bool default_quorum;  /* in its virtual host */
-    bool incomplete; /* an earlier release has recorded at most the text below; the cluster can keep more */
-    char recorded[DECLARATION_TEXT_BYTES_MAX + 1];
 };
 
 /* The client that sends a request, and why that has failed. */

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/counters.h"
 #include "base/log.h"
 #include "base/now.h"
 #include "client/lib/proxy.h"
@@ -62,24 +63,29 @@ bool declare_permitted(struct declarer *d, enum user_action action, const char *
 
 /* ---- finding and counting ---- */
 
-bool queue_resolve(struct declarer *d, struct queue_mailbox *q) {
+/* Fills *q, and returns the gateway's answer, which the caller frees. NULL: an error. */
+static const mr_resolved *resolve(struct declarer *d, struct queue_mailbox *q) {
     char address[ROUTE_ADDRESS_BYTES];
     const mr_resolved *found;
     route_address(d->prefix, q->name, address);
     if (mr_mailbox_resolve(d->client, address, RESOLVE_MS, &found, &d->error) != MR_OK)
-        return false;
+        return NULL;
     name_copy(q->mailbox, found->mailbox);
     name_copy(q->subscription, found->subscription);
     q->exists = found->settings;
     q->default_quorum = found->default_quorum;
     if (q->exists) {
-        q->incomplete = found->keeps_arguments && !mr_declared_complete(found->declared);
-        snprintf(q->recorded, sizeof q->recorded, "%s", q->incomplete ? found->declared->arguments : "");
         q->settings = *found->declared->own;
         memcpy(q->settings.owner, found->settings->owner, sizeof q->settings.owner);
-        q->ignored = found->declared->ignored ? *found->declared->ignored : (mr_settings){0};
     }
     q->owned = d->owns && d->owns(d, q) && q->exists;
+    return found;
+}
+
+bool queue_resolve(struct declarer *d, struct queue_mailbox *q) {
+    const mr_resolved *found = resolve(d, q);
+    if (!found)
+        return false;
     mr_info_free(found);
     return true;
 }
@@ -278,13 +284,15 @@ static bool was_temporary(const struct queue_request *r) {
 
 /* Adds to the record of a queue what an earlier release has left out. A declaration with other settings adds
  * only its wish to lose no messages. After a failure, the next declaration tries again. */
-static void complete_record(const struct declarer *d, const struct queue_request *r, bool differs) {
+static void complete_record(const struct declarer *d, const struct queue_request *r, const mr_resolved *found,
+                            bool differs) {
     const struct queue_mailbox *q = &r->queue;
     struct encoder all = {0};
-    if (!q->incomplete || !q->settings.limit_ready || q->settings.owner[0])
+    bool incomplete = found->keeps_arguments && !mr_declared_complete(found->declared);
+    if (!incomplete || !q->settings.limit_ready || q->settings.owner[0])
         return;
-    if (differs || q->recorded[0])
-        arguments_shown(q->recorded, &q->settings, &all);
+    if (differs || found->declared->arguments[0])
+        arguments_shown(found->declared->arguments, &q->settings, &all);
     size_t known = all.size;
     if (differs)
         queue_arguments_against_loss(r->declaration.arguments, &all);
@@ -312,7 +320,7 @@ static bool fits_subscription(struct declarer *d, const struct queue_request *r)
               : "it has no settings of its own, and is no stream, not exclusive and not auto-delete");
 }
 
-static bool compare(struct declarer *d, const struct queue_request *r) {
+static bool compare(struct declarer *d, const struct queue_request *r, const mr_resolved *found) {
     const struct queue_mailbox *q = &r->queue;
     if (q->subscription[0] && q->settings.no_default == MR_STREAM)
         return fits_subscription(d, r);
@@ -327,9 +335,11 @@ static bool compare(struct declarer *d, const struct queue_request *r) {
                             queue_type_name(is_stream, q->settings.quorum));
     }
     memset(wanted.owner, r->exclusive ? '0' : 0, sizeof wanted.owner - 1);
-    const char *differs = arguments_mismatch(&wanted, &q->settings);
+    struct comparison result =
+        arguments_compare(d->prefix, r->declaration.arguments, &wanted, &q->settings, found->declared);
+    const char *differs = result.differs;
     if (!differs) {
-        complete_record(d, r, false);
+        complete_record(d, r, found, result.other_record);
         return true;
     }
     if (d->exact && r->exclusive != (q->settings.owner[0] != 0))
@@ -350,10 +360,13 @@ static bool compare(struct declarer *d, const struct queue_request *r) {
               "user '%s' declared queue '%s' with another value of '%s'; mailbox %s keeps its settings and "
               "durability %s",
               d->user, q->name, differs, q->mailbox, mr_durability_name(q->settings.durability));
+    counters_add(COUNTER_ignored_declarations, 1);
     /* some programs declare before each message, so only a new difference is stored */
-    if (!q->ignored.struct_size || arguments_mismatch(&wanted, &q->ignored))
+    const mr_settings *stored = found->declared->ignored;
+    bool is_new = !stored || arguments_mismatch(&wanted, stored);
+    if (result.other_settings && is_new)
         proxy_note_ignored(d->client, q->mailbox, &wanted, NOTE_MS);
-    complete_record(d, r, true);
+    complete_record(d, r, found, true);
     return true;
 }
 
@@ -364,14 +377,15 @@ static bool is_reply_address(const struct queue_request *r) {
 static void declare_once(struct declarer *d, struct queue_request *r) {
     struct queue_mailbox *q = &r->queue;
     bool replies = is_reply_address(r); /* a responder may ask whether its caller still waits */
-    if (!queue_resolve(d, q))
+    const mr_resolved *found = resolve(d, q);
+    if (!found)
         return;
     /* a queue that is older than its host's default type keeps its own */
     r->declaration.default_quorum = q->default_quorum && (!q->exists || q->settings.quorum);
     if (!r->passive && q->default_quorum)
         read_settings(d, r);
     if (q->exists) {
-        if (replies || (queue_unlocked(d, q) && (r->passive || compare(d, r))))
+        if (replies || (queue_unlocked(d, q) && (r->passive || compare(d, r, found))))
             count(d, r);
         if (d->error.code == MR_EDENIED && replies) { /* it exists, and only its user may look at it */
             d->error.code = MR_OK;
@@ -382,6 +396,7 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
     } else if (may_create(d, r)) {
         queue_create(d, r);
     }
+    mr_info_free(found);
     if (d->error.code || !q->subscription[0] || r->counts.subscribed)
         return;
     struct stream_start start = q->settings.no_default == MR_STREAM ? r->start : (struct stream_start){0};

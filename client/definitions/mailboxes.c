@@ -86,12 +86,20 @@ static bool has_inactive_strategy(const mr_declared *declared) {
     return inactive;
 }
 
-/* A mailbox without a record shows the arguments that stand for its settings. */
+static bool differs_from_no_arguments(const struct mailbox_settings *own) {
+    struct queue_difference found[QUEUE_DIFFERENCES_MAX];
+    struct mailbox_settings plain = *own;
+    queue_undo_updates("", (struct arguments){0}, &plain);
+    return queue_differences(&plain, own, found) > 0;
+}
+
+/* A mailbox without a record shows the arguments that stand for its settings, and accepts only a declaration
+ * that agrees with its settings. */
 static bool needs_arguments(const mr_declared *declared, const struct mailbox_settings *own) {
     struct encoder e = {0};
     bool has_any = strlen(declared->arguments) > strlen("{}") || queue_arguments_of(own, &e).size;
     encoder_free(&e);
-    return declared->arguments[0] && has_any;
+    return declared->arguments[0] && (has_any || differs_from_no_arguments(own));
 }
 
 static json_t *mailbox_export(const mr_declared *declared, const mr_subscription_list *list) {

@@ -21,6 +21,7 @@ struct translation {
     struct document *d;
     const char *vhost;      /* of an export of one virtual host */
     bool limits_deliveries; /* from RabbitMQ 4 on, quorum queues have a default limit */
+    bool lacks_limit;       /* a queue of the file has relied on that default */
     struct rabbitmq_policies policies;
     json_t *mailboxes, *exchanges; /* of the new document */
     json_t *queues;                /* their mailboxes, by address; null: left out */
@@ -173,6 +174,16 @@ static const char *mailbox_of(struct translation *t, const char *prefix, const c
     return json_string_value(json_object_get(t->queues, address));
 }
 
+/* An operator policy of a low priority displaces none of the file's policies. */
+static void skip_default_limit(struct translation *t) {
+    static const char advice[] =
+        ". One policy sets it for all quorum queues of a virtual host (--vhost), and lowers higher limits: "
+        "mailroom policy set delivery-limit '^' --operator --priority -1 --apply-to quorum "
+        "--max-deliveries 21";
+    skip(t, "RabbitMQ's default delivery-limit of 20%s", t->lacks_limit ? "" : advice);
+    t->lacks_limit = true;
+}
+
 static void read_queue(struct translation *t, json_t *queue) {
     char prefix[ROUTE_PREFIX_BYTES];
     const char *name = begin(t, "queue", queue, "name", prefix);
@@ -206,7 +217,7 @@ static void read_queue(struct translation *t, json_t *queue) {
     read_settings(t, queue, prefix, arguments, &s);
     bool limited = !stream && policies_note_queue(&t->policies, vhost_of(t, queue), name, s.quorum);
     if (s.quorum && t->limits_deliveries && !limited && !document_get(arguments, "x-delivery-limit"))
-        skip(t, "RabbitMQ's default delivery-limit of 20; see 'mailroom mailbox update --max-deliveries'");
+        skip_default_limit(t);
     snprintf(s.declared_name, sizeof s.declared_name, "%s", name);
     if (existing && t->apply->keeps_declared) {
         mailbox_leave(t->apply, existing, &s);
@@ -219,8 +230,7 @@ static void read_queue(struct translation *t, json_t *queue) {
     }
     json_t *settings = settings_export(&s, 0), *declared = json_object_get(queue, "arguments");
     char *text = json_is_object(declared) ? json_dumps(declared, JSON_COMPACT) : NULL;
-    if (text)
-        json_object_set_new(settings, "arguments", json_string_nocheck(text));
+    json_object_set_new(settings, "arguments", json_string_nocheck(text ? text : "{}"));
     free(text);
     json_object_set_new(t->mailboxes, mailbox, settings);
 }

@@ -572,6 +572,22 @@ struct arguments queue_policy_keys_of(const struct mailbox_settings *s, uint32_t
 
 /* ---- declaring again ---- */
 
+bool queue_undo_updates(const char *prefix, struct arguments recorded, struct mailbox_settings *own) {
+    struct encoder typed = {0}; /* a file of definitions may give the type outside the arguments */
+    for (struct argument a; arguments_next(&recorded, &a);)
+        if (!argument_named(&a, "x-queue-type"))
+            arguments_add(&typed, &a);
+    arguments_add_text(&typed, "x-queue-type", queue_type_name(own->stream, own->quorum));
+    const struct queue_declaration q = {
+        .prefix = prefix, .durable = true, .from_file = true, .arguments = arguments_sort(&typed)};
+    struct mailbox_settings created;
+    bool valid = !queue_settings(&q, &created).name;
+    if (valid)
+        settings_merge(own, &created, UINT32_MAX);
+    encoder_free(&typed);
+    return valid;
+}
+
 static bool differ_at(struct setting_place place, const struct mailbox_settings *a,
                       const struct mailbox_settings *b) {
     return place.size && setting_get(a, place) != setting_get(b, place);

@@ -67,6 +67,10 @@ struct arguments queue_arguments_known(struct arguments all, struct encoder *out
 /* The same with the arguments that stand for these settings. */
 struct arguments queue_arguments_of(const struct mailbox_settings *s, struct encoder *out);
 
+/* Undoes all updates of a queue's own settings, given the recorded arguments of the declaration that created
+ * the queue. Returns false, and changes nothing, if the arguments are not valid for the queue. */
+bool queue_undo_updates(const char *prefix, struct arguments recorded, struct mailbox_settings *own);
+
 /* A flag or argument in which a declaration differs from a mailbox. */
 struct queue_difference {
     const char *name;

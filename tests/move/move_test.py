@@ -241,7 +241,7 @@ class Move(Site):
         self.expect_tasks()
         seen = self.look_at_rabbitmq()
         with self.publishing(OLD):
-            for name in 'start', 'user', 'definitions':
+            for name in 'start', 'user', 'definitions', 'limit':
                 self.step(name)
             consumers, await_invoices = self.start_consumers(NEW)
             for name in 'shovels', 'definitions', 'shovels':  # as after a queue has been added

@@ -7,17 +7,32 @@ import socket
 import uuid
 
 import pika
+import yaml
 from proton import Message
 from proton.reactor import AtMostOnce
 
+import earlier
 import harness
 
 TTL = 'x-message-ttl'
+ACCEPTED, REFUSED = (200, 200, 204), (406, 409, 400)
+MANY = {TTL: 5000, 'x-expires': 600000, 'x-max-length': 7, 'x-max-length-bytes': 1234567, 'x-delivery-limit': 3,
+        'x-dead-letter-exchange': 'amq.topic', 'x-dead-letter-routing-key': 'k', 'x-delayed-retry-min': 1000,
+        'x-consumer-timeout': 60000, 'x-cache-ttl': 1000, 'x-queue-type': 'quorum'}
+UPDATES = ['--retry-backoff 2s..3s', '--ttl 1h', '--expires 1h', '--max-messages 9', '--max-bytes 9MiB',
+           '--overflow drop-oldest', '--overflow reject', '--max-deliveries 21', '--ack-timeout 5s', '--retain 1h',
+           '--dedup-window 1h', '--dead-letter-exchange amq.direct', '--dead-letter-key other',
+           "--dead-letter-exchange '' --dead-letter-key '' --dead-letter failed"]
+MOVERS = yaml.safe_load(re.search('^amqp: .*', (harness.ROOT / 'docs/from-rabbitmq.md').read_text(), re.M)[0])
 
 
 class Protocols(harness.Case):
     def setUp(self):
         super().setUp()
+        if self.shared:
+            self.connect()
+
+    def connect(self):
         self.node = self.cluster['n1']
         self.connection = self.enterContext(self.node.pika())
         self.link = self.node.proton()
@@ -91,6 +106,18 @@ class Lenient(Protocols):
         self.declare('queues', arguments={'x-max-priority': 5})
         self.assertIn('a queue with a new name', harness.until(self.advice, 'the finding')[0])
 
+    def test_ignored_declarations_are_counted(self):
+        def counted(kind, **body):
+            before = self.node.metric('mailroom_ignored_declarations_total')
+            self.assertEqual(self.declare(kind, **body)[0], 200)
+            return self.node.metric('mailroom_ignored_declarations_total') - before
+        self.assertEqual(counted('queues'), 0)
+        self.do('mailbox update @ --ttl 1h', 'exchange create @ --type topic --alternate amq.fanout')
+        self.assertEqual(counted('queues'), 0)
+        self.assertEqual(self.advice(), [])
+        self.assertEqual(counted('queues', arguments={'x-dead-letter-exchange': 'amq.topic'}), 3)
+        self.assertEqual(counted('exchanges', type='topic'), 3)
+
     def test_the_header_of_older_clients(self):
         with socket.create_connection((self.node.address, self.node.amqp_port), harness.PATIENCE) as plain:
             client = self.cluster.ssl_context().wrap_socket(plain, server_hostname=self.node.address)
@@ -117,6 +144,115 @@ class Strict(Protocols):
         self.assertEqual((old['product'], old['version']), ('mailroom', '4.2.0'))
         self.assertEqual((new['product'], new['version']), ('RabbitMQ', '4.2.0'))
         self.assertEqual(json.loads(self.node.http('/api/overview')[1])['rabbitmq_version'], '4.2.0')
+
+
+class Moved(Protocols):
+    """With the configuration of the page for movers."""
+    shared = dict(tls=True, config=MOVERS)
+
+    def test_the_first_declaration_outlasts_updates(self):
+        stream = {'x-queue-type': 'stream', 'x-max-age': '7D', 'x-max-length-bytes': 1 << 30}
+        for self.name, arguments, updates in (('plain', {}, UPDATES), ('many', MANY, UPDATES),
+                                              ('large', {**MANY, 'note': 'x' * 3000}, ['--ttl 0s']),
+                                              ('stream', stream, ['--retain 1h', '--retain 2GiB', '--ack-timeout 5s'])):
+            self.declare('queues', arguments=arguments)
+            for update in updates:
+                self.do(f'mailbox update @ {update}')
+                self.assertEqual(self.declare('queues', arguments=arguments), ACCEPTED, (self.name, update))
+            self.assertEqual(self.declare('queues', arguments={**arguments, 'x-max-length-bytes': 5}), REFUSED)
+
+    def test_an_update_may_be_declared_too(self):
+        self.declare('queues')
+        self.do('mailbox update @ --ttl 5s')
+        for arguments in {}, {TTL: 5000}, {}:
+            self.assertEqual(self.declare('queues', arguments=arguments), ACCEPTED)
+        for other in dict(durable=False), dict(auto_delete=True), dict(arguments={'x-queue-type': 'quorum'}):
+            self.assertEqual(self.declare('queues', **other), REFUSED, other)
+
+    def test_added_protection_is_not_ignored(self):
+        first = {'x-queue-type': 'quorum', 'x-dead-letter-exchange': 'amq.topic'}
+        self.declare('queues', arguments=first)
+        for more in {'x-overflow': 'reject-publish'}, {'x-dead-letter-strategy': 'at-least-once'}:
+            self.assertEqual(self.declare('queues', arguments={**first, **more}), REFUSED, more)
+
+    def test_imported_and_restored_queues(self):
+        for self.name, entry, arguments, update in (
+                ('bare', {}, {}, '--retry-backoff 1s'),
+                ('texts', dict(type='quorum', arguments={TTL: '5'}), {TTL: 5, 'x-queue-type': 'quorum'}, '--ttl 1h'),
+                ('log', dict(type='stream', arguments={'x-max-age': '1D'}),
+                 {'x-max-age': '1D', 'x-queue-type': 'stream'}, '--retain 1h')):
+            self.cluster.cli('definitions apply -', input=json.dumps({'queues': [{'name': self.name, **entry}]}))
+            saved = self.do(f'mailbox update @ {update}', 'definitions export').stdout
+            self.assertEqual(self.declare('queues', arguments=arguments), ACCEPTED, self.name)
+            self.do('mailbox delete @')
+            self.cluster.cli('definitions apply -', input=saved)
+            self.assertEqual(self.declare('queues', arguments=arguments), ACCEPTED, self.name)
+
+    def test_a_queue_in_a_virtual_host_with_a_default_type(self):
+        self.do('vhost create shop --default-queue-type quorum')
+        channel = self.enterContext(self.node.pika(virtual_host='shop')).channel()
+        declaration = dict(durable=True, arguments={'x-dead-letter-exchange': 'failed'})
+        channel.queue_declare('a@b', **declaration)
+        self.cluster.cli('--vhost shop mailbox update a@b --max-deliveries 21')
+        self.assertEqual(channel.queue_declare('a@b', **declaration).method.queue, 'a@b')
+
+    def test_an_exchange_under_a_policy(self):
+        self.declare('exchanges', type='topic')
+        self.do('policy set rest ^@$ --apply-to exchanges --alternate amq.fanout')
+        self.assertEqual(self.declare('exchanges', type='topic'), (200, 204, 204))
+
+
+class Changes(Protocols):
+    def switches(self):
+        """Whether declarations are strict, answers are exact, and the version is RabbitMQ's."""
+        def refuses(queue, **options):
+            try:
+                connection.channel().queue_declare(queue, **options)
+            except pika.exceptions.ChannelClosedByBroker:
+                return True
+            return False
+        with self.cluster['n1'].pika() as connection:
+            return (refuses('q', durable=True, arguments={TTL: 5}), refuses('', arguments={'x-queue-type': 'quorum'}),
+                    connection._impl.server_properties['version'] == '4.2.0')
+
+    def test_one_key_turns_on_the_switches_that_are_not_set(self):
+        self.cluster = self.start()
+        self.do('mailbox create q')
+        self.assertEqual(self.switches(), (False, False, False))
+        for changes, expected in ((MOVERS['amqp'], (True, True, True)),
+                                  (dict(strict_declarations=False), (False, True, True)),
+                                  (dict(strict_declarations=None, exact_answers=False, rabbitmq_version='none'),
+                                   (True, False, False)),
+                                  (dict(rabbitmq_compatible=False, exact_answers=True), (False, True, False))):
+            self.cluster['n1'].configure({'amqp': changes})
+            self.do('node reload n1')
+            harness.until(lambda: self.switches() == expected, str(changes))
+
+    def expect_valid_after_upgrade(self, release):
+        release.build()
+        self.cluster = self.start(tls=True, program=release.mailroomd)
+        node, queues = self.cluster['n1'], {'plain': {}, 'many': MANY}
+        with node.pika() as connection:
+            for self.name, arguments in queues.items():
+                connection.channel().queue_declare(self.name, durable=True, arguments=arguments)
+                self.do('mailbox update @ --max-deliveries 21', program=release.mailroom)
+        node.stop()
+        node.program = harness.MAILROOMD
+        node.configure({**MOVERS, 'upgrade_trial': '1h'})
+        self.cluster.start()
+        self.connect()
+        for command in 'cluster status', 'cluster finish-upgrade':
+            harness.until(lambda: self.do(command), command)
+            for self.name, arguments in queues.items():
+                self.assertEqual(self.declare('queues', arguments={**arguments, 'x-delivery-limit': 20}), ACCEPTED)
+                self.assertEqual(self.declare('queues', arguments=arguments), ACCEPTED, (command, self.name))
+                self.assertEqual(self.declare('queues', arguments={**arguments, TTL: 1}), REFUSED)
+
+    def test_queues_of_release_0_3(self):
+        self.expect_valid_after_upgrade(earlier.V0_3)
+
+    def test_queues_of_release_0_4(self):
+        self.expect_valid_after_upgrade(earlier.V0_4)
 
 
 if __name__ == '__main__':

@@ -97,6 +97,16 @@ class FromRabbitMQ(harness.Case):
         self.expect_note(result, 'amq.topic', 'alternate-exchange')
         self.expect_note(result, 'queue work', 'delivery-limit of 20')
 
+    def test_advice(self):
+        """One policy gives the default limit to all quorum queues, and displaces no other policy."""
+        result = self.apply([policy('p', '^a', {'max-length': 5})],
+                            [queue('a', 'quorum'), queue('b', 'quorum'), queue('c')], rabbit_version='4.2.5')
+        command, = [note.split(': mailroom ')[1] for note in result['not_carried_over'] if ': mailroom ' in note]
+        self.assertIn(command, (harness.ROOT / 'docs/from-rabbitmq.md').read_text())
+        self.cluster.cli(f'--vhost {self.name} {command}')
+        self.assertEqual(self.settings('max_deliveries'), {'a': 21, 'b': 21, 'c': None})
+        self.assertEqual(self.settings('max_messages'), {'a': 5, 'b': None, 'c': None})
+
     def test_later(self):
         """A queue that is declared after the import gets its limit and its dead letters."""
         file = [policy('work', '^work@', {'max-length': 1, 'dead-letter-exchange': '', 'dead-letter-routing-key': 'x'})]
