@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/crc.h"
 #include "base/counters.h"
+#include "base/crc.h"
 #include "base/log.h"
 #include "client/lib/exchanges_public.h"
 #include "front/access.h"
