@@ -94,7 +94,9 @@ class Files(harness.Case):
     def test_each_bundled_library_has_its_licence(self):
         archive = self.unpacked('*-linux-*')
         licences = archive / 'share/doc/mailroom/licences'
-        for library in (archive / 'lib/mailroom').iterdir():
+        libraries = list((archive / 'lib/mailroom').iterdir())
+        self.assertLessEqual({'libnng', 'libprotobuf-c'}, {library.name.split('.')[0] for library in libraries})
+        for library in libraries:
             package = harness.run(['dpkg-query', '--search', f'*/{library.name}']).stdout.split(':')[0]
             self.assertRegex((licences / 'README').read_text(), rf'\n{re.escape(package)} \S+ \S+\n')
             text = (licences / package / 'copyright').read_text()

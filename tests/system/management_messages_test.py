@@ -135,7 +135,8 @@ class Messages(harness.Case):
         self.assertEqual(self.shown('message_count'), [(2,), (1,)])
         self.assertEqual(self.shown('redelivered', truncate=0), [(False,)])
 
-    def test_a_client_that_leaves_loses_nothing(self):
+    def leave_during_get(self):
+        """Checks that the message stays. True: the request had already taken the message."""
         self.publish()
         admin = self.cluster.admin
         login = base64.b64encode(f'{admin.name}:{admin.secret}'.encode()).decode()
@@ -152,7 +153,12 @@ class Messages(harness.Case):
                 socket.socket.shutdown(client.sock, socket.SHUT_WR)
             with contextlib.suppress(OSError):
                 self.assertGreaterEqual(client.getresponse().status, 400)
-        self.assertEqual(until(lambda: self.shown('payload'), 'the message'), [('x',)])
+        (payload, redelivered), = until(lambda: self.shown('payload redelivered'), 'the message')
+        self.assertEqual(payload, 'x')
+        return redelivered
+
+    def test_a_client_that_leaves_loses_nothing(self):
+        self.assertTrue(any(self.leave_during_get() for _ in range(20)), 'the client always left too early')
 
     def test_no_room(self):
         self.channel.queue_declare('short', arguments={'x-max-length': 1, 'x-overflow': 'reject-publish'})

@@ -183,10 +183,17 @@ class Commands(Case):
         self.assertIn('removes 12 stored messages', cli('vhost delete old').stderr)
         harness.until(lambda: 'deleting the mailbox removes' in cli('events').stdout)
 
-    def test_a_dry_run_fails_where_the_change_would(self):
+    def test_a_dry_run_fails_only_where_the_change_would(self):
         for line in 'vhost delete none', 'vhost delete /', 'policy delete none', 'mailbox update none --ttl 1s':
             codes = [self.cluster.cli(line, *words, check=False).returncode for words in ([], ['--dry-run'])]
             self.assertEqual(codes, [1, 1], line)
+        self.do('vhost create none', 'policy set none ^nothing --ttl 1h', 'mailbox create none')
+        for line in 'vhost delete none', 'policy delete none', 'mailbox update none --ttl 1s':
+            before = self.cluster.json('definitions export')
+            self.cluster.cli(line, '--dry-run')
+            self.assertEqual(self.cluster.json('definitions export'), before, line)
+            self.cluster.cli(line)
+            self.assertNotEqual(self.cluster.json('definitions export'), before, line)
 
     def test_a_file_drops_nothing_on_the_way_to_its_result(self):
         self.queue('guarded', 20)

@@ -129,6 +129,7 @@ class Redrive(harness.Case):
         self.do('mailbox create @ --no-default --retain 40KiB', 'publish @ x --count 200 --delay 5s',
                 f'publish @.dead {100 * "x"} --count 400')
         moved = self.redrive(f'--to {self.name}')[1]['moved']
+        self.assertIn(moved, range(1, 400))
         harness.until(lambda: not self.cluster.json('mailbox show', self.name)['partitions'][0]['scheduled'])
         self.do('subscription create @ all --from first')
         self.assertEqual(harness.until(lambda: self.counts(self.name)['ready']), 200 + moved)

@@ -38,6 +38,19 @@ static void expect_order(mr_client *client, enum mark mark) {
         cr_assert_eq(receipts[i].offset, next[receipts[i].partition]++, "message %d is out of order", i);
 }
 
+/* A batch did not fit into its partition, so that the client had to split the batch. */
+static void expect_split(struct fake *f) {
+    size_t too_large = 0;
+    fake_lock(f);
+    for (size_t i = 0; i < f->published_count; i++) {
+        uint32_t fitting = f->room[f->published[i].partition];
+        if (fitting && f->published[i].head.count > fitting)
+            too_large++;
+    }
+    fake_unlock(f);
+    cr_assert_gt(too_large, 0, "no batch was split");
+}
+
 static void script(struct fake *f, uint32_t route, bool splits) {
     f->partitions = PARTITIONS;
     f->level = LEVEL_JOBS;
@@ -48,10 +61,12 @@ static void script(struct fake *f, uint32_t route, bool splits) {
 
 STORY(order, split_batches_with_round_robin, script(f, MR_ROUTE_ROUND_ROBIN, true)) {
     expect_order(client, NONE);
+    expect_split(f);
 }
 
 STORY(order, split_batches_with_least_loaded, script(f, MR_ROUTE_LEAST_LOADED, true)) {
     expect_order(client, NONE);
+    expect_split(f);
 }
 
 STORY(order, with_and_without_keys, script(f, MR_ROUTE_KEY, false)) {
@@ -60,11 +75,13 @@ STORY(order, with_and_without_keys, script(f, MR_ROUTE_KEY, false)) {
 
 STORY(order, split_batches_with_and_without_ids, script(f, MR_ROUTE_LEAST_LOADED, true)) {
     expect_order(client, ID);
+    expect_split(f);
 }
 
 STORY(order, split_batches_after_the_last_id, script(f, MR_ROUTE_LEAST_LOADED, true)) {
     expect_order(client, ID);
     expect_order(client, NONE);
+    expect_split(f);
 }
 
 static const char *first_id;
