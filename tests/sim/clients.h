@@ -181,6 +181,7 @@ extern const struct session_calls publisher_calls, consumer_calls;
 
 /* consumers.c */
 void consumer_reset(struct consumer *c); /* it has no messages and no subscription */
+void end_consumer(struct sim *s, struct consumer *c, bool clean); /* a new one starts later in its place */
 void consumer_tick(struct sim *s, struct event *e);
 struct box *clients_box_of(struct sim *s, uint64_t partition);
 /* Partition 0 of an exclusive mailbox has chosen its active consumer. */

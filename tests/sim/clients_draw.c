@@ -88,6 +88,8 @@ static void draw_box(struct sim *s, int i) {
         b->settings.durability = DURABILITY_SYNCED;
         if (one_consumer_per_gateway(s)) /* so that no key blocks other messages */
             b->settings.dispatch = DISPATCH_ROUND_ROBIN;
+        if (s->swarm.theme == THEME_late_attach) /* so that a forgotten consumer blocks the others */
+            b->settings.dispatch = DISPATCH_EXCLUSIVE;
     }
     draw_durability_none(s, b, i);
     jobs_draw_box(s, b);

@@ -420,7 +420,7 @@ static void on_consumer_restart(struct sim *s, struct event *e) {
         session_choose(&c->session);
 }
 
-static void end_consumer(struct sim *s, struct consumer *c, bool clean) {
+void end_consumer(struct sim *s, struct consumer *c, bool clean) {
     sim_trace(s, "consumer %d %s", c->index, clean ? "leaves" : "dies");
     if (clean && c->handle) {
         Mr__Unsubscribe m = MR__UNSUBSCRIBE__INIT;

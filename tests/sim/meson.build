@@ -29,6 +29,6 @@ if get_option('mutations') and get_option('buildtype') != 'release'
     dependencies: [mem_disk, shard, controller, gateway, dep_sodium])
   if get_option('b_sanitize') == 'none'
     test('mutate', find_program('mutate'), suite: 'sim', timeout: 900,
-      args: ['--short', '--jobs', '1', '--sim', sim, '--mutated', sim_mutated])
+      args: ['--jobs', '1', '--sim', sim, '--mutated', sim_mutated])
   endif
 endif

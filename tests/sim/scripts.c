@@ -535,11 +535,65 @@ static void forgetful(struct sim *s) {
     }
 }
 
+/* ---- a late Attach ----
+ *
+ * A consumer's Attach is held up on its way to the leader `first`. The leadership moves to `next`, which alone
+ * learns that the consumer has ended. Then `first` leads again, and the Attach arrives. */
+
+static bool note_attach(struct sim *s, int from, int to, uint16_t type, const void *header) {
+    struct script *t = s->script;
+    if (type == FRAME_ATTACH && &s->processes[from] == t->third)
+        t->next = &s->processes[to];
+    return false;
+}
+
+static void late_attach(struct sim *s) {
+    struct script *t = s->script;
+    struct consumer *c = &s->clients->consumers[0];
+    switch (t->step) {
+    case 0:
+        t->first = ready_leader(s);
+        if (!t->first || !c->handle || s->now < s->swarm.settle + 500 * USEC_MS) /* no leader moves earlier */
+            return;
+        t->third = sim_gateway(s, (t->first->node + 1) % s->nodes_count);
+        t->drops = note_attach;
+        network_cut(s, CUT_CLIENTS, t->third->node, t->first->node, true);
+        session_break(&c->session, 0);
+        c->session.gateway = t->third->id;
+        c->session.connect_at = 0;
+        start_step(s, 1, USEC_MS);
+        return;
+    case 1:
+        if (t->next != t->first)
+            return;
+        faults_drain(s, t->first->node, USEC_S);
+        start_step(s, 2, USEC_MS);
+        return;
+    case 2:
+        if (t->next == t->first || !c->session.open)
+            return;
+        end_consumer(s, c, true);
+        members_set_state(s, t->first->node, NODE_ALIVE);
+        start_step(s, 3, 100 * USEC_MS);
+        return;
+    case 3:
+        if (!waited_for(s, true))
+            return;
+        kill_replica(t->next);
+        start_step(s, 4, 10 * USEC_MS);
+        return;
+    default:
+        if (waited_for(s, leads(t->first)))
+            end_script(s);
+    }
+}
+
 /* ---- */
 
 static void (*const scripts[THEMES])(struct sim *) = {
     [THEME_figure8] = figure8,       [THEME_two_sets] = two_sets,         [THEME_late_fence] = late_fence,
     [THEME_voter_goes] = voter_goes, [THEME_stale_record] = stale_record, [THEME_forgetful] = forgetful,
+    [THEME_late_attach] = late_attach,
 };
 
 static void on_poll(struct sim *s, struct event *e) {

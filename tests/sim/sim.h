@@ -183,7 +183,8 @@ enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUT_SITES, CUTS };
     X(voter_goes)   /* a node is removed while another one is down */                                        \
     X(stale_record) /* a leader fails before the record with the new replicas is committed */                \
     X(forgetful)    /* a replica promises a newer epoch, and its disk loses the promise */                   \
-    X(sites)        /* a standby site (sites.h); only with --theme */
+    X(sites)        /* a standby site (sites.h); this theme and the next only with --theme */                \
+    X(late_attach)  /* an Attach reaches a leader of a later epoch, after its consumer has ended */
 
 enum theme {
 #define X(name) THEME_##name,
