@@ -8,6 +8,9 @@ import threading
 MEMORY_MIB = 512
 TURN_MS = 100
 ROLES = 'controller', 'gateway', 'shard', 'admin', 'amqp'
+# The metric of failovers does not count these seals.
+HEALTHY_LEADER_SEALED = re.compile(r'.* controller info .*\(leader \S+, epoch \d+, took .*')
+INTERRUPTED_MOVE = 'a replica has promised a newer epoch'  # by a change of the partition's record; nobody was slow
 
 
 class Watch:
@@ -33,8 +36,7 @@ class Watch:
                         self.peak_mib = mib
                         self.at_peak = ', '.join(f'{role} {node.memory(role) >> 20}' for role in ROLES)
 
-    def faults(self, timed):
-        """With `timed`, long turns and leaders that take seconds to begin are faults too."""
+    def faults(self):
         self.stop.set()
         yield from (f'{name} has died' for name, pids in self._pids().items() if pids != self.pids[name])
         if self.peak_mib > MEMORY_MIB:
@@ -47,9 +49,8 @@ class Watch:
         for node in self.cluster.nodes:
             series = re.findall(r'^mailroom_longest_turn_seconds{role="(\w+)".* (\S+)$', node.http('/metrics')[1], re.M)
             self.turn = max([self.turn, *((1000 * float(seconds), role) for role, seconds in series)])
-        if timed:
-            yield from (line for node in self.cluster.nodes
-                        for line in re.findall(r'.*no leader has reported.*', node.log())[:3])
-        if timed and self.turn[0] > TURN_MS:
+        for node in self.cluster.nodes:
+            yield from [line for line in HEALTHY_LEADER_SEALED.findall(node.log()) if INTERRUPTED_MOVE not in line][:3]
+        if self.turn[0] > TURN_MS:
             lines = [line for node in self.cluster.nodes for line in re.findall(r'.*long turn.*', node.log())[:3]]
             yield '\n    '.join([f'a turn of {self.turn[0]:.0f} ms', *lines])
