@@ -1,3 +1,3 @@
 # unmodified clients of AMQP 0-9-1 with real nodes
 test('amqp091', run_node, args: [meson.project_build_root(), 'amqp091'],
-  suite: 'cluster', is_parallel: false, timeout: 150, env: cluster_env, depends: [mailroomd, mailroom_cli])
+  suite: 'cluster', timeout: 150, env: cluster_env, depends: [mailroomd, mailroom_cli])

@@ -1,5 +1,5 @@
 # the dashboard of real nodes in chromium
 test('dashboard', run_node, args: [meson.project_build_root(), 'dashboard'],
-  suite: 'cluster', is_parallel: false, timeout: 240, env: cluster_env, depends: [mailroomd, mailroom_cli])
+  suite: 'cluster', timeout: 240, env: cluster_env, depends: [mailroomd, mailroom_cli])
 test('dashboard_daily_work', run_node, args: [meson.project_build_root(), 'dashboard', 'daily_work.mjs'],
-  suite: 'cluster', is_parallel: false, timeout: 240, env: cluster_env, depends: [mailroomd, mailroom_cli])
+  suite: 'cluster', timeout: 240, env: cluster_env, depends: [mailroomd, mailroom_cli])

@@ -26,6 +26,15 @@ class Planted(unittest.TestCase):
                 self.assertIn(finding, done.stdout, done.stderr)
                 self.assertEqual(done.returncode, 1)
 
+    def test_a_file_that_has_passed_is_checked_again_after_a_change(self):
+        wrong = PLANTED['tidy.c'][0]
+        with tempfile.TemporaryDirectory(dir=ROOT / 'build') as folder:
+            file = Path(folder, 'tidy.c')
+            for text, code in (wrong.replace('== a', '== 1'), 0), (wrong, 1), (wrong, 1):
+                file.write_text(text)
+                done = subprocess.run([ROOT / 'tests/lint', '--changed', file], capture_output=True, text=True)
+                self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+
 
 if __name__ == '__main__':
     unittest.main()

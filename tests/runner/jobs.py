@@ -3,6 +3,7 @@
 
 Tests with real processes mostly wait, but need a core at once when they wake. Compilers and the
 simulator only compute. So there are two lanes, and the second gets the time that the first leaves.
+A test with goals for time runs alone, after all others.
 """
 
 from __future__ import annotations
@@ -19,16 +20,22 @@ from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import BinaryIO
 
 ROOT = Path(__file__).resolve().parents[2]
 LOGS = ROOT / 'build-logs'
+CACHE = Path(os.environ.get('TEST_CACHE') or Path.home() / '.cache/mailroom-tests').resolve()
+# With these settings, a clone in another folder finds the same objects.
+CCACHE = {'CCACHE_DIR': str(CACHE / 'ccache'), 'CCACHE_BASEDIR': str(ROOT), 'CCACHE_NOHASHDIR': '1'}
 CORES = len(os.sched_getaffinity(0))
 LANE_WIDTHS = {'waits': min(3 * CORES, 12), 'computes': 2}
+NICE = '10'  # of the jobs that compute
 DEADLINE_S = 80 * 60
 EXIT_SKIPPED = 77
 REASON_LINES = 50
 # A skipped case, as criterion, unittest and our scripts print it.
 SKIP = re.compile(r'^(?:\[SKIP\] .*|.*\bskipped [\'"].*|skipped: .*)$', re.M)
+LEFT_OUT = 'left to --all'  # in the reason of a case that is skipped to save time
 
 
 @dataclass
@@ -39,6 +46,7 @@ class Job:
     timeout_s: float = DEADLINE_S
     environment: dict[str, str] = field(default_factory=dict)
     folder: Path = ROOT
+    alone: bool = False
     rank: int = 0  # within a lane, the highest starts first
     then: Callable[[], list[Job]] | None = None  # a build: the jobs that its success makes possible
     process: subprocess.Popen[bytes] | None = None
@@ -61,6 +69,7 @@ class Result:
 def environment_of(job: Job, home: str) -> dict[str, str]:
     """A test sees neither the user's home folder nor the user's cluster. Only installers keep their settings."""
     inherited = {k: v for k, v in os.environ.items() if not k.startswith(('MAILROOM', 'XDG_'))}
+    inherited |= {'TEST_CACHE': str(CACHE), **CCACHE}
     if job.then:
         return {**inherited, **job.environment}
     return {'npm_config_userconfig': str(Path.home() / '.npmrc'), **inherited, 'HOME': home,
@@ -74,13 +83,23 @@ def ends_within(process: subprocess.Popen[bytes], seconds: float) -> bool:
         return bool(select.select([ended], [], [], max(0, seconds))[0])
 
 
+def start(job: Job, home: str, output: BinaryIO) -> subprocess.Popen[bytes]:
+    """Each job has a session of its own. Linux may share the processor between sessions first ("autogroup" in
+    sched(7)), so the session of a job that computes needs the lower priority too."""
+    nice = ['nice', '-n', NICE] if job.lane == 'computes' else []
+    process = subprocess.Popen([*nice, *job.command], cwd=job.folder, env=environment_of(job, home),
+                               stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
+    if nice:
+        with contextlib.suppress(OSError):
+            Path(f'/proc/{process.pid}/autogroup').write_text(NICE)
+    return process
+
+
 def run(job: Job, deadline: float) -> Result:
     started = time.monotonic()
     log = LOGS / (re.sub(r'\W', '_', job.name) + '.log')
-    nice = ['nice', '-n', '10'] if job.lane == 'computes' else []
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as home, log.open('wb', buffering=0) as output:
-        job.process = subprocess.Popen([*nice, *job.command], cwd=job.folder, env=environment_of(job, home),
-                                       stdin=subprocess.DEVNULL, stdout=output, stderr=output, process_group=0)
+        job.process = start(job, home, output)
         in_time = ends_within(job.process, min(job.timeout_s, deadline - started))
         if not in_time:
             job.signal(signal.SIGTERM)
@@ -95,8 +114,9 @@ def run(job: Job, deadline: float) -> Result:
 
 
 def has_place(job: Job, running: list[Job]) -> bool:
-    """A job that computes also takes a place of the other lane. Its lower priority only counts within its session
-    (see "autogroup" in sched(7)), and the nodes of the tests have sessions of their own."""
+    """A job that computes also takes a place of the other lane."""
+    if job.alone or any(other.alone for other in running):
+        return not running
     return sum(other.lane in (job.lane, 'computes') for other in running) < LANE_WIDTHS[job.lane]
 
 
@@ -110,7 +130,7 @@ def run_all(waiting: list[Job]) -> list[Result]:
     with ThreadPoolExecutor(sum(LANE_WIDTHS.values())) as threads:
         try:
             while waiting or running:
-                for job in sorted(waiting, key=lambda j: -j.rank):
+                for job in sorted(waiting, key=lambda j: (j.alone, -j.rank)):
                     if has_place(job, list(running.values())):
                         waiting.remove(job)
                         running[threads.submit(run, job, started + DEADLINE_S)] = job
@@ -154,7 +174,10 @@ def summary(results: list[Result]) -> int:
     skips = [f'{r.name}: {why}' for r in results
              for why in SKIP.findall(r.output) or (['the whole test'] if r.state == 'skipped' else [])]
     for skip in skips:
-        print(f'SKIPPED: {skip}')
+        if LEFT_OUT not in skip:
+            print(f'SKIPPED: {skip}')
+    if left_out := sum(LEFT_OUT in skip for skip in skips):
+        print(f'SKIPPED: {left_out} cases with earlier releases, which are {LEFT_OUT}')
     passed = sum(r.state == 'ok' for r in results)
     print(f'{passed} passed, {len(failed)} failed, {len(skips)} skipped')
     return 1 if failed or not results else 0

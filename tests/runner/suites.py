@@ -2,18 +2,21 @@
 """The builds and suites of tests/run, as jobs."""
 
 import json
+import os
+import random
 import shlex
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from .jobs import CORES, ROOT, Job
 
 ALL = ['unit', 'sim', 'cluster', 'system', 'manual', 'torture', 'neighbours', 'lint', 'clang', 'asan', 'tsan', 'fuzz']
-DEFAULT = ['unit', 'short-sim', 'nodes', 'lint']
-SELECTIONS = {'--all': ALL, '--quick': ['unit', 'short-sim', 'cluster:story']}
-# "nodes" has the tests of these suites, except those that need an earlier release, and those that take long.
+DEFAULT = ['unit', 'short-sim', 'nodes', 'short-lint']
+SELECTIONS = {'--all': ALL, '--default': DEFAULT, '--quick': ['unit', 'short-sim', 'cluster:story']}
+# "nodes" has the tests of these suites, except the tests that take long, and the cases that need an earlier release.
 NODE_SUITES = ('cluster', 'system', 'manual')
 TAKE_LONG = ('system:installed', 'cluster:packages',  # these two compile or install
              'cluster:admin_port', 'cluster:changes', 'cluster:dashboard', 'cluster:dashboard_daily_work',
@@ -22,6 +25,10 @@ TAKE_LONG = ('system:installed', 'cluster:packages',  # these two compile or ins
              'cluster:sizes', 'cluster:small_disk', 'cluster:tls', 'cluster:upgrade', 'cluster:year',
              'system:balance', 'system:broadcast', 'system:containers', 'system:generations', 'system:holding',
              'system:http_crowd', 'system:readiness', 'system:saving', 'system:storage')
+RECENT_RELEASES = '0.3.0 0.4.0'  # their nodes can run beside those of this release
+NEW_SEED = os.environ.get('TEST_SEED') or str(random.randrange(10 ** 4, 10 ** 9))
+TAKE_A_SEED = ('torture', 'mixed', 'library_threads', 'neighbours')
+READ_SOURCES = ('clang', 'lint', 'short-lint')  # they need the main build's generated files
 MUTATED = 'tests/sim/sim_mutated'
 LINES_ONLY = ['-Ddebug=false', '-Dc_args=-g1']  # more debug information takes a quarter longer to compile
 LIGHT = [*LINES_ONLY, '-Db_lundef=false']
@@ -51,7 +58,19 @@ def test_job(folder: str, test: Test, prefix: str, environment: dict[str, str]) 
         environment = {**environment, 'LD_LIBRARY_PATH': ''}
     return Job(f'{prefix}:{test["name"]}', test['cmd'], 'computes' if test['suite'] == 'sim' else 'waits',
                test['timeout'] * SLOWER, {**test['env'], **environment}, ROOT / (test['workdir'] or folder),
-               test['timeout'])
+               alone=not test['is_parallel'], rank=test['timeout'])
+
+
+def with_new_seed(job: Job) -> Job:
+    if job.name.split(':')[-1] not in TAKE_A_SEED:
+        return job
+    return replace(job, command=[*job.command, '--seed', NEW_SEED])
+
+
+def simulations(folder: str, name: str, first: str) -> list[Job]:
+    sim = [f'{folder}/tests/sim/sim', '--first', first]
+    return [Job(f'sim:{name}', [*sim, '--seeds', '600'], 'computes'),
+            Job(f'sim:{name} sites', [*sim, '--seeds', '40', '--theme', 'sites'], 'computes')]
 
 
 def targets_of(folder: str) -> dict[str, dict[str, Any]]:
@@ -72,7 +91,7 @@ def build(folder: str, options: list[str], then: Callable[[], list[Job]], compil
 
     again = ['--reconfigure'] if (ROOT / folder / 'build.ninja').exists() else []
     return Job(f'configure {folder}', ['meson', 'setup', *again, folder, '-Dwerror=true', '-Dtests=enabled', *options],
-               'computes', environment={'CC': compiler}, rank=BUILDS_FIRST, then=compile_job)
+               'computes', environment={'CC': f'ccache {compiler}'}, rank=BUILDS_FIRST, then=compile_job)
 
 
 def unknown(name: str) -> Job:
@@ -84,6 +103,10 @@ def needs_releases(job: Job) -> bool:
     return job.name.startswith('system:') and '\nimport earlier\n' in Path(job.command[-1]).read_text()
 
 
+def with_releases(job: Job, versions: str) -> Job:
+    return replace(job, environment={**job.environment, 'TEST_RELEASES': versions})
+
+
 def after_build(jobs: list[Job], needs: Callable[[Job], bool], name: str, command: list[str]) -> list[Job]:
     """The jobs that need a further build wait for it without holding a place in their lane."""
     later = [job for job in jobs if needs(job)]
@@ -91,7 +114,19 @@ def after_build(jobs: list[Job], needs: Callable[[Job], bool], name: str, comman
     return first + [job for job in jobs if job not in later]
 
 
+def short_suites(jobs: list[Job], folder: str) -> dict[str, list[Job]]:
+    """Parts of the whole suites, with fixed seeds."""
+    nodes = [job for job in jobs if job.name.startswith(NODE_SUITES) and job.name not in TAKE_LONG]
+    torture = next(job for job in jobs if job.name == 'torture:torture')
+    return {'short-sim': [Job('sim:short', [f'{folder}/tests/sim/sim', '--seeds', '200'], 'computes')],
+            'more-sim': simulations(folder, 'more', '201'),
+            'nodes': [with_releases(job, '') for job in nodes],
+            'recent-releases': [with_releases(job, RECENT_RELEASES) for job in nodes if needs_releases(job)],
+            'short-torture': [replace(torture, command=[*torture.command, '--seconds', '30', '--seed', '1'])]}
+
+
 def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
+    """A test that several names choose runs once, in the form of the last name."""
     programs = {name: str(ROOT / folder / path) for name, path in zip(('MAILROOMD', 'MAILROOM'), NODES)}
     jobs = [test_job(folder, test, test['suite'], {}) for test in tests_of(folder)]
     jobs += [Job(f'system:{path.name.removesuffix("_test.py")}', ['/usr/bin/python3', str(path)],
@@ -99,21 +134,30 @@ def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
              for path in sorted(ROOT.glob('tests/system/*_test.py'))]
     jobs += [Job(f'manual:{page.name}', ['tests/cluster/readme', folder, str(page)], timeout_s=600, rank=150)
              for page in [ROOT / 'README.md', *sorted(ROOT.glob('docs/*.md'))] if '<!-- run -->' in page.read_text()]
-    jobs.append(Job('neighbours', ['tests/neighbours/run', '--busy', '--scale', '0.1', '--rounds', '8'],
-                    timeout_s=900, environment=programs, rank=400))
-    groups = {'short-sim': [Job('sim:short', [f'{folder}/tests/sim/sim', '--seeds', '200'], 'computes')],
-              'nodes': [job for job in jobs if job.name.startswith(NODE_SUITES)
-                        and job.name not in TAKE_LONG and not needs_releases(job)]}
-    chosen: list[Job] = []
+    jobs.append(Job('neighbours', ['tests/neighbours/run', '--scale', '0.1', '--rounds', '8'],
+                    timeout_s=900, environment=programs, alone=True))
+    jobs += simulations(folder, 'new', NEW_SEED)
+    short = short_suites(jobs, folder)
+    chosen: dict[str, Job] = {}
     for name in names:
-        named = groups.get(name) or [job for job in jobs if name in (job.name, *job.name.split(':'))]
-        chosen += [job for job in named or [unknown(name)] if job not in chosen]
-    return chosen
+        named = short.get(name) or [with_new_seed(job) for job in jobs if name in (job.name, *job.name.split(':'))]
+        chosen |= {job.name: job for job in named or [unknown(name)]}
+    return list(chosen.values())
+
+
+def releases_command(jobs: list[Job]) -> list[str]:
+    """The command that builds the earlier releases which these jobs use."""
+    command = [sys.executable, 'tests/system/earlier.py']
+    environments = [job.environment for job in jobs if needs_releases(job)]
+    if any('TEST_RELEASES' not in environment for environment in environments):
+        return command
+    return ['env', 'TEST_RELEASES=' + ' '.join({one['TEST_RELEASES'] for one in environments}), *command]
 
 
 def main_build(names: list[str], others: list[Job]) -> Job:
     def tests() -> list[Job]:
-        jobs = after_build(main_tests(names), needs_releases, 'releases', [sys.executable, 'tests/system/earlier.py'])
+        jobs = main_tests(names)
+        jobs = after_build(jobs, needs_releases, 'releases', releases_command(jobs))
         return after_build(jobs, lambda job: job.name == 'sim:mutate', 'mutations', ninja('build', [MUTATED])) + others
 
     def targets() -> list[str]:
@@ -131,7 +175,9 @@ def sanitized(kind: str, names: list[str]) -> Job:
         program = test['cmd'][0]
         if f'{kind}:{test["name"]}' in names or (kind in names and test['name'] in WITH_NODES):
             return True
-        if kind not in names or not program.startswith(str(ROOT / folder)):
+        if kind not in names and f'{kind}:{test["suite"]}' not in names:
+            return False
+        if not program.startswith(str(ROOT / folder)):
             return False
         if kind == 'tsan':
             return any(part in program for part in THREADED) and test['name'] not in ELSEWHERE
@@ -142,8 +188,9 @@ def sanitized(kind: str, names: list[str]) -> Job:
         return [name for name, target in targets_of(folder).items() if target['id'] in needed]
 
     def jobs() -> list[Job]:
-        found = [test_job(folder, test, kind, environment) for test in filter(wanted, tests_of(folder))]
-        return found + [unknown(name) for name in names if name not in (kind, *(job.name for job in found))]
+        found = [with_new_seed(test_job(folder, test, kind, environment)) for test in filter(wanted, tests_of(folder))]
+        known = (kind, f'{kind}:unit', *(job.name for job in found))
+        return found + [unknown(name) for name in names if name not in known]
 
     # At -Og, gcc does not know the ranges of numbers, and sees truncations where the main build proves none.
     options = ['-Doptimization=g', '-Dc_args=-g1 -Wno-format-truncation', f'-Db_sanitize={sanitizer}']
@@ -169,11 +216,12 @@ def plan(names: list[str]) -> list[Job]:
         others.append(fuzz())
     if 'clang' in names:
         others.append(Job('clang', [sys.executable, 'tests/runner/syntax.py'], 'computes'))
-    if 'lint' in names:
-        others.append(Job('lint', [sys.executable, 'tests/lint'], 'computes'))
+    if 'lint' in names or 'short-lint' in names:
+        options = [] if 'lint' in names else ['--changed']
+        others.append(Job('lint', [sys.executable, 'tests/lint', *options], 'computes'))
         others.append(Job('lint:planted', [sys.executable, 'tests/linters/planted_test.py'], 'computes'))
-    main = [name for name in names if name not in ('fuzz', 'clang', 'lint') and name.split(':')[0] not in SANITIZERS]
-    if main or 'lint' in names or 'clang' in names:
+    main = [name for name in names if name not in ('fuzz', *READ_SOURCES) and name.split(':')[0] not in SANITIZERS]
+    if main or any(name in READ_SOURCES for name in names):
         return [main_build(main, others)]
     if any(name in SANITIZERS or name.split(':')[-1] in WITH_NODES for name in names):
         return [build('build', [], lambda: others, targets=lambda: NODES)]
