@@ -9,6 +9,7 @@
 #include "client/json/arguments.h"
 #include "client/json/json.h"
 #include "client/json/policy.h"
+#include "model/policies.h"
 
 enum {
     COUNT_ATTEMPTS = 3,  /* for a slow leader; the gateway waits at least a second each time */
@@ -177,6 +178,19 @@ static void read_policies(struct inquiry *q) {
     mr_info_free(list);
 }
 
+/* Where a lower limit goes before a key of the policies, shows that limit in its place. */
+static void show_retention(json_t *definition, const mr_settings *stream) {
+    const char *age = json_string_value(json_object_get(definition, POLICY_KEY_AGE));
+    json_int_t bytes = json_integer_value(json_object_get(definition, POLICY_KEY_SIZE));
+    usec_t age_us = 0;
+    if (age && queue_age_parse(age, strlen(age), &age_us) &&
+        limit_is_lower((uint64_t)duration_ms(age_us), (uint64_t)stream->retain_ms))
+        json_object_set_new(definition, POLICY_KEY_AGE,
+                            json_sprintf("%llds", (long long)(stream->retain_ms + 999) / 1000));
+    if (bytes && limit_is_lower((uint64_t)bytes, stream->retain_bytes))
+        json_object_set_new(definition, POLICY_KEY_SIZE, json_integer((json_int_t)stream->retain_bytes));
+}
+
 /* Of two numbers, the lower one counts; otherwise the operator's value. NULL: a policy cannot be read now. */
 static json_t *effective_definition(struct inquiry *q, const mr_mailbox_info *m) {
     const char *names[] = {m->declared->policy, m->declared->operator_policy}, *field;
@@ -200,6 +214,8 @@ static json_t *effective_definition(struct inquiry *q, const mr_mailbox_info *m)
                 json_object_set(merged, field, value);
         }
     }
+    if (m->settings->no_default == MR_STREAM)
+        show_retention(merged, m->settings);
     return merged;
 }
 

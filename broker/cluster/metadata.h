@@ -155,6 +155,9 @@ bool metadata_exchange_needs_policy(const struct metadata *m, const struct comma
 /* As in RabbitMQ, a policy goes before the argument. */
 enum leader_locator metadata_locator(const struct metadata *m, const char *mailbox,
                                      const struct declaration *d);
+/* The policy that would lengthen a stream's retention, if the lowest limit did not count for this stream.
+ * NULL: none. */
+const struct policy *metadata_outranked_policy(const struct metadata *m, const struct metadata_mailbox *b);
 /* The settings that the mailbox of this MAILBOX_CREATE would get. */
 void metadata_settle_new(const struct metadata *m, const struct command *create, struct declaration *d,
                          struct mailbox_settings *in_force);

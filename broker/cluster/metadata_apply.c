@@ -19,6 +19,8 @@ uint64_t operation_begins(const struct apply *a) {
 
 static void raise_level(struct apply *a, uint32_t level) {
     bool migrates = a->m->level < LEVEL_TENANTS && level >= LEVEL_TENANTS;
+    if (a->m->level < LEVEL_RESILIENCE && level >= LEVEL_RESILIENCE)
+        streams_keep_retention(a);
     if (level > a->m->level)
         a->m->level = level;
     if (migrates) {

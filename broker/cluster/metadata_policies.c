@@ -84,6 +84,8 @@ void apply_policy(struct apply *a, const struct command *c) {
         refuse(a, detail.code, "%s", detail.text);
     else
         walk_begin(a->m, p->prefix, with_exchanges);
+    if (a->result->code == ERR_OK)
+        streams_follow_policy(a, p);
 }
 
 void apply_policies_matched(struct apply *a, const struct command *c) {

@@ -24,6 +24,16 @@ static bool declaration_put(struct metadata_mailbox *b, const struct declaration
     return differs;
 }
 
+/* settings_in_force by the rules of the cluster's level. */
+static void derive(const struct metadata *m, const struct policy *const policies[POLICY_LAYERS],
+                   const char *mailbox, struct declaration *d, struct mailbox_settings *out) {
+    if (m->level < LEVEL_RESILIENCE)
+        d->lowest_counts = true;
+    settings_in_force(policies, mailbox, d, out);
+    if (m->level < LEVEL_RESILIENCE)
+        d->lowest_counts = false; /* such a cluster does not store the flag */
+}
+
 /* ---- checks ---- */
 
 static bool dead_letter_valid(struct apply *a, const char *name, const char *target) {
@@ -66,7 +76,7 @@ void metadata_settle_new(const struct metadata *m, const struct command *create,
     else if (m->level >= LEVEL_SAFETY) /* earlier checkpoints cannot hold the text */
         declaration_set_text(d, create->mailbox_create.text);
     policies_chosen(m, create->mailbox_create.name, &create->choice, policies);
-    settings_in_force(policies, create->mailbox_create.name, d, in_force);
+    derive(m, policies, create->mailbox_create.name, d, in_force);
 }
 
 bool mailbox_admitted(struct apply *a, const struct command *create) {
@@ -123,37 +133,52 @@ enum leader_locator metadata_locator(const struct metadata *m, const char *mailb
     return d->own.limit_ready ? locator : LOCATOR_BALANCED;
 }
 
-static void mailbox_settle(struct apply *a, struct metadata_mailbox *b, struct declaration *d,
-                           const struct policy *const policies[POLICY_LAYERS]) {
-    struct mailbox_settings next;
-    settings_in_force(policies, b->name, d, &next);
-    bool differs = !settings_equal(&next, &b->settings);
+static void mailbox_put(struct apply *a, struct metadata_mailbox *b, const struct declaration *d,
+                        const struct mailbox_settings *next) {
+    bool differs = !settings_equal(next, &b->settings);
     if (differs) {
         metadata_dead_letter_count(a->m, b->settings.dead_letter, -1);
-        metadata_dead_letter_count(a->m, next.dead_letter, 1);
-        if (next.replicas != b->settings.replicas)
+        metadata_dead_letter_count(a->m, next->dead_letter, 1);
+        if (next->replicas != b->settings.replicas)
             b->operation = operation_begins(a);
-        b->settings = next;
+        b->settings = *next;
         touch_mailbox(a, b);
     }
     if (declaration_replace(a->m, b, d) && !differs)
         metadata_changed_mailbox(a->changes, b->id);
 }
 
+/* For a change of the mailbox itself. Until a walk has reached a stream, the policies that the stream names
+ * may be outdated. So only the walk shortens its retention then. */
+static void mailbox_settle(struct apply *a, struct metadata_mailbox *b, struct declaration *d,
+                           const struct policy *const policies[POLICY_LAYERS]) {
+    struct mailbox_settings next;
+    uint64_t walk_at = metadata_policy_scope(a->m, b->name)->walk.next;
+    bool awaits_walk = a->m->level >= LEVEL_RESILIENCE && walk_at && walk_at <= b->id;
+    derive(a->m, policies, b->name, d, &next);
+    if (next.stream && awaits_walk && settings_retain_less(&b->settings, &next))
+        settings_merge(&next, &b->settings, SETTINGS_RETAIN);
+    mailbox_put(a, b, d, &next);
+}
+
 void mailbox_take_policies(struct apply *a, struct metadata_mailbox *b, const struct policy_choice *choice,
                            struct quota_sums *sums) {
     const struct policy *policies[POLICY_LAYERS];
     struct declaration d;
+    struct mailbox_settings next;
     declaration_of(b, &d);
     policies_chosen(a->m, b->name, choice, policies);
+    const struct policy *ordinary = policies[POLICY_ORDINARY];
+    if (ordinary && strcmp(ordinary->name, d.policies[POLICY_ORDINARY].name) != 0)
+        d.lowest_counts = false;
     if (a->m->level >= LEVEL_TENANTS && !d.own.max_bytes) {
-        struct mailbox_settings next;
-        settings_in_force(policies, b->name, &d, &next);
+        derive(a->m, policies, b->name, &d, &next);
         /* the overflow stays with the cap, so that a queue that has rejected does not begin to drop */
         if (!quotas_follow_policy(a->m, sums, b, next.max_bytes))
             settings_merge(&d.own, &b->settings, SETTINGS_MAX_BYTES | SETTINGS_OVERFLOW);
     }
-    mailbox_settle(a, b, &d, policies);
+    derive(a->m, policies, b->name, &d, &next);
+    mailbox_put(a, b, &d, &next);
 }
 
 /* A program may also pass on the settings that it has been shown. */
@@ -193,7 +218,7 @@ void apply_mailbox_update(struct apply *a, const struct command *c) {
         return;
     struct mailbox_settings next;
     policies_named(a->m, b->name, &d, policies);
-    settings_in_force(policies, b->name, &d, &next);
+    derive(a->m, policies, b->name, &d, &next);
     if (d.own.max_bytes != max_bytes && !within_quotas(a, b->name, quota_bytes(a->m, &d, &next), b))
         return;
     if (a->m->level >= LEVEL_SAFETY)
@@ -216,4 +241,51 @@ void apply_mailbox_ignored(struct apply *a, const struct command *c) {
     d.has_ignored = c->mailbox_update.fields && !settings_equal(&d.ignored, &d.own);
     if (declaration_replace(a->m, &slot->mailbox, &d))
         metadata_changed_mailbox(a->changes, slot->mailbox.id);
+}
+
+/* ---- streams that keep the retention of an earlier level ---- */
+
+const struct policy *metadata_outranked_policy(const struct metadata *m, const struct metadata_mailbox *b) {
+    const struct policy *policies[POLICY_LAYERS];
+    struct mailbox_settings unused;
+    struct declaration d;
+    if (!b->settings.stream)
+        return NULL;
+    declaration_of(b, &d);
+    d.lowest_counts |= m->level < LEVEL_RESILIENCE;
+    if (!d.lowest_counts)
+        return NULL;
+    policies_named(m, b->name, &d, policies);
+    settings_in_force(policies, b->name, &d, &unused);
+    return d.lowest_counts ? policies[POLICY_ORDINARY] : NULL;
+}
+
+static void set_lowest_counts(struct apply *a, const struct metadata_mailbox *b, bool lowest_counts) {
+    struct declaration d;
+    declaration_of(b, &d);
+    d.lowest_counts = lowest_counts;
+    if (declaration_replace(a->m, &metadata_slot_named(a->m, b->name)->mailbox, &d))
+        metadata_changed_mailbox(a->changes, b->id);
+}
+
+void streams_keep_retention(struct apply *a) {
+    const struct metadata_mailbox *b;
+    for (uint64_t after = 0; (b = metadata_mailbox_next(a->m, after)); after = b->id)
+        if (metadata_outranked_policy(a->m, b))
+            set_lowest_counts(a, b, true);
+}
+
+void streams_follow_policy(struct apply *a, const struct policy *p) {
+    const struct metadata_mailbox *b;
+    struct declaration d;
+    bool replaces = p->replacing.age_us || p->replacing.bytes;
+    if (a->m->level < LEVEL_RESILIENCE || !replaces)
+        return;
+    for (uint64_t after = 0; (b = metadata_mailbox_next_in(a->m, p->prefix, after)); after = b->id) {
+        if (!b->settings.stream)
+            continue;
+        declaration_of(b, &d);
+        if (d.lowest_counts && strcmp(d.policies[POLICY_ORDINARY].name, p->name) == 0)
+            set_lowest_counts(a, b, false);
+    }
 }

@@ -5,6 +5,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "client/cli/policy_limits.h"
 #include "client/json/declared.h"
 
 bool cli_may_ask(const struct cli *cli, bool yes) {
@@ -116,7 +117,10 @@ bool change_begin(struct cli *cli, const struct change *c, struct consent consen
                   int *code) {
     mr_error error;
     *p = price_new(cli->client);
-    if (!price_add(*p, c, PRICE_ANY, &error) && (consent.dry_run || !is_refusal(error.code)))
+    bool added = price_add(*p, c, PRICE_ANY, &error);
+    if (added && c->kind == CHANGE_POLICY_SET)
+        policy_warn_of_idle_limits(cli, price_outlook(*p), &c->policy);
+    if (!added && (consent.dry_run || !is_refusal(error.code)))
         *code = cli_fail(cli, &error);
     else if (consent.dry_run)
         *code = print_dry_run(cli, *p);

@@ -38,6 +38,7 @@ struct apply {
     json_t *vhosts;             /* vhosts.c: of the cluster, before any change; the document owns it */
     struct postponed_changes postponed;
     bool keeps_declared; /* the option, if the file is from RabbitMQ */
+    bool of_rabbitmq;    /* the document had RabbitMQ's format */
     bool of_api;         /* see DEFINITIONS_OF_API */
     bool lacks_vhost_records;
     bool lacks_vhost_requests; /* the connected node runs release 0.3 or an earlier one */
@@ -58,6 +59,11 @@ void apply_skip(struct apply *a, const char *format, ...) __attribute__((format(
 /* The same for a loss that the option `exact` does not allow. */
 #define apply_lose(a, ...)                                                                                   \
     ((a)->options->exact ? document_error((a)->document, NULL, __VA_ARGS__) : apply_skip(a, __VA_ARGS__))
+/* streams.c. True: the policy is to be set although it is unchanged, because an upgrade has kept the shorter
+ * retention of one of its streams. */
+bool streams_await_policy(struct apply *a, const mr_full_policy *p);
+/* After the first pass: reports the streams that would keep less than the document says. */
+void streams_check(struct apply *a);
 /* postponed.c: makes and notes a change that has a price, now or in postponed_apply. */
 void apply_change(struct apply *a, const struct change *c, const char *verb, const char *details);
 void postponed_apply(struct apply *a);

@@ -183,6 +183,8 @@ int definitions_apply(mr_client *client, struct document *d, const struct defini
         rabbitmq_translate(&a);
     if (is_good(&a))
         run_pass(&a);
+    if (is_good(&a))
+        streams_check(&a);
     bool would_write = is_good(&a) && !options->dry_run && json_array_size(result->changes);
     if (would_write && options->agrees && !options->agrees(options->arg, result->price)) {
         d->place[0] = 0;

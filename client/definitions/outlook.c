@@ -66,6 +66,7 @@ static bool fetch_policies(struct outlook *o, const char *vhost, mr_error *error
     if (mr_policies_in(o->client, vhost, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
         return false;
     o->typed = list->keeps_definitions;
+    o->lowest_counts = !list->lengthens_streams;
     o->has_all_policies = !vhost;
     const mr_full_policy **by_age = xcalloc(list->count + 1, sizeof(mr_full_policy *));
     for (size_t i = 0; i < list->count; i++)
@@ -198,10 +199,14 @@ static bool matches(const struct policy *p, const char *mailbox, const char *dec
     return result == EXPRESSION_YES || result == EXPRESSION_PENDING;
 }
 
+bool outlook_matches(const struct outlook_mailbox *m, const struct policy *p) {
+    return matches(p, m->name, m->info->settings->declared_name);
+}
+
 bool outlook_concerns(const struct outlook_mailbox *m, const struct tried_policy *tried) {
     const struct policy *p = &tried->policy;
     return strcmp(policy_name(m, policy_layer(p)), p->name) == 0 ||
-           (!tried->deleted && matches(p, m->name, m->info->settings->declared_name));
+           (!tried->deleted && outlook_matches(m, p));
 }
 
 void outlook_choose(const struct outlook *o, const struct outlook_mailbox *m,
@@ -219,6 +224,9 @@ void outlook_choose(const struct outlook *o, const struct outlook_mailbox *m,
         if ((!*rival || one->priority > (*rival)->priority) && matches(one, m->name, p->own.declared_name))
             *rival = one;
     }
+    const struct policy *ordinary = best[POLICY_ORDINARY];
+    if (!ordinary || ordinary == setting || strcmp(ordinary->name, p->policies[POLICY_ORDINARY]) != 0)
+        p->lowest_counts = false;
     for (int i = 0; i < POLICY_LAYERS; i++)
         snprintf(p->policies[i], sizeof p->policies[i], "%s", best[i] ? best[i]->name : "");
 }
@@ -226,9 +234,15 @@ void outlook_choose(const struct outlook *o, const struct outlook_mailbox *m,
 /* A policy that the user may not read shows in the settings that it decides. */
 static const struct policy *hidden_policy(const mr_mailbox_info *info, enum policy_layer layer,
                                           struct policy *out) {
+    struct mailbox_settings own;
+    settings_from_public(info->declared->own, &own, NULL);
     *out = (struct policy){.fields = layer == POLICY_ORDINARY ? info->declared->policy_fields
                                                               : info->declared->operator_fields};
     settings_from_public(info->settings, &out->settings, NULL);
+    if (out->settings.retain_time > own.retain_time && own.retain_time)
+        out->replacing.age_us = (uint64_t)out->settings.retain_time;
+    if (out->settings.retain_bytes > own.retain_bytes && own.retain_bytes)
+        out->replacing.bytes = out->settings.retain_bytes;
     return out;
 }
 
@@ -236,7 +250,8 @@ void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
                     const struct tried_policy *tried, struct prospect *p) {
     const struct policy *policies[POLICY_LAYERS];
     struct policy hidden[POLICY_LAYERS];
-    struct declaration d = {.own = p->own, .chosen = p->chosen};
+    struct declaration d = {
+        .own = p->own, .chosen = p->chosen, .lowest_counts = o->lowest_counts || p->lowest_counts};
     struct encoder room = {0};
     const char *arguments = m->info ? m->info->declared->arguments : m->arguments;
     if (m->info && !mr_declared_complete(m->info->declared))
@@ -251,6 +266,8 @@ void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
             policies[i] = hidden_policy(m->info, i, &hidden[i]);
     }
     settings_in_force(policies, m->name, &d, &p->in_force);
+    p->lowest_counts = d.lowest_counts;
+    p->replacing = policies[POLICY_ORDINARY] ? policies[POLICY_ORDINARY]->replacing : (struct retention){0};
     encoder_free(&room);
 }
 
@@ -264,5 +281,13 @@ void outlook_prospect(const struct outlook *o, const struct outlook_mailbox *m, 
     for (int i = 0; i < POLICY_LAYERS; i++)
         snprintf(out->policies[i], sizeof out->policies[i], "%s", policy_name(m, i));
     outlook_derive(o, m, NULL, out);
+    struct mailbox_settings now;
+    settings_from_public(m->info->settings, &now, NULL);
+    if (now.stream && settings_retain_less(&out->in_force, &now)) { /* an upgrade has kept the retention */
+        out->lowest_counts = true;
+        outlook_derive(o, m, NULL, out);
+    }
+    out->lowest_counted_before = out->lowest_counts;
+    out->replacing_before = out->replacing;
     out->kept_unrouted = out->in_force.keeps_unrouted;
 }

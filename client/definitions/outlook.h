@@ -20,6 +20,11 @@ struct prospect {
     bool deleted;
     bool loses_route, route_unsure; /* dead letters had a route, and get none or an uncertain one */
     bool kept_unrouted;             /* before all changes; mr_settings lacks this setting */
+
+    /* Of a stream. "Before" means before all changes. */
+    bool lowest_counts, lowest_counted_before;    /* see struct declaration */
+    struct retention replacing, replacing_before; /* of its policy */
+    struct retention costliest;                   /* at the change that has given `price` */
 };
 
 struct outlook_mailbox {
@@ -49,6 +54,7 @@ struct outlook {
     bool has_exchanges, exchanges_hidden;
     bool has_all_policies, policies_hidden; /* the user may not list them */
     bool typed;                             /* the cluster keeps the definitions of policies */
+    bool lowest_counts;                     /* for all streams, because the upgrade is not finished */
     size_t shown;                           /* mailboxes that were fetched singly */
     const void **infos;                     /* for mr_info_free */
     size_t infos_count, infos_capacity;
@@ -72,6 +78,8 @@ struct tried_policy {
 
 /* The mailbox after the changes so far. */
 void outlook_prospect(const struct outlook *o, const struct outlook_mailbox *m, struct prospect *out);
+/* Whether the pattern matches a mailbox that exists. */
+bool outlook_matches(const struct outlook_mailbox *m, const struct policy *p);
 /* Whether the policy has the mailbox, or matches it. */
 bool outlook_concerns(const struct outlook_mailbox *m, const struct tried_policy *tried);
 /* The first sets the names of the policies, the second the settings in force. tried may be NULL. */

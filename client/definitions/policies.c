@@ -154,8 +154,9 @@ static bool policy_apply(struct apply *a, const mr_full_policy *p) {
     bool gains_pin = old && !old->plain_target && needs_pin(p) && !is_typed && !a->document->before_pins;
     if (is_typed && !a->policies->keeps_definitions) {
         document_error(a->document, NULL, "for its definition or apply-to, " TEXT_UNFINISHED);
-    } else if (gains_pin || !json_equal(has, wanted)) {
-        const struct change c = {CHANGE_POLICY_SET, .policy = *p, .settings = *p->settings};
+    } else if (gains_pin || !json_equal(has, wanted) || streams_await_policy(a, p)) {
+        const struct change c = {CHANGE_POLICY_SET, .policy = *p, .settings = *p->settings,
+                                 .is_new_policy = !old};
         apply_change(a, &c, old ? "replace" : "create", "");
     }
     json_decref(has);

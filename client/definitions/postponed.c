@@ -9,11 +9,14 @@
 #include "base/xalloc.h"
 #include "client/definitions/apply.h"
 
+/* One harmless change can make another one harmless, so these have several turns. */
+enum { HARMLESS_TURNS = 16 };
+
 struct postponed {
     struct change change;
     size_t number; /* among the changes of a pass */
     const char *verb, *place, *details;
-    enum turn { TURN_OPEN, TURN_HARMLESS, TURN_COSTLY, TURN_NEVER } turn;
+    enum turn { TURN_OPEN, TURN_HARMLESS, TURN_COSTLY = TURN_HARMLESS + HARMLESS_TURNS, TURN_NEVER } turn;
 };
 
 static void make(struct apply *a, const struct change *c, const char *verb, const char *details) {
@@ -22,12 +25,13 @@ static void make(struct apply *a, const struct change *c, const char *verb, cons
     apply_note(a, verb, "%s", details);
 }
 
-/* Among policies of equal priority the oldest applies, so these must keep their order. */
+/* Among policies of equal priority the oldest applies, so new ones must keep their order. A replaced policy
+ * keeps its age. */
 static bool would_overtake(const struct apply *a, const struct change *c, size_t earlier) {
-    for (size_t i = 0; c->kind == CHANGE_POLICY_SET && i < earlier; i++) {
+    for (size_t i = 0; c->is_new_policy && i < earlier; i++) {
         const struct postponed *other = &a->postponed.items[i];
         const mr_full_policy *x = &other->change.policy, *y = &c->policy;
-        if (other->turn == TURN_OPEN && other->change.kind == c->kind && x->priority == y->priority &&
+        if (other->turn == TURN_OPEN && other->change.is_new_policy && x->priority == y->priority &&
             x->flags == y->flags && strcmp(x->vhost, y->vhost) == 0)
             return true;
     }
@@ -62,7 +66,7 @@ void apply_change(struct apply *a, const struct change *c, const char *verb, con
 
 static enum turn decide(struct apply *a, size_t i, enum turn turn) {
     const struct postponed *p = &a->postponed.items[i];
-    if (turn == TURN_HARMLESS)
+    if (turn < TURN_COSTLY)
         return add_if_harmless(a, &p->change, i) ? turn : TURN_OPEN;
     if (price_add(a->result->price, &p->change, a->options->keeps, &a->error))
         return turn;
@@ -70,16 +74,26 @@ static enum turn decide(struct apply *a, size_t i, enum turn turn) {
     return TURN_NEVER;
 }
 
-void postponed_apply(struct apply *a) {
+/* False: the turn has no change. */
+static bool take_turn(struct apply *a, enum turn turn) {
     struct document *d = a->document;
+    bool has_change = false;
+    for (size_t i = 0; i < a->postponed.count && !a->error.code && !d->errors_count; i++) {
+        struct postponed *p = &a->postponed.items[i];
+        snprintf(d->place, sizeof d->place, "%s", p->place);
+        if (p->turn == TURN_OPEN)
+            p->turn = decide(a, i, turn);
+        if (p->turn == turn)
+            make(a, &p->change, p->verb, p->details);
+        has_change |= p->turn == turn;
+    }
+    return has_change;
+}
+
+void postponed_apply(struct apply *a) {
     a->postponed.seen = 0;
-    for (enum turn turn = TURN_HARMLESS; turn <= TURN_COSTLY; turn++)
-        for (size_t i = 0; i < a->postponed.count && !a->error.code && !d->errors_count; i++) {
-            struct postponed *p = &a->postponed.items[i];
-            snprintf(d->place, sizeof d->place, "%s", p->place);
-            if (p->turn == TURN_OPEN)
-                p->turn = decide(a, i, turn);
-            if (p->turn == turn)
-                make(a, &p->change, p->verb, p->details);
-        }
+    for (enum turn turn = TURN_HARMLESS; turn < TURN_COSTLY; turn++)
+        if (!take_turn(a, turn))
+            break;
+    take_turn(a, TURN_COSTLY);
 }

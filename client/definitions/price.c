@@ -48,6 +48,10 @@ void price_free(struct price *p) {
     free(p);
 }
 
+struct outlook *price_outlook(struct price *p) {
+    return &p->outlook;
+}
+
 static bool exceeds(const mr_price *price, enum price_limit limit) {
     bool soon = price->sooner && (limit == PRICE_KEEPS_LIVES || price->sooner_in_ms < REMOVAL_SOON_MS);
     return limit != PRICE_ANY && (price->removed || price->at_risk || price->incomplete || soon);
@@ -254,8 +258,10 @@ static void alter(struct attempt *a, struct outlook_mailbox *m, const struct pro
     a->items[a->count++] = (struct altered){m, copy};
     judge_route(a->price, m, copy);
     mr_price price = count(a->price, m, copy, a->error);
-    if (price.removed >= next->price.removed)
+    if (price.removed >= next->price.removed) {
         copy->price = price;
+        copy->costliest = retention_of(&next->in_force);
+    }
     if (copy->price.dead_letters)
         follow_dead_letters(a->price, copy);
     a->refused = exceeds(&price, a->limit);
@@ -265,6 +271,13 @@ static void alter(struct attempt *a, struct outlook_mailbox *m, const struct pro
     snprintf(a->price->refusal, sizeof a->price->refusal, "in mailbox %s, it %s", m->name,
              price_text(json, false, text));
     json_decref(json);
+}
+
+bool price_is_transient(struct price *p, const struct outlook_mailbox *stream, mr_error *error) {
+    const struct prospect *last = stream->prospect;
+    if (!last->price.removed || !retention_shrinks(retention_of(&last->in_force), last->costliest))
+        return false;
+    return count(p, stream, last, error).removed < last->price.removed;
 }
 
 static uint64_t losses(const mr_price *price) {

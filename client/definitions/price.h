@@ -13,6 +13,8 @@
 #include "model/settings.h"
 
 struct exchanges;
+struct outlook;
+struct outlook_mailbox;
 struct price;
 
 enum price_limit {
@@ -29,6 +31,7 @@ struct change {
     const char *name;      /* of the mailbox or virtual host */
     unsigned fields;       /* of the update */
     mr_settings settings;  /* of the update or policy */
+    bool is_new_policy;    /* for the order within a document */
 };
 
 struct price *price_new(mr_client *client);
@@ -47,6 +50,10 @@ void price_plan_exchanges(struct price *p, const struct exchanges *table);
 bool price_has_risen(struct price *p);
 /* The settings in force after all changes. */
 bool price_settings(struct price *p, const char *mailbox, struct mailbox_settings *out, mr_error *error);
+/* The mailboxes and policies after all changes. */
+struct outlook *price_outlook(struct price *p);
+/* True: between two changes, the stream would lose messages that its final retention keeps. */
+bool price_is_transient(struct price *p, const struct outlook_mailbox *stream, mr_error *error);
 
 bool price_concerns_messages(const struct price *p); /* some go, may go, or go sooner */
 /* A new value; README.md has the fields. */

@@ -344,6 +344,7 @@ void rabbitmq_translate(struct apply *a) {
                             .default_types = document_keep(d, json_object(), 0),
                             .left_out = document_keep(d, json_object(), 0)};
     a->of_api = json_object_get(d->root, DEFINITIONS_OF_API);
+    a->of_rabbitmq = true;
     a->keeps_declared = a->options->keeps_declared || a->of_api;
     json_t *vhosts = rabbitmq_vhosts(a, t.vhost, t.default_types);
     for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {

@@ -1072,6 +1072,8 @@ typedef struct mr_full_policy_list {
     size_t total;                          /* of all virtual hosts */
     int keeps_definitions; /* 0: until all nodes have release 0.4, a definition or a later MR_APPLY_TO_* than
                               MR_APPLY_TO_QUORUM gives MR_EVERSION */
+    int lengthens_streams; /* 0: until the upgrade to release 0.5 is finished, "max-age" and
+                              "max-length-bytes" can only shorten a stream's retention */
 } mr_full_policy_list;
 
 /* As mr_policy_set, which keeps the keys of a definition that are no settings. This call replaces them too.

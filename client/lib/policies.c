@@ -152,7 +152,7 @@ static int by_priority(const void *a, const void *b) {
 }
 
 static const mr_full_policy_list *list_new(const struct policy_scope *all, size_t item_size, size_t total,
-                                           bool typed) {
+                                           const Mr__Response *m) {
     struct info *info = info_new(NULL, sizeof(mr_full_policy_list));
     mr_full_policy **items = info_list(info, all->count, sizeof **items);
     mr_full_policy_list *list = info_public(info);
@@ -172,7 +172,8 @@ static const mr_full_policy_list *list_new(const struct policy_scope *all, size_
                                      .age_rank = i};
     }
     qsort(items, all->count, sizeof *items, by_priority);
-    *list = (mr_full_policy_list){all->count, (const mr_full_policy *const *)items, total, typed};
+    *list = (mr_full_policy_list){all->count, (const mr_full_policy *const *)items, total, m->policies_typed,
+                                  m->policies_lengthen};
     return list;
 }
 
@@ -198,7 +199,7 @@ static int list_at(mr_client *c, unsigned level, const char *vhost, int64_t time
     struct decoder d = decoder_of(m->policies.data, m->policies.len);
     if (policies_decode(&d, &all)) /* a node of release 0.3 sends those of all hosts */
         *list = list_new(vhost ? policies_of_host(&all, prefix) : &all.all, item_size,
-                         m->policies_total ? m->policies_total : all.all.count, m->policies_typed);
+                         m->policies_total ? m->policies_total : all.all.count, m);
     else
         code = error_set(error, MR_EPROTOCOL, "the response does not match the request");
     policies_free(&all);

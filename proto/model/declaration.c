@@ -10,6 +10,7 @@
 
 enum { PART_OWN = 1, PART_IGNORED = 2, PART_TYPED = 4 };
 enum { SAID_DROP = 1, SAID_STRATEGY = 2, SAID_AT_LEAST_ONCE = 4, SAID_LOCATOR_SHIFT = 3 };
+enum { FLAG_LOWEST_COUNTS = 128 }; /* among the parts; no bytes follow for it */
 
 static bool write_text(struct arguments arguments, char out[DECLARATION_TEXT_BYTES_MAX + 1]) {
     char *text = arguments_json_text(arguments);
@@ -104,7 +105,7 @@ void declaration_encode(const struct declaration *d, const struct mailbox_settin
     if (!parts && !d->chosen && !d->text[0] && !d->policies[POLICY_ORDINARY].name[0] &&
         !d->policies[POLICY_OF_OPERATOR].name[0])
         return;
-    encode_u8(e, parts);
+    encode_u8(e, parts | (d->lowest_counts ? FLAG_LOWEST_COUNTS : 0));
     encode_varint(e, d->chosen);
     encode_string(e, d->text);
     for (int i = 0; i < POLICY_LAYERS; i++) {
@@ -126,6 +127,7 @@ bool declaration_decode(const void *data, size_t size, const struct mailbox_sett
     if (!size)
         return true;
     uint8_t parts = decode_u8(&d);
+    out->lowest_counts = parts & FLAG_LOWEST_COUNTS;
     out->chosen = (uint32_t)decode_varint(&d);
     decode_string(&d, out->text, sizeof out->text);
     for (int i = 0; i < POLICY_LAYERS; i++) {

@@ -28,6 +28,9 @@ struct declaration {
         char name[POLICY_NAME_BYTES_MAX + 1]; /* "": none */
         uint32_t fields;                      /* the settings that it decides */
     } policies[POLICY_LAYERS];
+    /* The policy cannot lengthen this stream's retention, as below LEVEL_RESILIENCE. Stored only from that
+     * level on, for the streams whose retention the upgrade has kept. */
+    bool lowest_counts;
     bool has_ignored;
     struct mailbox_settings ignored; /* of a later declaration that had no effect */
 };

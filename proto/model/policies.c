@@ -35,6 +35,17 @@ static struct wrong_argument read_definition(struct policy *p, struct mailbox_se
     return wrong;
 }
 
+/* A key does not count if the policy names another value for that setting. An operator policy only caps. */
+static void find_replacing(struct policy *p, const struct mailbox_settings *defined) {
+    p->replacing = (struct retention){0};
+    if (policy_layer(p) == POLICY_OF_OPERATOR)
+        return;
+    if (defined->retain_time == p->settings.retain_time)
+        p->replacing.age_us = (uint64_t)defined->retain_time;
+    if (defined->max_bytes == p->settings.max_bytes)
+        p->replacing.bytes = defined->max_bytes;
+}
+
 static bool is_for(const struct policy *p, enum policy_target target, enum queue_type type) {
     bool named = p->target == POLICY_TO_ALL || p->target == POLICY_TO_QUEUES || p->target == target;
     return named && !queue_policy_unfit_key(p->definition, type);
@@ -49,6 +60,7 @@ struct wrong_argument policy_define(struct policy *p, enum policy_target target,
     struct wrong_argument wrong = read_definition(p, &defined);
     settings_merge(&p->settings, &defined, p->said.fields & ~p->fields);
     p->fields |= p->said.fields;
+    find_replacing(p, &defined);
     p->flags &= ~(uint32_t)POLICY_NO_QUEUES;
     if (!is_for(p, POLICY_TO_QUORUM, QUEUE_QUORUM))
         p->flags |= POLICY_ONLY_CLASSIC;
@@ -91,7 +103,7 @@ void policy_encode(const struct policy *p, struct encoder *e) {
 }
 
 bool policy_decode(struct decoder *d, struct policy *out) {
-    struct mailbox_settings unused;
+    struct mailbox_settings defined;
     decode_string(d, out->name, sizeof out->name);
     decode_string(d, out->vhost, sizeof out->vhost);
     decode_string(d, out->pattern, sizeof out->pattern);
@@ -103,7 +115,8 @@ bool policy_decode(struct decoder *d, struct policy *out) {
     out->flags &= ~(uint32_t)ENCODED_TYPED;
     out->target = out->typed ? decode_u8(d) : policy_target_of(out->flags);
     out->definition = out->typed ? arguments_decode(d) : (struct arguments){0};
-    read_definition(out, &unused);
+    read_definition(out, &defined);
+    find_replacing(out, &defined);
     return valid && !d->failed && out->target < POLICY_TARGETS;
 }
 

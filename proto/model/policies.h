@@ -8,11 +8,18 @@
 
 #include "model/declaration.h"
 #include "model/queue_names.h"
+#include "model/removal.h"
 
 enum { POLICY_PATTERN_BYTES_MAX = 2048, POLICY_FIELDS = 2 * SETTINGS_EXPIRES - 1 };
 
 #define POLICY_KEY_ALTERNATE "alternate-exchange"
 #define POLICY_KEY_STRATEGY  "dead-letter-strategy"
+#define POLICY_KEY_AGE       "max-age"
+#define POLICY_KEY_SIZE      "max-length-bytes"
+
+/* For a stream with `lowest_counts`. The first text takes the names of the stream and its policy. */
+#define TEXT_LOWEST_COUNTS "stream %.80s keeps its own retention, although policy '%.64s' gives a longer one"
+#define TEXT_RENEW_POLICY  "save the policy again (dashboard, HTTP or RabbitMQ's definitions)"
 
 /* The declared target of a policy. These numbers are stored. */
 enum policy_target {
@@ -43,8 +50,9 @@ struct policy {
     bool typed; /* it was set at LEVEL_TENANTS, which keeps the next two */
     enum policy_target target;
     struct arguments definition;        /* with RabbitMQ's keys, also unknown ones */
-    struct queue_choices said;          /* these two follow from the definition */
+    struct queue_choices said;          /* these three follow from the definition */
     char alternate[NAME_BYTES_MAX + 1]; /* "": none */
+    struct retention replacing;         /* the limits that replace those of a stream */
 };
 
 static inline enum policy_layer policy_layer(const struct policy *p) {
@@ -74,7 +82,8 @@ bool policy_aims_at(const struct policy *p, const char *mailbox, const struct ma
 bool policy_aims_at_exchanges(const struct policy *p);
 
 /* The settings in force for a mailbox with these policies (NULL: none of that layer). They are valid if
- * d->own is. Sets d->policies. docs/policies.md has the rules. */
+ * d->own is. Sets d->policies, and clears d->lowest_counts unless it shortens the retention. docs/policies.md
+ * has the rules. */
 void settings_in_force(const struct policy *const policies[POLICY_LAYERS], const char *mailbox,
                        struct declaration *d, struct mailbox_settings *out);
 /* The part of d->chosen that d->own cannot tell. */

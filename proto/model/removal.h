@@ -13,6 +13,20 @@ static inline bool limit_is_lower(uint64_t before, uint64_t after) {
     return after && (!before || after < before);
 }
 
+/* The limits of a history; 0: none. */
+struct retention {
+    uint64_t age_us, bytes;
+};
+
+static inline struct retention retention_of(const struct mailbox_settings *s) {
+    return (struct retention){(uint64_t)s->retain_time, s->retain_bytes};
+}
+
+/* True if at least one of the two limits falls. */
+static inline bool retention_shrinks(struct retention before, struct retention after) {
+    return limit_is_lower(before.age_us, after.age_us) || limit_is_lower(before.bytes, after.bytes);
+}
+
 static inline bool settings_drop_oldest(const struct mailbox_settings *s) {
     return settings_limit_length(s) && s->overflow == OVERFLOW_DROP_OLDEST;
 }
@@ -59,8 +73,7 @@ static inline bool settings_hold_less(const struct mailbox_settings *before,
 static inline bool settings_retain_less(const struct mailbox_settings *before,
                                         const struct mailbox_settings *after) {
     return settings_retain(before) &&
-           (!settings_retain(after) || limit_is_lower(before->retain_bytes, after->retain_bytes) ||
-            limit_is_lower((uint64_t)before->retain_time, (uint64_t)after->retain_time));
+           (!settings_retain(after) || retention_shrinks(retention_of(before), retention_of(after)));
 }
 
 static inline bool settings_may_remove(const struct mailbox_settings *before,

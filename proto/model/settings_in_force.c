@@ -106,6 +106,17 @@ static void settle_dead_letters(const struct policy *const policies[POLICY_LAYER
     s->keeps_unrouted = strategy->at_least_once;
 }
 
+/* Raises a stream's own limits to the policy's; limit_history lowers them. True: a limit has risen. */
+static bool lengthen_history(const struct policy *p, struct retention own, struct mailbox_settings *s) {
+    bool older = own.age_us && own.age_us < p->replacing.age_us;
+    bool larger = own.bytes && own.bytes < p->replacing.bytes;
+    if (older)
+        s->retain_time = (usec_t)p->replacing.age_us;
+    if (larger)
+        s->retain_bytes = p->replacing.bytes;
+    return older || larger;
+}
+
 /* Of a stream's ages, and of its sizes, the lowest counts. But `retain` in an ordinary policy for all
  * mailboxes is only a default. True: the policy has lowered a limit. */
 static bool limit_history(const struct policy *p, struct mailbox_settings *s) {
@@ -132,8 +143,8 @@ uint32_t settings_chosen_defaults(const struct declaration *d) {
     return d->chosen & defaults;
 }
 
-void settings_in_force(const struct policy *const policies[POLICY_LAYERS], const char *mailbox,
-                       struct declaration *d, struct mailbox_settings *out) {
+static void merge_policies(const struct policy *const policies[POLICY_LAYERS], const char *mailbox,
+                           struct declaration *d, struct mailbox_settings *out) {
     struct err_detail unused;
     *out = d->own;
     memset(d->policies, 0, sizeof d->policies);
@@ -153,6 +164,9 @@ void settings_in_force(const struct policy *const policies[POLICY_LAYERS], const
             d->policies[POLICY_ORDINARY].fields &= ~field;
             d->policies[i].fields |= field;
         }
+        bool may_lengthen = out->stream && !d->lowest_counts;
+        if (may_lengthen && lengthen_history(p, retention_of(&d->own), out))
+            d->policies[i].fields |= SETTINGS_RETAIN;
         if (out->stream && limit_history(p, out)) {
             d->policies[POLICY_ORDINARY].fields &= ~(uint32_t)SETTINGS_RETAIN;
             d->policies[i].fields |= SETTINGS_RETAIN;
@@ -160,4 +174,17 @@ void settings_in_force(const struct policy *const policies[POLICY_LAYERS], const
     }
     settle_overflow(policies, d, out);
     settle_dead_letters(policies, d, out);
+}
+
+void settings_in_force(const struct policy *const policies[POLICY_LAYERS], const char *mailbox,
+                       struct declaration *d, struct mailbox_settings *out) {
+    bool lowest_counts = d->lowest_counts && d->own.stream;
+    d->lowest_counts = false;
+    merge_policies(policies, mailbox, d, out);
+    if (!lowest_counts)
+        return;
+    struct retention lengthened = retention_of(out);
+    d->lowest_counts = true;
+    merge_policies(policies, mailbox, d, out);
+    d->lowest_counts = retention_shrinks(lengthened, retention_of(out));
 }

@@ -204,6 +204,11 @@ async function aStreamShowsItsHistory(page) {
     await visit(page, {});
     await submit(await unfold(page, 'New queue'), { name: 'log', type: ['stream'], args: 'x-max-age=7D' }, 'Create', 'Created.');
     await mailroom('publish', 'log', 'first entry');
+    await follow(page, 'Policies');
+    const policy = await unfold(page, 'New policy');
+    await submit(policy, { name: 'longer', pattern: '^log$', definition: 'max-age=30D' }, 'Show the price', 'changes 1 mailbox');
+    await submit(policy, {}, 'Create', 'Created.');
+    assert.match(await mailroom('mailbox', 'show', 'log'), /retain.*policy 'longer'/);
     await visit(page, { mailbox: 'log' });
     await section(page, 'Stream').getByText('Next offset').waitFor();
     await section(page, 'Messages').getByText('first entry').waitFor();

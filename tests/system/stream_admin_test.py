@@ -53,12 +53,12 @@ class Streams(harness.Case):
         self.declare(STREAM | {'x-max-age': '100Y'})
         self.assertRaisesRegex(ChannelClosedByBroker, '406.*x-queue-type', self.declare, {})
 
-    def test_the_lowest_limits_count(self):
+    def test_policies_replace_and_cap_the_limits(self):
         self.declare(STREAM | {'x-max-age': '2h', 'x-max-length-bytes': 9000})
         self.assertEqual(self.retention(), (2 * HOUR_MS, 9000))
         for path, priority, definition, expected in (
                 ('policies/%2F/ttl', 9, {'message-ttl': 1, 'max-length-bytes': 1}, (2 * HOUR_MS, 9000)),
-                ('policies/%2F/size', 1, {'max-age': '3h', 'max-length-bytes': 8000}, (2 * HOUR_MS, 8000)),
+                ('policies/%2F/size', 1, {'max-age': '3h', 'max-length-bytes': 8000}, (3 * HOUR_MS, 8000)),
                 ('operator-policies/%2F/age', 1, {'max-age': '1h'}, (HOUR_MS, 8000))):
             body = dict(pattern=self.name, priority=priority, definition=definition)
             self.assertEqual(self.api('PUT', path, body), (201, ''))

@@ -344,6 +344,8 @@ struct controller {
     usec_t survey_at;
     uint64_t survey_index;
     bool removal_reported;
+    uint64_t streams_reported; /* how many kept their own retention at the last survey, */
+    uint32_t streams_level;    /* and the cluster's level then */
 
     /* node_events.c */
     struct node_seen *seen; /* by node id - 1 */

@@ -102,6 +102,12 @@ static enum err keep_unseen(const struct controller *c, struct command *out, str
     for (struct arguments rest = old->definition; arguments_next(&rest, &a);)
         if (!queue_policy_key_is_setting(&a))
             arguments_add(&out->room, &a);
+    /* without its key, the size would no longer replace those of streams */
+    bool keeps_size = old->replacing.bytes && p->settings.max_bytes >= old->replacing.bytes;
+    if (keeps_size && p->settings.max_bytes <= INT64_MAX) {
+        arguments_add_integer(&out->room, POLICY_KEY_SIZE, (int64_t)p->settings.max_bytes);
+        arguments_sort(&out->room);
+    }
     if (p->target == POLICY_TO_ALL)
         p->target = old->target;
     return ERR_OK;
@@ -349,6 +355,7 @@ static void on_policy_list(struct controller_link *l, const Mr__Request *m) {
     bool typed = metadata_level(l->controller->metadata) >= LEVEL_TENANTS;
     controller_respond(l, m->request,
                        NEW(response, .policies = {e.size, e.data}, .policies_typed = typed,
+                           .policies_lengthen = metadata_level(l->controller->metadata) >= LEVEL_RESILIENCE,
                            .policies_total = (uint32_t)table->all.count));
     encoder_free(&e);
 }

@@ -10,6 +10,7 @@
 #include "controller/core/core.h"
 
 enum { WARNINGS_MAX = 64, TEXT_BYTES = 400, SURVEY_US = 1000000, CLOCK_OFFSET_US_MAX = 1000000 };
+enum { STREAMS_NAMED_MAX = 10 };
 
 #define TEXT_REMOVED                                                                                         \
     "node %s was removed from the cluster: stop it. It can join again with an empty data folder"
@@ -83,6 +84,34 @@ static bool clock_differs(const struct peer *p) {
 
 static bool is_foreign(const struct peer *p) {
     return !p->link && controller_now(p->controller) < p->foreign_until;
+}
+
+/* The streams whose policies cannot lengthen their retention. */
+struct short_streams {
+    uint64_t count;
+    size_t named;
+    const struct metadata_mailbox *first[STREAMS_NAMED_MAX];
+};
+
+static struct short_streams survey_streams(const struct metadata *m) {
+    struct short_streams s = {0};
+    const struct metadata_mailbox *b;
+    for (uint64_t after = 0; (b = metadata_mailbox_next(m, after)); after = b->id) {
+        if (!metadata_outranked_policy(m, b))
+            continue;
+        s.count++;
+        if (s.named < STREAMS_NAMED_MAX)
+            s.first[s.named++] = b;
+    }
+    return s;
+}
+
+static const char *describe_stream(const struct metadata *m, const struct metadata_mailbox *b,
+                                   char text[TEXT_BYTES]) {
+    snprintf(text, TEXT_BYTES, TEXT_LOWEST_COUNTS ": %s" TEXT_RENEW_POLICY, b->name,
+             metadata_outranked_policy(m, b)->name,
+             metadata_level(m) < LEVEL_RESILIENCE ? "finish the upgrade, then " : "");
+    return text;
 }
 
 /* ---- cluster status ---- */
@@ -179,6 +208,16 @@ static void add_sites(struct controller *c, Mr__ClusterStatus *status) {
     }
 }
 
+static void add_streams(struct controller *c, Mr__ClusterStatus *status) {
+    struct short_streams s = survey_streams(c->metadata);
+    char text[TEXT_BYTES];
+    for (size_t i = 0; i < s.named; i++)
+        warn(c, status, "retention", s.first[i]->name, "%s", describe_stream(c->metadata, s.first[i], text));
+    if (s.count > s.named)
+        warn(c, status, "retention", "", "in all, %" PRIu64 " streams keep less than their policies give",
+             s.count);
+}
+
 void warnings_add(struct controller *c, Mr__ClusterStatus *status) {
     const char *own = c->config->node;
     status->warnings = controller_part(c, WARNINGS_MAX * sizeof *status->warnings);
@@ -213,6 +252,7 @@ void warnings_add(struct controller *c, Mr__ClusterStatus *status) {
             add_disk(c, status, &n->info);
         add_founder(c, status, n);
     }
+    add_streams(c, status);
 }
 
 /* ---- metrics and events ---- */
@@ -232,6 +272,18 @@ static void report_stalls(struct controller *c, const struct metadata_node *own)
             controller_event(c, LOG_ERROR, EVENT_DISK_STALLED, p->name, TEXT_STALLED, p->name);
         p->stall_reported = stalled;
     }
+}
+
+/* Reports again when the streams become more, and when the upgrade is finished. */
+static void report_streams(struct controller *c) {
+    struct short_streams s = survey_streams(c->metadata);
+    char text[TEXT_BYTES];
+    bool is_news = s.count > c->streams_reported || metadata_level(c->metadata) != c->streams_level;
+    for (size_t i = 0; is_news && i < s.named; i++)
+        controller_event(c, LOG_WARN, EVENT_UPGRADE, s.first[i]->name, "%s",
+                         describe_stream(c->metadata, s.first[i], text));
+    c->streams_reported = s.count;
+    c->streams_level = metadata_level(c->metadata);
 }
 
 void warnings_tick(struct controller *c) {
@@ -266,6 +318,8 @@ void warnings_tick(struct controller *c) {
     c->survey_at += (usec_t)metadata_partitions_count(c->metadata) * 100; /* at most about 1 % of a core */
     counters_set(COUNTER_partitions_rebuilding, s.rebuilding.count);
     counters_set(COUNTER_partitions_zone_bound, s.zone_bound.count);
+    if (c->leads)
+        report_streams(c);
 }
 
 /* A refused node dials again and again, so the warning ends by itself when it stops. */

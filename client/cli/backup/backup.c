@@ -94,6 +94,20 @@ static json_t *left_out_names(const struct backup *b, const json_t *defined) {
     return names;
 }
 
+/* Adds to a stream's entry the limits that a policy has raised, so that a restore notices the lack of that
+ * policy. */
+static void note_lengthened(const struct backup *b, const char *name, json_t *entry) {
+    const mr_resolved *now;
+    if (mr_mailbox_resolve(b->cli->client, name, MR_TIMEOUT_DEFAULT, &now, NULL) != MR_OK)
+        return;
+    const mr_settings *in_force = now->settings, *own = now->declared ? now->declared->own : in_force;
+    if (own->retain_ms && own->retain_ms < in_force->retain_ms)
+        json_object_set_new(entry, "policy_retain_us", json_integer(in_force->retain_ms * USEC_MS));
+    if (own->retain_bytes && own->retain_bytes < in_force->retain_bytes)
+        json_object_set_new(entry, "policy_retain_bytes", json_integer((json_int_t)in_force->retain_bytes));
+    mr_info_free(now);
+}
+
 /* Returns the summary. */
 static json_t *commit(struct backup *b, int64_t began_us) {
     char began[TIME_TEXT_BYTES], ended[TIME_TEXT_BYTES];
@@ -115,6 +129,8 @@ static json_t *commit(struct backup *b, int64_t began_us) {
                             json_pack("{s:I, s:I, s:o*}", "id", (json_int_t)s->id, "messages",
                                       (json_int_t)s->messages, "next_offset",
                                       is_stream ? json_integer((json_int_t)s->next_offset) : NULL));
+        if (is_stream)
+            note_lengthened(b, s->name, json_object_get(files, s->name));
         messages += (json_int_t)s->messages;
     }
     json_t *summary =

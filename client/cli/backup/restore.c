@@ -179,7 +179,15 @@ static void restore_mailbox(struct restore *r, struct target *t, int64_t rest_ms
 static void restore_stream(struct restore *r, struct target *t) {
     struct stream_restore s = {&t->saved, r->folder.id, json_object_size(r->only), r->dry_run, &r->progress};
     mr_error error = {0};
+    bool left_out = t->lacks_policy && !r->accepts_loss;
+    s.dry_run |= left_out;
     stream_restore(&s, t->retain_us, &error);
+    if (left_out && s.stored) {
+        mailbox_failed(r, t->saved.name, MR_EUNSAFE,
+                       "left out: at the backup, a policy gave it a longer retention; set that policy and "
+                       "run it again, or add --accept-loss");
+        s.stored = 0;
+    }
     t->stored = error.code ? 0 : s.stored;
     t->known = s.known;
     t->done = true;
@@ -223,6 +231,15 @@ static void report_damage(struct restore *r, const struct saved *s) {
     }
 }
 
+static bool lacks_policy(const struct restore *r, const struct saved *s, struct retention now) {
+    const json_t *entry = json_object_get(json_object_get(r->index, "mailboxes"), s->name);
+    uint64_t age_us = (uint64_t)json_integer_value(json_object_get(entry, "policy_retain_us"));
+    uint64_t bytes = (uint64_t)json_integer_value(json_object_get(entry, "policy_retain_bytes"));
+    if (!s->messages)
+        return false;
+    return (now.age_us && now.age_us < age_us) || (now.bytes && now.bytes < bytes);
+}
+
 static void survey(struct restore *r, struct target *t) {
     struct saved *s = &t->saved;
     struct mailbox_settings settings;
@@ -247,6 +264,7 @@ static void survey(struct restore *r, struct target *t) {
     report_damage(r, s);
     t->ttl_ms = room_ttl_ms(&settings, s->ttl_ms);
     t->retain_us = settings.retain_time;
+    t->lacks_policy = lacks_policy(r, s, retention_of(&settings));
     t->drops_oldest = settings_drop_oldest(&settings);
     t->expires = settings.expires;
     t->deletes_itself = settings.expires || settings.auto_delete;

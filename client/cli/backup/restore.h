@@ -12,6 +12,7 @@ struct target { /* a mailbox with messages in the backup */
     struct saved saved;
     int64_t ttl_ms; /* the shortest; 0: none */
     int64_t retain_us;
+    bool lacks_policy; /* a stream retains less than its policy gave it at the backup */
     bool drops_oldest, expires, deletes_itself, done;
     uint64_t stored, known; /* messages: by this attempt; by an earlier one */
     int64_t began_ms;       /* to store them */

@@ -231,3 +231,31 @@ Test(policies, a_walk_outlasts_the_rise_of_the_level) {
     cr_expect_eq(metadata_policy_scope(m, "q")->walk.next, 1);
     metadata_free(m);
 }
+
+STORY(policies, an_update_between_two_policies_keeps_the_history, story_new(3, 1)) {
+    struct mailbox_settings stream = native().own;
+    struct placing p = fixture_placing(3, (unsigned[]){1, 2, 3});
+    struct encoder keys = {0};
+    struct command change;
+    stream.stream = stream.no_default = true;
+    stream.retain_bytes = 10;
+    cr_assert_eq(fixture_create(s->m, "log", &stream, &p, 1).code, ERR_OK);
+    arguments_add_integer(&keys, POLICY_KEY_SIZE, 1000);
+    for (int priority = 0; priority < 2; priority++) {
+        change = change_of(priority ? "first" : "second", "", priority, 0);
+        change.policy.item.fields = 0;
+        policy_define(&change.policy.item, POLICY_TO_STREAMS, arguments_in(&keys));
+        run(s, change);
+    }
+    struct command update = {
+        .type = COMMAND_MAILBOX_UPDATE,
+        .mailbox_update = {.name = "log", .fields = SETTINGS_ACK_TIMEOUT, .settings = stream}};
+    change.policy.removed = true;
+    cr_assert_eq(fixture_apply(s->m, &change, NULL).code, ERR_OK);
+    cr_assert_eq(fixture_apply(s->m, &update, NULL).code, ERR_OK);
+    cr_expect_eq(metadata_mailbox_named(s->m, "log")->settings.retain_bytes, 1000);
+    strcpy(change.policy.item.name, "second");
+    run(s, change);
+    cr_expect_eq(metadata_mailbox_named(s->m, "log")->settings.retain_bytes, 10);
+    encoder_free(&keys);
+}

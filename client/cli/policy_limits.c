@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cli/policy_limits.h"
+
+#include <string.h>
+
+enum limit { LIMIT_AGE, LIMIT_HISTORY, LIMIT_BYTES, LIMITS };
+
+static uint64_t value_of(const struct mailbox_settings *s, enum limit limit) {
+    if (limit == LIMIT_AGE)
+        return (uint64_t)s->retain_time;
+    return limit == LIMIT_HISTORY || s->stream ? s->retain_bytes : s->max_bytes;
+}
+
+/* Returns why the limit has no effect on the mailbox. NULL: it has one, or is not meant for this mailbox. */
+static const char *obstacle(const struct policy *p, const struct outlook_mailbox *m, enum limit limit) {
+    const struct prospect *next = m->prospect;
+    uint64_t wanted = value_of(&p->settings, limit), in_force = value_of(&next->in_force, limit);
+    if (!wanted || wanted == in_force)
+        return NULL;
+    if (strcmp(next->policies[policy_layer(p)], p->name) != 0) {
+        bool covers_streams =
+            p->target == POLICY_TO_ALL || p->target == POLICY_TO_QUEUES || p->target == POLICY_TO_STREAMS;
+        if (!next->own.stream || !covers_streams || !outlook_matches(m, p))
+            return NULL;
+        return policy_is_for_streams(p)
+                   ? "another policy goes first"
+                   : "a stream needs --apply-to streams, and only settings that streams have";
+    }
+    if (in_force != value_of(&next->own, limit))
+        return "a lower limit of a policy counts";
+    if (limit_is_lower(wanted, in_force))
+        return "its own limit is lower; raise that with 'mailroom mailbox update'";
+    return "its own setting goes first; change that with 'mailroom mailbox update'";
+}
+
+static void warn_of_limit(const struct cli *cli, const struct outlook *o, const struct policy *p,
+                          enum limit limit) {
+    static const char *const options[LIMITS] = {"the age of --retain", "the size of --retain", "--max-bytes"};
+    const struct outlook_mailbox *first = NULL;
+    size_t others = 0;
+    for (const struct outlook_mailbox *m = o->mailboxes; m; m = m->hh.next) {
+        if (!m->prospect || !obstacle(p, m, limit))
+            continue;
+        if (first)
+            others++;
+        else
+            first = m;
+    }
+    if (others)
+        cli_warn(cli, "%s has no effect on %zu mailboxes, such as %s: %s", options[limit], others + 1,
+                 first->name, obstacle(p, first, limit));
+    else if (first)
+        cli_warn(cli, "%s has no effect on mailbox %s: %s", options[limit], first->name,
+                 obstacle(p, first, limit));
+}
+
+void policy_warn_of_idle_limits(const struct cli *cli, const struct outlook *o, const mr_full_policy *given) {
+    char prefix[ROUTE_PREFIX_BYTES];
+    route_prefix(given->vhost && given->vhost[0] ? given->vhost : "/", prefix);
+    enum policy_layer layer = given->flags & MR_POLICY_OPERATOR ? POLICY_OF_OPERATOR : POLICY_ORDINARY;
+    const struct policy *p = policies_find(&o->policies, prefix, layer, given->name);
+    for (enum limit limit = 0; p && limit < LIMITS; limit++)
+        warn_of_limit(cli, o, p, limit);
+}

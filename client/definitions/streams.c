@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+/* No stream silently keeps less history than the policies of a document give it. */
+#include <string.h>
+
+#include "base/level.h"
+#include "client/definitions/apply.h"
+#include "client/definitions/outlook.h"
+
+/* A restore, and the import at a node's start, repeat what was decided earlier. */
+static bool is_repetition(const struct apply *a) {
+    return a->options->restoring || a->options->keeps_declared;
+}
+
+/* Applying a cluster's own export must change nothing, so only RabbitMQ's format counts. */
+bool streams_await_policy(struct apply *a, const mr_full_policy *p) {
+    struct outlook *o = price_outlook(a->result->price);
+    struct prospect prospect;
+    if (!a->of_rabbitmq || is_repetition(a) || !a->policies->lengthens_streams)
+        return false;
+    if (p->flags & MR_POLICY_OPERATOR || !(p->fields & (SETTINGS_RETAIN | SETTINGS_MAX_BYTES)))
+        return false;
+    const struct outlook_host *h = outlook_host(o, p->vhost, &a->error);
+    for (const struct outlook_mailbox *m = h ? h->mailboxes : NULL; m; m = m->next_in_host) {
+        if (m->info->settings->no_default != MR_STREAM || strcmp(m->info->declared->policy, p->name) != 0)
+            continue;
+        outlook_prospect(o, m, &prospect);
+        if (prospect.lowest_counted_before)
+            return true;
+    }
+    return false;
+}
+
+static void report_outranked(struct apply *a, const struct outlook_mailbox *m, const struct prospect *p) {
+    const char *policy = p->policies[POLICY_ORDINARY];
+    bool on_trial = price_outlook(a->result->price)->lowest_counts;
+    bool asks_for_more =
+        p->replacing.age_us > p->replacing_before.age_us || p->replacing.bytes > p->replacing_before.bytes;
+    bool may_be_export = !m->info && !a->of_rabbitmq;
+    if (on_trial && asks_for_more && !may_be_export && !is_repetition(a))
+        document_error(a->document, NULL,
+                       "policy '%.64s' cannot lengthen its retention, because " TEXT_UNFINISHED, policy);
+    else
+        apply_warn(a, TEXT_LOWEST_COUNTS ": %s" TEXT_RENEW_POLICY, m->name, policy,
+                   on_trial ? "finish the upgrade, then " : "");
+}
+
+void streams_check(struct apply *a) {
+    struct outlook *o = price_outlook(a->result->price);
+    for (const struct outlook_mailbox *m = o->mailboxes; m && !a->error.code; m = m->hh.next) {
+        if (!m->prospect || !m->prospect->own.stream)
+            continue;
+        struct prospect p = *m->prospect;
+        document_place(a->document, "stream", m->name);
+        if (!m->info && outlook_mailbox(o, m->name, &a->error)) {
+            outlook_choose(o, m, NULL, &p);
+            outlook_derive(o, m, NULL, &p);
+        }
+        if (p.lowest_counts)
+            report_outranked(a, m, &p);
+        if (m->info && price_is_transient(a->result->price, m, &a->error))
+            document_error(a->document, NULL,
+                           "it would lose history between two of the changes; first give it a policy of a "
+                           "higher priority, and delete that afterwards");
+    }
+}
