@@ -91,6 +91,14 @@ def amqp10(method, path, **body):
     return use
 
 
+def on_short_stream(way):
+    """Creates a stream first. At level 5, that step is the one to be refused."""
+    def use(node, name):
+        node.cli(f'mailbox create {name} --stream --retain 1KiB')
+        return way(node, name)
+    return use
+
+
 class Row(typing.NamedTuple):
     level: int
     use: typing.Callable
@@ -104,12 +112,14 @@ IS_QUORUM = 'vhost show @', '"quorum"'
 HOST_LIMIT = 'vhost show @', r'\b4711\b'
 USER_LIMIT = 'user show @', r'\b4711\b'
 HAS_POLICY = 'policy list', '"@"'
+IS_LONGER = 'mailbox show @', r'"retain_bytes": ?4711\b'
 IS_ASIDE = 'mailbox peek @.aside', 'first'
 HOST = ('vhost create @',)
 USER = ('user create @ --observe --credentials @.credentials',)
 MESSAGE = 'mailbox create @ --retain 1h', 'publish @ first'
 STREAM_ENTRY = dict(name='@', vhost='/', durable=True, auto_delete=False, arguments=STREAM)
 SIZE_POLICY = {'pattern': '^@$', 'apply-to': 'streams', 'definition': {'max-length-bytes': 4711}}
+SIZE_POLICIES = [dict(SIZE_POLICY, name='@', vhost='/')]
 ALTERNATE_POLICY = {'pattern': '^@$', 'apply-to': 'exchanges', 'definition': {'alternate-exchange': 'rest'}}
 DECLARE_STREAM = amqp091('queue_declare', queue='@', durable=True, arguments=STREAM)
 
@@ -135,6 +145,10 @@ FEATURES = {
     'user-limit-http': Row(6, http('PUT', '/api/user-limits/@/max-channels', value=4711), USER_LIMIT, USER),
     'stream-policy-cli': Row(6, cli('policy set @ ^@$ --apply-to streams --retain 1d'), HAS_POLICY),
     'stream-policy-http': Row(6, http('PUT', '/api/operator-policies/%2F/@', **SIZE_POLICY), HAS_POLICY),
+    'longer-http': Row(7, on_short_stream(http('PUT', '/api/policies/%2F/@', **SIZE_POLICY)), IS_LONGER),
+    'longer-apply': Row(7, on_short_stream(apply(policies=SIZE_POLICIES)), IS_LONGER),
+    'longer-import': Row(7, on_short_stream(apply(**rabbitmq(policies=SIZE_POLICIES))), IS_LONGER),
+    'longer-http-import': Row(7, on_short_stream(http('POST', '/api/definitions', policies=SIZE_POLICIES)), IS_LONGER),
     'alternate-cli': Row(6, cli('policy set @ ^@$ --alternate rest'), HAS_POLICY),
     'alternate-http': Row(6, http('PUT', '/api/policies/%2F/@', **ALTERNATE_POLICY), HAS_POLICY),
     'alternate-import': Row(6, apply(**rabbitmq(policies=[dict(ALTERNATE_POLICY, name='@', vhost='/')])), HAS_POLICY,
