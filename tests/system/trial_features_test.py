@@ -20,6 +20,8 @@ from release_test import bodies
 
 FINISH = 'cluster finish-upgrade'
 STREAM = {'x-queue-type': 'stream'}
+QUORUM = {'x-queue-type': 'quorum', 'x-dead-letter-exchange': 'dead', 'x-dead-letter-strategy': 'at-least-once',
+          'x-overflow': 'reject-publish', 'x-queue-leader-locator': 'client-local'}
 TENANTS = 'mail', 'bank', 'shop'
 
 
@@ -107,6 +109,8 @@ class Row(typing.NamedTuple):
     refusal: str = 'finish-upgrade'  # in the reply; in the log, if the way in goes on without the feature
 
 
+EXISTS = 'mailbox list', '"@"'
+HAS_EXCHANGE = 'exchange list', '"@"'
 IS_STREAM = 'mailbox show @', '"stream": ?true'
 IS_QUORUM = 'vhost show @', '"quorum"'
 HOST_LIMIT = 'vhost show @', r'\b4711\b'
@@ -124,6 +128,15 @@ ALTERNATE_POLICY = {'pattern': '^@$', 'apply-to': 'exchanges', 'definition': {'a
 DECLARE_STREAM = amqp091('queue_declare', queue='@', durable=True, arguments=STREAM)
 
 FEATURES = {
+    # Later levels record more about these, which is no reason to refuse them.
+    'quorum-amqp091': Row(5, amqp091('queue_declare', queue='@', durable=True, arguments=QUORUM), EXISTS),
+    'quorum-amqp10': Row(5, amqp10('PUT', '/queues/@', arguments=QUORUM), EXISTS),
+    'exchange-amqp091': Row(5, amqp091('exchange_declare', exchange='@', arguments={'note': 1}), HAS_EXCHANGE),
+    'policy-http': Row(5, http('PUT', '/api/policies/%2F/@', pattern='^@$', definition={'max-length': 5}), HAS_POLICY),
+    'user-http': Row(5, http('PUT', '/api/users/@', password='long and secret', tags='own'), ('user list', '"@"')),
+    'host-http': Row(5, http('PUT', '/api/vhosts/@', default_queue_type='classic'), ('vhost list', '"@"')),
+    'mailbox-restore': Row(5, restore(*MESSAGE), ('mailbox peek @', 'first')),
+
     'stream-cli': Row(6, cli('mailbox create @ --stream'), IS_STREAM),
     'stream-amqp091': Row(6, DECLARE_STREAM, IS_STREAM),
     'stream-amqp10': Row(6, amqp10('PUT', '/queues/@', arguments=STREAM), IS_STREAM),
@@ -154,7 +167,7 @@ FEATURES = {
     'alternate-import': Row(6, apply(**rabbitmq(policies=[dict(ALTERNATE_POLICY, name='@', vhost='/')])), HAS_POLICY,
                             refusal='not to later ones'),
     'strategy-cli': Row(6, cli('policy set @ ^@$ --dead-letter-strategy at-least-once'), HAS_POLICY),
-    'transient-cli': Row(6, cli('exchange create @ --type direct --transient'), ('exchange list', '"@"')),
+    'transient-cli': Row(6, cli('exchange create @ --type direct --transient'), HAS_EXCHANGE),
     'aside-cli': Row(6, cli('mailbox set-aside @ --offset 0'), IS_ASIDE, MESSAGE),
     'aside-http': Row(6, http('POST', '/api/v1/mailboxes/@/set-aside', place='0-0-0'), IS_ASIDE, MESSAGE),
 }
@@ -164,6 +177,14 @@ def run_as(node, program):
     node.stop()
     node.program = program
     node.cluster.start()
+
+
+def run_with_checkpoint(node, program):
+    """A change of the node makes its controller write a checkpoint."""
+    zone = uuid.uuid4().hex
+    node.configure({'zone': zone})
+    run_as(node, program)
+    until(lambda: node.json('cluster status')['nodes'][0]['zone'] == zone, 'the change of the node')
 
 
 def level(node):
@@ -200,10 +221,10 @@ class Features(harness.Case):
                     reply = row.use(node, name)
                 except Failed as error:
                     self.assertIn(row.refusal, str(error))
+                    self.assertFalse(row.shown and is_shown(node, name, row.shown), 'refused, but in effect')
                 else:
-                    self.assertFalse(row.shown and is_shown(node, name, row.shown))
+                    self.assertFalse(row.shown and is_shown(node, name, row.shown), 'accepted')
                     until(lambda: row.refusal in reply + node.log()[logged:], f'a reason besides {reply!r}')
-                self.assertFalse(row.shown and is_shown(node, name, row.shown))
 
     def check_working(self, node, rows):
         for name, row in rows.items():
@@ -229,6 +250,9 @@ class Features(harness.Case):
         fill_tenants(node)
         self.assertEqual(level(node), kept_level)
         defined = node.json('definitions export', program=release.mailroom)
+        run_as(node, release.mailroomd)
+        self.assertEqual(node.json('definitions export', program=release.mailroom), defined)
+        run_with_checkpoint(node, harness.MAILROOMD)
         run_as(node, release.mailroomd)
         self.assertEqual(node.json('definitions export', program=release.mailroom), defined)
         self.check_tenants(node)
@@ -285,9 +309,7 @@ class Features(harness.Case):
         node = self.old_cluster(earlier.V0_3)['n1']
         streams = 'in-checkpoint', 'in-log'
         for name in streams:
-            node.configure({'zone': name})  # a changed node causes a checkpoint
-            run_as(node, earlier.V0_4.mailroomd)
-            until(lambda: node.json('cluster status')['nodes'][0]['zone'] == name, 'the change of the node')
+            run_with_checkpoint(node, earlier.V0_4.mailroomd)
             DECLARE_STREAM(node, name)
             node.cli('publish', name, 'before')
         fill_tenants(node)

@@ -9,6 +9,7 @@
 #include "base/xalloc.h"
 #include "gateway/core/pending_acks.h"
 #include "proto/batch.h"
+#include "wire/settings_message.h"
 #include "world.h"
 
 static void publish(struct end *c, uint64_t request, uint32_t partition, uint64_t sequence,
@@ -558,6 +559,27 @@ STORY(gateway, requests_to_the_controller_survive_its_restart, world_ready()) {
     Mr__Response *got = end_expect(c, FRAME_RESPONSE);
     cr_assert_eq(got->request, 12);
     cr_assert_eq(got->code, ERR_OK, "the first request deleted it");
+}
+
+STORY(gateway, an_earlier_controller_gets_no_setting_above_the_level_of_the_cluster, world_new()) {
+    struct mailbox_settings stream;
+    Mr__Settings settings;
+    mailroom_level = LEVEL_TENANTS;
+    world_connect(w);
+    mailroom_level = RELEASE_LEVEL;
+    settings_default(&stream);
+    stream.stream = stream.no_default = true;
+    settings_fill_message(&stream, &settings);
+    Mr__MailboxCreate *create = NEW(mailbox_create, .name = "events", .settings = &settings);
+    struct end *c = client(w, 0);
+    SEND(c->link, request, .request = 12, .deadline_us = 5 * USEC_S, .what_case = MR__REQUEST__WHAT_MAILBOX_CREATE,
+         .mailbox_create = create);
+    cr_assert_eq(((Mr__Response *)end_expect(c, FRAME_RESPONSE))->code, ERR_VERSION);
+    SEND(w->controller.link, map, .level = LEVEL_TENANTS, .version = 8);
+    run_until_idle(w);
+    SEND(c->link, request, .request = 13, .deadline_us = 5 * USEC_S, .what_case = MR__REQUEST__WHAT_MAILBOX_CREATE,
+         .mailbox_create = create);
+    cr_assert_str_eq(((Mr__Request *)end_expect(&w->controller, FRAME_REQUEST))->mailbox_create->name, "events");
 }
 
 STORY(gateway, a_request_without_an_answer_times_out, world_ready()) {
