@@ -346,7 +346,8 @@ void forming_refusal(struct controller *c, char text[ERR_DETAIL_BYTES]) {
 
 /* ---- the founder ---- */
 
-/* This node leads a group without a cluster: propose the cluster's id and first nodes. */
+/* This node leads a group without a cluster: propose the cluster's id and first nodes. A node whose link has
+ * ended has no known level. Wait for that node, because too low a level would put the new cluster on trial. */
 static void propose_form(struct controller *c) {
     struct command form = {.type = COMMAND_FORM, .form.level = own_level(c)};
     if (c->form_proposed)
@@ -358,14 +359,14 @@ static void propose_form(struct controller *c) {
         struct node_info *out = &form.form.nodes[form.form.count++];
         if (strcmp(name, c->config->node) == 0) {
             *out = own_node(c);
-        } else if (p && p->introduced && valid_node(&p->introduction.node)) {
+        } else if (p && p->introduced && p->introduction.level && valid_node(&p->introduction.node)) {
             *out = p->introduction.node;
+            if (p->introduction.level < form.form.level)
+                form.form.level = p->introduction.level;
         } else {
             command_free(&form);
             return;
         }
-        uint32_t level = level_of(c, name);
-        form.form.level = level < form.form.level ? level : form.form.level;
     }
     for (uint32_t i = 0; i < form.form.count; i++)
         strcpy(form.form.nodes[i].site, form.form.level >= LEVEL_TENANTS ? c->config->site : "");

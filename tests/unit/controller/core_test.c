@@ -52,6 +52,7 @@ static void check_forming_without(bool empty, uint64_t cluster_id) {
     world_shard(w, 0, 1001);
     struct controller *c = &w->hosts[0].core;
     struct introduction in = {.empty = empty,
+                              .level = RELEASE_LEVEL,
                               .cluster_id = cluster_id,
                               .node = {.name = "n2", .controller = w->hosts[1].core.self, .shards_count = 1}};
     in.node.shards[0] = 1002;
