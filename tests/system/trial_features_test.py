@@ -230,7 +230,7 @@ class Features(harness.Case):
         for name, row in rows.items():
             with self.subTest(works=name):
                 row.use(node, name)
-                self.assertTrue(not row.shown or is_shown(node, name, row.shown))
+                until(lambda: not row.shown or is_shown(node, name, row.shown), 'the effect')
 
     def prepare(self, node):
         """Returns the rows that the cluster's level allows, and the others."""

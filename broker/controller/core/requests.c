@@ -216,6 +216,18 @@ static enum err complete(struct controller *c, const struct request *r, struct c
     return command->type == COMMAND_NODE_SET ? controllers_replaceable(c, &command->node, detail) : ERR_OK;
 }
 
+static void propose_command(struct controller *c, struct request *r, const struct command *command) {
+    struct encoder e = {0};
+    command_encode(command, &e);
+    struct body *body = encoder_body(&e);
+    enum err err = group_propose(c, body, &r->index);
+    body_drop(body);
+    r->proposed = err == ERR_OK;
+    r->passed_on |= r->proposed;
+    if (err == ERR_VERSION)
+        answer(c, r, err, "not all nodes could read this change");
+}
+
 static void propose_here(struct controller *c, struct request *r) {
     struct command command;
     struct err_detail detail = {0};
@@ -267,25 +279,11 @@ static void propose_here(struct controller *c, struct request *r) {
     command.id = metadata_level(c->metadata) >= LEVEL_SAFETY ? r->terms.id : 0;
     if (err == ERR_OK) /* last: a removal that is impossible must not raise the level */
         err = trial_check(c, &command, r->terms.from != FROM_SELF, &wait, &detail);
-    if (wait) {
-        command_free(&command);
-        return; /* a later tick proposes it */
-    }
-    struct encoder e = {0};
-    if (err == ERR_OK)
-        command_encode(&command, &e);
-    command_free(&command);
-    if (err != ERR_OK) {
+    if (!wait && err == ERR_OK) /* with `wait`, a later tick proposes it */
+        propose_command(c, r, &command);
+    else if (!wait)
         answer(c, r, err, detail.text);
-        return;
-    }
-    struct body *body = encoder_body(&e);
-    err = group_propose(c, body, &r->index);
-    body_drop(body);
-    r->proposed = err == ERR_OK;
-    r->passed_on |= r->proposed;
-    if (err == ERR_VERSION)
-        answer(c, r, err, "not all nodes could read this change");
+    command_free(&command);
 }
 
 /* ---- all waiting requests ---- */

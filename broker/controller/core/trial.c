@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The trial of an upgrade. The cluster keeps the level that it has, so that its nodes can go back to any
- * release that reads this level, until each node has run its release for upgrade_trial, or an operator finishes
- * the upgrade. Only data below LEVEL_OLDEST rise at once, to that level.
+ * release that reads this level, until each node has run its release for upgrade_trial, or an operator
+ * finishes the upgrade. Only data below LEVEL_OLDEST rise at once, to that level.
  *
  * The metadata cannot hold the trial, because their format must not change yet. So each node counts its own
  * time (supervisor/trial_file.h), and tells the others in its introduction how much is left.
