@@ -67,15 +67,17 @@ static const char *added_protection(struct arguments arguments, struct arguments
 }
 
 struct comparison arguments_compare(const char *prefix, struct arguments arguments, const mr_settings *wanted,
-                                    const mr_settings *own, const mr_declared *declared) {
+                                    const mr_settings *own, const mr_declared *declared, uint32_t skipped) {
     struct mailbox_settings asked, has;
     struct encoder record = {0};
     settings_from_public(wanted, &asked, NULL);
     settings_from_public(own, &has, NULL);
+    settings_merge(&asked, &has, skipped);
     struct comparison result = {.differs = first_difference(&asked, &has)};
     result.other_settings = result.differs;
     bool has_record = arguments_from_text(declared->arguments, &record);
     if (has_record && queue_undo_updates(prefix, arguments_in(&record), &has)) {
+        settings_merge(&asked, &has, skipped);
         const char *changed = first_difference(&asked, &has);
         result.other_record = changed;
         if (result.other_settings)

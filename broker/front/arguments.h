@@ -24,9 +24,10 @@ struct comparison {
     bool other_record;   /* the queue is known to have been created with other settings */
 };
 
-/* wanted: the settings for `arguments`. own: declared->own, with the queue's owner. */
+/* wanted: the settings for `arguments`. own: declared->own, with the queue's owner. skipped: the
+ * SETTINGS_* that may differ. */
 struct comparison arguments_compare(const char *prefix, struct arguments arguments, const mr_settings *wanted,
-                                    const mr_settings *own, const mr_declared *declared);
+                                    const mr_settings *own, const mr_declared *declared, uint32_t skipped);
 
 /* Fills an empty encoder with mr_declared.arguments; if these are not known, with those for the settings. */
 struct arguments arguments_shown(const char *recorded, const mr_settings *own, struct encoder *out);

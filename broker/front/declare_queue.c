@@ -320,6 +320,16 @@ static bool fits_subscription(struct declarer *d, const struct queue_request *r)
               : "it has no settings of its own, and is no stream, not exclusive and not auto-delete");
 }
 
+/* For a declaration that differs from its queue. RabbitMQ does not compare x-consumer-timeout. */
+static bool refuses_difference(const struct declarer *d, const struct queue_request *r,
+                               const mr_settings *wanted, const mr_resolved *found) {
+    if (!d->strict || !d->exact)
+        return d->strict;
+    struct comparison rest = arguments_compare(d->prefix, r->declaration.arguments, wanted,
+                                               &r->queue.settings, found->declared, SETTINGS_ACK_TIMEOUT);
+    return rest.differs;
+}
+
 static bool compare(struct declarer *d, const struct queue_request *r, const mr_resolved *found) {
     const struct queue_mailbox *q = &r->queue;
     if (q->subscription[0] && q->settings.no_default == MR_STREAM)
@@ -336,7 +346,7 @@ static bool compare(struct declarer *d, const struct queue_request *r, const mr_
     }
     memset(wanted.owner, r->exclusive ? '0' : 0, sizeof wanted.owner - 1);
     struct comparison result =
-        arguments_compare(d->prefix, r->declaration.arguments, &wanted, &q->settings, found->declared);
+        arguments_compare(d->prefix, r->declaration.arguments, &wanted, &q->settings, found->declared, 0);
     const char *differs = result.differs;
     if (!differs) {
         complete_record(d, r, found, result.other_record);
@@ -349,7 +359,7 @@ static bool compare(struct declarer *d, const struct queue_request *r, const mr_
             "another value of 'exclusive'",
             q->name, d->vhost);
     bool loses = wanted.durability == MR_SYNCED && q->settings.durability == MR_NONE && !was_temporary(r);
-    d->inequivalent = loses || d->strict;
+    d->inequivalent = loses || refuses_difference(d, r, &wanted, found);
     if (d->inequivalent)
         return declare_fail(d, AMQP_PRECONDITION_FAILED,
                             "inequivalent arg '%s' for queue '%s' in vhost '%s': %s", differs, q->name,

@@ -169,6 +169,15 @@ class Moved(Protocols):
         for other in dict(durable=False), dict(auto_delete=True), dict(arguments={'x-queue-type': 'quorum'}):
             self.assertEqual(self.declare('queues', **other), REFUSED, other)
 
+    def test_another_consumer_timeout_is_accepted_and_counted(self):
+        timeout = {'x-consumer-timeout': 600000}
+        self.declare('queues')
+        self.do('mailbox update @ --max-deliveries 21')
+        before = self.node.metric('mailroom_ignored_declarations_total')
+        self.assertEqual(self.declare('queues', arguments=timeout), ACCEPTED)
+        self.assertEqual(self.node.metric('mailroom_ignored_declarations_total'), before + 3)
+        self.assertEqual(self.declare('queues', arguments={**timeout, TTL: 5}), REFUSED)
+
     def test_added_protection_is_not_ignored(self):
         first = {'x-queue-type': 'quorum', 'x-dead-letter-exchange': 'amq.topic'}
         self.declare('queues', arguments=first)
