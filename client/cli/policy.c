@@ -6,6 +6,7 @@
 
 #include "base/expression.h"
 #include "client/cli/price.h"
+#include "client/json/arguments.h"
 #include "client/json/policy.h"
 #include "client/lib/settings_public.h"
 #include "model/policies.h"
@@ -115,11 +116,24 @@ static int delete_policy(struct cli *cli, char **argv) {
                       policy.name);
 }
 
+static bool reaches_streams(const mr_full_policy *p) {
+    struct policy model = {.flags = p->flags, .fields = p->fields};
+    struct encoder definition = {0};
+    settings_from_public(p->settings, &model.settings, NULL);
+    arguments_from_text(p->definition, &definition);
+    policy_define(&model, (enum policy_target)p->apply_to, arguments_in(&definition));
+    bool reaches = policy_is_for_streams(&model);
+    encoder_free(&definition);
+    return reaches;
+}
+
 static const char *reach_note(const mr_full_policy *p) {
     if (p->apply_to == MR_APPLY_TO_STREAMS)
         return ", only for streams";
+    if (p->apply_to == MR_APPLY_TO_EXCHANGES)
+        return ", only for exchanges";
     if ((p->flags & POLICY_NO_QUEUES) == POLICY_NO_QUEUES)
-        return p->apply_to == MR_APPLY_TO_EXCHANGES ? ", only for exchanges" : ", for no queues";
+        return reaches_streams(p) ? ", only for streams" : ", for no queues";
     if (p->flags & MR_POLICY_ONLY_CLASSIC)
         return ", not for quorum queues";
     return p->flags & MR_POLICY_ONLY_QUORUM ? ", only for quorum queues" : "";

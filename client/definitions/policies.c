@@ -80,9 +80,20 @@ bool pattern_valid(struct document *d, json_t *source, const char *pattern) {
     return false;
 }
 
+/* An export has these limits twice, and an edit may have changed only the key. */
+static void warn_of_overridden_keys(struct apply *a, const char *name, const struct policy *p) {
+    struct mailbox_settings keys;
+    struct queue_choices unused;
+    queue_policy_settings(p->prefix, p->definition, &keys, &unused);
+    if (keys.retain_time && keys.retain_time != p->settings.retain_time)
+        apply_warn(a, "policy %s: retain differs from " POLICY_KEY_AGE ", and goes first", name);
+    if (keys.max_bytes && keys.max_bytes != p->settings.max_bytes)
+        apply_warn(a, "policy %s: max-bytes differs from " POLICY_KEY_SIZE ", and goes first", name);
+}
+
 /* Adds the definition and its settings, as the cluster will. */
-static void definition_read(struct document *d, json_t *entry, mr_full_policy *p,
-                            struct mailbox_settings *s) {
+static void definition_read(struct apply *a, json_t *entry, mr_full_policy *p, struct mailbox_settings *s) {
+    struct document *d = a->document;
     const char *alternate = document_text(d, entry, "alternate", NULL);
     const char *strategy = document_text(d, entry, POLICY_KEY_STRATEGY, NULL);
     struct policy defined = {.flags = p->flags, .fields = p->fields, .settings = *s};
@@ -105,6 +116,8 @@ static void definition_read(struct document *d, json_t *entry, mr_full_policy *p
         document_error(d, entry, "alternate needs " POLICY_ALTERNATE_NEEDS);
     else if (defined.fields != p->fields && settings_check(&defined.settings, &detail) != ERR_OK)
         document_error(d, entry, "%s", detail.text);
+    else
+        warn_of_overridden_keys(a, p->name, &defined);
     p->definition = table_text(d, defined.definition);
     p->fields = defined.fields;
     *s = defined.settings;
@@ -137,7 +150,7 @@ static void policy_read(struct apply *a, json_t *entry, const char *name, struct
     p->apply_to = target < 0 ? MR_APPLY_TO_ALL : target;
     settings_default(&s);
     settings_read(a, entry, keys, &s, &p->fields);
-    definition_read(d, entry, p, &s);
+    definition_read(a, entry, p, &s);
     p->plain_target = d->before_pins || settings_pinned(entry, FIELDS_TARGET);
     settings_to_public(&s, &out->settings);
 }

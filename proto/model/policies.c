@@ -35,15 +35,17 @@ static struct wrong_argument read_definition(struct policy *p, struct mailbox_se
     return wrong;
 }
 
-/* A key does not count if the policy names another value for that setting. An operator policy only caps. */
+/* With RabbitMQ's key, the policy's limit replaces a stream's. If the policy also names that setting, as an
+ * edited export does, the setting gives the value. An operator policy only caps. */
 static void find_replacing(struct policy *p, const struct mailbox_settings *defined) {
     p->replacing = (struct retention){0};
     if (policy_layer(p) == POLICY_OF_OPERATOR)
         return;
-    if (defined->retain_time == p->settings.retain_time)
-        p->replacing.age_us = (uint64_t)defined->retain_time;
-    if (defined->max_bytes == p->settings.max_bytes)
-        p->replacing.bytes = defined->max_bytes;
+    const struct mailbox_settings *named = &p->settings;
+    if (defined->retain_time)
+        p->replacing.age_us = (uint64_t)(named->retain_time ? named->retain_time : defined->retain_time);
+    if (defined->max_bytes)
+        p->replacing.bytes = named->max_bytes ? named->max_bytes : defined->max_bytes;
 }
 
 static bool is_for(const struct policy *p, enum policy_target target, enum queue_type type) {

@@ -93,6 +93,24 @@ class Rules(Case):
             self.do('definitions apply -', input=text)
             self.assertEqual(self.retention(self.name), LONG)
 
+    def test_an_edited_export_still_lengthens(self):
+        self.lengthened(self.name)
+        entry, = (p for p in self.cluster.json('definitions export')['policies'] if p['name'] == self.name)
+        for edit, expected in (({'retain': '60d'}, (2 * LONG[0], LONG[1])),
+                               ({'retain': '1GiB'}, LONG),
+                               ({'max-bytes': '2MB'}, (LONG[0], 2 * LONG[1])),
+                               ({'definition': {'max-age': '60D', 'max-length-bytes': 10**7}}, LONG)):
+            file = json.dumps({'mailboxes': {}, 'policies': [{**entry, **edit}]})
+            result = self.do('definitions apply -', input=file)
+            self.assertEqual(self.retention(self.name), expected, edit)
+            self.assertIn('differs from max-', result.stderr)
+        self.assert_whole(self.name)
+
+    def test_the_list_says_that_a_policy_reaches_streams(self):
+        for definition, note in (KEYS, 'only for streams'), ({**KEYS, 'message-ttl': 5}, 'for no queues'):
+            self.put(self.name, self.name, definition)
+            self.assertRegex(self.do('policy list').stdout, f'{self.name}: .*, {note}')
+
     def test_shrinking_shows_its_price(self):
         self.lengthened(self.name)
         for line in 'policy delete @', 'policy set @ @ --retain 30d', 'policy set rival @ --priority 1':
