@@ -40,7 +40,16 @@ static struct link_options link_options(const struct controller_process *p) {
     return (struct link_options){.security = security_of_nodes(&p->security),
                                  .frame_bytes = HELLO_BYTES_MAX,
                                  .header_bytes = FRAME_HEADER_BYTES_MAX,
-                                 .queued_bytes = PROCESS_LINK_QUEUED_BYTES};
+                                 .queued_bytes = PROCESS_LINK_QUEUED_BYTES,
+                                 .silent = link_silent_for(p->config->timeout)};
+}
+
+/* For a link that this side dials. to: NULL if the metadata do not have the node. */
+static struct link_options link_options_to(const struct controller_process *p, const struct metadata_node *to) {
+    struct link_options options = link_options(p);
+    if (sites_distant(&p->controller, to))
+        options.silent *= DETECTOR_DISTANT_FACTOR;
+    return options;
 }
 
 /* ---- hello ---- */
@@ -268,7 +277,7 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
 }
 
 static void on_closed(void *ctx, struct link *link, const struct link_end *end) {
-    refusal_report(link, end);
+    refusal_report_node(link, end);
     remove_link(ctx);
 }
 
@@ -299,6 +308,7 @@ bool links_listen(struct controller_process *p, struct err_detail *detail) {
         return false;
     snprintf(url, sizeof url, "ipc://%s", child_own_path(p->child));
     options.ipc_mode = IPC_MODE;
+    options.link.silent = USEC_NEVER;
     p->ipc = listener_open(p->loop, url, &options, detail);
     return p->ipc != NULL;
 }
@@ -366,9 +376,9 @@ void links_dial(void *host, struct peer *peer) {
         snprintf(url, sizeof url, "tcp://%s", peer->address);
     else
         remove_dialled_link(peer);
+    struct link_options link = link_options_to(p, metadata_node_named(p->controller.metadata, peer->name));
     dial(p, &peer->dialer, url,
-         &(struct dialer_options){
-             .handlers = &handlers, .ctx = peer, .link = link_options(p), .retry_max = 200 * USEC_MS});
+         &(struct dialer_options){.handlers = &handlers, .ctx = peer, .link = link, .retry_max = 200 * USEC_MS});
 }
 
 /* ---- shards ---- */
@@ -417,12 +427,12 @@ void links_dial_shard(void *host, struct shard_peer *s) {
     static const struct dialer_handlers handlers = {
         .up = on_shard_up, .frame = on_shard_frame, .down = on_shard_down, .outage = on_shard_outage};
     struct controller_process *p = host;
+    struct link_options link = link_options_to(p, s->own ? NULL : metadata_node(p->controller.metadata, s->node));
+    link.reads_pongs = true;
+    if (s->own)
+        link.silent = USEC_NEVER;
     dial(p, &s->dialer, s->url,
-         &(struct dialer_options){.handlers = &handlers,
-                                  .ctx = s,
-                                  .link = link_options(p),
-                                  .retry_max = 200 * USEC_MS,
-                                  .silent = DIALER_SILENT_USEC + p->config->timeout});
+         &(struct dialer_options){.handlers = &handlers, .ctx = s, .link = link, .retry_max = 200 * USEC_MS});
     if (s->dialer)
         dialer_hurry(s->dialer);
 }

@@ -433,6 +433,7 @@ void controller_up(struct gateway *g, const char *path) {
     char url[LINK_PEER_BYTES];
     controller_close(g);
     snprintf(url, sizeof url, "ipc://%s", path);
+    options.link.silent = USEC_NEVER;
     g->controller = dialer_new(g->loop, url, &options, &detail);
     if (!g->controller)
         log_error("controller at %s: %s", url, detail.text);

@@ -218,7 +218,7 @@ static bool may_redirect(const struct gateway *g) {
 
 static void count_silence(struct shard_link *l, const struct link_end *end) {
     struct gateway *g = l->gateway;
-    bool soon = loop_now(g->loop) - l->down_since < 3 * dialer_silent_for(g->config->timeout);
+    bool soon = loop_now(g->loop) - l->down_since < 3 * link_silent_for(g->config->timeout);
     l->silences = end->cause != LINK_END_TIMEOUT ? 0 : soon ? l->silences + 1 : 1;
     if (l->silences < 2)
         return;
@@ -251,9 +251,8 @@ static void connect_to(struct shard_link *l, const char *url) {
     struct dialer_options options = {
         .handlers = &dialer_handlers,
         .ctx = l,
-        .silent = dialer_silent_for(l->gateway->config->timeout),
-        .asks = true,
         .link = {.security = security_of_nodes(l->gateway->options.security),
+                 .silent = link_silent_for(l->gateway->config->timeout),
                  .frame_bytes = FRAME_BYTES_DEFAULT,
                  .header_bytes = FRAME_HEADER_BYTES_MAX,
                  .queued_bytes = l->gateway->publish_bytes + LINK_QUEUED_BYTES_DEFAULT}};

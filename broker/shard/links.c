@@ -23,7 +23,8 @@ struct link_options links_options(const struct shard_process *p) {
     return (struct link_options){.security = security_of_nodes(&p->security),
                                  .frame_bytes = HELLO_BYTES_MAX,
                                  .header_bytes = FRAME_HEADER_BYTES_MAX,
-                                 .queued_bytes = PROCESS_LINK_QUEUED_BYTES};
+                                 .queued_bytes = PROCESS_LINK_QUEUED_BYTES,
+                                 .silent = link_silent_for(p->config->timeout)};
 }
 
 struct hello links_hello(void) {
@@ -208,7 +209,7 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
 
 static void on_closed(void *ctx, struct link *link, const struct link_end *end) {
     struct process_link *l = ctx;
-    refusal_report(link, end);
+    refusal_report_node(link, end);
     links_remove(l);
 }
 
@@ -241,6 +242,7 @@ bool links_open(struct shard_process *p, struct err_detail *detail) {
         return false;
     snprintf(url, sizeof url, "ipc://%s", child_own_path(p->child));
     options.ipc_mode = IPC_MODE;
+    options.link.silent = USEC_NEVER;
     p->ipc = listener_open(p->loop, url, &options, detail);
     return p->ipc != NULL;
 }

@@ -139,13 +139,11 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
     if (s->self > p->peer.member || !m->address[0])
         return; /* the peer dials, or its address is not known yet */
     if (!p->dialer) {
-        /* No network lies between the shards of one node, and the supervisor ends one that hangs. */
-        usec_t silent = p->peer.sibling ? 0 : dialer_silent_for(process->config->timeout);
-        struct dialer_options options = {.handlers = &dialer_calls,
-                                         .ctx = p,
-                                         .link = links_options(process),
-                                         .silent = m->distant ? silent * DETECTOR_DISTANT_FACTOR : silent,
-                                         .asks = true};
+        struct dialer_options options = {.handlers = &dialer_calls, .ctx = p, .link = links_options(process)};
+        if (p->peer.sibling)
+            options.link.silent = USEC_NEVER;
+        else if (m->distant)
+            options.link.silent *= DETECTOR_DISTANT_FACTOR;
         struct err_detail detail;
         p->dialer = dialer_new(process->loop, p->url, &options, &detail);
         if (!p->dialer)

@@ -27,13 +27,6 @@ struct dialer {
     unsigned failures;
     usec_t backoff; /* next pause, before jitter; 0: dial at once */
     struct loop_timer retry;
-    struct loop_timer watch; /* runs while an established link is watched for silence */
-    usec_t pinged_at;        /* when PING was sent, by the loop's clock */
-};
-
-enum {
-    DIALER_CHECKS = 2, /* of a link within `silent` */
-    DIALER_QUIET = 6   /* after this part of `silent` without a frame, a check sends PING */
 };
 
 static const struct dialer_handlers no_handlers;
@@ -89,8 +82,6 @@ static void on_opened(void *ctx, struct link *link) {
 
 static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     struct dialer *dialer = ctx;
-    if (dialer->options.asks && frame->type == FRAME_PONG)
-        return; /* nothing to do: link_heard has noted it */
     if (dialer->options.handlers->frame)
         dialer->options.handlers->frame(dialer->options.ctx, link, frame);
 }
@@ -111,7 +102,6 @@ static void report_outage(struct dialer *dialer, const struct link_end *end) {
 static void on_down(struct dialer *dialer, const struct link_end *end) {
     const struct dialer_options *options = &dialer->options;
     bool was_up = dialer->up;
-    loop_timer_stop(dialer->loop, &dialer->watch);
     dialer->link = NULL;
     report_outage(dialer, end);
     dialer->resumes = !dialer->settled && resolver_has_next(dialer->resolver);
@@ -146,38 +136,13 @@ static void on_closed(void *ctx, struct link *link, const struct link_end *end) 
     dial_next(dialer);
 }
 
+static bool is_unused(void *ctx) {
+    const struct dialer_options *options = &((struct dialer *)ctx)->options;
+    return options->handlers->unused && options->handlers->unused(options->ctx);
+}
+
 static const struct link_handlers link_handlers = {
-    .opened = on_opened, .frame = on_frame, .closed = on_closed, .refusing = frame_say_why};
-
-/* --- silence -------------------------------------------------------------- */
-
-/* All dialers check at the same times, so that their pings and the replies share few wake-ups. */
-static void schedule_check(struct dialer *dialer, usec_t latest) {
-    usec_t earliest = loop_now(dialer->loop) + dialer->options.silent / DIALER_QUIET;
-    usec_t at = loop_grid(earliest, dialer->options.silent / DIALER_CHECKS);
-    loop_timer_start(dialer->loop, &dialer->watch, at < latest ? at : latest > earliest ? latest : earliest);
-}
-
-/* Do not count our own late wake-up as silence of the peer (the turn has handled all events that
- * arrived before this timer). Nor end a link before a PING had time to be answered. */
-static void on_watch(struct loop_timer *timer) {
-    struct dialer *dialer = container_of(timer, struct dialer, watch);
-    usec_t silence = loop_now(dialer->loop) - loop_late(dialer->loop) - link_heard(dialer->link);
-    bool asked = !dialer->options.asks || dialer->pinged_at > link_heard(dialer->link);
-    if (silence > dialer->options.silent && asked) {
-        struct link_end end = {LINK_END_TIMEOUT, ERR_TIMEOUT, TEXT_SILENT};
-        link_kill(dialer->link);
-        on_down(dialer, &end);
-        return;
-    }
-    bool unused = dialer->options.handlers->unused && dialer->options.handlers->unused(dialer->options.ctx);
-    if (!asked && !unused && silence > dialer->options.silent / DIALER_QUIET) {
-        Mr__Ping ping = MR__PING__INIT;
-        ping.sent_at = dialer->pinged_at = loop_now(dialer->loop);
-        frame_send_ping(dialer->link, &ping, NULL, 0);
-    }
-    schedule_check(dialer, asked ? link_heard(dialer->link) + dialer->options.silent + 1 : USEC_NEVER);
-}
+    .opened = on_opened, .frame = on_frame, .closed = on_closed, .refusing = frame_say_why, .unused = is_unused};
 
 /* --- interface ------------------------------------------------------------------ */
 
@@ -196,7 +161,6 @@ struct dialer *dialer_new(struct loop *loop, const char *url, const struct diale
         dialer->options.retry_max = DIALER_RETRY_MAX_USEC_DEFAULT;
     dialer->backoff = dialer->options.retry_min;
     dialer->retry.fire = on_retry;
-    dialer->watch.fire = on_watch;
     dialer->url = xstrdup(url);
     dialer->redirected = true;
     dialer->down_since = loop_now(loop);
@@ -220,8 +184,6 @@ void dialer_settled(struct dialer *dialer) {
     dialer->backoff = 0;
     dialer->settled = true;
     resolver_prefer(dialer->resolver);
-    if (dialer->options.silent && dialer->up)
-        schedule_check(dialer, USEC_NEVER);
 }
 
 void dialer_hurry(struct dialer *dialer) {
@@ -243,7 +205,6 @@ void dialer_free(struct dialer *dialer) {
     if (!dialer)
         return;
     loop_timer_stop(dialer->loop, &dialer->retry);
-    loop_timer_stop(dialer->loop, &dialer->watch);
     if (dialer->link) {
         struct link *link = dialer->link;
         link_attach(link, NULL, NULL);

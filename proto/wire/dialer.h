@@ -10,10 +10,6 @@
  * within milliseconds after a reset, the owner learns whether the port refuses (the process is gone)
  * or accepts.
  *
- * A broken connection may not be reported (a cut cable, a firewall): TCP keeps sending for minutes,
- * and recovers late. So if nothing arrives on an established link for `silent`, the dialer ends it
- * (LINK_END_TIMEOUT) and dials again.
- *
  * Thread: the loop's.
  */
 #ifndef MAILROOM_WIRE_DIALER_H
@@ -25,15 +21,7 @@ struct dialer;
 
 #define DIALER_RETRY_MIN_USEC_DEFAULT (20 * USEC_MS)
 #define DIALER_RETRY_MAX_USEC_DEFAULT (1 * USEC_S)
-/* The usual value of `silent`. Longer than the default failure timeout, so that the controllers decide
- * first. */
-#define DIALER_SILENT_USEC (1500 * USEC_MS)
 #define DIALER_OUTAGE_USEC (3 * USEC_S)
-
-/* `silent` for a node with this failure timeout. */
-static inline usec_t dialer_silent_for(usec_t timeout) {
-    return 2 * timeout > DIALER_SILENT_USEC ? 2 * timeout : DIALER_SILENT_USEC;
-}
 
 /* All may be NULL. */
 struct dialer_handlers {
@@ -44,8 +32,7 @@ struct dialer_handlers {
     void (*down)(void *ctx, struct dialer *dialer, const struct link_end *end, bool was_up);
     /* No link has been established for DIALER_OUTAGE_USEC. Called again when the cause changes. */
     void (*outage)(void *ctx, const char *url, const char *why);
-    /* True: nothing depends on the link yet. With `asks`, it gets no PING then, and may stay silent. */
-    bool (*unused)(void *ctx);
+    bool (*unused)(void *ctx); /* as in link_handlers */
 };
 
 struct dialer_options {
@@ -54,9 +41,6 @@ struct dialer_options {
     struct link_options link; /* its handlers and ctx are not used */
     usec_t retry_min;
     usec_t retry_max;
-    usec_t silent; /* 0: a silent link is not ended */
-    bool asks;     /* send a PING when the link is silent; PONG is not passed to `frame`. Without it, the
-                      protocol's own frames must arrive more often than `silent`. */
 };
 
 /* Start dialling. NULL: url is malformed, see *detail. Copies options. */
@@ -67,8 +51,7 @@ struct link *dialer_link(const struct dialer *dialer);
 const char *dialer_url(const struct dialer *dialer);
 /* Failed attempts since the last link was up. */
 unsigned dialer_failures(const struct dialer *dialer);
-/* Call this when the protocol works (HELLO was answered): it resets the back-off and starts to watch
- * for silence. */
+/* Call this when the protocol works (HELLO was answered): it resets the back-off. */
 void dialer_settled(struct dialer *dialer);
 /* Dial now instead of after the pause. */
 void dialer_hurry(struct dialer *dialer);

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "wire/hello.h"
 
+#include <string.h>
+
 #include "base/level.h"
+#include "wire/silence.h"
 
 static uint64_t smaller(uint64_t a, uint64_t b) {
     return a < b ? a : b;
@@ -15,6 +18,7 @@ struct hello hello_ours(void) {
 struct hello hello_of_nodes(void) {
     struct hello h = hello_ours();
     h.version_min = LEVEL_OLDEST;
+    h.of_nodes = true;
     return h;
 }
 
@@ -41,6 +45,7 @@ enum err hello_send(struct link *link, const struct hello *ours, Mr__Hello *mess
     message->version_max = ours->version_max;
     message->features = ours->features;
     message->frame_bytes_max = ours->frame_bytes_max;
+    message->silent_us = ours->of_nodes ? silence_announced(link) : 0;
     link_limit(link, ours->frame_bytes_max, 0);
     return frame_send_hello(link, message, NULL, 0);
 }
@@ -65,7 +70,14 @@ enum err hello_welcomed(struct link *link, const struct hello *ours, const Mr__W
                            .version_max = message->version,
                            .features = message->features,
                            .frame_bytes_max = message->frame_bytes_max};
-    return negotiate(link, ours, &theirs, out);
+    enum err e = negotiate(link, ours, &theirs, out);
+    if (e)
+        return e;
+    bool is_shard = message->identity && strcmp(message->identity->role, "shard") == 0;
+    bool answers_pings = is_shard || out->version >= LEVEL_RESILIENCE;
+    if (ours->of_nodes && answers_pings)
+        silence_watch_dialled(link);
+    return ERR_OK;
 }
 
 enum err hello_answer(struct link *link, const struct hello *ours, const Mr__Hello *message,
@@ -77,6 +89,8 @@ enum err hello_answer(struct link *link, const struct hello *ours, const Mr__Hel
     enum err e = negotiate(link, ours, &theirs, out);
     if (e)
         return e;
+    if (ours->of_nodes && out->version >= LEVEL_RESILIENCE)
+        silence_watch_accepted(link, message->silent_us);
     welcome->version = out->version;
     welcome->features = out->features;
     welcome->frame_bytes_max = ours->frame_bytes_max;

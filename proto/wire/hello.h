@@ -22,6 +22,7 @@ struct hello {
     uint32_t version_max;
     uint64_t features;
     uint64_t frame_bytes_max; /* header + body; at least HELLO_FRAME_BYTES_MIN */
+    bool of_nodes;            /* the link gets a deadline (silence.h) */
 };
 
 /* The result for both sides. */

@@ -95,6 +95,7 @@ static struct link *link_make(struct loop *loop, const struct link_options *opti
         o->dial_timeout = LINK_DIAL_USEC_DEFAULT;
     if (!o->close_timeout)
         o->close_timeout = LINK_CLOSE_USEC_DEFAULT;
+    silence_init(&link->silence, link, o);
     link->send_bytes = LINK_FRAME_BYTES_DEFAULT;
     link->received.fire = on_link_received;
     link->rx.watch = (struct loop_watch){.fd = -1, .events = POLLIN, .fire = on_link_readable};
@@ -370,12 +371,17 @@ void link_die(struct link *link, enum link_cause cause, enum err code, const cha
     loop_defer(link->loop, &link->deferred);
 }
 
+void link_end_silent(struct link *link) {
+    link_die(link, LINK_END_TIMEOUT, ERR_TIMEOUT, TEXT_SILENT);
+}
+
 void link_free_if_ended(struct link *link) {
     struct loop *loop = link->loop;
     if (link->state != LINK_DEAD || !link->reported || link->rx.in_flight || link->tx.in_flight ||
         link->worker_has_tls)
         return;
     loop_timer_stop(loop, &link->deadline);
+    silence_stop(&link->silence);
     loop_defer_cancel(loop, &link->deferred);
     nng_aio_free(link->recv_aio);
     nng_aio_free(link->send_aio);
@@ -482,6 +488,10 @@ void link_attach(struct link *link, const struct link_handlers *handlers, void *
 
 struct loop *link_loop(const struct link *link) {
     return link->loop;
+}
+
+struct silence *link_silence(struct link *link) {
+    return &link->silence;
 }
 
 const char *link_peer(const struct link *link) {

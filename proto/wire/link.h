@@ -38,8 +38,15 @@ struct worker;
 #define LINK_DIAL_USEC_DEFAULT    (2 * USEC_S)
 #define LINK_SECURE_USEC_DEFAULT  (5 * USEC_S) /* the same for accepted links, with TLS */
 #define LINK_CLOSE_USEC_DEFAULT   (1 * USEC_S)
+#define LINK_SILENT_USEC_DEFAULT  (1500 * USEC_MS)
 
 #define LINK_PROGRESS_USEC (200 * USEC_MS)
+
+/* link_options.silent for a node with this failure timeout. It is longer than that timeout, so that the
+ * controllers decide first. */
+static inline usec_t link_silent_for(usec_t timeout) {
+    return 2 * timeout > LINK_SILENT_USEC_DEFAULT ? 2 * timeout : LINK_SILENT_USEC_DEFAULT;
+}
 
 enum {
     LINK_PEER_BYTES = 128,         /* a peer's address as text */
@@ -51,7 +58,7 @@ enum link_cause {
     LINK_END_LOCAL = 1, /* link_close on this side */
     LINK_END_PEER,      /* the peer closed it, or its process died */
     LINK_END_REFUSED,   /* nothing listens there: the process is gone */
-    LINK_END_TIMEOUT,   /* no reply to the dial in time; the state of the process is unknown */
+    LINK_END_TIMEOUT,   /* no reply to the dial, or silence; the state of the process is unknown */
     LINK_END_PROTOCOL,  /* the peer sent a malformed or too large frame */
     LINK_END_OVERFLOW,  /* the send queue reached its limit */
     LINK_END_UNTRUSTED, /* TLS: one side does not accept the other's certificate */
@@ -88,6 +95,8 @@ struct link_handlers {
     /* The peer violated the frame format, and the link is about to end. You can send a last frame with
      * the reason. */
     void (*refusing)(void *ctx, struct link *link, const struct link_end *end);
+    /* Asked at the dialling end. True: nothing depends on the link, so it may rest (silence.h). */
+    bool (*unused)(void *ctx);
 };
 
 struct link_options {
@@ -102,6 +111,10 @@ struct link_options {
     /* Send a PONG every LINK_PROGRESS_USEC while frames arrive slowly. The peer's PING waits behind them, so
      * it would take this side for dead. */
     bool shows_progress;
+    /* A link between the processes of a cluster ends if nothing arrives for this long (silence.h).
+     * USEC_NEVER: no network lies between the two, and their supervisor ends a process that hangs. */
+    usec_t silent;
+    bool reads_pongs; /* the owner of such a dialled link sends PING itself, and `frame` gets each PONG */
 };
 
 /* ERR_INVALID: url is malformed, see *detail. */

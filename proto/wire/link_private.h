@@ -15,6 +15,7 @@
 #include "wire/link.h"
 #include "wire/loop_private.h"
 #include "wire/repeats.h"
+#include "wire/silence.h"
 #include "wire/tls.h"
 #include "wire/worker.h"
 
@@ -112,6 +113,7 @@ struct link {
     struct loop_timer deadline; /* of the dial, the close, the linger time, or reading the rest */
     bool local;              /* the stream is a local socket */
     struct repeats *repeats; /* see link_repeats */
+    struct silence silence;
     struct link_rx rx;
     struct link_tx tx;
     enum link_cause end_cause; /* 0 = none yet */

@@ -229,7 +229,8 @@ static void deliver(struct link *link, const struct head *h, struct body *body) 
     link->loop->stats->frames_in++;
     loop_charge(link->loop, body ? body->size : 0);
     turn_doing(link->loop, frame_name(h->type), link->peer);
-    if (link->options.handlers->frame)
+    bool is_for_owner = !silence_takes_frame(&link->silence, &frame);
+    if (is_for_owner && link->options.handlers->frame)
         link->options.handlers->frame(link->options.ctx, link, &frame);
     arena_reset(&link->loop->arena);
     body_drop(body);

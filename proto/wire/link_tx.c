@@ -158,6 +158,7 @@ static enum err push_frame(struct link *link, uint16_t type, size_t header_size,
     }
     link->loop->stats->frames_out++;
     link->rx.unanswered = 0;
+    silence_note_sent(&link->silence);
     loop_defer(link->loop, &link->deferred);
     return ERR_OK;
 }

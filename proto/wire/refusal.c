@@ -25,6 +25,13 @@ bool refusal_report(const struct link *link, const struct link_end *end) {
     return true;
 }
 
+void refusal_report_node(const struct link *link, const struct link_end *end) {
+    if (end->cause == LINK_END_TIMEOUT)
+        log_info("closed the connection from %s: %s", link_peer(link), end->text);
+    else
+        refusal_report(link, end);
+}
+
 void refusal_report_dial(const char *url, const struct link_end *end, bool was_up) {
     if (end->cause == LINK_END_UNTRUSTED || (end->cause == LINK_END_PROTOCOL && !was_up))
         log_event(LOG_WARN, EVENT_CONNECTION_REFUSED, url, "no connection with %s: %s", url, end->text);

@@ -11,6 +11,8 @@ const char *refusal_host(const struct link *link, char out[LINK_PEER_BYTES]);
 /* For the end of an accepted link. Reports a peer that is not trusted, violated the protocol or did
  * not read, and then returns true. A peer that just disconnects is not reported. */
 bool refusal_report(const struct link *link, const struct link_end *end);
+/* The same for a link that another node has dialled. Also logs that it has fallen silent. */
+void refusal_report_node(const struct link *link, const struct link_end *end);
 /* For the end of a dialled link. Reports it if one side does not trust the other, or if the protocol
  * was violated before WELCOME. */
 void refusal_report_dial(const char *url, const struct link_end *end, bool was_up);

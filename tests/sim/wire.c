@@ -22,6 +22,7 @@
 #include "wire/listener.h"
 #include "wire/local.h"
 #include "wire/loop_private.h"
+#include "wire/silence.h"
 #include "wire/timers.h"
 
 enum link_state { LINK_DIALING, LINK_OPEN, LINK_CLOSING };
@@ -36,6 +37,7 @@ struct link {
     size_t send_bytes;
     uint32_t level;
     usec_t since, heard;
+    struct silence silence;
     size_t partial;
     struct packet *out, *out_last;
     size_t queued;
@@ -69,6 +71,7 @@ static struct link *link_make(struct sim_loop *l, const struct link_options *opt
         link->options.frame_bytes = LINK_FRAME_BYTES_DEFAULT;
     if (!link->options.dial_timeout)
         link->options.dial_timeout = LINK_DIAL_USEC_DEFAULT;
+    silence_init(&link->silence, link, &link->options);
     link->send_bytes = LINK_FRAME_BYTES_DEFAULT;
     link->since = link->heard = l->loop.now;
     link->deferred.fire = on_deferred;
@@ -89,6 +92,7 @@ static void link_unbind(struct link *link) {
 }
 
 static void link_free(struct link *link) {
+    silence_stop(&link->silence);
     loop_defer_cancel(&link->loop->loop, &link->deferred);
     link_unbind(link);
     packets_free(link->out);
@@ -125,6 +129,12 @@ void link_close(struct link *link, enum err code, const char *text) {
     link_end(link, LINK_END_LOCAL, code, text);
 }
 
+void link_end_silent(struct link *link) {
+    packets_free(link->out);
+    link->out = link->out_last = NULL;
+    link_end(link, LINK_END_TIMEOUT, ERR_TIMEOUT, TEXT_SILENT);
+}
+
 void link_refuse(struct link *link, enum err code, const char *format, ...) {
     struct link_end end = {.cause = LINK_END_PROTOCOL, .code = code};
     char text[ERR_DETAIL_BYTES];
@@ -146,6 +156,9 @@ void link_attach(struct link *link, const struct link_handlers *handlers, void *
 
 struct loop *link_loop(const struct link *link) {
     return &link->loop->loop;
+}
+struct silence *link_silence(struct link *link) {
+    return &link->silence;
 }
 const char *link_peer(const struct link *link) {
     return link->peer;
@@ -212,6 +225,7 @@ static enum err queue(struct link *link, struct packet *p) {
         link->out = p;
     link->out_last = p;
     link->queued += size;
+    silence_note_sent(&link->silence);
     if (link->state == LINK_OPEN)
         loop_defer(&link->loop->loop, &link->deferred);
     return ERR_OK;
@@ -284,7 +298,7 @@ static void handle_frames(struct arrival *a, struct link *link) {
         if (p->header_size + (p->body ? p->body->size : 0) > link->options.frame_bytes) {
             link_refuse(link, ERR_PROTOCOL, "a frame of %zu bytes, expected at most %zu",
                         p->header_size + (p->body ? p->body->size : 0), link->options.frame_bytes);
-        } else if (link->options.handlers->frame) {
+        } else if (!silence_takes_frame(&link->silence, &frame) && link->options.handlers->frame) {
             watch_before_receive(at, &frame);
             if (!watch_refuse_publish(at, link, &frame))
                 link->options.handlers->frame(link->options.ctx, link, &frame);

@@ -101,6 +101,23 @@ class Network:
             if both_ways:
                 self._rule(f'blackhole iif {other.host.link} to {one.address}')
 
+    def power_off(self, node):
+        """Unplug the node's host, then kill the node. So nobody is told, not even the test's own clients."""
+        self._rule(f'blackhole iif {node.host.link}')
+        node.kill()
+
+    def forget_connections(self):
+        """The TCP connections between the hosts carry nothing more, but new ones work, as when a firewall loses its
+        state. Returns their number, counted at both ends."""
+        addresses, count = {host.address for host in self.hosts}, 0
+        for host in self.hosts:
+            for line in host.sh('ss -Htn state established').splitlines():
+                (_, port), (peer, peer_port) = (end.rsplit(':', 1) for end in line.split()[2:4])
+                if peer in addresses - {host.address}:
+                    self._rule(f'blackhole iif {host.link} to {peer} ipproto tcp sport {port} dport {peer_port}')
+                    count += 1
+        return count
+
     def rate(self, one, rate):
         """Limit what it sends, for example to '20mbit'."""
         one.host.sh(f'tc qdisc add dev eth0 root tbf rate {rate} burst 64k latency 50ms')

@@ -20,7 +20,6 @@ struct events {
     const char *redirect; /* url for the next connection */
     bool free;            /* free the dialer at the next disconnection */
     bool settles;
-    unsigned unused_checks; /* so many checks find the link unused */
 };
 
 static void on_up(void *ctx, struct dialer *dialer, struct link *link) {
@@ -49,13 +48,7 @@ static void on_down(void *ctx, struct dialer *dialer, const struct link_end *end
         dialer_free(dialer);
 }
 
-static bool is_unused(void *ctx) {
-    struct events *k = ctx;
-    return k->unused_checks && k->unused_checks--;
-}
-
-static const struct dialer_handlers dialer_handlers = {
-    .up = on_up, .frame = on_frame, .down = on_down, .unused = is_unused};
+static const struct dialer_handlers dialer_handlers = {.up = on_up, .frame = on_frame, .down = on_down};
 
 static struct dialer *start_dialer(struct loop *loop, struct events *k, const char *url) {
     struct dialer_options options = {
@@ -142,82 +135,6 @@ Test(dialer, a_malformed_url_is_refused) {
     cr_assert_null(dialer_new(loop, "nothing", &(struct dialer_options){0}, &detail));
     cr_assert_eq(detail.code, ERR_INVALID);
     loop_free(loop);
-}
-
-/* ---- silent peers ---- */
-
-struct peer {
-    struct loop *loop;
-    struct listener *listener;
-    unsigned pings;
-    bool answers;
-};
-
-static void on_peer_frame(void *ctx, struct link *link, const struct frame *frame) {
-    struct peer *p = ctx;
-    p->pings += frame->type == FRAME_PING;
-    if (p->answers)
-        link_send(link, FRAME_PONG, NULL, NULL, 0);
-}
-
-static void on_peer_accepted(void *ctx, struct listener *listener, struct link *link) {
-    static const struct link_handlers handlers = {.frame = on_peer_frame};
-    link_attach(link, &handlers, ctx);
-}
-
-static struct dialer *watched(struct peer *p, struct events *k, usec_t silent) {
-    static const struct listener_handlers accepts = {.accepted = on_peer_accepted};
-    char url[LINK_PEER_BYTES];
-    p->loop = loop_new(NULL);
-    struct listener_options listening = {.handlers = &accepts, .ctx = p, .link.security = pair_security()};
-    p->listener = listener_open(p->loop, fresh_url("tcp", url), &listening, NULL);
-    struct dialer_options options = {.handlers = &dialer_handlers,
-                                     .ctx = k,
-                                     .silent = silent,
-                                     .asks = true,
-                                     .link.security = pair_security()};
-    return dialer_new(p->loop, listener_url(p->listener), &options, NULL);
-}
-
-static void peer_end(struct peer *p, struct dialer *dialer) {
-    dialer_free(dialer);
-    listener_close(p->listener);
-    cr_assert(loop_drain(p->loop, 5 * USEC_S));
-    loop_free(p->loop);
-}
-
-Test(dialer, a_silent_link_is_pinged_and_then_reconnected) {
-    struct peer p = {0};
-    struct events k = {.settles = true};
-    struct dialer *dialer = watched(&p, &k, 120 * USEC_MS);
-    UNTIL(p.loop, k.up >= 2);
-    cr_assert_eq(k.cause, LINK_END_TIMEOUT);
-    cr_assert_geq(k.was_up, 1);
-    UNTIL(p.loop, p.pings > 0);
-    peer_end(&p, dialer);
-}
-
-Test(dialer, an_unused_link_may_be_silent_until_it_is_used) {
-    struct peer p = {0};
-    struct events k = {.settles = true, .unused_checks = 8};
-    struct dialer *dialer = watched(&p, &k, 120 * USEC_MS);
-    UNTIL(p.loop, k.unused_checks == 0);
-    cr_assert_eq(p.pings + k.down, 0);
-    UNTIL(p.loop, k.up >= 2);
-    cr_assert_eq(k.cause, LINK_END_TIMEOUT);
-    peer_end(&p, dialer);
-}
-
-Test(dialer, a_link_that_answers_pings_stays_open) {
-    struct peer p = {.answers = true};
-    struct events k = {.settles = true};
-    struct dialer *dialer = watched(&p, &k, 700 * USEC_MS);
-    usec_t end = clock_now() + 2 * USEC_S;
-    UNTIL(p.loop, clock_now() > end);
-    cr_assert_gt(p.pings, 0);
-    cr_assert_eq(k.down, 0);
-    cr_assert_eq(k.frames, 0, "the dialer must not forward PONG");
-    peer_end(&p, dialer);
 }
 
 /* Replaces the system's connect(), which nng calls on its own threads. `own_port` binds the next socket to

@@ -1,0 +1,107 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Nodes and connections that fall silent and stay so, and healthy ones that must not be taken for silent."""
+
+import itertools
+import signal
+
+import earlier
+import harness
+import network
+import two_sites
+from harness import until
+from site_promotion_test import await_safe_point
+
+PATIENT = {'failure': {'timeout': '2s'}}  # the accepting end of a link then waits for 6 s
+SILENT = 'nothing received for too long'
+
+
+class Case(harness.Case):
+    def setUp(self):
+        super().setUp()
+        self.net = self.enterContext(network.Network())
+        self.numbers = itertools.count()
+
+    def mailbox_elsewhere(self, node, options=''):
+        """A new mailbox whose leader is not on this node, so that no failover cleans up after the node."""
+        self.cluster.cli('cluster balance pause')
+        for number in itertools.islice(self.numbers, 10):
+            self.cluster.cli(f'mailbox create q{number} --ack-timeout 1h {options}')
+            if self.cluster.leader(f'q{number}') is not node:
+                return f'q{number}'
+        self.fail(f'{node} leads all mailboxes')
+
+    def subscription(self, name):
+        return self.cluster['n1'].json('mailbox show', name)['partitions'][0]['subscriptions'][0]
+
+
+class Silent(Case):
+    def expect_release(self, fault):
+        self.cluster = self.start(3, network=self.net)
+        lost, other = self.cluster['n3'], self.cluster['n1']
+        names = [self.mailbox_elsewhere(lost, options) for options in ('', '', '--dispatch exclusive')]
+        for name in names:
+            other.cli('publish', name, 'held')
+        channel = lost.pika().channel()
+        next(channel.consume(names[0], exclusive=True))
+        receiver = lost.proton().create_receiver(names[1], credit=10)
+        receiver.receive()
+        worker = lost.background(f'consume {names[2]} --exec "sleep 600"')
+        until(lambda: all(self.subscription(name)['leased'] for name in names), 'the deliveries')
+        harness.freeze(worker)  # otherwise the library would move to another node
+        fault(lost)
+        for name in names:
+            until(lambda: not self.subscription(name)['consumers'], f'the end of the consumer of {name}')
+            other.cli('publish', name, 'new')
+            self.assertCountEqual([message['body'] for message in other.consume(name, 2)], ['held', 'new'])
+
+    def test_the_consumers_of_a_node_without_power_are_released(self):
+        self.expect_release(self.net.power_off)
+
+    def test_the_consumers_of_a_frozen_node_are_released(self):
+        self.expect_release(lambda node: node.signal(signal.SIGSTOP))
+
+    def test_forgotten_connections_are_replaced(self):
+        cluster = self.start(3, network=self.net)
+        self.assertGreater(self.net.forget_connections(), 0)
+        for node in cluster.nodes:
+            node.cli(f'mailbox create {node}')
+            node.cli(f'exchange bind amq.direct {node} --key {node}')
+            node.cli(f'publish {node} routed --exchange amq.direct')
+            self.assertEqual(node.consume(node.name, 1)[0]['body'], 'routed')
+
+    def test_forgotten_connections_between_sites_are_replaced(self):
+        sites = self.enterContext(two_sites.Sites(network=self.net))
+        await_safe_point(sites.west)
+        self.assertGreater(self.net.forget_connections(), 0)
+        sites.east.cli('mailbox create later')
+        sites.east.cli('publish later x')
+        await_safe_point(sites.west)
+
+
+class Healthy(Case):
+    def expect_slow_delivery(self, program):
+        """The gateway of n3 only receives, for longer than any deadline."""
+        self.cluster = self.start(3, PATIENT, network=self.net, start=False)
+        receiver, size = self.cluster['n3'], 5 << 20
+        receiver.program = program
+        self.cluster.start()
+        name = self.mailbox_elsewhere(receiver, '--replicas 1')
+        self.cluster['n1'].cli('publish', name, input='x' * size)
+        self.net.rate(self.cluster.leader(name), '4mbit')
+        message, = receiver.consume(name, 1)
+        self.assertEqual((len(message['body']), message['attempt']), (size, 1))
+        for node in self.cluster.nodes:
+            self.assertNotRegex(node.log(), f'{SILENT}|unexpected frame')
+
+    def test_a_large_frame_on_a_slow_link(self):
+        self.expect_slow_delivery(harness.MAILROOMD)
+
+    def test_nodes_of_earlier_releases(self):
+        for release in earlier.V0_3, earlier.V0_4:
+            release.build()
+            self.expect_slow_delivery(release.mailroomd)
+            self.cluster.close()
+
+
+if __name__ == '__main__':
+    network.main()
