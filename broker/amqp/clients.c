@@ -71,6 +71,13 @@ void clients_release(struct server *s, mr_client *client) {
     free(u);
 }
 
+bool clients_probe_gateways(struct server *s) {
+    bool reached = false;
+    for (struct used_client *u = s->clients; u; u = u->hh.next)
+        reached |= proxy_probe_gateway(u->client);
+    return reached;
+}
+
 void clients_return_all(struct server *s) {
     for (struct used_client *u = s->clients; u; u = u->hh.next)
         give_back(u);

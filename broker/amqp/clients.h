@@ -11,5 +11,7 @@ void clients_use(struct server *s, mr_client *client);
 void clients_release(struct server *s, mr_client *client);
 /* The loop has ended: all clients go on with their own threads. */
 void clients_return_all(struct server *s);
+/* Calls proxy_probe_gateway for all clients. True if it returns true for any of them. */
+bool clients_probe_gateways(struct server *s);
 
 #endif

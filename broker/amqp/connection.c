@@ -143,6 +143,10 @@ void connection_accept(struct server *s, int fd, bool plain) {
 
 /* ---- the protocol ---- */
 
+const char *connection_refusal(struct server *s) {
+    return s->retirement.inactive ? s->retirement.inactive : cut_off_refusal(s);
+}
+
 void connection_turn(struct connection *c) {
     while (!c->protocol && c->greeting_size < sizeof c->greeting) {
         size_t n =
@@ -167,9 +171,11 @@ void connection_turn(struct connection *c) {
             connection_end(c);
             return;
         }
+        retire_check_site(c->server);
+        const char *refusal = connection_refusal(c->server);
         /* some clients of AMQP 1.0 try no other address after a refused login, whatever the reason */
-        if (retire_check_site(c->server) && c->protocol != &protocol_091) {
-            log_info("closing the AMQP connection of %s: %s", c->stream.peer, c->server->retirement.inactive);
+        if (refusal && c->protocol != &protocol_091) {
+            log_info("closing the AMQP connection of %s: %s", c->stream.peer, refusal);
             connection_end(c);
             return;
         }
@@ -315,9 +321,10 @@ void connection_login(struct connection *c, const char *user, const char *secret
     struct server *s = c->server;
     static const mr_error no_client = {.code = MR_EBUSY, .advice = MR_RETRYABLE, .text = SERVER_NO_DESCRIPTOR};
     snprintf(c->user, sizeof c->user, "%s", user ? user : USER_ANONYMOUS);
-    if (s->retirement.inactive) {
-        mr_error error = {.code = MR_ESITE, .advice = MR_RETRYABLE};
-        snprintf(error.text, sizeof error.text, "%s", s->retirement.inactive);
+    const char *refusal = connection_refusal(s);
+    if (refusal) {
+        mr_error error = {.code = MR_EBUSY, .advice = MR_RETRYABLE};
+        snprintf(error.text, sizeof error.text, "%s", refusal);
         c->checked = true;
         checked(c, &error);
         return;

@@ -223,6 +223,7 @@ static void on_beat(struct loop_timer *timer) {
     struct amqp *a = AMQP_OF(timer, beat_timer);
     child_beat(a->child);
     memory_tick();
+    cut_off_look(&a->server); /* saves a wake-up of its own */
     loop_timer_start(a->server.loop, timer, loop_now(a->server.loop) + child_beat_interval(a->child));
 }
 
@@ -257,6 +258,7 @@ static void take_terms(struct amqp *a, const struct child_terms *terms) {
     a->config.memory_bytes_max = terms->memory_bytes;
     a->config.message_bytes_max = terms->message_bytes;
     a->config.upgrade_grace = terms->grace;
+    s->cut_off.limit = (usec_t)terms->cut_off_ms * USEC_MS;
     on_beat(&a->beat_timer); /* the watchdog's time may be shorter now */
     if (terms->old && !s->retirement.since) {
         close_ports(a);

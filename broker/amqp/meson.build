@@ -5,7 +5,7 @@ amqp_dependencies = [wire, config, front, security, supervisor, dep_proton, dep_
 amqp = declare_dependency(
   link_with: [
     static_library('amqp', 'admission.c', 'bell.c', 'clients.c', 'connection.c', 'holding.c', 'jobs.c', 'listing.c',
-      'main.c', 'arguments.c', 'message.c', 'reading.c', 'retire.c', 'stream.c',
+      'cut_off.c', 'main.c', 'arguments.c', 'message.c', 'reading.c', 'retire.c', 'stream.c',
       'turns.c', 'value.c', 'vhosts.c', v091_sources, v10_sources,
       include_directories: root, dependencies: amqp_dependencies,
       # <amqp.h> is librabbitmq's, not the one in this folder

@@ -119,6 +119,15 @@ struct retirement {
     struct loop_timer timer;
 };
 
+/* cut_off.c */
+struct cut_off {
+    usec_t limit;     /* from amqp.close_when_cut_off; 0: clients wait for the cluster */
+    usec_t lasted;    /* the time without contact so far */
+    usec_t looked_at; /* 0: the last look found contact */
+    bool refuses;
+    struct loop_timer timer;
+};
+
 struct server {
     struct child *child;
     struct loop *loop;
@@ -131,6 +140,7 @@ struct server {
     struct used_client *clients; /* clients.c */
     int spare; /* a descriptor that is given up to refuse a connection when there is no other */
     struct retirement retirement;
+    struct cut_off cut_off;
     struct places places;
     uint64_t accepted;
     struct dialer *controller; /* listing.c; NULL: not dialled */
@@ -207,6 +217,12 @@ const char *retire_check_site(struct server *s);
 void retire_check(struct server *s);          /* after new terms, and when the last connection has ended */
 void retire_connection(struct connection *c); /* after its turn */
 
+/* cut_off.c */
+/* Checks the contact with the cluster now, and postpones the next check. */
+void cut_off_look(struct server *s);
+/* Returns the text for a refused client while the node is cut off, otherwise NULL. */
+const char *cut_off_refusal(struct server *s);
+
 /* admission.c: the limits of connections and channels. `admitted` is called now or later; read nothing from
  * the client until then. */
 void admit_connection(struct connection *c, const char *prefix, connection_admitted admitted);
@@ -256,6 +272,8 @@ bool connection_yields(struct connection *c);
 bool connection_skip(struct connection *c, mr_message *m);
 
 /* connection.c */
+/* Returns why new clients must try another node, or NULL if this one takes them. */
+const char *connection_refusal(struct server *s);
 void connection_accept(struct server *s, int fd, bool plain);
 void connection_turn(struct connection *c);
 /* End the connection. It is freed when its last reference is dropped. */

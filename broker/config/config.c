@@ -413,6 +413,7 @@ static const struct key amqp_keys[] = {{"rabbitmq_compatible", read_bool, FIELD(
                                        {"publish_timeout", read_duration, FIELD(publish_timeout)},
                                        {"consumer_timeout", read_duration, FIELD(consumer_timeout)},
                                        {"heartbeat", read_duration, FIELD(amqp_heartbeat)},
+                                       {"close_when_cut_off", read_duration, FIELD(close_when_cut_off)},
                                        {0}};
 
 static const struct key tls_clients_keys[] = {

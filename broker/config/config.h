@@ -31,6 +31,7 @@
  *   amqp.strict_declarations  true, false   false; true: refuse a declaration that would have no effect
  *   amqp.publish_timeout      duration      0s: a held publish waits without a limit
  *   amqp.consumer_timeout     duration      0s: QUEUE_ACK_TIMEOUT_US stays
+ *   amqp.close_when_cut_off   duration      0s: the clients of a node that is cut off wait
  *   amqp.heartbeat            duration      60s
  *   open_start_page           true, false   false; true: "/" of the admin port needs no login
  *   amqp.exact_answers        true, false   false; true: RabbitMQ's answer where release 0.3 gave another
@@ -126,6 +127,7 @@ struct config {
     bool rabbitmq_compatible, strict_declarations, exact_answers, open_start_page;
     usec_t publish_timeout; /* 0: none */
     usec_t consumer_timeout, amqp_heartbeat;
+    usec_t close_when_cut_off; /* 0: never */
     char rabbitmq_version[32]; /* "" = report our own */
     uint64_t descriptors_max;  /* no key: the limit of a child process; 0 elsewhere */
     char cluster[CONFIG_NAME_BYTES_MAX + 1];

@@ -33,6 +33,7 @@ static const struct use uses[] = {
     USE(publish_timeout, CONFIG_AMQP),
     USE(consumer_timeout, CONFIG_GATEWAY | CONFIG_SHARD),
     USE(amqp_heartbeat, CONFIG_AMQP),
+    USE(close_when_cut_off, 0),
     USE(tls_always, CONFIG_ADMIN | CONFIG_AMQP),
     USE(listen_admin_insecure, CONFIG_ADMIN),
     USE(rabbitmq_compatible, 0), /* it acts through the next three */

@@ -426,6 +426,7 @@ void parked_forget_session(struct session *s);
 void on_connections_request(void *ctx, struct link *link, const void *header, struct body *body);
 
 /* ---- greeting.c ---- */
+void on_client_ping(void *ctx, struct link *link, const void *header, struct body *body);
 void on_login_ask(void *ctx, struct link *link, const void *header, struct body *body);
 void greeting_begin(struct session *s);
 void on_hello(void *ctx, struct link *link, const void *header, struct body *body);

@@ -95,6 +95,16 @@ void greeting_begin(struct session *s) {
 
 /* ---- welcome ---- */
 
+static bool reaches_cluster(const struct gateway *g) {
+    return g->map.confirmed && routes_lease(g) > loop_now(g->loop);
+}
+
+void on_client_ping(void *ctx, struct link *link, const void *header, struct body *body) {
+    const struct session *s = ctx;
+    const Mr__Ping *m = header;
+    SEND(link, pong, .sent_at = m->sent_at, .reaches_cluster = reaches_cluster(s->gateway));
+}
+
 static void send_welcome(struct session *s, const Mr__Hello *hello) {
     struct gateway *g = s->gateway;
     Mr__Welcome m = MR__WELCOME__INIT;
@@ -109,8 +119,7 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
     m.message_bytes_max = g->message_bytes_max;
     m.window_bytes = g->window_bytes;
     m.clock = loop_now(g->loop);
-    m.sound = g->map.confirmed && routes_lease(g) > m.clock && !g->stopping && !g->cut_off &&
-              m.clock >= g->next_redirect;
+    m.sound = reaches_cluster(g) && !g->stopping && !g->cut_off && m.clock >= g->next_redirect;
     m.gateways = g->count;
     m.addresses = addresses; /* of the nodes to which the client library may connect instead */
     site_welcome(s, &m, &site);

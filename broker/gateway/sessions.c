@@ -121,7 +121,7 @@ static const frame_handler before_welcome[FRAME_TYPES] = {
 
 #define X(name, number, message, lower) [FRAME_##name] = on_##lower,
 static const frame_handler from_client[FRAME_TYPES] = {
-    [FRAME_PING] = on_ping, [FRAME_PONG] = on_pong, FRAMES_FROM_CLIENT(X)};
+    [FRAME_PING] = on_client_ping, [FRAME_PONG] = on_pong, FRAMES_FROM_CLIENT(X)};
 #undef X
 
 static const frame_handler from_visitor[FRAME_TYPES] = {

@@ -114,11 +114,23 @@ unsigned old_free_seat(const struct supervisor *s) {
     return seat;
 }
 
+/* Returns amqp.close_when_cut_off, but at least the time that an election may take. */
+static uint32_t cut_off_ms(const struct config *c) {
+    enum { ELECTION_TIMEOUTS = 3 };
+    if (!c->close_when_cut_off)
+        return 0;
+    int64_t ms = c->close_when_cut_off / USEC_MS, least = c->timeout / USEC_MS * ELECTION_TIMEOUTS;
+    if (ms < least)
+        ms = least;
+    return ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX;
+}
+
 struct child_terms old_terms(const struct supervisor *s, unsigned i) {
     const struct config *c = s->o->config;
     struct child_terms terms = {.message_bytes = c->message_bytes_max,
                                 .watchdog = c->watchdog,
                                 .grace = c->upgrade_grace,
+                                .cut_off_ms = cut_off_ms(c),
                                 .old = has_role(s, i, CHILD_ROLE_OLD),
                                 .lacks_plain = !config_amqp_port(c, AMQP_PORT_PLAIN)};
     unsigned sharers = 0;

@@ -318,6 +318,8 @@ struct session { /* one connection; there are two while the client moves to anot
     bool pending; /* a reply is pending */
     usec_t pending_since;
     bool goaway; /* GOAWAY received */
+    bool was_sound; /* by WELCOME */
+    bool probe_due, probe_succeeded; /* see proxy_probe_gateway */
     usec_t stretch_since; /* not 0: HELLO waits until the password is stretched with `salt` */
     uint8_t salt[PASSWORD_SALT_BYTES];
     bool has_hashes; /* of LOGIN_TERMS */

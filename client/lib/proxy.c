@@ -118,6 +118,19 @@ bool proxy_is_expelled(mr_client *client) {
     return expelled;
 }
 
+bool proxy_probe_gateway(mr_client *client) {
+    bool succeeded = false;
+    client_lock(client);
+    if (session_is_open(client)) {
+        succeeded = client->session->probe_succeeded;
+        client->session->probe_succeeded = false;
+        client->session->probe_due = true;
+        client_kick(client);
+    }
+    client_unlock(client);
+    return succeeded;
+}
+
 void proxy_user_unlock(mr_client *client) {
     client_unlock(client);
 }

@@ -74,6 +74,10 @@ MR_API void proxy_user_unlock(mr_client *client);
 /* True from when a gateway has ended the session because of its login, until a gateway admits it again. */
 MR_API bool proxy_is_expelled(mr_client *client);
 
+/* Asks the client's gateway whether it reaches the cluster, without waiting for the answer. Returns true if
+ * the gateway has said yes since the previous call. */
+MR_API bool proxy_probe_gateway(mr_client *client);
+
 /* The client connects only to its configured address, because other nodes would refuse its login. A client of
  * a process with a token also learns this from the first such refusal. */
 MR_API void proxy_stay_home(mr_client *client);

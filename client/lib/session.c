@@ -105,6 +105,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     if (s->batch_bytes > s->window)
         s->batch_bytes = s->window;
     s->state = SESSION_OPEN;
+    s->was_sound = m->sound;
     remote_clock_set(&s->clock, m->clock, clock_now());
     s->since = loop_now(c->loop);
     if (sites_want(&c->sites, m->site))
@@ -198,6 +199,12 @@ static void on_ping(void *ctx, struct link *link, const void *header, struct bod
 }
 
 static void on_pong(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    const Mr__Pong *m = header;
+    if (link_level(link) >= LEVEL_RESILIENCE)
+        s->probe_succeeded = m->reaches_cluster;
+    else /* an earlier gateway reports a change only by sending its clients away */
+        s->probe_succeeded = s->was_sound && !s->goaway;
 }
 
 static void on_rights(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -482,6 +489,9 @@ void session_turn(mr_client *c, usec_t now) {
         client_wake(c, now + SESSION_PING_USEC);
     }
     s->pending = pending;
+    if (s->probe_due)
+        SEND(s->link, ping, .sent_at = now);
+    s->probe_due = false;
 }
 
 static void session_watch(struct session *s, usec_t now) {

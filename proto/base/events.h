@@ -60,7 +60,8 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(PROMOTION, "promotion", LOG_LINES, LOG_PERIOD_S)                                                       \
     X(SUPERSEDED, "superseded", LOG_LINES, LOG_PERIOD_S)                                                     \
     X(UPGRADE, "upgrade", 100, 10)                                                                           \
-    X(RELOAD, "reload", 100, 10)
+    X(RELOAD, "reload", 100, 10)                                                                             \
+    X(CUT_OFF, "cut-off", LOG_LINES, LOG_PERIOD_S)
 
 enum event_kind {
     EVENT_NONE, /* only a line in the log */

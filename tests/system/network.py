@@ -118,6 +118,11 @@ class Network:
                     count += 1
         return count
 
+    def cut_except_port(self, one, other, port):
+        """Like cut(), but `one` still reaches this TCP port of `other`."""
+        for ports in f'1-{port - 1}', f'{port + 1}-65534':
+            self._rule(f'blackhole iif {one.host.link} to {other.address} ipproto tcp dport {ports}')
+
     def rate(self, one, rate):
         """Limit what it sends, for example to '20mbit'."""
         one.host.sh(f'tc qdisc add dev eth0 root tbf rate {rate} burst 64k latency 50ms')

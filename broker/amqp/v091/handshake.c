@@ -202,9 +202,8 @@ static void on_admitted(struct connection *c, const char *refusal) {
 static void on_open(struct channels *a, const amqp_connection_open_t *m) {
     struct connection *c = a->connection;
     if (!c->client) {
-        channels_fail(
-            a, AMQP_CONNECTION_FORCED, AMQP_CONNECTION_OPEN_METHOD, "%s%s",
-            c->server->retirement.inactive ? "" : "the login cannot be checked now: ", a->unchecked);
+        channels_fail(a, AMQP_CONNECTION_FORCED, AMQP_CONNECTION_OPEN_METHOD, "%s%s",
+                      connection_refusal(c->server) ? "" : "the login cannot be checked now: ", a->unchecked);
         return;
     }
     if (!bytes_copy(m->virtual_host.len ? m->virtual_host : bytes_text("/"), c->vhost, sizeof c->vhost)) {

@@ -1,0 +1,160 @@
+# SPDX-License-Identifier: Apache-2.0
+"""With amqp.close_when_cut_off, AMQP clients leave a node that is cut off."""
+
+import contextlib
+import re
+
+import pika
+import proton
+import proton.handlers
+import proton.reactor
+import proton.utils
+
+import harness
+import network
+from amqp091_test import Wire
+from harness import until
+from holding_test import MIB, frames
+
+CLOSING = {'amqp': {'close_when_cut_off': '2s'}}
+REASON = 'CONNECTION_FORCED - this node is cut off'
+EVENT = 'has reached no majority for'
+
+
+class Mover(proton.handlers.MessagingHandler):
+    """An AMQP 1.0 client that notes the first of its addresses that admits it."""
+
+    def __init__(self, urls: list[str]):
+        super().__init__()
+        self.urls, self.reached = urls, ''
+
+    def on_start(self, event: proton.Event) -> None:
+        event.container.connect(urls=self.urls, reconnect=[0, 0.1])
+
+    def on_connection_opened(self, event: proton.Event) -> None:
+        self.reached = event.connection.connected_address
+        event.connection.close()
+
+
+class Case(harness.Case):
+    def setUp(self) -> None:
+        super().setUp()
+        self.net = self.enterContext(network.Network())
+
+    def proton(self, node: harness.Node) -> proton.utils.BlockingConnection:
+        connection = node.proton()
+        self.addCleanup(lambda: connection.conn and connection.conn.transport.close_tail())
+        return connection
+
+    def expect_close(self, connection: pika.BlockingConnection) -> None:
+        with self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, f'320.*{REASON}'):
+            connection.sleep(harness.PATIENCE)
+
+    def expect_refusal(self, node: harness.Node) -> None:
+        self.assertRaisesRegex(pika.exceptions.AMQPConnectionError, f'320.*{REASON}', node.pika)
+        self.assertRaises(proton.ConnectionException, node.proton)
+
+    def await_contact(self, node: harness.Node, reaches: bool = True) -> None:
+        until(lambda: node.metric('mailroom_reaches_cluster') == reaches, f'a change of the contact of {node}')
+
+
+class Leaving(Case):
+    def test_clients_move_and_held_messages_stay(self):
+        cluster = self.start(3, {**CLOSING, 'processes': {'amqp': 2}}, network=self.net)
+        lost, other = cluster['n3'], cluster['n1']
+        bystander, connections, one = other.pika(), [lost.pika() for _ in range(4)], self.proton(lost)
+        channel = connections[0].channel()
+        channel.queue_declare('jobs', durable=True)
+        channel.queue_bind('jobs', 'amq.fanout')
+        sender, declarer = one.create_sender(channel.queue_declare('one').method.queue), lost.pika().channel()
+        self.net.cut(lost)
+        sender.link.send(proton.Message(b'held', inferred=True))
+        one.wait(lambda: not sender.link.queued and not one.conn.transport.pending())
+        texts = [str(number) for number in range(20)]
+        for text in texts:
+            channel.basic_publish('amq.fanout', '', text)
+        self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, REASON, declarer.queue_declare, 'waits')
+        for connection in connections:
+            self.expect_close(connection)
+        with self.assertRaisesRegex(proton.utils.ConnectionClosed, 'amqp:connection:forced.*cut off'):
+            one.wait(lambda: False)
+        self.expect_refusal(lost)
+        addresses = [pika.ConnectionParameters(node.address, node.amqp_port) for node in (lost, other)]
+        with pika.BlockingConnection(addresses) as moved:
+            moved.channel().queue_declare('moved')
+        mover = Mover([lost.amqp_url(), other.amqp_url()])
+        proton.reactor.Container(mover).run()
+        self.assertIn(other.address, mover.reached)
+        self.net.heal()
+        self.await_contact(lost)
+        lost.pika().channel().queue_declare('back')
+        self.assertEqual([message['body'] for message in other.consume('jobs', len(texts))], texts)
+        self.assertEqual(other.consume('one', 1)[0]['body'], 'held')
+        bystander.channel().queue_declare('undisturbed')
+        self.assertRegex(lost.cli('--json events').stdout, f'"cut-off".*{EVENT}')
+
+    def test_a_reload_reaches_old_processes_and_unread_connections_in_a_one_way_cut(self):
+        cluster = self.start(3, network=self.net)
+        lost = cluster['n3']
+        old = lost.pika()
+        old.channel().queue_declare('jobs', durable=True)
+        lost.configure({'amqp': {'heartbeat': '50s'}})
+        reload = [lost.program, '--config', lost.config_file, '--reload']
+        harness.run(reload)
+        self.assertEqual(len(lost.pids('amqp')), 2)
+        unread = self.enterContext(contextlib.closing(Wire(lost)))
+        self.net.cut(lost, both_ways=False)
+        unread.socket.settimeout(1)
+        with self.assertRaises(TimeoutError):
+            for _ in range(200):
+                unread.socket.sendall(frames('jobs', bytes(MIB // 2)))
+        unread.socket.settimeout(harness.PATIENCE)
+        lost.configure(CLOSING)
+        harness.run(reload)
+        self.expect_close(old)
+        received = b''
+        while REASON.encode() not in received:
+            more = unread.socket.recv(MIB)
+            self.assertTrue(more)
+            received += more
+        self.expect_refusal(lost)
+        lost.configure({'amqp': {'close_when_cut_off': '0s'}})
+        harness.run(reload)
+        until(lambda: lost.log().count('accepts AMQP connections again'), 'the end of the refusal')
+        lost.pika().channel()
+
+    def test_a_total_outage_and_a_start_without_a_majority(self):
+        cluster = self.start(3, CLOSING, tls=True)
+        last = cluster.controller()
+        connection, others = last.pika(), [node for node in cluster.nodes if node is not last]
+        channel = connection.channel()
+        channel.queue_declare('jobs', durable=True)
+        for node in others:
+            node.kill()
+        self.await_contact(last, False)
+        channel.basic_publish('', 'jobs', 'held')
+        self.expect_close(connection)
+        others[0].start()
+        self.await_contact(last)
+        self.assertEqual(last.consume('jobs', 1)[0]['body'], 'held')
+        others[0].kill()
+        last.kill()
+        before = last.log().count(EVENT)
+        last.start()
+        until(lambda: last.log().count(EVENT) > before, 'the refusal')
+        self.expect_refusal(last)
+        others[0].start()
+        self.await_contact(last)
+        last.pika().channel()
+
+    def test_the_clusters_that_we_ship_or_show_have_the_key(self):
+        files = [*harness.ROOT.glob('docs/*.md'), *harness.ROOT.glob('deploy/*.yaml'),
+                 harness.ROOT / 'deploy/quickstart']
+        clusters = [file for file in files if re.search(r'(?m)^cluster:|CLUSTER_INITIAL(:|$)', file.read_text())]
+        self.assertTrue(clusters)
+        for file in clusters:
+            self.assertTrue(re.search(r'(?i)close_when_cut_off(, value)?: 10s', file.read_text()), file)
+
+
+if __name__ == '__main__':
+    network.main()
