@@ -371,7 +371,12 @@ void link_die(struct link *link, enum link_cause cause, enum err code, const cha
     loop_defer(link->loop, &link->deferred);
 }
 
+/* A reset does not wait behind unacknowledged bytes, so it reaches a peer that can still hear this side. It
+ * also keeps the kernel from delivering those bytes much later. */
 void link_end_silent(struct link *link) {
+    const struct linger resets = {.l_onoff = 1};
+    if (link->rx.watch.fd >= 0)
+        setsockopt(link->rx.watch.fd, SOL_SOCKET, SO_LINGER, &resets, sizeof resets);
     link_die(link, LINK_END_TIMEOUT, ERR_TIMEOUT, TEXT_SILENT);
 }
 

@@ -6,11 +6,12 @@
 #include "wire/frames.h"
 #include "wire/loop_private.h"
 
-/* These three divide link_options.silent. */
+/* These divide link_options.silent. */
 enum {
-    CHECKS = 2,     /* so many checks fall into that time */
-    QUIET_PART = 6, /* after this part without a frame, a check sends PING */
-    ANSWER_PART = 3 /* a PING has at least this part for its answer */
+    CHECKS = 2,      /* so many checks fall into that time */
+    QUIET_PART = 4,  /* after this part without a frame, a check sends PING */
+    ANSWER_PART = 4, /* a PING has at least this part for its answer */
+    PAUSE_PART = 6   /* a turn that is later than this part follows a pause */
 };
 
 enum { PAUSES_MAX = 3 }; /* so that a process that is always late still notices a dead peer */
@@ -61,11 +62,18 @@ static usec_t check_dialled(struct silence *s) {
 
 /* ---- the accepting end ---- */
 
+/* While pings arrive in time, the timer never wakes the process. */
+static void skip_next_check(struct silence *s) {
+    usec_t period = s->options->silent / CHECKS;
+    loop_timer_start(link_loop(s->link), &s->timer, loop_grid(now_of(s), period) + period);
+}
+
 /* False: the PING has a time, so the peer's owner has sent it to this link's owner. */
 static bool answer_ping(struct silence *s, const struct frame *frame) {
     const Mr__Ping *ping = frame_read_ping(s->link, frame);
     if (!ping)
         return true; /* the link is refused */
+    skip_next_check(s);
     if (ping->sent_at)
         return false;
     link_send(s->link, FRAME_PONG, NULL, NULL, 0);
@@ -83,7 +91,7 @@ static void update_since(struct silence *s) {
         s->since = link_heard(s->link);
         s->pauses = 0;
     }
-    bool was_paused = loop_late(link_loop(s->link)) > s->options->silent / QUIET_PART;
+    bool was_paused = loop_late(link_loop(s->link)) > s->options->silent / PAUSE_PART;
     if (was_paused && s->pauses < PAUSES_MAX) {
         s->since = now_of(s);
         s->pauses++;
