@@ -466,10 +466,10 @@ void control_plan(struct control *c, usec_t now, struct control_effects *fx) {
     for (size_t i = 0; i < count; i++) {
         const struct placement_step *s = &steps[i];
         struct watch *w = watch_of(c, s->partition);
-        if (s->type == PLACEMENT_LEAD)
-            move_for_step(c, w, s->to, s, now, fx);
-        else
+        if (s->type == PLACEMENT_SET)
             change_start(c, w, s, now, fx);
+        else if (move_for_step(c, w, s->to, s, now, fx))
+            w->op->before_change = s->reason == PLACEMENT_REPAIR;
     }
     c->plan_wanted = count > 0 || plan_pending(c, now);
 }

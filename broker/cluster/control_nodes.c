@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "cluster/control_private.h"
+#include "cluster/operation.h"
 #include "cluster/rescue.h"
 
 /* Partitions of the node that cannot be moved safely. */
@@ -58,18 +59,22 @@ enum err control_may_leave(const struct control *c, const struct command *reques
     while ((p = metadata_partition_next(c->m, p ? p->id : 0)))
         if (to != NODE_LEAVING || !rescue_awaits_heir(p)) /* that one starts empty: control_volatile.c */
             count_obstacles(c, n, p, &o);
+    const struct down_nodes down = operation_down_nodes(c->m, c->d, metadata_is_away(c->m, n), n);
+    char which[DOWN_NAMES_BYTES + 4] = "";
+    if (down.count)
+        snprintf(which, sizeof which, " (%s)", down.names);
     if (o.stuck)
         return err_set(
             detail, ERR_UNSAFE,
             "node %s holds %zu partitions that have no majority and cannot move, first %s: start the "
-            "nodes that are down, or use 'mailbox recover' or 'mailbox delete'",
-            n->info.name, o.stuck, control_name(c, o.first, name));
+            "nodes that are down%s, or use 'mailbox recover' or 'mailbox delete'",
+            n->info.name, o.stuck, control_name(c, o.first, name), which);
     if (o.stranded)
         return err_set(
             detail, ERR_UNSAFE,
             "node %s: this would leave %zu partitions without a majority, first %s: start or remove the "
-            "nodes that are down first",
-            n->info.name, o.stranded, control_name(c, o.first, name));
+            "nodes that are down first%s",
+            n->info.name, o.stranded, control_name(c, o.first, name), which);
     return ERR_OK;
 }
 

@@ -3,6 +3,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "cluster/control.h"
 #include "cluster/sites.h"
@@ -26,6 +27,50 @@ static void set(struct operation *out, enum operation_state state, const char *f
 static bool is_stuck(const struct operation_view *v, const struct metadata_partition *p) {
     enum partition_state state = partition_state(p, v->d);
     return state != PARTITION_OK && state != PARTITION_ACTIVATING && state != PARTITION_ELECTING;
+}
+
+/* ---- dead nodes that hold up an operation ---- */
+
+struct down_nodes operation_down_nodes(const struct metadata *m, const struct detector *d, bool away,
+                                       const struct metadata_node *except) {
+    static const char more[] = ", ...";
+    struct down_nodes down = {0};
+    size_t size = 0, named = 0;
+    for (size_t i = 0; i < metadata_nodes_count(m); i++) {
+        const struct metadata_node *n = metadata_node_at(m, i);
+        if (n == except || n->state == NODE_LEFT || metadata_is_away(m, n) != away)
+            continue;
+        if (detector_node(d, n->id) != DETECTOR_DEAD)
+            continue;
+        if (n->state != NODE_ALIVE && !metadata_node_holds(m, n))
+            continue; /* drained: it has no replica and would get none */
+        down.count++;
+        if (size + strlen(", ") + strlen(n->info.name) + sizeof more > sizeof down.names)
+            continue;
+        size += (size_t)snprintf(down.names + size, sizeof down.names - size, "%s%s", named ? ", " : "", n->info.name);
+        named++;
+    }
+    if (named < down.count)
+        memcpy(down.names + size, more, sizeof more);
+    return down;
+}
+
+/* Adds the dead nodes and the remedy to the text of a running operation. `subject`: its node, or NULL. */
+static void name_down_nodes(const struct operation_view *v, const struct metadata_node *subject,
+                            struct operation *out) {
+    if (out->state != OPERATION_RUNNING)
+        return;
+    bool away = subject && metadata_is_away(v->m, subject);
+    const struct down_nodes down = operation_down_nodes(v->m, v->d, away, subject);
+    const struct operation progress = *out;
+    if (down.count == 1)
+        set(out, OPERATION_RUNNING,
+            "%s; node %s is down, and what needs it waits: start it, or run 'mailroom node remove %s'",
+            progress.text, down.names, down.names);
+    else if (down.count)
+        set(out, OPERATION_RUNNING,
+            "%s; nodes %s are down, and what needs them waits: start them, or run 'mailroom node remove' for each",
+            progress.text, down.names);
 }
 
 /* ---- nodes ---- */
@@ -84,6 +129,7 @@ static void node_operation(const struct operation_view *v, const struct metadata
         set(out, OPERATION_RUNNING, "%s %s: it is leaving the metadata group", what, name);
     else
         set(out, OPERATION_DONE, "node %s is removed from the cluster", name);
+    name_down_nodes(v, n, out);
 }
 
 /* ---- mailboxes ---- */
@@ -104,6 +150,7 @@ static void mailbox_operation(const struct operation_view *v, const struct metad
             b->name, wanted, b->settings.replicas);
     else
         set(out, OPERATION_DONE, "mailbox %s has %u replicas", b->name, wanted);
+    name_down_nodes(v, NULL, out);
 }
 
 /* ---- sites ---- */
@@ -115,26 +162,22 @@ static void switch_operation(const struct operation_view *v, struct operation *o
         return;
     }
     size_t all = metadata_partitions_count(v->m), away = metadata_partitions_away(v->m);
-    char obstacle[NODE_NAME_BYTES_MAX + 64] = "";
-    for (size_t i = 0; i < metadata_nodes_count(v->m); i++) {
-        const struct metadata_node *n = metadata_node_at(v->m, i);
-        if (n->state == NODE_ALIVE && !metadata_is_away(v->m, n) &&
-            detector_node(v->d, n->id) == DETECTOR_DEAD)
-            snprintf(obstacle, sizeof obstacle, "; node %s is down: start or remove it", n->info.name);
-    }
+    char obstacle[DOWN_NAMES_BYTES + 128] = "";
     size_t stuck = 0;
     for (const struct metadata_partition *p = NULL; (p = metadata_partition_next(v->m, p ? p->id : 0));)
         stuck += !metadata_at_home(v->m, &p->record) && is_stuck(v, p);
+    const struct down_nodes behind = operation_down_nodes(v->m, v->d, true, NULL);
     if (stuck)
         snprintf(
             obstacle, sizeof obstacle,
-            "; %zu cannot move: no majority, damaged or quarantined. If a site is lost, promote the other",
-            stuck);
+            "; %zu cannot move: no majority, damaged or quarantined%s%s. If a site is lost, promote the other",
+            stuck, behind.count ? ". Start " : "", behind.names);
     if (away)
         set(out, OPERATION_RUNNING, "switching to site %s: %zu of %zu partitions are there%s", s->target,
             all - away, all, obstacle);
     else
         set(out, OPERATION_RUNNING, "switching to site %s: the controller is moving%s", s->target, obstacle);
+    name_down_nodes(v, NULL, out);
 }
 
 /* ---- all ---- */

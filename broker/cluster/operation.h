@@ -17,7 +17,7 @@ enum operation_state { OPERATION_RUNNING, OPERATION_DONE, OPERATION_FAILED };
 /* "running", "done", "failed". */
 const char *operation_state_name(enum operation_state s);
 
-enum { OPERATION_TEXT_BYTES = 256 };
+enum { OPERATION_TEXT_BYTES = 512, DOWN_NAMES_BYTES = 2 * NODE_NAME_BYTES_MAX };
 
 struct operation {
     uint64_t id;
@@ -37,5 +37,13 @@ struct operation_view {
 bool operation_find(const struct operation_view *v, uint64_t id, struct operation *out);
 /* List the running operations, at most max; returns their number. */
 size_t operation_running(const struct operation_view *v, struct operation *out, size_t max);
+
+struct down_nodes {
+    size_t count;
+    char names[DOWN_NAMES_BYTES]; /* "n2, n4"; ends with ", ..." if not all fit */
+};
+/* The dead nodes of the away site or of the home site (sites.h). `except` may be NULL. */
+struct down_nodes operation_down_nodes(const struct metadata *m, const struct detector *d, bool away,
+                                       const struct metadata_node *except);
 
 #endif

@@ -356,6 +356,26 @@ static void plan_site(struct plan *plan, const struct metadata_partition *p, uin
     s->reason = PLACEMENT_SITE;
 }
 
+/* A node that is drained or removed gives up the leadership, even if no other node can take its replica yet. */
+static void plan_hand_over(struct plan *plan, const struct metadata_partition *p) {
+    const struct placement_node *from = plan_host(plan, p->record.leader, NULL), *best = NULL;
+    member_t heir = 0;
+    if (!from || from->stays)
+        return;
+    for (uint32_t i = 0; i < p->record.current.count; i++) {
+        int shard;
+        const struct placement_node *n = plan_host(plan, p->record.current.members[i], &shard);
+        if (!n || !n->usable || n->shunned || !n->shard_up[shard])
+            continue;
+        if (!best || n->leaders < best->leaders) {
+            best = n;
+            heir = p->record.current.members[i];
+        }
+    }
+    if (heir)
+        plan_leader(plan, p, heir)->reason = PLACEMENT_REPAIR;
+}
+
 /* Rebuild lost replicas elsewhere, and add replicas to sets that are too small. A set never shrinks
  * because a node died. */
 static void plan_repair(struct plan *plan, const struct metadata_partition *p) {
@@ -398,6 +418,7 @@ static void plan_repair(struct plan *plan, const struct metadata_partition *p) {
     }
     for (uint32_t i = kept; i < filled; i++)
         placement_count_replica(plan->v, plan->m, set.members[i], -1);
+    plan_hand_over(plan, p);
 }
 
 struct spread plan_spread(struct plan *p, bool leaders) {
