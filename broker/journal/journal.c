@@ -188,6 +188,8 @@ enum err journal_open(const struct journal_options *options, struct journal **ou
 }
 
 void journal_close(struct journal *j) {
+    if (j->thread && j->flush_wanted) /* a flushed turn that still waits behind the others */
+        submit_turn(j);
     if (j->thread)
         commit_thread_stop(j->thread);
     journal_free(j);

@@ -103,6 +103,10 @@ static void store(struct rlogs *s, usec_t now) {
         encode_mark(&e, &p->mark);
     }
     encode_varint(&e, (uint64_t)h->wall_steps);
+    if (h->stop.boot) {
+        encode_varint(&e, h->stop.journal_start);
+        encode_varint(&e, h->stop.boot);
+    }
     struct journal_checkpoint c = {.body = encoder_body(&e), .install = true};
     CHECK(journal_write_checkpoint(s->journal, HISTORY_ID, &c) == ERR_OK);
     body_drop(c.body);
@@ -112,7 +116,7 @@ static void store(struct rlogs *s, usec_t now) {
     h->write_at = now + HISTORY_STEP_US + (usec_t)HASH_COUNT(h->peers) * HISTORY_STEP_US_PER_PEER;
 }
 
-static bool load(struct rlogs *s, usec_t now) {
+static bool load(struct rlogs *s, usec_t now, struct clean_stop *stop) {
     struct disk_history *h = &s->history;
     struct body *body;
     if (journal_read_checkpoint(s->journal, HISTORY_ID, &body) != ERR_OK)
@@ -131,20 +135,64 @@ static bool load(struct rlogs *s, usec_t now) {
     }
     if (!d.failed && decoder_left(&d))
         h->wall_steps = (usec_t)decode_varint(&d);
+    if (!d.failed && decoder_left(&d)) {
+        stop->journal_start = decode_varint(&d);
+        stop->boot = decode_varint(&d);
+    }
     body_drop(body);
     return !d.failed;
+}
+
+void history_stop(struct rlogs *s, usec_t now) {
+    if (!s->boot)
+        return;
+    s->history.stop =
+        (struct clean_stop){.journal_start = s->history.journal_start, .boot = history_boot(s, true)};
+    store(s, now);
+}
+
+struct complete_logs {
+    uint64_t boot;
+    uint64_t *ids;
+    size_t count, capacity;
+};
+
+static void add_if_complete(void *ctx, const struct journal_partition *p) {
+    struct complete_logs *logs = ctx;
+    if (p->boot != logs->boot)
+        return;
+    xgrow(&logs->ids, &logs->capacity, logs->count + 1, sizeof *logs->ids);
+    logs->ids[logs->count++] = p->id;
+}
+
+/* Marks the logs that were complete at a clean stop as complete under this boot, including those that this
+ * process will never open. A log that was suspect at the stop has an older boot, and stays suspect. */
+static void continue_after_stop(struct rlogs *s, struct clean_stop stop) {
+    if (!stop.boot || !s->boot)
+        return;
+    if (stop.journal_start + 1 != s->history.journal_start)
+        return;
+    struct complete_logs logs = {.boot = stop.boot};
+    journal_each(s->journal, add_if_complete, &logs);
+    for (size_t i = 0; i < logs.count; i++)
+        journal_write_boot(s->journal, logs.ids[i], history_boot(s, true));
+    free(logs.ids);
 }
 
 void history_open(struct rlogs *s, usec_t extension, usec_t now) {
     struct disk_history *h = &s->history;
     struct journal_partition jp = {0};
-    bool lost = journal_get(s->journal, HISTORY_ID, &jp) ? !load(s, now) || jp.damaged
+    struct clean_stop stop = {0};
+    h->journal_start = s->starts;
+    bool lost = journal_get(s->journal, HISTORY_ID, &jp) ? !load(s, now, &stop) || jp.damaged
                                                          : journal_suspect(s->journal, HISTORY_ID);
     if (h->starts_count && s->starts <= current(h)->start)
         s->starts = current(h)->start + 1;
     if (lost) { /* the journal has found that damage itself */
         h->forgotten_below = s->starts;
         h->extended_until = now + extension;
+    } else {
+        continue_after_stop(s, stop);
     }
     h->extension = extension;
     add_start(h, (struct history_mark){.start = s->starts, .random = journal_random(s->journal)});

@@ -13,6 +13,7 @@
  *   version, set_back, new_from, forgotten_below, lease extension,
  *   count of starts, each a mark; count of peers, each its member and a mark     mark: start, random, step
  *   sum of the wall clock's steps (missing before LEVEL_SAFETY)
+ *   only from a clean stop: the journal's start, and the boot of its complete logs (see history_stop)
  */
 #ifndef MAILROOM_RLOG_HISTORY_H
 #define MAILROOM_RLOG_HISTORY_H
@@ -36,7 +37,14 @@ struct history_mark {
     uint64_t random, step;
 };
 
+struct clean_stop {
+    uint64_t journal_start;
+    uint64_t boot; /* as history_boot returned it; 0: there was no clean stop */
+};
+
 struct disk_history {
+    uint64_t journal_start;                         /* unlike rlogs.starts, it is never raised */
+    struct clean_stop stop;                         /* set by history_stop */
     struct history_mark starts[HISTORY_STARTS_MAX]; /* the last mark of each, oldest first */
     size_t starts_count;
     uint64_t forgotten_below; /* marks of earlier starts cannot be checked */
@@ -56,6 +64,12 @@ struct disk_history {
 
 /* Call it before any log is opened. It may raise s->starts. */
 void history_open(struct rlogs *s, usec_t extension, usec_t now);
+/* Records a clean stop, so that logs that are complete now are still complete after a reboot. Afterwards,
+ * flush and close the journal, and write nothing else.
+ *
+ * Recovery finds the record only together with all that was written before it. The record counts only for the
+ * journal's very next start: every release syncs the number of its start before it writes an entry. */
+void history_stop(struct rlogs *s, usec_t now);
 void history_free(struct disk_history *h);
 /* Once per turn, before rlogs_flush. True: send history_own to the peers that have asked. */
 bool history_turn(struct rlogs *s, usec_t now);

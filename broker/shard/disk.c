@@ -105,6 +105,7 @@ bool disk_open(struct shard_process *p, struct err_detail *detail) {
 void disk_close(struct shard_process *p) {
     if (!p->shard.journal)
         return;
+    history_stop(&p->shard.logs, shard_now(&p->shard));
     journal_flush(p->shard.journal);
     journal_close(p->shard.journal);
 }

@@ -331,6 +331,21 @@ static const char *recover(struct explain *x, const mr_partition_info *p, const 
                                  : "the one with the last copy");
 }
 
+/* Whether a partition with durability written has a majority but no leader, while a replica is unreachable. An
+ * election then lasts only if a running replica cannot vouch for its log. Lists the missing nodes in `down`. */
+static bool awaits_complete_log(const struct explain *x, const mr_partition_info *p, char down[TEXT_BYTES]) {
+    if (x->mailbox->settings->durability != MR_WRITTEN)
+        return false;
+    if (x->cluster && x->cluster->cut_off)
+        return false;
+    if (!state_is(p->state, STATE_ELECTING) && !state_is(p->state, STATE_DAMAGED))
+        return false;
+    for (size_t i = 0; i < p->copies_count; i++)
+        if (state_is(p->copies[i]->state, STATE_UNREACHABLE) && p->copies[i]->node[0])
+            append(down, "%s%s", down[0] ? " or " : "", p->copies[i]->node);
+    return down[0] != 0;
+}
+
 /* Adds to the text of a shortage who has caused it. */
 static const char *with_holders(struct explain *x, const char *code, const char *text) {
     static const char *const codes[] = {
@@ -365,6 +380,15 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
         list_copies(p, false, lost);
         text = fmt(x, "%s: no majority of the replicas; unreachable: %s", which, lost);
         advice = recover(x, p, "Start these nodes again");
+    } else if (awaits_complete_log(x, p, lost)) {
+        text = fmt(x,
+                   "%s: waits for node %s, which is down. It may have confirmed messages that a running replica "
+                   "has lost in a power failure or through a fault of its disk",
+                   which, lost);
+        advice = fmt(x,
+                     "Start node %s. If it is lost for good, read 'mailroom mailbox recover --help', and continue "
+                     "with a node that had no such failure",
+                     lost);
     } else if (state_is(code, STATE_DAMAGED)) {
         text = fmt(x, "%s: the data on node %s is damaged", which, node);
         advice = recover(x, p, "It is repaired from other replicas when they can be reached");

@@ -371,7 +371,10 @@ void shard_open_partition(struct hosted_partition *h, bool only_copy) {
     }
     const struct replica *r = h->partition->replica;
     bool set_back = replica_tail_suspect(r) && replica_promise_lost(r); /* that has its own event */
-    if (replica_damaged(r) && !set_back)
+    if (replica_tail_suspect(r) && !set_back)
+        shard_event(s, LOG_WARN, EVENT_NONE, shard_name(h, name),
+                    "%s: the replica on this node may lack its latest messages, as after a power failure", name);
+    else if (replica_damaged(r) && !set_back)
         shard_event(s, LOG_ERROR, EVENT_DAMAGE, shard_name(h, name),
                     only_copy
                         ? "%s: the only replica is damaged; 'mailbox recover' continues with what can be read"

@@ -1,0 +1,183 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Durability written across reboots. Each node sees a boot id of its own; kill -9 before a new one is a power cut."""
+
+import shutil
+import socket
+import uuid
+
+import earlier
+import harness
+import network
+
+SUSPECT = 'q/0: the replica on this node may lack its latest messages'
+PARTITIONS = 3
+
+
+def new_boot(node):
+    """Gives the node's next starts another boot id, and an empty log."""
+    boot = node.folder / 'boot'
+    boot.write_text(f'{uuid.uuid4()}\n')
+    script = 'mount --bind "$0" /proc/sys/kernel/random/boot_id; exec "$@"'
+    node.prefix = ['unshare', '--mount', 'sh', '-ec', script, boot]
+    node.log_file.write_text('')
+
+
+def boot(node):
+    new_boot(node)
+    node.start()
+
+
+class Machines(harness.Case):
+    def form(self, count, **options):
+        network.require()
+        self.cluster = self.start(count, start=False, **options)
+        return self.cluster.nodes
+
+    def fill(self):
+        self.cluster.start()
+        self.do(f'mailbox create q --durability written --partitions {PARTITIONS}', 'publish q one two')
+
+    def expect_messages(self, *more):
+        wanted = ['one', 'two', *more]
+        self.cluster.wait()
+        self.assertCountEqual([m['body'] for m in self.cluster.consume('q', len(wanted))], wanted)
+
+    def expect_no_alarm(self, node):
+        self.assertNotRegex(node.log(), 'damaged|may be lost|may lack')
+
+    def expect_suspect(self, node):
+        harness.until(lambda: SUSPECT in node.log(), 'the warning')
+        self.assertNotIn('damaged', node.log())
+
+
+class Single(Machines):
+    def test_clean_reboots_and_then_a_power_cut(self):
+        node, = self.form(1)
+        self.fill()
+        for body in 'three', 'four':
+            node.stop()
+            boot(node)
+            node.cli('publish q', body)
+            self.expect_no_alarm(node)
+        node.kill()
+        boot(node)
+        self.expect_suspect(node)
+        self.expect_messages('three', 'four')
+
+    def test_power_cut_after_a_restart_in_the_same_boot(self):
+        node, = self.form(1)
+        self.fill()
+        node.restart()
+        node.cli('publish q three')
+        node.kill()
+        boot(node)
+        self.expect_suspect(node)
+
+    def test_failed_start_after_a_clean_reboot(self):
+        node, = self.form(1)
+        self.fill()
+        node.stop()
+        new_boot(node)
+        with socket.create_server((node.address, node.cluster_port + 1)):  # the shard's port
+            node.start(wait=False)
+            harness.until(lambda: not node.running(), 'the failure')
+        node.start()
+        self.expect_messages()
+        self.expect_no_alarm(node)
+
+    def test_stop_with_a_full_disk(self):
+        node, = self.form(1)
+        network.sh(f'mkdir {node.data}; mount -t tmpfs -o size=200m,mode=700 none {node.data}')
+        self.addCleanup(network.sh, f'umount -l {node.data}')
+        self.fill()
+        network.sh(f'! cat /dev/zero >{node.data}/filler')
+        self.assertEqual(node.stop(), 0)
+        (node.data / 'filler').unlink()
+        boot(node)
+        self.expect_messages()
+        self.expect_no_alarm(node)
+
+    def power_cut_under(self, release):
+        release.build()
+        node, = self.form(1, program=release.mailroomd)
+        self.fill()
+        for program, body in (harness.MAILROOMD, 'three'), (release.mailroomd, 'four'):
+            node.stop()
+            node.program = program
+            node.start()
+            node.cli('publish q', body)
+        self.expect_no_alarm(node)
+        node.kill()
+        node.program = harness.MAILROOMD
+        boot(node)
+        self.expect_suspect(node)
+        self.expect_messages('three', 'four')
+
+    def test_power_cut_after_going_back_to_0_4(self):
+        self.power_cut_under(earlier.V0_4)
+
+    def test_power_cut_after_going_back_to_0_3(self):
+        self.power_cut_under(earlier.V0_3)
+
+
+class Three(Machines):
+    def setUp(self):
+        super().setUp()
+        self.form(3)
+        self.fill()
+        harness.until(self.is_replicated, 'all replicas to have the messages')
+
+    def partitions(self):
+        return self.cluster.json('mailbox show q')['partitions']
+
+    def is_replicated(self):
+        lags = [copy['lag'] for p in self.partitions() for copy in p['copies']]
+        return lags == [0] * 3 * PARTITIONS
+
+    def test_majority_serves_after_a_clean_reboot(self):
+        _, n2, n3 = self.cluster.nodes
+        n2.stop()
+        n3.kill()
+        boot(n2)
+        harness.until(lambda: 'caught up with the cluster' in n2.log(), 'the readiness of n2')
+        self.expect_messages()
+        self.expect_no_alarm(n2)
+
+    def test_wait_after_a_power_cut_is_explained_and_outlasts_a_clean_reboot(self):
+        n1, n2, n3 = self.cluster.nodes
+
+        def is_explained():
+            findings = n1.json('explain q')['findings']
+            waiting = [f for f in findings if 'waits for node n3' in f['text'] and 'Start node n3' in f['advice']]
+            return sum(f['partitions'] for f in waiting) == PARTITIONS
+
+        self.cluster.kill()
+        n1.start()
+        boot(n2)
+        self.expect_suspect(n2)
+        n2.stop()
+        boot(n2)
+        self.expect_suspect(n2)
+        harness.until(is_explained, 'the explanation')
+        n3.start()
+        self.expect_messages()
+
+    def test_copy_from_a_clean_stop_is_still_found_to_be_set_back(self):
+        _, n2, n3 = self.cluster.nodes
+        copy = n2.folder / 'copy'
+        n2.stop()
+        harness.run(['cp', '-a', n2.data, copy])
+        self.cluster.start()
+        n3.stop()
+        self.do('publish q three')
+        n2.stop()
+        shutil.rmtree(n2.data)
+        copy.rename(n2.data)
+        boot(n2)
+        harness.until(lambda: 'set back' in n2.log(), 'the discovery')
+        n3.start()
+        self.expect_messages('three')
+
+
+if __name__ == '__main__':
+    network.main()
