@@ -108,6 +108,9 @@
     X(requests_never_expire, "a copy of a request expires: one that arrives late undoes later changes") \
     X(request_ids_forgotten, "a request is applied once: its second copy undoes what others did in between") \
     X(route_leases_not_waited, "a change of exchanges waits for older leases: a cut-off node routes by its old table") \
+    /* links */ \
+    X(silent_dialler_kept, "the accepting end closes a silent link: the consumers of a dead node keep their messages") \
+    X(silent_listener_kept, "the dialling end closes a silent link: a forgotten connection is never replaced") \
     /* releases */ \
     X(saved_not_loaded, "a new leader loads saved messages: a planned move loses those with durability none") \
     X(tokens_outlive_loss, "saving voids the tokens from before an empty start: an old ack settles another message") \

@@ -17,6 +17,14 @@ struct partition *checker_leading_copy(struct sim *s, uint64_t partition) {
     return NULL;
 }
 
+/* True if a limit may have removed this message before any consumer saw it. An attempt is used up by a
+ * delivery that was lost, or by a new leader that cannot know whether there was one. */
+static bool may_go_unseen(const struct box *b, const struct log *l, const struct history *h) {
+    if (!b->only_attempts_drop)
+        return true;
+    return h->sends + l->leaders_count - 1 >= b->settings.max_deliveries;
+}
+
 /* Each message was delivered, or the subscription counts it as purged, expired, dropped or dead.
  * Mailboxes with `exact` have no limits that remove messages. */
 static bool subscription_delivered(struct sim *s, const struct box *b, uint64_t partition, int k,
@@ -26,19 +34,22 @@ static bool subscription_delivered(struct sim *s, const struct box *b, uint64_t 
     uint64_t start = begin ? begin->offset : 0, missed = 0, purged = 0, first = UINT64_MAX;
     /* of messages older than the subscription, only their number is known */
     uint64_t older_expected = t->published - (l->next_offset - start), older_received = 0;
+    bool excused = !b->exact;
     for (uint64_t offset = 0; offset < l->next_offset; offset++) {
         bool delivered = check_history(l, k, offset)->delivered;
         if (offset < start)
             older_received += delivered;
         else if (!delivered && offset < l->purged_below)
             purged++;
-        else if (!delivered)
+        else if (!delivered) {
             first = missed++ ? first : offset;
+            excused &= may_go_unseen(b, l, check_history(l, k, offset));
+        }
     }
     if (older_received < older_expected)
         *(begin && begin->purged ? &purged : &missed) += older_expected - older_received;
     uint64_t policy = t->expired + t->dropped + t->dead;
-    if (missed <= (b->exact ? 0 : policy) && purged <= t->purged + policy)
+    if (missed <= (excused ? policy : 0) && purged <= t->purged + policy)
         return true;
     snprintf(
         reason, size, "p%d: %llu messages, and %llu purged ones, were never delivered to %s (first: %lld)",

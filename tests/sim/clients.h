@@ -32,6 +32,7 @@ struct session { /* of one client */
     int gateway;       /* process id */
     struct link *link; /* NULL: none */
     bool open;
+    bool stays;          /* until the faults are over, it tries no other gateway */
     bool any_site;       /* also a standby or superseded site may answer */
     uint32_t generation; /* the highest that it has met */
     uint64_t number; /* of the connection */
@@ -42,7 +43,7 @@ void session_start(struct session *c, struct sim *s, const struct session_calls 
 void session_tick(struct session *c);   /* connects if necessary, and checks that the gateway is alive */
 void session_choose(struct session *c); /* chooses a gateway for the next connection */
 void session_close(struct session *c);  /* sends queued frames first */
-/* Breaks the connection. The gateway notices it only after this time. */
+/* Breaks the connection. The gateway notices it only after this time; with USEC_NEVER, it is not told. */
 void session_break(struct session *c, usec_t notices);
 
 struct box {
@@ -64,6 +65,8 @@ struct box {
     uint64_t subscription_created[SIM_SUBSCRIPTIONS_MAX]; /* index of the entry that created it; 0: none */
     uint32_t from[SIM_SUBSCRIPTIONS_MAX];                 /* enum subscription_from */
     uint64_t from_value[SIM_SUBSCRIPTIONS_MAX];
+    usec_t delivered_at[SIM_SUBSCRIPTIONS_MAX];
+    bool only_attempts_drop; /* the mailbox would be `exact` without its max_deliveries */
     bool exact;              /* no limit drops messages: all must be delivered */
     bool message_ttl;        /* jobs.c: some messages have one */
     usec_t delay_max;        /* of its delayed messages */
@@ -101,7 +104,7 @@ struct publisher {
     struct producer_id producers[SIM_PARTITIONS_MAX];
     struct lane lanes[SIM_PARTITIONS_MAX]; /* by partition number in the mailbox */
     int next_lane;
-    usec_t interval;
+    usec_t interval, receipted_at;
 };
 
 enum held_state { HELD, SETTLING };

@@ -12,6 +12,7 @@
 /* ---- the seed's mailboxes and clients ---- */
 
 enum { MEMORY_OF_10000 = 1000 /* share of mailboxes with durability none */ };
+enum { PATIENT_OF_10000 = 3500 /* share with the ack timeout of AMQP, which cleans up nothing in a run */ };
 
 static const char *const subscription_names[] = {"default", "audit", "other"};
 
@@ -73,6 +74,8 @@ static void draw_box(struct sim *s, int i) {
         b->settings.replicas = 3; /* a single replica may be on the damaged disk */
     b->settings.dispatch = (enum dispatch)rng_below(&s->work, 4);
     b->settings.ack_timeout = sim_between(&s->work, s->swarm.outage_max / 8, s->swarm.outage_max / 2);
+    if (sim_chance(&s->work, PATIENT_OF_10000))
+        b->settings.ack_timeout = 1800 * USEC_S;
     b->ack_timeout_min = b->settings.ack_timeout;
     b->settings.max_deliveries = sim_chance(&s->work, 3000) ? 20 : 0;
     b->exact = true;
@@ -93,6 +96,7 @@ static void draw_box(struct sim *s, int i) {
     }
     draw_durability_none(s, b, i);
     jobs_draw_box(s, b);
+    b->only_attempts_drop = b->exact;
     if (b->settings.max_deliveries) /* lost deliveries count as attempts: some messages are never received */
         b->exact = false;
     b->wanted = true;
@@ -127,7 +131,7 @@ static void draw_consumer(struct sim *s, int i, int box_index, int subscription)
     c->subscription = subscription;
     c->alive = true;
     c->session.gateway = sim_gateway(s, (int)rng_below(&s->work, (uint64_t)s->gateways_count))->id;
-    if (one_consumer_per_gateway(s))
+    if (one_consumer_per_gateway(s) || s->lasting)
         c->session.gateway = sim_gateway(s, i % s->nodes_count)->id;
     session_start(&c->session, s, &consumer_calls, c);
     c->credit = 1 + (uint32_t)rng_below(&s->work, one_consumer_per_gateway(s) ? 4 : 40);
@@ -138,7 +142,7 @@ static void draw_consumer(struct sim *s, int i, int box_index, int subscription)
 }
 
 static int consumers_of(struct sim *s) {
-    if (one_consumer_per_gateway(s))
+    if (one_consumer_per_gateway(s) || s->lasting)
         return s->nodes_count; /* one at each gateway */
     return (slow_consumers(s) ? 2 : 1) + (int)rng_below(&s->work, 2);
 }

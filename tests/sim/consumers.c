@@ -352,6 +352,7 @@ static void on_delivery(struct sim *s, struct consumer *c, const Mr__Delivery *m
         hold_message(s, c, &d, d.first_offset + i, sent_at, key);
     }
     s->result.delivered += d.count;
+    clients_box(s, c->box)->delivered_at[c->subscription] = s->now;
     uint32_t leased = 0; /* without settled messages: their leader may reuse the credit before it replies */
     for (int i = 0; i < c->held_count; i++)
         leased += c->held[i].state == HELD && c->held[i].leased_until > s->now;
@@ -528,6 +529,15 @@ void clients_raise_credit(struct sim *s) {
     struct consumer *c = some_consumer(s);
     if (c->alive && c->credit + CREDIT_STEP <= STOPPING_CREDIT)
         c->credit += CREDIT_STEP;
+}
+
+void clients_unplug_consumer(struct sim *s) {
+    struct consumer *c = some_consumer(s);
+    if (!c->alive || !c->session.open)
+        return;
+    sim_count(s, FAULT_consumer_unplugged);
+    session_break(&c->session, USEC_NEVER);
+    end_consumer(s, c, false);
 }
 
 void clients_kill_consumer(struct sim *s) {

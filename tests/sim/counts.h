@@ -20,6 +20,7 @@
     X(island)                                                                                                \
     X(kill_leader)                                                                                           \
     X(isolate)                                                                                               \
+    X(forget) /* a firewall forgets connections */                                                           \
     X(flap)                                                                                                  \
     X(message_lost)                                                                                          \
     X(message_twice)                                                                                         \
@@ -43,6 +44,8 @@
     X(subscribe)                                                                                             \
     X(unsubscribe)                                                                                           \
     X(disk_stall)                                                                                            \
+    X(reads_hang)                                                                                            \
+    X(consumer_unplugged)                                                                                    \
     X(slow_path)                                                                                             \
     X(memory_full)                                                                                           \
     X(set_back)                                                                                              \
@@ -78,6 +81,10 @@
     X(reminded) /* a replica got a lost promise back */                                                      \
     X(caught_up)                                                                                             \
     X(dropped_replicas)                                                                                      \
+    X(silent_diallers)  /* the accepting end of a link has reached its deadline */                           \
+    X(silent_listeners) /* the dialling end has */                                                           \
+    X(reset_after_boot)                                                                                      \
+    X(hung_reads)                                                                                            \
     X(cold_reads)                                                                                            \
     X(reclaimed_segments)                                                                                    \
     X(duplicates)                                                                                            \

@@ -84,6 +84,10 @@ static void do_link_reset(struct sim *s) {
         network_reset(s, a, b);
 }
 
+static void do_forget(struct sim *s) {
+    network_forget(s, (int)rng_below(&s->rng, (uint64_t)s->nodes_count));
+}
+
 static const char *const cut_names[] = {"links", "links of the shards", "links of controllers and shards",
                                         "links of gateways"};
 
@@ -411,6 +415,7 @@ static void (*const kinds[SIM_COUNTS])(struct sim *) = {
     [FAULT_island] = do_island,
     [FAULT_kill_leader] = do_kill_leader,
     [FAULT_isolate] = do_isolate,
+    [FAULT_forget] = do_forget,
     [FAULT_flap] = do_flap,
     [FAULT_disk_error] = do_disk_error,
     [FAULT_disk_full] = do_disk_full,
@@ -429,6 +434,8 @@ static void (*const kinds[SIM_COUNTS])(struct sim *) = {
     [FAULT_subscribe] = life_subscribe,
     [FAULT_unsubscribe] = life_unsubscribe,
     [FAULT_disk_stall] = partial_disk_stall,
+    [FAULT_reads_hang] = partial_reads_hang,
+    [FAULT_consumer_unplugged] = clients_unplug_consumer,
     [FAULT_slow_path] = partial_slow_path,
     [FAULT_memory_full] = partial_memory_full,
     [FAULT_set_back] = set_back_disks,

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The theme `lasting`: one partial failure begins and does not heal. A majority stays well, so receipts and
- * deliveries must go on (live), the leader must not change again and again, and nothing may pile up
- * (bounded).
+ * The theme `lasting`: one failure begins, and the cluster is judged while it lasts. A majority stays well,
+ * so each publisher and each subscription must go on (live), the leader must not change again and again, and
+ * nothing may pile up (bounded). Only a total outage is judged from its end.
  */
+#include <sys/param.h>
+
 #include "base/xalloc.h"
 #include "check.h"
 #include "shard/process.h"
@@ -12,7 +14,11 @@ enum {
     BEGIN_US = 1000000,
     LASTS_US = 8000000,
     POLL_US = 100000,
-    PAUSE_TIMEOUTS = 5, /* 3 s at default settings */
+    LONG_US = 35000000, /* longer than the broker's timers */
+    LONG_OF_10000 = 1000,
+    PAUSE_US = 3000000,
+    SILENT_NODE_PAUSE_US = 4000000,
+    FORGOTTEN_PAUSE_US = 5000000,
     EPOCHS_MAX = 4,
     FAR_TIMEOUT_US = 3000000,
     FAR_LATENCY_US = 175000,
@@ -28,25 +34,54 @@ enum failure {
     LARGE_FRAMES_LOST,
     NARROW,
     FAR,
+    POWER_LOST, /* the silent failures begin here */
+    FROZEN,
+    CUT_OFF,
+    FORGOTTEN,
+    OUTAGE,
     FAILURES
 };
 static const char *const names[FAILURES] = {
-    "the leader's disk stalls", "a follower's disk stalls",      "the leader is cut from its followers",
-    "two nodes are cut",        "the leader loses large frames", "the leader's paths are narrow",
-    "the round trip is 350 ms"};
+    [LEADER_STALLS] = "the leader's disk stalls",
+    [FOLLOWER_STALLS] = "a follower's disk stalls",
+    [LEADER_CUT] = "the leader is cut from its followers",
+    [PAIR_CUT] = "two nodes are cut",
+    [LARGE_FRAMES_LOST] = "the leader loses large frames",
+    [NARROW] = "the leader's paths are narrow",
+    [FAR] = "the round trip is 350 ms",
+    [POWER_LOST] = "a node has no power",
+    [FROZEN] = "a node is frozen",
+    [CUT_OFF] = "a node is cut off",
+    [FORGOTTEN] = "all connections are forgotten",
+    [OUTAGE] = "the network returns from an outage",
+};
+
+enum { NODES = 3, NO_NODE = -1 };
 
 struct lasting {
     enum failure failure;
-    int leader, well; /* nodes; the clients use the second */
+    int leader, well, silent; /* nodes */
     size_t epochs;
-    uint64_t receipted, delivered;
-    usec_t receipted_at, delivered_at;
+    usec_t lasts, judged_from;
+    usec_t routed_at[NODES]; /* when the gateway last had a lease on the exchanges */
+    struct consumer_id stranded[SIM_CONSUMERS_MAX]; /* stay at the silent node, or have died with it */
+    int stranded_count;
 };
 
+static bool is_silent(enum failure failure) {
+    return failure >= POWER_LOST;
+}
+
 void lasting_draw(struct sim *s) {
-    s->lasting = xcalloc(1, sizeof *s->lasting);
-    s->lasting->failure = (enum failure)rng_below(&s->rng, FAILURES);
-    s->swarm.faults_duration = BEGIN_US + LASTS_US;
+    struct lasting *l = s->lasting = xcalloc(1, sizeof *l);
+    l->failure = (enum failure)rng_below(&s->rng, FAILURES);
+    l->silent = NO_NODE;
+    l->lasts = LASTS_US;
+    if (l->failure == OUTAGE)
+        l->lasts += swarm_rate(s, 2 * USEC_S, 120 * USEC_S);
+    else if (is_silent(l->failure) && sim_chance(&s->rng, LONG_OF_10000))
+        l->lasts = LONG_US;
+    s->swarm.faults_duration = BEGIN_US + l->lasts;
     s->swarm.append_entries = 0;
     s->swarm.large_payloads = 5000;
     s->swarm.slow_percent = 0;
@@ -56,49 +91,119 @@ void lasting_draw(struct sim *s) {
         s->failure_timeout = FAR_TIMEOUT_US;
 }
 
-static void use_gateway(struct session *c, int gateway) {
-    if (c->gateway != gateway)
-        session_break(c, 0);
-    c->gateway = gateway;
+/* ---- checks ---- */
+
+static usec_t longest_pause(const struct lasting *l) {
+    if (l->failure == FAR)
+        return 2 * FAR_TIMEOUT_US;
+    if (l->failure == FORGOTTEN)
+        return FORGOTTEN_PAUSE_US;
+    return l->silent == NO_NODE ? PAUSE_US : SILENT_NODE_PAUSE_US;
 }
 
-static void check_advances(struct sim *s, const char *what, uint64_t now, uint64_t *before, usec_t *at) {
-    usec_t most = s->lasting->failure == FAR ? 2 * FAR_TIMEOUT_US : PAUSE_TIMEOUTS * s->failure_timeout;
-    if (now != *before || !*at)
-        *at = s->now;
-    *before = now;
-    if (s->now - *at <= most)
+static void check_advances(struct sim *s, const char *what, int number, usec_t last) {
+    const struct lasting *l = s->lasting;
+    if (s->now - MAX(last, l->judged_from) > longest_pause(l))
+        sim_violation(s, "live", "no %s %d for %lld ms while %s", what, number,
+                      (long long)(longest_pause(l) / USEC_MS), names[l->failure]);
+}
+
+/* A gateway routes only with a lease, which needs a majority of the controllers. */
+static void check_routes(struct sim *s, int node) {
+    const struct process *gateway = sim_gateway(s, node);
+    usec_t until;
+    gateway_table(gateway, &until);
+    if (until > process_now(gateway))
+        s->lasting->routed_at[node] = s->now;
+    check_advances(s, "routing at node", node + 1, s->lasting->routed_at[node]);
+}
+
+static void check_progress(struct sim *s) {
+    const struct box *b = clients_box(s, 0);
+    for (int i = 0; i < s->clients->publishers_count; i++)
+        check_advances(s, "receipt for publisher", i, s->clients->publishers[i].receipted_at);
+    for (int i = 0; i < b->subscriptions_count; i++)
+        check_advances(s, "delivery to subscription", i, b->delivered_at[i]);
+    for (int i = 0; i < NODES; i++)
+        if (is_silent(s->lasting->failure) && i != s->lasting->silent)
+            check_routes(s, i);
+}
+
+/* Other consumers may keep a subscription going, so its progress does not show that these are gone. */
+static void check_stranded(struct sim *s) {
+    const struct lasting *l = s->lasting;
+    if (s->now - l->judged_from < SILENT_NODE_PAUSE_US)
         return;
-    const struct partition *led = checker_leading_copy(s, 1);
-    struct subscription_stats t = {.reason = "no leader"};
-    if (led)
-        mailbox_subscription_stats(led->mailbox, 0, &t);
-    sim_violation(s, "live", "no %s for %lld ms while %s (ready %llu, leased %llu, delayed %llu; %s)", what,
-                  (long long)(most / USEC_MS), names[s->lasting->failure], (unsigned long long)t.ready,
-                  (unsigned long long)t.leased, (unsigned long long)t.delayed, t.reason);
+    struct process *leader = checker_leader(s, 1, check_log(s, 1)->active_epoch);
+    for (int i = 0; i < l->stranded_count; i++)
+        if (leader->up && orphans_is_attached(shard_partition(leader, 1), &l->stranded[i]))
+            sim_violation(s, "released", "%s keeps a consumer of %s while %s", leader->name,
+                          s->nodes[l->silent].name, names[l->failure]);
 }
 
 static void on_poll(struct sim *s, struct event *e) {
     struct lasting *l = s->lasting;
-    if (s->faults_over)
+    if (s->faults_over) {
+        if (l->failure == POWER_LOST)
+            node_return(s, l->silent);
         return;
+    }
     sim_at(s, s->now + POLL_US, on_poll);
-    for (int i = 0; i < s->clients->publishers_count; i++)
-        use_gateway(&s->clients->publishers[i].session, sim_gateway(s, l->well)->id);
-    for (int i = 0; i < s->clients->consumers_count; i++)
-        use_gateway(&s->clients->consumers[i].session, sim_gateway(s, l->well)->id);
-    check_advances(s, "receipt", s->result.receipted, &l->receipted, &l->receipted_at);
-    check_advances(s, "delivery", s->result.delivered, &l->delivered, &l->delivered_at);
+    check_progress(s);
+    check_stranded(s);
     if (check_log(s, 1)->leaders_count > l->epochs + EPOCHS_MAX)
         sim_violation(s, "live", "the leader changes again and again while %s", names[l->failure]);
     for (int i = 0; i < s->nodes_count; i++) {
         const struct process *p = sim_shard(s, i, 0);
-        uint64_t bytes = journal_unwritten(p->journal);
+        uint64_t bytes = p->up ? journal_unwritten(p->journal) : 0;
         if (bytes > SIM_LASTING_MEMORY_BYTES / 3)
             sim_violation(s, "bounded", "%llu bytes wait for the disk of %s", (unsigned long long)bytes,
                           p->name);
     }
 }
+
+/* ---- clients ---- */
+
+static void stay_at(struct session *c, int node) {
+    int gateway = sim_gateway(c->sim, node)->id;
+    if (c->gateway != gateway)
+        session_break(c, 0);
+    c->gateway = gateway;
+    c->stays = true;
+}
+
+/* Nobody rescues a consumer from a silent failure. It moves by itself as the library does, or stays as an
+ * AMQP client may, or dies with its node's host. */
+static void leave_in_place(struct sim *s, struct consumer *c) {
+    struct lasting *l = s->lasting;
+    int node = s->processes[c->session.gateway].node;
+    c->session.stays = node == l->well || sim_chance(&s->rng, 7000);
+    if (node != l->silent || !c->session.stays)
+        return;
+    l->stranded[l->stranded_count++] = c->id;
+    if (l->failure == POWER_LOST && sim_chance(&s->rng, 5000)) {
+        session_break(&c->session, USEC_NEVER);
+        end_consumer(s, c, false);
+    }
+}
+
+static void place_clients(struct sim *s) {
+    const struct lasting *l = s->lasting;
+    bool in_place = is_silent(l->failure) || l->failure <= LEADER_CUT; /* no gateway has a bad path */
+    for (int i = 0; i < s->clients->publishers_count; i++) {
+        struct session *c = &s->clients->publishers[i].session;
+        int node = s->processes[c->gateway].node;
+        stay_at(c, in_place && node != l->silent ? node : l->well);
+    }
+    for (int i = 0; i < s->clients->consumers_count; i++) {
+        if (in_place)
+            leave_in_place(s, &s->clients->consumers[i]);
+        else
+            stay_at(&s->clients->consumers[i].session, l->well);
+    }
+}
+
+/* ---- failures ---- */
 
 static void impair_path(struct sim *s, int from, int to) {
     const struct lasting *l = s->lasting;
@@ -112,6 +217,36 @@ static void impair_path(struct sim *s, int from, int to) {
         network_shape(s, from, to, (struct sim_path){.bytes_per_s = NARROW_BYTES_PER_S});
     else if (l->failure == FAR)
         network_shape(s, from, to, (struct sim_path){.latency = FAR_LATENCY_US});
+    else if (l->failure == CUT_OFF && (from == l->silent || to == l->silent))
+        network_cut(s, CUT_ALL, from, to, true);
+    else if (l->failure == OUTAGE)
+        network_cut(s, CUT_ALL, from, to, true);
+}
+
+static void on_outage_over(struct sim *s, struct event *e) {
+    sim_trace(s, "the outage is over");
+    network_heal(s);
+}
+
+static void fail_silently(struct sim *s) {
+    struct lasting *l = s->lasting;
+    if (l->failure == FORGOTTEN) {
+        for (int i = 0; i < NODES; i++)
+            network_forget(s, i);
+        return;
+    }
+    if (l->failure == OUTAGE) {
+        l->judged_from += l->lasts - LASTS_US;
+        sim_at(s, l->judged_from, on_outage_over);
+        return;
+    }
+    l->silent = sim_chance(&s->rng, 4000) ? l->leader : (l->well + 1) % NODES;
+    sim_trace(s, "%s falls silent", s->nodes[l->silent].name);
+    if (l->failure == POWER_LOST)
+        node_lose(s, l->silent);
+    for (int i = 0; i < s->processes_count; i++)
+        if (l->failure == FROZEN && s->processes[i].node == l->silent)
+            process_freeze(&s->processes[i], l->lasts);
 }
 
 static void on_begin(struct sim *s, struct event *e) {
@@ -124,6 +259,10 @@ static void on_begin(struct sim *s, struct event *e) {
     l->epochs = check_log(s, 1)->leaders_count;
     sim_count(s, FAULT_lasting);
     sim_trace(s, "from now on, %s", names[l->failure]);
+    l->judged_from = s->now;
+    if (is_silent(l->failure))
+        fail_silently(s);
+    place_clients(s);
     if (l->failure == LEADER_STALLS || l->failure == FOLLOWER_STALLS) {
         int node = l->failure == LEADER_STALLS ? l->leader : (l->well + 1) % s->nodes_count;
         sim_shard(s, node, 0)->stalled_until = sim_controller(s, node)->stalled_until = s->now + LASTS_US;

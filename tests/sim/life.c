@@ -223,6 +223,7 @@ static void draw_update(struct sim *s, struct box *b, struct command *c) {
         return;
     }
     b->exact &= off;
+    b->only_attempts_drop &= off;
     /* A message that expires or is dropped while its dead letter is being sent is not counted as dead. */
     if (!off && c->mailbox_update.fields != SETTINGS_MAX_DELIVERIES)
         s->clients->dead_letters_lost = true;

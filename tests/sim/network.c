@@ -3,9 +3,11 @@
  * The network under the links of wire.c, and its faults.
  *
  * Frames arrive complete and in order, as over TCP. Between replicas, frames may also be lost, duplicated or
- * delayed. TCP does not do this, but the replication protocol must tolerate it. If the network is cut, frames
- * wait until it is repaired or the connection is reset. The two ends notice a closed connection at different
- * times.
+ * delayed. TCP does not do this, but the replication protocol must tolerate it.
+ *
+ * Nobody is told of a cut, a power loss or a forgotten connection. Frames wait, and so does the news that an
+ * end has closed. The sender tries again at intervals that double. A host that has booted again resets a
+ * connection only when something arrives on it. So a connection can stay half-open for ever.
  *
  * The path between two nodes can be slow, long, or lose large packets: struct sim_path.
  */
@@ -13,6 +15,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -20,6 +23,7 @@
 #include "wire/frames.h"
 
 enum { TWICE_US_MAX = 50000, LATE_US_MAX = 100000 };
+enum { BACKOFF_US_MIN = 200000, BACKOFF_US_MAX = 120000000 }; /* as in Linux */
 
 /* ---- connections ---- */
 
@@ -47,13 +51,11 @@ void arrival_free(struct arrival *a) {
     free(a);
 }
 
-void stream_free_waiting(struct stream *st) {
-    for (int side = 0; side < 2; side++) {
-        struct arrival *all = st->waiting[side], *a, *next;
-        st->waiting[side] = NULL;
-        DL_FOREACH_SAFE(all, a, next) {
-            arrival_free(a);
-        }
+static void free_waiting(struct stream *st, int to) {
+    struct arrival *all = st->waiting[to], *a, *next;
+    st->waiting[to] = NULL;
+    DL_FOREACH_SAFE(all, a, next) {
+        arrival_free(a);
     }
 }
 
@@ -68,8 +70,22 @@ int network_node_of(const struct sim *s, int process) {
     return process >= 0 ? s->processes[process].node : CLIENT;
 }
 
+/* The host of a client never returns. */
+static bool is_without_power(const struct stream *st, int side) {
+    int node = network_node_of(st->sim, st->process[side]);
+    return st->unplugged[side] && (node == CLIENT || !st->sim->nodes[node].on);
+}
+
+bool stream_is_held_up(const struct stream *st, int to) {
+    return st->waiting[to] || stream_is_cut(st, to);
+}
+
 bool stream_is_cut(const struct stream *st, int to) {
     const struct sim *s = st->sim;
+    if (st->forgotten || is_without_power(st, to))
+        return true;
+    if (st->unplugged[to])
+        to = !to; /* only the reset can have an effect, and it takes the way back */
     if (st->process[0] < 0 || st->process[1] < 0)
         return false;
     const struct process *a = &s->processes[st->process[!to]], *b = &s->processes[st->process[to]];
@@ -147,10 +163,87 @@ void stream_reset(struct stream *st) {
     if (st->broken)
         return;
     st->broken = true;
-    stream_free_waiting(stream_keep(st)); /* waiting frames may have had the last references */
-    for (int side = 0; side < 2; side++)
+    stream_keep(st); /* waiting frames may have the last references */
+    for (int side = 0; side < 2; side++) {
+        free_waiting(st, side);
         stream_notify_closed(st, side, (usec_t)rng_below(&st->sim->rng, DOWN_US_MAX), LINK_END_PEER);
+    }
     stream_drop(st);
+}
+
+/* ---- retransmission ---- */
+
+static void note_late(struct stream *st, int to) {
+    if (st->last[to] > st->late_until)
+        st->late_until = st->last[to];
+}
+
+/* The caller needs a reference to the stream. */
+static void send_waiting(struct stream *st, int to) {
+    struct arrival *all = st->waiting[to], *a, *next;
+    if (stream_is_cut(st, to))
+        return;
+    st->waiting[to] = NULL;
+    DL_FOREACH_SAFE(all, a, next) {
+        if (a->type == ARRIVAL_CLOSED)
+            stream_close(st, !to, stream_trip_time(st, to));
+        else
+            stream_transmit(st, to, a->packets);
+        a->packets = NULL;
+        note_late(st, to);
+        arrival_free(a);
+    }
+}
+
+static void schedule_retransmission(struct stream *st, int to, usec_t backoff);
+
+static void on_retransmission(struct sim *s, struct event *e) {
+    struct stream *st = e->ptr;
+    int to = (int)e->a;
+    if (st->closed[0] && st->closed[1])
+        free_waiting(st, to);
+    send_waiting(st, to);
+    if (st->waiting[to])
+        schedule_retransmission(st, to, MIN(2 * st->backoff[to], BACKOFF_US_MAX));
+    else
+        st->backoff[to] = 0;
+    stream_drop(st);
+}
+
+static void retransmission_dropped(struct event *e) {
+    free_waiting(e->ptr, (int)e->a);
+    stream_drop(e->ptr);
+}
+
+static void schedule_retransmission(struct stream *st, int to, usec_t backoff) {
+    struct event *e = sim_at(st->sim, st->sim->now + backoff, on_retransmission);
+    st->backoff[to] = backoff;
+    e->ptr = stream_keep(st);
+    e->a = (uint64_t)to;
+    e->drop = retransmission_dropped;
+}
+
+static void hold_up(struct stream *st, int to, enum arrival_type type, struct packet *packets) {
+    struct arrival *a = arrival_new(st, to, type);
+    a->packets = packets;
+    DL_APPEND(st->waiting[to], a);
+    if (!st->backoff[to])
+        schedule_retransmission(st, to, BACKOFF_US_MIN);
+}
+
+void stream_close(struct stream *st, int side, usec_t after) {
+    st->closed[side] = true;
+    if (st->broken || st->unplugged[side])
+        return;
+    if (stream_is_held_up(st, !side))
+        hold_up(st, !side, ARRIVAL_CLOSED, NULL);
+    else
+        stream_notify_closed(st, !side, after, LINK_END_PEER);
+}
+
+void stream_unplug(struct stream *st, int side) {
+    st->closed[side] = st->unplugged[side] = true;
+    free_waiting(st, !side); /* the scheduled retransmission still has a reference */
 }
 
 /* ---- sending ---- */
@@ -276,11 +369,6 @@ static void transmit_slowly(struct stream *st, int to, struct packet *p, usec_t 
     }
 }
 
-static void note_late(struct stream *st, int to) {
-    if (st->last[to] > st->late_until)
-        st->late_until = st->last[to];
-}
-
 void stream_transmit(struct stream *st, int to, struct packet *packets) {
     struct sim *s = st->sim;
     if (st->broken) {
@@ -290,10 +378,14 @@ void stream_transmit(struct stream *st, int to, struct packet *packets) {
     const struct sim_path *path = path_to(st, to);
     for (const struct packet *p = packets; p && path->frame_bytes_max; p = p->next)
         st->blocked[to] |= packet_bytes(p) > path->frame_bytes_max;
-    if (stream_is_cut(st, to)) {
-        struct arrival *a = arrival_new(st, to, ARRIVAL_FRAMES);
-        a->packets = packets;
-        DL_APPEND(st->waiting[to], a);
+    if (stream_is_held_up(st, to)) {
+        hold_up(st, to, ARRIVAL_FRAMES, packets);
+        return;
+    }
+    if (st->unplugged[to]) {
+        sim_count(s, RARE_reset_after_boot);
+        packets_free(packets);
+        stream_reset(st);
         return;
     }
     for (const struct packet *p = packets; p; p = p->next)
@@ -324,18 +416,22 @@ void network_reset(struct sim *s, struct process *a, struct process *b) {
     }
 }
 
-/* The node runs again after a power failure: its kernel resets the earlier connections as soon as their other
- * ends send something. */
-void network_back(struct sim *s, int node) {
+void network_unplug(struct sim *s, int node) {
     struct stream *st;
     DL_FOREACH(s->streams, st) {
-        for (int side = 0; side < 2; side++) {
-            if (!st->broken || !st->end[side] || network_node_of(s, st->process[!side]) != node)
-                continue;
-            struct arrival *a = arrival_new(st, side, ARRIVAL_CLOSED);
-            a->cause = LINK_END_PEER;
-            schedule_arrival(a, s->now + sim_between(&s->rng, 50, DOWN_US_MAX));
-        }
+        for (int side = 0; side < 2; side++)
+            if (network_node_of(s, st->process[side]) == node)
+                stream_unplug(st, side);
+    }
+}
+
+void network_forget(struct sim *s, int node) {
+    struct stream *st;
+    sim_trace(s, "the connections of %s to other nodes are forgotten", s->nodes[node].name);
+    DL_FOREACH(s->streams, st) {
+        int a = network_node_of(s, st->process[0]), b = network_node_of(s, st->process[1]);
+        if (a != CLIENT && b != CLIENT && (a == node) != (b == node))
+            st->forgotten = true;
     }
 }
 
@@ -347,21 +443,10 @@ static void on_cut_timeout(struct sim *s, struct event *e) {
     stream_drop(st);
 }
 
-static void send_waiting(struct stream *st) {
+static void send_promptly(struct stream *st) {
     stream_keep(st); /* waiting frames may have the last references */
-    for (int side = 0; side < 2; side++) {
-        struct arrival *all = st->waiting[side], *a, *next;
-        if (stream_is_cut(st, side))
-            continue;
-        st->waiting[side] = NULL;
-        DL_FOREACH_SAFE(all, a, next) {
-            struct packet *packets = a->packets;
-            a->packets = NULL;
-            stream_transmit(st, side, packets);
-            note_late(st, side);
-            arrival_free(a);
-        }
-    }
+    send_waiting(st, 0);
+    send_waiting(st, 1);
     stream_drop(st);
 }
 
@@ -370,6 +455,8 @@ void network_cut(struct sim *s, enum sim_cut kind, int from, int to, bool cut) {
     if (from == to || s->cut[kind][from][to] == cut)
         return;
     s->cut[kind][from][to] = cut;
+    if (!s->swarm.prompt_network)
+        return;
     DL_FOREACH_SAFE(s->streams, st, next) {
         if (st->broken || st->process[0] < 0 || st->process[1] < 0)
             continue;
@@ -377,7 +464,7 @@ void network_cut(struct sim *s, enum sim_cut kind, int from, int to, bool cut) {
         if (!((a == from && b == to) || (a == to && b == from)))
             continue;
         if (!cut) {
-            send_waiting(st);
+            send_promptly(st);
         } else if (stream_is_cut(st, 0) || stream_is_cut(st, 1)) {
             usec_t at = s->now + sim_between(&s->rng, 10 * USEC_MS, CUT_TIMEOUT_US);
             struct event *e = sim_at(s, at, on_cut_timeout);
@@ -396,7 +483,8 @@ void network_shape(struct sim *s, int from, int to, struct sim_path path) {
         if (!st->blocked[side] || path_to(st, side) != &s->paths[from][to])
             continue;
         st->blocked[side] = false;
-        send_waiting(st);
+        if (s->swarm.prompt_network)
+            send_promptly(st);
     }
 }
 

@@ -21,6 +21,15 @@ void partial_disk_stall(struct sim *s) {
             s->processes[i].stalled_until = until;
 }
 
+void partial_reads_hang(struct sim *s) {
+    int node = some_node(s);
+    usec_t until = some_end(s);
+    sim_count(s, FAULT_reads_hang);
+    sim_trace(s, "the reads of %s hang until %lld ms", s->nodes[node].name, (long long)(until / USEC_MS));
+    for (int i = 0; i < s->shards_per_node; i++)
+        sim_shard(s, node, i)->reads_hang_until = until;
+}
+
 static void on_path_healed(struct sim *s, struct event *e) {
     network_shape(s, (int)e->a, (int)e->b, (struct sim_path){0});
 }

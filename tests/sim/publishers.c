@@ -227,6 +227,7 @@ static void on_reply(struct sim *s, struct publisher *p, const struct reply *a) 
         on_refused(s, p, lane, sequence, a->code, a->last);
         return;
     }
+    p->receipted_at = s->now;
     s->result.receipted += l->window[i].count;
     if (a->duplicate && l->window[i].epoch < check_log(s, partition)->active_epoch)
         sim_count(s, RARE_duplicates_after_move);

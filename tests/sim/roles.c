@@ -124,7 +124,7 @@ void role_start(struct process *p) {
     c->process = p;
     configure(&c->config, p);
     if (p->kind == PROCESS_SHARD && p->sim->swarm.timeouts_differ)
-        c->config.timeout *= sim_between(&p->sim->rng, 1, 8);
+        c->config.timeout *= sim_between(&p->sim->rng, 1, SIM_TIMEOUT_FACTOR_MAX);
     c->self.index = (unsigned)p->index;
     c->self.instance = (uint32_t)++p->sim->next_instance;
     snprintf(c->self.role, sizeof c->self.role, "%s", roles[p->kind]);
@@ -154,7 +154,7 @@ void role_start(struct process *p) {
 void role_end(struct process *p, bool host_gone) {
     struct process *before = process_enter(p);
     struct child *child = p->child;
-    wire_down(p->loop, host_gone);
+    wire_down(p->loop);
     if (p->kind == PROCESS_SHARD)
         shard_process_close(p->shard);
     else if (p->kind == PROCESS_CONTROLLER)

@@ -14,6 +14,7 @@
 #include "wire/loop.h"
 
 enum { FORM_US_MAX = 30000000, DRAIN_US_MAX = 120000000, POLL_US = 100000 };
+enum { DRIFT_PPM_MAX = 500 }; /* the fastest that NTP slews a clock */
 
 void sim_abort(struct sim *s) {
     *s->out = s->result;
@@ -41,6 +42,7 @@ void sim_add_nodes(struct sim *s) {
         if (s->swarm.clocks_differ) {
             n->boot_offset = (usec_t)rng_below(&s->rng, 100 * USEC_S);
             n->wall_offset = sim_between(&s->rng, -10 * USEC_S, 10 * USEC_S);
+            n->drift_ppm = sim_between(&s->rng, -DRIFT_PPM_MAX, DRIFT_PPM_MAX);
         }
     }
     for (int i = 0; i < s->nodes_count; i++) {
@@ -118,6 +120,7 @@ void sim_end(struct sim *s) {
     power_free(s);
     clocks_free(s);
     kept_free(s);
+    orphans_free(s);
     free(s->script);
     free(s->lasting);
     world_free(s);
@@ -171,6 +174,7 @@ void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
     sim_add_nodes(s);
     releases_start(s);
     branches_make(s);
+    orphans_start(s);
     if (s->sites)
         sites_run(s);
     else

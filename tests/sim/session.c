@@ -14,6 +14,8 @@ enum { CONNECT_US_MAX = 20000, PING_US = 500000, REPLY_US = 1000000 };
 /* A random gateway; the previous one if that is down. */
 void session_choose(struct session *c) {
     struct sim *s = c->sim;
+    if (c->stays && !s->faults_over)
+        return;
     struct process *p = sim_gateway(s, (int)rng_below(&s->work, (uint64_t)s->gateways_count));
     for (int i = 0; s->sites && !p->up && i < s->gateways_count; i++) /* whole sites are down */
         p = sim_gateway(s, (p->node + 1) % s->gateways_count);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A shard's journal and disk reads in virtual time, and hooks for the checker. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "kept.h"
@@ -214,7 +215,12 @@ static void on_read(struct sim *s, struct event *e) {
 
 void reader_give(void *host, struct rlog_read *job) {
     struct process *p = child_process(((struct shard_process *)host)->child);
-    struct event *e = sim_at_process(p, p->sim->now + sim_between(&p->sim->rng, 50, 3000), on_read);
+    usec_t begins = MAX(p->stalled_until, p->reads_hang_until);
+    if (begins > p->sim->now)
+        sim_count(p->sim, RARE_hung_reads);
+    else
+        begins = p->sim->now;
+    struct event *e = sim_at_process(p, begins + sim_between(&p->sim->rng, 50, 3000), on_read);
     e->ptr = job;
     e->drop = dropped_read;
 }

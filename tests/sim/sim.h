@@ -40,6 +40,7 @@ enum {
 };
 
 enum { SIM_LASTING_MEMORY_BYTES = 2 << 20 }; /* limits.memory for the shards of that theme */
+enum { SIM_TIMEOUT_FACTOR_MAX = 8 };         /* see swarm.timeouts_differ */
 enum { SIM_PORT_CLIENT = 7400, SIM_PORT_CLUSTER = 7410 }; /* the shards of a node use the next ports */
 #define SIM_HOST "10.0.0.%u"                              /* the first node has number 1 */
 
@@ -116,6 +117,7 @@ struct process {
     uint64_t synced_ticket, written_ticket, syncs_begun, syncs_done;
     bool synced_posted, written_posted, storage_failed;
     usec_t stalled_until;   /* its disk completes nothing before */
+    usec_t reads_hang_until;
     bool set_back;          /* its disk was, at any time before */
     uint64_t disk_failures; /* storage failures; each may have lost unsynced writes */
 
@@ -148,6 +150,7 @@ struct node {
     uint64_t boots;
     usec_t boot_offset; /* CLOCK_BOOTTIME = simulated time + this */
     usec_t wall_offset; /* wall clock = simulated time + SIM_WALL_START + this */
+    int64_t drift_ppm;  /* both clocks run faster by so many millionths */
 };
 
 /* The connections that a network cut affects: all; between shards; between controllers and shards; between
@@ -175,7 +178,7 @@ enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUT_SITES, CUTS };
     X(jobs)      /* delays, priorities, expiry, ids, routed dead letters, owners (jobs.h) */                 \
     X(big)       /* more clients and a longer run, all kinds of faults */                                    \
     /* the following ones run a script (scripts.c) */                                                        \
-    X(lasting)      /* one partial failure lasts, and work must go on meanwhile (lasting.c) */               \
+    X(lasting)      /* one failure lasts, and work must go on meanwhile (lasting.c) */                       \
     X(catch_up)     /* a follower returns over a narrow path while publishers go on (catch_up.c) */          \
     X(figure8)      /* an entry of an older epoch reaches a majority (Raft paper, figure 8) */               \
     X(two_sets)     /* replicas move; only some of both sets receive entries, and these crash */             \
@@ -209,6 +212,7 @@ struct swarm {
     unsigned lost, duplicated, delayed; /* share of affected frames between replicas, of 10000 */
     usec_t interval[SIM_COUNTS];        /* time between two faults, by kind */
     usec_t faults_duration;             /* how long faults are injected */
+    bool prompt_network; /* a cut resets its connections soon, and no back-off follows a repair */
     bool clocks_differ;
     bool timeouts_differ; /* each start of a shard draws its failure timeout */
     uint32_t older_level; /* older release level that some nodes start with; 0: all nodes have the newest */
@@ -273,6 +277,7 @@ struct sim {
     struct kept *kept;         /* NULL: no replica has confirmed anything yet */
     struct script *script;     /* NULL: the theme has no script */
     struct lasting *lasting;
+    struct orphan *orphans;
     struct sim_readers *readers; /* NULL: the seed has none */
     struct sites *sites; /* NULL: another theme */
     bool disks_copied; /* set_back.c */
@@ -323,9 +328,9 @@ void wire_schedule_turn(struct loop *loop);
 void wire_update_clock(struct loop *loop);
 /* The process has ended: its frames are no longer sent, and its peers learn that the connections are closed.
  * Call wire_free afterwards. */
-void wire_down(struct loop *loop, bool host_gone);
+void wire_down(struct loop *loop);
 void wire_free(struct loop *loop);
-/* Like link_kill, but the other end notices only after this time. */
+/* Like link_kill, but the other end notices only after this time. USEC_NEVER: the host has lost power. */
 void wire_vanish(struct link *link, usec_t after);
 /* The id of the connection between two processes; 0: there is none that is open on both sides. */
 uint64_t wire_between(const struct process *a, const struct process *b);
@@ -334,7 +339,9 @@ bool wire_is_cut(const struct process *a, const struct process *b);
 /* When the last frame arrives that a cut or a slow path has held up on it, in either direction. */
 usec_t wire_late_until(const struct process *a, const struct process *b);
 void network_reset(struct sim *s, struct process *a, struct process *b);
-void network_back(struct sim *s, int node);
+void network_unplug(struct sim *s, int node); /* call it before the node's processes end */
+/* The node's present connections to other nodes carry nothing any more. New ones work. */
+void network_forget(struct sim *s, int node);
 void network_cut(struct sim *s, enum sim_cut kind, int from, int to, bool cut);
 void network_shape(struct sim *s, int from, int to, struct sim_path path);
 void network_heal(struct sim *s);
@@ -372,6 +379,7 @@ void clients_make(struct sim *s);
 void clients_start(struct sim *s);
 bool clients_done(struct sim *s, char *reason, size_t size);
 void clients_kill_consumer(struct sim *s);
+void clients_unplug_consumer(struct sim *s); /* its host loses power */
 void clients_raise_credit(struct sim *s);   /* of a random consumer */
 void clients_move_consumer(struct sim *s);  /* to another gateway; the old one notices it later */
 void clients_disconnect_all(struct sim *s); /* closes the connections of all clients */
@@ -427,6 +435,11 @@ const struct ledger *ledger_of(const struct partition *at);
 /* Partition 0 tells its choice again after each attach. True: it waits for a majority to do that. */
 bool choice_awaits_majority(struct process *leader, uint64_t partition, const char *subscription,
                             const struct consumer_id *id);
+
+/* ---- orphans.c: the invariant `released` ---- */
+void orphans_start(struct sim *s);
+bool orphans_is_attached(const struct partition *at, const struct consumer_id *id);
+void orphans_free(struct sim *s);
 
 /* ---- records.c: each record must follow from the previous one ---- */
 void records_changed(struct process *p, const struct metadata *m, const struct metadata_changes *changes);
@@ -486,6 +499,7 @@ bool faults_settled(struct sim *s, char *reason, size_t size); /* all nodes and 
 
 /* ---- partial.c, lasting.c, catch_up.c, set_back.c: more faults ---- */
 void partial_disk_stall(struct sim *s);
+void partial_reads_hang(struct sim *s);
 void partial_slow_path(struct sim *s);
 void partial_memory_full(struct sim *s);
 void partial_fill_memory(struct process *p);

@@ -248,7 +248,7 @@ static void set_up(struct sim *s) {
     for (int node = 0; node < s->nodes_count; node++) {
         struct node *n = &s->nodes[node];
         n->site = site_names[site_of(s, node)];
-        n->wall_offset = 0; /* safe points are compared with the clients' time */
+        n->wall_offset = n->drift_ppm = 0; /* safe points are compared with the clients' time */
         n->joins = n->lost = site_of(s, node) == 1;
         n->on = !n->lost;
     }

@@ -46,12 +46,15 @@ static const struct kind kinds[] = {
      IN(members) | IN(leaders) | IN(sets) | IN(damage) | IN(jobs) | IN(clocks)},
     {FAULT_isolate, 2500, 2 * USEC_S, 20 * USEC_S, IN(elections) | IN(segments) | IN(leaders)},
     {FAULT_flap, 2000, 3 * USEC_S, 20 * USEC_S, IN(network)},
+    {FAULT_forget, 1500, 12 * USEC_S, 40 * USEC_S, IN(network)},
     {FAULT_slow_disk, 3000, USEC_S, USEC_S, IN(disks)},
     {FAULT_disk_error, 1500, 3 * USEC_S, 20 * USEC_S, IN(disks)},
     {FAULT_disk_full, 1000, 4 * USEC_S, 20 * USEC_S, IN(disks) | IN(segments)},
     {FAULT_bit_flip, 1500, 2 * USEC_S, 10 * USEC_S, IN(disks) | IN(damage)},
     {FAULT_wipe, 1500, 5 * USEC_S, 20 * USEC_S, IN(disks) | IN(members)},
     {FAULT_disk_stall, 1000, 10 * USEC_S, 30 * USEC_S, IN(partial)},
+    {FAULT_reads_hang, 2000, 6 * USEC_S, 30 * USEC_S, IN(partial) | IN(disks)},
+    {FAULT_consumer_unplugged, 1000, 10 * USEC_S, 30 * USEC_S, 0},
     {FAULT_slow_path, 1500, 6 * USEC_S, 30 * USEC_S, IN(partial)},
     {FAULT_memory_full, 1000, 10 * USEC_S, 30 * USEC_S, IN(partial)},
     {FAULT_clock_jump, 2500, USEC_S, 20 * USEC_S, IN(clocks) | IN(jobs)},
@@ -145,6 +148,7 @@ static void draw_rates(struct sim *s) {
         w->victim = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
     if (w->victim >= 0 && s->nodes_count < 4) /* a drain leaves two replicas, too few for a damaged disk */
         w->interval[FAULT_drain] = 0;
+    w->prompt_network = sim_chance(&s->rng, 2500);
     w->clocks_differ = sim_chance(&s->rng, 7000);
     if (sim_chance(&s->rng, w->theme == THEME_network || w->theme == THEME_leaders ? LIKELY : 2000)) {
         w->lost = (unsigned)rng_below(&s->rng, 300);
@@ -222,6 +226,7 @@ static void draw_scripted(struct sim *s) {
     w->publish_min = 2 * USEC_MS;
     w->publish_max = 15 * USEC_MS;
     w->append_entries = 1;
+    w->prompt_network = w->theme != THEME_lasting; /* a script decides when frames arrive */
     if (w->theme == THEME_voter_goes)
         w->faults_duration += 4 * USEC_S;
     if (w->theme == THEME_late_fence) { /* so that there is always a message to deliver */

@@ -17,6 +17,7 @@
 #include "loops.h"
 #include "network.h"
 #include "sim.h"
+#include "testing/mutation.h"
 #include "watch.h"
 #include "wire/frames.h"
 #include "wire/listener.h"
@@ -78,6 +79,7 @@ static struct link *link_make(struct sim_loop *l, const struct link_options *opt
     link->stream = stream_keep(st);
     link->side = side;
     st->end[side] = link;
+    st->excused[side] = l->sim->now;
     DL_APPEND(l->links, link);
     return link;
 }
@@ -101,14 +103,15 @@ static void link_free(struct link *link) {
 }
 
 static void close_stream(struct link *link, usec_t after) {
-    struct stream *st = link->stream;
-    if (st && !st->broken)
-        stream_notify_closed(st, !link->side, stream_is_cut(st, !link->side) ? CUT_TIMEOUT_US : after,
-                             LINK_END_PEER);
+    if (link->stream)
+        stream_close(link->stream, link->side, after);
 }
 
 void wire_vanish(struct link *link, usec_t after) {
-    close_stream(link, after);
+    if (after == USEC_NEVER)
+        stream_unplug(link->stream, link->side);
+    else
+        close_stream(link, after);
     link_free(link);
 }
 
@@ -130,6 +133,12 @@ void link_close(struct link *link, enum err code, const char *text) {
 }
 
 void link_end_silent(struct link *link) {
+    bool accepted = link->side == 1;
+    if (accepted && MUTATED(silent_dialler_kept))
+        return;
+    if (!accepted && MUTATED(silent_listener_kept))
+        return;
+    sim_count(link->loop->sim, accepted ? RARE_silent_diallers : RARE_silent_listeners);
     packets_free(link->out);
     link->out = link->out_last = NULL;
     link_end(link, LINK_END_TIMEOUT, ERR_TIMEOUT, TEXT_SILENT);
@@ -386,6 +395,21 @@ static struct process *process_at_address(const struct stream *st) {
                                       : sim_shard(s, node, (int)port - SIM_PORT_CLUSTER - 1);
 }
 
+static void on_dial_arrived(struct sim *s, struct event *e);
+
+/* The kernel repeats a lost connection request after 1 s, 3 s, 7 s and so on. */
+static void repeat_dial(struct stream *st, usec_t waited) {
+    usec_t pause = waited + USEC_S, left = st->end[0]->options.dial_timeout - waited;
+    if (pause >= left) {
+        stream_notify_closed(st, 0, left, LINK_END_TIMEOUT);
+        return;
+    }
+    struct event *e = sim_at(st->sim, st->sim->now + pause, on_dial_arrived);
+    e->ptr = stream_keep(st);
+    e->a = (uint64_t)(waited + pause);
+    e->drop = stream_dropped;
+}
+
 /* The connection request reaches the other node. */
 static void on_dial_arrived(struct sim *s, struct event *e) {
     struct stream *st = e->ptr;
@@ -394,7 +418,8 @@ static void on_dial_arrived(struct sim *s, struct event *e) {
     usec_t back = to ? network_delay(s, to->node, network_node_of(s, st->process[0])) : 20;
     st->process[1] = to ? to->id : NOBODY;
     if (link && to && (!s->nodes[to->node].on || stream_is_cut(st, 0) || stream_is_cut(st, 1))) {
-        stream_notify_closed(st, 0, link->options.dial_timeout, LINK_END_TIMEOUT);
+        st->process[1] = NOBODY;
+        repeat_dial(st, (usec_t)e->a);
     } else if (link && !find_listener(s, st->url)) {
         stream_notify_closed(st, 0, back, LINK_END_REFUSED);
     } else if (link) {
@@ -456,27 +481,20 @@ void listener_close(struct listener *listener) {
 
 /* ---- processes that end ---- */
 
-/* If the host still runs, its kernel resets the connections. After a power failure, the peers wait for a
- * timeout. */
-void wire_down(struct loop *loop, bool host_gone) {
+/* The kernel closes the connections, unless network_unplug has come first. */
+void wire_down(struct loop *loop) {
     struct sim_loop *l = (struct sim_loop *)loop;
     struct sim *s = l->sim;
     struct link *link;
     l->dead = true;
     DL_FOREACH(l->links, link) {
-        struct stream *st = link->stream;
-        usec_t notices_after = host_gone || stream_is_cut(st, !link->side)
-                                   ? sim_between(&s->rng, CUT_TIMEOUT_US / 3, CUT_TIMEOUT_US)
-                                   : sim_between(&s->rng, 50, DOWN_US_MAX);
-        close_stream(link, notices_after);
-        st->broken = true;
-        stream_free_waiting(st);
+        close_stream(link, sim_between(&s->rng, 50, DOWN_US_MAX));
         link_unbind(link);
     }
-    struct stream *st, *next;
-    DL_FOREACH_SAFE(s->streams, st, next) { /* connections that the process has not accepted yet */
-        if (st->process[1] == l->process->id && !st->end[1])
-            stream_reset(st);
+    struct stream *st;
+    DL_FOREACH(s->streams, st) { /* connections that the process has not accepted yet */
+        if (st->process[1] == l->process->id && !st->closed[1])
+            stream_close(st, 1, DOWN_US_MAX);
     }
 }
 
@@ -519,7 +537,7 @@ uint64_t wire_between(const struct process *a, const struct process *b) {
 
 bool wire_is_cut(const struct process *a, const struct process *b) {
     const struct stream *st = stream_between(a, b);
-    return !st || stream_is_cut(st, 0) || stream_is_cut(st, 1);
+    return !st || stream_is_held_up(st, 0) || stream_is_held_up(st, 1);
 }
 
 usec_t wire_late_until(const struct process *a, const struct process *b) {

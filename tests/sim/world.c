@@ -161,12 +161,17 @@ bool sim_step(struct sim *s) {
 
 /* ---- clocks, turns, timers ---- */
 
+/* Returns the simulated time as the node's oscillator has counted it. */
+static usec_t counted_time(const struct sim *s, int node) {
+    return s->now + s->now * s->nodes[node].drift_ppm / 1000000;
+}
+
 usec_t process_now(const struct process *p) {
-    return p->sim->now + p->sim->nodes[p->node].boot_offset;
+    return counted_time(p->sim, p->node) + p->sim->nodes[p->node].boot_offset;
 }
 
 usec_t process_wall(const struct process *p) {
-    return p->sim->now + SIM_WALL_START + p->sim->nodes[p->node].wall_offset;
+    return counted_time(p->sim, p->node) + SIM_WALL_START + p->sim->nodes[p->node].wall_offset;
 }
 
 void process_schedule_turn(struct process *p) {
@@ -466,9 +471,8 @@ static void on_power_on(struct sim *s, struct event *e) {
     if (s->nodes[node].on || s->nodes[node].lost)
         return;
     s->nodes[node].on = true;
-    s->nodes[node].boot_offset = -s->now + (usec_t)rng_below(&s->rng, 30 * USEC_S); /* it has just booted */
+    s->nodes[node].boot_offset = (usec_t)rng_below(&s->rng, 30 * USEC_S) - counted_time(s, node);
     sim_trace(s, "%s power on", s->nodes[node].name);
-    network_back(s, node);
     for (int i = 0; i < s->processes_count; i++)
         if (s->processes[i].node == node && !s->processes[i].up)
             restart_later(&s->processes[i]);
@@ -483,6 +487,7 @@ void node_power_off(struct sim *s, int node, usec_t duration) {
             power_lost(s, &s->processes[i]);
     s->nodes[node].on = false;
     s->nodes[node].boots++;
+    network_unplug(s, node);
     for (int i = 0; i < s->processes_count; i++) {
         struct process *p = &s->processes[i];
         if (p->node != node)
