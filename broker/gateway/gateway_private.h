@@ -180,7 +180,6 @@ struct shard_link {
     unsigned index;
     struct dialer *dialer;
     struct link *link; /* NULL: no WELCOME yet */
-    usec_t hello_at;   /* when HELLO was sent; 0: not connected */
     usec_t down_since; /* since when `link` is NULL */
     unsigned silences; /* links in a row that have ended by silence, all but the first after a short time */
     uint64_t member;

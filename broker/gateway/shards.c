@@ -64,7 +64,6 @@ static struct shard_link *find_shard(const struct gateway *g, const char *node, 
 static void mark_down(struct shard_link *l) {
     struct gateway *g = l->gateway;
     struct map_partition *p, *tmp;
-    l->hello_at = 0;
     if (!l->link)
         return;
     l->link = NULL;
@@ -190,7 +189,6 @@ static const frame_handler from_shard[FRAME_TYPES] = {
 
 static void on_up(void *ctx, struct dialer *dialer, struct link *link) {
     struct shard_link *l = ctx;
-    l->hello_at = loop_now(l->gateway->loop);
     l->clock = (struct remote_clock){0};
     gateway_send_hello(l->gateway, link);
 }
@@ -355,13 +353,7 @@ static const struct shard_link *unreachable_leader(const struct gateway *g, usec
 }
 
 void shards_scan(struct gateway *g) {
-    struct shard_link *l;
     usec_t now = loop_now(g->loop) - loop_late(g->loop);
-    DL_FOREACH(g->shards, l) {
-        struct link *link = l->dialer ? dialer_link(l->dialer) : NULL;
-        if (link && !l->link && l->hello_at && now - l->hello_at > HELLO_TIMEOUT_USEC)
-            link_close(link, ERR_TIMEOUT, TEXT_NO_WELCOME);
-    }
     const struct shard_link *unreachable = unreachable_leader(g, now);
     g->cut_off = unreachable != NULL;
     if (unreachable && may_redirect(g))

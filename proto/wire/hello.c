@@ -46,6 +46,8 @@ enum err hello_send(struct link *link, const struct hello *ours, Mr__Hello *mess
     message->features = ours->features;
     message->frame_bytes_max = ours->frame_bytes_max;
     message->silent_us = ours->of_nodes ? silence_announced(link) : 0;
+    if (ours->of_nodes)
+        silence_await_welcome(link, HELLO_TIMEOUT_USEC);
     link_limit(link, ours->frame_bytes_max, 0);
     return frame_send_hello(link, message, NULL, 0);
 }
@@ -73,6 +75,7 @@ enum err hello_welcomed(struct link *link, const struct hello *ours, const Mr__W
     enum err e = negotiate(link, ours, &theirs, out);
     if (e)
         return e;
+    silence_welcomed(link);
     bool is_shard = message->identity && strcmp(message->identity->role, "shard") == 0;
     bool answers_pings = is_shard || out->version >= LEVEL_RESILIENCE;
     if (ours->of_nodes && answers_pings)

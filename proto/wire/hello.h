@@ -37,7 +37,8 @@ enum {
     HELLO_FRAME_BYTES_MIN = 65536 /* smallest frame limit a side may offer */
 };
 
-#define HELLO_TIMEOUT_USEC (5 * USEC_S) /* for HELLO and WELCOME; the roles enforce it */
+/* For HELLO and WELCOME. The roles enforce it, but hello_send does so for a link that has a deadline. */
+#define HELLO_TIMEOUT_USEC (5 * USEC_S)
 
 /* What this binary supports. */
 struct hello hello_ours(void);

@@ -141,6 +141,21 @@ usec_t silence_announced(struct link *link) {
     return silent == USEC_NEVER ? 0 : silent;
 }
 
+void silence_await_welcome(struct link *link, usec_t limit) {
+    struct silence *s = link_silence(link);
+    if (s->options->silent == USEC_NEVER)
+        return;
+    s->end = SILENCE_GREETING;
+    s->limit = limit;
+    begin_waiting(s);
+}
+
+void silence_welcomed(struct link *link) {
+    struct silence *s = link_silence(link);
+    s->end = SILENCE_UNWATCHED;
+    silence_stop(s);
+}
+
 void silence_watch_dialled(struct link *link) {
     struct silence *s = link_silence(link);
     if (s->options->silent == USEC_NEVER)

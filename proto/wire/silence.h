@@ -25,7 +25,7 @@
 #include "wire/link.h"
 #include "wire/loop.h"
 
-enum silence_end { SILENCE_UNWATCHED, SILENCE_DIALLING, SILENCE_ACCEPTING };
+enum silence_end { SILENCE_UNWATCHED, SILENCE_GREETING, SILENCE_DIALLING, SILENCE_ACCEPTING };
 
 struct silence {
     struct link *link;
@@ -44,6 +44,9 @@ struct silence {
 
 /* Returns the time that the dialling end announces in HELLO, or 0 if the link has no deadline. */
 usec_t silence_announced(struct link *link);
+/* Ends the link if nothing arrives within `limit` after HELLO. silence_welcomed ends that wait. */
+void silence_await_welcome(struct link *link, usec_t limit);
+void silence_welcomed(struct link *link);
 void silence_watch_dialled(struct link *link);
 void silence_watch_accepted(struct link *link, usec_t announced);
 

@@ -129,6 +129,20 @@ Test(silence, both_ends_notice_a_cut_at_any_moment) {
     }
 }
 
+Test(silence, the_wait_for_welcome_has_a_deadline) {
+    for (int welcomed = 0; welcomed < 2; welcomed++) {
+        open_link(&dialler, 0);
+        silence_await_welcome(&dialler, 5 * USEC_S);
+        pass(4999);
+        cr_assert(is_whole());
+        if (welcomed)
+            silence_welcomed(&dialler);
+        pass(1);
+        cr_assert_eq(is_whole(), welcomed);
+        cr_assert_eq(dialler.pings, 0);
+    }
+}
+
 Test(silence, an_idle_link_stays_and_its_owners_see_nothing) {
     connect_ends(0, 0);
     pass(60000);
