@@ -19,6 +19,9 @@ COLUMNS = {
     'Front processes': {'busiest': 'CPU of the busiest, us a message', 'all': 'of all, us'},
     'Neighbours': {'p50': 'median wait, ms', 'longest': 'longest, ms'},
     'Stalls': {'ms': 'longest wait, ms', 'worst': 'in the worst run', 'disk': 'longest bare sync, ms'},
+    'A silent node': {'job': 'held job, s (one run)', 'credit': 'credit, s', 'role': 'role, s',
+                      'auto-delete': 'auto-delete queue, s', 'reply': 'reply queue, s'},
+    'A silent network': {'service': 'until the delivery, s (one run)'},
     'Storage': {'figure': 'one run'},
 }
 
