@@ -352,9 +352,25 @@ static const struct shard_link *unreachable_leader(const struct gateway *g, usec
     return NULL;
 }
 
+/* An unreachable shard, if this node has also been without a controller for longer than an election takes.
+ * The map is then outdated: that shard may lead the partitions that the map still assigns to this node. */
+static const struct shard_link *unreachable_successor(const struct gateway *g, usec_t now) {
+    const struct shard_link *l;
+    usec_t long_ago = now - link_silent_for(g->config->timeout);
+    if (g->lease_until > long_ago)
+        return NULL;
+    DL_FOREACH(g->shards, l) {
+        if (!l->link && l->down_since < long_ago)
+            return l;
+    }
+    return NULL;
+}
+
 void shards_scan(struct gateway *g) {
     usec_t now = loop_now(g->loop) - loop_late(g->loop);
     const struct shard_link *unreachable = unreachable_leader(g, now);
+    if (!unreachable)
+        unreachable = unreachable_successor(g, now);
     g->cut_off = unreachable != NULL;
     if (unreachable && may_redirect(g))
         redirect_clients(unreachable);

@@ -60,6 +60,17 @@ class Silent(Case):
     def test_the_consumers_of_a_frozen_node_are_released(self):
         self.expect_release(lambda node: node.signal(signal.SIGSTOP))
 
+    def test_the_library_leaves_a_cut_off_node_that_led_every_partition(self):
+        cluster = self.cluster = self.start(3, network=self.net)
+        cluster.cli('mailbox create q')
+        lost = cluster.leader('q')
+        other = next(node for node in cluster.nodes if node is not lost)
+        worker = lost.background(f'consume q --count 1 --wait {harness.PATIENCE}s')
+        until(lambda: self.subscription('q')['consumers'], 'the consumer')
+        self.net.cut(lost)
+        other.cli('publish q job')
+        self.assertEqual(worker.stdout.readline(), 'job\n')
+
     def test_forgotten_connections_are_replaced(self):
         cluster = self.start(3, network=self.net)
         self.assertGreater(self.net.forget_connections(), 0)
