@@ -3,21 +3,25 @@
 a description, and the condition for the next step: seconds to wait, or (condition,
 timeout in seconds, its name)."""
 
+import itertools
 import random as random_module
 import signal
 import time
 
 import books
+import watch
 
 WHOLE_S = 40  # until the replicas of one node are rebuilt
 JOIN_S = 30
-QUIET = ('rolling',)  # no other fault at the same time
+WATCHED = ('dead_host', 'isolate', 'forget', 'outage')  # watch.py demands service, so a majority must be sound
+LONG_S = (35, 35, 65)  # longer than every timer of a node
+QUIET = ('rolling', *WATCHED)  # no other fault at the same time
 SINGLE = ('wipe', 'join', 'rolling')  # one of these at a time
-NEED_WHOLE = ('wipe', 'rolling')
-NEED_NAMESPACES = ('unplug', 'cut', 'disk_full', 'delay')
+NEED_WHOLE = ('wipe', 'rolling', *WATCHED)
+NEED_NAMESPACES = ('unplug', 'cut', 'disk_full', 'delay', *WATCHED)
 WEIGHTS = {'kill': 4, 'power': 4, 'blackout': 1, 'restart': 2, 'stop': 3, 'stop_child': 4, 'crash_child': 5,
            'unplug': 2, 'cut': 3, 'disk_full': 1, 'sync': 1, 'consumer': 3, 'delay': 4, 'wipe': 2, 'join': 2,
-           'rolling': 1}
+           'rolling': 1, 'dead_host': 3, 'isolate': 3, 'forget': 2, 'outage': 1}
 EXPLAIN_NOTHING = ('join', 'delay')  # these cause no redelivery while the consumer is alive
 PAUSES_S = (0.2, 1, 2, 3, 3, 9)
 
@@ -60,6 +64,7 @@ class Tormentor:
         self.kinds = {k: w for k, w in WEIGHTS.items()
                       if (not kinds or k in kinds) and (namespaces or k not in NEED_NAMESPACES)}
         self.active = []
+        self.watch, self.end = watch.Watch(run), 0
         self.spans, self.blackouts, self.slow, self.unplugged = [], [], [], []  # in us, for books.py
         self.busy = set()  # nodes with a longer fault
         self.hurt_disk = None  # the last node that lost power or its disk; None: the cluster has recovered
@@ -67,7 +72,7 @@ class Tormentor:
     # ---- times
 
     def torment(self, seconds):
-        end = time.monotonic() + seconds
+        end = self.end = time.monotonic() + seconds
         pause = time.monotonic() + 1
         crowd = 1
         while time.monotonic() < end:
@@ -106,6 +111,8 @@ class Tormentor:
         if kind in SINGLE and self.single() or len(self.up()) < (2 if kind == 'cut' else 1):
             return False
         if kind == 'join' and not self.spare() or kind in NEED_WHOLE and not self.whole():
+            return False
+        if kind in WATCHED and len(self.lab.founders) < 3:
             return False
         if kind == 'delay' and not self.undelayed():
             return False
@@ -169,7 +176,7 @@ class Tormentor:
         node.wanted = False
         text = node.lose_power(self.random)
         yield f'power {node.name}: {text}', self.random.choice([0.1, 1, 3])
-        self.lab.start(node)
+        node.regain_power()
         node.wanted = True
 
     def fault_blackout(self):
@@ -181,7 +188,7 @@ class Tormentor:
         yield f'blackout: {"; ".join(texts)}', self.random.choice([0.1, 0.5])
         self.random.shuffle(up)
         for node in up:
-            self.lab.start(node)
+            node.regain_power()
             node.wanted = True
             yield f'power is back at {node.name}', self.random.choice([0, 0, 0.5])
 
@@ -318,3 +325,71 @@ class Tormentor:
         yield f'kill consumer of {victim.mailbox}/{victim.subscription}', self.random.choice([0, 0.5, 2])
         self.run.add_consumer(victim.mailbox, victim.subscription)
 
+    # ---- watched faults: each runs alone, so its last step may block
+
+    def lasting(self):
+        """Seconds; 0: until the checks have passed once. A long fault takes at most half of the remaining time."""
+        if self.run.o.lasting is not None:
+            return self.run.o.lasting
+        seconds = self.random.choice(LONG_S) if self.random.random() < 0.25 else 0
+        return seconds if 2 * seconds < self.end - time.monotonic() else 0
+
+    def add_residents(self, node):
+        """A consumer of each subscription on the node's own host."""
+        residents = [self.run.add_consumer(*subscription, host=node) for subscription in self.watch.subscriptions()]
+        self.run.wait(f'deliveries to most consumers on {node.name}',
+                      lambda: 2 * sum(watch.last_delivery(p.log) > 0 for p in residents) > len(residents), WHOLE_S)
+        return residents
+
+    def fault_dead_host(self):
+        node, seconds = self.any_node(), self.lasting()
+        yield f'dead host {node.name}, at least {seconds} s', 0
+        residents = self.add_residents(node)
+        self.disk_hurt(node)
+        node.wanted = False
+        self.run.say(f'power {node.name}: {node.lose_power(self.random)}')
+        for resident in residents:
+            self.run.kill_consumer(resident)
+        self.watch.expect_service(seconds, node)
+        node.regain_power()
+        node.wanted = True
+
+    def fault_isolate(self):
+        """The node's clients still reach it, and those on its host stay."""
+        node, seconds = self.any_node(), self.lasting()
+        outward = [(node, other) for other in self.up() if other is not node]
+        inward = [(other, node) for _, other in outward]
+        how, cuts = self.random.choice([('mute', outward), ('deaf', inward), ('cut off', outward + inward),
+                                        ('frozen', [])])
+        yield f'isolate {node.name}: {how}, at least {seconds} s', 0
+        residents = self.add_residents(node)
+        for a, b in cuts:
+            a.cut(b)
+        if how == 'frozen':
+            node.stop([node.process.pid, *node.children()])
+        self.watch.expect_service(seconds, node)
+        node.go_on()
+        for a, b in cuts:
+            a.mend(b)
+        mended = time.monotonic()
+        self.run.wait(f'a delivery to a consumer that stayed on {node.name}',
+                      lambda: any(watch.last_delivery(p.log) > mended for p in residents), WHOLE_S)
+        for resident in residents:
+            self.run.kill_consumer(resident)
+
+    def fault_forget(self):
+        nodes, seconds = self.up(), self.lasting()
+        yield f'forget the connections between nodes, at least {seconds} s', 0
+        rules = {node: node.forget(nodes) for node in nodes}
+        self.watch.expect_service(seconds)
+        for node in nodes:
+            node.recall(rules[node])
+
+    def fault_outage(self):
+        cuts, seconds = list(itertools.permutations(self.up(), 2)), self.lasting() or 4
+        for a, b in cuts:
+            a.cut(b)
+        yield f'outage between all nodes, {seconds} s', seconds
+        for a, b in cuts:
+            a.mend(b)
+        self.watch.expect_service(0)

@@ -16,10 +16,17 @@ VOTERS_MAX = 5  # of the metadata group
 PORT_CLIENT, PORT_CLUSTER, PORT_ADMIN = 7400, 7410, 7480
 
 
+def inside(ns):
+    return ['nsenter', f'--net=/proc/{ns}/ns/net'] if ns else []
+
+
 def ip(*words, ns=None):
-    enter = ['nsenter', f'--net=/proc/{ns}/ns/net'] if ns else []
-    return subprocess.run([*enter, 'ip', *words], check=True, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
+    return subprocess.run([*inside(ns), 'ip', *words], check=True, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
                           text=True).stdout
+
+
+def ip_batch(lines, ns):
+    subprocess.run([*inside(ns), 'ip', '-batch', '-'], check=True, input='\n'.join(lines), text=True)
 
 
 def children_of(pid):
@@ -71,21 +78,27 @@ class Node:
         self.started = 0
 
     def connect(self):
-        holder = subprocess.Popen(['unshare', '--net', 'sleep', 'infinity'])
-        self.ns = holder.pid
-        while os.readlink(f'/proc/{self.ns}/ns/net') == os.readlink('/proc/self/ns/net'):
-            time.sleep(0.005)
         ip('link', 'add', f'v{self.number}', 'type', 'veth', 'peer', 'name', f'e{self.number}')
         ip('link', 'set', f'v{self.number}', 'master', 'br0', 'up')
-        ip('link', 'set', f'e{self.number}', 'netns', str(self.ns))
-        ip('link', 'set', 'lo', 'up', ns=self.ns)
-        ip('addr', 'add', f'{self.address}/24', 'dev', f'e{self.number}', ns=self.ns)
-        ip('link', 'set', f'e{self.number}', 'up', ns=self.ns)
         # a second interface, for delayed packets
         ip('link', 'add', f'p{self.number}', 'up', 'type', 'veth', 'peer', 'name', f'd{self.number}')
-        ip('link', 'set', f'd{self.number}', 'netns', str(self.ns))
-        ip('link', 'set', f'd{self.number}', 'up', ns=self.ns)
+        self.boot_network()
         self.mac = ip('-o', 'link', 'show', f'e{self.number}', ns=self.ns).split('link/ether ')[1].split()[0]
+
+    def boot_network(self):
+        """Move the interfaces into a new namespace, which knows no earlier connection."""
+        former = self.ns
+        self.ns = subprocess.Popen(['unshare', '--net', 'sleep', 'infinity']).pid
+        while os.readlink(f'/proc/{self.ns}/ns/net') == os.readlink('/proc/self/ns/net'):
+            time.sleep(0.005)
+        interfaces = f'e{self.number}', f'd{self.number}'
+        ip_batch([f'link set {name} netns {self.ns}' for name in interfaces], former)
+        ip_batch([f'addr add {self.address}/24 dev e{self.number}',
+                  *(f'link set {name} up' for name in ('lo', *interfaces)),
+                  # clients on this host cannot move to another node
+                  f'rule add unreachable iif lo ipproto tcp dport {PORT_CLIENT}'], self.ns)
+        if former:
+            os.kill(former, signal.SIGKILL)
 
     @property
     def gateways(self):
@@ -108,7 +121,7 @@ class Node:
     def start(self):
         environment = dict(os.environ, TORTURE_DATA=self.data, TORTURE_UNDO=self.undo, TORTURE_GRAVES=self.graves,
                            LD_PRELOAD=os.environ['TORTURE_UNSYNCED'])
-        enter = ['nsenter', f'--net=/proc/{self.ns}/ns/net'] if self.ns else []
+        enter = inside(self.ns)
         self.started = time.monotonic()
         with open(self.log, 'ab') as log:
             log.write(b'---- start\n')
@@ -139,8 +152,17 @@ class Node:
         self.stopped = []
 
     def lose_power(self, random):
+        """The cable goes first, so that no peer learns of the end of a connection."""
+        if self.ns:
+            self.unplug()
         self.kill()
         return powerloss.fail(self.data, self.undo, self.graves, random) if os.path.isdir(self.data) else ''
+
+    def regain_power(self):
+        if self.ns:
+            self.boot_network()
+            self.unplug(False)
+        self.lab.start(self)
 
     def wipe(self):
         """Replace the disk of a dead node with an empty one."""
@@ -234,6 +256,20 @@ class Node:
     def unplug(self, off=True):
         ip('link', 'set', f'v{self.number}', 'down' if off else 'up')
 
+    def forget(self, others):
+        """The present connections to these nodes carry nothing more, but new ones work. Returns rules for recall()."""
+        listed = subprocess.check_output([*inside(self.ns), 'ss', '-Htn', 'state', 'established'], text=True)
+        addresses, rules = {other.address for other in others if other is not self}, []
+        for line in listed.splitlines():
+            (_, port), (peer, peer_port) = (end.rsplit(':', 1) for end in line.split()[2:4])
+            if peer in addresses:
+                rules.append(f'blackhole to {peer} ipproto tcp sport {port} dport {peer_port}')
+        ip_batch([f'rule add {rule}' for rule in rules], self.ns)
+        return rules
+
+    def recall(self, rules):
+        ip_batch([f'rule del {rule}' for rule in rules], self.ns)
+
     def fill_disk(self, leave=0):
         stat = os.statvfs(self.disk)
         free = stat.f_bavail * stat.f_frsize - leave
@@ -313,5 +349,5 @@ class Lab:
         node.start()
         Lab.own.add(node.process.pid)
 
-    def servers(self):
-        return ','.join(f'{n.address}:{PORT_CLIENT}' for n in self.founders)
+    def servers(self, only=None):
+        return ','.join(f'{n.address}:{PORT_CLIENT}' for n in ([only] if only else self.founders))
