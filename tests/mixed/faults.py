@@ -9,7 +9,8 @@ import time
 
 import clocks
 import network
-from history import log
+import watch
+from history import log, now
 from workers import command
 
 ROLES = ['gateway', 'shard', 'amqp', 'controller']
@@ -18,8 +19,10 @@ DISK_MIB, NEARLY_FULL_BYTES = 768, 12_000_000
 CLOCKS_AHEAD = [0, 0, 90, 3600, 3 * 3600]
 WEIGHTS = {'kill_child': 5, 'freeze_child': 4, 'freeze': 2, 'hang': 2, 'kill': 2, 'kill_two': 0.5, 'kill_all': 0.5,
            'stop': 1, 'upgrade': 2, 'reload': 0.5, 'drain': 1, 'isolate': 2, 'cut_link': 2, 'one_way': 1,
-           'clock': 2, 'all_clocks': 1, 'disk_full': 2}
-NEED_NAMESPACES = {'isolate', 'cut_link', 'one_way', 'disk_full'}
+           'clock': 2, 'all_clocks': 1, 'disk_full': 2, 'power': 1.5, 'forget': 1, 'strand': 1}
+NEED_NAMESPACES = {'isolate', 'cut_link', 'one_way', 'disk_full', 'power', 'forget', 'strand'}
+MAY_LAST = {'cut_link', 'one_way', 'power', 'strand'}
+LONG_S = 35  # longer than every timer of a node
 
 
 class Faults:
@@ -34,11 +37,13 @@ class Faults:
             network.sh(f'mount -t tmpfs -o size={DISK_MIB}m,mode=700 none {node.data}')
             cluster.cleanup.callback(network.sh, f'umount --lazy {node.data}')
 
-    def inject(self):
+    def inject(self, end):
         if not self.kinds:
             return
         kind, = self.rng.choices(self.kinds, [WEIGHTS[kind] for kind in self.kinds])
         nodes, seconds = self.rng.sample(self.cluster.nodes, 3), self.rng.uniform(0.3, 4)
+        if kind in MAY_LAST and self.rng.random() < 0.15 and end - now() > 2 * LONG_S:
+            seconds = LONG_S
         log(f'{kind} {nodes} {seconds:.1f} s')
         self.injected.append(kind)
         getattr(self, kind)(nodes, seconds)
@@ -122,6 +127,26 @@ class Faults:
 
     def one_way(self, nodes, seconds):
         self._cut(seconds, *nodes, both_ways=False)
+
+    def _silence(self, nodes, seconds, fault):
+        with watch.job_held_through(*nodes[:2]):
+            fault(nodes[0])
+            end = now() + seconds
+        time.sleep(max(0, end - now()))
+        self.network.heal()
+
+    def power(self, nodes, seconds):
+        self._silence(nodes, seconds, self.network.power_off)
+        nodes[0].start(wait=False)
+
+    def strand(self, nodes, seconds):
+        self._silence(nodes, seconds, self.network.cut)
+
+    def forget(self, nodes, seconds):
+        self.cluster.wait()
+        self.network.forget_connections()
+        watch.expect_routing(nodes)
+        self.network.heal()
 
     def _step(self, nodes):
         """It lasts until the next step."""
