@@ -23,7 +23,7 @@ POWER, FORGOTTEN = 'a node loses power', 'all connections between nodes are forg
 OUTAGES = {f'an outage of {seconds} s ends': seconds for seconds in (60, 120)}
 CREDIT, NEW_JOBS, PATIENCE_S = 100, 20, 150
 QUORUM: dict[str, object] = {'x-queue-type': 'quorum'}
-HELD = {'job': QUORUM, 'credit': QUORUM, 'role': {**QUORUM, 'x-single-active-consumer': True}}
+HELD = {'job': QUORUM, 'credit': QUORUM, 'role': QUORUM | {'x-single-active-consumer': True}}
 BROKEN = (pika.exceptions.AMQPError, proton.ProtonException, OSError)
 Seconds = dict[str, dict[str, float]]  # by client and by column
 
@@ -81,7 +81,7 @@ class Queues:
     def declare(self, arguments: dict[str, object], auto_delete: bool = False) -> str:
         name = f'q{next(self.numbers)}'
         self.channel.queue_declare(name, durable=True, auto_delete=auto_delete,
-                                   arguments={**arguments, 'x-queue-leader-locator': 'client-local'})
+                                   arguments=arguments | {'x-queue-leader-locator': 'client-local'})
         return name
 
     def attach(self, client: str, node: harness.Node, queue: str, acks: bool = True) -> Consumer:
