@@ -28,7 +28,8 @@ LONG_S = 35  # longer than every timer of a node
 class Faults:
     """Create it before the nodes start. Without a network, the faults that need namespaces are left out."""
 
-    def __init__(self, cluster, rng, wanted):
+    def __init__(self, cluster, history, rng, wanted):
+        self.history = history
         self.cluster, self.network, self.rng, self.injected = cluster, cluster.network, rng, []
         self.kinds = [kind for kind in wanted if self.network or kind not in NEED_NAMESPACES]
         self.clocks = {node: clocks.Clock(node) for node in cluster.nodes}
@@ -116,7 +117,8 @@ class Faults:
 
     def _cut(self, seconds, *nodes, both_ways=True):
         self.network.cut(*nodes, both_ways=both_ways)
-        time.sleep(1.5 * seconds)
+        with self.history.cutting():
+            time.sleep(1.5 * seconds)
         self.network.heal()
 
     def isolate(self, nodes, seconds):
@@ -140,7 +142,8 @@ class Faults:
         nodes[0].start(wait=False)
 
     def strand(self, nodes, seconds):
-        self._silence(nodes, seconds, self.network.cut)
+        with self.history.cutting():
+            self._silence(nodes, seconds, self.network.cut)
 
     def forget(self, nodes, seconds):
         self.cluster.wait()

@@ -10,6 +10,8 @@ import zlib
 Delivery = collections.namedtuple('Delivery', 'time redelivered copy place')
 now = time.time
 EARLY = 0.025  # seconds by which the clocks of a node and of this program may disagree about a duration
+RECOVERY_S = 3
+CALL_S = 10 - RECOVERY_S  # a cut of this length can use up the deadline of a call
 
 
 def clock(at):
@@ -42,6 +44,17 @@ class History:
         self.seen = collections.defaultdict(lambda: collections.defaultdict(list))  # queue -> id -> [Delivery]
         self.serial = itertools.count()
         self.restored_until = 0
+        self.timeouts_from = self.timeouts_until = 0
+
+    @contextlib.contextmanager
+    def cutting(self):
+        """At a node that is cut off for long, calls such as basic.get and basic.consume reach their deadline."""
+        self.timeouts_from, self.timeouts_until = now() + CALL_S, float('inf')
+        yield
+        self.timeouts_until = now() + RECOVERY_S if now() > self.timeouts_from else 0
+
+    def calls_may_time_out(self):
+        return self.timeouts_from < now() < self.timeouts_until
 
     @contextlib.contextmanager
     def restoring(self):

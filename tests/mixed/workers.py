@@ -12,7 +12,7 @@ import pika
 from history import now
 
 BROKEN = (pika.exceptions.AMQPError, pika.adapters.utils.connection_workflow.AMQPConnectorException, OSError)
-CLOSED_BY_NODE = 320
+CLOSED_BY_NODE, RESOURCE_ERROR = 320, 506
 
 
 def command(cluster, line, *words, **options):
@@ -83,14 +83,16 @@ class Worker(threading.Thread):
 
     @contextlib.contextmanager
     def surviving(self):
-        """A fault may end a connection. It is no reason for a nack, or for any other error."""
+        """A fault may end a connection, and a long cut a call. Neither is a reason for a nack or another error."""
         try:
             yield
         except BROKEN as error:
             self.history.counts['failed or unknown calls'] += 1
             refused = (pika.exceptions.NackError, pika.exceptions.ChannelClosedByBroker,
                        pika.exceptions.ConnectionClosedByBroker)
-            if isinstance(error, refused) and getattr(error, 'reply_code', 0) != CLOSED_BY_NODE:
+            code = getattr(error, 'reply_code', 0)
+            timed_out = code == RESOURCE_ERROR and self.history.calls_may_time_out()
+            if isinstance(error, refused) and code != CLOSED_BY_NODE and not timed_out:
                 self.history.violate('refused', f'{self.name}: {error!r}')
             self.disconnect()
             threading.Event().wait(0.1)  # a node that is down refuses at once
