@@ -155,12 +155,16 @@ void consumer_stalled(struct consumer *c) {
         effect_notice(q->dispatcher, NOTICE_REPLACED, 0);
 }
 
+static bool lacked_majority(const struct dispatcher *d) {
+    return d->now >= d->allowed_until || d->now < d->excused_until;
+}
+
 /* Without its leader lease, the leader takes neither acks nor extensions. That is not the consumer's fault. */
 void on_lease_timer(struct lease *l) {
     struct consumer *c = l->consumer;
     struct dispatcher *d = c->queue->dispatcher;
     d->steps++;
-    if (d->now >= d->allowed_until || d->now < d->excused_until) {
+    if (lacked_majority(d)) {
         heap_put(&d->timers, &l->timer, d->now + MAILBOX_LEASE_EXCUSE_US);
         return;
     }
@@ -306,6 +310,24 @@ static void consumer_lost(struct consumer *c) {
     lifetime_consumer(d, c, CONSUMER_LOST);
 }
 
+/* A leader without a majority may itself be the one that is cut off, and can serve no other consumer. So a
+ * consumer that was lost with its gateway keeps its messages until that gateway has had time to dial again. */
+void on_consumer_timer(struct consumer *c) {
+    enum { LOOK_AGAIN_US = 500000, DIAL_US = 1500000 };
+    struct dispatcher *d = c->queue->dispatcher;
+    if (c->leaving) {
+        consumer_remove(c, c->leaves_as);
+    } else if (c->lost_gateway && lacked_majority(d)) {
+        c->lost_in_outage = true;
+        heap_put(&d->timers, &c->timer, d->now + LOOK_AGAIN_US);
+    } else if (c->lost_in_outage) {
+        c->lost_in_outage = false;
+        heap_put(&d->timers, &c->timer, d->now + DIAL_US);
+    } else {
+        consumer_remove(c, c->sent_away ? RETURN_RELEASED : return_after_silence(c));
+    }
+}
+
 void consumers_await(struct queue *q) {
     q->unreported = !holders_complete(q->dispatcher->mailbox);
     for (const struct holder *h = q->subscription->holders; h; h = h->hh.next) {
@@ -437,6 +459,7 @@ static enum err attach(struct dispatcher *d, const struct consumer_id *consumer,
     c->place = place;
     asking_begin(c);
     c->sent_away = c->leaving = false;
+    c->lost_gateway = c->lost_in_outage = false;
     q->unreported |= c->awaited && role->partial;
     q->dirty |= role->sole;
     c->credit = 0; /* credit of its previous session is invalid */
@@ -656,8 +679,10 @@ void mailbox_gateway_lost(struct mailbox *m, uint64_t gateway, usec_t now, struc
         return;
     for (size_t i = 0; i < d->queues_count; i++)
         for (struct consumer *c = d->queues[i]->attached; c; c = c->next)
-            if (c->place.gateway == gateway)
+            if (c->place.gateway == gateway && !is_lost(c)) {
+                c->lost_gateway = true;
                 consumer_lost(c);
+            }
     readers_gateway_lost(d, gateway);
     if (d->lifetime.owner.gateway == gateway)
         owner_detach(d, false);

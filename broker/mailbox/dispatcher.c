@@ -450,13 +450,9 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
         case TIMER_CREDIT:
             on_credit_timer(OWNER_OF(n, struct queue, credit_timer));
             break;
-        case TIMER_CONSUMER: {
-            struct consumer *c = OWNER_OF(n, struct consumer, timer);
-            consumer_remove(c, c->leaving     ? c->leaves_as
-                               : c->sent_away ? RETURN_RELEASED
-                                              : return_after_silence(c));
+        case TIMER_CONSUMER:
+            on_consumer_timer(OWNER_OF(n, struct consumer, timer));
             break;
-        }
         case TIMER_RECOVERY:
             d->gateways_count = 0;
             recovery_check(d);

@@ -169,6 +169,8 @@ struct consumer {
     bool leaving; /* it is being removed, over several turns */
     enum return_kind leaves_as;
     bool sent_away;             /* it is lost because its node stops, so it uses up no attempt */
+    bool lost_gateway;          /* it is lost with the link to its gateway .. */
+    bool lost_in_outage;        /* .. while this leader had no majority */
     bool holder;                /* its HOLDER entry is committed or in flight .. */
     uint64_t holder_connection; /* .. and names this connection .. */
     uint8_t holder_roles;       /* .. and these roles */
@@ -275,6 +277,7 @@ struct lifetime {
     usec_t owner_until; /* USEC_NEVER while it is attached */
     usec_t lost_until;  /* lost consumers may return */
     size_t lost;
+    usec_t closed_at; /* when the owner or a consumer last closed cleanly */
     usec_t unused_since, notice_at;
     bool in_use, used, used_recorded, ended;
 };
@@ -470,6 +473,7 @@ void consumer_reorder(struct consumer *c);
 void consumer_update_speed(struct consumer *c, uint64_t messages); /* least-loaded: measures its speed */
 void consumer_stalled(struct consumer *c);
 void choose_active(struct queue *q);                               /* exclusive */
+void on_consumer_timer(struct consumer *c);
 void on_lease_timer(struct lease *l);
 bool place_outdated(struct mailbox_place place, struct mailbox_place known);
 void drains_answer(struct queue *q); /* after a dispatch */

@@ -48,6 +48,17 @@ static usec_t ends_at(const struct dispatcher *d) {
     return s->expires && expires < at ? expires : at;
 }
 
+/* Returns the earliest time at which the absence of its clients may end a mailbox. They may be unable to reach
+ * a node that is cut off, and need time to return afterwards. */
+static usec_t absence_counts_from(const struct dispatcher *d) {
+    const struct cluster_contact *contact = d->mailbox->options.contact;
+    if (!contact || !contact->until)
+        return d->now;
+    if (contact->until <= d->now)
+        return d->now + MAILBOX_OWNER_GRACE_US;
+    return contact->regained_at ? contact->regained_at + MAILBOX_OWNER_GRACE_US : d->now;
+}
+
 void lifetime_update(struct dispatcher *d) {
     struct lifetime *l = &d->lifetime;
     bool present = false;
@@ -59,6 +70,8 @@ void lifetime_update(struct dispatcher *d) {
     l->in_use = in_use;
     l->used |= present;
     usec_t at = ends_at(d);
+    if (at <= d->now && at != l->closed_at)
+        at = absence_counts_from(d);
     if (at <= d->now && !l->ended) {
         l->ended = true;
         l->notice_at = d->now;
@@ -98,7 +111,7 @@ void lifetime_consumer(struct dispatcher *d, const struct consumer *c, enum cons
     } else if (event == CONSUMER_RETURNED && l->lost) {
         l->lost--;
     } else if (event == CONSUMER_CLOSED && !l->lost) {
-        l->lost_until = d->now;
+        l->lost_until = l->closed_at = d->now;
     }
 }
 
@@ -117,6 +130,8 @@ enum err owner_attach(struct dispatcher *d, struct mailbox_place place) {
 
 void owner_detach(struct dispatcher *d, bool clean) {
     struct lifetime *l = &d->lifetime;
+    if (clean)
+        l->closed_at = d->now;
     if (clean || l->owner_until == USEC_NEVER)
         l->owner_until = d->now + (clean ? 0 : MAILBOX_OWNER_GRACE_US);
     lifetime_update(d);

@@ -282,6 +282,12 @@ void mailbox_effects_free(struct mailbox_effects *fx);
 
 /* ---- life ---- */
 
+/* A node's contact with the majority of its cluster. */
+struct cluster_contact {
+    usec_t until;       /* the contact is lost unless it is renewed by then; 0: there has been none yet */
+    usec_t regained_at; /* 0: it was never lost */
+};
+
 struct mailbox_options {
     size_t step; /* batches that a sweep, a purge and the like visit at once; 0: the default */
     uint64_t id;                      /* of the partition */
@@ -292,6 +298,7 @@ struct mailbox_options {
      * entries without a log, and they have index 0. */
     void (*applies)(void *ctx, const struct entry *entry);
     void *applies_ctx;
+    const struct cluster_contact *contact; /* its owner keeps it current; NULL: always in contact */
 };
 
 /* Creates the subscription "default" from offset 0, unless settings.no_default. Without subscriptions,

@@ -52,7 +52,7 @@ static void check_leases(struct sim *s, const struct late *o) {
         if (!p->up || p->kind == PROCESS_CONTROLLER || p->level < LEVEL_SAFETY)
             continue;
         bool shard = p->kind == PROCESS_SHARD;
-        usec_t until = shard ? p->shard->shard.exchanges_until : 0;
+        usec_t until = shard ? p->shard->shard.contact.until : 0;
         const struct exchanges *table = shard ? &p->shard->shard.exchanges : gateway_table(p, &until);
         if (until > process_now(p) && (exchanges_find(table, name) != NULL) != o->exists)
             sim_violation(s, "leased", "%s may route by a table that lacks a confirmed change", p->name);

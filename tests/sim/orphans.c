@@ -26,7 +26,8 @@ enum {
     SITES_FACTOR = 4,
     GREETING_US = 6000000,
     CLIENT_LINK_US = 31000000,
-    ATTACHED_US = 1000000 /* after the end of the link */
+    ATTACHED_US = 1000000, /* after the end of the link */
+    OUTAGE_US = 1500000    /* after the leader has seen that its majority is back for a second */
 };
 
 /* Returns for how long the process has run without a pause since this time. */
@@ -92,6 +93,7 @@ struct orphan { /* is attached to a leader without a link to its gateway */
     uint64_t partition, epoch;
     struct consumer_id id;
     struct mailbox_place place;
+    bool in_outage; /* a consumer whose leader has found itself without a majority */
     usec_t since, seen_at;
 };
 
@@ -115,6 +117,8 @@ static void note_orphan(struct process *p, const struct partition *at, const cha
         LL_PREPEND(s->orphans, o);
     }
     o->seen_at = s->now;
+    if (seen.in_outage)
+        o->since = s->now + OUTAGE_US - ATTACHED_US;
     if (awake_since(p, o->since) > ATTACHED_US + SLACK_US)
         sim_violation(s, "released", "p%d: %s keeps %s that has had no gateway for %lld ms", (int)at->id,
                       p->name, what, (long long)((s->now - o->since) / USEC_MS));
@@ -143,7 +147,8 @@ static void check_attached(struct process *p, const struct partition *at) {
     for (size_t i = 0; i < d->queues_count; i++)
         for (const struct consumer *c = d->queues[i]->attached; c; c = c->next)
             if (!has_link(p, c->place.gateway))
-                note_orphan(p, at, "a consumer", (struct orphan){.id = c->id, .place = c->place});
+                note_orphan(p, at, "a consumer",
+                            (struct orphan){.id = c->id, .place = c->place, .in_outage = c->lost_in_outage});
     const struct mailbox_reader *reader = NULL;
     for (struct consumer_stats stats; readers_stats(at->mailbox, &reader, &stats);)
         if (!reader_has_link(p, at->mailbox, &stats.id))

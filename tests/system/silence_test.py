@@ -3,6 +3,7 @@
 
 import itertools
 import signal
+import time
 
 import earlier
 import harness
@@ -70,6 +71,31 @@ class Silent(Case):
         self.net.cut(lost)
         other.cli('publish q job')
         self.assertEqual(worker.stdout.readline(), 'job\n')
+
+    def test_a_total_outage_costs_no_queue_and_no_attempt(self):
+        self.cluster = self.start(3, network=self.net)
+        node, cluster = self.cluster['n3'], self.cluster
+        names = [self.mailbox_elsewhere(node, options) for options in ('--max-deliveries 1', '--auto-delete', '')]
+        channel = node.pika().channel()
+        for name in names:
+            node.cli('publish', name, 'held')
+            channel.basic_consume(name, lambda *_: None)
+            until(lambda: self.subscription(name)['leased'], 'the delivery')
+        node.cli('mailbox update --expires 5s', names[2])
+
+        def epoch(name):
+            return cluster.json('mailbox show', name)['partitions'][0]['epoch']
+        first_epoch = epoch(names[0])
+        self.net.cut(node)
+        self.net.cut(cluster['n1'], cluster['n2'])
+        time.sleep(14)  # the fault outlasts a link's deadline and the grace of an auto-delete queue
+        self.net.heal()
+        cluster.wait()
+        for name in names:
+            node.cli('publish', name, 'new')
+            until(lambda: (now := self.subscription(name))['leased'] + now['dropped'] == 2, f'the consumer of {name}')
+        if epoch(names[0]) == first_epoch:  # a new leader waits only a second for the holders of messages
+            self.assertEqual(self.subscription(names[0])['dropped'], 0)
 
     def test_forgotten_connections_are_replaced(self):
         cluster = self.start(3, network=self.net)

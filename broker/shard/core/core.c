@@ -356,6 +356,7 @@ void shard_open_partition(struct hosted_partition *h, bool only_copy) {
                                                   .logs = &s->logs,
                                                   .level = s->level,
                                                   .failure_timeout = s->failure_timeout,
+                                                  .contact = &s->contact,
                                                   .append_entries = s->append_entries,
                                                   .only_copy = only_copy,
                                                   .host = s->partition_host ? s->partition_host : &host_calls,

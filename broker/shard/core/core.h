@@ -289,7 +289,7 @@ struct shard {
     struct exchanges exchanges; /* from this node's controller */
     struct exchange_news news;
     bool exchanges_known;
-    usec_t exchanges_until; /* their lease, from LEVEL_SAFETY on: controller/core/leases.c */
+    struct cluster_contact contact; /* lasts as long as their lease: controller/core/leases.c */
     struct shard_backups backups;
     struct peek *peeks;     /* that wait for the confirmation of their leader */
     struct hosted_partition **forgotten; /* freed as soon as no list has them */

@@ -391,6 +391,14 @@ static void follow_news(struct shard_link *l, ProtobufCBinaryData piece) {
         link_refuse(l->link, ERR_PROTOCOL, "RECORDS: changes of the exchanges are malformed or missing");
 }
 
+static void renew_contact(struct shard *s, usec_t until) {
+    if (until <= s->contact.until)
+        return;
+    if (s->contact.until && s->contact.until <= shard_now(s))
+        s->contact.regained_at = shard_now(s);
+    s->contact.until = until;
+}
+
 /* `complete`: the records of everything that this shard holds have arrived. Other data is set aside. */
 static void on_records(struct shard_link *l, struct hosted_partition *none, const void *message,
                        struct body *body) {
@@ -398,8 +406,7 @@ static void on_records(struct shard_link *l, struct hosted_partition *none, cons
     struct shard *s = l->shard;
     if (m->exchange_news.len)
         follow_news(l, m->exchange_news);
-    if (m->lease_until > s->exchanges_until)
-        s->exchanges_until = m->lease_until;
+    renew_contact(s, m->lease_until);
     if (m->confirm)
         SEND(shard_out(l), applied, .confirm = m->confirm);
     for (size_t i = 0; i < m->n_records; i++)

@@ -48,7 +48,7 @@ void gateways_prepare(struct hosted_partition *h) {
     p->pressure.memory_full = peers_memory_full(h);
     p->pressure.history_full = budget_history_full(h);
     p->pressure.memory_ample = budget_is_ample(&h->shard->budget);
-    bool leased = shard_now(h->shard) < h->shard->exchanges_until;
+    bool leased = shard_now(h->shard) < h->shard->contact.until;
     p->exchanges = h->shard->exchanges_known && leased ? &h->shard->exchanges : NULL;
     if (!h->desired_due)
         return;

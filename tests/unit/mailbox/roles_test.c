@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 #include <criterion/new/assert.h>
 
+#include "mailbox/dispatcher.h"
 #include "world.h"
 
 #define OWNER_O "4f000000000000000000000000000000"
@@ -230,6 +231,28 @@ STORY(lifetime, a_lost_owner_has_ten_seconds_with_each_leader, JOBS(.settings = 
     EXPECT(w, "");
     world_wait(w, USEC_S + 1);
     EXPECT(w, "ended\nended\n");
+}
+
+static struct cluster_contact contact = {.until = 1};
+
+STORY(lifetime, an_owner_has_ten_seconds_after_an_outage, JOBS(.settings = {.owner = OWNER_O})) {
+    w->leader->options.contact = &contact;
+    ATTACH('O', 0);
+    mailbox_gateway_lost(w->leader, 1, w->now, &w->fx);
+    world_wait(w, 65 * USEC_S);
+    contact = (struct cluster_contact){.until = USEC_NEVER, .regained_at = w->now};
+    world_wait(w, 10 * USEC_S - 1);
+    EXPECT(w, "");
+    world_wait(w, 1);
+    EXPECT(w, "ended\n");
+}
+
+STORY(lifetime, a_clean_close_needs_no_contact, JOBS(.settings = {.owner = OWNER_O})) {
+    w->leader->options.contact = &contact;
+    ATTACH('O', 0);
+    world_wait(w, USEC_S);
+    world_detach(w, 'O', DETACH_CLEAN);
+    EXPECT(w, "ended\n");
 }
 
 STORY(lifetime, auto_delete_ends_with_the_last_consumer, JOBS(.settings = {.auto_delete = true})) {

@@ -211,6 +211,21 @@ STORY(settle, a_consumer_that_reconnects_in_time_keeps_its_messages, leased(4)) 
     EXPECT(w, "dead batch 1\nsettled done\n");
 }
 
+STORY(settle, a_leader_without_a_majority_waits_for_a_lost_gateway, leased(4)) {
+    mailbox_allow(w->leader, 0, w->now, &w->fx);
+    mailbox_gateway_lost(w->leader, 1, w->now, &w->fx);
+    for (int i = 0; i < 20; i++)
+        world_wait(w, USEC_S / 2);
+    mailbox_allow(w->leader, USEC_NEVER, w->now, &w->fx);
+    for (int i = 0; i < 6; i++) {
+        if (i <= 3)
+            cr_assert_eq(world_stats(w).leased, 4);
+        world_wait(w, USEC_S / 2);
+    }
+    EXPECT(w, "");
+    cr_assert_eq(world_stats(w).ready, 4);
+}
+
 STORY(settle, a_consumer_that_attaches_elsewhere_detaches_its_old_session, leased(1)) {
     struct consumer_id a = world_consumer('A');
     mailbox_attach(w->leader, &a, (struct mailbox_place){2}, "default", "client", 0, w->now, &w->fx);
