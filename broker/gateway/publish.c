@@ -6,6 +6,7 @@
  */
 #include <assert.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/codec.h"
@@ -75,6 +76,8 @@ static void producer_ended(struct session *s, const Mr__Publish *m, const struct
         SEND(l->link, shard_publish, .partition = p->id, .ended_producer = m->last_of);
 }
 
+static void complete_publish(struct gateway *g, struct publish *p, const struct publish_receipt *r);
+
 void on_publish(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     struct gateway *g = s->gateway;
@@ -121,8 +124,13 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         refuse(s, m->request, body, ERR_QUARANTINED, "", NULL);
         return;
     }
-    inflight_add(&g->inflight, s->number, m->request, p->id, body, loop_now(g->loop))->return_after =
-        m->return_after_ms * USEC_MS;
+    struct publish *added = inflight_add(&g->inflight, s->number, m->request, p->id, body, loop_now(g->loop));
+    struct publish_receipt receipt;
+    added->return_after = m->return_after_ms * USEC_MS;
+    if (added->return_after && inflight_resume(&g->inflight, added, &receipt)) {
+        complete_publish(g, added, &receipt);
+        free(receipt.known);
+    }
     counters_add(COUNTER_published_messages, messages_in(body));
     if (box->id == m->mailbox_id)
         lookups_published(s, box);
@@ -166,24 +174,17 @@ static void send_forward_reply(struct gateway *g, uint64_t owner, uint64_t reque
     frame_send_forward_reply(l->link, &m, NULL, 0);
 }
 
-static void handle_receipt(struct shard_link *l, const Mr__Receipt *r) {
-    struct gateway *g = l->gateway;
-    struct publish *p = inflight_find(&g->inflight, r->request);
-    usec_t now = loop_now(g->loop);
-    if (!p) { /* the publish was returned too early, its session has ended, or another attempt got the reply */
-        shards_unawaited_reply(l);
-        return;
-    }
+static void complete_publish(struct gateway *g, struct publish *p, const struct publish_receipt *r) {
     struct session *s = sessions_find(g, p->owner);
-    usec_t age = inflight_age(p, now);
-    patience_note_reply(&l->patience, now - age, now);
+    usec_t now = loop_now(g->loop), age = now - p->began_at;
     if (s) {
         struct publish_result *result = session_add_result(s, p->request);
         result->base_offset = r->base_offset;
         result->duplicate = r->duplicate;
-        result->known_count = r->n_known;
-        if (r->n_known)
-            result->known = memcpy(xcalloc(r->n_known, sizeof *r->known), r->known, r->n_known * sizeof *r->known);
+        result->known_count = r->known_count;
+        size_t bytes = r->known_count * sizeof *r->known;
+        if (bytes)
+            result->known = memcpy(xmalloc(bytes), r->known, bytes);
         counters_time(HISTOGRAM_receipt_seconds, age, messages_in(p->body));
     } else {
         send_forward_reply(g, p->owner, p->request, ERR_OK, "", NULL);
@@ -191,6 +192,19 @@ static void handle_receipt(struct shard_link *l, const Mr__Receipt *r) {
     map_measure(&g->map, p->queue->partition, age);
     p->queue->receipt_at = now;
     inflight_receipted(&g->inflight, p);
+}
+
+static void handle_receipt(struct shard_link *l, const Mr__Receipt *r) {
+    struct gateway *g = l->gateway;
+    struct publish *p = inflight_find(&g->inflight, r->request);
+    struct publish_receipt receipt = {r->base_offset, r->duplicate, r->known, r->n_known};
+    if (!p) { /* the publish was returned too early, its session has ended, or another attempt got the reply */
+        inflight_late_reply(&g->inflight, r->request, &receipt);
+        shards_unawaited_reply(l);
+        return;
+    }
+    patience_note_reply(&l->patience, p->began_at, loop_now(g->loop));
+    complete_publish(g, p, &receipt);
 }
 
 static void fail_publish(struct gateway *g, struct publish *p, enum err code, const char *text,
@@ -212,6 +226,8 @@ static usec_t busy_patience(uint32_t reason) {
 
 static void handle_refused(struct gateway *g, const Mr__Refused *r) {
     struct publish *p = inflight_find(&g->inflight, r->request);
+    if (!p)
+        inflight_late_reply(&g->inflight, r->request, NULL);
     if (!p || inflight_outdated(p, r->request))
         return;
     bool long_busy = r->code == ERR_BUSY && inflight_age(p, loop_now(g->loop)) >= busy_patience(r->reason);
@@ -248,9 +264,9 @@ static void give_up(struct gateway *g, struct publish *p) {
                  NULL);
 }
 
-/* Frees the window and this gateway's memory for partitions that work. While a slow link still has bytes to
- * send, the client's next copy would only add to them. A slow leader gets more time, or each of its receipts
- * would come after the return, and the client would never see one. */
+/* Frees the window and this gateway's memory for partitions that work. While a slow link still has a batch
+ * to send, a return would free no memory. A slow leader gets more time, because the client pauses after a
+ * return. */
 static void return_stalled(struct gateway *g, const struct publish_queue *q, usec_t now) {
     struct publish *p = inflight_stalled(q->first, now), *next;
     const struct map_partition *partition = p ? map_find_partition(&g->map, q->partition) : NULL;
@@ -259,8 +275,10 @@ static void return_stalled(struct gateway *g, const struct publish_queue *q, use
         next = inflight_stalled(p->next, now);
         if (p->held || !l ||
             (link_queued_bytes(l->link) < p->body->size &&
-             shards_give_up(l, now - inflight_age(p, now), p->return_after)))
+             shards_give_up(l, now - inflight_age(p, now), p->return_after))) {
+            inflight_remember(&g->inflight, p);
             give_up(g, p);
+        }
     }
 }
 

@@ -90,6 +90,24 @@ class Links(harness.Case):
         until(lambda: all(c['lag'] == 0 for c in leader.json('mailbox show q')['partitions'][0]['copies']), 'copies')
         self.assertLess(leader.host.sent_bytes() - before, 2.9 * size)
 
+    def test_slow_publish_through_another_node_is_sent_once(self):
+        leader, size = self.cluster.leader('q'), 2 * MIB
+        entry = next(node for node in self.cluster.nodes if node is not leader)
+        self.cluster.cli('cluster balance pause')
+        (self.cluster.folder / 'large').write_bytes(os.urandom(size))
+        publisher = lean.Connection((entry.address, entry.amqp_port), timeout=harness.PATIENCE)
+        self.addCleanup(publisher.drop)
+        publisher.call(spec.Confirm.Select())
+        for node in entry, leader:
+            self.net.rate(node, '12mbit')
+
+        before = entry.host.sent_bytes()
+        publisher.publish('', 'q', body=os.urandom(size), delivery_mode=2)
+        publisher.await_confirms()
+        entry.cli('publish q --file large')  # waits behind any further copy of the first message
+        self.assertLess(entry.host.sent_bytes() - before, 2.9 * size)
+        until(lambda: leader.json('mailbox show q')['partitions'][0]['messages'] == 3, 'each message once')
+
     def test_lease_follows_the_failure_timeout(self):
         self.net.delay(350)
         self.cluster.cli('publish q x --count 9')

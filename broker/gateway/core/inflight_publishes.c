@@ -33,7 +33,7 @@ static void queue_set_pending(struct inflight_publishes *t, struct publish_queue
 
 static void queue_hold(struct publish_queue *q, struct publish *p) {
     p->held = true;
-    if (!q->first_held || p->number < q->first_held->number)
+    if (!q->first_held || p->rank < q->first_held->rank)
         q->first_held = p;
 }
 
@@ -60,7 +60,8 @@ struct publish *inflight_add(struct inflight_publishes *t, uint64_t owner, uint6
         HASH_ADD(hh, t->queues, partition, sizeof q->partition, q);
     }
     struct publish *p = xcalloc(1, sizeof *p);
-    p->number = ++t->last_number;
+    p->number = p->rank = ++t->last_number;
+    p->began_at = now;
     p->owner = owner;
     p->request = request;
     p->queue = q;
@@ -96,8 +97,12 @@ bool inflight_outdated(const struct publish *p, uint64_t request) {
     return request != inflight_request(p);
 }
 
+static uint64_t number_in(uint64_t request) {
+    return request & ((UINT64_C(1) << NUMBER_BITS) - 1);
+}
+
 struct publish *inflight_find(struct inflight_publishes *t, uint64_t request) {
-    uint64_t number = request & ((UINT64_C(1) << NUMBER_BITS) - 1);
+    uint64_t number = number_in(request);
     struct publish *p;
     HASH_FIND(hh, t->by_number, &number, sizeof number, p);
     return p;
@@ -200,7 +205,82 @@ bool inflight_refused(struct inflight_publishes *t, struct publish *p, enum err 
     return true;
 }
 
+static void identify(const struct publish *p, struct publish_identity *identity) {
+    memset(identity, 0, sizeof *identity);
+    identity->owner = p->owner;
+    identity->request = p->request;
+    identity->partition = p->queue->partition;
+    memcpy(identity->header, p->body->data, sizeof identity->header);
+}
+
+static void attempt_forget(struct inflight_publishes *t, struct returned_attempt *a) {
+    HASH_DELETE(hh, t->returned, a);
+    HASH_DELETE(hh_identity, t->returned_by_identity, a);
+    free(a->receipt.known);
+    free(a);
+}
+
+void inflight_remember(struct inflight_publishes *t, const struct publish *p) {
+    if (p->held)
+        return;
+    if (HASH_COUNT(t->returned) == INFLIGHT_RETURNED_MAX)
+        attempt_forget(t, t->returned);
+    struct returned_attempt *a = xcalloc(1, sizeof *a);
+    identify(p, &a->identity);
+    a->request = inflight_request(p);
+    a->began_at = p->began_at;
+    HASH_ADD(hh, t->returned, request, sizeof a->request, a);
+    HASH_ADD(hh_identity, t->returned_by_identity, identity, sizeof a->identity, a);
+}
+
+void inflight_late_reply(struct inflight_publishes *t, uint64_t request, const struct publish_receipt *receipt) {
+    struct returned_attempt *a;
+    HASH_FIND(hh, t->returned, &request, sizeof request, a);
+    if (!a || a->has_receipt)
+        return;
+    if (!receipt) {
+        attempt_forget(t, a);
+        return;
+    }
+    size_t bytes = receipt->known_count * sizeof *receipt->known;
+    a->has_receipt = true;
+    a->receipt = *receipt;
+    a->receipt.known = bytes ? memcpy(xmalloc(bytes), receipt->known, bytes) : NULL;
+}
+
+bool inflight_resume(struct inflight_publishes *t, struct publish *p, struct publish_receipt *receipt) {
+    struct publish_identity identity;
+    struct returned_attempt *a;
+    identify(p, &identity);
+    HASH_FIND(hh_identity, t->returned_by_identity, &identity, sizeof identity, a);
+    if (!a)
+        return false;
+    if (p->began_at - a->began_at >= INFLIGHT_DEADLINE_US) {
+        attempt_forget(t, a);
+        return false;
+    }
+    HASH_DEL(t->by_number, p);
+    p->number = number_in(a->request);
+    HASH_ADD(hh, t->by_number, number, sizeof p->number, p);
+    p->losses = (uint8_t)(a->request >> NUMBER_BITS);
+    p->began_at = a->began_at;
+    p->held = false;
+    p->was_sent = true;
+    p->queue->first_held = next_held(p->queue->first_held);
+
+    bool has_receipt = a->has_receipt;
+    *receipt = a->receipt;
+    a->receipt.known = NULL;
+    attempt_forget(t, a);
+    return has_receipt;
+}
+
 void inflight_lost(struct inflight_publishes *t, uint64_t partition) {
+    struct returned_attempt *a, *next;
+    HASH_ITER(hh, t->returned, a, next) {
+        if (a->identity.partition == partition)
+            attempt_forget(t, a);
+    }
     struct publish_queue *q = queue_find(t, partition);
     if (!q || MUTATED(sent_once))
         return;
@@ -254,6 +334,8 @@ struct publish *inflight_expired(const struct inflight_publishes *t, usec_t now)
 }
 
 void inflight_free(struct inflight_publishes *t) {
+    while (t->returned)
+        attempt_forget(t, t->returned);
     while (t->oldest)
         inflight_remove(t, t->oldest);
     while (inflight_next_pending(t)) {

@@ -9,6 +9,9 @@
  * A held publish is sent again, followed by all later held ones in their original order. The leader
  * detects duplicates by (producer, sequence). So a failover delays publishers but causes no errors.
  *
+ * A sent publish may be returned to its owner before the reply, to free its memory. The attempt is then
+ * remembered without the body. When the owner repeats the publish, the attempt is resumed, and nothing is sent.
+ *
  * Pure: no socket, no clock. The owner of a publish (a session, or a shard that sends a dead letter) is a
  * number that is never reused.
  */
@@ -24,6 +27,7 @@
 #include "base/body.h"
 #include "base/err.h"
 #include "base/units.h"
+#include "proto/batch.h"
 
 /* Clients give up after 10 minutes. Leaders remember producers for at least as long. */
 #define INFLIGHT_DEADLINE_US (600 * USEC_S)
@@ -32,21 +36,47 @@
 #define INFLIGHT_RETRY_MIN_US (10 * USEC_MS)
 #define INFLIGHT_RETRY_MAX_US (200 * USEC_MS)
 
+/* Beyond this number, the oldest returned attempt is forgotten, and its batch is sent again. */
+enum { INFLIGHT_RETURNED_MAX = 1024 };
+
 struct publish_queue;
 
+struct publish_receipt {
+    uint64_t base_offset;
+    bool duplicate;
+    uint32_t *known;
+    size_t known_count;
+};
+
+struct publish_identity {
+    uint64_t owner, request, partition;
+    uint8_t header[BATCH_HEADER_BYTES];
+};
+
+struct returned_attempt {
+    struct publish_identity identity;
+    uint64_t request; /* see inflight_request */
+    usec_t began_at;
+    bool has_receipt;
+    struct publish_receipt receipt;
+    UT_hash_handle hh, hh_identity;
+};
+
 struct publish {
-    uint64_t number; /* the gateway's request number; increases */
+    uint64_t number; /* the gateway's request number */
+    uint64_t rank;   /* in order of arrival */
     uint64_t owner;
     uint64_t request; /* the owner's request number */
     struct publish_queue *queue;
     struct body *body; /* a reference */
     usec_t deadline;
+    usec_t began_at;             /* when this publish was added, or the one whose attempt it resumes */
     usec_t return_after;         /* see inflight_stalled; 0: never */
     uint8_t losses;              /* how often inflight_lost has given up on its reply; wraps */
     bool held;                   /* to be sent (again) */
     bool was_sent;               /* without a reply, its outcome is unknown */
     bool only_moves;             /* see ForwardPublish */
-    struct publish *next, *prev; /* in the queue, by number */
+    struct publish *next, *prev; /* in the queue, by rank */
     struct publish *next_owned, *prev_owned;
     struct publish *next_aged, *prev_aged; /* of all queues, by deadline */
     UT_hash_handle hh;
@@ -79,6 +109,7 @@ struct inflight_publishes {
     struct publish_owner *owners;
     struct publish *oldest;
     struct publish_queue *pending; /* queues that may have something to send */
+    struct returned_attempt *returned, *returned_by_identity;
     uint64_t last_number;
     size_t count;
     size_t bytes;
@@ -125,6 +156,13 @@ usec_t inflight_age(const struct publish *p, usec_t now);
 /* The first publish from `p` on in its queue that its owner wants back, because neither it nor any other of
  * the queue has had a receipt for `return_after`. NULL: none. */
 struct publish *inflight_stalled(struct publish *p, usec_t now);
+/* Remembers the unanswered attempt of p, if there is one. Call this before p is returned to its owner. */
+void inflight_remember(struct inflight_publishes *t, const struct publish *p);
+/* Notes a reply for which inflight_find has no publish. `receipt` is copied; NULL: a refusal. */
+void inflight_late_reply(struct inflight_publishes *t, uint64_t request, const struct publish_receipt *receipt);
+/* If p, which was just added, repeats a returned publish, p counts as sent. True: the receipt has arrived
+ * already, and the caller must free receipt->known. */
+bool inflight_resume(struct inflight_publishes *t, struct publish *p, struct publish_receipt *receipt);
 /* The oldest publish, if its deadline has passed; otherwise NULL. */
 struct publish *inflight_expired(const struct inflight_publishes *t, usec_t now);
 

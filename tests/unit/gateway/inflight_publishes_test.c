@@ -3,6 +3,7 @@
 
 #include <criterion/criterion.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "proto/batch.h"
@@ -155,5 +156,51 @@ Test(inflight_publishes, only_a_queue_without_receipts_returns_what_is_wanted_ba
     kept->queue->receipt_at = USEC_S;
     cr_assert_null(inflight_stalled(kept, 2 * USEC_S - 1));
     cr_assert_eq(inflight_stalled(kept, 2 * USEC_S), wanted);
+    inflight_free(&table);
+}
+
+/* Returns the request number of the attempt. */
+static uint64_t send_and_return(struct publish *p) {
+    uint64_t request = inflight_request(p);
+    turn(1);
+    inflight_remember(&table, p);
+    inflight_remove(&table, p);
+    return request;
+}
+
+static struct publish *repeat(uint64_t owner, uint64_t request) {
+    struct publish *p = publish(owner, request, P1);
+    cr_assert_not(inflight_resume(&table, p, &(struct publish_receipt){0}));
+    return p;
+}
+
+Test(inflight_publishes, a_repeated_publish_resumes_its_attempt_and_keeps_the_order) {
+    uint64_t refused = send_and_return(publish(ALICE, 1, P1)), open = send_and_return(publish(ALICE, 2, P1));
+    inflight_late_reply(&table, refused, NULL);
+    struct publish *first = repeat(ALICE, 1), *other = repeat(BOB, 2), *second = repeat(ALICE, 2);
+    cr_assert(first->held && other->held && !second->held);
+    cr_assert_eq(inflight_find(&table, open), second);
+    inflight_lost(&table, P1);
+    cr_assert(second->held);
+    cr_assert_eq(first->queue->first_held, first);
+    inflight_free(&table);
+}
+
+Test(inflight_publishes, a_late_receipt_waits_for_the_repeated_publish) {
+    struct publish_receipt late = {.base_offset = 7, .known = (uint32_t[]){3}, .known_count = 1}, got;
+    inflight_late_reply(&table, send_and_return(publish(ALICE, 1, P1)), &late);
+    cr_assert(inflight_resume(&table, publish(ALICE, 1, P1), &got));
+    cr_assert(got.base_offset == 7 && got.known_count == 1 && got.known[0] == 3);
+    free(got.known);
+    inflight_free(&table);
+}
+
+Test(inflight_publishes, returned_attempts_are_bounded_and_end_with_their_leader) {
+    for (uint64_t request = 1; request <= INFLIGHT_RETURNED_MAX + 1; request++)
+        send_and_return(publish(ALICE, request, P1));
+    cr_assert(repeat(ALICE, 1)->held);
+    cr_assert_not(repeat(ALICE, 2)->held);
+    inflight_lost(&table, P1);
+    cr_assert(repeat(ALICE, 3)->held);
     inflight_free(&table);
 }
