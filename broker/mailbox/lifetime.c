@@ -48,8 +48,8 @@ static usec_t ends_at(const struct dispatcher *d) {
     return s->expires && expires < at ? expires : at;
 }
 
-/* Returns the earliest time at which the absence of its clients may end a mailbox. They may be unable to reach
- * a node that is cut off, and need time to return afterwards. */
+/* Returns the earliest time at which the absence of its clients may end a mailbox. They may be unable to
+ * reach a node that is cut off, and need time to return afterwards. */
 static usec_t absence_counts_from(const struct dispatcher *d) {
     const struct cluster_contact *contact = d->mailbox->options.contact;
     if (!contact || !contact->until)
