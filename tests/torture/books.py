@@ -164,13 +164,14 @@ class Reader:
     def was_under_way(self, key: tuple[int, int], late: Delivery) -> bool:
         """An earlier delivery, which TCP has kept while its gateway was unplugged and another consumer acked.
 
-        The logs lack the time of sending. So the message must have come back from a nack just as the network failed,
-        when the leader still had its lease."""
+        The logs lack the time of sending. So the message must have been published, or have come back from a nack,
+        just as the network failed, when the leader still had its lease."""
         acked = next((d for d in self.deliveries[key] if d.time == min(self.done[key])[1]), None)
         nacks = [d.until for d in self.deliveries[key] if d.kind == NACK]
         return (acked is not None and acked.consumer != late.consumer and late.attempt <= acked.attempt and
                 any(address in late.gateways and begin <= acked.time <= end and late.time <= end + AFTER_US and
-                    any(abs(begin - nack) <= NACK_DELAY_US for nack in nacks)
+                    (any(abs(begin - nack) <= NACK_DELAY_US for nack in nacks) or
+                     self.books.awaited_receipt(key, begin))
                     for begin, end, address in self.books.faults.unplugged))
 
     def check_settled(self):
@@ -265,6 +266,7 @@ class Books:
         self.mailbox, self.faults, self.written = mailbox, faults or Faults(), written
         self.ordered = ordered  # '', 'partition' (exclusive) or 'key'
         self.receipts = {}  # (publisher, seq) -> (partition, offset, time)
+        self.submitted = {}  # the same keys -> time
         self.unknown, self.failed = {}, {}
         self.readers = {}
         self.letters = None  # the Reader of the dead-letter mailbox
@@ -280,6 +282,9 @@ class Books:
     def error(self, text):
         self.wrong.append(f'{self.mailbox}: {text}')
 
+    def awaited_receipt(self, key: tuple[int, int], time: int) -> bool:
+        return key in self.receipts and self.submitted[key] < time < self.receipts[key][2]
+
     def read_publisher(self, path, publisher):
         ended = None
         for words in lines_of(path):
@@ -289,6 +294,7 @@ class Books:
                 if key in self.receipts or key in self.unknown or key in self.failed:
                     self.error(f'two answers for {key}')
                 self.receipts[key] = (int(words[2]), int(words[3]), int(words[6]))
+                self.submitted[key] = int(words[5])
                 self.slowest = max(self.slowest, (int(words[6]) - int(words[5]), key, int(words[5])))
             elif kind in 'UF':
                 key = (publisher, int(words[1]))
