@@ -63,7 +63,7 @@ struct lasting {
     int leader, well, silent; /* nodes */
     size_t epochs;
     usec_t lasts, judged_from;
-    usec_t routed_at[NODES]; /* when the gateway last had a lease on the exchanges */
+    usec_t routed_at[NODES];                        /* when the gateway last had a lease on the exchanges */
     struct consumer_id stranded[SIM_CONSUMERS_MAX]; /* stay at the silent node, or have died with it */
     int stranded_count;
 };
