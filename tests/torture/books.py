@@ -19,6 +19,7 @@ BEFORE_US, AFTER_US = 1_000_000, 4_000_000  # a fault explains events so long be
 LEASE_US = 5_000_000 - 1_000_000  # the ack timeout, minus the time until the application gets a message
 FLUSH_US = 500_000  # after a delay has ended, until its last packets have reached the consumer
 NACK_DELAY_US = 300_000  # the longest that workload.c asks for
+PUBLISH_US = 300_000  # the longest from a publish to its first delivery, in a healthy cluster
 WRITTEN_US = 3_000_000  # with `written`, a blackout may undo receipts of this time before it
 WORDS = {NACK: 'nack', RELEASE: 'release', REJECT: 'reject', FREED: 'freed', ACK: 'ack'}
 
@@ -171,7 +172,7 @@ class Reader:
         return (acked is not None and acked.consumer != late.consumer and late.attempt <= acked.attempt and
                 any(address in late.gateways and begin <= acked.time <= end and late.time <= end + AFTER_US and
                     (any(abs(begin - nack) <= NACK_DELAY_US for nack in nacks) or
-                     self.books.awaited_receipt(key, begin))
+                     (late.attempt == 1 and self.books.was_being_published(key, begin)))
                     for begin, end, address in self.books.faults.unplugged))
 
     def check_settled(self):
@@ -282,8 +283,8 @@ class Books:
     def error(self, text):
         self.wrong.append(f'{self.mailbox}: {text}')
 
-    def awaited_receipt(self, key: tuple[int, int], time: int) -> bool:
-        return key in self.receipts and self.submitted[key] < time < self.receipts[key][2]
+    def was_being_published(self, key: tuple[int, int], time: int) -> bool:
+        return key in self.receipts and time - PUBLISH_US < self.submitted[key] < time < self.receipts[key][2]
 
     def read_publisher(self, path, publisher):
         ended = None
