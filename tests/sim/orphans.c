@@ -27,6 +27,7 @@ enum {
     GREETING_US = 6000000,
     CLIENT_LINK_US = 31000000,
     ATTACHED_US = 1000000, /* after the end of the link */
+    LOOK_US = 500000,      /* how often a leader looks for its majority */
     OUTAGE_US = 1500000    /* after the leader has seen that its majority is back for a second */
 };
 
@@ -140,6 +141,13 @@ static bool reader_has_link(const struct process *p, const struct mailbox *m, co
     return false;
 }
 
+static bool is_in_outage(const struct process *p, const struct consumer *c) {
+    const struct dispatcher *d = c->queue->dispatcher;
+    bool has_lease = process_now(p) < d->allowed_until;
+    bool lease_is_new = process_now(p) < d->excused_until + LOOK_US;
+    return c->lost_in_outage && (!has_lease || lease_is_new);
+}
+
 static void check_attached(struct process *p, const struct partition *at) {
     const struct dispatcher *d = at->mailbox->dispatcher;
     if (at->preserved) /* a superseded site serves nothing, and changes nothing before its export */
@@ -148,7 +156,7 @@ static void check_attached(struct process *p, const struct partition *at) {
         for (const struct consumer *c = d->queues[i]->attached; c; c = c->next)
             if (!has_link(p, c->place.gateway))
                 note_orphan(p, at, "a consumer",
-                            (struct orphan){.id = c->id, .place = c->place, .in_outage = c->lost_in_outage});
+                            (struct orphan){.id = c->id, .place = c->place, .in_outage = is_in_outage(p, c)});
     const struct mailbox_reader *reader = NULL;
     for (struct consumer_stats stats; readers_stats(at->mailbox, &reader, &stats);)
         if (!reader_has_link(p, at->mailbox, &stats.id))
