@@ -9,6 +9,7 @@ void rlog_read_execute(struct rlog_read *job) {
     for (size_t i = 0; i < job->count; i++) {
         job->errs[i] = journal_read(job->log->logs->journal, &job->at[i], &job->bodies[i]);
         job->at[i].in_flight = NULL;
+        job->log->logs->entries_read++;
     }
 }
 
@@ -26,6 +27,7 @@ void rlog_read_free(struct rlog_read *job) {
 
 void rlog_read_done(struct rlog_read *job, usec_t now) {
     struct rlogs *s = job->log->logs;
+    s->reads--;
     if (job->log->replica) {
         rlog_working_on(s, job->log->owner);
         job->done(job, now);
@@ -40,6 +42,7 @@ void rlog_read(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
     struct rlog_read *job = xcalloc(1, sizeof *job);
     *job = (struct rlog_read){.log = l, .from = from, .to = to, .reader = reader, .done = done};
     l->references++;
+    l->logs->reads++;
     job->at = xcalloc(room, sizeof *job->at);
     job->bodies = xcalloc(room, sizeof *job->bodies);
     job->errs = xcalloc(room, sizeof *job->errs);

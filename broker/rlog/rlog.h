@@ -134,6 +134,8 @@ struct rlogs {
     uint64_t written, synced; /* tickets that the journal has completed */
     usec_t reclaim_until;     /* by `spent` */
     bool reclaim_unfinished;
+    size_t reads;                  /* jobs that are not done yet */
+    _Atomic uint64_t entries_read; /* by those jobs and all earlier ones */
     struct disk_history history;
     struct rlog *open; /* by id */
     struct rlog **unflushed;

@@ -118,7 +118,8 @@ static void report_stall(struct shard_process *p) {
     duration_format(PROGRESS_TIMEOUTS * p->config->timeout, limit);
     if (p->disk_stalled)
         log_event(LOG_ERROR, EVENT_DISK_STALLED, "",
-                  "the disk of %s has not completed a write for %s; other replicas take over where they can",
+                  "the disk of %s has not completed a write or a read for %s; other replicas take over "
+                  "where they can",
                   p->config->data, limit);
     else
         log_event(LOG_INFO, EVENT_DISK_STALLED, "", "the disk of %s completes writes again", p->config->data);

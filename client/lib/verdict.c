@@ -87,7 +87,7 @@ mr_verdict verdict_of_partitions(const char *state) {
          "the leader cannot commit, because a majority of the replicas does not store its entries",
          "Check the network between the nodes, also for large packets, and their disks. Another replica "
          "takes over if it can do better"},
-        {"disk-stalled", "the leader's disk completes no writes",
+        {"disk-stalled", "the leader's disk completes no writes or no reads",
          "Check that disk. Another replica takes over if it can do better"},
         {"disk-full", "publishes are refused because a disk is nearly full",
          "Free space on that disk, or enlarge it. 'mailroom events' names the node", true},

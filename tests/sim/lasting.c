@@ -19,6 +19,8 @@ enum {
     PAUSE_US = 3000000,
     SILENT_NODE_PAUSE_US = 4000000,
     FORGOTTEN_PAUSE_US = 5000000,
+    BACKUP = 1,
+    HOLD_US = 21000000, /* the manual's 20 s, and a resting shard's pause */
     EPOCHS_MAX = 4,
     FAR_TIMEOUT_US = 3000000,
     FAR_LATENCY_US = 175000,
@@ -29,6 +31,7 @@ enum {
 enum failure {
     LEADER_STALLS,
     FOLLOWER_STALLS,
+    READS_HANG,
     LEADER_CUT,
     PAIR_CUT,
     LARGE_FRAMES_LOST,
@@ -44,6 +47,7 @@ enum failure {
 static const char *const names[FAILURES] = {
     [LEADER_STALLS] = "the leader's disk stalls",
     [FOLLOWER_STALLS] = "a follower's disk stalls",
+    [READS_HANG] = "the leader's reads hang",
     [LEADER_CUT] = "the leader is cut from its followers",
     [PAIR_CUT] = "two nodes are cut",
     [LARGE_FRAMES_LOST] = "the leader loses large frames",
@@ -62,7 +66,7 @@ struct lasting {
     enum failure failure;
     int leader, well, silent; /* nodes */
     size_t epochs;
-    usec_t lasts, judged_from;
+    usec_t began, lasts, judged_from;
     usec_t routed_at[NODES];                        /* when the gateway last had a lease on the exchanges */
     struct consumer_id stranded[SIM_CONSUMERS_MAX]; /* stay at the silent node, or have died with it */
     int stranded_count;
@@ -141,6 +145,19 @@ static void check_stranded(struct sim *s) {
                           s->nodes[l->silent].name, names[l->failure]);
 }
 
+/* A backup began with the failure, and was never heard of again. */
+static void check_holds(struct sim *s) {
+    if (s->now - s->lasting->began < HOLD_US)
+        return;
+    for (int i = 0; i < NODES; i++) {
+        struct process *p = sim_shard(s, i, 0);
+        const struct partition *at =
+            p->up && p->frozen_until < s->lasting->began ? shard_partition(p, 1) : NULL;
+        if (at && hold_find(at->mailbox, BACKUP))
+            sim_violation(s, "released", "%s keeps the hold of a dead backup", p->name);
+    }
+}
+
 static void on_poll(struct sim *s, struct event *e) {
     struct lasting *l = s->lasting;
     if (s->faults_over) {
@@ -151,6 +168,7 @@ static void on_poll(struct sim *s, struct event *e) {
     sim_at(s, s->now + POLL_US, on_poll);
     check_progress(s);
     check_stranded(s);
+    check_holds(s);
     if (check_log(s, 1)->leaders_count > l->epochs + EPOCHS_MAX)
         sim_violation(s, "live", "the leader changes again and again while %s", names[l->failure]);
     for (int i = 0; i < s->nodes_count; i++) {
@@ -251,7 +269,7 @@ static void fail_silently(struct sim *s) {
 
 static void on_begin(struct sim *s, struct event *e) {
     struct lasting *l = s->lasting;
-    const struct process *leader = checker_leader(s, 1, check_log(s, 1)->active_epoch);
+    struct process *leader = checker_leader(s, 1, check_log(s, 1)->active_epoch);
     if (!leader)
         sim_violation(s, "live", "the mailbox has no leader, although nothing has failed");
     l->leader = leader->node;
@@ -259,13 +277,19 @@ static void on_begin(struct sim *s, struct event *e) {
     l->epochs = check_log(s, 1)->leaders_count;
     sim_count(s, FAULT_lasting);
     sim_trace(s, "from now on, %s", names[l->failure]);
-    l->judged_from = s->now;
+    l->began = l->judged_from = s->now;
+    if (l->lasts > HOLD_US)
+        backups_step(shard_find(&leader->shard->shard, 1), BACKUP, MR__HOLD_STEP__HOLD_BEGIN);
     if (is_silent(l->failure))
         fail_silently(s);
     place_clients(s);
     if (l->failure == LEADER_STALLS || l->failure == FOLLOWER_STALLS) {
         int node = l->failure == LEADER_STALLS ? l->leader : (l->well + 1) % s->nodes_count;
         sim_shard(s, node, 0)->stalled_until = sim_controller(s, node)->stalled_until = s->now + LASTS_US;
+    }
+    if (l->failure == READS_HANG) {
+        leader->shard->shard.budget.cache_limit = 0;
+        leader->reads_hang_until = s->now + LASTS_US;
     }
     for (int from = 0; from < s->nodes_count; from++)
         for (int to = 0; to < s->nodes_count; to++)

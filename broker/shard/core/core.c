@@ -530,7 +530,8 @@ bool shard_idle(const struct shard *s) {
         if (p->paused || (p->link && link_partial_bytes(p->link->link)))
             return false;
     return !s->active_count && !s->progress.watched_count && !s->progress.stalled && !s->progress.probing &&
-           !journal_unwritten(s->journal) && !journal_full(s->journal) && !s->own_reads.waiting.count;
+           !journal_unwritten(s->journal) && !journal_full(s->journal) && !s->own_reads.waiting.count &&
+           !s->logs.reads;
 }
 
 void shard_free(struct shard *s) {

@@ -20,7 +20,11 @@ static void check_disk(struct shard *s) {
         g->ticket = s->logs.flushed;
         g->ticket_at = g->awake;
     }
-    if (is_overdue(s, g->ticket_at)) {
+    if (!s->logs.reads || s->logs.entries_read != g->entries_read) {
+        g->entries_read = s->logs.entries_read;
+        g->read_at = g->awake;
+    }
+    if (is_overdue(s, g->ticket_at) || is_overdue(s, g->read_at)) {
         g->stalled = true;
         g->overdue_at = g->awake;
     } else if (is_overdue(s, g->overdue_at + PROGRESS_REPORT_US)) {

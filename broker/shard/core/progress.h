@@ -3,7 +3,7 @@
  * Notices that a shard is alive but achieves nothing, and reports it to the controller, which moves the
  * leaders.
  *
- *   stalled   a write has waited for the disk for PROGRESS_TIMEOUTS failure timeouts
+ *   stalled   a write or a read has waited for the disk for PROGRESS_TIMEOUTS failure timeouts
  *   stuck     a leader has waited as long for a commit, or for the lease that its consumers need
  *
  * A path that loses large packets can keep publishes from a leader, which then has nothing to wait for. Only
@@ -50,6 +50,8 @@ struct progress {
     usec_t report_at;
     uint64_t ticket; /* the flush that is being timed */
     usec_t ticket_at, overdue_at;
+    uint64_t entries_read;
+    usec_t read_at; /* the last progress of reads, or the last time that none was waiting */
     bool stalled, probing;
     usec_t probed_at;
     uint64_t *watched; /* ids of partitions that are led here, and wait for a lease or a commit */
