@@ -24,6 +24,7 @@ COLUMNS = {
     'A silent network': {'service': 'until the delivery, s (one run)'},
     'Storage': {'figure': 'one run'},
 }
+COLUMNS['Dispatch'] = COLUMNS['Load']
 
 
 def median(runs: list[dict[str, float]], figure: str) -> float:

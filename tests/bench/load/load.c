@@ -10,9 +10,10 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { BUCKET_US = 10, BUCKETS = 1000000, PAUSE_US = 100, PATIENCE_S = 120 };
+enum { BUCKET_US = 10, BUCKETS = 1000000, PAUSE_US = 100, PATIENCE_S = 120, CONSUMERS_MAX = 256 };
 
-struct load load = {.durable = 1, .size = 256, .window = 1000, .batch = 100, .prefetch = 1000};
+struct load load = {
+    .durable = 1, .size = 256, .window = 1000, .batch = 100, .prefetch = 1000, .partitions = 1};
 
 static pthread_barrier_t ready;
 static int64_t began;
@@ -20,7 +21,7 @@ static _Alignas(64) atomic_long sent;
 static _Alignas(64) atomic_long confirmed;
 static _Alignas(64) atomic_long delivered;
 static _Alignas(64) atomic_bool all_sent, over;
-static uint32_t latencies[BUCKETS];
+static atomic_uint latencies[BUCKETS];
 
 void require(bool holds, const char *what) {
     if (holds)
@@ -127,8 +128,8 @@ static void *work(void *consumer) {
 
 /* The time includes what is still on its way when publishing ends. */
 static void move_messages(void) {
-    pthread_t threads[2];
-    int count = load.consume ? 2 : 1;
+    pthread_t threads[1 + CONSUMERS_MAX];
+    int count = 1 + load.consume;
     pthread_barrier_init(&ready, NULL, count + 1);
     for (int i = 0; i < count; i++)
         require(pthread_create(&threads[i], NULL, work, i ? &load : NULL) == 0, "a thread");
@@ -163,9 +164,11 @@ int main(int count, char **arguments) {
     for (int i = 1; i < count; i++)
         require(FIELD(ports[0]) || FIELD(ports[1]) || FIELD(ports[2]) || FIELD(replicas) || FIELD(durable) ||
                     FIELD(consume) || FIELD(size) || FIELD(window) || FIELD(batch) || FIELD(prefetch) ||
-                    FIELD(rate) || FIELD(milliseconds) || FIELD(create) || FIELD(stream) || FIELD(replay),
+                    FIELD(rate) || FIELD(milliseconds) || FIELD(create) || FIELD(stream) || FIELD(replay) ||
+                    FIELD(partitions) || FIELD(least_loaded),
                 arguments[i]);
     require(load.ports[0] && load.size >= 16, "expected ports[0]=PORT and a size of at least 16");
+    require(load.consume >= 0 && load.consume <= CONSUMERS_MAX, "expected 0 to 256 consumers");
     setlinebuf(stdout);
     alarm(PATIENCE_S + load.milliseconds / 1000);
     driver_create(QUEUE);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A load generator: load.c paces and measures, and one driver for each protocol talks to the broker. One
- * thread publishes, another consumes. Any error ends the program, so a figure never hides a loss. */
+ * thread publishes, others consume. Any error ends the program, so a figure never hides a loss. */
 #ifndef MAILROOM_TESTS_BENCH_LOAD_H
 #define MAILROOM_TESTS_BENCH_LOAD_H
 
@@ -14,16 +14,17 @@ extern struct load {
     int ports[3];
     int replicas; /* and nodes */
     int durable;  /* 0: in memory; peers send no confirms or acks then */
-    int consume;
+    int consume;  /* the number of consumers; more than one only with the native driver */
     int size;
     int window;   /* messages without a confirm; if not durable, also undelivered ones */
     int batch;    /* messages in one write */
     int prefetch; /* deliveries without an ack */
     int rate;     /* per second; 0: as many as possible */
     int milliseconds;
-    int create; /* instead of messages: create this many queues */
-    int stream; /* AMQP: a stream instead of a quorum queue */
-    int replay; /* publish so many messages first, and measure only how they are consumed */
+    int create;                   /* instead of messages: create this many queues */
+    int stream;                   /* AMQP: a stream instead of a quorum queue */
+    int replay;                   /* publish so many messages first, and measure only how they are consumed */
+    int partitions, least_loaded; /* native: settings of the mailbox */
 } load;
 
 /* ---- a driver ---- */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* mailroom's own library. */
 #include <mailroom.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -37,6 +38,8 @@ void driver_create(const char *queue) {
     mr_settings settings;
     mr_settings_init(&settings);
     settings.replicas = load.replicas;
+    settings.partitions = load.partitions;
+    settings.dispatch = load.least_loaded ? MR_DISPATCH_LEAST_LOADED : MR_DISPATCH_ROUND_ROBIN;
     settings.durability = load.durable ? MR_SYNCED : MR_NONE;
     manager = manager ? manager : dial(0);
     check(mr_mailbox_create(manager, queue, &settings, WAIT_MS, &error));
@@ -61,12 +64,15 @@ void driver_publish(void) {
     free(body);
 }
 
+/* Several consumers are spread over the nodes. */
 void driver_consume(void) {
+    static atomic_int opened;
+    mr_client *client = load.consume > 1 ? dial(opened++ % load.replicas) : dial_leader();
     mr_consumer *consumer;
     mr_message *m;
     size_t size;
     mr_consumer_options options = {.struct_size = sizeof options, .credit = load.prefetch};
-    check(mr_consumer_open(dial_leader(), QUEUE, &options, WAIT_MS, &consumer, &error));
+    check(mr_consumer_open(client, QUEUE, &options, WAIT_MS, &consumer, &error));
     for (load_start(); !load_over();)
         if (mr_consumer_next(consumer, 100, &m, &error) == MR_OK) {
             load_delivered(mr_message_payload(m, &size));
