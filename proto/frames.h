@@ -58,6 +58,7 @@ enum { SUBSCRIBE_ONLY_MOVES = 1 << 16 }; /* the same, but only for the library's
     X(PURGE_PARTITION_REPLY, 99, PurgePartitionReply, purge_partition_reply)                                 \
     X(SHOW_LED_REPLY, 103, ShowLedReply, show_led_reply)                                                     \
     X(FORWARD_PUBLISH, 100, ForwardPublish, forward_publish)                                                 \
+    X(CONSUMER_HEALTH, 105, ConsumerHealth, consumer_health)                                                 \
     X(ACTIVE_CONSUMER, 104, ActiveConsumer, active_consumer)
 
 #define FRAME_LIST(X)                                                                                        \

@@ -103,6 +103,9 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     m.passive = c->passive;
     m.only_moves = c->only_moves;
     m.priority = c->priority;
+    m.relays_health = link_level(l->link) >= LEVEL_RESILIENCE;
+    m.shares_permit = m.relays_health && c->group->partitions > 1;
+    m.hung = m.relays_health && c->hung;
     m.newcomer = c->newcomer;
     m.partial = c->partial || n < part->unacked.count;
     m.connection = c->connection;
@@ -114,6 +117,7 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     if (frame_send_attach(l->link, &m, NULL, 0) == ERR_OK)
         consumer_attaching(&g->consumers, c, p->number, p->epoch);
     forward_choice(c, p, l);
+    health_pass_permit(g, p->mailbox, c);
     free(m.held);
     free(held);
 }
@@ -160,7 +164,7 @@ static void send_subscribed(struct gateway *g, struct consumer *c, const struct 
         NEW(subscribed, .request = request, .consumer = c->handle, .mailbox_id = box->id,
             .mailbox = (char *)(uintptr_t)box->name, .partitions = (uint32_t)box->partition_count,
             .ack_timeout_us = c->ack_timeout, .any_order = c->any_order, .shown_id = id_bytes(c->key.id),
-            .stream = box->settings.stream);
+            .stream = box->settings.stream, .hung = c->hung);
     if (c->starts)
         reader_fill_subscribed(c, m);
     if (s)
@@ -229,6 +233,19 @@ void on_active_consumer(void *ctx, struct link *link, const void *header, struct
         if (leader)
             forward_choice(c, p, leader);
     }
+}
+
+void on_consumer_health(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct shard_link *l = ctx;
+    const Mr__ConsumerHealth *m = header;
+    const struct map_partition *p = map_find_partition(&l->gateway->map, m->partition);
+    struct consumer *c = find_named(l, p, &m->consumer_id, m->subscription);
+    if (!c || c->parts[p->number].state == PART_IDLE)
+        return;
+    bool was_hung = c->hung;
+    health_reported(l->gateway, p->mailbox, &c->parts[p->number], (enum health_news)m->news);
+    if (c->hung != was_hung && !c->answer_at)
+        send_subscribed(l->gateway, c, p->mailbox, 0);
 }
 
 /* ---- the end of a consumer ---- */
@@ -389,6 +406,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->passive = m->flags & SUBSCRIBE_PASSIVE;
     c->only_moves = m->flags & SUBSCRIBE_ONLY_MOVES;
     c->priority = m->priority;
+    c->hung = m->hung;
     c->newcomer = !m->mailbox_id;
     c->partial = m->n_held >= SUBSCRIBE_RANGES_MAX;
     consumer_bytes_until(&g->consumers, c, m->bytes_until);
@@ -656,6 +674,8 @@ void consume_retry(struct gateway *g) {
         const struct map_mailbox *box = map_find_id(&g->map, c->group->mailbox);
         if (box && c->parts_open < c->group->partitions)
             attach_everywhere(g, c, box);
+        if (box)
+            health_pass_permit(g, box, c); /* the partition that had the permit may have lost its leader */
         send_credit(g, c);
         fetch_continue(g, c);
         if (box && !c->sole && c->answer_at <= loop_now(g->loop))

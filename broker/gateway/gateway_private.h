@@ -15,6 +15,7 @@
 #include "gateway/gateway.h"
 #include "gateway/site.h"
 #include "model/exchange_news.h"
+#include "model/health.h"
 #include "model/password.h"
 #include "model/route.h"
 #include "model/users.h"
@@ -535,6 +536,11 @@ void traffic_hide_others(const struct session *s, Mr__Response *response);
 void fetch_begin(struct session *s, struct consumer *c, uint32_t most);
 void fetch_continue(struct gateway *g, struct consumer *c);
 void fetch_drained(struct gateway *g, struct consumer *c, uint32_t partition, uint64_t ready);
+
+/* ---- health.c ---- */
+void health_reported(struct gateway *g, const struct map_mailbox *box, struct part *part, enum health_news news);
+/* If no partition has the consumer's permit, gives the permit to the next one that waits. */
+void health_pass_permit(struct gateway *g, const struct map_mailbox *box, struct consumer *c);
 
 /* ---- settle.c ---- */
 void settle_leader_found(struct gateway *g, const struct map_partition *p);

@@ -161,6 +161,8 @@ static void add_subscription(Mr__SubscriptionShow *to, const Mr__SubscriptionSho
         set_worse(&to->dying_reason, s->dying_reason);
     if (s->consumer_count > to->consumer_count)
         to->consumer_count = s->consumer_count; /* every partition knows all consumers: do not add */
+    if (s->hung_consumers > to->hung_consumers)
+        to->hung_consumers = s->hung_consumers;
 }
 
 /* Partitions usually list their subscriptions in the same order, so try the same index first. */

@@ -9,6 +9,7 @@
 #include <utlist.h>
 
 #include "mailbox/dispatcher.h"
+#include "mailbox/hung.h"
 
 enum {
     EXPECTED_US = 200000,      /* messages wait this long for credit that a gateway should lend */
@@ -96,7 +97,7 @@ void announce(const struct consumer *c) {
 
 void announce_all(struct queue *q) {
     struct consumer *c = q->attached;
-    bool many = has_many_consumers(q);
+    bool many = has_many_consumers(q) && !hung_must_ask_all(q);
     if (c && q->dispatcher->ledger->settings.dispatch == DISPATCH_EXCLUSIVE) {
         if (c->askable)
             announce(c);
@@ -211,6 +212,8 @@ void on_credit_timer(struct queue *q) {
     }
     struct consumer *c, *next;
     DL_FOREACH_SAFE2(q->lenders, c, next, lender_next) {
+        if (hung_awaits_probe(c))
+            continue;
         if (c->credit && !c->keeps_credit && !c->drains && c->eligible_after <= d->proposals.committed)
             credit_back(c);
         if (!c->credit || c->keeps_credit)

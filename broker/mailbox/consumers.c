@@ -8,6 +8,7 @@
 #include <utlist.h>
 
 #include "mailbox/dispatcher.h"
+#include "mailbox/hung.h"
 #include "mailbox/readers.h"
 
 enum {
@@ -42,6 +43,8 @@ bool consumer_served(const struct consumer *c) {
     const struct queue *q = c->queue;
     if (c->role.passive)
         return c->drains > 0;
+    if (c->health.rests)
+        return false;
     if (!exclusive(q) || (MUTATED(exclusive_forgotten) && q->subscription->returned.total))
         return true;
     return q->attached == c && (in_partition_0(q) || c->choice || MUTATED(choice_not_awaited));
@@ -107,26 +110,18 @@ static void effect_active(const struct consumer *c, enum mailbox_effect_type typ
     e->active.choice = c->choice;
 }
 
-/* "An exclusive mailbox has one active consumer": partition 0 chooses it for all partitions. Its HOLDER entry
- * is committed first, so that the next leader of partition 0 does not choose another one. */
-void choose_active(struct queue *q) {
-    struct dispatcher *d = q->dispatcher;
-    struct consumer *c = q->attached;
-    if (!exclusive(q) || !in_partition_0(q) || !c || is_lost(c) || c->role.passive || recovering(d))
-        return;
-    holder_record(c);
-    if (c->choice || c->eligible_after > d->proposals.committed)
-        return;
-    q->choice = q->choice ? q->choice + 1 : d->epoch << CHOICE_BITS;
-    c->choice = q->choice;
-    effect_active(c, MAILBOX_ACTIVE);
+static bool is_better_standby(const struct consumer *c, const struct consumer *than) {
+    if (c->health.hung != than->health.hung)
+        return than->health.hung;
+    return c->role.priority > than->role.priority;
 }
 
-/* The connected consumer of the highest priority that has waited longest, other than the first; or NULL. */
+/* The connected consumer of the highest priority that has waited longest, other than the first; or NULL.
+ * Hung consumers come last. */
 static struct consumer *standby(const struct queue *q) {
     struct consumer *best = NULL;
     for (struct consumer *c = q->attached->next; c; c = c->next)
-        if (!c->role.passive && !is_lost(c) && (!best || c->role.priority > best->role.priority))
+        if (!c->role.passive && !is_lost(c) && (!best || is_better_standby(c, best)))
             best = c;
     return best;
 }
@@ -144,8 +139,35 @@ static bool pass_on(struct queue *q) {
     return true;
 }
 
+static void skip_resting(struct queue *q) {
+    const struct consumer *next = q->attached->health.rests ? standby(q) : NULL;
+    if (!next || next->health.hung)
+        return;
+    if (q->attached->choice)
+        effect_notice(q->dispatcher, NOTICE_REPLACED, 0);
+    pass_on(q);
+}
+
+/* "An exclusive mailbox has one active consumer": partition 0 chooses it for all partitions. Its HOLDER entry
+ * is committed first, so that the next leader of partition 0 does not choose another one. */
+void choose_active(struct queue *q) {
+    struct dispatcher *d = q->dispatcher;
+    if (!exclusive(q) || !in_partition_0(q) || !q->attached || recovering(d))
+        return;
+    skip_resting(q);
+    struct consumer *c = q->attached;
+    if (is_lost(c) || c->role.passive || c->health.rests)
+        return;
+    holder_record(c);
+    if (c->choice || c->eligible_after > d->proposals.committed)
+        return;
+    q->choice = q->choice ? q->choice + 1 : d->epoch << CHOICE_BITS;
+    c->choice = q->choice;
+    effect_active(c, MAILBOX_ACTIVE);
+}
+
 /* The standby starts when the other leases of the active consumer have ended too. */
-void consumer_stalled(struct consumer *c) {
+static void replace_active(struct consumer *c) {
     struct queue *q = c->queue;
     if (!exclusive(q) || q->attached != c || !c->choice)
         return;
@@ -153,6 +175,11 @@ void consumer_stalled(struct consumer *c) {
         effect_active(c, MAILBOX_STALLED);
     else if (pass_on(q))
         effect_notice(q->dispatcher, NOTICE_REPLACED, 0);
+}
+
+void consumer_stalled(struct consumer *c) {
+    hung_lease_ran_out(c);
+    replace_active(c);
 }
 
 static bool lacked_majority(const struct dispatcher *d) {
@@ -178,7 +205,7 @@ void mailbox_stalled(struct mailbox *m, const struct consumer_id *consumer, cons
     struct consumer *c = consumer_at(d, consumer, subscription);
     if (!c || !in_partition_0(c->queue) || c->choice != choice)
         return;
-    consumer_stalled(c);
+    replace_active(c);
     dispatch_all(d);
 }
 
@@ -257,6 +284,7 @@ void consumer_free(struct consumer *c) {
     }
     set_role(c, &(struct consumer_role){0});
     forget_terms(c);
+    hung_forget(c);
     keys_release(c);
     q->dispatcher->awaited -= c->awaited;
     heap_remove(&q->eligible, &c->turn);
@@ -339,6 +367,7 @@ void consumers_await(struct queue *q) {
             make_active(c);
         c->holder_connection = c->place.connection = h->connection; /* an earlier one is refused */
         q->dispatcher->awaited++;
+        hung_credit_offered(c);
         consumer_lost(c);
     }
 }
@@ -359,12 +388,14 @@ static void credit_add(struct consumer *c, uint32_t more, uint32_t message_bytes
     uint64_t most = (uint64_t)c->credit * message_bytes; /* smaller messages leave no bytes for later ones */
     c->credit_bytes += (uint64_t)more * message_bytes;
     c->credit_bytes = c->credit_bytes < most ? c->credit_bytes : most;
-    if (c->credit && !consumer_served(c))
+    if (more)
+        hung_credit_offered(c);
+    if (c->credit && !consumer_served(c) && !hung_awaits_probe(c))
         credit_back(c);
     else if (more)
         holder_record(c);
     consumer_reorder(c);
-    c->queue->dirty |= !c->credit || consumer_eligible(c);
+    c->queue->dirty |= !c->credit || consumer_eligible(c) || hung_awaits_probe(c);
 }
 
 /* A drain waits while messages are about to become deliverable, so that it finds a queue empty only if it is.
@@ -456,6 +487,7 @@ static enum err attach(struct dispatcher *d, const struct consumer_id *consumer,
     heap_remove(&d->timers, &c->timer);
     set_role(c, role);
     forget_terms(c);
+    bool known = c->place.connection == place.connection;
     c->place = place;
     asking_begin(c);
     c->sent_away = c->leaving = false;
@@ -464,6 +496,7 @@ static enum err attach(struct dispatcher *d, const struct consumer_id *consumer,
     q->dirty |= role->sole;
     c->credit = 0; /* credit of its previous session is invalid */
     c->choice = 0; /* partition 0 sends it again to the gateway, which informs the other partitions */
+    hung_attached(c, known);
     text_set(&c->client, client ? client : "");
     skip_passive(q);
     lifetime_update(d);
@@ -520,6 +553,7 @@ void mailbox_lend_terms(struct mailbox *m, const struct consumer_id *consumer, c
         lifetime_consumer(d, c, CONSUMER_CLOSED);
         asking_end(c);
         set_role(c, &(struct consumer_role){.passive = true});
+        hung_forget(c);
         if (c->credit)
             credit_back(c);
         c->choice = 0;
@@ -568,6 +602,8 @@ void mailbox_total_credit(struct mailbox *m, const struct consumer_id *consumer,
     if (messages_wait && credit > c->total_credit)
         m->dispatcher->work = c->queue->dirty = true;
     c->total_credit = credit;
+    if (credit)
+        hung_credit_offered(c);
     asking_update(c);
 }
 

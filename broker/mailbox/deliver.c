@@ -6,6 +6,7 @@
  * key, see keys.c.
  */
 #include "mailbox/dispatcher.h"
+#include "mailbox/hung.h"
 
 enum {
     QUANTUM_MAX = 256,          /* messages to one consumer before the next one's turn */
@@ -164,6 +165,9 @@ static enum wait_reason dispatch_runs(struct queue *q) {
             return HASH_COUNT(q->consumers) > q->passive ? WAIT_CREDIT : WAIT_CONSUMER;
         if (q->ranked && !c->drains && credit_expected(q, c->role.priority))
             return WAIT_CREDIT;
+        enum wait_reason withheld = hung_correct_delivery(&c, &r, &b, &history);
+        if (withheld != WAIT_NOTHING)
+            return withheld;
         uint64_t count = r.end - r.first, most = run_messages_max(q),
                  fit = c->credit_bytes / q->message_bytes;
         count = count < most ? count : most;
@@ -206,6 +210,7 @@ static bool is_paused_for_order(struct queue *q) {
 
 static void dispatch(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
+    hung_review(q);
     choose_active(q);
     if (q->sole && has_level(d, LEVEL_SAFETY))
         holder_record(q->sole); /* even without credit, so that the next leader keeps its place */
@@ -226,6 +231,8 @@ static void dispatch(struct queue *q) {
         q->deliver_after = d->proposals.committed + d->proposals.count;
     }
     bool ordering = is_paused_for_order(q);
+    if (!q->paused && !ordering)
+        hung_send_probes(q);
     enum wait_reason reason = q->paused                  ? WAIT_PAUSED
                               : ordering                 ? WAIT_NOTHING
                               : ledger_by_key(d->ledger) ? keys_dispatch(q)

@@ -49,6 +49,7 @@ enum timer_kind {
     TIMER_DELAY,    /* struct queue: a delay ends */
     TIMER_CREDIT,   /* struct queue: return unused credit */
     TIMER_EXPECTED, /* struct queue: stop waiting for credit */
+    TIMER_HUNG,     /* struct queue: a probe is due, or a permit ends */
     TIMER_CONSUMER, /* struct consumer: lost, and has not attached again */
     TIMER_RECOVERY, /* struct dispatcher, like all below: stop waiting for gateways */
     TIMER_RECOVERY_STEP,
@@ -136,6 +137,7 @@ struct lease { /* for consecutive messages, delivered or delayed */
     uint64_t live; /* messages in the map that have this lease; the last one frees it */
     usec_t since;
     bool fetched; /* by a passive consumer; not one that has cancelled since */
+    bool last_attempt;
 };
 
 struct offsets { /* ascending */
@@ -154,6 +156,24 @@ struct key { /* dispatch by key: a key with delivered, returning or blocked mess
     struct offsets blocked;   /* MESSAGE_BLOCKED */
     struct key *list_prev, *list_next; /* `blocked` of the owner or the queue */
     bool listed;
+};
+
+enum permit { PERMIT_NONE, PERMIT_ASKED, PERMIT_GRANTED, PERMIT_USED };
+
+struct consumer_health { /* hung.h explains the terms */
+    bool hung, healthy, rests;
+    bool offered_credit;
+    enum permit permit;
+    usec_t permit_until;          /* an unused permit goes back to the gateway then */
+    usec_t probe_at;              /* the earliest time for the next probe */
+    uint64_t last_attempts;       /* held messages that are on their last attempt */
+    struct consumer *prev, *next; /* in queue_health.hung */
+};
+
+struct queue_health {
+    struct consumer *hung;
+    int healthy_count;
+    struct heap_node timer;
 };
 
 struct consumer {
@@ -178,6 +198,7 @@ struct consumer {
     uint64_t choice; /* exclusive: the choice that made it the active consumer; 0: it is not active */
     struct mailbox_place place;
     struct consumer_role role;
+    struct consumer_health health;
     bool keeps_credit;
     uint32_t drains;                          /* that are not answered yet */
     struct consumer *drain_prev, *drain_next; /* then it is in queue->draining */
@@ -201,11 +222,13 @@ struct consumer {
     struct key *blocked;  /* its keys whose first blocked message could be delivered */
 };
 
-enum wait_reason { WAIT_NOTHING, WAIT_CONSUMER, WAIT_CREDIT, WAIT_KEY, WAIT_PAUSED, WAIT_RETRIES };
+enum wait_reason { WAIT_NOTHING, WAIT_CONSUMER, WAIT_CREDIT, WAIT_KEY, WAIT_PAUSED, WAIT_RETRIES, WAIT_HUNG };
 
 struct ready_level { /* the READY messages of a priority */
     uint64_t count;
     uint64_t from; /* none is below this offset */
+    uint64_t spare_from;  /* those below this offset are on their last attempt, */
+    uint32_t spare_limit; /* if max-deliveries still has this value */
 };
 
 struct gateway_count {
@@ -239,6 +262,7 @@ struct queue {
     uint64_t deliver_after;          /* in this dispatch: see mailbox_delivery_waits */
     bool paused;
     struct consumer *sole, *draining;
+    struct queue_health health;
     size_t passive, ranked, keepers; /* consumers that are passive; have a priority; keep their credit */
     uint64_t passive_held;           /* DELIVERED with a lease that is `fetched` */
     struct heap delayed;             /* leases without a consumer, by due time */
@@ -521,6 +545,8 @@ void keys_moved(struct queue *q, const struct range *r, enum message_state to, s
 void keys_watch(struct consumer *c); /* the next dispatch looks at its blocked keys */
 void keys_release(struct consumer *c);
 void keys_free(struct queue *q);
+/* Finds the first READY message whose key nobody holds or waits for. Looks only near the head of the queue. */
+bool keys_next_free(struct queue *q, struct range *r, const struct stored_batch **b, struct returned *history);
 enum wait_reason keys_dispatch(struct queue *q);
 
 /* proposals.c */

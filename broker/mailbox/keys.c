@@ -12,6 +12,12 @@
 #include <utlist.h>
 
 #include "mailbox/dispatcher.h"
+#include "mailbox/hung.h"
+
+enum {
+    FREE_KEY_SEARCH_MAX = 256, /* messages that keys_next_free looks at */
+    PASSED_MAX = 1024          /* messages without a key that one dispatch leaves READY */
+};
 
 /* ---- ordered offsets ---- */
 
@@ -187,6 +193,7 @@ struct run { /* a delivery in preparation; its messages have not changed their s
     const struct stored_batch *batch;
     struct returned history;
     struct range range;
+    size_t passed; /* see PASSED_MAX */
 };
 
 static void run_deliver(struct run *run) {
@@ -212,13 +219,13 @@ static void run_add(struct run *run, struct consumer *c, uint64_t offset, enum m
 }
 
 static void ask_owner(struct consumer *c) {
-    if (!c->announced && c->askable)
+    if (!c->announced && c->askable && !c->health.rests)
         announce(c);
     c->announced = true;
 }
 
-/* The consumer that can get this message now; NULL: the message has to wait. */
-static struct consumer *consumer_for(struct run *run, uint32_t hash, uint64_t offset) {
+/* The consumer that order and credit allow for this message, or NULL. */
+static struct consumer *candidate_for(struct run *run, uint32_t hash, uint64_t offset) {
     struct queue *q = run->q;
     struct key *k = hash ? key_find(q, hash) : NULL;
     if (hash && (!k || !k->owner) && run->consumer && q->eligible.count > 1) {
@@ -243,6 +250,27 @@ static struct consumer *consumer_for(struct run *run, uint32_t hash, uint64_t of
     return next_consumer(q);
 }
 
+/* The consumer that gets this message now; NULL: the message has to wait. */
+static struct consumer *consumer_for(struct run *run, uint32_t hash, uint64_t offset) {
+    struct consumer *c = candidate_for(run, hash, offset);
+    if (!c || !c->health.hung || !is_last_attempt(run->q, &run->history))
+        return c;
+    run_deliver(run); /* the run may contain the key */
+    const struct key *k = hash ? key_find(run->q, hash) : NULL;
+    return hung_assign_last_attempt(c, !k || !k->owner);
+}
+
+bool keys_next_free(struct queue *q, struct range *r, const struct stored_batch **b, struct returned *history) {
+    r->end = 0;
+    for (int i = 0; i < FREE_KEY_SEARCH_MAX && next_ready(q, r->end, r, b, history); i++) {
+        uint32_t hash = batches_key(&q->dispatcher->ledger->batches, r->first);
+        r->end = r->first + 1;
+        if (!hash || !key_find(q, hash))
+            return true;
+    }
+    return false;
+}
+
 /* Delivers the blocked messages of a key below `limit`, as many as possible. */
 static void dispatch_key(struct run *run, struct key *k, uint64_t limit) {
     struct queue *q = run->q;
@@ -256,10 +284,10 @@ static void dispatch_key(struct run *run, struct key *k, uint64_t limit) {
             expiry_hurry(q);
             return;
         }
+        returned_run(q->subscription, offset, offset + 1, &run->history);
         struct consumer *c = consumer_for(run, k->hash, offset);
         if (!c)
             return;
-        returned_run(q->subscription, offset, offset + 1, &run->history);
         run_add(run, c, offset, MESSAGE_BLOCKED);
         run_deliver(run);
     }
@@ -304,6 +332,10 @@ static enum wait_reason deliver_or_block(struct run *run, uint64_t offset, uint3
         run_add(run, c, offset, MESSAGE_READY);
     else if (!next_consumer(q))
         return q->attached ? WAIT_CREDIT : WAIT_CONSUMER;
+    else if (!k && q->dispatcher->ledger->settings.max_deliveries == 1 && next_consumer(q)->health.hung)
+        return WAIT_HUNG; /* all later messages are on their last attempt too */
+    else if (!hash)       /* withheld from a hung consumer, and no key would unblock the message */
+        return ++run->passed < PASSED_MAX ? WAIT_NOTHING : WAIT_HUNG;
     else if (q->counts[MESSAGE_BLOCKED] >= MAILBOX_BLOCKED_MAX)
         return WAIT_KEY;
     else

@@ -371,7 +371,8 @@ void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out) {
 static void queue_stats(const struct queue *q, struct subscription_stats *out) {
     static const char *const reasons[] = {[WAIT_NOTHING] = "",         [WAIT_CONSUMER] = "no-consumer",
                                           [WAIT_CREDIT] = "no-credit", [WAIT_KEY] = "key-blocked",
-                                          [WAIT_PAUSED] = "",          [WAIT_RETRIES] = "retry-limit"};
+                                          [WAIT_PAUSED] = "",          [WAIT_RETRIES] = "retry-limit",
+                                          [WAIT_HUNG] = "no-credit"};
     const struct dispatcher *d = q->dispatcher;
     const struct heap_node *delay = heap_first(&q->delayed);
     const uint64_t *n = q->counts;
@@ -395,6 +396,8 @@ static void queue_stats(const struct queue *q, struct subscription_stats *out) {
     out->active = has_active ? &q->attached->id : NULL;
     out->delayed_until = delay ? delay->key : 0;
     out->consumers = HASH_COUNT(q->consumers) - q->passive;
+    for (const struct consumer *c = q->health.hung; c; c = c->health.next)
+        out->hung_consumers++;
     enum err obstacle = d->letters.error != ERR_OK ? d->letters.error : d->letters.refusal;
     if (obstacle == ERR_OK && q->unrouted.below)
         obstacle = ERR_NO_ROUTE;
@@ -470,6 +473,7 @@ bool mailbox_consumer_stats(const struct mailbox *m, size_t subscription, const 
                                    .holds_since = c->leases ? since + d->clock_offset : 0,
                                    .credit = c->total_credit,
                                    .leased = c->unsettled,
+                                   .hung = c->health.hung,
                                    .delivered = c->delivered};
     return true;
 }

@@ -22,6 +22,7 @@
 #include "base/err.h"
 #include "base/reason.h"
 #include "base/units.h"
+#include "model/health.h"
 #include "model/settings.h"
 #include "proto/batch.h"
 
@@ -106,6 +107,9 @@ struct consumer_role {
     bool newcomer;            /* no leader has admitted it before */
     bool partial;             /* it holds more deliveries than it can report */
     bool only_moves;          /* the consumer does not try the messages, and uses up none of their attempts */
+    bool relays_health;       /* its gateway takes MAILBOX_HEALTH */
+    bool shares_permit;       /* its gateway decides which partition has the permit (hung.h) */
+    bool hung;                /* as far as its gateway knows */
 };
 
 struct due { /* scheduled messages are ordered by this */
@@ -137,6 +141,7 @@ struct mailbox_hold { /* a delivery that a consumer still holds, as reported to 
     X(STARTED)      /* a reader has its position */                                                          \
     X(ACTIVE)       /* exclusive, partition 0: this consumer gets the messages of all partitions */          \
     X(STALLED)      /* exclusive, other partitions: call mailbox_stalled in partition 0 */                   \
+    X(HEALTH)       /* news about a hung consumer, for its gateway */                                        \
     X(DEAD_LETTER)  /* publish this batch to `target`; then call mailbox_dead_lettered */                    \
     X(DEAD_BATCHES) /* nobody needs the batches at these indexes any more; the journal may delete them */    \
     X(DEAD_BATCH)   /* one of them: a partition passes them to its host, some in each turn */                \
@@ -249,6 +254,12 @@ struct mailbox_effect {
             const char *subscription;
             uint64_t choice; /* higher than all earlier ones, even those of earlier leaders */
         } active;            /* also STALLED */
+        struct {
+            struct consumer_id consumer;
+            uint64_t gateway;
+            const char *subscription;
+            enum health_news news;
+        } health;
         struct {
             uint64_t intent;           /* log index of the entry that names the targets */
             uint32_t copy;             /* which of them */
@@ -482,6 +493,9 @@ void mailbox_activate(struct mailbox *m, const struct consumer_id *consumer, con
 /* Exclusive, partition 0: a lease of the consumer of this choice has run out in another partition. */
 void mailbox_stalled(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                      uint64_t choice, usec_t now, struct mailbox_effects *fx);
+/* News about a hung consumer, from its gateway. */
+void mailbox_health(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
+                    enum health_news news, usec_t now, struct mailbox_effects *fx);
 /* The gateway has reported all of its consumers. */
 void mailbox_presented(struct mailbox *m, uint64_t gateway, usec_t now, struct mailbox_effects *fx);
 /* Settle messages. One SETTLED replies to all items when they are committed; at once if nothing needs an
@@ -594,6 +608,7 @@ struct subscription_stats {
     usec_t progress_at;              /* `now` of the last delivery, or end of one; 0: none by this leader */
     bool fetched;                    /* the last delivery went to a passive consumer */
     size_t consumers;
+    uint32_t hung_consumers;
     const char *dying_reason; /* why the oldest dead letter was refused: an err_name, or "" */
 };
 struct consumer;
@@ -604,6 +619,7 @@ struct consumer_stats {
     uint64_t leased, delivered;
     int64_t holds_since; /* log time of its oldest lease; 0: none */
     uint64_t position;   /* of a reader */
+    bool hung;
 };
 struct stored_amount {
     int64_t messages, bytes;

@@ -17,6 +17,7 @@
 
 #include "mailbox/dispatcher.h"
 #include "mailbox/failing.h"
+#include "mailbox/hung.h"
 
 _Static_assert(MESSAGE_STATES + MAILBOX_PRIORITIES_MAX <= 64, "ranges_find knows 64 kinds");
 
@@ -64,6 +65,8 @@ static void set_ready(struct queue *q, uint64_t at, uint64_t end) {
         ranges_set(&q->messages, at, stop, (struct range_value){ready_kind(priority), 0, 0});
         if (level->count == 0 || at < level->from)
             level->from = at;
+        if (at < level->spare_from)
+            level->spare_from = at;
         level->count += stop - at;
     }
 }
@@ -98,11 +101,13 @@ void messages_move(struct queue *q, const struct range *r, enum message_state to
     if (to == MESSAGE_DELIVERED) {
         q->fetched = lease->fetched;
         lease->consumer->unsettled += n;
+        lease->consumer->health.last_attempts += lease->last_attempt ? n : 0;
         q->passive_held += lease->fetched ? n : 0;
     }
     if (from == MESSAGE_DELIVERED) {
         q->passive_held -= before->fetched ? n : 0;
         before->consumer->unsettled -= n;
+        before->consumer->health.last_attempts -= before->last_attempt ? n : 0;
         consumer_reorder(before->consumer);
     }
     if (ledger_by_key(q->dispatcher->ledger))
@@ -134,6 +139,11 @@ struct lease *messages_lease(struct consumer *c, const struct range *r, uint64_t
     struct dispatcher *d = c->queue->dispatcher;
     struct lease *l = lease_new(c->queue, c, r, epoch);
     l->number = number;
+    if (d->ledger->settings.max_deliveries) {
+        struct returned history;
+        returned_run(c->queue->subscription, r->first, r->end, &history);
+        l->last_attempt = is_last_attempt(c->queue, &history);
+    }
     if (state_of(r) == MESSAGE_DELIVERED)
         l->fetched = lease_of(r)->fetched;
     else /* who has fetched a message from an earlier leader is not known */
@@ -181,14 +191,13 @@ void messages_drop(struct queue *q, const struct range *r, enum dead_letter_reas
 void messages_requeue(struct queue *q, struct range r, enum return_kind kind, int64_t due,
                       const struct reply_to *reply_to) {
     struct dispatcher *d = q->dispatcher;
-    uint32_t most = d->ledger->settings.max_deliveries;
     struct returned history;
     bool attempt = kind == RETURN_FAILED, unclaimed = state_of(&r) == MESSAGE_MAYBE_DELIVERED;
     if (kind == RETURN_UNSEEN && (!has_level(d, LEVEL_SAFETY) || (unclaimed && q->unreported)))
         kind = RETURN_RELEASED;
     for (uint64_t end = r.end; r.first < end; r.first = r.end) {
         r.end = returned_run(q->subscription, r.first, end, &history);
-        if (attempt && most && history.attempts + 1 >= most) {
+        if (attempt && is_last_attempt(q, &history)) {
             dead_letters_start(q, &r, DEAD_LETTER_MAX_DELIVERIES, reply_to);
             continue;
         }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "mailbox/annotate.h"
+#include "mailbox/hung.h"
 
 struct settling { /* one item */
     struct queue *q;
@@ -107,6 +108,8 @@ static void settle_item(const struct settling *g) {
     const struct mailbox_settlement *item = g->item;
     uint64_t at = item->first_offset, end = at + item->count, next = d->ledger->next_offset;
     bool any_token = MUTATED(old_token_taken);
+    if (g->c)
+        hung_settled(g->c, item);
     if (at >= next || item->count == 0 || item->count > next - at || item->kind > SETTLE_RELEASE) {
         request_respond(&g->reply_to, SETTLE_TOO_LATE);
         return;

@@ -192,6 +192,7 @@ static void subscribe(mr_consumer *k) {
     m.owner = (ProtobufCBinaryData){k->has_owner ? sizeof k->owner : 0, k->owner};
     m.flags = k->flags;
     m.priority = k->priority;
+    m.hung = k->hung;
     m.host = k->host;
     k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
     k->fetch_sent = false;
@@ -321,8 +322,10 @@ static mr_consumer *consumer_find(mr_client *c, uint32_t handle) {
 
 void on_subscribed(struct session *s, const Mr__Subscribed *m) {
     mr_consumer *k = consumer_find(s->client, m->consumer);
-    if (k && k->state == CONSUMER_READY && m->request == 0) /* the mailbox's settings have changed */
+    if (k && k->state == CONSUMER_READY && m->request == 0) { /* the settings or the health have changed */
         leases_set_timeout(k, m->ack_timeout_us);
+        k->hung = m->hung;
+    }
     if (!k || k->state != CONSUMER_SUBSCRIBING || k->request != m->request)
         return;
     const char *wrong = k->reader ? reader_subscribed(k, m) : NULL;
@@ -343,6 +346,7 @@ void on_subscribed(struct session *s, const Mr__Subscribed *m) {
     leases_set_timeout(k, m->ack_timeout_us);
     k->any_order = m->any_order && !k->reader;
     k->of_stream = m->stream;
+    k->hung = m->hung;
     k->backoff = 0;
     leases_resume(k);
     consumer_notify(k);

@@ -131,6 +131,7 @@ struct mr_consumer {
     uint32_t credit_sent, credit_sent_max; /* last value sent to the gateway; highest one in this session */
     bool adapts;                           /* see credit.c */
     bool of_stream;                        /* its mailbox is a stream */
+    bool hung;                             /* as the gateway has last said; the next gateway is told */
     bool any_order;                        /* messages may be released in any order */
     bool lowered;                          /* the program has lowered the credit, and not fetched since */
     enum { PAUSE_NONE, PAUSE_PAUSED, PAUSE_RESUMING } pause; /* see surplus.c */

@@ -86,7 +86,7 @@ static uint64_t path_of(struct sim *s, const struct consumer *c, uint64_t partit
 
 static void on_subscribed(struct sim *s, struct consumer *c, const Mr__Subscribed *m) {
     const struct box *b = clients_box(s, c->box);
-    if (m->request != c->request)
+    if (!m->request || m->request != c->request)
         return;
     c->request = 0;
     c->first_partition = clients_first_partition(s, m->mailbox_id);

@@ -275,6 +275,13 @@ void consumer_pause(struct consumers *t, struct consumer *c, bool paused) {
         pending_add(t, c);
 }
 
+void consumer_set_hung(struct consumer *c, bool hung) {
+    c->hung = hung;
+    for (uint32_t i = 0; !hung && i < c->group->partitions; i++)
+        if (!c->parts[i].last_want)
+            line_join(&c->parts[i], false);
+}
+
 bool consumer_paused(struct consumers *t, struct consumer *c) {
     if (c->gate && c->gate->closed)
         consumer_pause(t, c, true);
@@ -291,6 +298,7 @@ static void part_set_state(struct consumers *t, struct part *p, enum part_state 
     line_leave(p);
     p->drains = 0;
     p->keeps = p->declines = false;
+    p->wants_permit = p->has_permit = false;
     p->want = 0;
     p->last_want = 0;
     p->next_message_bytes = 0;
@@ -544,7 +552,7 @@ static void meet_demand(struct consumers *t, struct line *l,
         struct consumer *c = p->consumer;
         uint64_t share = (left + l->count - 1) / l->count, before = p->lent;
         line_leave(p);
-        if (c->passive)
+        if (c->passive || c->hung)
             continue;
         consumer_ready(t, c, p->number, share, l->message_bytes);
         if (consumer_paused(t, c))

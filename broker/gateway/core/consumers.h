@@ -91,6 +91,7 @@ struct part {
     uint32_t drains; /* Lend.drain without a reply */
     bool keeps;      /* the leader keeps the lent credit */
     bool declines;   /* it has returned such credit: lend no more until it asks */
+    bool wants_permit, has_permit; /* see gateway/health.c */
     /* in consumer.wanting, if the partition wants credit; prev_wanting NULL: it does not */
     struct part *next_wanting, *prev_wanting;
     struct part *next_in_line, *prev_in_line; /* prev_in_line NULL: it is asked, or not attached */
@@ -159,6 +160,8 @@ struct consumer {
     bool newcomer, partial;               /* likewise */
     bool unseen, planned;                 /* see Detach */
     bool any_order;                       /* see Subscribed */
+    bool hung;                            /* see gateway/health.c */
+    uint32_t permit_partition;            /* the last one that got the permit */
     int32_t priority;
     uint64_t unanswered; /* its Subscribe, which waits for the leader of partition 0, */
     usec_t answer_at;    /* until then; 0: it is answered */
@@ -239,6 +242,8 @@ void consumer_credit(struct consumers *t, struct consumer *c, uint32_t credit);
  * limit. */
 void consumer_bytes_until(struct consumers *t, struct consumer *c, uint64_t bytes);
 void consumer_pause(struct consumers *t, struct consumer *c, bool paused);
+/* A leader that asks for any consumer does not get the credit of a hung one. */
+void consumer_set_hung(struct consumer *c, bool hung);
 /* Pauses it first if its gate is closed. */
 bool consumer_paused(struct consumers *t, struct consumer *c);
 /* A consumer becomes unfinished when it is added, loses a leader, or its credit changes. */

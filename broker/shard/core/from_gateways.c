@@ -195,6 +195,9 @@ static void on_attach(struct shard_link *l, struct hosted_partition *h, const vo
                                  .sole = m->sole,
                                  .passive = m->passive,
                                  .only_moves = m->only_moves,
+                                 .relays_health = m->relays_health,
+                                 .shares_permit = m->shares_permit,
+                                 .hung = m->hung,
                                  .newcomer = m->newcomer,
                                  .partial = m->partial};
     if (m->owner.len == sizeof role.owner.bytes)
@@ -289,6 +292,15 @@ static void on_active_consumer(struct shard_link *l, struct hosted_partition *h,
         (m->stalled ? mailbox_stalled : mailbox_activate)(h->partition->mailbox, &id, m->subscription,
                                                           m->choice, shard_now(l->shard),
                                                           &h->partition->mailbox_effects);
+}
+
+static void on_consumer_health(struct shard_link *l, struct hosted_partition *h, const void *message,
+                               struct body *body) {
+    const Mr__ConsumerHealth *m = message;
+    struct consumer_id id;
+    if (attached_here(l, h, &m->consumer_id, m->subscription, &id))
+        mailbox_health(h->partition->mailbox, &id, m->subscription, (enum health_news)m->news,
+                       shard_now(l->shard), &h->partition->mailbox_effects);
 }
 
 static bool read_settlement(const struct hosted_partition *h, const Mr__Settlement *in,
@@ -420,6 +432,7 @@ const struct shard_handler from_gateways[FRAME_TYPES] = {
     [FRAME_DETACH] = ROW(Detach, on_detach),
     [FRAME_LEND] = ROW(Lend, on_lend),
     [FRAME_ACTIVE_CONSUMER] = ROW(ActiveConsumer, on_active_consumer),
+    [FRAME_CONSUMER_HEALTH] = ROW(ConsumerHealth, on_consumer_health),
     [FRAME_SHARD_SETTLE] = ROW(ShardSettle, on_settle),
     [FRAME_PURGE_PARTITION] = ROW(PurgePartition, on_purge),
     [FRAME_SHOW_PARTITION] = ROW(ShowPartition, on_show_partition),
@@ -621,6 +634,16 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
         m.code = e->detached.reason;
         if ((l = gateways_find(h->shard, e->detached.gateway)))
             frame_send_detached(shard_out(l), &m, NULL, 0);
+        break;
+    }
+    case MAILBOX_HEALTH: {
+        Mr__ConsumerHealth m = MR__CONSUMER_HEALTH__INIT;
+        m.partition = h->id;
+        m.consumer_id = CONSUMER_BYTES(&e->health.consumer);
+        m.subscription = (char *)(uintptr_t)e->health.subscription;
+        m.news = e->health.news;
+        if ((l = gateways_find(h->shard, e->health.gateway)))
+            frame_send_consumer_health(shard_out(l), &m, NULL, 0);
         break;
     }
     case MAILBOX_STALLED:

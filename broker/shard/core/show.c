@@ -48,6 +48,7 @@ static Mr__ConsumerShow *show_consumer(const struct mailbox *m, const struct con
     c->user = (char *)(uintptr_t)consumer->user;
     c->holds_since = mailbox_wall_time(m, consumer->holds_since);
     c->position = consumer->position;
+    c->hung = consumer->hung;
     return c;
 }
 
@@ -95,6 +96,7 @@ static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h,
     out->fetched = stats.fetched;
     out->dying_reason = (char *)(uintptr_t)stats.dying_reason;
     out->consumer_count = (uint32_t)stats.consumers;
+    out->hung_consumers = stats.hung_consumers;
     if (stats.active)
         out->active = (ProtobufCBinaryData){sizeof *stats.active, (uint8_t *)(uintptr_t)stats.active};
     if (!consumers)

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Lets all partitions agree about a hung consumer; mailbox/hung.h has the rule.
+ *
+ * A leader reports each change that it sees. The gateway repeats the change to all leaders, also to the one that
+ * reported, so all end with the same state when reports cross. New leaders learn the state from Attach, and the
+ * next gateway learns it from the client.
+ */
+#include "base/level.h"
+#include "gateway/gateway_private.h"
+
+static void tell_leader(struct gateway *g, const struct map_mailbox *box, const struct part *part,
+                        enum health_news news) {
+    struct consumer *c = part->consumer;
+    const struct map_partition *p = box->partitions[part->number];
+    struct shard_link *l = p && part->state != PART_IDLE ? shards_leader(g, p) : NULL;
+    if (l && link_level(l->link) >= LEVEL_RESILIENCE)
+        SEND(l->link, consumer_health, .partition = p->id, .consumer_id = {CONSUMER_ID_BYTES, c->key.id},
+             .subscription = c->group->subscription, .news = news);
+}
+
+static void tell_leaders(struct gateway *g, const struct map_mailbox *box, const struct consumer *c) {
+    for (uint32_t i = 0; i < c->group->partitions; i++)
+        tell_leader(g, box, &c->parts[i], c->hung ? HEALTH_HUNG : HEALTH_SETTLED);
+}
+
+void health_pass_permit(struct gateway *g, const struct map_mailbox *box, struct consumer *c) {
+    if (!c->hung || c->parts[c->permit_partition].has_permit)
+        return;
+    for (uint32_t i = 1; i <= c->group->partitions; i++) {
+        struct part *part = &c->parts[(c->permit_partition + i) % c->group->partitions];
+        if (!part->wants_permit)
+            continue;
+        part->wants_permit = false;
+        part->has_permit = true;
+        c->permit_partition = part->number;
+        tell_leader(g, box, part, HEALTH_PERMIT_GRANTED);
+        return;
+    }
+}
+
+static void set_hung(struct gateway *g, const struct map_mailbox *box, struct consumer *c, bool hung) {
+    if (c->hung == hung)
+        return;
+    consumer_set_hung(c, hung);
+    tell_leaders(g, box, c);
+}
+
+void health_reported(struct gateway *g, const struct map_mailbox *box, struct part *part, enum health_news news) {
+    struct consumer *c = part->consumer;
+    switch (news) {
+    case HEALTH_HUNG:
+        if (c->held || c->hung)
+            set_hung(g, box, c, true);
+        else /* the delivery never arrived, so the consumer has nothing to settle */
+            tell_leader(g, box, part, HEALTH_SETTLED);
+        break;
+    case HEALTH_SETTLED:
+        set_hung(g, box, c, false);
+        break;
+    case HEALTH_PERMIT_WANTED:
+        part->wants_permit = true;
+        break;
+    case HEALTH_PERMIT_SPENT:
+        tell_leaders(g, box, c);
+        part->has_permit = false;
+        break;
+    case HEALTH_PERMIT_RETURNED:
+        part->wants_permit = part->has_permit = false;
+        break;
+    case HEALTH_PERMIT_GRANTED:
+        break;
+    }
+    health_pass_permit(g, box, c);
+}
