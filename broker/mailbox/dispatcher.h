@@ -17,6 +17,7 @@
 #include "base/heap.h"
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "mailbox/hung_state.h"
 #include "mailbox/ledger.h"
 #include "mailbox/letters.h"
 #include "mailbox/merging.h"
@@ -156,24 +157,6 @@ struct key { /* dispatch by key: a key with delivered, returning or blocked mess
     struct offsets blocked;   /* MESSAGE_BLOCKED */
     struct key *list_prev, *list_next; /* `blocked` of the owner or the queue */
     bool listed;
-};
-
-enum permit { PERMIT_NONE, PERMIT_ASKED, PERMIT_GRANTED, PERMIT_USED };
-
-struct consumer_health { /* hung.h explains the terms */
-    bool hung, healthy, rests;
-    bool offered_credit;
-    enum permit permit;
-    usec_t permit_until;          /* an unused permit goes back to the gateway then */
-    usec_t probe_at;              /* the earliest time for the next probe */
-    uint64_t last_attempts;       /* held messages that are on their last attempt */
-    struct consumer *prev, *next; /* in queue_health.hung */
-};
-
-struct queue_health {
-    struct consumer *hung;
-    int healthy_count;
-    struct heap_node timer;
 };
 
 struct consumer {
@@ -484,6 +467,8 @@ void on_delay_timer(struct queue *q);
 
 /* consumers.c */
 struct consumer *consumer_find(const struct queue *q, const struct consumer_id *id);
+struct consumer *consumer_at(struct dispatcher *d, const struct consumer_id *id, const char *subscription);
+void consumer_resume_active(struct consumer *c); /* exclusive: after its report of what it holds */
 void consumer_free(struct consumer *c);
 void consumers_await(struct queue *q); /* the holders: lost until they attach */
 /* Returns its messages and frees it. */

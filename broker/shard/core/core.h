@@ -407,6 +407,9 @@ void seals_receive(struct shard_link *l, struct hosted_partition *none, const vo
 void seals_turn(struct hosted_partition *h); /* after each pump */
 void controllers_seal_reply(struct hosted_partition *h, const struct replica_seal_reply *a);
 
+/* ---- notices.c ---- */
+void notices_report(struct hosted_partition *h, enum mailbox_notice kind, uint64_t messages);
+
 /* ---- from_gateways.c ---- */
 extern const struct shard_handler from_gateways[FRAME_TYPES];
 void gateways_up(struct shard_link *l);

@@ -538,55 +538,15 @@ void gateways_return_credit(struct hosted_partition *h, uint64_t gateway, const 
         frame_send_credit_back(shard_out(l), &m, NULL, 0);
 }
 
-static void on_notice(struct hosted_partition *h, enum mailbox_notice kind, uint64_t messages) {
-    switch (kind) {
-    case NOTICE_USED:
-    case NOTICE_ENDED:
-        if (h->partition->preserved)
-            break;
-        controllers_report(h, kind == NOTICE_USED ? CONTROL_USED : CONTROL_IDLE,
-                           replica_epoch(h->partition->replica), 0);
-        break;
-    case NOTICE_PROMOTED:
-        counters_add(COUNTER_promoted_messages, messages);
-        break;
-    case NOTICE_DEAD_LETTERED:
-        counters_add(COUNTER_dead_lettered_messages, messages);
-        break;
-    case NOTICE_UNROUTABLE:
-        counters_add(COUNTER_unroutable_dead_letters, messages);
-        shard_event(
-            h->shard, LOG_WARN, EVENT_DEAD_LETTER_DROPPED, h->name,
-            "mailbox %s drops dead letters: they match no binding, or would circle without a consumer",
-            h->name);
-        break;
-    case NOTICE_NOT_ANNOTATED:
-        shard_event(h->shard, LOG_WARN, EVENT_ANNOTATIONS_DROPPED, h->name,
-                    "mailbox %s leaves out a consumer's annotations: the message, the partition or the memory has "
-                    "no room for more, or an upgrade is not finished",
-                    h->name);
-        break;
-    case NOTICE_SCHEDULED_LOST:
-        shard_event(h->shard, LOG_ERROR, EVENT_DATA_LOSS, h->name,
-                    "%s/%u: %" PRIu64 " scheduled messages cannot be read and are lost", h->name, h->number,
-                    messages);
-        break;
-    case NOTICE_TIMED_OUT: {
-        char timeout[32];
-        shard_event(
-            h->shard, LOG_WARN, EVENT_ACK_TIMEOUT, h->name,
-            "mailbox %s: a consumer did not settle %" PRIu64 " message%s within the ack timeout of %s, "
-            "which counts as a failed attempt, except in a redrive; a later ack has no effect",
-            h->name, messages, messages == 1 ? "" : "s", duration_about(h->settings.ack_timeout, timeout));
-        break;
-    }
-    case NOTICE_REPLACED:
-        shard_event(h->shard, LOG_WARN, EVENT_CONSUMER_REPLACED, h->name,
-                    "mailbox %s: the active consumer did not settle a message within the ack timeout; "
-                    "another one takes over",
-                    h->name);
-        break;
-    }
+static void send_health(struct hosted_partition *h, const struct mailbox_effect *e) {
+    struct shard_link *l = gateways_find(h->shard, e->health.gateway);
+    Mr__ConsumerHealth m = MR__CONSUMER_HEALTH__INIT;
+    m.partition = h->id;
+    m.consumer_id = CONSUMER_BYTES(&e->health.consumer);
+    m.subscription = (char *)(uintptr_t)e->health.subscription;
+    m.news = e->health.news;
+    if (l)
+        frame_send_consumer_health(shard_out(l), &m, NULL, 0);
 }
 
 void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e) {
@@ -614,7 +574,7 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
         send_started(h, e);
         break;
     case MAILBOX_NOTICE:
-        on_notice(h, e->notice.kind, e->notice.messages);
+        notices_report(h, e->notice.kind, e->notice.messages);
         break;
     case MAILBOX_READ:
         own_reads_ask(h, e->index);
@@ -636,16 +596,9 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
             frame_send_detached(shard_out(l), &m, NULL, 0);
         break;
     }
-    case MAILBOX_HEALTH: {
-        Mr__ConsumerHealth m = MR__CONSUMER_HEALTH__INIT;
-        m.partition = h->id;
-        m.consumer_id = CONSUMER_BYTES(&e->health.consumer);
-        m.subscription = (char *)(uintptr_t)e->health.subscription;
-        m.news = e->health.news;
-        if ((l = gateways_find(h->shard, e->health.gateway)))
-            frame_send_consumer_health(shard_out(l), &m, NULL, 0);
+    case MAILBOX_HEALTH:
+        send_health(h, e);
         break;
-    }
     case MAILBOX_STALLED:
     case MAILBOX_ACTIVE: {
         Mr__ActiveConsumer m = MR__ACTIVE_CONSUMER__INIT;
