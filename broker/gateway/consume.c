@@ -73,6 +73,12 @@ static void forward_choice(const struct consumer *c, const struct map_partition 
     frame_send_active_consumer(l->link, &m, NULL, 0);
 }
 
+static Mr__Workload workload_message(const struct gateway *g, const struct consumer *c) {
+    struct workload_report report = workload_report(&c->workload, consumer_load(c), loop_now(g->loop));
+    return *NEW(workload, .mean_ns = report.pace.mean_ns, .spread_ns = report.pace.spread_ns,
+                .failures = report.failures, .age_us = report.age, .held = report.held);
+}
+
 static void attach(struct gateway *g, struct consumer *c, const struct map_partition *p,
                    struct shard_link *l) {
     struct part *part = &c->parts[p->number];
@@ -102,6 +108,9 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     m.sole = c->sole;
     m.passive = c->passive;
     m.only_moves = c->only_moves;
+    m.automatic = c->automatic && !c->passive;
+    Mr__Workload workload = workload_message(g, c);
+    m.workload = &workload;
     m.priority = c->priority;
     m.relays_health = link_level(l->link) >= LEVEL_RESILIENCE;
     m.shares_permit = m.relays_health && c->group->partitions > 1;
@@ -405,6 +414,8 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->sole = m->flags & SUBSCRIBE_SOLE;
     c->passive = m->flags & SUBSCRIBE_PASSIVE;
     c->only_moves = m->flags & SUBSCRIBE_ONLY_MOVES;
+    c->automatic = m->flags & SUBSCRIBE_AUTOMATIC;
+    workload_begins(&c->workload, loop_now(g->loop));
     c->priority = m->priority;
     c->hung = m->hung;
     c->newcomer = !m->mailbox_id;
@@ -548,7 +559,12 @@ bool consume_lend(struct gateway *g, const struct part *part, Mr__Lend *m) {
 }
 
 static void send_lend(void *ctx, const struct part *part, uint32_t more) {
-    consume_lend(ctx, part, NEW(lend, .more = more, .keep = part->keeps, .message_bytes = 2 * part->lent_message_bytes));
+    const struct group *group = part->consumer->group;
+    Mr__Workload workload = workload_message(ctx, part->consumer);
+    Mr__Lend *m = NEW(lend, .more = more, .keep = part->keeps, .message_bytes = 2 * part->lent_message_bytes);
+    if (group->by_load && group->partitions > 1)
+        m->workload = &workload;
+    consume_lend(ctx, part, m);
 }
 
 /* Reports a changed credit to all leaders, also to those that are not lent more now. */
@@ -617,6 +633,8 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
         return;
     }
     answer_subscribe(g, c, p->mailbox);
+    if (consumer_load(c) == d->count)
+        workload_begins(&c->workload, loop_now(g->loop));
     c->fetch.got += d->count;
     d->partition = p->number;
     d->consumer = c->handle;

@@ -77,6 +77,13 @@ static int64_t frees_early(const struct consumer *c, const struct settlement *it
     return c->any_order && item->kind == SETTLEMENT_ACK ? item->range.count : 0;
 }
 
+static void measure(struct consumer *c, const struct settlement *item, usec_t now) {
+    if (item->kind == SETTLEMENT_ACK)
+        workload_acked(&c->workload, item->range.count, now);
+    else if (settlement_ends(item->kind) && !item->unseen)
+        workload_failed(&c->workload, item->range.count, now);
+}
+
 static void begin_settle(struct session *s, const Mr__Settle *m, struct consumer *c,
                          const struct settlement *items) {
     struct gateway *g = s->gateway;
@@ -87,8 +94,10 @@ static void begin_settle(struct session *s, const Mr__Settle *m, struct consumer
                                                      c->group->mailbox, items, m->n_items);
     struct ack_part *part;
     s->settle_items += weight_of(pending);
-    for (size_t i = 0; i < m->n_items; i++)
+    for (size_t i = 0; i < m->n_items; i++) {
         consumer_acking(&g->consumers, c, frees_early(c, &items[i]));
+        measure(c, &items[i], loop_now(g->loop));
+    }
     DL_FOREACH(pending->parts, part) {
         part->sent = send_part(g, part);
     }

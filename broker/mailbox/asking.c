@@ -124,7 +124,7 @@ void asking_update(struct consumer *c) {
         heap_remove(&q->unasked, &c->ask_turn);
         return;
     }
-    c->ask_turn.tie = c->served;
+    c->ask_turn.tie = rotation_next_turn(c);
     heap_put(&q->unasked, &c->ask_turn, -(int64_t)c->role.priority);
 }
 
@@ -134,8 +134,7 @@ void asking_reset(struct consumer *c) {
     stop_expecting(c);
 }
 
-/* Asks up to `most` consumers with a priority above this: the highest first, then those that got the fewest.
- */
+/* Asks up to `most` consumers with a priority above this: the highest first, then in turn. */
 static void expect(struct queue *q, int64_t above, uint64_t most) {
     uint64_t sharers = q->unasked.count;
     for (struct heap_node *n; most && (n = heap_first(&q->unasked)) && -n->key > above;) {

@@ -12,9 +12,6 @@
 #include "mailbox/readers.h"
 
 enum {
-    SERVICE_SMOOTH = 8,          /* a new measurement has a weight of 1/8 */
-    SERVICE_NS_MAX = 1000000000, /* upper limit for a measurement */
-    SERVICE_NS_DEFAULT = 1000000,
     CHOICE_BITS = 32      /* counter of a leader's choices; the bits above are its epoch */
 };
 
@@ -56,15 +53,6 @@ static bool is_lost(const struct consumer *c) {
 bool consumer_eligible(const struct consumer *c) {
     return c->credit && !is_lost(c) && c->eligible_after <= c->queue->dispatcher->proposals.committed &&
            consumer_served(c);
-}
-
-void consumer_update_speed(struct consumer *c, uint64_t messages) {
-    usec_t now = c->queue->dispatcher->now;
-    int64_t ns = (now - c->service_since) * 1000 / (int64_t)messages;
-    ns = ns < 1 ? 1 : ns > SERVICE_NS_MAX ? SERVICE_NS_MAX : ns;
-    c->service_ns += (ns - c->service_ns) / SERVICE_SMOOTH;
-    c->service_since = now;
-    consumer_reorder(c);
 }
 
 /* ---- exclusive: the active consumer ---- */
@@ -241,11 +229,9 @@ static struct consumer *consumer_new(struct queue *q, const struct consumer_id *
     c->client = xstrdup("");
     c->host = xstrdup("");
     c->user = xstrdup("");
-    c->served = q->served;
-    c->service_ns = SERVICE_NS_DEFAULT;
+    rotation_join(c);
     HASH_ADD(hh, q->consumers, id, sizeof c->id, c);
     DL_APPEND(q->attached, c);
-    q->served_total = 0;
     return c;
 }
 
@@ -259,6 +245,7 @@ static void set_role(struct consumer *c, const struct consumer_role *role) {
     struct queue *q = c->queue;
     q->passive = q->passive - c->role.passive + role->passive;
     q->ranked = q->ranked - (c->role.priority != 0) + (role->priority != 0);
+    q->rotation.automatic = q->rotation.automatic - c->role.automatic + role->automatic;
     if (role->sole && !role->passive)
         q->sole = c;
     else if (q->sole == c)
@@ -293,7 +280,7 @@ void consumer_free(struct consumer *c) {
     hung_forget(c);
     keys_release(c);
     q->dispatcher->awaited -= c->awaited;
-    heap_remove(&q->eligible, &c->turn);
+    rotation_leave(c);
     heap_remove(&q->dispatcher->timers, &c->timer);
     HASH_DELETE(hh, q->consumers, c);
     DL_DELETE(q->attached, c);
@@ -327,7 +314,6 @@ void consumer_remove(struct consumer *c, enum return_kind kind) {
         pass_on(q);
     consumer_free(c);
     skip_passive(q);
-    q->served_total = 0;
     q->dirty = true;
     if (exclusive(q) && q->attached) { /* the next active consumer */
         q->reason = WAIT_NOTHING;

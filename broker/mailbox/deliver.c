@@ -1,34 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Dispatch of READY messages, by priority and then by offset, so returned messages come before new ones.
- * Among the consumers of the highest priority, the next is the one that got the fewest messages
- * (round-robin), has the least work left (least-loaded), or is the active one (exclusive). For dispatch by
- * key, see keys.c.
+ * Among the consumers of the highest priority, rotation.h chooses the next; under exclusive, that is the
+ * active one. For dispatch by key, see keys.c.
  */
 #include "mailbox/dispatcher.h"
 #include "mailbox/hung.h"
 
-enum {
-    QUANTUM_MAX = 256,          /* messages to one consumer before the next one's turn */
-    QUANTUM_SHARE = 32,         /* and at most 1/32 of the messages that each has got, for fairness */
-    LAG_MAX = QUANTUM_MAX,      /* messages by which a consumer catches up after it had no credit */
-};
-
 /* ---- the next consumer ---- */
 
 void consumer_reorder(struct consumer *c) {
-    struct queue *q = c->queue;
     asking_update(c);
     keys_watch(c);
-    if (!consumer_eligible(c)) {
-        heap_remove(&q->eligible, &c->turn);
-        return;
-    }
-    if (!c->turn.place && c->served < q->served - LAG_MAX)
-        c->served = q->served - LAG_MAX;
-    bool by_load = q->dispatcher->ledger->settings.dispatch == DISPATCH_LEAST_LOADED;
-    c->turn.tie = by_load ? (int64_t)(c->unsettled + 1) * c->service_ns : c->served;
-    heap_put(&q->eligible, &c->turn, -(int64_t)c->role.priority);
+    rotation_place(c, consumer_eligible(c));
 }
 
 /* "The bytes on their way to consumers are limited": credit for small messages is not enough for a large one.
@@ -120,17 +104,15 @@ void deliver(struct consumer *c, const struct stored_batch *b, const struct rang
     if (!e->deliver.body && d->new_batch && d->new_batch->index == b->index)
         e->deliver.body = body_keep(d->new_batch->body);
     messages_lease(c, r, d->epoch, history->number);
-    q->served = c->served;
-    q->served_total += count;
     q->delivered += count;
     q->redelivered += history->attempts ? count : 0;
     q->delivered_at = d->now;
-    c->served += count;
     c->delivered += count;
     d->mailbox->delivered += count;
     d->mailbox->traffic_bytes += (uint64_t)count * q->message_bytes;
     c->credit -= count;
     c->credit_bytes -= (uint64_t)count * q->message_bytes;
+    rotation_delivered(c, count);
     consumer_reorder(c);
 }
 
@@ -144,8 +126,6 @@ static enum wait_reason dispatch_runs(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     const struct stored_batch *b;
     struct returned history;
-    /* a short burst is shared evenly */
-    int64_t part = q->eligible.count ? (int64_t)(q->counts[MESSAGE_READY] / q->eligible.count) : 0;
     for (struct range r; !turn_is_full(d) && next_ready(q, 0, &r, &b, &history); d->steps++) {
         if (expiry_reached(q, b, &r)) {
             if (d->ledger->settings.dispatch == DISPATCH_EXCLUSIVE) {
@@ -165,6 +145,8 @@ static enum wait_reason dispatch_runs(struct queue *q) {
             return HASH_COUNT(q->consumers) > q->passive ? WAIT_CREDIT : WAIT_CONSUMER;
         if (q->ranked && !c->drains && credit_expected(q, c->role.priority))
             return WAIT_CREDIT;
+        if (rotation_awaits_better(c))
+            return WAIT_CREDIT;
         enum wait_reason withheld = hung_correct_delivery(&c, &r, &b, &history);
         if (withheld != WAIT_NOTHING)
             return withheld;
@@ -173,12 +155,8 @@ static enum wait_reason dispatch_runs(struct queue *q) {
         count = count < most ? count : most;
         count = count < c->credit ? count : c->credit;
         count = count < fit ? count : fit;
-        if (q->eligible.count > 1) { /* each consumer gets only a part at a time */
-            int64_t turn = q->served_total / ((int64_t)q->eligible.count * QUANTUM_SHARE);
-            turn = turn < part ? turn : part;
-            turn = turn < 1 ? 1 : turn > QUANTUM_MAX ? QUANTUM_MAX : turn;
-            count = count < (uint64_t)turn ? count : (uint64_t)turn;
-        }
+        uint64_t turn = rotation_run(c, b->count);
+        count = count < turn ? count : turn;
         r.end = r.first + count;
         deliver(c, b, &r, &history);
     }
@@ -230,6 +208,7 @@ static void dispatch(struct queue *q) {
         turn_propose_drops(d);
         q->deliver_after = d->proposals.committed + d->proposals.count;
     }
+    rotation_begin(q);
     bool ordering = is_paused_for_order(q);
     if (!q->paused && !ordering)
         hung_send_probes(q);
@@ -237,6 +216,7 @@ static void dispatch(struct queue *q) {
                               : ordering                 ? WAIT_NOTHING
                               : ledger_by_key(d->ledger) ? keys_dispatch(q)
                                                          : dispatch_runs(q);
+    rotation_end(q);
     if (turn_is_full(d)) {
         q->reason = WAIT_NOTHING; /* so that READY is sent if the next turn finds no credit */
         d->interrupted = q->dirty = true;

@@ -91,6 +91,7 @@ static void queue_free(struct queue *q) {
     heap_remove(&q->dispatcher->timers, &q->credit_timer);
     heap_free(&q->delayed);
     heap_free(&q->eligible);
+    heap_free(&q->rotation.reviews);
     heap_free(&q->unasked);
     free(q->gateways);
     keys_free(q);

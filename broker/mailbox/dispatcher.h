@@ -23,6 +23,7 @@
 #include "mailbox/merging.h"
 #include "mailbox/purge.h"
 #include "mailbox/ranges.h"
+#include "mailbox/rotation.h"
 #include "model/removal.h"
 #include "model/route.h"
 #include "testing/mutation.h"
@@ -198,9 +199,7 @@ struct consumer {
     uint32_t total_credit; /* over all partitions */
     uint64_t unsettled, delivered;
     struct lease *leases;
-    int64_t served;       /* round-robin: messages that it got */
-    int64_t service_ns;   /* least-loaded: average time per message, smoothed */
-    usec_t service_since; /* its last settlement, or its first delivery after it was idle */
+    struct seat seat;
     struct key *keys;     /* keys that it owns */
     struct key *blocked;  /* its keys whose first blocked message could be delivered */
 };
@@ -254,6 +253,7 @@ struct queue {
     struct consumer *attached;  /* list; exclusive: the first one gets the messages */
     uint64_t choice;            /* exclusive: the latest known choice */
     struct heap eligible;       /* consumers with credit */
+    struct rotation rotation;
     /* asking.c */
     struct gateway_count *gateways;
     size_t gateways_count, gateways_capacity;
@@ -262,8 +262,6 @@ struct queue {
     struct consumer *expected;  /* those whose credit is expected, oldest first */
     usec_t reminded_until;      /* by key: READY is repeated to owners no earlier */
     struct consumer *owners;    /* by key: may be able to get a blocked message, or have to be asked */
-    int64_t served;             /* round-robin: `served` of the last consumer that got messages */
-    int64_t served_total;       /* messages since a consumer attached or left */
     uint64_t delivered, redelivered, timed_out;
     usec_t dispatched_at;
     usec_t delivered_at;
@@ -479,7 +477,6 @@ bool consumer_eligible(const struct consumer *c);
 void credit_back(struct consumer *c); /* returns all of it to its gateway */
 /* Updates its position among the eligible consumers, after its credit or load has changed. */
 void consumer_reorder(struct consumer *c);
-void consumer_update_speed(struct consumer *c, uint64_t messages); /* least-loaded: measures its speed */
 void consumer_stalled(struct consumer *c);
 void choose_active(struct queue *q);                               /* exclusive */
 void on_consumer_timer(struct consumer *c);

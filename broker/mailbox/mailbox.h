@@ -23,6 +23,7 @@
 #include "base/reason.h"
 #include "base/units.h"
 #include "model/health.h"
+#include "model/ranking.h"
 #include "model/settings.h"
 #include "proto/batch.h"
 
@@ -106,6 +107,7 @@ struct consumer_role {
     struct consumer_id owner; /* of a temporary mailbox */
     bool newcomer;            /* no leader has admitted it before */
     bool partial;             /* it holds more deliveries than it can report */
+    bool automatic;           /* its messages are acked when they are sent to it */
     bool only_moves;          /* the consumer does not try the messages, and uses up none of their attempts */
     bool relays_health;       /* its gateway takes MAILBOX_HEALTH */
     bool shares_permit;       /* its gateway decides which partition has the permit (hung.h) */
@@ -479,6 +481,9 @@ enum {
     LEND_DRAIN = 4,  /* deliver what is ready, then return the other credit */
     LEND_PASSIVE = 8 /* the consumer is passive from now on */
 };
+/* What the consumer's gateway has measured, for least-loaded dispatch. */
+void mailbox_workload(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
+                      const struct workload_report *report, usec_t now, struct mailbox_effects *fx);
 /* Call it before mailbox_lend. */
 void mailbox_lend_terms(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                         unsigned terms, usec_t now, struct mailbox_effects *fx);

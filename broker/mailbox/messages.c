@@ -149,8 +149,6 @@ struct lease *messages_lease(struct consumer *c, const struct range *r, uint64_t
     else /* who has fetched a message from an earlier leader is not known */
         l->fetched = c->role.passive && epoch == d->epoch;
     heap_put(&d->timers, &l->timer, time_after(d->now, d->ledger->settings.ack_timeout));
-    if (c->unsettled == 0)
-        c->service_since = d->now;
     messages_move(c->queue, r, MESSAGE_DELIVERED, l);
     return l;
 }

@@ -47,8 +47,8 @@ static void settle_run(const struct settling *g, struct range r) {
     const struct mailbox_settlement *item = g->item;
     struct lease *l = state_of(&r) == MESSAGE_DELIVERED ? lease_of(&r) : NULL;
     usec_t delay = item->delay;
-    if (g->c && item->kind != SETTLE_EXTEND && l)
-        consumer_update_speed(g->c, r.end - r.first);
+    if (g->c && l)
+        rotation_settled(g->c, item, r.end - r.first);
     if (item->annotations.size && item->kind != SETTLE_ACK && item->kind != SETTLE_EXTEND)
         annotate_propose(q, r.first, item->annotations);
     switch (item->kind) {

@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
+#include "client/lib/proxy.h"
 #include "client/lib/reader.h"
 #include "model/settings.h"
 
@@ -456,8 +457,9 @@ int consumer_wait_open(mr_consumer *k, usec_t deadline, mr_error *error) {
 /* Checks everything and creates the consumer. If it returns MR_OK, the client is locked. */
 static int consumer_begin(mr_client *c, const char *mailbox, const mr_consumer_options *options,
                           int64_t timeout_ms, usec_t *deadline, mr_consumer **consumer, mr_error *error) {
-    unsigned known =
-        MR_CONSUMER_EXCLUSIVE | MR_CONSUMER_PASSIVE | MR_CONSUMER_FREE_NACKS | MR_CONSUMER_READER;
+    _Static_assert((int)PROXY_CONSUMER_AUTOMATIC == (int)SUBSCRIBE_AUTOMATIC, "the flag is passed on");
+    unsigned known = MR_CONSUMER_EXCLUSIVE | MR_CONSUMER_PASSIVE | MR_CONSUMER_FREE_NACKS |
+                     MR_CONSUMER_READER | PROXY_CONSUMER_AUTOMATIC;
     mr_consumer_options o;
     uint8_t id[16];
     int code = options_copy(&o, sizeof o, options, "options", error);

@@ -40,6 +40,9 @@ MR_API void proxy_set_node(const struct local_node *node);
 /* Likewise: clients use only the site of their configured address, also while that site does not serve. */
 MR_API void proxy_keep_to_site(void);
 
+/* For mr_consumer_options.flags: the proxy acks each message as it passes the message on. */
+enum { PROXY_CONSUMER_AUTOMATIC = 1 << 20 };
+
 /* A place among the messages of a mailbox. Scheduled ones are ordered by due time, offset and partition; the
  * others by partition and offset. */
 struct proxy_place {

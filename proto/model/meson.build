@@ -13,6 +13,7 @@ model_sources = files(
   'queue_arguments.c',
   'annotations.c',
   'queue_names.c',
+  'ranking.c',
   'route.c',
   'settings.c',
   'settings_in_force.c',

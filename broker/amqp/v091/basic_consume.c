@@ -396,6 +396,7 @@ void basic_consume(struct channel *ch, const amqp_basic_consume_t *m) {
     o->nowait = m->nowait;
     o->for_replies = for_replies;
     o->options.flags = m->exclusive ? MR_CONSUMER_EXCLUSIVE : 0;
+    o->options.flags |= m->no_ack ? PROXY_CONSUMER_AUTOMATIC : 0;
     o->options.priority = (int32_t)(priority > INT32_MAX   ? INT32_MAX
                                     : priority < INT32_MIN ? INT32_MIN
                                                            : priority);

@@ -439,6 +439,7 @@ static void join(struct consumer *k) {
     mr_consumer_options options = {.struct_size = sizeof options,
                                    .subscription = k->address.part[0] ? k->address.part : NULL,
                                    .credit = MR_CREDIT_NONE,
+                                   .flags = k->settled ? PROXY_CONSUMER_AUTOMATIC : 0,
                                    .owner = owned ? owned->handle : NULL,
                                    .priority = priority_of(k->link)};
     connection_identify(c, &options);

@@ -202,9 +202,12 @@ static void update_message_bytes(struct consumer *c, uint32_t count, size_t byte
         c->message_bytes = (uint32_t)((c->message_bytes * 7ull + mean) / 8);
 }
 
+uint64_t consumer_load(const struct consumer *c) {
+    return c->held > c->acking ? c->held - c->acking : 0;
+}
+
 static uint64_t credit_free(const struct consumer *c) {
-    uint64_t held = c->held > c->acking ? c->held - c->acking : 0;
-    uint64_t used = c->lent + (MUTATED(held_not_counted) ? 0 : held);
+    uint64_t used = c->lent + (MUTATED(held_not_counted) ? 0 : consumer_load(c));
     return used < c->credit && !c->unresolved ? c->credit - used : 0;
 }
 

@@ -53,6 +53,7 @@
 
 #include "base/units.h"
 #include "gateway/core/unacked.h"
+#include "model/ranking.h"
 #include "model/reader.h"
 #include "model/settings.h"
 
@@ -157,7 +158,7 @@ struct consumer {
     char host[CONSUMER_CLIENT_BYTES + 1]; /* "": that of its session */
     bool mute;                            /* it only owns its mailbox, and never gets credit */
     bool sole, passive, only_moves;       /* see Attach */
-    bool newcomer, partial;               /* likewise */
+    bool newcomer, partial, automatic;    /* likewise */
     bool unseen, planned;                 /* see Detach */
     bool any_order;                       /* see Subscribed */
     bool hung;                            /* see gateway/health.c */
@@ -174,6 +175,7 @@ struct consumer {
     bool credit_changed; /* not yet sent to all partitions */
     uint64_t held;
     uint64_t acking; /* of these: their credit is free already */
+    struct workload workload;
     bool eager;      /* lend ahead */
     uint64_t lent;
     uint64_t lent_bytes, delivered_bytes, bytes_until;
@@ -272,6 +274,8 @@ void consumer_credit_back(struct consumers *t, struct consumer *c, uint32_t part
 uint64_t consumer_settled(struct consumers *t, struct consumer *c, uint32_t partition,
                           const struct unacked_range *range);
 
+/* The messages that the consumer still has to work on. */
+uint64_t consumer_load(const struct consumer *c);
 /* An ack of so many messages was sent; negative: it has its result. */
 void consumer_acking(struct consumers *t, struct consumer *c, int64_t messages);
 /* Lend.drain was sent, with `more` in addition to the consumer's credit. */

@@ -174,6 +174,16 @@ static void attach_reader(struct shard_link *l, struct hosted_partition *h, cons
         leases_ask(h);
 }
 
+static void adopt_workload(struct hosted_partition *h, const struct consumer_id *id, const char *subscription,
+                           const Mr__Workload *m) {
+    if (!m)
+        return;
+    struct workload_report report = {
+        .pace = {m->mean_ns, m->spread_ns}, .failures = m->failures, .age = m->age_us, .held = m->held};
+    mailbox_workload(h->partition->mailbox, id, subscription, &report, shard_now(h->shard),
+                     &h->partition->mailbox_effects);
+}
+
 static void on_attach(struct shard_link *l, struct hosted_partition *h, const void *message,
                       struct body *body) {
     const Mr__Attach *m = message;
@@ -198,6 +208,7 @@ static void on_attach(struct shard_link *l, struct hosted_partition *h, const vo
                                  .relays_health = m->relays_health,
                                  .shares_permit = m->shares_permit,
                                  .hung = m->hung,
+                                 .automatic = m->automatic,
                                  .newcomer = m->newcomer,
                                  .partial = m->partial};
     if (m->owner.len == sizeof role.owner.bytes)
@@ -224,6 +235,7 @@ static void on_attach(struct shard_link *l, struct hosted_partition *h, const vo
     mailbox_still_held(box, &id, m->subscription, held, m->n_held, now, fx);
     mailbox_hold(box, &id, m->subscription, held, m->n_held, now, fx);
     free(held);
+    adopt_workload(h, &id, m->subscription, m->workload);
     mailbox_consumer_host(box, &id, m->subscription, m->host, m->user);
     if (m->total_credit)
         mailbox_total_credit(box, &id, m->subscription, m->total_credit);
@@ -277,6 +289,7 @@ static void on_lend(struct shard_link *l, struct hosted_partition *h, const void
         return;
     if (m->total_credit)
         mailbox_total_credit(h->partition->mailbox, &id, m->subscription, m->total_credit);
+    adopt_workload(h, &id, m->subscription, m->workload);
     mailbox_lend_terms(h->partition->mailbox, &id, m->subscription, terms, shard_now(l->shard),
                        &h->partition->mailbox_effects);
     if (m->more)

@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "mailbox/rotation.h"
+
+#include "mailbox/dispatcher.h"
+
+enum {
+    ROUND = 1 << 24,    /* seats */
+    QUANTUM_MAX = 256,  /* messages to one consumer before the next one's turn */
+    QUANTUM_SHARE = 32, /* and at most 1/32 of the messages that each has got, for fairness */
+    NEW_LEADER_US = 2000000
+};
+#define TURN_MAX (INT64_MAX / 2)
+
+static uint64_t lesser(uint64_t a, uint64_t b) {
+    return a < b ? a : b;
+}
+
+/* ---- the order ---- */
+
+/* Publishers take the partitions in turn. With one order of seats in all of them, a consumer would get a
+ * message from each partition before the next consumer got any. */
+static uint32_t seat_number(uint32_t arrival, uint32_t partition) {
+    uint64_t mixed = ((uint64_t)partition << 32 | arrival) * UINT64_C(0x9e3779b97f4a7c15);
+    mixed = (mixed ^ mixed >> 32) * UINT64_C(0x9e3779b97f4a7c15);
+    return (partition ? (uint32_t)(mixed >> 32) : arrival) % ROUND;
+}
+
+void rotation_join(struct consumer *c) {
+    struct queue *q = c->queue;
+    c->seat.number = seat_number(++q->rotation.seats, q->dispatcher->mailbox->options.partition);
+    c->seat.workload.since = q->dispatcher->now;
+    q->rotation.served = 0;
+}
+
+void rotation_leave(struct consumer *c) {
+    rotation_place(c, false);
+    c->queue->rotation.served = 0;
+}
+
+int64_t rotation_next_turn(const struct consumer *c) {
+    int64_t last = c->queue->rotation.turn;
+    int64_t in_this_round = last - last % ROUND + c->seat.number;
+    return in_this_round > last ? in_this_round : in_this_round + ROUND;
+}
+
+static struct rank rank_of(const struct consumer *c) {
+    const struct queue *q = c->queue;
+    const struct seat *s = &c->seat;
+    usec_t now = q->dispatcher->now;
+    if (!q->rotation.by_load)
+        return (struct rank){.value = s->turn, .until = USEC_NEVER};
+    usec_t known_at = s->held_elsewhere ? s->reported_at : now;
+    return ranking_of(&s->workload, c->unsettled + s->held_elsewhere, &q->rotation.pool, known_at, now);
+}
+
+void rotation_place(struct consumer *c, bool eligible) {
+    struct queue *q = c->queue;
+    if (!eligible) {
+        heap_remove(&q->eligible, &c->turn);
+        heap_remove(&q->rotation.reviews, &c->seat.review);
+        return;
+    }
+    if (!c->turn.place)
+        c->seat.turn = rotation_next_turn(c);
+    struct rank rank = rank_of(c);
+    c->seat.patience = rank.patience;
+    c->turn.tie = rank.value;
+    heap_put(&q->eligible, &c->turn, -(int64_t)c->role.priority);
+    if (rank.until == USEC_NEVER)
+        heap_remove(&q->rotation.reviews, &c->seat.review);
+    else
+        heap_put(&q->rotation.reviews, &c->seat.review, rank.until);
+}
+
+static void reorder_all(struct queue *q) {
+    for (struct consumer *c = q->attached; c; c = c->next) {
+        c->seat.turn = rotation_next_turn(c);
+        consumer_reorder(c);
+    }
+}
+
+/* ---- a dispatch ---- */
+
+void rotation_begin(struct queue *q) {
+    const struct dispatcher *d = q->dispatcher;
+    struct rotation *r = &q->rotation;
+    bool by_load = d->ledger->settings.dispatch == DISPATCH_LEAST_LOADED && !r->automatic;
+    r->quantum = r->taken = r->turns_left = 0;
+    if (by_load != r->by_load || r->turn > TURN_MAX) {
+        r->by_load = by_load;
+        r->turn %= ROUND;
+        reorder_all(q);
+    }
+    for (struct heap_node *n; (n = heap_first(&r->reviews)) && n->key <= d->now;)
+        consumer_reorder(OWNER_OF(n, struct consumer, seat.review));
+}
+
+void rotation_end(struct queue *q) {
+    if (!q->counts[MESSAGE_READY])
+        q->rotation.waiting_since = 0;
+}
+
+/* The leader of a lone partition keeps its consumers' credit. Other leaders have to ask for credit, and the
+ * nearest gateway answers first. A backlog waits only once. */
+bool rotation_awaits_better(const struct consumer *c) {
+    struct queue *q = c->queue;
+    struct dispatcher *d = q->dispatcher;
+    bool has_all_credit = c->keeps_credit && d->now > d->led_at + NEW_LEADER_US;
+    bool others_may_lend = q->eligible.count + q->passive < HASH_COUNT(q->consumers);
+    if (!c->seat.patience || c->drains || has_all_credit || !others_may_lend)
+        return false;
+    if (q->offered < d->ttl_zero_below) /* such a message expires if it is not delivered now */
+        return false;
+    if (!q->rotation.waiting_since)
+        q->rotation.waiting_since = d->now;
+    usec_t until = q->rotation.waiting_since + c->seat.patience;
+    if (until > d->now)
+        heap_put(&d->timers, &q->expected_timer, until);
+    return until > d->now;
+}
+
+/* All turns of a round are equally long, so shares count messages, whatever the sizes of the batches. */
+static void begin_round(struct queue *q, uint64_t batch_messages) {
+    struct rotation *r = &q->rotation;
+    uint64_t for_all = lesser(r->served / QUANTUM_SHARE, q->counts[MESSAGE_READY]);
+    uint64_t quantum = lesser(for_all / q->eligible.count, lesser(batch_messages, QUANTUM_MAX));
+    r->quantum = quantum ? quantum : 1;
+    r->turns_left = q->eligible.count;
+}
+
+uint64_t rotation_run(const struct consumer *c, uint64_t batch_messages) {
+    struct queue *q = c->queue;
+    struct rotation *r = &q->rotation;
+    uint64_t most = r->by_load ? ranking_run(&c->seat.workload) : UINT64_MAX;
+    if (q->eligible.count <= 1) {
+        bool has_waited = r->waiting_since || HASH_COUNT(q->consumers) == 1;
+        return has_waited || c->keeps_credit || most > QUANTUM_SHARE ? UINT64_MAX : most;
+    }
+    if (!r->turns_left)
+        begin_round(q, batch_messages);
+    return lesser(most, r->quantum - r->taken);
+}
+
+void rotation_delivered(struct consumer *c, uint64_t messages) {
+    struct queue *q = c->queue;
+    struct rotation *r = &q->rotation;
+    if (c->unsettled + c->seat.held_elsewhere == messages)
+        workload_begins(&c->seat.workload, q->dispatcher->now);
+    r->served += messages;
+    r->taken += messages;
+    bool has_more = c->credit && q->counts[MESSAGE_READY];
+    if (r->taken < r->quantum && has_more && !r->by_load)
+        return;
+    r->taken = 0;
+    r->turns_left -= r->turns_left > 0;
+    /* A lower priority may have waited for many rounds, and the owner of a key is served out of turn. */
+    if (c->seat.turn > r->turn && heap_first(&q->eligible) == &c->turn)
+        r->turn = c->seat.turn;
+    c->seat.turn = rotation_next_turn(c);
+}
+
+/* ---- what consumers do ---- */
+
+static void learn_from(const struct consumer *c) {
+    struct rotation *r = &c->queue->rotation;
+    bool is_first = !r->pool.mean_ns;
+    ranking_learn(&r->pool, &c->seat.workload);
+    if (is_first && r->by_load)
+        reorder_all(c->queue);
+}
+
+void rotation_settled(struct consumer *c, const struct mailbox_settlement *item, uint64_t messages) {
+    usec_t now = c->queue->dispatcher->now;
+    if (item->kind == SETTLE_ACK) {
+        workload_acked(&c->seat.workload, messages, now);
+        learn_from(c);
+    } else if (item->kind != SETTLE_EXTEND && !item->unseen) {
+        workload_failed(&c->seat.workload, messages, now);
+    }
+}
+
+void mailbox_workload(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
+                      const struct workload_report *report, usec_t now, struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    struct queue *q = d ? queue_find(d, subscription) : NULL;
+    struct consumer *c = q ? consumer_find(q, consumer) : NULL;
+    if (!c)
+        return;
+    bool holds_more = d->ledger->settings.partitions > 1 && report->held > c->unsettled;
+    workload_adopt(&c->seat.workload, report, now);
+    c->seat.held_elsewhere = holds_more ? report->held - c->unsettled : 0;
+    c->seat.reported_at = now;
+    if (c->seat.workload.pace.mean_ns && !q->rotation.pool.mean_ns)
+        learn_from(c);
+    consumer_reorder(c);
+}
