@@ -5,6 +5,7 @@
 #include "admin/messages.h"
 #include "client/json/declared.h"
 #include "client/json/record.h"
+#include "model/settings.h"
 
 enum { ACTION_MS = 5000, REDRIVE_COUNT_MAX = 100000 };
 
@@ -38,6 +39,20 @@ json_t *action_purge(mr_client *client, const char *name, json_t *input, mr_erro
     if (!unpack(input, error, "{}") || mr_mailbox_purge(client, name, ACTION_MS, error) != MR_OK)
         return NULL;
     return json_pack("{s:s}", "purged", name);
+}
+
+json_t *action_dispatch(mr_client *client, const char *name, json_t *input, mr_error *error) {
+    const char *mode;
+    mr_settings settings;
+    if (!unpack(input, error, "{s:s}", "dispatch", &mode))
+        return NULL;
+    mr_settings_init(&settings);
+    settings.dispatch = mr_dispatch_parse(mode);
+    if (settings.dispatch < 0)
+        return call_invalid(error, "dispatch", DISPATCH_SWITCHABLE_EXPECTED);
+    if (mr_mailbox_update(client, name, MR_UPDATE_DISPATCH, &settings, ACTION_MS, error) != MR_OK)
+        return NULL;
+    return json_pack("{s:s}", "updated", name);
 }
 
 json_t *action_set_aside(mr_client *client, const char *name, json_t *input, mr_error *error) {

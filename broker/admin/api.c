@@ -183,6 +183,7 @@ static const struct path {
     {"v1/connections/close", {MAY_ASK}, .post = action_close},
     {"v1/mailboxes/K/publish", {MAY_ASK}, .post = action_publish},
     {"v1/mailboxes/K/purge", {MAY_ASK}, .post = action_purge},
+    {"v1/mailboxes/K/dispatch", {MAY_ASK}, .post = action_dispatch},
     {"v1/mailboxes/K/set-aside", {MAY_ASK}, .post = action_set_aside},
     {"v1/mailboxes/K/redrive", {MAY_ASK, WORK_REDRIVE}, .post = action_redrive},
     {"v1/mailboxes/K/origins", {MAY_ASK, WORK_REDRIVE}, .post = action_origins},

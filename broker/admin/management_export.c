@@ -49,13 +49,23 @@ static bool list_vhosts(struct inquiry *q) {
     return !q->by.error.code;
 }
 
+/* The declared arguments, with the mode that the mailbox has been given since. */
+static json_t *exported_arguments(const mr_declared *declared) {
+    struct encoder scratch = {0};
+    json_t *all = json_arguments(arguments_shown(declared->arguments, declared->own, &scratch));
+    int mode = declared->own->dispatch;
+    if (mode == MR_DISPATCH_LEAST_LOADED || mr_declared_chosen(declared) & MR_UPDATE_DISPATCH)
+        json_object_set_new(all, ARGUMENT_DISPATCH, json_string(mr_dispatch_name(mode)));
+    encoder_free(&scratch);
+    return all;
+}
+
 static bool list_queues(struct inquiry *q) {
     const mr_mailbox_list *list;
     mr_mailboxes(q->by.client, list_budget_queues_ms(), &list, &q->by.error);
     for (size_t i = 0; list && i < list->count; i++) {
         const mr_mailbox_info *m = list->mailboxes[i];
         const mr_settings *s = m->declared->own;
-        struct encoder room = {0};
         if (inquiry_covers(q, m->name) && is_listed_queue(m->name, s->declared_name))
             listing_add(q, json_pack("{s:o, s:o, s:s, s:b, s:b, s:b, s:o}", "name",
                                      json_name(route_queue_declared(m->name, s->declared_name)), "vhost",
@@ -63,8 +73,7 @@ static bool list_queues(struct inquiry *q) {
                                      queue_type_name(s->no_default == MR_STREAM, s->quorum), "durable",
                                      s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive",
                                      m->settings->owner[0] != 0, "arguments",
-                                     json_arguments(arguments_shown(m->declared->arguments, s, &room))));
-        encoder_free(&room);
+                                     exported_arguments(m->declared)));
     }
     mr_info_free(list);
     return !q->by.error.code;

@@ -244,6 +244,8 @@ static void encode_mailbox_update(const struct command *c, struct encoder *e) {
     encode_string(e, c->mailbox_update.name);
     if (c->mailbox_update.fields & SETTINGS_REPLICAS)
         encoder_needs(e, LEVEL_REMOVAL);
+    if (c->mailbox_update.fields & SETTINGS_DISPATCH)
+        encoder_needs(e, LEVEL_RESILIENCE);
     encode_varint(e, c->mailbox_update.fields);
     settings_encode(&c->mailbox_update.settings, e);
 }

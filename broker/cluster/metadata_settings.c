@@ -94,8 +94,11 @@ bool mailbox_admitted(struct apply *a, const struct command *create) {
 /* If large declarations have used up their share, only the arguments with an effect stay. */
 static void arguments_fit(const struct metadata *m, struct declaration *d, struct encoder *room) {
     bool is_large = d->arguments.size > DECLARATION_SMALL_BYTES_MAX;
-    if (is_large && m->large_declarations_bytes + d->arguments.size > DECLARATIONS_LARGE_BYTES_MAX)
-        declaration_set_arguments(d, queue_arguments_known(d->arguments, room));
+    if (!is_large || m->large_declarations_bytes + d->arguments.size <= DECLARATIONS_LARGE_BYTES_MAX)
+        return;
+    if (m->level >= LEVEL_RESILIENCE && queue_asks_for_dispatch(d->arguments, d->own.dispatch))
+        arguments_add_text(room, ARGUMENT_DISPATCH, dispatch_name(d->own.dispatch));
+    declaration_set_arguments(d, queue_arguments_known(d->arguments, room));
 }
 
 void mailbox_declare(struct apply *a, struct metadata_mailbox *b, const struct command *create) {
@@ -181,6 +184,15 @@ void mailbox_take_policies(struct apply *a, struct metadata_mailbox *b, const st
     mailbox_put(a, b, &d, &next);
 }
 
+/* settings_difference, for a program that may be older than a switch of dispatch. */
+static const char *declared_difference(const struct declaration *d, const struct mailbox_settings *has,
+                                       struct mailbox_settings declared) {
+    uint32_t decided = d->chosen | d->policies[POLICY_ORDINARY].fields | d->policies[POLICY_OF_OPERATOR].fields;
+    if (decided & SETTINGS_DISPATCH && dispatch_may_become(declared.dispatch, has->dispatch))
+        declared.dispatch = has->dispatch;
+    return settings_difference(has, &declared);
+}
+
 /* A program may also pass on the settings that it has been shown. */
 void mailbox_declare_again(struct apply *a, struct metadata_mailbox *b, const struct command *create) {
     struct mailbox_settings s = create->mailbox_create.settings;
@@ -190,8 +202,8 @@ void mailbox_declare_again(struct apply *a, struct metadata_mailbox *b, const st
     declaration_of(b, &d);
     if (is_capped_by_quota(a->m, create))
         s.max_bytes = d.own.max_bytes;
-    const char *differs = settings_difference(&d.own, &s);
-    if (differs && settings_difference(&b->settings, &s))
+    const char *differs = declared_difference(&d, &d.own, s);
+    if (differs && declared_difference(&d, &b->settings, s))
         refuse(a, ERR_EXISTS, "mailbox %s already exists with a different %s", b->name, differs);
     if (differs || a->m->level < LEVEL_TENANTS ||
         !declaration_is_completed_by(&d, create->mailbox_create.arguments))
@@ -214,6 +226,11 @@ void apply_mailbox_update(struct apply *a, const struct command *c) {
     declaration_of(b, &d);
     uint64_t max_bytes = d.own.max_bytes;
     settings_merge(&d.own, &c->mailbox_update.settings, fields);
+    struct err_detail detail;
+    if (settings_check_switch(b->settings.dispatch, d.own.dispatch, &detail) != ERR_OK) {
+        refuse(a, detail.code, "%s", detail.text);
+        return;
+    }
     if (!mailbox_settings_valid(a, b->name, &d.own))
         return;
     struct mailbox_settings next;
@@ -223,6 +240,8 @@ void apply_mailbox_update(struct apply *a, const struct command *c) {
         return;
     if (a->m->level >= LEVEL_SAFETY)
         d.chosen |= fields & DECLARATION_CHOOSABLE;
+    if (fields & SETTINGS_DISPATCH && dispatch_may_become(d.ignored.dispatch, d.own.dispatch))
+        d.ignored.dispatch = d.own.dispatch;
     d.has_ignored = d.has_ignored && !settings_equal(&d.ignored, &d.own);
     mailbox_settle(a, b, &d, policies);
     if (fields & SETTINGS_REPLICAS)

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "base/counters.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "base/now.h"
 #include "client/lib/proxy.h"
@@ -237,6 +238,52 @@ static void warn_of_missing_stream(const struct declarer *d, const struct queue_
                   d->user, r->queue.name);
 }
 
+static void warn_of_dispatch(const struct declarer *d, const struct queue_request *r, const char *reason) {
+    log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, r->queue.mailbox,
+              "user '%s' declared queue '%s' with an " ARGUMENT_DISPATCH " that has no effect: %s", d->user,
+              r->queue.name, reason);
+}
+
+/* Whether the declaration has an x-dispatch that the cluster can follow. Release 0.4 has accepted every value,
+ * so any other is only logged. */
+static bool check_dispatch(const struct declarer *d, const struct queue_request *r, const mr_resolved *found) {
+    struct argument unused;
+    if (!arguments_find(r->declaration.arguments, ARGUMENT_DISPATCH, &unused))
+        return false;
+    if (!(queue_choices(r->declaration.arguments).fields & SETTINGS_DISPATCH))
+        warn_of_dispatch(d, r, "expected " DISPATCH_SWITCHABLE_EXPECTED);
+    else if (!found->switches_dispatch)
+        warn_of_dispatch(d, r, TEXT_UNFINISHED);
+    else
+        return true;
+    return false;
+}
+
+/* No update, policy or earlier declaration has chosen the mode. */
+static bool has_default_dispatch(const mr_declared *declared) {
+    unsigned decided = mr_declared_chosen(declared) | declared->policy_fields | declared->operator_fields;
+    if (decided & MR_UPDATE_DISPATCH || declared->own->dispatch != MR_DISPATCH_ROUND_ROBIN)
+        return false;
+    struct encoder record = {0};
+    bool asked = arguments_from_text(declared->arguments, &record) &&
+                 queue_asks_for_dispatch(arguments_in(&record), DISPATCH_ROUND_ROBIN);
+    encoder_free(&record);
+    return !asked;
+}
+
+/* Applies x-dispatch to a queue that exists. After a failure, the next declaration tries again. */
+static void switch_dispatch(const struct declarer *d, const struct queue_request *r, const mr_resolved *found) {
+    mr_error error;
+    if (!check_dispatch(d, r, found) || r->settings.dispatch == found->settings->dispatch)
+        return;
+    if (r->queue.subscription[0])
+        warn_of_dispatch(d, r, "a subscription has the mode of its mailbox");
+    else if (!has_default_dispatch(found->declared))
+        warn_of_dispatch(d, r, "another mode has been chosen; see 'mailroom mailbox show'");
+    else if (mr_mailbox_update(d->client, r->queue.mailbox, MR_UPDATE_DISPATCH, &r->settings, COMPLETE_MS, &error) != MR_OK)
+        warn_of_dispatch(d, r, error.text);
+}
+
 bool queue_create(struct declarer *d, struct queue_request *r) {
     mr_settings s = r->settings;
     char *arguments = arguments_json_text(r->declaration.arguments);
@@ -311,7 +358,7 @@ static bool fits_subscription(struct declarer *d, const struct queue_request *r)
     struct arguments all = r->declaration.arguments;
     bool plain = !r->exclusive && !r->settings.auto_delete && !r->settings.no_default;
     for (struct argument a; arguments_next(&all, &a);)
-        plain &= !queue_argument_known(&a, false) || argument_named(&a, "x-queue-type");
+        plain &= !queue_argument_known(&a, false) || argument_named(&a, "x-queue-type") || argument_named(&a, ARGUMENT_DISPATCH);
     if (plain && r->has_start && r->start.from != MR_FROM_LAST)
         return true;
     return declare_fail(
@@ -344,6 +391,8 @@ static bool compare(struct declarer *d, const struct queue_request *r, const mr_
                             q->name, d->vhost, queue_type_name(!is_stream, wanted.quorum),
                             queue_type_name(is_stream, q->settings.quorum));
     }
+    if (dispatch_may_become((enum dispatch)wanted.dispatch, (enum dispatch)q->settings.dispatch))
+        wanted.dispatch = q->settings.dispatch; /* left to switch_dispatch */
     memset(wanted.owner, r->exclusive ? '0' : 0, sizeof wanted.owner - 1);
     struct comparison result =
         arguments_compare(d->prefix, r->declaration.arguments, &wanted, &q->settings, found->declared, 0);
@@ -397,6 +446,8 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
     if (q->exists) {
         if (replies || (queue_unlocked(d, q) && (r->passive || compare(d, r, found))))
             count(d, r);
+        if (!d->error.code && !replies && !r->passive)
+            switch_dispatch(d, r, found);
         if (d->error.code == MR_EDENIED && replies) { /* it exists, and only its user may look at it */
             d->error.code = MR_OK;
             r->counts.consumers = 1;
@@ -404,6 +455,8 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
     } else if (r->passive || replies) {
         declare_not_found(d, "queue", q->name);
     } else if (may_create(d, r)) {
+        if (!check_dispatch(d, r, found) && r->settings.dispatch == MR_DISPATCH_LEAST_LOADED)
+            r->settings.dispatch = MR_DISPATCH_ROUND_ROBIN;
         queue_create(d, r);
     }
     mr_info_free(found);

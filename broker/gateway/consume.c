@@ -352,6 +352,7 @@ void consume_check_subscriptions(struct gateway *g, const struct map_mailbox *bo
     while (group) {
         struct group *next = group->next_of_mailbox;
         bool readers = is_readers_group(group->subscription);
+        group->by_load = box->settings.dispatch == DISPATCH_LEAST_LOADED;
         if (readers && !settings_retain(&box->settings))
             end_group(g, group, map_lacks(&g->map), "the mailbox no longer retains messages");
         else if (!readers && !map_has_subscription(box, group->subscription))

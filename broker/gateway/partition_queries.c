@@ -168,6 +168,7 @@ static void reply_resolved(const struct session *s, uint64_t request, const stru
     const struct vhost *host = vhosts_find(&s->gateway->vhosts, mailbox);
     resolved.default_quorum = host && host->default_queue_type == VHOST_TYPE_QUORUM;
     resolved.keeps_arguments = s->gateway->map.level >= LEVEL_TENANTS;
+    resolved.switches_dispatch = s->gateway->map.level >= LEVEL_RESILIENCE;
     if (box) {
         rewrite_settings(box, &settings);
         resolved.id = box->id;

@@ -374,7 +374,8 @@ static void apply_holder(struct ledger *l, const struct entry *e) {
 
 /* ---- the whole ledger ---- */
 
-/* Partitions, durability, dispatch, priorities and default subscription cannot be changed. */
+/* Partitions, durability, priorities and default subscription cannot be changed. The metadata switch dispatch only
+ * from LEVEL_RESILIENCE on, so no replica of an earlier release sees such an entry. */
 static void apply_settings(struct ledger *l, const struct entry *e, struct ledger_changes *changes) {
     struct mailbox_settings s;
     CHECK(e->body);
@@ -382,7 +383,8 @@ static void apply_settings(struct ledger *l, const struct entry *e, struct ledge
     CHECK(settings_decode(&d, &s));
     s.partitions = l->settings.partitions;
     s.durability = l->settings.durability;
-    s.dispatch = l->settings.dispatch;
+    if (!dispatch_may_become(l->settings.dispatch, s.dispatch))
+        s.dispatch = l->settings.dispatch;
     s.no_default = l->settings.no_default;
     s.stream = l->settings.stream;
     s.priorities = l->settings.priorities;

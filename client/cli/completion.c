@@ -55,15 +55,16 @@ static const char *command_usage(const struct command *command) {
         return command->args;
     fputs(command->args, to);
     SETTINGS_FOREACH(row) {
-        if (!*row->help ||
-            (!row->update && (command == &command_mailbox_update || command == &command_policy_set)))
+        bool changes = command == &command_mailbox_update || command == &command_policy_set;
+        if (!*row->help || (changes && !row->update))
             continue;
         const char *value = row->update == SETTINGS_DEAD_LETTER            ? " MAILBOX"
                             : row->update == SETTINGS_DEAD_LETTER_EXCHANGE ? " EXCHANGE"
                                                                            : " VALUE";
         fprintf(to, " [%s%s", row->option, row->type == SETTING_FLAG || row->words ? "" : value);
         for (size_t i = 0; row->words && row->words[i]; i++)
-            fprintf(to, "%c%s", i ? '|' : ' ', row->words[i]);
+            if (!changes || row->update != SETTINGS_DISPATCH || dispatch_is_switchable((enum dispatch)i))
+                fprintf(to, "%c%s", i ? '|' : ' ', row->words[i]);
         fputc(']', to);
     }
     fclose(to);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "client/definitions/apply.h"
 #include "client/json/arguments.h"
 #include "client/lib/settings_public.h"
@@ -186,6 +187,8 @@ bool settings_read(struct apply *a, json_t *mapping, const char *const *other_ke
         if (given && !row->update)
             document_error(d, given, "%s is fixed when a mailbox is created, so a policy cannot set it",
                            key_of(row));
+        if (given && row->update == SETTINGS_DISPATCH && !dispatch_is_switchable(s->dispatch))
+            document_invalid(d, mapping, key_of(row), DISPATCH_SWITCHABLE_EXPECTED);
         if (given)
             *fields |= row->update;
     }
@@ -214,9 +217,16 @@ static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
     SETTINGS_FOREACH(row) {
         if (!differs(row, has, wanted) && !(row->update & chosen))
             continue;
-        if (!row->update && restoring)
+        bool fixed = !row->update;
+        if (row->update == SETTINGS_DISPATCH)
+            fixed = !dispatch_may_become(has->dispatch, wanted->dispatch);
+        if (fixed && restoring)
             json_object_set_new(restoring->conflicts, name, json_string(key_of(row)));
-        else if (!row->update)
+        else if (fixed && row->update && dispatch_is_switchable(has->dispatch))
+            document_error(a->document, document_get(mailbox, key_of(row)),
+                           "it exists with dispatch '%s', and '%s' is fixed when a mailbox is created",
+                           dispatch_name(has->dispatch), dispatch_name(wanted->dispatch));
+        else if (fixed)
             document_error(a->document, document_get(mailbox, key_of(row)),
                            "it exists with %s '%s', which is fixed when a mailbox is created", key_of(row),
                            setting_format(row, has, from));
@@ -226,6 +236,10 @@ static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
     settings_to_public(wanted, &c.settings);
     if (!c.fields || (restoring && json_object_get(restoring->conflicts, name)))
         return;
+    if (c.fields & SETTINGS_DISPATCH && !cluster_switches_dispatch(a)) {
+        document_error(a->document, mailbox, "for a switch of dispatch, " TEXT_UNFINISHED);
+        return;
+    }
     bool tightens = restoring && a->options->keeps && settings_may_remove(has, wanted);
     if (tightens && restoring->too_tight(restoring->arg, name, wanted))
         apply_leave(a, "update %s%s; restored messages could then be dropped", a->document->place, changes);

@@ -60,6 +60,17 @@ struct wanted {
     size_t position;
 };
 
+/* If the user may not list policies, the cluster still refuses the change itself. */
+bool cluster_switches_dispatch(struct apply *a) {
+    const mr_full_policy_list *list = NULL;
+    if (a->policies)
+        return a->policies->lengthens_streams; /* which needs the same level */
+    mr_policies_in(a->client, "/", MR_TIMEOUT_DEFAULT, &list, NULL);
+    bool switches = !list || list->lengthens_streams;
+    mr_info_free(list);
+    return switches;
+}
+
 static void policy_place(struct document *d, const mr_full_policy *p) {
     rabbitmq_place(d, p->flags & MR_POLICY_OPERATOR ? "operator policy" : "policy", p->name, p->vhost);
 }
@@ -118,6 +129,12 @@ static void definition_read(struct apply *a, json_t *entry, mr_full_policy *p, s
         document_error(d, entry, "%s", detail.text);
     else
         warn_of_overridden_keys(a, p->name, &defined);
+    if (policy_has_unused_dispatch(&defined) && cluster_switches_dispatch(a))
+        policy_use_dispatch(&defined);
+    struct argument unused;
+    if (!(defined.fields & SETTINGS_DISPATCH) && arguments_find(defined.definition, POLICY_KEY_DISPATCH, &unused))
+        apply_warn(a, "policy %s: " POLICY_KEY_DISPATCH " has no effect: %s", p->name,
+                   policy_has_unused_dispatch(&defined) ? TEXT_UNFINISHED : "expected " DISPATCH_SWITCHABLE_EXPECTED);
     p->definition = table_text(d, defined.definition);
     p->fields = defined.fields;
     *s = defined.settings;
@@ -167,6 +184,8 @@ static bool policy_apply(struct apply *a, const mr_full_policy *p) {
     bool gains_pin = old && !old->plain_target && needs_pin(p) && !is_typed && !a->document->before_pins;
     if (is_typed && !a->policies->keeps_definitions) {
         document_error(a->document, NULL, "for its definition or apply-to, " TEXT_UNFINISHED);
+    } else if (p->fields & SETTINGS_DISPATCH && !cluster_switches_dispatch(a)) {
+        document_error(a->document, NULL, "for its dispatch, " TEXT_UNFINISHED);
     } else if (gains_pin || !json_equal(has, wanted) || streams_await_policy(a, p)) {
         const struct change c = {CHANGE_POLICY_SET, .policy = *p, .settings = *p->settings,
                                  .is_new_policy = !old};

@@ -184,6 +184,26 @@ static void skip_default_limit(struct translation *t) {
     t->lacks_limit = true;
 }
 
+/* Completes s->dispatch. Returns SETTINGS_DISPATCH if x-dispatch has chosen the mode, or else 0. */
+static uint32_t read_dispatch(struct translation *t, json_t *arguments, const mr_declared *existing,
+                              struct mailbox_settings *s) {
+    json_t *given = document_get(arguments, ARGUMENT_DISPATCH);
+    enum dispatch has = existing ? (enum dispatch)existing->own->dispatch : DISPATCH_ROUND_ROBIN;
+    if (!dispatch_is_switchable(s->dispatch))
+        return 0;
+    bool valid = json_is_string(given) && strcmp(json_string_value(given), dispatch_name(s->dispatch)) == 0;
+    if (given && !valid)
+        skip(t, ARGUMENT_DISPATCH " has no effect: expected " DISPATCH_SWITCHABLE_EXPECTED);
+    else if (given && !dispatch_is_switchable(has))
+        skip(t, ARGUMENT_DISPATCH " has no effect: dispatch %s is fixed", dispatch_name(has));
+    else if (given && !cluster_switches_dispatch(t->apply))
+        skip(t, ARGUMENT_DISPATCH " has no effect: " TEXT_UNFINISHED);
+    else if (given)
+        return SETTINGS_DISPATCH;
+    s->dispatch = dispatch_is_switchable(has) ? has : DISPATCH_ROUND_ROBIN;
+    return 0;
+}
+
 static void read_queue(struct translation *t, json_t *queue) {
     char prefix[ROUTE_PREFIX_BYTES];
     const char *name = begin(t, "queue", queue, "name", prefix);
@@ -215,6 +235,7 @@ static void read_queue(struct translation *t, json_t *queue) {
         json_object_set_new(arguments, "x-queue-type", json_string(queue_type_name(stream, quorum)));
     t->default_quorum = (is_open ? t->default_quorum : quorum) && (!existing || existing->own->quorum);
     read_settings(t, queue, prefix, arguments, &s);
+    uint32_t named = read_dispatch(t, arguments, existing, &s);
     bool limited = !stream && policies_note_queue(&t->policies, vhost_of(t, queue), name, s.quorum);
     if (s.quorum && t->limits_deliveries && !limited && !document_get(arguments, "x-delivery-limit"))
         skip_default_limit(t);
@@ -228,7 +249,7 @@ static void read_queue(struct translation *t, json_t *queue) {
         s.declared_name[0] = 0;
         s.limit_ready = false;
     }
-    json_t *settings = settings_export(&s, 0), *declared = json_object_get(queue, "arguments");
+    json_t *settings = settings_export(&s, named), *declared = json_object_get(queue, "arguments");
     char *text = json_is_object(declared) ? json_dumps(declared, JSON_COMPACT) : NULL;
     json_object_set_new(settings, "arguments", json_string_nocheck(text ? text : "{}"));
     free(text);

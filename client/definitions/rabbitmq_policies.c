@@ -128,6 +128,21 @@ static const char *unique_name(struct rabbitmq_policies *all, const struct rabbi
         document_keep(all->apply->document, json_sprintf("%s (%zu)", p->name, earlier + 1), 0));
 }
 
+/* A file of release 0.4 may have any value, so only a request for one policy is refused. */
+static void translate_dispatch(struct apply *a, const struct rabbitmq_policy *p, struct policy *defined) {
+    json_t *given = json_object_get(p->definition, POLICY_KEY_DISPATCH);
+    if (!given || defined->fields & SETTINGS_DISPATCH)
+        return;
+    bool valid = policy_has_unused_dispatch(defined);
+    const char *obstacle = valid ? TEXT_UNFINISHED : "expected " DISPATCH_SWITCHABLE_EXPECTED;
+    if (valid && cluster_switches_dispatch(a))
+        policy_use_dispatch(defined);
+    else if (a->options->exact)
+        document_error(a->document, given, POLICY_KEY_DISPATCH ": %s", obstacle);
+    else
+        apply_skip(a, POLICY_KEY_DISPATCH " has no effect: %s", obstacle);
+}
+
 static void translate(struct rabbitmq_policies *all, struct rabbitmq_policy *p, struct arguments definition) {
     struct document *d = all->apply->document;
     struct policy defined = {.flags = p->of_operator ? POLICY_OPERATOR : 0};
@@ -145,6 +160,7 @@ static void translate(struct rabbitmq_policies *all, struct rabbitmq_policy *p, 
         document_invalid(d, p->definition, wrong.name, wrong.expected);
         return;
     }
+    translate_dispatch(all->apply, p, &defined);
     bool of_exchanges = p->target == POLICY_TO_EXCHANGES || defined.alternate[0];
     bool needs_upgrade = !all->typed && (of_exchanges || !policy_is_for_queues(&defined));
     if (needs_upgrade && all->apply->options->exact)

@@ -762,7 +762,8 @@ MR_API int mr_dispatch_parse(const char *word);
 MR_API int mr_overflow_parse(const char *word);
 
 /* Create a mailbox. Also MR_OK if it already exists with the same settings; with others,
- * MR_EEXISTS. settings may be NULL for the defaults. */
+ * MR_EEXISTS. After MR_UPDATE_DISPATCH, round-robin and least-loaded count as the same, and the mode stays.
+ * settings may be NULL for the defaults. */
 MR_API int mr_mailbox_create(mr_client *client, const char *mailbox, const mr_settings *settings,
                              int64_t timeout_ms, mr_error *error);
 MR_API int mr_mailbox_create_async(mr_client *client, const char *mailbox, const mr_settings *settings,
@@ -791,7 +792,8 @@ enum {
     MR_UPDATE_DEAD_LETTER_ON = 2048,
     MR_UPDATE_DEAD_LETTER_EXCHANGE = 4096,
     MR_UPDATE_DEAD_LETTER_KEY = 8192,
-    MR_UPDATE_EXPIRES = 16384
+    MR_UPDATE_EXPIRES = 16384,
+    MR_UPDATE_DISPATCH = 32768 /* only between round-robin and least-loaded; consumers stay attached */
 };
 MR_API int mr_mailbox_update(mr_client *client, const char *mailbox, unsigned fields,
                              const mr_settings *settings, int64_t timeout_ms, mr_error *error);
@@ -954,7 +956,8 @@ typedef struct mr_declared {
 } mr_declared;
 
 /* These two take a pointer that the library has returned, not one to a copy. The first gives the settings
- * (MR_UPDATE_*) that an update has set to their default, which now goes before a policy. */
+ * (MR_UPDATE_*) that an update has set to their default, which now goes before a policy; and
+ * MR_UPDATE_DISPATCH after an update to either mode. */
 MR_API unsigned mr_declared_chosen(const mr_declared *declared);
 /* 0: the mailbox has no `arguments`, or an earlier release may have left some out. */
 MR_API int mr_declared_complete(const mr_declared *declared);
@@ -1262,6 +1265,7 @@ typedef struct mr_resolved {
     const mr_declared *declared; /* NULL: the same */
     int default_quorum;          /* 1: the default queue type of its virtual host is quorum */
     int keeps_arguments;         /* 1: all nodes have release 0.4, so mr_declared_complete can be 1 */
+    int switches_dispatch;       /* 1: the upgrade to release 0.5 is finished, so MR_UPDATE_DISPATCH works */
 } mr_resolved;
 
 /* Find the mailbox for a queue address. */

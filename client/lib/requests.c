@@ -227,7 +227,8 @@ static const mr_resolved *resolved_new(const Mr__Resolved *m) {
                          public,
                          public ? declared_read(info, m->declaration, public) : NULL,
                          m->default_quorum,
-                         m->keeps_arguments};
+                         m->keeps_arguments,
+                         m->switches_dispatch};
     return out;
 }
 

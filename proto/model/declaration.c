@@ -35,6 +35,7 @@ void declaration_set_arguments(struct declaration *d, struct arguments arguments
     d->typed = true;
     d->arguments = arguments;
     d->said = queue_choices(arguments);
+    d->said.fields &= ~(uint32_t)SETTINGS_DISPATCH; /* release 0.4 must store the same record */
     declaration_text(arguments, d->text);
 }
 

@@ -60,8 +60,9 @@ struct wrong_argument policy_define(struct policy *p, enum policy_target target,
     p->target = target;
     p->definition = definition;
     struct wrong_argument wrong = read_definition(p, &defined);
-    settings_merge(&p->settings, &defined, p->said.fields & ~p->fields);
-    p->fields |= p->said.fields;
+    uint32_t added = p->said.fields & ~(p->fields | SETTINGS_DISPATCH);
+    settings_merge(&p->settings, &defined, added);
+    p->fields |= added;
     find_replacing(p, &defined);
     p->flags &= ~(uint32_t)POLICY_NO_QUEUES;
     if (!is_for(p, POLICY_TO_QUORUM, QUEUE_QUORUM))
@@ -69,6 +70,19 @@ struct wrong_argument policy_define(struct policy *p, enum policy_target target,
     if (!is_for(p, POLICY_TO_CLASSIC, QUEUE_CLASSIC))
         p->flags |= POLICY_ONLY_QUORUM;
     return wrong;
+}
+
+bool policy_has_unused_dispatch(const struct policy *p) {
+    return p->said.fields & ~p->fields & SETTINGS_DISPATCH;
+}
+
+void policy_use_dispatch(struct policy *p) {
+    struct mailbox_settings defined;
+    if (!policy_has_unused_dispatch(p))
+        return;
+    read_definition(p, &defined);
+    p->settings.dispatch = defined.dispatch;
+    p->fields |= SETTINGS_DISPATCH;
 }
 
 enum err policy_check(const struct policy *p, struct err_detail *detail) {
@@ -81,7 +95,9 @@ enum err policy_check(const struct policy *p, struct err_detail *detail) {
         return err_set(detail, ERR_INVALID, "the policy has an unknown setting or flag");
     if (!p->typed && !policy_is_for_queues(p))
         return err_set(detail, ERR_INVALID, "a policy cannot be for only classic and only quorum queues");
-    return settings_check(&s, detail);
+    if (settings_check(&s, detail) != ERR_OK)
+        return ERR_INVALID;
+    return settings_check_switch(DISPATCH_ROUND_ROBIN, s.dispatch, detail);
 }
 
 void policy_encode_at(const struct policy *p, unsigned level, struct encoder *e) {
@@ -91,6 +107,8 @@ void policy_encode_at(const struct policy *p, unsigned level, struct encoder *e)
     encode_string(e, p->pattern);
     encode_u64(e, (uint64_t)p->priority);
     encode_varint(e, p->flags | (typed ? ENCODED_TYPED : 0));
+    if (p->fields & SETTINGS_DISPATCH)
+        encoder_needs(e, LEVEL_RESILIENCE);
     encode_varint(e, p->fields);
     settings_encode(&p->settings, e);
     if (typed) {
@@ -125,7 +143,7 @@ bool policy_decode(struct decoder *d, struct policy *out) {
 /* The setting max-bytes limits a backlog, so it trims a history only in a policy that names streams. */
 bool policy_is_for_streams(const struct policy *p) {
     uint32_t fit = SETTINGS_RETAIN | SETTINGS_REPLICAS | SETTINGS_DEDUP_WINDOW | SETTINGS_ACK_TIMEOUT |
-                   SETTINGS_RETRY_BACKOFF;
+                   SETTINGS_RETRY_BACKOFF | SETTINGS_DISPATCH;
     if (p->target == POLICY_TO_STREAMS || p->said.fields & SETTINGS_MAX_BYTES)
         fit |= SETTINGS_MAX_BYTES;
     return !(p->fields & ~fit) && is_for(p, POLICY_TO_STREAMS, QUEUE_STREAM);

@@ -10,7 +10,7 @@
 #include "model/queue_names.h"
 #include "model/removal.h"
 
-enum { POLICY_PATTERN_BYTES_MAX = 2048, POLICY_FIELDS = 2 * SETTINGS_EXPIRES - 1 };
+enum { POLICY_PATTERN_BYTES_MAX = 2048, POLICY_FIELDS = 2 * SETTINGS_DISPATCH - 1 };
 
 #define POLICY_KEY_ALTERNATE "alternate-exchange"
 #define POLICY_KEY_STRATEGY  "dead-letter-strategy"
@@ -69,6 +69,10 @@ enum policy_target policy_target_of(uint32_t flags);
 /* Makes the policy typed. The definition gives the settings that the policy does not have yet. As in
  * RabbitMQ, the policy is not for a type of queue that lacks one of its keys. */
 struct wrong_argument policy_define(struct policy *p, enum policy_target target, struct arguments definition);
+/* After policy_define, which leaves out the key `dispatch`: below LEVEL_RESILIENCE, that key is stored without
+ * an effect. The first function tells whether the second would add the setting. */
+bool policy_has_unused_dispatch(const struct policy *p);
+void policy_use_dispatch(struct policy *p);
 /* ERR_INVALID. It does not check the pattern. */
 enum err policy_check(const struct policy *p, struct err_detail *detail);
 void policy_encode(const struct policy *p, struct encoder *e);

@@ -21,6 +21,7 @@ struct reader {
     bool has_type, retries_disabled;
     const struct row *row; /* that is being read, */
     struct value value;    /* and its value */
+    bool ignores_value;
 };
 
 struct conversion {
@@ -286,6 +287,27 @@ static bool same_priority(const struct mailbox_settings *a, const struct mailbox
     return a->priorities == b->priorities || a->quorum || b->quorum;
 }
 
+/* An unknown value is no error, because programs and files of release 0.4 may give any. */
+static const char *read_dispatch(struct reader *r) {
+    enum dispatch mode;
+    if (dispatch_parse(r->value.text, &mode) && dispatch_is_switchable(mode))
+        r->settings->dispatch = mode;
+    else
+        r->ignores_value = true;
+    return NULL;
+}
+
+/* Only for policies: a declaration agrees with its queue without this argument. */
+static bool write_dispatch(const struct row *row, const struct mailbox_settings *s, struct value *out) {
+    give_text(out, dispatch_name(s->dispatch));
+    return false;
+}
+
+/* A switch must not make a program's declaration fail. */
+static bool same_dispatch(const struct mailbox_settings *a, const struct mailbox_settings *b) {
+    return true;
+}
+
 static const char *read_single(struct reader *r) {
     if (r->value.is_true || says(r, "true") || r->value.integer)
         r->settings->dispatch = DISPATCH_EXCLUSIVE;
@@ -328,6 +350,7 @@ static const struct conversion as_strategy = {read_strategy};
 static const struct conversion as_locator = {read_locator};
 static const struct conversion as_type = {read_type, write_type, same_type};
 static const struct conversion as_priority = {read_priority, write_priority, same_priority};
+static const struct conversion as_dispatch = {read_dispatch, write_dispatch, same_dispatch};
 static const struct conversion as_single = {read_single, write_single, same_single};
 
 #define AT(field) SETTING_PLACE(struct mailbox_settings, field)
@@ -348,7 +371,8 @@ static const struct row rows[] = {
     {"x-max-age", "max-age", AT(retain_time), &as_age, .only = QUEUE_STREAM},
     {"x-max-length-bytes", NULL, AT(retain_bytes), &as_history_size, .only = QUEUE_STREAM},
     {"x-max-priority", NULL, AT(priorities), &as_priority},
-    {"x-single-active-consumer", NULL, AT(dispatch), &as_single},
+    {ARGUMENT_DISPATCH, POLICY_KEY_DISPATCH, AT(dispatch), &as_dispatch},
+    {"x-single-active-consumer", NULL, {0}, &as_single}, /* overrides the row above */
     {"x-delayed-retry-type", "delayed-retry-type", {0}, &as_retry_type},
     {"x-delayed-retry-min", "delayed-retry-min", AT(retry_min), &as_retry_min},
     {"x-delayed-retry-max", "delayed-retry-max", AT(retry_max), &as_retry_max},
@@ -467,7 +491,10 @@ static struct wrong_argument read_rows(struct reader *r, bool of_policy) {
             not_of_streams = name;
         r->row = row;
         r->value = value_of(&a, r->queue->from_file);
+        r->ignores_value = false;
         const char *expected = row->conversion->read(r);
+        if (r->ignores_value)
+            continue;
         if (!expected)
             r->choices.fields |= setting_of(row)->update | row->also;
         else if (!wrong.name)
@@ -505,6 +532,11 @@ struct queue_choices queue_choices(struct arguments arguments) {
     return r.choices;
 }
 
+bool queue_asks_for_dispatch(struct arguments arguments, enum dispatch mode) {
+    struct argument a;
+    return arguments_find(arguments, ARGUMENT_DISPATCH, &a) && argument_is(&a, dispatch_name(mode));
+}
+
 struct wrong_argument queue_policy_settings(const char *prefix, struct arguments definition,
                                             struct mailbox_settings *out, struct queue_choices *choices) {
     const struct queue_declaration q = {.prefix = prefix, .from_file = true, .arguments = definition};
@@ -531,9 +563,11 @@ void queue_arguments_against_loss(struct arguments all, struct encoder *out) {
 }
 
 struct arguments queue_arguments_known(struct arguments all, struct encoder *out) {
-    for (struct argument a; arguments_next(&all, &a);)
-        if (row_of(&a, false) && !a.items.size && a.string_size < ROUTE_NAME_BYTES)
+    for (struct argument a; arguments_next(&all, &a);) {
+        bool is_small = !a.items.size && a.string_size < ROUTE_NAME_BYTES;
+        if (is_small && row_of(&a, false) && !argument_named(&a, ARGUMENT_DISPATCH))
             arguments_add(out, &a);
+    }
     return arguments_sort(out);
 }
 
@@ -559,7 +593,7 @@ struct arguments queue_policy_keys_of(const struct mailbox_settings *s, uint32_t
         struct value v = {0};
         if (!row->policy_key || !c || !(fields_of(row) & fields))
             continue;
-        bool default_is_choice = fields_of(row) & (SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT);
+        bool default_is_choice = fields_of(row) & (SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_DISPATCH);
         if (!(c->write ? c->write : write_number)(row, s, &v) && !default_is_choice)
             continue;
         if (v.is_text)
@@ -583,7 +617,7 @@ bool queue_undo_updates(const char *prefix, struct arguments recorded, struct ma
     struct mailbox_settings created;
     bool valid = !queue_settings(&q, &created).name;
     if (valid)
-        settings_merge(own, &created, UINT32_MAX);
+        settings_merge(own, &created, ~(uint32_t)SETTINGS_DISPATCH);
     encoder_free(&typed);
     return valid;
 }

@@ -10,6 +10,8 @@
 #include "model/queue_names.h"
 
 #define ARGUMENT_TEXT_EXPECTED "a string of at most 255 bytes"
+#define ARGUMENT_DISPATCH      "x-dispatch"
+#define POLICY_KEY_DISPATCH    "dispatch"
 
 enum queue_type { QUEUE_CLASSIC = 1, QUEUE_QUORUM = 2, QUEUE_STREAM = 4 };
 
@@ -41,6 +43,8 @@ struct queue_choices {
 /* Unknown arguments are ignored, as in RabbitMQ. */
 struct wrong_argument queue_settings(const struct queue_declaration *q, struct mailbox_settings *out);
 struct queue_choices queue_choices(struct arguments arguments);
+/* Whether x-dispatch names this mode. */
+bool queue_asks_for_dispatch(struct arguments arguments, enum dispatch mode);
 /* Both for the definition of a policy. Of *out, only choices->fields count. */
 struct wrong_argument queue_policy_settings(const char *prefix, struct arguments definition,
                                             struct mailbox_settings *out, struct queue_choices *choices);
@@ -62,12 +66,13 @@ struct arguments queue_policy_keys_of(const struct mailbox_settings *s, uint32_t
 
 /* Adds to *out the arguments that ask to reject at a limit, or to keep dead letters. */
 void queue_arguments_against_loss(struct arguments all, struct encoder *out);
-/* Adds the arguments that have an effect, and returns the sorted table. */
+/* Adds the arguments that have an effect, and returns the sorted table. Controllers of release 0.4 must get
+ * the same table, so x-dispatch is left out. */
 struct arguments queue_arguments_known(struct arguments all, struct encoder *out);
 /* The same with the arguments that stand for these settings. */
 struct arguments queue_arguments_of(const struct mailbox_settings *s, struct encoder *out);
 
-/* Undoes all updates of a queue's own settings, given the recorded arguments of the declaration that created
+/* Undoes all updates of a queue's own settings except dispatch, given the recorded arguments that created
  * the queue. Returns false, and changes nothing, if the arguments are not valid for the queue. */
 bool queue_undo_updates(const char *prefix, struct arguments recorded, struct mailbox_settings *own);
 

@@ -134,6 +134,7 @@ void settings_default(struct mailbox_settings *s) {
 void settings_unchanging(const struct mailbox_settings *s, struct mailbox_settings *out) {
     settings_default(out);
     out->replicas = s->replicas;
+    out->dispatch = s->dispatch;
     SETTINGS_FOREACH(row) {
         if (!row->update)
             setting_copy(row, out, s);
@@ -220,6 +221,15 @@ enum err settings_check(const struct mailbox_settings *s, struct err_detail *det
     enum err e = settings_check_values(s, detail);
     const char *conflict = settings_conflict(s);
     return e == ERR_OK && conflict ? err_set(detail, ERR_INVALID, "%s", conflict) : e;
+}
+
+enum err settings_check_switch(enum dispatch from, enum dispatch to, struct err_detail *detail) {
+    if (dispatch_may_become(from, to))
+        return ERR_OK;
+    return err_set(detail, ERR_INVALID,
+                   "dispatch %s is fixed when a mailbox is created: a mailbox can switch only between "
+                   "round-robin and least-loaded",
+                   dispatch_name(dispatch_is_switchable(from) ? to : from));
 }
 
 void settings_encode(const struct mailbox_settings *s, struct encoder *e) {

@@ -31,6 +31,17 @@ enum dispatch { DISPATCH_ROUND_ROBIN, DISPATCH_LEAST_LOADED, DISPATCH_KEY, DISPA
 enum overflow { OVERFLOW_REJECT, OVERFLOW_DROP_OLDEST };
 enum { DEAD_LETTER_ON_EXPIRED = 1, DEAD_LETTER_ON_OVERFLOW = 2 };
 
+#define DISPATCH_SWITCHABLE_EXPECTED "round-robin or least-loaded"
+
+/* These modes promise no order and store nothing, so a live mailbox can switch between them. */
+static inline bool dispatch_is_switchable(enum dispatch mode) {
+    return mode == DISPATCH_ROUND_ROBIN || mode == DISPATCH_LEAST_LOADED;
+}
+
+static inline bool dispatch_may_become(enum dispatch from, enum dispatch to) {
+    return from == to || (dispatch_is_switchable(from) && dispatch_is_switchable(to));
+}
+
 enum setting_type {
     SETTING_U32,
     SETTING_U64,
@@ -139,7 +150,8 @@ enum { ACK_TIMEOUT_DEFAULT_US = 30000000 };
 
 void settings_default(struct mailbox_settings *s); /* 1 partition, 3 replicas, synced, round-robin, 30 s */
 /* The settings that are fixed at creation, and the defaults of all others. Every replica starts its
- * log with these; SETTINGS entries in the log change the rest. */
+ * log with these; SETTINGS entries in the log change the rest. Replicas may start with different switchable
+ * modes of dispatch: only the leader uses the mode, and each new leader proposes the current one. */
 void settings_unchanging(const struct mailbox_settings *s, struct mailbox_settings *out);
 bool settings_equal(const struct mailbox_settings *a, const struct mailbox_settings *b);
 /* The name of the first row that differs; NULL: none. */
@@ -152,6 +164,8 @@ uint32_t settings_level(const struct mailbox_settings *s);
 enum err settings_check_values(const struct mailbox_settings *s, struct err_detail *detail);
 /* The same for all settings of one mailbox; also if two of them exclude each other. */
 enum err settings_check(const struct mailbox_settings *s, struct err_detail *detail);
+/* ERR_INVALID: an update cannot make this change. */
+enum err settings_check_switch(enum dispatch from, enum dispatch to, struct err_detail *detail);
 /* The cluster deletes such a mailbox when it is no longer used. */
 static inline bool settings_have_lifetime(const struct mailbox_settings *s) {
     return s->auto_delete || s->expires || s->owner[0];

@@ -41,6 +41,8 @@ static bool policy_wins(const struct mailbox_settings *policy, uint32_t field, c
     if ((field & FIELDS_LENGTH && s->limit_zero && is_default(s, FIELDS_LENGTH)) ||
         (field == SETTINGS_TTL && s->ttl_zero))
         return false; /* nothing is lower */
+    if (field == SETTINGS_DISPATCH)
+        return false; /* see settle_dispatch */
     if (field & FIELDS_LIMIT)
         return is_lower(policy, s, field);
     if (field == SETTINGS_ACK_TIMEOUT)
@@ -84,6 +86,28 @@ static void settle_overflow(const struct policy *const policies[POLICY_LAYERS], 
     }
     if (settings_limit_length(s))
         s->overflow = own;
+}
+
+static bool has_chosen_dispatch(const struct declaration *d) {
+    if (d->chosen & SETTINGS_DISPATCH || d->own.dispatch != DISPATCH_ROUND_ROBIN)
+        return true;
+    return queue_asks_for_dispatch(d->arguments, DISPATCH_ROUND_ROBIN);
+}
+
+/* The operator policy goes first, then the mailbox's choice, then the policy. */
+static void settle_dispatch(const struct policy *const policies[POLICY_LAYERS], struct declaration *d,
+                            struct mailbox_settings *s) {
+    if (!dispatch_is_switchable(s->dispatch))
+        return;
+    for (int i = POLICY_LAYERS; i-- > 0;) {
+        if (!policies[i] || !(policies[i]->fields & SETTINGS_DISPATCH))
+            continue;
+        if (i == POLICY_ORDINARY && has_chosen_dispatch(d))
+            return;
+        s->dispatch = policies[i]->settings.dispatch;
+        d->policies[i].fields |= SETTINGS_DISPATCH;
+        return;
+    }
 }
 
 /* A target from a policy means for a queue what x-dead-letter-exchange means. A policy that was set below
@@ -140,6 +164,8 @@ uint32_t settings_chosen_defaults(const struct declaration *d) {
         defaults |= SETTINGS_ACK_TIMEOUT;
     if (is_default(&d->own, SETTINGS_REPLICAS))
         defaults |= SETTINGS_REPLICAS;
+    if (dispatch_is_switchable(d->own.dispatch)) /* after a switch, programs may declare either mode */
+        defaults |= SETTINGS_DISPATCH;
     return d->chosen & defaults;
 }
 
@@ -173,6 +199,7 @@ static void merge_policies(const struct policy *const policies[POLICY_LAYERS], c
         }
     }
     settle_overflow(policies, d, out);
+    settle_dispatch(policies, d, out);
     settle_dead_letters(policies, d, out);
 }
 

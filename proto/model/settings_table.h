@@ -29,7 +29,8 @@ enum settings_field {
     SETTINGS_DEAD_LETTER_ON = 2048,
     SETTINGS_DEAD_LETTER_EXCHANGE = 4096,
     SETTINGS_DEAD_LETTER_KEY = 8192,
-    SETTINGS_EXPIRES = 16384
+    SETTINGS_EXPIRES = 16384,
+    SETTINGS_DISPATCH = 32768 /* only between the modes of dispatch_is_switchable, from LEVEL_RESILIENCE on */
 };
 
 /*
@@ -57,10 +58,11 @@ enum settings_field {
         "  --route MODE         how publishers choose a partition: round-robin (default),\n"                 \
         "                       least-loaded, or key (messages with the same key stay together)\n",          \
         .option = "--route", .words = route_names)                                                           \
-    FIXED(CHOICE, dispatch, dispatch,                                                                        \
-        "  --dispatch MODE      how consumers share the messages: round-robin (default), least-loaded,\n"    \
-        "                       key (one consumer per key) or exclusive (one consumer at a time)\n",         \
-        .option = "--dispatch", .words = dispatch_names)                                                     \
+    CHANGING(CHOICE, dispatch, dispatch,                                                                     \
+        "  --dispatch MODE      how consumers share the messages: round-robin (default) or least-loaded.\n"  \
+        "                       Fixed at creation: key (one consumer per key) or exclusive (one\n"           \
+        "                       consumer at a time)\n",                                                      \
+        .option = "--dispatch", .update = SETTINGS_DISPATCH, .words = dispatch_names)                        \
     CHANGING(CHOICE, overflow, overflow,                                                                     \
         "  --overflow MODE      at a limit: reject new messages (default) or drop-oldest\n",                 \
         .option = "--overflow", .update = SETTINGS_OVERFLOW, .words = overflow_names)                        \

@@ -5,6 +5,7 @@
 
 #include "base/level.h"
 #include "model/exchanges.h"
+#include "model/policies.h"
 #include "model/users.h"
 #include "wire/settings_message.h"
 
@@ -14,6 +15,10 @@ static unsigned level_of_settings(const Mr__Settings *m) {
 }
 
 static unsigned level_of_policy(const Mr__PolicyChange *m) {
+    struct policy policy;
+    struct decoder d = decoder_of(m->policy.data, m->policy.len);
+    if (policy_decode(&d, &policy) && policy.fields & SETTINGS_DISPATCH)
+        return LEVEL_RESILIENCE;
     return m->target || strlen(m->definition) > strlen("{}") ? LEVEL_TENANTS : LEVEL_SAFETY;
 }
 
@@ -37,6 +42,8 @@ unsigned request_parts_level(const Mr__Request *m) {
     case MR__REQUEST__WHAT_MAILBOX_IGNORED:
         return level_of_settings(m->mailbox_ignored->settings);
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
+        if (m->mailbox_update->fields & SETTINGS_DISPATCH)
+            return LEVEL_RESILIENCE;
         return level_of_settings(m->mailbox_update->settings);
     case MR__REQUEST__WHAT_POLICY_CHANGE:
         return level_of_policy(m->policy_change);

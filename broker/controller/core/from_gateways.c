@@ -126,6 +126,8 @@ static enum err definition_of(const struct controller *c, const Mr__PolicyChange
         return ERR_OK;
     struct wrong_argument wrong =
         policy_define(p, m->target ? m->target : p->target, arguments_in(&out->room));
+    if (metadata_level(c->metadata) >= LEVEL_RESILIENCE)
+        policy_use_dispatch(p);
     return wrong.name ? err_set(detail, ERR_INVALID, "wrong %s, expected %s", wrong.name, wrong.expected)
                       : ERR_OK;
 }
