@@ -95,7 +95,7 @@ void metadata_encode(const struct metadata *m, struct encoder *e) {
     if (format > 7)
         metadata_requests_encode(m, e);
     if (format > 8) {
-        policies_encode_at(&m->policies.all, m->level, e);
+        policies_encode_at(&m->policies.all, m->level, 0, e);
         encode_varint(e, m->policies.all.walk.version);
         encode_varint(e, m->policies.all.walk.next);
     }

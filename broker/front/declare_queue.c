@@ -13,6 +13,7 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "base/now.h"
+#include "client/json/arguments.h"
 #include "client/lib/proxy.h"
 #include "front/access.h"
 

@@ -112,6 +112,7 @@ static int change(mr_client *c, const mr_full_policy *in, bool removed, int64_t 
     what.name = p.name;
     what.policy = (ProtobufCBinaryData){e.size, e.data};
     what.removed = removed;
+    what.knows_dispatch = true;
     what.plain_target = in->plain_target != 0;
     what.target = in->apply_to > POLICY_TO_QUORUM ? (uint32_t)in->apply_to : 0;
     what.definition = (char *)(in->definition ? in->definition : "");
@@ -192,6 +193,7 @@ static int list_at(mr_client *c, unsigned level, const char *vhost, int64_t time
     route_prefix(name[0] ? name : "/", prefix);
     size_t item_size = level < LEVEL_TENANTS ? sizeof(mr_policy) : sizeof(mr_full_policy);
     what.level = level;
+    what.knows_dispatch = true;
     what.vhost = name;
     int code = call_run(c, MR__REQUEST__WHAT_POLICY_LIST, &what, timeout_ms, &m, error);
     if (code != MR_OK)

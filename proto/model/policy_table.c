@@ -175,14 +175,22 @@ static bool exists_at(const struct policy *p, unsigned level) {
     return level >= LEVEL_TENANTS || policy_is_for_queues(p);
 }
 
-void policies_encode_at(const struct policy_scope *scope, unsigned level, struct encoder *e) {
+static void encode_without(struct policy p, unsigned level, uint32_t hidden, struct encoder *e) {
+    struct mailbox_settings defaults;
+    settings_default(&defaults);
+    settings_merge(&p.settings, &defaults, hidden);
+    p.fields &= ~hidden;
+    policy_encode_at(&p, level, e);
+}
+
+void policies_encode_at(const struct policy_scope *scope, unsigned level, uint32_t hidden, struct encoder *e) {
     size_t count = 0;
     for (size_t i = 0; i < scope->count; i++)
         count += exists_at(scope->items[i], level);
     encode_varint(e, count);
     for (size_t i = 0; i < scope->count; i++)
         if (exists_at(scope->items[i], level))
-            policy_encode_at(scope->items[i], level, e);
+            encode_without(*scope->items[i], level, hidden, e);
 }
 
 bool policies_decode(struct decoder *d, struct policies *out) {

@@ -56,8 +56,8 @@ enum err policies_put(struct policies *table, const struct policy *p, struct err
 enum err policies_remove(struct policies *table, const struct policy *p, struct err_detail *detail);
 void policies_set_walk(struct policies *table, const char *prefix, const struct policy_walk *walk);
 
-/* Their number, then the policies that this release level can express. */
-void policies_encode_at(const struct policy_scope *scope, unsigned level, struct encoder *e);
+/* Their number, then the policies that this release level can express, without the settings in `hidden`. */
+void policies_encode_at(const struct policy_scope *scope, unsigned level, uint32_t hidden, struct encoder *e);
 /* Adds to *out, which must be freed in any case. */
 bool policies_decode(struct decoder *d, struct policies *out);
 void policies_encode_walks(const struct policies *table, struct encoder *e);

@@ -238,6 +238,10 @@ void life_update(struct sim *s) {
     c.mailbox_update.settings = b->settings;
     strcpy(c.mailbox_update.name, b->name);
     draw_update(s, b, &c);
+    if (dispatch_is_switchable(b->settings.dispatch) && sim_chance(&s->rng, 5000)) {
+        c.mailbox_update.fields |= SETTINGS_DISPATCH;
+        c.mailbox_update.settings.dispatch = rng_below(&s->rng, 2) ? DISPATCH_LEAST_LOADED : DISPATCH_ROUND_ROBIN;
+    }
     sim_count(s, FAULT_mailbox_update);
     sim_trace(s, "%s is updated: fields %u", b->name, c.mailbox_update.fields);
     controller_request(p, &c);

@@ -40,6 +40,7 @@ class Case(harness.Case):
 
 class Rules(Case):
     def setUp(self):
+        super().setUp()
         self.cluster = self.start(tls=True, config=STRICT)
 
     def test_programs_declare_again_after_an_update(self):
@@ -195,7 +196,9 @@ class Upgrade(Case):
             start_programs(program)
             run_with_checkpoint(node, harness.MAILROOMD)
             self.check(asks=LOAD, odd=TURNS, good=LOAD, bad=TURNS, own=LOAD)
-        self.assertIn('good', node.cli('policy list', program=earlier.V0_4.mailroom).stdout)
+        self.do(f'policy set odd ^odd --dispatch {LOAD}')
+        self.do('policy set odd ^odd --ttl 1h', program=earlier.V0_4.mailroom)
+        self.check(odd=LOAD)
         node.cli('definitions apply -', input=node.cli('definitions export').stdout)
 
 

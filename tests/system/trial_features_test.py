@@ -118,6 +118,8 @@ USER_LIMIT = 'user show @', r'\b4711\b'
 HAS_POLICY = 'policy list', '"@"'
 IS_LONGER = 'mailbox show @', r'"retain_bytes": ?4711\b'
 IS_ASIDE = 'mailbox peek @.aside', 'first'
+IS_BY_LOAD = 'mailbox show @', '"dispatch": ?"least-loaded"'
+MAILBOX = ('mailbox create @',)
 HOST = ('vhost create @',)
 USER = ('user create @ --observe --credentials @.credentials',)
 MESSAGE = 'mailbox create @ --retain 1h', 'publish @ first'
@@ -125,6 +127,8 @@ STREAM_ENTRY = dict(name='@', vhost='/', durable=True, auto_delete=False, argume
 SIZE_POLICY = {'pattern': '^@$', 'apply-to': 'streams', 'definition': {'max-length-bytes': 4711}}
 SIZE_POLICIES = [dict(SIZE_POLICY, name='@', vhost='/')]
 ALTERNATE_POLICY = {'pattern': '^@$', 'apply-to': 'exchanges', 'definition': {'alternate-exchange': 'rest'}}
+BY_LOAD = {'x-dispatch': 'least-loaded'}
+LOAD_POLICY = {'pattern': '^@$', 'definition': {'dispatch': 'least-loaded'}}
 DECLARE_STREAM = amqp091('queue_declare', queue='@', durable=True, arguments=STREAM)
 
 FEATURES = {
@@ -162,6 +166,18 @@ FEATURES = {
     'longer-apply': Row(7, on_short_stream(apply(policies=SIZE_POLICIES)), IS_LONGER),
     'longer-import': Row(7, on_short_stream(apply(**rabbitmq(policies=SIZE_POLICIES))), IS_LONGER),
     'longer-http-import': Row(7, on_short_stream(http('POST', '/api/definitions', policies=SIZE_POLICIES)), IS_LONGER),
+    'dispatch-cli': Row(7, cli('mailbox update @ --dispatch least-loaded'), IS_BY_LOAD, MAILBOX),
+    'dispatch-http': Row(7, http('POST', '/api/v1/mailboxes/@/dispatch', dispatch='least-loaded'), IS_BY_LOAD, MAILBOX),
+    'dispatch-apply': Row(7, apply(mailboxes={'@': {'dispatch': 'least-loaded'}}), IS_BY_LOAD, MAILBOX),
+    'x-dispatch-amqp091': Row(7, amqp091('queue_declare', queue='@', durable=True, arguments=BY_LOAD), IS_BY_LOAD),
+    'x-dispatch-amqp10': Row(7, amqp10('PUT', '/queues/@', arguments=BY_LOAD), IS_BY_LOAD),
+    'x-dispatch-http': Row(7, http('PUT', '/api/queues/%2F/@', durable=True, arguments=BY_LOAD), IS_BY_LOAD),
+    'x-dispatch-import': Row(7, apply(**rabbitmq(queues=[dict(STREAM_ENTRY, arguments=BY_LOAD)])), IS_BY_LOAD),
+    'dispatch-policy-cli': Row(7, cli('policy set @ ^@$ --dispatch least-loaded'), IS_BY_LOAD, MAILBOX),
+    'dispatch-policy-http': Row(7, http('PUT', '/api/policies/%2F/@', **LOAD_POLICY), IS_BY_LOAD, MAILBOX),
+    'dispatch-policy-apply': Row(7, apply(policies={'@': LOAD_POLICY}), IS_BY_LOAD, MAILBOX),
+    'dispatch-policy-import': Row(7, apply(**rabbitmq(policies=[dict(LOAD_POLICY, name='@', vhost='/')])), IS_BY_LOAD,
+                                  MAILBOX),
     'alternate-cli': Row(6, cli('policy set @ ^@$ --alternate rest'), HAS_POLICY),
     'alternate-http': Row(6, http('PUT', '/api/policies/%2F/@', **ALTERNATE_POLICY), HAS_POLICY),
     'alternate-import': Row(6, apply(**rabbitmq(policies=[dict(ALTERNATE_POLICY, name='@', vhost='/')])), HAS_POLICY,

@@ -20,7 +20,7 @@ const PolicyFields = ({ policy = {} }) => html`
     <${Field} label="Priority" name="priority" type="number" value=${policy.priority ?? 0} />
     <${Lines} label="Definition" name="definition" value=${policy.definition} example="max-length=1000" rows="4" />
     <p class="quiet">Usual keys: max-length, max-length-bytes, overflow, message-ttl and expires (in ms), delivery-limit,
-        ${' '}dead-letter-exchange, dead-letter-routing-key, alternate-exchange; for streams, max-age.</p>`;
+        ${' '}dead-letter-exchange, dead-letter-routing-key, alternate-exchange, dispatch; for streams, max-age.</p>`;
 
 const bodyOf = ({ pattern, applyTo, priority, definition }) =>
     ({ pattern, 'apply-to': applyTo, priority: Number(priority), definition: tableOf(definition) });

@@ -113,6 +113,17 @@ static enum err keep_unseen(const struct controller *c, struct command *out, str
     return ERR_OK;
 }
 
+/* Earlier clients are not shown the setting dispatch, so their changes keep it, unless they have seen its key. */
+static void keep_dispatch(const struct controller *c, const Mr__PolicyChange *m, struct policy *p) {
+    const struct policy *old = policies_find(metadata_policies(c->metadata), p->prefix, policy_layer(p), p->name);
+    if (m->knows_dispatch || !old || !(old->fields & SETTINGS_DISPATCH))
+        return;
+    if (m->definition[0] && old->said.fields & SETTINGS_DISPATCH)
+        return;
+    p->settings.dispatch = old->settings.dispatch;
+    p->fields |= SETTINGS_DISPATCH;
+}
+
 static enum err definition_of(const struct controller *c, const Mr__PolicyChange *m, struct command *out,
                               struct err_detail *detail) {
     struct policy *p = &out->policy.item;
@@ -121,6 +132,7 @@ static enum err definition_of(const struct controller *c, const Mr__PolicyChange
     if (m->definition[0] && !arguments_from_text(m->definition, &out->room))
         return err_set(detail, ERR_INVALID,
                        "wrong definition, expected a JSON object of " ARGUMENTS_EXPECTED);
+    keep_dispatch(c, m, p);
     bool as_release_0_3 = m->plain_target || metadata_level(c->metadata) < LEVEL_TENANTS;
     if (as_release_0_3 && !out->room.size && !m->target)
         return ERR_OK;
@@ -353,7 +365,9 @@ static void on_policy_list(struct controller_link *l, const Mr__Request *m) {
         route_prefix(m->policy_list->vhost, prefix);
         scope = policies_of_host(table, prefix);
     }
-    policies_encode_at(scope, m->policy_list->level, &e);
+    /* the tools of release 0.4 stop at a policy with a setting that they do not know */
+    uint32_t hidden = m->policy_list->knows_dispatch ? 0 : SETTINGS_DISPATCH;
+    policies_encode_at(scope, m->policy_list->level, hidden, &e);
     bool typed = metadata_level(l->controller->metadata) >= LEVEL_TENANTS;
     controller_respond(l, m->request,
                        NEW(response, .policies = {e.size, e.data}, .policies_typed = typed,
