@@ -52,7 +52,12 @@ json_t *action_dispatch(mr_client *client, const char *name, json_t *input, mr_e
         return call_invalid(error, "dispatch", DISPATCH_SWITCHABLE_EXPECTED);
     if (mr_mailbox_update(client, name, MR_UPDATE_DISPATCH, &settings, ACTION_MS, error) != MR_OK)
         return NULL;
-    return json_pack("{s:s}", "updated", name);
+    const mr_resolved *now;
+    if (mr_mailbox_resolve(client, name, ACTION_MS, &now, error) != MR_OK)
+        return NULL;
+    int in_force = now->settings ? now->settings->dispatch : settings.dispatch;
+    mr_info_free(now);
+    return json_pack("{s:s, s:s}", "updated", name, "dispatch", mr_dispatch_name(in_force));
 }
 
 json_t *action_set_aside(mr_client *client, const char *name, json_t *input, mr_error *error) {

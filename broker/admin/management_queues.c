@@ -246,6 +246,8 @@ static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char 
         arguments_of(m->declared), "policy", name_or_null(m->declared->policy), "operator_policy",
         name_or_null(m->declared->operator_policy), "state", t->counts.incomplete ? "down" : "running");
     json_object_set_new(json, "effective_policy_definition", effective_definition(q, m));
+    if (s->dispatch == MR_DISPATCH_LEAST_LOADED)
+        json_object_set_new(json, "mailroom_dispatch", json_string(mr_dispatch_name(s->dispatch)));
     if (s->max_deliveries)
         set_count(json, "delivery_limit", s->max_deliveries - 1);
     else if (s->quorum)

@@ -362,6 +362,8 @@ static void try_update(struct attempt *a, const struct change *c) {
     settings_from_public(&c->settings, &given, NULL);
     if (c->fields & SETTINGS_DISPATCH)
         check(a, settings_check_switch(next.own.dispatch, given.dispatch, &detail), &detail);
+    if (a->error->code)
+        return;
     settings_merge(&next.own, &given, c->fields);
     next.chosen |= c->fields & DECLARATION_CHOOSABLE;
     check(a, settings_check(&next.own, &detail), &detail);

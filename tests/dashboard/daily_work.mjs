@@ -200,6 +200,19 @@ async function theTenantIsSavedAndRemoved(page) {
     assert.doesNotMatch(await mailroom('definitions', 'export'), /\bbea\b|shop\/eu/);
 }
 
+async function dispatchIsChosenAndSwitched(page) {
+    await visit(page, {});
+    const form = await unfold(page, 'New queue');
+    await submit(form, { name: 'tasks', args: 'dispatch=least-loaded' }, 'Create', 'in the field Dispatch');
+    await submit(form, { dispatch: ['least-loaded'], args: '' }, 'Create', 'Created.');
+    assert.match(await mailroom('mailbox', 'show', 'tasks'), /dispatch\W+least-loaded/);
+    await visit(page, { mailbox: 'tasks' });
+    await submit(section(page, 'Actions'), { dispatch: ['round-robin'] }, 'Switch dispatch', 'Switched to round-robin.');
+    assert.match(await mailroom('mailbox', 'show', 'tasks'), /dispatch\W+round-robin/);
+    await mailroom('policy', 'set', 'fair', '^tasks$', '--operator', '--dispatch', 'least-loaded');
+    await submit(section(page, 'Actions'), { dispatch: ['round-robin'] }, 'Switch dispatch', 'an operator policy keeps');
+}
+
 async function aStreamShowsItsHistory(page) {
     await visit(page, {});
     await submit(await unfold(page, 'New queue'), { name: 'log', type: ['stream'], args: 'x-max-age=7D' }, 'Create', 'Created.');
@@ -228,7 +241,7 @@ async function run(page, checks) {
 let passed = false;
 try {
     await run(await open(await startCluster()), [aHostIsCreatedByKeyboard, aUserGetsPermissionsAndLimits, theUserWorks,
-        aPolicyShowsItsPriceFirst, aFailingMessageIsSetAside, theTenantIsSavedAndRemoved, aStreamShowsItsHistory]);
+        aPolicyShowsItsPriceFirst, aFailingMessageIsSetAside, theTenantIsSavedAndRemoved, aStreamShowsItsHistory, dispatchIsChosenAndSwitched]);
     assert.deepEqual(complaints, [], 'the browser complains about nothing');
     passed = true;
 } finally {

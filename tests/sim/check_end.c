@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "check.h"
+#include "mailbox/dispatcher.h"
 
 struct partition *checker_leading_copy(struct sim *s, uint64_t partition) {
     for (int i = 0; i < s->processes_count; i++) {
@@ -100,12 +101,27 @@ static bool all_settled(struct sim *s, const struct box *b, uint64_t partition, 
     return stored.messages == 0;
 }
 
+/* True if the leader dispatches in the mode of the metadata. */
+static bool follows_switch(struct sim *s, const struct box *b, uint64_t partition, char *reason, size_t size) {
+    struct process *controller = sim_leading_controller(s);
+    if (!controller)
+        return true;
+    const struct metadata_mailbox *stored = metadata_mailbox_named(controller_metadata(controller), b->name);
+    enum dispatch mode = checker_leading_copy(s, partition)->mailbox->ledger.settings.dispatch;
+    if (!stored || stored->settings.dispatch == mode)
+        return true;
+    snprintf(reason, size, "p%d is still %s", (int)partition, dispatch_name(mode));
+    return false;
+}
+
 bool checker_receipted_all_delivered(struct sim *s, char *reason, size_t size) {
     for (int i = 0; i < s->clients->boxes_count; i++) {
         struct box *b = &s->clients->boxes[i];
         for (uint32_t k = 0; k < b->settings.partitions; k++) {
             uint64_t partition = (uint64_t)b->first_partition + k;
             if (!all_settled(s, b, partition, reason, size))
+                return false;
+            if (!follows_switch(s, b, partition, reason, size))
                 return false;
         }
     }

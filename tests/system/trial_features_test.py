@@ -240,7 +240,9 @@ class Features(harness.Case):
                     self.assertFalse(row.shown and is_shown(node, name, row.shown), 'refused, but in effect')
                 else:
                     self.assertFalse(row.shown and is_shown(node, name, row.shown), 'accepted')
-                    until(lambda: row.refusal in reply + node.log()[logged:], f'a reason besides {reply!r}')
+                    about_it = f"'{name}'.*{row.refusal}"  # a node does not log the same event again at once
+                    until(lambda: row.refusal in reply + node.log()[logged:] or re.search(about_it, node.log()),
+                          f'a reason besides {reply!r}')
 
     def check_working(self, node, rows):
         for name, row in rows.items():

@@ -7,9 +7,19 @@ import { html } from './html.js';
 import { leave } from './place.js';
 import { api, expectMissing, post, send } from './request.js';
 
-async function create({ vhost, name, type, args }) {
-    await expectMissing(api`queues/${vhost}/${name}`);
-    await send('PUT', api`queues/${vhost}/${name}`, { durable: true, arguments: { ...type && { 'x-queue-type': type }, ...tableOf(args) } });
+const SWITCHABLE = ['round-robin', 'least-loaded'];
+
+// The cluster accepts an x-dispatch that has no effect, so the form checks the argument and the result.
+async function create({ vhost, name, type, dispatch, args }) {
+    const path = api`queues/${vhost}/${name}`;
+    const table = { ...type && { 'x-queue-type': type }, ...dispatch && { 'x-dispatch': dispatch }, ...tableOf(args) };
+    const mode = table['x-dispatch'];
+    if ('dispatch' in table || (mode !== undefined && !SWITCHABLE.includes(mode)))
+        throw new Error('Choose round-robin or least-loaded in the field Dispatch.');
+    await expectMissing(path);
+    await send('PUT', path, { durable: true, arguments: table });
+    if (mode && mode !== ((await send('GET', path)).mailroom_dispatch ?? 'round-robin'))
+        throw new Error(`Created, but not ${mode}: an operator policy, a single active consumer or an unfinished upgrade prevents that.`);
     return 'Created.';
 }
 
@@ -17,6 +27,7 @@ export const NewQueue = ({ hosts, place }) => hosts?.length > 0 && html`<${Folde
     <${Field} label="Name" name="name" required />
     <${HostChoice} hosts=${hosts} place=${place} />
     <${Choice} label="Type" name="type" options=${[['', "the virtual host's default"], 'classic', 'quorum', 'stream']} />
+    <${Choice} label="Dispatch" name="dispatch" options=${[['', "the policy's, or round-robin"], ...SWITCHABLE]} />
     <${Lines} label="Arguments" name="args" example="x-max-length=1000" />
 <//><//>`;
 
@@ -26,6 +37,13 @@ export const SetAside = ({ mailbox, subscription, place }) => html`<${Action} la
 async function publish(path, { body, key, headers }) {
     await post(`${path}/publish`, { body, key, headers: pairsOf(headers).map(([name, value]) => ({ name, value })) });
     return 'Published.';
+}
+
+async function switchDispatch(path, { dispatch }) {
+    const { dispatch: inForce } = await post(`${path}/dispatch`, { dispatch });
+    if (inForce !== dispatch)
+        throw new Error(`Stored, but an operator policy keeps the mailbox ${inForce}.`);
+    return `Switched to ${dispatch}.`;
 }
 
 // The origins that the user agrees to trust, after reading them.
@@ -67,6 +85,10 @@ export const Actions = ({ path, mailbox, may }) => html`<div class="actions">
         <${Field} label="Target" name="to" placeholder="where each one died" />
         <${Field} label="At most" name="most" type="number" min="1" max="100000" placeholder="100000" />
         <${Choice} label="Unverified origins" name="unverified" options=${[['', 'stay here'], ['ask', 'list them, then move']]} />
+    <//>`}
+    ${may.manage && SWITCHABLE.includes(mailbox.dispatch) && html`<${Action} label="Switch dispatch" run=${fields => switchDispatch(path, fields)}>
+        <p>Change how consumers share the messages. They stay attached.</p>
+        <${Choice} label="Dispatch" name="dispatch" options=${SWITCHABLE} value=${mailbox.dispatch} />
     <//>`}
     ${may.drain && !mailbox.stream && html`<${Action} label="Purge" run=${() => post(`${path}/purge`).then(() => 'Purged.')}
         question=${`Delete all unsettled messages of ${queueText(mailbox.name, mailbox)}? This cannot be undone.`}>
