@@ -241,7 +241,8 @@ async function run(page, checks) {
 let passed = false;
 try {
     await run(await open(await startCluster()), [aHostIsCreatedByKeyboard, aUserGetsPermissionsAndLimits, theUserWorks,
-        aPolicyShowsItsPriceFirst, aFailingMessageIsSetAside, theTenantIsSavedAndRemoved, aStreamShowsItsHistory, dispatchIsChosenAndSwitched]);
+        aPolicyShowsItsPriceFirst, aFailingMessageIsSetAside, theTenantIsSavedAndRemoved, aStreamShowsItsHistory,
+        dispatchIsChosenAndSwitched]);
     assert.deepEqual(complaints, [], 'the browser complains about nothing');
     passed = true;
 } finally {

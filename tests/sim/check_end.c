@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "check.h"
-#include "mailbox/dispatcher.h"
+#include "mailbox/ledger.h"
 
 struct partition *checker_leading_copy(struct sim *s, uint64_t partition) {
     for (int i = 0; i < s->processes_count; i++) {
@@ -107,7 +107,7 @@ static bool follows_switch(struct sim *s, const struct box *b, uint64_t partitio
     if (!controller)
         return true;
     const struct metadata_mailbox *stored = metadata_mailbox_named(controller_metadata(controller), b->name);
-    enum dispatch mode = checker_leading_copy(s, partition)->mailbox->ledger.settings.dispatch;
+    enum dispatch mode = ledger_of(checker_leading_copy(s, partition))->settings.dispatch;
     if (!stored || stored->settings.dispatch == mode)
         return true;
     snprintf(reason, size, "p%d is still %s", (int)partition, dispatch_name(mode));
