@@ -13,6 +13,7 @@
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
+#include "client/lib/show_private.h"
 #include "model/queue_names.h"
 
 /* name, help, value. `s` is the mr_subscription_stats. */
@@ -24,6 +25,7 @@
     X(overdue_messages, "unsettled messages that have outlasted the ack timeout more than once", s->overdue) \
     X(paused, "1 while deliveries are paused", s->paused != 0)                                               \
     X(consumers, "connected consumers", s->consumers)                                                        \
+    X(hung_consumers, "consumers that have settled nothing since a lease ran out", shown_hung_consumers(s))  \
     X(oldest_message_age_seconds, "age of the oldest unsettled message; 0: there is none", age(s, now_us))
 #define COUNTS(X)                                                                                            \
     X(published, "messages published since the subscription was created")                                    \

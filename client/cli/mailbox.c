@@ -6,6 +6,7 @@
 
 #include "base/states.h"
 #include "client/cli/price.h"
+#include "client/lib/show_private.h"
 
 /* consent: NULL if the command lacks these options. */
 static int settings_parse(struct cli *cli, char **argv, struct settings_args *s, struct settings_targets *t,
@@ -230,10 +231,11 @@ static void subscription_text(const mr_subscription_state *s) {
         const mr_consumer_info *k = s->consumers[i];
         print_line(stdout,
                    "      consumer %.8s %s at %s%s%s: credit %u, leased %" PRIu64 ", delivered %" PRIu64
-                   "%s%s",
+                   "%s%s%s",
                    k->id, k->client, k->host, k->user[0] ? " as user " : "", k->user, k->credit, k->leased,
                    k->delivered, k->holds_since_us ? ", the oldest for " : "",
-                   k->holds_since_us ? age_text(k->holds_since_us, age) : "");
+                   k->holds_since_us ? age_text(k->holds_since_us, age) : "",
+                   shown_is_hung(k) ? "; hung: it has settled nothing since a lease ran out" : "");
     }
 }
 

@@ -6,6 +6,7 @@
 #include "client/json/declared.h"
 #include "client/json/policy.h"
 #include "client/lib/settings_public.h"
+#include "client/lib/show_private.h"
 
 static json_t *setting_json(const struct setting *row, const mr_settings *s) {
     if (setting_is_text(row))
@@ -72,11 +73,11 @@ static json_t *subscription_json(const mr_subscription_state *s) {
     for (size_t i = 0; i < s->consumers_count; i++) {
         const mr_consumer_info *k = s->consumers[i];
         json_array_append_new(consumers,
-                              json_pack("{s:s, s:o, s:o, s:I, s:I, s:I, s:o, s:o}", "id", k->id, "client",
+                              json_pack("{s:s, s:o, s:o, s:I, s:I, s:I, s:o, s:o, s:b}", "id", k->id, "client",
                                         json_name(k->client), "host", json_name(k->host), "credit",
                                         (json_int_t)k->credit, "leased", (json_int_t)k->leased, "delivered",
                                         (json_int_t)k->delivered, "holds_since", json_time(k->holds_since_us),
-                                        "user", json_name(k->user)));
+                                        "user", json_name(k->user), "hung", shown_is_hung(k)));
     }
     json_object_set_new(one, "oldest", json_time(s->oldest_us));
     json_object_set_new(one, "paused", json_boolean(s->paused));

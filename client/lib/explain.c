@@ -15,6 +15,7 @@
 #include "base/xalloc.h"
 #include "client/lib/holders.h"
 #include "client/lib/settings_public.h"
+#include "client/lib/show_private.h"
 #include "client/lib/verdict.h"
 #include "model/queue_arguments.h"
 #include "wire/shown_times.h"
@@ -258,6 +259,41 @@ static void explain_overdue(struct explain *x, const struct sum *s) {
             "while a job runs, or lower the consumers' credit (prefetch)",
             raising(x, MR_UPDATE_ACK_TIMEOUT)),
         s);
+}
+
+/* Every partition lists all consumers, so the one that knows the most hung ones stands for all. */
+static void explain_hung(struct explain *x, const struct sum *sum) {
+    char text[TEXT_BYTES] = "";
+    const mr_subscription_state *listed = NULL;
+    size_t count = 0;
+    for (size_t i = 0; i < x->mailbox->partitions_count; i++) {
+        const mr_partition_info *p = x->mailbox->partitions[i];
+        for (size_t k = 0; k < p->subscriptions_count; k++) {
+            const mr_subscription_state *s = p->subscriptions[k];
+            size_t hung = 0;
+            for (size_t n = 0; is(s->name, sum->name) && n < s->consumers_count; n++)
+                hung += shown_is_hung(s->consumers[n]);
+            if (hung > count) {
+                count = hung;
+                listed = s;
+            }
+        }
+    }
+    if (!listed)
+        return;
+    append(text, "%zu %s hung, with nothing settled since a lease ran out", count,
+           count == 1 ? "consumer is" : "consumers are");
+    for (size_t n = 0, named = 0; n < listed->consumers_count && named < HOLDERS_NAMED; n++) {
+        const mr_consumer_info *c = listed->consumers[n];
+        if (shown_is_hung(c))
+            append(text, "%s %.8s %s at %s", named++ ? "," : ":", c->id, c->client, c->host);
+    }
+    if (count > HOLDERS_NAMED)
+        append(text, ", and %zu more", count - HOLDERS_NAMED);
+    add_finding(x, "hung-consumer", info_text(x->info, text),
+                fmt(x, "Restart a program that hangs. If its jobs take that long, allow more time with %s",
+                    raising(x, MR_UPDATE_ACK_TIMEOUT)),
+                &(struct sum){.name = sum->name, .partitions = (uint32_t)x->mailbox->partitions_count});
 }
 
 /* The subscription's verdict, with details where there are some. */
@@ -603,6 +639,8 @@ static const mr_explanation *explain(struct explain *x, const Mr__MailboxStats *
     if (state_is(v->state, STATE_NO_SUBSCRIPTION) ||
         (!x->count && !(state_is(v->state, STATE_SCHEDULED) && any_scheduled(x->mailbox))))
         add_finding(x, v->state, v->summary, v->advice, &everywhere);
+    for (size_t i = 0; i < x->sums_count; i++)
+        explain_hung(x, &x->sums[i]);
     explain_notes(x);
     explain_ignored(x, &everywhere);
     explain_warning(x, "clock", "Synchronise the clocks of the nodes", &everywhere);

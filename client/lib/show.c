@@ -10,6 +10,7 @@
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
+#include "client/lib/show_private.h"
 #include "client/lib/verdict.h"
 #include "wire/settings_message.h"
 #include "wire/shown_times.h"
@@ -105,11 +106,12 @@ static char *hex(struct info *info, const ProtobufCBinaryData *data) {
 static void subscription_read(struct info *info, const Mr__SubscriptionShow *in, mr_subscription_state *s) {
     *s = (mr_subscription_state){SUBSCRIPTION_FIELDS(in), .consumers_count = in->n_consumers,
                                  .delayed_until_us = in->delayed_until, .dying_reason = in->dying_reason};
-    mr_consumer_info **list = info_list(info, in->n_consumers, sizeof **list);
+    mr_consumer_info **list = info_list(info, in->n_consumers, sizeof(struct shown_consumer));
     for (size_t i = 0; i < in->n_consumers; i++) {
         const Mr__ConsumerShow *k = in->consumers[i];
         *list[i] = (mr_consumer_info){hex(info, &k->id), k->client, k->credit,      k->leased,
                                       k->delivered,      k->host,   k->holds_since, k->user};
+        ((struct shown_consumer *)list[i])->hung = k->hung;
     }
     s->consumers = (const mr_consumer_info *const *)list;
 }
@@ -172,14 +174,16 @@ static bool mailbox_show_read(struct info *info, const Mr__Response *response, v
 }
 
 static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr_mailbox_stats *m) {
-    mr_subscription_stats **list = info_list(info, in->n_subscriptions, sizeof **list);
+    mr_subscription_stats **list = info_list(info, in->n_subscriptions, sizeof(struct shown_subscription));
     int64_t now = wall_now();
     shown_subscriptions_move(in->subscriptions, in->n_subscriptions, in->wall, now);
-    for (size_t i = 0; i < in->n_subscriptions; i++)
+    for (size_t i = 0; i < in->n_subscriptions; i++) {
         *list[i] = (mr_subscription_stats){SUBSCRIPTION_FIELDS(in->subscriptions[i]),
                                            .consumers = in->subscriptions[i]->consumer_count,
                                            .active = in->subscriptions[i]->active.len ? hex(info, &in->subscriptions[i]->active) : "",
                                            .verdict = verdict_of_subscription(info, in, in->subscriptions[i], now)};
+        ((struct shown_subscription *)list[i])->hung_consumers = in->subscriptions[i]->hung_consumers;
+    }
     *m = (mr_mailbox_stats){.name = in->name,
                             .partitions = in->partitions,
                             .declared_name = in->declared_name,

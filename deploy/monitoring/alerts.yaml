@@ -226,6 +226,13 @@ groups:
         annotations:
           summary: "Messages of {{ $labels.mailbox }} keep outlasting the ack timeout, so their work is repeated"
           action: "Run 'mailroom explain {{ $labels.mailbox }}'. Raise --ack-timeout, or extend the leases."
+      - alert: MailroomConsumerHung
+        expr: max without (instance) (mailroom_mailbox_hung_consumers) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A consumer of {{ $labels.mailbox }} let a lease run out, and has settled nothing since"
+          action: "'mailroom explain {{ $labels.mailbox }}' names it. Restart that program."
       - record: mailbox:mailroom_mailbox_dead_messages_total:max
         expr: max without (instance) (mailroom_mailbox_dead_messages_total)
       # A retry queue passes its messages on as dead letters too.

@@ -49,6 +49,20 @@ tests:
               summary: "n1:7480 has founded a second cluster, and confirms no messages"
               action: "Run 'mailroom cluster status' on that node: it says how to rejoin."
 
+  - name: one consumer stays hung, and another recovers
+    interval: 1m
+    input_series:
+      - {series: 'mailroom_mailbox_hung_consumers{mailbox="jobs",subscription="default"}', values: '1x10'}
+      - {series: 'mailroom_mailbox_hung_consumers{mailbox="mail",subscription="default"}', values: '1 1 1 0 1x6'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: MailroomConsumerHung
+        exp_alerts:
+          - exp_labels: {severity: warning, mailbox: jobs, subscription: default}
+            exp_annotations:
+              summary: "A consumer of jobs let a lease run out, and has settled nothing since"
+              action: "'mailroom explain jobs' names it. Restart that program."
+
   - name: a job keeps outlasting its lease
     interval: 30s
     input_series:

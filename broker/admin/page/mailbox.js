@@ -41,7 +41,7 @@ function mergeConsumers(all) {
     const merged = new Map();
     for (const c of all) {
         const m = merged.get(c.id);
-        merged.set(c.id, m ? { ...m, credit: Math.max(m.credit, c.credit), leased: m.leased + c.leased,
+        merged.set(c.id, m ? { ...m, credit: Math.max(m.credit, c.credit), leased: m.leased + c.leased, hung: m.hung || c.hung,
             delivered: m.delivered + c.delivered, holds_since: earliest([m.holds_since, c.holds_since]) } : c);
     }
     return [...merged.values()];
@@ -58,7 +58,7 @@ function subscriptionsOf(mailbox) {
 }
 
 const consumerColumns = [
-    ['Consumer', c => c.client || c.id.slice(0, 8), 'name'],
+    ['Consumer', c => (c.client || c.id.slice(0, 8)) + (c.hung ? ' (hung)' : ''), 'name'],
     ['Host', c => c.host],
     ['User', c => c.user, 'name'],
     ['Credit', c => count(c.credit), 'number'],

@@ -5,10 +5,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/lib/show_private.h"
+
 enum { MANY = MAILBOX_METRICS_MAX + 100 };
 
 static struct mailbox_metrics metrics;
-static mr_subscription_stats subscriptions[MANY];
+static struct shown_subscription subscriptions[MANY];
 static const mr_subscription_stats *lists[MANY];
 static mr_mailbox_stats mailboxes[MANY];
 static const mr_mailbox_stats *all[MANY];
@@ -21,10 +23,10 @@ static const mr_verdict fine = {"moving", MR_LEVEL_OK, .subscription = "default"
 static mr_stats stats_of(size_t count) {
     for (size_t i = 0; i < count; i++) {
         snprintf(names[i], sizeof names[i], "m%04zu", i);
-        subscriptions[i].name = "default";
-        subscriptions[i].reason = "";
-        subscriptions[i].verdict = &fine;
-        lists[i] = &subscriptions[i];
+        subscriptions[i].stats.name = "default";
+        subscriptions[i].stats.reason = "";
+        subscriptions[i].stats.verdict = &fine;
+        lists[i] = &subscriptions[i].stats;
         mailboxes[i] = (mr_mailbox_stats){.name = names[i],
                                           .partitions = 2,
                                           .verdict = &fine,
@@ -53,18 +55,18 @@ static double read_value(const mr_stats *stats, const char *metric, const char *
 
 Test(mailbox_metrics, counters_do_not_decrease_when_a_leader_is_missing_or_changes) {
     mr_stats s = stats_of(1);
-    subscriptions[0].published = subscriptions[0].delivered = 1000;
+    subscriptions[0].stats.published = subscriptions[0].stats.delivered = 1000;
     cr_assert_eq(read_value(&s, "published_messages_total", "m0000"), 1000);
-    subscriptions[0].published = subscriptions[0].delivered = 500; /* one of two partitions has no leader */
+    subscriptions[0].stats.published = subscriptions[0].stats.delivered = 500; /* one of two partitions has no leader */
     mailboxes[0].without_leader = 1;
     cr_assert_eq(read_value(&s, "published_messages_total", "m0000"), 1000);
     cr_assert_eq(read_value(&s, "delivered_messages_total", "m0000"), 1000);
     mailboxes[0].without_leader = 0;
-    subscriptions[0].published = 1100;
-    subscriptions[0].delivered = 520; /* the new leader of this partition counts from 0 */
+    subscriptions[0].stats.published = 1100;
+    subscriptions[0].stats.delivered = 520; /* the new leader of this partition counts from 0 */
     cr_assert_eq(read_value(&s, "published_messages_total", "m0000"), 1100);
     cr_assert_eq(read_value(&s, "delivered_messages_total", "m0000"), 1000);
-    subscriptions[0].delivered = 530;
+    subscriptions[0].stats.delivered = 530;
     cr_assert_eq(read_value(&s, "delivered_messages_total", "m0000"), 1010);
     mailbox_metrics_free(&metrics);
 }
@@ -72,12 +74,12 @@ Test(mailbox_metrics, counters_do_not_decrease_when_a_leader_is_missing_or_chang
 Test(mailbox_metrics, in_a_large_cluster_only_the_most_important_mailboxes_are_listed) {
     mr_stats s = stats_of(MANY);
     for (size_t i = 0; i < MANY; i++)
-        subscriptions[i].ready = i + 1;
-    subscriptions[0].reason = "no-consumer";
-    subscriptions[0].verdict = &stuck;
-    subscriptions[2].verdict = &dead; /* its age does not count */
-    subscriptions[2].oldest_us = 1;
-    subscriptions[1].oldest_us = 40 * 1000000;
+        subscriptions[i].stats.ready = i + 1;
+    subscriptions[0].stats.reason = "no-consumer";
+    subscriptions[0].stats.verdict = &stuck;
+    subscriptions[2].stats.verdict = &dead; /* its age does not count */
+    subscriptions[2].stats.oldest_us = 1;
+    subscriptions[1].stats.oldest_us = 40 * 1000000;
     cr_assert_eq(read_value(&s, "waiting_messages", "m0599"), 600);
     cr_assert_eq(read_value(&s, "blocked", "m0000"), 1);
     cr_assert_eq(read_value(&s, "waiting_messages", "m0001"), -1);

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * What the library stores behind public structs for mailroom's own tools. The functions take only pointers that
+ * the library has returned, never copies.
+ */
+#ifndef MAILROOM_CLIENT_SHOW_PRIVATE_H
+#define MAILROOM_CLIENT_SHOW_PRIVATE_H
+
+#include <stdbool.h>
+
+#include "client/include/mailroom.h"
+
+struct shown_consumer {
+    mr_consumer_info info;
+    bool hung;
+};
+
+struct shown_subscription {
+    mr_subscription_stats stats;
+    uint32_t hung_consumers;
+};
+
+static inline bool shown_is_hung(const mr_consumer_info *info) {
+    return ((const struct shown_consumer *)info)->hung;
+}
+
+static inline uint32_t shown_hung_consumers(const mr_subscription_stats *stats) {
+    return ((const struct shown_subscription *)stats)->hung_consumers;
+}
+
+#endif
