@@ -211,6 +211,7 @@ struct ready_level { /* the READY messages of a priority */
     uint64_t from; /* none is below this offset */
     uint64_t spare_from;  /* those below this offset are on their last attempt, */
     uint32_t spare_limit; /* if max-deliveries still has this value */
+    uint64_t probe_from;  /* no message below this offset becomes a probe (hung.h) */
 };
 
 struct gateway_count {
@@ -444,6 +445,7 @@ void recovery_fill(struct queue *q, uint64_t first, uint64_t end); /* these offs
 /* messages.c */
 enum message_state state_of(const struct range *r);
 uint64_t ready_kind(uint32_t priority); /* for ranges_find */
+struct ready_level *level_of(const struct queue *q, const struct range *r); /* of READY messages */
 struct lease *lease_of(const struct range *r);
 /* The next messages of [*at, end) in the same state; sets *at to their end. False: all others are settled. */
 bool messages_next(const struct queue *q, uint64_t *at, uint64_t end, struct range *out);

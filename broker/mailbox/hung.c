@@ -251,31 +251,33 @@ bool is_last_attempt(const struct queue *q, const struct returned *history) {
     return most && history->attempts + 1 >= most;
 }
 
-static bool find_spare_of(struct queue *q, uint32_t priority, struct range *r, struct returned *history) {
+static bool find_spare_of(struct queue *q, uint32_t priority, bool for_probe, struct range *r,
+                          struct returned *history) {
     struct ready_level *level = &q->levels[priority];
+    uint64_t *from = for_probe ? &level->probe_from : &level->spare_from;
     const struct range *found;
     if (level->spare_limit != settings_of(q)->max_deliveries)
         level->spare_from = 0;
     level->spare_limit = settings_of(q)->max_deliveries;
-    while (level->count && (found = ranges_find(&q->messages, level->spare_from, ready_kind(priority)))) {
+    while (level->count && (found = ranges_find(&q->messages, *from, ready_kind(priority)))) {
         *r = *found;
-        if (r->first < level->spare_from)
-            r->first = level->spare_from;
+        if (r->first < *from)
+            r->first = *from;
         r->end = returned_run(q->subscription, r->first, r->end, history);
         if (!is_last_attempt(q, history))
             return true;
-        level->spare_from = r->end;
+        *from = r->end;
     }
     return false;
 }
 
 /* Like next_ready, but passes messages on their last attempt, and drops expired ones. */
-static bool next_spare(struct queue *q, struct range *r, const struct stored_batch **b,
+static bool next_spare(struct queue *q, bool for_probe, struct range *r, const struct stored_batch **b,
                        struct returned *history) {
     struct dispatcher *d = q->dispatcher;
     int priority = (int)settings_of(q)->priorities;
     while (priority >= 0 && !turn_is_full(d)) {
-        if (!find_spare_of(q, (uint32_t)priority, r, history)) {
+        if (!find_spare_of(q, (uint32_t)priority, for_probe, r, history)) {
             priority--;
             continue;
         }
@@ -296,8 +298,8 @@ static bool next_spare(struct queue *q, struct range *r, const struct stored_bat
 static bool next_probe(struct queue *q, struct range *r, const struct stored_batch **b,
                        struct returned *history) {
     if (!ledger_by_key(q->dispatcher->ledger))
-        return next_spare(q, r, b, history);
-    if (!keys_next_free(q, r, b, history))
+        return next_spare(q, true, r, b, history);
+    if (!keys_next_free(q, r, b, history) || r->first < level_of(q, r)->probe_from)
         return false;
     return !is_last_attempt(q, history) && !expiry_reached(q, *b, r) && !retries_full(q, history);
 }
@@ -328,6 +330,7 @@ void hung_send_probes(struct queue *q) {
             continue;
         }
         r.end = r.first + 1;
+        level_of(q, &r)->probe_from = r.end;
         c->health.permit = PERMIT_USED;
         deliver(c, b, &r, &history);
         if (c->credit)
@@ -377,7 +380,7 @@ enum wait_reason hung_correct_delivery(struct consumer **c, struct range *r, con
         r->end = r->first + 1;
         return WAIT_NOTHING;
     }
-    if (settings_of(q)->dispatch == DISPATCH_EXCLUSIVE || !next_spare(q, r, b, history))
+    if (settings_of(q)->dispatch == DISPATCH_EXCLUSIVE || !next_spare(q, false, r, b, history))
         return WAIT_HUNG;
     *c = next_consumer(q);
     return *c ? WAIT_NOTHING : WAIT_CREDIT;

@@ -10,6 +10,8 @@
  *                               without a lease it gets one message, the probe, which is not on its last attempt
  *   without a healthy consumer  hung ones are served, but each holds only one message on its last attempt
  *
+ * A message is a probe at most once, so that hung consumers cannot pass it around among themselves.
+ *
  * A probe or a last attempt needs the consumer's permit. The consumer's gateway gives the permit to one partition
  * at a time, and tells all partitions whether the consumer is hung (gateway/health.c).
  */

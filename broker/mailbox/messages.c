@@ -29,6 +29,10 @@ uint64_t ready_kind(uint32_t priority) {
     return priority ? MESSAGE_STATES + priority : MESSAGE_READY;
 }
 
+struct ready_level *level_of(const struct queue *q, const struct range *r) {
+    return &q->levels[r->value.a > MESSAGE_STATES ? r->value.a - MESSAGE_STATES : 0];
+}
+
 struct lease *lease_of(const struct range *r) {
     return (struct lease *)(uintptr_t)r->value.b;
 }
@@ -78,7 +82,7 @@ void messages_move(struct queue *q, const struct range *r, enum message_state to
     if (q->dispatcher->ledger->settings.max_bytes)
         limits_moved(q, r, to);
     if (from == MESSAGE_READY)
-        q->levels[r->value.a > MESSAGE_STATES ? r->value.a - MESSAGE_STATES : 0].count -= n;
+        level_of(q, r)->count -= n;
     if (to == MESSAGE_SETTLED)
         ranges_clear(&q->messages, r->first, r->end);
     else if (to == MESSAGE_READY)

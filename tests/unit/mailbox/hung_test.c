@@ -132,6 +132,22 @@ STORY(hung, a_probe_is_one_message_and_no_last_attempt, WITH(.max_deliveries = 2
     SAW("A gets 3\n");
 }
 
+Test(hung, a_message_is_a_probe_only_once) {
+    for (size_t i = 0; modes[i] != DISPATCH_EXCLUSIVE; i++) {
+        struct world *w = WITH(.dispatch = modes[i]);
+        hang(w, 1);
+        attach_busy(w, 'B');
+        world_wait(w, TIMEOUT);
+        lend(w, 'A', 9);
+        HOLDS('A', 1);
+        world_wait(w, TIMEOUT);
+        world_wait(w, TIMEOUT);
+        lend(w, 'A', 9);
+        HOLDS('A', 0);
+        world_close(w);
+    }
+}
+
 STORY(hung, a_probe_has_a_key_that_nobody_holds, WITH(.dispatch = DISPATCH_KEY)) {
     hang(w, 1);
     attach_busy(w, 'B');
