@@ -2,9 +2,9 @@
 /*
  * Lets all partitions agree about a hung consumer; mailbox/hung.h has the rule.
  *
- * A leader reports each change that it sees. The gateway repeats the change to all leaders, also to the one that
- * reported, so all end with the same state when reports cross. New leaders learn the state from Attach, and the
- * next gateway learns it from the client.
+ * A leader reports each change that it sees. The gateway repeats the change to all leaders, also to the one
+ * that reported, so all end with the same state when reports cross. New leaders learn the state from Attach,
+ * and the next gateway learns it from the client.
  */
 #include "base/level.h"
 #include "gateway/gateway_private.h"
@@ -46,7 +46,8 @@ static void set_hung(struct gateway *g, const struct map_mailbox *box, struct co
     tell_leaders(g, box, c);
 }
 
-void health_reported(struct gateway *g, const struct map_mailbox *box, struct part *part, enum health_news news) {
+void health_reported(struct gateway *g, const struct map_mailbox *box, struct part *part,
+                     enum health_news news) {
     struct consumer *c = part->consumer;
     switch (news) {
     case HEALTH_HUNG:

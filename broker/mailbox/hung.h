@@ -2,18 +2,18 @@
 /*
  * "A hung worker harms only the jobs that it held."
  *
- * A consumer is hung from the time that one of its leases runs out until its program settles anything. Any other
- * consumer that has ever offered credit is healthy, however busy, and also during the grace after its loss.
- * Passive consumers are neither: they ask for each message.
+ * A consumer is hung from the time that one of its leases runs out until its program settles anything. Any
+ * other consumer that has ever offered credit is healthy, however busy, and also during the grace after its
+ * loss. Passive consumers are neither: they ask for each message.
  *
- *   beside a healthy consumer   a hung one rests: it gets no messages and no active role. After an ack timeout
- *                               without a lease it gets one message, the probe, which is not on its last attempt
- *   without a healthy consumer  hung ones are served, but each holds only one message on its last attempt
+ *   beside a healthy consumer   a hung one rests: it gets no messages and no active role. After an ack
+ * timeout without a lease it gets one message, the probe, which is not on its last attempt without a healthy
+ * consumer  hung ones are served, but each holds only one message on its last attempt
  *
  * A message is a probe at most once, so that hung consumers cannot pass it around among themselves.
  *
- * A probe or a last attempt needs the consumer's permit. The consumer's gateway gives the permit to one partition
- * at a time, and tells all partitions whether the consumer is hung (gateway/health.c).
+ * A probe or a last attempt needs the consumer's permit. The consumer's gateway gives the permit to one
+ * partition at a time, and tells all partitions whether the consumer is hung (gateway/health.c).
  */
 #ifndef MAILROOM_MAILBOX_HUNG_H
 #define MAILROOM_MAILBOX_HUNG_H

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * What the library stores behind public structs for mailroom's own tools. The functions take only pointers that
- * the library has returned, never copies.
+ * What the library stores behind public structs for mailroom's own tools. The functions take only pointers
+ * that the library has returned, never copies.
  */
 #ifndef MAILROOM_CLIENT_SHOW_PRIVATE_H
 #define MAILROOM_CLIENT_SHOW_PRIVATE_H

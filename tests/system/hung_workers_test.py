@@ -120,7 +120,8 @@ class HungWorkers(harness.Case):
         self.publish(1)
         self.wait_for_hung(1)
         findings = json.loads(self.node.cli('--json explain', self.name, check=False).stdout)['findings']
-        self.assertIn(self.states()[0]['consumers'][0]['host'], {f['code']: f['text'] for f in findings}['hung-consumer'])
+        host = self.states()[0]['consumers'][0]['host']
+        self.assertIn(host, {f['code']: f['text'] for f in findings}['hung-consumer'])
         self.assertIn('; hung', self.node.cli('mailbox show', self.name).stdout)
         until(lambda: self.node.metric('mailroom_mailbox_hung_consumers', mailbox=self.name) == 1, 'the metric')
         self.node.cli('mailbox purge', self.name)

@@ -28,10 +28,11 @@ void notices_report(struct hosted_partition *h, enum mailbox_notice kind, uint64
             h->name);
         break;
     case NOTICE_NOT_ANNOTATED:
-        shard_event(h->shard, LOG_WARN, EVENT_ANNOTATIONS_DROPPED, h->name,
-                    "mailbox %s leaves out a consumer's annotations: the message, the partition or the memory has "
-                    "no room for more, or an upgrade is not finished",
-                    h->name);
+        shard_event(
+            h->shard, LOG_WARN, EVENT_ANNOTATIONS_DROPPED, h->name,
+            "mailbox %s leaves out a consumer's annotations: the message, the partition or the memory has "
+            "no room for more, or an upgrade is not finished",
+            h->name);
         break;
     case NOTICE_SCHEDULED_LOST:
         shard_event(h->shard, LOG_ERROR, EVENT_DATA_LOSS, h->name,

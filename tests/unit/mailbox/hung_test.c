@@ -95,8 +95,8 @@ Test(hung, a_lone_consumer_holds_one_last_attempt_and_only_order_stops_later_mes
 STORY(hung, only_the_program_ends_the_state, WITH(0)) {
     hang(w, 1);
     world_settle(w, 'A', SETTLE_EXTEND, 0, 1, 0);
-    world_settle_with(w, 'A',
-                      (struct mailbox_settlement){.kind = SETTLE_RELEASE, .count = 1, .epoch = 1, .unseen = true});
+    world_settle_with(
+        w, 'A', (struct mailbox_settlement){.kind = SETTLE_RELEASE, .count = 1, .epoch = 1, .unseen = true});
     ATTACH('A', 0);
     HUNG(1);
     world_ack(w, 'A', 0, 1);
