@@ -67,13 +67,13 @@ static bool list_queues(struct inquiry *q) {
         const mr_mailbox_info *m = list->mailboxes[i];
         const mr_settings *s = m->declared->own;
         if (inquiry_covers(q, m->name) && is_listed_queue(m->name, s->declared_name))
-            listing_add(q, json_pack("{s:o, s:o, s:s, s:b, s:b, s:b, s:o}", "name",
-                                     json_name(route_queue_declared(m->name, s->declared_name)), "vhost",
-                                     inquiry_vhost(q, m->name), "type",
-                                     queue_type_name(s->no_default == MR_STREAM, s->quorum), "durable",
-                                     s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive",
-                                     m->settings->owner[0] != 0, "arguments",
-                                     exported_arguments(m->declared)));
+            listing_add(q,
+                        json_pack("{s:o, s:o, s:s, s:b, s:b, s:b, s:o}", "name",
+                                  json_name(route_queue_declared(m->name, s->declared_name)), "vhost",
+                                  inquiry_vhost(q, m->name), "type",
+                                  queue_type_name(s->no_default == MR_STREAM, s->quorum), "durable",
+                                  s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive",
+                                  m->settings->owner[0] != 0, "arguments", exported_arguments(m->declared)));
     }
     mr_info_free(list);
     return !q->by.error.code;

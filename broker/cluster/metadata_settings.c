@@ -187,7 +187,8 @@ void mailbox_take_policies(struct apply *a, struct metadata_mailbox *b, const st
 /* settings_difference, for a program that may be older than a switch of dispatch. */
 static const char *declared_difference(const struct declaration *d, const struct mailbox_settings *has,
                                        struct mailbox_settings declared) {
-    uint32_t decided = d->chosen | d->policies[POLICY_ORDINARY].fields | d->policies[POLICY_OF_OPERATOR].fields;
+    uint32_t decided =
+        d->chosen | d->policies[POLICY_ORDINARY].fields | d->policies[POLICY_OF_OPERATOR].fields;
     if (decided & SETTINGS_DISPATCH && dispatch_may_become(declared.dispatch, has->dispatch))
         declared.dispatch = has->dispatch;
     return settings_difference(has, &declared);

@@ -245,9 +245,10 @@ static void warn_of_dispatch(const struct declarer *d, const struct queue_reques
               r->queue.name, reason);
 }
 
-/* Whether the declaration has an x-dispatch that the cluster can follow. Release 0.4 has accepted every value,
- * so any other is only logged. */
-static bool check_dispatch(const struct declarer *d, const struct queue_request *r, const mr_resolved *found) {
+/* Whether the declaration has an x-dispatch that the cluster can follow. Release 0.4 has accepted every
+ * value, so any other is only logged. */
+static bool check_dispatch(const struct declarer *d, const struct queue_request *r,
+                           const mr_resolved *found) {
     struct argument unused;
     if (!arguments_find(r->declaration.arguments, ARGUMENT_DISPATCH, &unused))
         return false;
@@ -273,7 +274,8 @@ static bool has_default_dispatch(const mr_declared *declared) {
 }
 
 /* Applies x-dispatch to a queue that exists. After a failure, the next declaration tries again. */
-static void switch_dispatch(const struct declarer *d, const struct queue_request *r, const mr_resolved *found) {
+static void switch_dispatch(const struct declarer *d, const struct queue_request *r,
+                            const mr_resolved *found) {
     mr_error error;
     if (!check_dispatch(d, r, found) || r->settings.dispatch == found->settings->dispatch)
         return;
@@ -281,7 +283,8 @@ static void switch_dispatch(const struct declarer *d, const struct queue_request
         warn_of_dispatch(d, r, "a subscription has the mode of its mailbox");
     else if (!has_default_dispatch(found->declared))
         warn_of_dispatch(d, r, "another mode has been chosen; see 'mailroom mailbox show'");
-    else if (mr_mailbox_update(d->client, r->queue.mailbox, MR_UPDATE_DISPATCH, &r->settings, COMPLETE_MS, &error) != MR_OK)
+    else if (mr_mailbox_update(d->client, r->queue.mailbox, MR_UPDATE_DISPATCH, &r->settings, COMPLETE_MS,
+                               &error) != MR_OK)
         warn_of_dispatch(d, r, error.text);
 }
 
@@ -359,7 +362,8 @@ static bool fits_subscription(struct declarer *d, const struct queue_request *r)
     struct arguments all = r->declaration.arguments;
     bool plain = !r->exclusive && !r->settings.auto_delete && !r->settings.no_default;
     for (struct argument a; arguments_next(&all, &a);)
-        plain &= !queue_argument_known(&a, false) || argument_named(&a, "x-queue-type") || argument_named(&a, ARGUMENT_DISPATCH);
+        plain &= !queue_argument_known(&a, false) || argument_named(&a, "x-queue-type") ||
+                 argument_named(&a, ARGUMENT_DISPATCH);
     if (plain && r->has_start && r->start.from != MR_FROM_LAST)
         return true;
     return declare_fail(

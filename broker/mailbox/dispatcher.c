@@ -173,14 +173,6 @@ void dispatcher_change(struct dispatcher *d, const struct ledger_change *c) {
     }
 }
 
-/* The mode of dispatch may have changed, and with it the order of the consumers. */
-static void settings_committed(struct dispatcher *d) {
-    for (size_t i = 0; i < d->queues_count; i++)
-        for (struct consumer *c = d->queues[i]->attached; c; c = c->next)
-            consumer_reorder(c);
-    limits_changed(d);
-}
-
 void dispatcher_committed(struct dispatcher *d, const struct entry *e) {
     if (e->epoch != d->epoch || e->type < ENTRY_BATCH)
         return;
@@ -196,7 +188,7 @@ void dispatcher_committed(struct dispatcher *d, const struct entry *e) {
     else if (e->type == ENTRY_DEAD_LETTER_ROUTED)
         d->letters.proposed--;
     else if (e->type == ENTRY_SETTINGS)
-        settings_committed(d);
+        limits_changed(d);
     else if (e->type == ENTRY_HOLDER)
         holder_committed(d, e);
     else if (e->type == ENTRY_ANNOTATE)

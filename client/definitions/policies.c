@@ -132,9 +132,11 @@ static void definition_read(struct apply *a, json_t *entry, mr_full_policy *p, s
     if (policy_has_unused_dispatch(&defined) && cluster_switches_dispatch(a))
         policy_use_dispatch(&defined);
     struct argument unused;
-    if (!(defined.fields & SETTINGS_DISPATCH) && arguments_find(defined.definition, POLICY_KEY_DISPATCH, &unused))
+    if (!(defined.fields & SETTINGS_DISPATCH) &&
+        arguments_find(defined.definition, POLICY_KEY_DISPATCH, &unused))
         apply_warn(a, "policy %s: " POLICY_KEY_DISPATCH " has no effect: %s", p->name,
-                   policy_has_unused_dispatch(&defined) ? TEXT_UNFINISHED : "expected " DISPATCH_SWITCHABLE_EXPECTED);
+                   policy_has_unused_dispatch(&defined) ? TEXT_UNFINISHED
+                                                        : "expected " DISPATCH_SWITCHABLE_EXPECTED);
     p->definition = table_text(d, defined.definition);
     p->fields = defined.fields;
     *s = defined.settings;

@@ -11,7 +11,9 @@
 enum { DECLARATION_TEXT_BYTES_MAX = 1024, POLICY_NAME_BYTES_MAX = 255 };
 
 /* The settings whose default can be a choice. The defaults of the others mean "off". */
-enum { DECLARATION_CHOOSABLE = SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_REPLICAS | SETTINGS_DISPATCH };
+enum {
+    DECLARATION_CHOOSABLE = SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_REPLICAS | SETTINGS_DISPATCH
+};
 
 /* A mailbox has at most one policy of each layer. */
 enum policy_layer { POLICY_ORDINARY, POLICY_OF_OPERATOR, POLICY_LAYERS };

@@ -69,8 +69,8 @@ enum policy_target policy_target_of(uint32_t flags);
 /* Makes the policy typed. The definition gives the settings that the policy does not have yet. As in
  * RabbitMQ, the policy is not for a type of queue that lacks one of its keys. */
 struct wrong_argument policy_define(struct policy *p, enum policy_target target, struct arguments definition);
-/* After policy_define, which leaves out the key `dispatch`: below LEVEL_RESILIENCE, that key is stored without
- * an effect. The first function tells whether the second would add the setting. */
+/* After policy_define, which leaves out the key `dispatch`: below LEVEL_RESILIENCE, that key is stored
+ * without an effect. The first function tells whether the second would add the setting. */
 bool policy_has_unused_dispatch(const struct policy *p);
 void policy_use_dispatch(struct policy *p);
 /* ERR_INVALID. It does not check the pattern. */

@@ -183,7 +183,8 @@ static void encode_without(struct policy p, unsigned level, uint32_t hidden, str
     policy_encode_at(&p, level, e);
 }
 
-void policies_encode_at(const struct policy_scope *scope, unsigned level, uint32_t hidden, struct encoder *e) {
+void policies_encode_at(const struct policy_scope *scope, unsigned level, uint32_t hidden,
+                        struct encoder *e) {
     size_t count = 0;
     for (size_t i = 0; i < scope->count; i++)
         count += exists_at(scope->items[i], level);

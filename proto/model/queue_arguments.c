@@ -593,7 +593,8 @@ struct arguments queue_policy_keys_of(const struct mailbox_settings *s, uint32_t
         struct value v = {0};
         if (!row->policy_key || !c || !(fields_of(row) & fields))
             continue;
-        bool default_is_choice = fields_of(row) & (SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_DISPATCH);
+        bool default_is_choice =
+            fields_of(row) & (SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_DISPATCH);
         if (!(c->write ? c->write : write_number)(row, s, &v) && !default_is_choice)
             continue;
         if (v.is_text)

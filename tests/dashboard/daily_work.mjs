@@ -110,7 +110,7 @@ async function aMessageFindsItsWay(page) {
 async function onlyWhatIsAllowedIsOffered(page) {
     await inHost('mailbox', 'create', 'foreign');
     await inHost('exchange', 'bind', 'amq.topic', 'foreign', '--key', 'k');
-    for (const [queue, expected] of [['foreign', []], [QUEUE, ['Pause', 'New binding', 'Purge', 'Delete']]]) {
+    for (const [queue, expected] of [['foreign', []], [QUEUE, ['Pause', 'New binding', 'Switch dispatch', 'Purge', 'Delete']]]) {
         await follow(page, 'Overview');
         await follow(page, queue);
         await page.locator('.finding').waitFor(); // is asked for last

@@ -5,6 +5,7 @@ import json
 
 import earlier
 import harness
+import two_sites
 from harness import Failed, until
 from trial_features_test import FINISH, amqp10, amqp091, apply, http, rabbitmq, run_as, run_with_checkpoint
 
@@ -68,6 +69,8 @@ class Rules(Case):
                         apply(mailboxes={'@': {'dispatch': mode}})):
                 self.assertRaisesRegex(Failed, 'is fixed', self.use, way, name)
         self.refused('policy set p ^ --dispatch key', 'is fixed')
+        offered = self.cluster.cli('completion words -- mailbox update plain --dispatch', '').stdout
+        self.assertEqual(set(offered.split()), {TURNS, LOAD})
         for way in (http('PUT', '/api/policies/%2F/p', **policy('p', 'exclusive')),
                     http('POST', '/api/v1/mailboxes/plain/dispatch', dispatch='fair'),
                     apply(policies=[dict(name='p', pattern='', dispatch='key')])):
@@ -170,6 +173,14 @@ class Live(Case):
             self.assertLessEqual(self.shares(connection, held), 2)
             self.do(f'mailbox update jobs --dispatch {TURNS}')
             self.assertGreaterEqual(self.shares(connection, held), 5)
+
+    def test_a_standby_site_has_the_mode(self):
+        sites = self.cluster = self.enterContext(two_sites.Sites(config={'failure': {'timeout': '3s'}}))
+        self.do('mailbox create a', 'mailbox create b', f'mailbox update a --dispatch {LOAD}',
+                f'policy set p ^b --dispatch {LOAD}')
+        sites.await_state('following')
+        self.do('site switch west', 'mailbox create a')
+        self.check(a=LOAD, b=LOAD)
 
 
 class Upgrade(Case):
