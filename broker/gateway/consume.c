@@ -18,6 +18,7 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "base/xalloc.h"
+#include "gateway/core/favourites.h"
 #include "gateway/gateway_private.h"
 #include "gateway/readers.h"
 #include "testing/mutation.h"
@@ -73,8 +74,8 @@ static void forward_choice(const struct consumer *c, const struct map_partition 
     frame_send_active_consumer(l->link, &m, NULL, 0);
 }
 
-static Mr__Workload workload_message(const struct gateway *g, const struct consumer *c) {
-    struct workload_report report = workload_report(&c->workload, consumer_load(c), loop_now(g->loop));
+static Mr__Workload workload_message(const struct gateway *g, const struct part *part) {
+    struct workload_report report = favourites_report(part, loop_now(g->loop));
     return *NEW(workload, .mean_ns = report.pace.mean_ns, .spread_ns = report.pace.spread_ns,
                 .failures = report.failures, .age_us = report.age, .held = report.held);
 }
@@ -108,8 +109,8 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     m.sole = c->sole;
     m.passive = c->passive;
     m.only_moves = c->only_moves;
-    m.automatic = c->automatic && !c->passive;
-    Mr__Workload workload = workload_message(g, c);
+    m.automatic = c->automatic;
+    Mr__Workload workload = workload_message(g, part);
     m.workload = &workload;
     m.priority = c->priority;
     m.relays_health = link_level(l->link) >= LEVEL_RESILIENCE;
@@ -415,7 +416,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->sole = m->flags & SUBSCRIBE_SOLE;
     c->passive = m->flags & SUBSCRIBE_PASSIVE;
     c->only_moves = m->flags & SUBSCRIBE_ONLY_MOVES;
-    c->automatic = m->flags & SUBSCRIBE_AUTOMATIC;
+    consumer_set_automatic(c, m->flags & SUBSCRIBE_AUTOMATIC);
     workload_begins(&c->workload, loop_now(g->loop));
     c->priority = m->priority;
     c->hung = m->hung;
@@ -500,6 +501,7 @@ void on_credit(void *ctx, struct link *link, const void *header, struct body *bo
     if (m->passive && !c->passive) {
         c->passive = true;
         c->sole = false;
+        consumer_set_automatic(c, false);
         for (uint32_t i = 0; i < c->group->partitions; i++)
             if (c->parts[i].state != PART_IDLE)
                 consume_lend(s->gateway, &c->parts[i], NEW(lend, .passive = true));
@@ -526,6 +528,9 @@ void on_ready(void *ctx, struct link *link, const void *header, struct body *bod
         return;
     struct group *group = consumers_group(&l->gateway->consumers, p->mailbox->id, m->subscription);
     struct consumer *named = find_named(l, p, &m->consumer_id, m->subscription);
+    if (group && !m->consumer_id.len)
+        favourites_guess(&l->gateway->consumers, group, p->number, m->messages, m->message_bytes,
+                         loop_now(l->gateway->loop));
     if (named)
         consumer_ready(&l->gateway->consumers, named, p->number, m->messages, m->message_bytes);
     else if (group && m->any)
@@ -561,7 +566,7 @@ bool consume_lend(struct gateway *g, const struct part *part, Mr__Lend *m) {
 
 static void send_lend(void *ctx, const struct part *part, uint32_t more) {
     const struct group *group = part->consumer->group;
-    Mr__Workload workload = workload_message(ctx, part->consumer);
+    Mr__Workload workload = workload_message(ctx, part);
     Mr__Lend *m = NEW(lend, .more = more, .keep = part->keeps, .message_bytes = 2 * part->lent_message_bytes);
     if (group->by_load && group->partitions > 1)
         m->workload = &workload;

@@ -104,10 +104,31 @@ void announce_all(struct queue *q) {
         c->announced = true;
         return;
     }
-    for (size_t i = 0; i < q->gateways_count; i++)
+    for (size_t i = 0; i < q->gateways_count; i++) {
         ready_add(q, q->gateways[i].gateway)->ready.whom = many ? READY_ANY : READY_ALL;
+        q->gateways[i].owes_answer = true;
+    }
     for (; c && !many; c = c->next)
         c->announced = true;
+}
+
+void asking_answered(const struct consumer *c) {
+    struct queue *q = c->queue;
+    for (size_t i = 0; i < q->gateways_count; i++)
+        if (q->gateways[i].gateway == c->place.gateway)
+            q->gateways[i].owes_answer = false;
+}
+
+bool asking_lacks_answers(const struct queue *q) {
+    for (size_t i = 0; i < q->gateways_count; i++)
+        if (q->gateways[i].owes_answer)
+            return true;
+    return false;
+}
+
+void asking_give_up(struct queue *q) {
+    for (size_t i = 0; i < q->gateways_count; i++)
+        q->gateways[i].owes_answer = false;
 }
 
 /* ---- credit that is expected ---- */

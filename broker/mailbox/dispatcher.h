@@ -217,6 +217,7 @@ struct ready_level { /* the READY messages of a priority */
 struct gateway_count {
     uint64_t gateway;
     int consumers;
+    bool owes_answer; /* no consumer of it has become eligible since the last READY to all */
 };
 
 struct queue {
@@ -517,6 +518,9 @@ void asking_begin(struct consumer *c);  /* it has attached */
 void asking_end(struct consumer *c);    /* before it leaves its gateway, or becomes passive */
 void asking_update(struct consumer *c); /* its credit, its room or its terms have changed */
 void asking_reset(struct consumer *c);  /* credit was lent or returned, so it has to be asked again */
+void asking_answered(const struct consumer *c); /* it has become eligible */
+bool asking_lacks_answers(const struct queue *q);
+void asking_give_up(struct queue *q); /* on those answers */
 void announce(const struct consumer *c); /* READY for the credit of this consumer */
 void announce_all(struct queue *q);      /* READY for that of any consumer */
 /* A consumer with a priority above this has room for messages, and its gateway is about to lend credit. */

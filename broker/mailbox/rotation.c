@@ -7,6 +7,7 @@ enum {
     ROUND = 1 << 24,    /* seats */
     QUANTUM_MAX = 256,  /* messages to one consumer before the next one's turn */
     QUANTUM_SHARE = 32, /* and at most 1/32 of the messages that each has got, for fairness */
+    ANSWER_US = 3000,   /* a gateway that takes longer to lend has no free credit, or is far away */
     NEW_LEADER_US = 2000000
 };
 #define TURN_MAX (INT64_MAX / 2)
@@ -60,8 +61,10 @@ void rotation_place(struct consumer *c, bool eligible) {
         heap_remove(&q->rotation.reviews, &c->seat.review);
         return;
     }
-    if (!c->turn.place)
+    if (!c->turn.place) {
         c->seat.turn = rotation_next_turn(c);
+        asking_answered(c);
+    }
     struct rank rank = rank_of(c);
     c->seat.patience = rank.patience;
     c->turn.tie = rank.value;
@@ -96,8 +99,18 @@ void rotation_begin(struct queue *q) {
 }
 
 void rotation_end(struct queue *q) {
-    if (!q->counts[MESSAGE_READY])
-        q->rotation.waiting_since = 0;
+    if (q->counts[MESSAGE_READY])
+        return;
+    q->rotation.waiting_since = 0;
+    asking_give_up(q);
+}
+
+static usec_t patience_with(const struct consumer *c) {
+    const struct queue *q = c->queue;
+    if (q->rotation.by_load)
+        return c->seat.patience;
+    bool has_siblings = q->dispatcher->ledger->settings.partitions > 1;
+    return has_siblings && asking_lacks_answers(q) ? ANSWER_US : 0;
 }
 
 /* The leader of a lone partition keeps its consumers' credit. Other leaders have to ask for credit, and the
@@ -107,13 +120,16 @@ bool rotation_awaits_better(const struct consumer *c) {
     struct dispatcher *d = q->dispatcher;
     bool has_all_credit = c->keeps_credit && d->now > d->led_at + NEW_LEADER_US;
     bool others_may_lend = q->eligible.count + q->passive < HASH_COUNT(q->consumers);
-    if (!c->seat.patience || c->drains || has_all_credit || !others_may_lend)
+    if (c->drains || has_all_credit || !others_may_lend)
+        return false;
+    usec_t patience = patience_with(c);
+    if (!patience)
         return false;
     if (q->offered < d->ttl_zero_below) /* such a message expires if it is not delivered now */
         return false;
     if (!q->rotation.waiting_since)
         q->rotation.waiting_since = d->now;
-    usec_t until = q->rotation.waiting_since + c->seat.patience;
+    usec_t until = q->rotation.waiting_since + patience;
     if (until > d->now)
         heap_put(&d->timers, &q->expected_timer, until);
     return until > d->now;

@@ -14,6 +14,7 @@
 /* Lend at least this part (1/8) of a consumer's credit at once, so that many small settlements do not
  * cause a Lend frame each. */
 enum { LEND_SHARE = 8 };
+enum { LINE_ORDERS = 16 };
 /* One consumer takes this part of the bytes that are left for kept credit. */
 enum { KEEP_SHARE = 16 };
 /* The credit of a reader that is so far behind may wait for the disk. Such readers leave a part of the limits
@@ -141,6 +142,16 @@ static struct line *line_of(const struct part *p) {
     return &p->consumer->group->lines[p->number];
 }
 
+bool group_is_asked_by_load(const struct group *group) {
+    return group->by_load && !group->automatic;
+}
+
+static void line_rotate(struct line *l) {
+    struct part *p = l->first;
+    DL_DELETE2(l->first, p, prev_in_line, next_in_line);
+    DL_APPEND2(l->first, p, prev_in_line, next_in_line);
+}
+
 static void line_join(struct part *p, bool in_front) {
     struct line *l = line_of(p);
     p->last_want = 0;
@@ -191,6 +202,11 @@ static void set_lent(struct consumers *t, struct part *p, uint32_t lent) {
     p->lent = lent;
 }
 
+void part_guess(struct part *p, uint32_t messages) {
+    p->consumer->guessed = p->consumer->guessed - p->guessed + messages;
+    p->guessed = messages;
+}
+
 /* Follows larger messages at once, and smaller ones slowly (a moving mean). */
 static void update_message_bytes(struct consumer *c, uint32_t count, size_t bytes) {
     uint64_t mean = bytes / count + 1;
@@ -224,6 +240,7 @@ void consumers_remove(struct consumers *t, struct consumer *c) {
     HASH_DELETE(hh, t->by_key, c);
     HASH_DELETE(hh_number, t->by_number, c);
     DL_DELETE(g->consumers, c);
+    consumer_set_automatic(c, false);
     t->parts -= g->partitions;
     free(c->parts);
     free(c->starts);
@@ -259,6 +276,11 @@ void consumer_credit(struct consumers *t, struct consumer *c, uint32_t credit) {
     c->credit_changed = true;
     consumer_unfinished(t, c, true);
     pending_add(t, c);
+}
+
+void consumer_set_automatic(struct consumer *c, bool automatic) {
+    c->group->automatic = c->group->automatic - c->automatic + automatic;
+    c->automatic = automatic;
 }
 
 void consumer_bytes_until(struct consumers *t, struct consumer *c, uint64_t bytes) {
@@ -299,6 +321,7 @@ static void part_set_state(struct consumers *t, struct part *p, enum part_state 
         c->parts_open--;
     p->state = state;
     line_leave(p);
+    part_guess(p, 0);
     p->drains = 0;
     p->keeps = p->declines = false;
     p->wants_permit = p->has_permit = false;
@@ -321,6 +344,9 @@ void consumer_attached(struct consumers *t, struct consumer *c, uint32_t partiti
     if (p->state == PART_ATTACHING) {
         p->state = PART_ATTACHED;
         line_join(p, false);
+        /* Each line gets an order of its own. Otherwise all partitions would ask the same consumers. */
+        for (size_t steps = partition % LINE_ORDERS; steps > 0; steps--)
+            line_rotate(line_of(p));
     }
     pending_add(t, c);
 }
@@ -377,6 +403,7 @@ bool consumer_delivered(struct consumers *t, struct consumer *c, uint32_t partit
     if (p->state != PART_ATTACHED || run->epoch != p->epoch)
         return false;
     update_message_bytes(c, run->count, bytes);
+    part_guess(p, 0);
     c->delivered_bytes += bytes;
     p->declines = false;
     p->next_message_bytes /= 2; /* those after it may be large, too */
@@ -394,7 +421,7 @@ bool consumer_delivered(struct consumers *t, struct consumer *c, uint32_t partit
     }
     /* it has used up at least half of its credit and has returned none, so the partition needs more */
     if (p->last_want > 0 && p->want == 0 && p->lent <= p->last_want / 2) {
-        if (others_wait && !c->group->by_load)
+        if (others_wait && !group_is_asked_by_load(c->group))
             line_join(p, false);
         else
             want(c, p, 2ull * p->last_want);
@@ -405,14 +432,15 @@ bool consumer_delivered(struct consumers *t, struct consumer *c, uint32_t partit
 
 void consumer_credit_back(struct consumers *t, struct consumer *c, uint32_t partition, uint32_t credit) {
     struct part *p = part_of(c, partition);
+    part_guess(p, 0);
     p->declines = p->keeps && !p->drains;
     if (!MUTATED(credit_leaks))
         set_lent(t, p, p->lent > credit ? p->lent - credit : 0);
     p->want = 0;
     p->next_message_bytes = 0;
     line_of(p)->earned = 0;
-    /* round-robin: one that got nothing keeps its turn. Least-loaded: the leader's choice is offered again */
-    line_join(p, p->used == c->group->by_load);
+    /* One that got nothing keeps its turn, unless the leader has passed it over for its load. */
+    line_join(p, !p->used && !group_is_asked_by_load(c->group));
     pending_add(t, c);
 }
 
@@ -530,17 +558,16 @@ static bool lend_round(struct consumers *t, struct consumer *c,
     return progress;
 }
 
-/* Least-loaded: a leader knows only what a consumer holds of its own partition. So of the first few in the
- * line, the one that holds least of all partitions is asked, and those before it go to the end. */
+/* Least-loaded: a leader compares only the consumers that were asked. So of the first few in the line, the
+ * one that holds least is asked, and those before it go to the end. */
 static struct part *next_in_line(struct line *l) {
     struct part *best = l->first, *p = best;
-    for (int i = 0; p && i < CONSUMERS_COMPARED && best->consumer->group->by_load; i++, p = p->next_in_line)
-        if (p->consumer->held < best->consumer->held)
+    bool by_load = group_is_asked_by_load(best->consumer->group);
+    for (int i = 0; p && i < CONSUMERS_COMPARED && by_load; i++, p = p->next_in_line)
+        if (consumer_load(p->consumer) < consumer_load(best->consumer))
             best = p;
-    while ((p = l->first) != best) {
-        DL_DELETE2(l->first, p, prev_in_line, next_in_line);
-        DL_APPEND2(l->first, p, prev_in_line, next_in_line);
-    }
+    while (l->first != best)
+        line_rotate(l);
     return best;
 }
 

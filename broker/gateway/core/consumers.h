@@ -89,6 +89,7 @@ struct part {
     uint64_t want;               /* messages for which credit is still to be lent */
     uint32_t last_want;          /* the value that `want` was last set to; 0: the partition has enough */
     struct unacked unacked;
+    uint32_t guessed; /* messages that the leader is likely to deliver: see favourites.h */
     uint32_t drains; /* Lend.drain without a reply */
     bool keeps;      /* the leader keeps the lent credit */
     bool declines;   /* it has returned such credit: lend no more until it asks */
@@ -117,6 +118,7 @@ struct group {
     char subscription[NAME_BYTES_MAX + 1];
     uint32_t partitions;
     bool by_load;       /* dispatch least-loaded */
+    size_t automatic;   /* consumers that ack automatically */
     struct line *lines; /* one per partition */
     struct consumer *consumers;
     struct group *next_of_mailbox;
@@ -176,6 +178,7 @@ struct consumer {
     uint64_t held;
     uint64_t acking; /* of these: their credit is free already */
     struct workload workload;
+    uint32_t guessed; /* by all its parts */
     bool eager;      /* lend ahead */
     uint64_t lent;
     uint64_t lent_bytes, delivered_bytes, bytes_until;
@@ -240,6 +243,7 @@ void consumer_present(struct consumers *t, struct consumer *c, uint32_t partitio
 /* Sets the credit (at most CONSUMER_CREDIT_MAX). If less than before, nothing is lent until enough is
  * settled. */
 void consumer_credit(struct consumers *t, struct consumer *c, uint32_t credit);
+void consumer_set_automatic(struct consumer *c, bool automatic);
 /* No more is lent than the deliveries need to reach so many bytes in all, rounded up to a message. 0: no
  * limit. */
 void consumer_bytes_until(struct consumers *t, struct consumer *c, uint64_t bytes);
@@ -274,6 +278,8 @@ void consumer_credit_back(struct consumers *t, struct consumer *c, uint32_t part
 uint64_t consumer_settled(struct consumers *t, struct consumer *c, uint32_t partition,
                           const struct unacked_range *range);
 
+bool group_is_asked_by_load(const struct group *group); /* false also if automatic acks hide the load */
+void part_guess(struct part *p, uint32_t messages);
 /* The messages that the consumer still has to work on. */
 uint64_t consumer_load(const struct consumer *c);
 /* An ack of so many messages was sent; negative: it has its result. */
