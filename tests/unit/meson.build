@@ -1,5 +1,5 @@
 # Each folder tests the broker's or client's folder of the same name, with criterion.
-foreach folder : ['base', 'model', 'proto', 'mailbox', 'replica', 'cluster', 'journal', 'wire', 'supervisor', 'shard', 'gateway', 'controller', 'admin', 'amqp', 'client']
+foreach folder : ['base', 'model', 'proto', 'mailbox', 'replica', 'cluster', 'journal', 'wire', 'supervisor', 'shard', 'gateway', 'dispatch', 'controller', 'admin', 'amqp', 'client']
   if fs.exists(folder / 'meson.build')
     subdir(folder)
   endif

@@ -1,0 +1,186 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Pools that each show one way in which dispatch can go wrong. DISPATCH_PRINT=1 prints their waits. */
+#include <criterion/criterion.h>
+
+#include "pool.h"
+
+static const struct worker unlimited = {.prefetch = PREFETCH_AMPLE};
+
+/* Runs the body with `p` as an empty pool on one node, and on three nodes with 3 and with 12 partitions. */
+#define IN_EACH_LAYOUT(name)                                                                                 \
+    static void name(struct pool p);                                                                         \
+    Test(one_partition, name) {                                                                              \
+        name(pool_new(1, 1, 1));                                                                             \
+    }                                                                                                        \
+    Test(three_partitions, name) {                                                                           \
+        name(pool_new(1, 3, 3));                                                                             \
+    }                                                                                                        \
+    Test(twelve_partitions, name) {                                                                          \
+        name(pool_new(1, 3, 12));                                                                            \
+    }                                                                                                        \
+    static void name(struct pool p)
+
+static unsigned largest(const unsigned shares[WORKERS_MAX]) {
+    unsigned most = 0;
+    for (unsigned i = 0; i < WORKERS_MAX; i++)
+        most = shares[i] > most ? shares[i] : most;
+    return most;
+}
+
+static struct comparison with_faulty_worker(struct pool *p, enum fault fault, const char *name) {
+    p->max_deliveries = 3;
+    pool_add_workers(p, 1, (struct worker){.prefetch = PREFETCH_AMPLE, .fault = fault});
+    pool_add_workers(p, 3, unlimited);
+    pool_add_jobs(p, 100, 0.15, 0.2);
+    struct comparison c = pool_compare(p, name);
+    cr_expect(!c.round_robin.stranded && !c.least_loaded.stranded, "%s", c.text);
+    return c;
+}
+
+IN_EACH_LAYOUT(nacking_worker_attracts_no_jobs) {
+    struct comparison c = with_faulty_worker(&p, NACKS, __func__);
+    cr_expect(c.least_loaded.lost <= 3, "%s", c.text);
+}
+
+IN_EACH_LAYOUT(rejecting_worker_attracts_no_jobs) {
+    struct comparison c = with_faulty_worker(&p, REJECTS, __func__);
+    cr_expect(c.least_loaded.lost <= 30, "%s", c.text);
+}
+
+IN_EACH_LAYOUT(hung_worker_loses_no_job) {
+    p.ack_timeout = 2 * USEC_S;
+    struct comparison c = with_faulty_worker(&p, HANGS, __func__);
+    cr_expect(!c.round_robin.lost && !c.least_loaded.lost, "%s", c.text);
+    cr_expect(!c.round_robin.wrongly_to_hung && !c.least_loaded.wrongly_to_hung,
+              "the hung worker is still served: %s", c.text);
+}
+
+IN_EACH_LAYOUT(new_worker_is_not_flooded) {
+    pool_add_workers(&p, 4, unlimited);
+    pool_add_jobs(&p, 30, 0.2, 0.5);
+    p.workers[3].joins_at = pool_last_publish(&p) + USEC_S;
+    p.measured_from = p.job_count;
+    pool_add_jobs(&p, 1, 2, 0.5);
+    pool_add_jobs(&p, 39, 0, 0.5);
+    struct comparison c = pool_compare(&p, __func__);
+    unsigned most = largest(c.least_loaded.shares);
+    cr_expect(most <= 14, "one worker got %u of 40: %s", most, c.text);
+}
+
+IN_EACH_LAYOUT(slow_worker_is_not_flooded_after_a_failover) {
+    pool_add_workers(&p, 1, (struct worker){.prefetch = 32, .slowness = 10});
+    pool_add_workers(&p, 3, (struct worker){.prefetch = 32});
+    pool_add_jobs(&p, 100, 0.1, 0.2);
+    p.failover_at = pool_last_publish(&p);
+    p.measured_from = p.job_count;
+    pool_add_jobs(&p, 100, 0.1, 0.2);
+    struct comparison c = pool_compare(&p, __func__);
+    cr_expect(c.least_loaded.wait < 0.2, "%s", c.text);
+}
+
+IN_EACH_LAYOUT(automatic_acks_take_turns) {
+    pool_add_workers(&p, 4, (struct worker){.prefetch = PREFETCH_AMPLE, .acks = ACKS_AUTOMATIC});
+    pool_add_jobs(&p, 120, 0.1, 0.2);
+    struct comparison c = pool_compare(&p, __func__);
+    for (unsigned first = 0; first + 20 <= p.job_count; first++) {
+        unsigned shares[WORKERS_MAX] = {0};
+        for (unsigned i = first; i < first + 20; i++)
+            shares[c.least_loaded.jobs[i].worker]++;
+        cr_assert(largest(shares) <= 10, "one worker got %u of 20 successive jobs: %s", largest(shares),
+                  c.text);
+    }
+}
+
+IN_EACH_LAYOUT(recovered_worker_is_used_again) {
+    pool_add_workers(&p, 3, (struct worker){.prefetch = 10});
+    pool_add_jobs(&p, 30, 0, 0.05);
+    p.workers[0].slow_until = pool_last_publish(&p) + 10 * USEC_S;
+    p.measured_from = p.job_count;
+    for (unsigned i = 0; i < 50; i++) {
+        pool_add_jobs(&p, 1, i ? 0.5 : 10.5, 0.05);
+        pool_add_jobs(&p, 5, 0, 0.05);
+    }
+    struct comparison c = pool_compare(&p, __func__);
+    cr_expect(c.least_loaded.shares[0] >= 45, "it got %u of 300: %s", c.least_loaded.shares[0], c.text);
+}
+
+/* Half of the workers are idle at any time, so each wait is needless. */
+IN_EACH_LAYOUT(no_job_waits_beside_an_idle_worker) {
+    unsigned late = 0;
+    pool_add_workers(&p, 6, (struct worker){.prefetch = 4});
+    pool_add_jobs(&p, 120, 0.3, 0.9);
+    struct comparison c = pool_compare(&p, __func__);
+    for (unsigned i = 20; i < p.job_count; i++)
+        late += c.least_loaded.jobs[i].start - p.jobs[i].at > USEC_S / 4;
+    cr_expect(late <= 5, "%u of 100 jobs waited over 250 ms: %s", late, c.text);
+}
+
+/* Several partitions choose at the same moment. If all took the same worker, jobs would wait for 2.5 s. */
+static void check_scattered_bursts(struct pool p, unsigned gateways, const char *name) {
+    p.gateways = gateways;
+    pool_add_workers(&p, 6, (struct worker){.prefetch = 10});
+    for (unsigned i = 0; i < 50; i++) {
+        pool_add_jobs(&p, 1, 10, 1);
+        pool_add_jobs(&p, 5, 10e-6, 1);
+    }
+    struct comparison c = pool_compare(&p, name);
+    cr_expect(c.least_loaded.wait < 0.3 && c.round_robin.wait < 0.6, "%s", c.text);
+}
+
+IN_EACH_LAYOUT(partitions_choose_different_workers) {
+    check_scattered_bursts(p, 1, __func__);
+    check_scattered_bursts(p, 3, __func__);
+}
+
+IN_EACH_LAYOUT(round_robin_reaches_the_workers_of_all_nodes) {
+    p.latency = 500;
+    pool_add_workers(&p, 3, unlimited);
+    pool_add_jobs(&p, 30, 0, 0.5);
+    struct outcome o = pool_run(&p, DISPATCH_ROUND_ROBIN);
+    cr_expect(largest(o.shares) == 10, "one worker got %u of 30", largest(o.shares));
+}
+
+static void check_unequal_threads(struct pool *p, double length, const char *name) {
+    pool_add_workers(p, 2, (struct worker){.prefetch = 32});
+    pool_add_workers(p, 1, (struct worker){.prefetch = 32, .threads = 8});
+    pool_add_jobs(p, 400, 0.15 * length, length);
+    p->measured_from = 100;
+    struct comparison c = pool_compare(p, name);
+    cr_expect(c.least_loaded.wait < 0.375 * length, "%s", c.text);
+}
+
+IN_EACH_LAYOUT(more_threads_get_more_jobs) {
+    check_unequal_threads(&p, 0.4, __func__);
+}
+
+IN_EACH_LAYOUT(more_threads_get_more_jobs_of_minutes) {
+    check_unequal_threads(&p, 120, __func__);
+}
+
+/* Four workers at 54 % load. Nine jobs in ten take 0.1 s, the others 3 s. */
+static struct comparison check_unequal_jobs(const char *name, unsigned prefetch, enum acks acks,
+                                            double ratio) {
+    struct pool p = pool_new(1, 1, 1);
+    pool_add_workers(&p, 4, (struct worker){.prefetch = prefetch, .acks = acks});
+    pool_draw_jobs(&p, JOBS_MAX, 1, 0.39 / 4 / 0.54, MIXED, 0.39);
+    struct comparison c = pool_compare(&p, name);
+    cr_expect(c.least_loaded.wait <= ratio * c.round_robin.wait, "above %.2f: %s", ratio, c.text);
+    return c;
+}
+
+Test(unequal_jobs, prefetch_1_is_nearly_ideal) {
+    struct comparison c = check_unequal_jobs("prefetch 1", 1, ACKS_LATE, 1.05);
+    cr_expect(c.round_robin.wait >= c.ideal_wait && c.round_robin.wait <= 1.1 * c.ideal_wait, "%s", c.text);
+}
+
+Test(unequal_jobs, prefetch_4) {
+    check_unequal_jobs("prefetch 4", 4, ACKS_LATE, 0.45);
+}
+
+Test(unequal_jobs, acks_at_the_start) {
+    check_unequal_jobs("Celery's defaults", 4, ACKS_AT_START, 0.6);
+}
+
+Test(unequal_jobs, automatic_acks) {
+    check_unequal_jobs("automatic acks", PREFETCH_AMPLE, ACKS_AUTOMATIC, 1.1);
+}
