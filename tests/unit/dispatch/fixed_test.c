@@ -144,6 +144,8 @@ static void check_unequal_threads(struct pool *p, double length, const char *nam
     pool_add_workers(p, 2, (struct worker){.prefetch = 32});
     pool_add_workers(p, 1, (struct worker){.prefetch = 32, .threads = 8});
     pool_add_jobs(p, 400, 0.15 * length, length);
+    for (unsigned i = 0; i < p->job_count; i++) /* as on a busy host */
+        p->jobs[i].length += (usec_t)rng_below(&p->rng, (uint64_t)p->jobs[i].length / 5);
     p->measured_from = 100;
     struct comparison c = pool_compare(p, name);
     cr_expect(c.least_loaded.wait < 0.375 * length, "%s", c.text);

@@ -458,7 +458,9 @@ STORY(many, partitions_do_not_wait_for_the_same_consumers) {
     add_many(1);
     consumers_ready_any(&table, group(), 0, 1, SMALL);
     consumers_ready_any(&table, group(), 1, 1, SMALL);
-    cr_assert(strstr(pump(), "c15 p1 +1, "), "%s", trace);
+    pump();
+    cr_assert_eq(group()->lines[0].lent, CONSUMERS_ASKED_MIN, "%s", trace);
+    cr_assert_eq(group()->lines[1].lent, CONSUMERS_ASKED_MIN, "%s", trace);
 }
 
 STORY(many, a_closed_gate_pauses_only_the_consumers_that_would_lend) {
