@@ -7,9 +7,11 @@ enum {
     POOL_MEMORY = 16, /* the same for a pool */
     MESSAGE_WEIGHT = 16,
     WEIGHT_MAX = 1024 * MESSAGE_WEIGHT,
-    NOISE_US = 1000, /* shorter times say more about the broker than about a consumer */
-    IDLE_JOBS = 8,   /* an idle consumer's wait counts after the time of so many of its jobs */
-    FAILING = 2,     /* failures in a row */
+    NOISE_US = 1000,  /* shorter times say more about the broker than about a consumer */
+    IDLE_JOBS = 8,    /* an idle consumer's wait counts after the time of so many of its jobs */
+    FAILING = 2,      /* failures in a row */
+    OVERDUE_PART = 4, /* of the time of an overdue job is expected for each further one */
+    SPREAD_PART = 3,  /* of the pool's spread is added to every pace */
     REST_JOBS_MAX = 8,
     REST_US_MIN = 20000, /* a returned message is ready again by then */
     HELD_MAX = 1000000,
@@ -99,10 +101,13 @@ static struct rank busy_rank(const struct workload *w, int64_t held, const struc
                              usec_t known_at) {
     usec_t job = own_job(w, pool) + NOISE_US;
     struct rank r = {.patience = within(job / PATIENCE_PART, 0, PATIENCE_US_MAX)};
-    while (w->since + job <= known_at && job < JOB_US_MAX)
-        job *= 2;
-    r.until = w->since + job;
-    r.value = w->since + (held + w->failures + 1) * (job + pool->spread_ns / NS_PER_US);
+    usec_t current = job;
+    while (w->since + current <= known_at && current < JOB_US_MAX)
+        current *= 2;
+    usec_t further =
+        within(current / OVERDUE_PART, job, INT64_MAX) + pool->spread_ns / NS_PER_US / SPREAD_PART;
+    r.until = w->since + current;
+    r.value = r.until + (held + w->failures) * further;
     return r;
 }
 

@@ -148,7 +148,7 @@ static void check_unequal_threads(struct pool *p, double length, const char *nam
         p->jobs[i].length += (usec_t)rng_below(&p->rng, (uint64_t)p->jobs[i].length / 5);
     p->measured_from = 100;
     struct comparison c = pool_compare(p, name);
-    cr_expect(c.least_loaded.wait < 0.375 * length, "%s", c.text);
+    cr_expect(c.least_loaded.wait < 0.1 * length, "%s", c.text);
 }
 
 IN_EACH_LAYOUT(more_threads_get_more_jobs) {
