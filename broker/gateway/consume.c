@@ -46,9 +46,8 @@ static bool leads(const struct shard_link *l, const struct map_partition *p) {
     return p && p->mailbox && p->leader != 0 && p->leader == l->member;
 }
 
-/* The consumer that a leader's frame names. NULL: it is unknown, or the shard does not lead the partition. */
-static struct consumer *find_named(const struct shard_link *l, const struct map_partition *p,
-                                   const ProtobufCBinaryData *id, const char *subscription) {
+struct consumer *find_named(const struct shard_link *l, const struct map_partition *p,
+                            const ProtobufCBinaryData *id, const char *subscription) {
     const struct consumers *t = &l->gateway->consumers;
     if (!leads(l, p) || id->len != CONSUMER_ID_BYTES)
         return NULL;
@@ -166,8 +165,7 @@ static void attach_everywhere(struct gateway *g, struct consumer *c, const struc
     }
 }
 
-static void send_subscribed(struct gateway *g, struct consumer *c, const struct map_mailbox *box,
-                            uint64_t request) {
+void send_subscribed(struct gateway *g, struct consumer *c, const struct map_mailbox *box, uint64_t request) {
     const struct session *s = sessions_find(g, c->session);
     c->ack_timeout = box->settings.ack_timeout;
     Mr__Subscribed *m =
@@ -243,19 +241,6 @@ void on_active_consumer(void *ctx, struct link *link, const void *header, struct
         if (leader)
             forward_choice(c, p, leader);
     }
-}
-
-void on_consumer_health(void *ctx, struct link *link, const void *header, struct body *body) {
-    struct shard_link *l = ctx;
-    const Mr__ConsumerHealth *m = header;
-    const struct map_partition *p = map_find_partition(&l->gateway->map, m->partition);
-    struct consumer *c = find_named(l, p, &m->consumer_id, m->subscription);
-    if (!c || c->parts[p->number].state == PART_IDLE)
-        return;
-    bool was_hung = c->hung;
-    health_reported(l->gateway, p->mailbox, &c->parts[p->number], (enum health_news)m->news);
-    if (c->hung != was_hung && !c->answer_at)
-        send_subscribed(l->gateway, c, p->mailbox, 0);
 }
 
 /* ---- the end of a consumer ---- */

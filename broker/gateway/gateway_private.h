@@ -15,7 +15,6 @@
 #include "gateway/gateway.h"
 #include "gateway/site.h"
 #include "model/exchange_news.h"
-#include "model/health.h"
 #include "model/password.h"
 #include "model/route.h"
 #include "model/users.h"
@@ -538,7 +537,6 @@ void fetch_continue(struct gateway *g, struct consumer *c);
 void fetch_drained(struct gateway *g, struct consumer *c, uint32_t partition, uint64_t ready);
 
 /* ---- health.c ---- */
-void health_reported(struct gateway *g, const struct map_mailbox *box, struct part *part, enum health_news news);
 /* If no partition has the consumer's permit, gives the permit to the next one that waits. */
 void health_pass_permit(struct gateway *g, const struct map_mailbox *box, struct consumer *c);
 
@@ -556,6 +554,10 @@ void publish_quarantined(struct gateway *g, const struct map_partition *p);
 void on_publish_retry(struct loop_timer *timer);
 
 /* ---- consume.c ---- */
+/* The consumer that a leader's frame names. NULL: it is unknown, or the shard does not lead the partition. */
+struct consumer *find_named(const struct shard_link *l, const struct map_partition *p,
+                            const ProtobufCBinaryData *id, const char *subscription);
+void send_subscribed(struct gateway *g, struct consumer *c, const struct map_mailbox *box, uint64_t request);
 struct consumer *session_consumer(const struct session *s, uint32_t handle);
 /* Completes the frame and sends it. False: the partition has no leader. */
 bool consume_lend(struct gateway *g, const struct part *part, Mr__Lend *m);

@@ -6,6 +6,7 @@
  * that reported, so all end with the same state when reports cross. New leaders learn the state from Attach,
  * and the next gateway learns it from the client.
  */
+#include "model/health.h"
 #include "base/level.h"
 #include "gateway/gateway_private.h"
 
@@ -46,8 +47,8 @@ static void set_hung(struct gateway *g, const struct map_mailbox *box, struct co
     tell_leaders(g, box, c);
 }
 
-void health_reported(struct gateway *g, const struct map_mailbox *box, struct part *part,
-                     enum health_news news) {
+static void take_news(struct gateway *g, const struct map_mailbox *box, struct part *part,
+                      enum health_news news) {
     struct consumer *c = part->consumer;
     switch (news) {
     case HEALTH_HUNG:
@@ -73,4 +74,17 @@ void health_reported(struct gateway *g, const struct map_mailbox *box, struct pa
         break;
     }
     health_pass_permit(g, box, c);
+}
+
+void on_consumer_health(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct shard_link *l = ctx;
+    const Mr__ConsumerHealth *m = header;
+    const struct map_partition *p = map_find_partition(&l->gateway->map, m->partition);
+    struct consumer *c = find_named(l, p, &m->consumer_id, m->subscription);
+    if (!c || c->parts[p->number].state == PART_IDLE)
+        return;
+    bool was_hung = c->hung;
+    take_news(l->gateway, p->mailbox, &c->parts[p->number], (enum health_news)m->news);
+    if (c->hung != was_hung && !c->answer_at)
+        send_subscribed(l->gateway, c, p->mailbox, 0);
 }
