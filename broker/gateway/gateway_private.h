@@ -559,22 +559,27 @@ struct consumer *find_named(const struct shard_link *l, const struct map_partiti
                             const ProtobufCBinaryData *id, const char *subscription);
 void send_subscribed(struct gateway *g, struct consumer *c, const struct map_mailbox *box, uint64_t request);
 struct consumer *session_consumer(const struct session *s, uint32_t handle);
-/* Completes the frame and sends it. False: the partition has no leader. */
-bool consume_lend(struct gateway *g, const struct part *part, Mr__Lend *m);
+bool leads(const struct shard_link *l, const struct map_partition *p);
 /* Attaches all consumers that are not attached, and sends the waiting settlements. */
 void consume_leader_found(struct gateway *g, struct map_partition *p);
 void consume_leader_lost(struct gateway *g, struct map_partition *p);
-void consume_turn(struct gateway *g);
 void consume_retry(struct gateway *g);
 /* Removes the session's consumers. They did not unsubscribe. */
 void consume_session_ended(struct session *s);
 /* Ends consumers of mailboxes that the session may no longer consume. */
 void consume_check_rights(struct session *s);
-/* Opens or closes the session's gate. */
-void consume_pause(struct session *s, bool paused);
 void consume_mailbox_removed(struct gateway *g, const struct map_mailbox *box);
 /* Ends consumers whose subscription was deleted. */
 void consume_check_subscriptions(struct gateway *g, const struct map_mailbox *box);
+
+/* ---- lending.c ---- */
+/* Completes the frame and sends it. False: the partition has no leader. */
+bool consume_lend(struct gateway *g, const struct part *part, Mr__Lend *m);
+void consume_turn(struct gateway *g);
+/* Opens or closes the session's gate. */
+void consume_pause(struct session *s, bool paused);
+void lending_send_credit(struct gateway *g, struct consumer *c);
+Mr__Workload workload_message(const struct gateway *g, const struct part *part);
 
 /* ---- shards.c ---- */
 void shards_local_up(struct gateway *g, unsigned index, const char *path);
