@@ -75,6 +75,7 @@ void gateway_turn(struct gateway *g) {
 /* ---- changes of leaders ---- */
 
 void gateway_leader_lost(struct gateway *g, struct map_partition *p) {
+    map_loads_change(&g->map, p->mailbox);
     inflight_lost(&g->inflight, p->id);
     consume_leader_lost(g, p);
     partition_queries_leader_lost(g, p);
@@ -83,6 +84,7 @@ void gateway_leader_lost(struct gateway *g, struct map_partition *p) {
 void gateway_leader_found(struct gateway *g, struct map_partition *p) {
     if (!shards_leader(g, p))
         return;
+    map_loads_change(&g->map, p->mailbox);
     inflight_leader(&g->inflight, p->id);
     consume_leader_found(g, p);
     partition_queries_leader_found(g, p);

@@ -95,6 +95,7 @@ struct publish_result {
     bool duplicate;
     uint32_t *known; /* owned; see Receipt */
     size_t known_count;
+    uint32_t spare_messages, spare_bytes;
     enum err code; /* ERR_OK: a receipt */
     uint32_t reason;
     char text[ERR_DETAIL_BYTES];
@@ -400,6 +401,8 @@ unsigned sessions_limit(const struct gateway *g);
 struct map_mailbox *session_mailbox(const struct session *s, uint64_t id);
 /* Sends the session the loads of the mailbox, if it needs and lacks them. */
 void lookups_published(struct session *s, struct map_mailbox *box);
+/* True: the partition can store nothing now, and the session has been told so. */
+bool lookups_report_down(struct session *s, const struct map_partition *p);
 void lookups_tick(struct gateway *g);
 void lookups_mailbox_removed(struct map_mailbox *box);
 void lookups_forget_session(struct session *s);

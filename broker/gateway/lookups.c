@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Lookups of mailboxes, and the loads of their partitions. Only least-loaded routing needs these.
+ * Lookups of mailboxes, and the loads of their partitions: what a publisher needs to choose one. Every route avoids
+ * partitions that are down. Only least-loaded routing needs the expected waits.
  *
  * When loads have changed, a session gets them with its next publish to the mailbox. The sessions that do not
  * publish take turns, LOADS_PER_TICK at a time, so their number does not add to the cost of a message.
@@ -10,6 +11,7 @@
 #include <utlist.h>
 
 #include "base/log.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 #include "model/removal.h"
@@ -29,8 +31,10 @@ struct lookup {
     UT_hash_handle hh;          /* in session.lookups, oldest first */
 };
 
-static bool routes_by_load(const struct map_mailbox *box) {
-    return box->partition_count > 1 && box->settings.route == ROUTE_LEAST_LOADED;
+static bool needs_loads(const struct session *s, const struct map_mailbox *box) {
+    if (box->partition_count == 1)
+        return false;
+    return box->settings.route == ROUTE_LEAST_LOADED || link_level(s->link) >= LEVEL_RESILIENCE;
 }
 
 static struct lookup *lookup_find(const struct session *s, uint64_t mailbox) {
@@ -66,7 +70,7 @@ static struct lookup *remember(struct session *s, struct map_mailbox *box) {
     l->version = box->loads_version;
     l->skipped = false;
     l->turn_at = loop_now(s->gateway->loop);
-    if (routes_by_load(box)) {
+    if (needs_loads(s, box)) {
         l->followed = box;
         DL_APPEND(box->followers, l);
     }
@@ -79,6 +83,24 @@ static uint64_t *loads_of(const struct map_mailbox *box) {
     for (size_t i = 0; i < box->partition_count; i++)
         loads[i] = box->partitions[i] ? map_partition_load(box->partitions[i]) : 0;
     return loads;
+}
+
+/* A new partition whose first leader is starting does not count as down, so that a new mailbox fills evenly. */
+static bool is_down(const struct gateway *g, const struct map_partition *p) {
+    const char *state = map_state(&g->map, p);
+    if (!state_is(state, STATE_OK) && !state_is(state, STATE_ACTIVATING))
+        return true;
+    return p->epoch > 1 ? !shards_leader(g, p) : !shards_connected(g, p->leader);
+}
+
+/* Writes the numbers of the partitions that are down, and returns their count. */
+static size_t list_down(const struct gateway *g, const struct map_mailbox *box,
+                        uint32_t numbers[MAILBOX_PARTITIONS_MAX]) {
+    size_t count = 0;
+    for (uint32_t i = 0; i < box->partition_count && box->partition_count > 1; i++)
+        if (box->partitions[i] && is_down(g, box->partitions[i]))
+            numbers[count++] = i;
+    return count;
 }
 
 void on_lookup(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -115,11 +137,15 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
     info.durability = box->settings.durability;
     info.loads = loads_of(box);
     info.n_loads = box->partition_count;
+    uint32_t down[MAILBOX_PARTITIONS_MAX];
+    info.down = down;
+    info.n_down = list_down(s->gateway, box, down);
+    info.limited = settings_refuse_when_full(&box->settings);
     info.level = s->gateway->map.level > LEVEL_OLDEST ? s->gateway->map.level : LEVEL_OLDEST;
     /* at a limit, the order of publishing decides which messages stay */
     info.priorities = box->settings.max_messages || box->settings.max_bytes ? 0 : box->settings.priorities;
     info.drops_oldest = settings_drop_oldest(&box->settings);
-    if (routes_by_load(box) || link_level(link) < LEVEL_JOBS)
+    if (needs_loads(s, box) || link_level(link) < LEVEL_JOBS)
         remember(s, box);
     frame_send_mailbox_info(link, &info, NULL, 0);
     free(info.loads);
@@ -143,12 +169,22 @@ static void send_loads(struct session *s, struct map_mailbox *box) {
     if (l->skipped)
         return;
     uint64_t *loads = loads_of(box);
-    SEND(s->link, loads, .mailbox_id = box->id, .loads = loads, .n_loads = box->partition_count);
+    uint32_t down[MAILBOX_PARTITIONS_MAX];
+    size_t down_count = list_down(s->gateway, box, down);
+    SEND(s->link, loads, .mailbox_id = box->id, .loads = loads, .n_loads = box->partition_count, .down = down,
+         .n_down = down_count, .limited = settings_refuse_when_full(&box->settings));
     free(loads);
 }
 
+bool lookups_report_down(struct session *s, const struct map_partition *p) {
+    if (!is_down(s->gateway, p))
+        return false;
+    send_loads(s, p->mailbox);
+    return true;
+}
+
 void lookups_published(struct session *s, struct map_mailbox *box) {
-    if (!routes_by_load(box))
+    if (!needs_loads(s, box))
         return;
     const struct lookup *l = lookup_find(s, box->id);
     if (!l || ((l->skipped || l->version != box->loads_version) &&

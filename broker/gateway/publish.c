@@ -120,6 +120,11 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         refuse(s, m->request, body, code, text, NULL);
         return;
     }
+    if (m->may_move && lookups_report_down(s, p)) {
+        refuse(s, m->request, body, ERR_UNAVAILABLE, "the partition has no leader",
+               NEW(refused, .reason = REASON_PARTITION_DOWN));
+        return;
+    }
     if (map_quarantined(p)) {
         refuse(s, m->request, body, ERR_QUARANTINED, "", NULL);
         return;
@@ -181,6 +186,8 @@ static void complete_publish(struct gateway *g, struct publish *p, const struct 
         struct publish_result *result = session_add_result(s, p->request);
         result->base_offset = r->base_offset;
         result->duplicate = r->duplicate;
+        result->spare_messages = r->spare_messages;
+        result->spare_bytes = r->spare_bytes;
         result->known_count = r->known_count;
         size_t bytes = r->known_count * sizeof *r->known;
         if (bytes)
@@ -197,7 +204,8 @@ static void complete_publish(struct gateway *g, struct publish *p, const struct 
 static void handle_receipt(struct shard_link *l, const Mr__Receipt *r) {
     struct gateway *g = l->gateway;
     struct publish *p = inflight_find(&g->inflight, r->request);
-    struct publish_receipt receipt = {r->base_offset, r->duplicate, r->known, r->n_known};
+    struct publish_receipt receipt = {r->base_offset, r->duplicate, r->known, r->n_known,
+                                      r->spare_messages, r->spare_bytes};
     if (!p) { /* the publish was returned too early, its session has ended, or another attempt got the reply */
         inflight_late_reply(&g->inflight, r->request, &receipt);
         shards_unawaited_reply(l);

@@ -82,6 +82,8 @@ static void send_results(struct session *s) {
             receipt->duplicate = result->duplicate;
             receipt->known = result->known;
             receipt->n_known = result->known_count;
+            receipt->spare_messages = result->spare_messages;
+            receipt->spare_bytes = result->spare_bytes;
         } else {
             Mr__Refused *refusal = &refused[m.n_refused];
             m.refused[m.n_refused++] = refusal;

@@ -227,6 +227,23 @@ enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t byte
     return rest.messages || rest.bytes ? ERR_FULL : ERR_OK;
 }
 
+static uint32_t spare_of(uint64_t taken, uint64_t limit) {
+    uint64_t mark = limit ? limit - limit / 4 : UINT64_MAX;
+    if (taken >= mark)
+        return 0;
+    return mark - taken < UINT32_MAX ? (uint32_t)(mark - taken) : UINT32_MAX;
+}
+
+void mailbox_spare(const struct mailbox *m, uint32_t *messages, uint32_t *bytes) {
+    const struct dispatcher *d = m->dispatcher;
+    *messages = *bytes = 0;
+    if (!d || d->latest_settings.partitions < 2 || !settings_refuse_when_full(&d->latest_settings))
+        return;
+    struct amount sum = used(d, by_queue(d));
+    *messages = spare_of(sum.messages, share(d, d->latest_settings.max_messages));
+    *bytes = spare_of(sum.bytes, share(d, d->latest_settings.max_bytes));
+}
+
 void mailbox_dead_end_ahead(struct mailbox *m, uint32_t steps) {
     if (m->dispatcher)
         m->dispatcher->letters.dead_end_ahead = steps;

@@ -516,6 +516,10 @@ struct body *mailbox_annotated(const struct mailbox *m, const struct mailbox_eff
 /* Ordered dispatch has passed messages whose removal is not committed yet, so a new leader could still
  * deliver them. Send neither this DELIVER effect nor later ones until that has changed. */
 bool mailbox_delivery_waits(const struct mailbox *m, const struct mailbox_effect *deliver);
+/* How much the leader takes until the partition is three quarters full. The last quarter allows for what other
+ * publishers send meanwhile. Both are 0 if publishers have no use for them: the mailbox has one partition, or
+ * never refuses. */
+void mailbox_spare(const struct mailbox *m, uint32_t *messages, uint32_t *bytes);
 /* A target refuses dead letters because its own cannot leave. `steps` is 1 if the target is that dead end, and
  * one more for each mailbox between them. */
 void mailbox_dead_end_ahead(struct mailbox *m, uint32_t steps);

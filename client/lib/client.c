@@ -82,6 +82,7 @@ void client_drop(mr_client *c) {
         return;
     struct mailbox *m, *next;
     HASH_CLEAR(hh_id, c->mailboxes_by_id);
+    HASH_CLEAR(hh_id, c->aliases_by_id);
     HASH_CLEAR(hh_lookup, c->lookups);
     HASH_ITER(hh, c->mailboxes, m, next) {
         HASH_DEL(c->mailboxes, m);

@@ -101,6 +101,7 @@ struct entry { /* the outcome of one message of a batch */
     void *ctx;
     struct proxy_account *account; /* not NULL: the message is patient (proxy.h) */
     usec_t deadline; /* 0: completed */
+    uint64_t early_rank; /* see early_route.ranked; 0: it is in mailbox.any, or tied to its partition */
     bool optional;   /* MR_IF_SUPPORTED */
     bool known;      /* it was left out, because its id is known */
     bool inner;      /* a copy or an attempt: its callback completes the program's message */
@@ -139,6 +140,8 @@ struct batch {
     bool part;  /* one half of a batch that was refused as too large */
     bool asked; /* all its messages were accepted before the mailbox's last LOOKUP was sent */
     bool in_doubt; /* an attempt got no answer from a leader: it may be stored, now or later */
+    bool unanswered; /* the same, but also set for a patient batch */
+    bool unclear;    /* a refusal has left open whether the leader has the batch; a later one can settle that */
     bool restored; /* restore.c has finished it; it has one entry, and built.count is 1 */
     uint32_t restored_partition;
     struct batch_builder built;
@@ -157,6 +160,9 @@ struct batch {
     uint64_t sequence;
     uint64_t after;
     uint64_t rank; /* place of its first message among those sent from mailbox.any; 0: none yet */
+    uint64_t rank_before;     /* partition.rank before the batch was sent there */
+    uint64_t refusals_before; /* mailbox.refusals when its last message was accepted */
+    usec_t routed_at;         /* when its messages first looked for a partition; 0: not yet */
     int64_t published; /* by our wall clock */
     usec_t first_sent;
     usec_t sent_at;
@@ -185,6 +191,13 @@ struct lane {                    /* batches for one partition, or for any */
     struct batch *batches;       /* oldest first; the last one is being filled */
 };
 
+struct full_mark {   /* the last batch that a partition has refused as FULL */
+    uint64_t number; /* in mailbox.refusals; 0: none */
+    uint32_t messages;
+    size_t bytes;
+    usec_t at;
+};
+
 struct partition {
     struct mailbox *mailbox;
     uint32_t number;
@@ -204,19 +217,27 @@ struct partition {
     usec_t retry_at;         /* 0: not waiting */
     usec_t backoff;
     uint64_t load; /* expected wait in usec, as reported by the gateway */
+    usec_t down_since; /* when the gateway reported that the partition is down; 0: it is up */
+    struct full_mark refused;
+    uint32_t spare_messages, spare_bytes; /* see Receipt; 0 after a refusal as FULL */
+    uint32_t messages;                    /* in `queue` */
+    uint32_t run;                         /* batches sent since `queue` was empty */
+    uint64_t early_rank;                  /* of the last message that has joined `lane` */
 };
 
 struct early_route {    /* for messages without a key or id among those with one, or with drop-oldest: see route.c */
     bool is_on;         /* mailbox.any takes no more messages */
     uint32_t partition; /* the last choice */
     uint32_t repeats;   /* further messages that follow the last choice */
+    uint64_t ranked;    /* counts the messages that have joined the partitions' lanes */
 };
 
 enum mailbox_state { MAILBOX_STALE, MAILBOX_LOOKED_UP, MAILBOX_KNOWN };
 
 struct mailbox {
     UT_hash_handle hh;        /* in client.mailboxes, by name */
-    UT_hash_handle hh_id;     /* in client.mailboxes_by_id, once the id is known; not an alias */
+    UT_hash_handle hh_id;     /* in client.mailboxes_by_id or aliases_by_id, once the id is known */
+    struct mailbox *alias_prev, *alias_next; /* the aliases with this id */
     UT_hash_handle hh_lookup; /* in client.lookups, while LOOKED_UP */
     struct heap_node timer;   /* in client.timers */
     struct mailbox *dirty_next;
@@ -232,6 +253,8 @@ struct mailbox {
     usec_t used_at;
     uint32_t level, priorities; /* see MailboxInfo */
     bool drops_oldest;          /* the same */
+    bool limited;               /* the same */
+    uint64_t refusals;          /* batches that were refused as FULL */
     uint32_t part_messages;     /* half of the last batch that was too large for the mailbox */
     enum mailbox_state state; /* in this session */
     uint64_t request;         /* of the LOOKUP */
@@ -389,6 +412,7 @@ struct mr_client {
 
     struct mailbox *mailboxes; /* oldest first */
     struct mailbox *mailboxes_by_id;
+    struct mailbox *aliases_by_id; /* the first alias with each id */
     struct mailbox *lookups;
     struct mailbox *dirty;
     struct batch *batches;  /* without those in `done` */

@@ -433,7 +433,11 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
         text = fmt(x, "%s: publishes are refused because the disk of %s %s is nearly full", which,
                    strchr(nodes, ',') ? "one of the nodes" : "node", nodes);
     } else if (state_is(code, STATE_MAILBOX_FULL)) {
-        text = fmt(x, "%s: %s", which, plain.summary);
+        text = fmt(x, "%s: %s", which,
+                   count == x->mailbox->partitions_count
+                       ? plain.summary
+                       : "full. Messages without a key or id go to the other partitions; those that a key or id "
+                         "sends here are refused, and dead letters wait");
         advice = fmt(x, "Let the consumers catch up, or raise the limit with %s",
                      raising(x, s->max_messages ? MR_UPDATE_MAX_MESSAGES : MR_UPDATE_MAX_BYTES));
     } else if (!state_is(code, STATE_NO_LEADER)) {

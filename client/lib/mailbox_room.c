@@ -100,8 +100,14 @@ bool mailbox_room_measure(const mr_mailbox_info *m, struct mailbox_room *out) {
         const mr_partition_info *p = m->partitions[i];
         if (p->no_reply || !state_is(p->state, STATE_OK))
             continue;
-        answers++;
+        struct room_amount before = out->left;
+        bool picks_partition = p->subscriptions_count && !settings_drop_oldest(s) && s->route != ROUTE_KEY;
+        if (picks_partition)
+            out->left = (struct room_amount){INFINITY, INFINITY};
         measure_limits(out, p);
+        if (picks_partition && answers && (before.messages > out->left.messages || before.bytes > out->left.bytes))
+            out->left = before;
+        answers++;
         measure_contents(out, p);
     }
     out->drops = out->subscriptions ? settings_drop_oldest(s) : s->retain_bytes > 0;

@@ -15,7 +15,7 @@ struct room_amount {
 
 struct mailbox_room {
     struct mailbox_settings settings;
-    struct room_amount left;     /* at least so much fits into each partition; INFINITY: there is no limit */
+    struct room_amount left;     /* at least so much fits, whatever the keys are; INFINITY: no limit */
     struct room_amount contents; /* unsettled and scheduled messages, as they are stored */
     size_t subscriptions;
     bool drops;         /* beyond its room, the mailbox loses messages instead of refusing them */

@@ -16,8 +16,31 @@
 
 /* --- the table ------------------------------------------------------------------- */
 
+static struct mailbox *first_alias(const mr_client *c, uint64_t id) {
+    struct mailbox *first;
+    HASH_FIND(hh_id, c->aliases_by_id, &id, sizeof id, first);
+    return first;
+}
+
+static void alias_add(struct mailbox *m) {
+    struct mailbox *first = first_alias(m->client, m->id);
+    if (!first)
+        HASH_ADD(hh_id, m->client->aliases_by_id, id, sizeof m->id, m);
+    DL_APPEND2(first, m, alias_prev, alias_next);
+}
+
+static void alias_remove(struct mailbox *m) {
+    struct mailbox *first = first_alias(m->client, m->id);
+    HASH_DELETE(hh_id, m->client->aliases_by_id, first);
+    DL_DELETE2(first, m, alias_prev, alias_next);
+    if (first)
+        HASH_ADD(hh_id, m->client->aliases_by_id, id, sizeof first->id, first);
+}
+
 static void mailbox_forget(struct mailbox *m) {
-    if (!m->alias)
+    if (m->alias)
+        alias_remove(m);
+    else
         HASH_DELETE(hh_id, m->client->mailboxes_by_id, m);
     free(m->partitions);
     m->partitions = NULL;
@@ -219,7 +242,9 @@ static void mailbox_replaced(struct mailbox *m) {
 
 static void mailbox_learn(struct mailbox *m, const Mr__MailboxInfo *info) {
     m->id = info->mailbox_id;
-    if (!m->alias)
+    if (m->alias)
+        alias_add(m);
+    else
         HASH_ADD(hh_id, m->client->mailboxes_by_id, id, sizeof m->id, m);
     m->partitions_count = info->partitions;
     m->partitions = xcalloc(info->partitions, sizeof *m->partitions);
@@ -233,12 +258,25 @@ static void mailbox_learn(struct mailbox *m, const Mr__MailboxInfo *info) {
     m->route = (int)info->route;
     m->early = (struct early_route){0};
     m->rng.state = loop_random(m->client->loop, UINT64_MAX);
-    route_by_key(m);
 }
 
-static void mailbox_loads(struct mailbox *m, const uint64_t *loads, size_t count) {
-    for (size_t i = 0; i < count && i < m->partitions_count; i++)
-        m->partitions[i].load = loads[i];
+static void mailbox_loads(struct mailbox *m, const Mr__Loads *news) {
+    bool down[MAILBOX_PARTITIONS_MAX] = {0};
+    for (size_t i = 0; i < news->n_down; i++)
+        if (news->down[i] < m->partitions_count)
+            down[news->down[i]] = true;
+    for (size_t i = 0; i < m->partitions_count; i++) {
+        struct partition *p = &m->partitions[i];
+        if (i < news->n_loads)
+            p->load = news->loads[i];
+        if (!down[i])
+            p->down_since = 0;
+        else if (!p->down_since)
+            p->down_since = loop_now(m->client->loop);
+    }
+    m->limited = news->limited;
+    if (m->lanes)
+        mailbox_dirty(m);
 }
 
 void on_mailbox_info(struct session *s, const Mr__MailboxInfo *info) {
@@ -262,15 +300,19 @@ void on_mailbox_info(struct session *s, const Mr__MailboxInfo *info) {
     if (m->id && (m->id != info->mailbox_id || m->partitions_count != info->partitions))
         mailbox_replaced(m);
     m->drops_oldest = info->drops_oldest;
-    if (!m->id)
+    bool is_new = !m->id;
+    if (is_new)
         mailbox_learn(m, info);
+    mailbox_loads(m, NEW(loads, .loads = info->loads, .n_loads = info->n_loads, .down = info->down,
+                         .n_down = info->n_down, .limited = info->limited));
+    if (is_new)
+        route_by_key(m);
     HASH_DELETE(hh_lookup, c->lookups, m);
     m->level = info->level;
     m->priorities = info->priorities;
     m->state = MAILBOX_KNOWN;
     m->backoff = 0;
     m->refusal.code = ERR_OK;
-    mailbox_loads(m, info->loads, info->n_loads);
     finds_done(m, NULL);
     mailbox_dirty(m);
 }
@@ -279,7 +321,9 @@ void on_loads(struct session *s, const Mr__Loads *loads) {
     struct mailbox *m;
     HASH_FIND(hh_id, s->client->mailboxes_by_id, &loads->mailbox_id, sizeof loads->mailbox_id, m);
     if (m)
-        mailbox_loads(m, loads->loads, loads->n_loads);
+        mailbox_loads(m, loads);
+    for (m = first_alias(s->client, loads->mailbox_id); m; m = m->alias_next)
+        mailbox_loads(m, loads);
 }
 
 /* Later messages need another lookup: the mailbox may have been created before they were published. */

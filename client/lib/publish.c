@@ -33,6 +33,7 @@ static void batch_entry(struct batch *b, const struct entry *e, size_t bytes) {
     xgrow(&b->entries, &b->entries_capacity, b->built.count, sizeof *b->entries);
     b->entries[b->built.count - 1] = *e;
     b->open++;
+    b->refusals_before = b->mailbox->refusals;
     b->buffered += bytes + PUBLISH_ENTRY_BYTES;
     if (e->deadline < b->earliest)
         b->earliest = e->deadline;
@@ -426,7 +427,8 @@ int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, con
         return error_set(error, why.code, "%s", why.text);
     if (e->account && m->alias)
         e->account->by_address = true;
-    struct lane *lane = lane_of(m, o->given.key, o->given.key_size, o->attributes.id);
+    struct entry entry = *e;
+    struct lane *lane = lane_of(m, o->given.key, o->given.key_size, o->attributes.id, &entry);
     if (lane->batches && lane->batches->prev->line) { /* it must not wait for the rest of a broadcast */
         pacing_admit(lane->batches->prev);
         client_kick(c);
@@ -436,7 +438,7 @@ int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, con
     outgoing_encode(o, &b->built);
     size_t bytes = b->built.size - size;
     size_t before = b->buffered;
-    batch_entry(b, e, bytes);
+    batch_entry(b, &entry, bytes);
     c->buffered += b->buffered - before;
     lane_grown(m, lane, e->deadline);
     return MR_OK;
@@ -463,15 +465,16 @@ void shared_encode(const struct outgoing *o, bool by_reference, struct shared_me
 void shared_accept(struct mailbox *m, const struct shared_message *message, const struct entry *e,
                    struct pacing_line *line) {
     const struct batch_message *view = &message->view;
-    struct lane *lane = lane_of(m, view->key.data, view->key.size, message->attributes.id);
+    struct entry entry = *e;
+    struct lane *lane = lane_of(m, view->key.data, view->key.size, message->attributes.id, &entry);
     struct batch *b =
         message->by_reference ? batch_new(m) : lane_room(m, lane, view->bytes, &message->attributes, e);
     size_t before = b->buffered;
     if (message->by_reference) {
         lane_push(m, lane, b, false);
-        batch_share(b, &message->built, message->body, e);
+        batch_share(b, &message->built, message->body, &entry);
     } else {
-        batch_copy(b, view, e);
+        batch_copy(b, view, &entry);
     }
     if (b->built.count == 1) {
         b->built.absolute = message->built.absolute;

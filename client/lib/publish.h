@@ -137,10 +137,34 @@ void partition_set_stalled(struct partition *p, bool stalled);
 /* The batch was refused for a reason that may pass. True: its partition is stalled, and pauses. */
 bool partition_stalls(struct batch *b);
 
+/* reroute.c */
+/* The batch is sent from mailbox.any, and no attempt of it is stored or can still be. */
+bool reroute_is_allowed(const struct batch *b);
+/* The partition has no message that was published after those of this batch of mailbox.any. */
+bool reroute_keeps_order(const struct partition *p, const struct batch *b);
+void reroute_note_receipt(struct partition *p, const Mr__Receipt *r);
+void reroute_note_refusal(struct batch *b, const Mr__Refused *r);
+/* The partition has refused as much as this batch a moment ago, so others are preferred. */
+bool reroute_seems_full(const struct partition *p, const struct batch *b);
+/* The partition keeps the order, is up, and is not known to lack the room for this batch. */
+bool reroute_may_take(const struct partition *p, const struct batch *b);
+/* The batch was refused, and returns to mailbox.any instead of being resent. */
+bool reroute_leaves(const struct batch *b);
+/* False: nothing may be sent now, because that could block the move of an earlier batch. Otherwise *only is the one
+ * partition that may get a batch, or NULL if all may. */
+bool reroute_lets_send(struct mailbox *m, struct partition **only);
+/* For the first batch of mailbox.any, if no partition may take it. */
+enum reroute_step { REROUTE_WAIT, REROUTE_SPLIT, REROUTE_REFUSE, REROUTE_ALL_DOWN };
+enum reroute_step reroute_last_resort(const struct batch *b);
+/* A batch of a partition's lane is about to fail as FULL. Moves those of its messages that can go elsewhere. */
+void reroute_early_messages(struct batch *b);
+
 /* route.c */
-struct partition *route_choose(struct mailbox *m); /* for the first batch of m->any; gives it its rank */
-/* The lane for messages with this key and id. */
-struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id);
+/* Chooses a partition for the first batch of m->any, and gives the batch its rank. only: see reroute_lets_send.
+ * NULL: *instead says what to do. */
+struct partition *route_choose(struct mailbox *m, struct partition *only, enum reroute_step *instead);
+/* The lane for a message with this key and id. Sets e->early_rank. */
+struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id, struct entry *e);
 /* Distribute the waiting batches by key and id, once the mailbox's partitions are known. */
 void route_by_key(struct mailbox *m);
 

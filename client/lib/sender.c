@@ -180,6 +180,7 @@ void partition_remove(struct batch *b) {
     DL_DELETE(p->queue, b);
     HASH_DEL(b->mailbox->client->requests, b);
     p->queued--;
+    p->messages -= b->built.count;
     p->bytes -= b->built.size;
     if (!p->queue)
         partition_set_stalled(p, false);
@@ -189,6 +190,7 @@ void partition_remove(struct batch *b) {
 /* A patient batch keeps the code of its refusal, because an AMQP nack does not promise that nothing is stored. A
  * restore continues after whatever is stored. */
 static void batch_mark_in_doubt(struct batch *b) {
+    b->unanswered = true;
     b->in_doubt = !batch_is_patient(b) && !b->restored;
 }
 
@@ -199,6 +201,8 @@ static void batch_refuse(struct batch *b, int code, const char *text) {
     else
         error_set(&error, code, "%s", text);
     b->mailbox->unsure |= b->in_doubt;
+    if (code == MR_EFULL)
+        reroute_early_messages(b);
     batch_complete(b, NULL, error.code, error.text);
 }
 
@@ -210,6 +214,7 @@ static void batch_send(struct batch *b, usec_t now) {
     m.partition = b->partition->number;
     m.exchange = b->mailbox->exchange;
     m.return_after_ms = batch_return_after_ms(b);
+    m.may_move = !b->first_sent && !b->partition->down_since && reroute_is_allowed(b);
     enum err e = frame_send_publish(c->session->link, &m, (struct body *[]){b->body, b->shared}, 2);
     if (e == ERR_TOO_LARGE) {
         batch_refuse(b, MR_ETOOLARGE, TEXT_LARGE_BATCH);
@@ -257,7 +262,9 @@ static void batch_place(struct batch *b, struct partition *p, usec_t now) {
     batch_seal(b);
     DL_APPEND(p->queue, b);
     HASH_ADD(hh, c->requests, request, sizeof b->request, b);
+    p->run = p->queued ? p->run + 1 : 1;
     p->queued++;
+    p->messages += b->built.count;
     p->bytes += b->built.size;
     batch_send(b, now);
 }
@@ -266,8 +273,11 @@ static void batch_place(struct batch *b, struct partition *p, usec_t now) {
 
 /* The mailbox has no room for all messages of the batch. The leader stored neither this batch nor
  * those behind it, because each names the one before it in `after`. Parts get new sequences, so those of a
- * batch in doubt could be stored beside its earlier attempt. */
+ * batch in doubt could be stored beside its earlier attempt. A batch that has a choice of partitions is split later,
+ * when none takes it whole. */
 static bool is_oversized(const struct batch *b) {
+    if (b->home == &b->mailbox->any && b->mailbox->partitions_count > 1)
+        return false;
     return b->refusal.code == ERR_FULL && b->built.count > 1 && !b->in_doubt;
 }
 
@@ -292,9 +302,12 @@ void batch_requeue(struct batch *b, struct lane *lane, uint32_t most) {
         parts[1]->rank = b->rank + parts[0]->built.count;
     }
     if (b->rank && b->partition) /* the batches behind b have returned already */
-        b->partition->rank = b->rank;
+        b->partition->rank = b->rank_before;
     for (int i = 1; i >= 0; i--) {
         parts[i]->part = b->part || is_oversized(b);
+        parts[i]->unanswered = b->unanswered && lane->partition;
+        parts[i]->refusals_before = b->refusals_before;
+        parts[i]->routed_at = b->routed_at;
         if (parts[i]->built.count)
             lane_return(lane, parts[i]);
         else
@@ -303,16 +316,18 @@ void batch_requeue(struct batch *b, struct lane *lane, uint32_t most) {
     batch_discard(b);
 }
 
-/* Split batch b and return it to its lane, together with all batches behind it, so that they stay in
- * order. Nothing of them may be in flight. */
+/* Return batch b to its lane, split if it is oversized, together with all batches behind it, so that they stay
+ * in order. Nothing of them may be in flight. */
 static void partition_requeue(struct partition *p, struct batch *b) {
     for (struct batch *other = b; other; other = other->next)
         if (other->state != BATCH_RESEND)
             return;
     while (p->queue->prev != b)
         batch_requeue(p->queue->prev, p->queue->prev->home, UINT32_MAX);
-    p->mailbox->part_messages = (b->open + 1) / 2;
-    batch_requeue(b, b->home, p->mailbox->part_messages);
+    uint32_t most = UINT32_MAX;
+    if (is_oversized(b))
+        most = p->mailbox->part_messages = (b->open + 1) / 2;
+    batch_requeue(b, b->home, most);
 }
 
 /* A patient message is not refused with a larger one, because it may fit. */
@@ -329,8 +344,9 @@ static bool may_fit(const struct batch *b, const struct partition *p) {
 /* No room for a single message: refuse also the other parts of the batch that it came from. */
 static void refuse_other_parts(struct batch *b, const char *text) {
     struct lane *lane = b->home;
+    reroute_early_messages(b); /* before the later ones */
     while (lane->batches && lane->batches->part && !may_fit(lane->batches, b->partition))
-        batch_complete(lane->batches, NULL, MR_EFULL, text);
+        batch_refuse(lane->batches, MR_EFULL, text);
 }
 
 /* --- pump ------------------------------------------------------------------------ */
@@ -388,12 +404,21 @@ static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
         }
         if (!window_has_room(b))
             return false;
+        struct partition *only;
+        enum reroute_step instead = REROUTE_WAIT;
+        if (!reroute_lets_send(m, &only) || (only && lane->partition))
+            return true;
         struct partition *p = b->restored       ? &m->partitions[b->restored_partition % m->partitions_count]
                               : lane->partition ? lane->partition
-                                                : route_choose(m);
-        if (!p)
+                                                : route_choose(m, only, &instead);
+        if (p)
+            batch_place(b, p, now);
+        else if (instead == REROUTE_SPLIT)
+            batch_requeue(b, lane, b->built.count / 2);
+        else if (instead == REROUTE_REFUSE)
+            batch_refuse(b, MR_EFULL, err_text(ERR_FULL));
+        else
             return true;
-        batch_place(b, p, now);
     }
     return true;
 }
@@ -405,7 +430,7 @@ static bool partition_resend(struct partition *p, usec_t now) {
             break;
         if (b->state != BATCH_RESEND)
             continue;
-        if (is_oversized(b)) {
+        if (is_oversized(b) || reroute_leaves(b)) {
             partition_requeue(p, b);
             return true;
         }
@@ -537,6 +562,7 @@ static void on_receipt(mr_client *c, const Mr__Receipt *r) {
     if (b->sequence > p->last_receipted)
         p->last_receipted = b->sequence;
     p->receipted_at = loop_now(c->loop);
+    reroute_note_receipt(p, r);
     p->at_limit = false;
     p->backoff = 0;
     partition_set_stalled(p, false);
@@ -599,6 +625,7 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
             r->code == ERR_OUT_OF_ORDER ? "it waited behind an earlier message that was refused" : r->text);
     if (r->code == ERR_UNKNOWN)
         batch_mark_in_doubt(b);
+    reroute_note_refusal(b, r);
     if (r->reason == REASON_VHOST_FULL || r->reason == REASON_MUCH_WAITING) {
         p->at_limit = true;
         c->at_limit_until = loop_now(c->loop) + SENDER_BLOCKED_USEC;
@@ -611,7 +638,7 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
     if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && b->restored) {
         batch_complete(b, &(mr_receipt){.offset = r->last, .duplicate = RECEIPT_RESTORE_GAP}, MR_OK, "");
     } else if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && b->sequence <= p->full_until &&
-        !may_fit(b, p)) {
+        !may_fit(b, p) && !(p->full == ERR_FULL && reroute_is_allowed(b))) {
         /* it was sent behind one that had no room */
         batch_refuse(b, (int)p->full, err_text((int)p->full));
     } else if (r->code == ERR_OUT_OF_ORDER) {
@@ -623,7 +650,7 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
         p->last_receipted = 0;
         partition_relink(b, 0);
         partition_pause(p);
-    } else if (is_oversized(b)) {
+    } else if (is_oversized(b) || reroute_leaves(b)) {
         batch_mark_resend(b);
         mailbox_dirty(b->mailbox);
     } else if (r->code == ERR_NOT_FOUND) { /* a new mailbox may have the name */

@@ -23,7 +23,12 @@ uint32_t batch_return_after_ms(const struct batch *b) {
 }
 
 bool lane_stalled(const struct mailbox *m, const struct lane *lane) {
-    return lane->partition ? lane->partition->stalled : m->stalled && m->stalled == m->partitions_count;
+    if (lane->partition)
+        return lane->partition->stalled;
+    for (uint32_t i = 0; i < m->partitions_count && m->stalled; i++)
+        if (!m->partitions[i].stalled && !m->partitions[i].down_since)
+            return false;
+    return m->stalled;
 }
 
 void partition_set_stalled(struct partition *p, bool stalled) {

@@ -303,6 +303,8 @@ const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *
     if (trouble[0]) {
         int also_stuck = v.stuck;
         v = verdict_of_partitions(info_text(info, trouble));
+        if (state_is(trouble, STATE_MAILBOX_FULL) && m->partitions > 1)
+            v.summary = "at least one partition is full: publishes that no other can take are refused";
         v.stuck |= also_stuck;
     }
     return kept(info, v);

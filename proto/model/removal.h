@@ -31,6 +31,10 @@ static inline bool settings_drop_oldest(const struct mailbox_settings *s) {
     return settings_limit_length(s) && s->overflow == OVERFLOW_DROP_OLDEST;
 }
 
+static inline bool settings_refuse_when_full(const struct mailbox_settings *s) {
+    return settings_limit_length(s) && s->overflow != OVERFLOW_DROP_OLDEST;
+}
+
 /* One partition's part of a limit of the whole mailbox; 0: no limit. */
 static inline uint64_t limit_share(const struct mailbox_settings *s, uint32_t partition, uint64_t limit) {
     uint64_t parts = s->partitions ? s->partitions : 1;

@@ -46,6 +46,7 @@ struct publish_receipt {
     bool duplicate;
     uint32_t *known;
     size_t known_count;
+    uint32_t spare_messages, spare_bytes;
 };
 
 struct publish_identity {

@@ -129,6 +129,9 @@ void map_shard_put(struct map *m, uint64_t member, const char *node, uint32_t in
     copy_text(s->node, sizeof s->node, node);
     s->index = index;
     copy_text(s->address, sizeof s->address, address);
+    if (s->alive != alive) /* partitions may have lost or regained their majority */
+        for (struct map_mailbox *box = m->by_id; box; box = box->hh_id.next)
+            map_loads_change(m, box);
     s->alive = alive;
 }
 
@@ -167,6 +170,7 @@ bool map_partition_put(struct map *m, struct map_mailbox *box, const struct map_
     for (size_t i = 0; i < news->replica_count; i++)
         p->replicas[i] = news->replicas[i];
     p->replica_count = news->replica_count;
+    map_loads_change(m, box);
     /* In the same epoch, the map does not overrule a shard's report. So after NotLeading, the leader stays
      * unknown (leader 0, led true). */
     if (news->epoch < p->epoch || (news->epoch == p->epoch && (p->led || p->leader == news->leader)))
@@ -196,10 +200,17 @@ bool map_not_leading(struct map *m, uint64_t partition, uint64_t member) {
     return true;
 }
 
-static void loads_change(struct map *m, struct map_mailbox *box) {
+void map_loads_change(struct map *m, struct map_mailbox *box) {
+    if (!box)
+        return;
     box->loads_version++;
     if (box->followers && !box->prev_changed)
         DL_APPEND2(m->changed, box, prev_changed, next_changed);
+}
+
+static void wait_changes(struct map *m, struct map_mailbox *box) {
+    if (box->settings.route == ROUTE_LEAST_LOADED)
+        map_loads_change(m, box);
 }
 
 void map_loads_sent(struct map *m, struct map_mailbox *box) {
@@ -213,7 +224,7 @@ void map_load(struct map *m, uint64_t partition, uint64_t wait_us) {
     if (!p || !p->mailbox || p->wait_us == wait_us)
         return;
     p->wait_us = wait_us;
-    loads_change(m, p->mailbox);
+    wait_changes(m, p->mailbox);
 }
 
 /* ---- loads ---- */
@@ -232,7 +243,7 @@ static void set_measured(struct map *m, struct map_partition *p, uint64_t wait) 
         DL_DELETE2(m->slow, p, prev_slow, next_slow);
     p->measured_us = wait;
     if (p->mailbox && map_partition_load(p) != before)
-        loads_change(m, p->mailbox);
+        wait_changes(m, p->mailbox);
 }
 
 void map_measure(struct map *m, uint64_t partition, usec_t wait) {
@@ -276,6 +287,7 @@ struct map_mailbox *map_mailbox_put(struct map *m, uint64_t id, const char *name
             HASH_DELETE(hh_name, m->by_name, old);
         HASH_ADD_KEYPTR(hh_name, m->by_name, box->name, strlen(box->name), box);
     }
+    map_loads_change(m, box);
     box->settings = *settings;
     consumer_timeout_apply(m->consumer_timeout, &box->settings);
     box->subscription_count = 0;

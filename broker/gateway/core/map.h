@@ -71,7 +71,7 @@ struct map_mailbox {
     struct map_partition **partitions; /* by number; NULL: not in the map yet */
     size_t subscription_count;
     struct map_subscription *subscriptions;
-    uint64_t loads_version; /* increases when a load changes */
+    uint64_t loads_version; /* see map_loads_change */
     bool stale;             /* not yet in the complete map that is being received */
     struct lookup *followers;                        /* get its loads (gateway/lookups.c) */
     struct map_mailbox *next_changed, *prev_changed; /* prev_changed NULL: not in map.changed */
@@ -171,6 +171,8 @@ void map_measure(struct map *m, uint64_t partition, usec_t wait);
 void map_cool(struct map *m);
 /* The reported or the measured wait, whichever is longer. */
 uint64_t map_partition_load(const struct map_partition *p);
+/* Something that the frame Loads tells of this mailbox may have changed. box may be NULL. */
+void map_loads_change(struct map *m, struct map_mailbox *box);
 /* All followers have the current loads: takes the mailbox out of map.changed. */
 void map_loads_sent(struct map *m, struct map_mailbox *box);
 

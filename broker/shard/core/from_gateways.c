@@ -474,6 +474,9 @@ static void report_limits(struct hosted_partition *h, const struct mailbox_effec
     else if (e->refused.code == ERR_FULL && h->settings.overflow == OVERFLOW_DROP_OLDEST)
         shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
                     "mailbox %s is full: it drops its oldest messages, or refuses new ones if all are scheduled", h->name);
+    else if (e->refused.code == ERR_FULL && h->settings.partitions > 1)
+        shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
+                    "a partition of mailbox %s is full: publishes that no other can take are refused", h->name);
     else if (e->refused.code == ERR_FULL)
         shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
                     "mailbox %s is full: publishes are refused until messages are settled", h->name);
@@ -485,7 +488,7 @@ static void report_limits(struct hosted_partition *h, const struct mailbox_effec
                     h->name, MAILBOX_PRODUCERS_MAX);
 }
 
-static void send_receipt(struct shard_link *l, const struct mailbox_effect *e) {
+static void send_receipt(struct shard_link *l, const struct hosted_partition *h, const struct mailbox_effect *e) {
     Mr__Receipt receipt = MR__RECEIPT__INIT, *list = &receipt;
     Mr__ShardReceipts m = MR__SHARD_RECEIPTS__INIT;
     receipt.request = e->receipt.origin.request;
@@ -493,6 +496,8 @@ static void send_receipt(struct shard_link *l, const struct mailbox_effect *e) {
     receipt.duplicate = e->receipt.duplicate;
     receipt.known = e->receipt.known;
     receipt.n_known = e->receipt.known_count;
+    if (h->partition)
+        mailbox_spare(h->partition->mailbox, &receipt.spare_messages, &receipt.spare_bytes);
     if (receipt.n_known)
         counters_add(COUNTER_duplicate_messages, receipt.n_known);
     m.receipts = &list;
@@ -567,7 +572,7 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
     switch (e->type) {
     case MAILBOX_RECEIPT:
         if ((l = gateways_find(h->shard, e->receipt.origin.link)))
-            send_receipt(l, e);
+            send_receipt(l, h, e);
         break;
     case MAILBOX_REFUSED:
         report_limits(h, e);

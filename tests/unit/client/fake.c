@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/crc.h"
+#include "base/reason.h"
 #include "base/xalloc.h"
 #include "wire/hello.h"
 
@@ -73,6 +74,25 @@ static void on_ping(void *ctx, struct link *link, const void *header, struct bod
 static void on_pong(void *ctx, struct link *link, const void *header, struct body *body) {
 }
 
+static size_t list_down(const struct fake *f, uint32_t numbers[FAKE_PARTITIONS_MAX]) {
+    size_t count = 0;
+    for (uint32_t i = 0; i < FAKE_PARTITIONS_MAX; i++)
+        if (f->down[i])
+            numbers[count++] = i;
+    return count;
+}
+
+static void send_loads(struct fake *f, void *unused) {
+    uint32_t down[FAKE_PARTITIONS_MAX];
+    if (f->link && f->lookups)
+        SEND(f->link, loads, .mailbox_id = f->mailbox_id, .down = down, .n_down = list_down(f, down),
+             .limited = f->limited);
+}
+
+void fake_send_loads(struct fake *f) {
+    fake_do(f, send_loads, NULL);
+}
+
 static void on_lookup(void *ctx, struct link *link, const void *header, struct body *body) {
     struct fake *f = ((struct session *)ctx)->fake;
     const Mr__Lookup *m = header;
@@ -83,7 +103,9 @@ static void on_lookup(void *ctx, struct link *link, const void *header, struct b
     }
     bool other = strncmp(m->mailbox, "reply-", strlen("reply-")) == 0;
     uint64_t id = other ? FAKE_MAILBOX_ID * 1000 + f->lookups : f->mailbox_id;
+    uint32_t down[FAKE_PARTITIONS_MAX];
     SEND(link, mailbox_info, .request = m->request, .mailbox_id = id, .name = m->mailbox,
+         .down = down, .n_down = list_down(f, down), .limited = f->limited,
          .partitions = f->partitions, .route = f->route, .level = f->level, .priorities = f->priorities, .loads = f->loads, .n_loads = f->loads_count);
 }
 
@@ -96,9 +118,10 @@ static void refuse(struct link *link, uint64_t request, int code, uint64_t last)
     SEND(link, receipts, .refused = &list, .n_refused = 1);
 }
 
-static void receipt(struct link *link, uint64_t request, uint64_t offset, bool duplicate) {
+static void receipt(struct link *link, uint64_t request, uint64_t offset, bool duplicate, uint64_t spare) {
     Mr__Receipts m = MR__RECEIPTS__INIT;
-    m.receipts = ONE(receipt, .request = request, .base_offset = offset, .duplicate = duplicate);
+    m.receipts = ONE(receipt, .request = request, .base_offset = offset, .duplicate = duplicate,
+                     .spare_messages = (uint32_t)spare, .spare_bytes = spare ? UINT32_MAX : 0);
     m.n_receipts = 1;
     frame_send_receipts(link, &m, NULL, 0);
 }
@@ -107,7 +130,14 @@ static void receipt(struct link *link, uint64_t request, uint64_t offset, bool d
 static void answer_publish(struct fake *f, struct link *link, const Mr__Publish *m,
                            const struct batch_header *h) {
     uint64_t *last = &f->last[m->partition];
-    if (f->refuse_times > 0) {
+    uint64_t left = f->limited ? f->capacity[m->partition] - f->offset[m->partition] : UINT32_MAX;
+    if (f->down[m->partition] && m->may_move) {
+        send_loads(f, NULL);
+        SEND(link, receipts, .n_refused = 1,
+             .refused = ONE(refused, .request = m->request, .code = ERR_UNAVAILABLE, .reason = REASON_PARTITION_DOWN));
+    } else if (f->down[m->partition]) {
+        refuse(link, m->request, ERR_TIMEOUT, 0);
+    } else if (f->refuse_times > 0) {
         f->refuse_times--;
         refuse(link, m->request, f->refuse_code, *last);
     } else if (f->forget && h->after > 0) {
@@ -115,18 +145,24 @@ static void answer_publish(struct fake *f, struct link *link, const Mr__Publish 
         refuse(link, m->request, ERR_FORGOTTEN, 0);
     } else if (h->sequence <= *last) {
         f->duplicates += h->count;
-        receipt(link, m->request, 0, true);
+        receipt(link, m->request, 0, true, 0);
     } else if (h->after > *last) {
         refuse(link, m->request, ERR_OUT_OF_ORDER, *last);
-    } else if (f->full || (f->room[m->partition] && h->count > f->room[m->partition])) {
+    } else if (f->full || h->count > left || (f->room[m->partition] && h->count > f->room[m->partition])) {
         refuse(link, m->request, ERR_FULL, *last);
     } else {
         *last = h->sequence;
         f->published[f->published_count - 1].stored = true;
-        if (f->lose_receipts > 0)
+        if (f->lose_receipts > 0) {
             f->lose_receipts--;
-        else
-            receipt(link, m->request, f->offset[m->partition], false);
+        } else if (f->crash_code) {
+            f->down[m->partition] = true;
+            send_loads(f, NULL);
+            refuse(link, m->request, f->crash_code, 0);
+            f->crash_code = 0;
+        } else {
+            receipt(link, m->request, f->offset[m->partition], false, f->limited ? left - h->count : 0);
+        }
         f->offset[m->partition] += h->count;
         f->stored += h->count;
     }

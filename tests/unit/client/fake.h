@@ -70,6 +70,10 @@ struct fake {
     int refuse_code, refuse_times;   /* refuses the next publishes */
     bool full;                       /* the mailbox has no room for a message */
     uint32_t room[FAKE_PARTITIONS_MAX]; /* a batch with more messages does not fit; 0: no limit */
+    bool limited;                           /* each partition stores at most its capacity */
+    uint64_t capacity[FAKE_PARTITIONS_MAX]; /* in messages */
+    bool down[FAKE_PARTITIONS_MAX];         /* its batches are returned without reaching a leader */
+    int crash_code; /* the next stored batch is refused with this code, and its partition goes down */
     uint64_t forget;                 /* refuses this many batches as those of an expired producer */
     int settle_result;               /* result of each settlement */
     ProtobufCBinaryData resent;      /* in Settled */
@@ -123,6 +127,7 @@ void fake_unlock(struct fake *f);
 void fake_do(struct fake *f, void (*what)(struct fake *f, void *arg), void *arg);
 void fake_disconnect(struct fake *f);
 void fake_goaway(struct fake *f);
+void fake_send_loads(struct fake *f);
 /* Refuses published[index], which has been ignored. */
 void fake_refuse(struct fake *f, size_t index, int code);
 /* Delivers the messages "m<offset>" to the last subscribed consumer. */

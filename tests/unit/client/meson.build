@@ -1,6 +1,6 @@
 fake = files('fake.c')
 foreach name : ['publish', 'consume', 'session', 'codes', 'scale', 'worker', 'notices', 'flush', 'borrow', 'arguments', 'sites',
-  'reader', 'refusal', 'order']
+  'reader', 'refusal', 'order', 'reroute']
   test('client_' + name,
     executable('client_' + name + '_test', name + '_test.c', fake,
       include_directories: root, dependencies: [mailroom, wire, dep_criterion]),

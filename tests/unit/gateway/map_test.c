@@ -139,6 +139,7 @@ Test(map, a_replaced_disk_is_another_member) {
 Test(map, the_version_of_loads_changes_only_if_a_load_changes) {
     struct map_mailbox *box = put_mailbox(1, "orders", 1);
     put_partition(box, 0, 1, 11);
+    box->settings.route = ROUTE_LEAST_LOADED;
     map_load(&map, 100, 50);
     uint64_t version = box->loads_version;
     map_load(&map, 100, 50);
@@ -153,6 +154,7 @@ Test(map, the_load_of_a_slow_leader_includes_measured_publish_times) {
     struct map_mailbox *box = put_mailbox(1, "orders", 2);
     put_partition(box, 0, 1, 11);
     put_partition(box, 1, 1, 12);
+    box->settings.route = ROUTE_LEAST_LOADED;
     map_load(&map, 100, 300);
     map_measure(&map, 100, 2000);
     cr_assert_eq(map_partition_load(box->partitions[0]), 300,

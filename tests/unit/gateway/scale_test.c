@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The gateway's work for one client does not grow with the number of others. Work is counted, not timed. */
+#include "base/reason.h"
 #include "gateway/gateway_private.h"
 #include "world.h"
 
@@ -74,6 +75,27 @@ STORY(loads, reach_a_publisher_that_was_idle_before_its_turn, world_ready()) {
     on_publish(s, s->link, NEW(publish, .request = 2, .mailbox_id = POOL, .exchange = ""), body);
     cr_assert_eq(loop_stats(w->loop)->frames_out - before, 1);
     UNTIL(w->loop, w->clients[0].loads);
+    body_drop(body);
+}
+
+STORY(loads, tell_of_a_lost_leader_with_any_route, world_ready()) {
+    connect_all(w, "orders");
+    gateway_leader_lost(w->gateway, map_find_partition(&w->gateway->map, WORLD_P0));
+    for (unsigned i = 0; i < WORLD_CLIENTS; i++)
+        UNTIL(w->loop, w->clients[i].loads == 1);
+}
+
+STORY(loads, come_with_the_return_of_a_batch_that_may_move, world_ready()) {
+    struct body *body = batch_of(1, 1, "x");
+    add_mailbox(w, POOL, "pool", ROUTE_ROUND_ROBIN);
+    connect_all(w, "pool");
+    map_find_partition(&w->gateway->map, POOL_P0)->leader = 0;
+    struct session *s = w->gateway->sessions;
+    on_publish(s, s->link, NEW(publish, .request = 2, .mailbox_id = POOL, .exchange = "", .may_move = true), body);
+    cr_assert_eq(w->gateway->inflight.count, 0);
+    Mr__Receipts *answers = (Mr__Receipts *)end_expect(&w->clients[0], FRAME_RECEIPTS);
+    cr_assert_eq(answers->refused[0]->reason, REASON_PARTITION_DOWN);
+    cr_assert_eq(w->clients[0].loads, 1);
     body_drop(body);
 }
 
