@@ -49,7 +49,7 @@ class Publishing(harness.Case):
 
 
 class Full(Publishing):
-    shared = dict(count=1)
+    shared = dict(count=1, tls=True)
 
     def fill_one_partition(self, name, share):
         node = self.cluster['n1']
@@ -98,7 +98,7 @@ class Full(Publishing):
 
 class Down(Publishing):
     def test_a_dead_partition_is_skipped_until_it_is_back(self):
-        cluster = self.start(3)
+        cluster = self.start(3, tls=True)
         for name in ROUTES:
             cluster.cli(f'mailbox create {name} --partitions 3 --replicas 1 --route {name}')
         cluster.wait()
