@@ -5,8 +5,8 @@
  *
  * Leaders detect duplicates only within their partition. So a batch moves only if each of its attempts was
  * answered, and the answers prove that it is not stored. The batches behind it move too: a leader stores none
- * of them without the first. All return to mailbox.any. A batch is split when no partition takes it whole, and
- * fails when all have refused a single message.
+ * of them without the first. All return to mailbox.any. Each refusal as FULL halves the batch, so that a full
+ * mailbox is found out with small ones. A batch fails when all partitions have refused a single message.
  *
  * A batch cannot move to a partition that has later messages. So while a batch in flight may be refused, later
  * ones go only to the same partition. Receipts tell when a partition has so much room that this is needless.
@@ -67,10 +67,11 @@ bool reroute_keeps_order(const struct partition *p, const struct batch *b) {
     return !b->rank || p->rank <= b->rank;
 }
 
+/* After a refusal of several messages, the next attempt has at most half as many. */
 static bool has_refused_as_much(const struct partition *p, const struct batch *b) {
     if (p->refused.messages == 1)
         return b->built.size >= p->refused.bytes;
-    return p->refused.number && b->built.count >= p->refused.messages;
+    return p->refused.number && b->built.count > p->refused.messages / 2;
 }
 
 bool reroute_seems_full(const struct partition *p, const struct batch *b) {

@@ -273,8 +273,8 @@ static void batch_place(struct batch *b, struct partition *p, usec_t now) {
 
 /* The mailbox has no room for all messages of the batch. The leader stored neither this batch nor
  * those behind it, because each names the one before it in `after`. Parts get new sequences, so those of a
- * batch in doubt could be stored beside its earlier attempt. A batch that has a choice of partitions is split later,
- * when none takes it whole. */
+ * batch in doubt could be stored beside its earlier attempt. For a batch with a choice of partitions, reroute.c
+ * decides. */
 static bool is_oversized(const struct batch *b) {
     if (b->home == &b->mailbox->any && b->mailbox->partitions_count > 1)
         return false;
@@ -316,7 +316,7 @@ void batch_requeue(struct batch *b, struct lane *lane, uint32_t most) {
     batch_discard(b);
 }
 
-/* Return batch b to its lane, split if it is oversized, together with all batches behind it, so that they stay
+/* Return batch b to its lane, split if it found no room, together with all batches behind it, so that they stay
  * in order. Nothing of them may be in flight. */
 static void partition_requeue(struct partition *p, struct batch *b) {
     for (struct batch *other = b; other; other = other->next)
@@ -324,9 +324,9 @@ static void partition_requeue(struct partition *p, struct batch *b) {
             return;
     while (p->queue->prev != b)
         batch_requeue(p->queue->prev, p->queue->prev->home, UINT32_MAX);
-    uint32_t most = UINT32_MAX;
+    uint32_t most = b->refusal.code == ERR_FULL ? (b->open + 1) / 2 : UINT32_MAX;
     if (is_oversized(b))
-        most = p->mailbox->part_messages = (b->open + 1) / 2;
+        p->mailbox->part_messages = most;
     batch_requeue(b, b->home, most);
 }
 
