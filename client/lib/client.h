@@ -219,6 +219,7 @@ struct partition {
     uint64_t load; /* expected wait in usec, as reported by the gateway */
     usec_t down_since; /* when the gateway reported that the partition is down; 0: it is up */
     struct full_mark refused;
+    bool refused_single;                  /* a single message was refused as FULL since the last receipt */
     uint32_t spare_messages, spare_bytes; /* see Receipt; 0 after a refusal as FULL */
     uint32_t messages;                    /* in `queue` */
     uint32_t run;                         /* batches sent since `queue` was empty */

@@ -40,6 +40,7 @@ bool reroute_is_allowed(const struct batch *b) {
 }
 
 void reroute_note_receipt(struct partition *p, const Mr__Receipt *r) {
+    p->refused_single = false;
     p->spare_messages = r->spare_messages;
     p->spare_bytes = r->spare_bytes;
     if (p->spare_messages >= p->refused.messages && p->spare_bytes >= p->refused.bytes)
@@ -58,6 +59,7 @@ void reroute_note_refusal(struct batch *b, const Mr__Refused *r) {
         return;
     m->limited = true; /* a gateway of an earlier release does not say so */
     p->spare_messages = p->spare_bytes = 0;
+    p->refused_single |= b->built.count == 1;
     p->refused = (struct full_mark){++m->refusals, b->built.count, b->built.size, now_of(m)};
 }
 
@@ -106,6 +108,12 @@ bool reroute_leaves(const struct batch *b) {
     return false;
 }
 
+uint32_t reroute_first_part(const struct batch *b) {
+    if (b->refusal.code != ERR_FULL)
+        return UINT32_MAX;
+    return b->partition->refused_single ? 1 : (b->open + 1) / 2;
+}
+
 /* The size of a batch with only the smallest message of this one. */
 static size_t smallest_part(const struct batch *b) {
     struct batch_cursor cursor = batch_messages(b->built.data, b->built.size);
@@ -139,6 +147,13 @@ enum reroute_step reroute_last_resort(const struct batch *b) {
         return REROUTE_REFUSE;
     mailbox_wake(m, last_down + REROUTE_ELECTION_USEC);
     return REROUTE_WAIT;
+}
+
+/* The refusals also count for the next batch, however long it has taken to collect them. */
+void reroute_refuse(struct batch *b) {
+    if (b->next)
+        b->next->routed_at = b->routed_at;
+    batch_complete(b, NULL, MR_EFULL, err_text(ERR_FULL));
 }
 
 /* ---- keeping the way free ---- */

@@ -128,7 +128,7 @@ static struct partition *choose_for_batch(struct mailbox *m, enum reroute_step *
 struct partition *route_choose(struct mailbox *m, struct partition *only, enum reroute_step *instead) {
     struct batch *b = m->any.batches;
     *instead = REROUTE_WAIT;
-    if (only && !usable(only))
+    if (only && (only->refused_single || !usable(only)))
         return NULL;
     if (!b->routed_at)
         b->routed_at = loop_now(m->client->loop);

@@ -324,7 +324,7 @@ static void partition_requeue(struct partition *p, struct batch *b) {
             return;
     while (p->queue->prev != b)
         batch_requeue(p->queue->prev, p->queue->prev->home, UINT32_MAX);
-    uint32_t most = b->refusal.code == ERR_FULL ? (b->open + 1) / 2 : UINT32_MAX;
+    uint32_t most = is_oversized(b) ? (b->open + 1) / 2 : reroute_first_part(b);
     if (is_oversized(b))
         p->mailbox->part_messages = most;
     batch_requeue(b, b->home, most);
@@ -416,7 +416,7 @@ static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
         else if (instead == REROUTE_SPLIT)
             batch_requeue(b, lane, b->built.count / 2);
         else if (instead == REROUTE_REFUSE)
-            batch_refuse(b, MR_EFULL, err_text(ERR_FULL));
+            reroute_refuse(b);
         else
             return true;
     }
@@ -614,6 +614,14 @@ static bool may_pass(const struct batch *b, uint32_t code) {
            (batch_is_patient(b) && (code == ERR_DISK_FULL || code == ERR_QUARANTINED));
 }
 
+/* An earlier batch is leaving the full partition, and takes this one along. */
+static bool follows_full_batch(const struct batch *b) {
+    for (const struct batch *at = b->partition->queue; at != b; at = at->next)
+        if (at->refusal.code == ERR_FULL && reroute_leaves(at))
+            return true;
+    return false;
+}
+
 static void on_refused(mr_client *c, const Mr__Refused *r) {
     struct batch *b;
     HASH_FIND(hh, c->requests, &r->request, sizeof r->request, b);
@@ -641,6 +649,9 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
         !may_fit(b, p) && !(p->full == ERR_FULL && reroute_is_allowed(b))) {
         /* it was sent behind one that had no room */
         batch_refuse(b, (int)p->full, err_text((int)p->full));
+    } else if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && follows_full_batch(b)) {
+        batch_mark_resend(b);
+        mailbox_dirty(b->mailbox);
     } else if (r->code == ERR_OUT_OF_ORDER) {
         partition_relink(b, r->last);
         partition_pause(p);

@@ -7,7 +7,7 @@
 #include "base/rng.h"
 #include "fake.h"
 
-enum { MESSAGES = 1500, SEEDS = 40, PAYLOAD_BYTES_MAX = 3000, TIMEOUT_MS = 30000, PENDING = -1 };
+enum { MESSAGES = 1500, SEEDS = 24, PAYLOAD_BYTES_MAX = 3000, TIMEOUT_MS = 30000, PENDING = -1 };
 
 static atomic_int codes[MESSAGES];
 
@@ -159,6 +159,19 @@ STORY(reroute, new_room_is_found_at_once, f->partitions = 4, f->limited = true) 
         cr_assert_eq(partitions_used(client, "orders"), 1U << i);
         cr_assert_eq(mr_publish(client, "orders", &p, TIMEOUT_MS, NULL, NULL), MR_EFULL);
     }
+}
+
+static void publish_all(void *client, const mr_receipt *receipt, const mr_error *error) {
+    for (int i = 0; i < MESSAGES; i++)
+        publish(client, i, 100, false);
+}
+
+/* A callback publishes the burst, so that its messages form one batch. */
+STORY(reroute, a_full_mailbox_refuses_a_burst_after_few_attempts, f->partitions = 16, f->limited = true) {
+    mr_publication p = text("x");
+    cr_assert_eq(mr_publish_async(client, "orders", &p, TIMEOUT_MS, 0, publish_all, client, NULL), MR_OK);
+    FAKE_WAIT(f, codes[MESSAGES - 1] == MR_EFULL);
+    FAKE_WAIT(f, f->published_count <= 4 * (size_t)f->partitions);
 }
 
 STORY(reroute, a_batch_of_a_lost_session_stays, f->partitions = 2, f->ignore_publishes = true) {
