@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Lookups of mailboxes, and the loads of their partitions: what a publisher needs to choose one. Every route avoids
- * partitions that are down. Only least-loaded routing needs the expected waits.
+ * Lookups of mailboxes, and the loads of their partitions: what a publisher needs to choose one. Every route
+ * avoids partitions that are down. Only least-loaded routing needs the expected waits.
  *
  * When loads have changed, a session gets them with its next publish to the mailbox. The sessions that do not
  * publish take turns, LOADS_PER_TICK at a time, so their number does not add to the cost of a message.
@@ -85,7 +85,8 @@ static uint64_t *loads_of(const struct map_mailbox *box) {
     return loads;
 }
 
-/* A new partition whose first leader is starting does not count as down, so that a new mailbox fills evenly. */
+/* A new partition whose first leader is starting does not count as down, so that a new mailbox fills evenly.
+ */
 static bool is_down(const struct gateway *g, const struct map_partition *p) {
     const char *state = map_state(&g->map, p);
     if (!state_is(state, STATE_OK) && !state_is(state, STATE_ACTIVATING))

@@ -105,7 +105,8 @@ bool mailbox_room_measure(const mr_mailbox_info *m, struct mailbox_room *out) {
         if (picks_partition)
             out->left = (struct room_amount){INFINITY, INFINITY};
         measure_limits(out, p);
-        if (picks_partition && answers && (before.messages > out->left.messages || before.bytes > out->left.bytes))
+        if (picks_partition && answers &&
+            (before.messages > out->left.messages || before.bytes > out->left.bytes))
             out->left = before;
         answers++;
         measure_contents(out, p);

@@ -152,22 +152,24 @@ bool reroute_may_take(const struct partition *p, const struct batch *b);
 bool reroute_leaves(const struct batch *b);
 /* How many messages of a batch that leaves are tried next. */
 uint32_t reroute_first_part(const struct batch *b);
-/* False: nothing may be sent now, because that could block the move of an earlier batch. Otherwise *only is the one
- * partition that may get a batch, or NULL if all may. */
+/* False: nothing may be sent now, because that could block the move of an earlier batch. Otherwise *only is
+ * the one partition that may get a batch, or NULL if all may. */
 bool reroute_lets_send(struct mailbox *m, struct partition **only);
 /* For the first batch of mailbox.any, if no partition may take it. */
 enum reroute_step { REROUTE_WAIT, REROUTE_SPLIT, REROUTE_REFUSE, REROUTE_ALL_DOWN };
 enum reroute_step reroute_last_resort(const struct batch *b);
 void reroute_refuse(struct batch *b);
-/* A batch of a partition's lane is about to fail as FULL. Moves those of its messages that can go elsewhere. */
+/* A batch of a partition's lane is about to fail as FULL. Moves those of its messages that can go elsewhere.
+ */
 void reroute_early_messages(struct batch *b);
 
 /* route.c */
-/* Chooses a partition for the first batch of m->any, and gives the batch its rank. only: see reroute_lets_send.
- * NULL: *instead says what to do. */
+/* Chooses a partition for the first batch of m->any, and gives the batch its rank. only: see
+ * reroute_lets_send. NULL: *instead says what to do. */
 struct partition *route_choose(struct mailbox *m, struct partition *only, enum reroute_step *instead);
 /* The lane for a message with this key and id. Sets e->early_rank. */
-struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id, struct entry *e);
+struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id,
+                     struct entry *e);
 /* Distribute the waiting batches by key and id, once the mailbox's partitions are known. */
 void route_by_key(struct mailbox *m);
 

@@ -8,8 +8,9 @@
  * of them without the first. All return to mailbox.any. Each refusal as FULL halves the batch, so that a full
  * mailbox is found out with small ones. A batch fails when all partitions have refused a single message.
  *
- * A batch cannot move to a partition that has later messages. So while a batch in flight may be refused, later
- * ones go only to the same partition. Receipts tell when a partition has so much room that this is needless.
+ * A batch cannot move to a partition that has later messages. So while a batch in flight may be refused,
+ * later ones go only to the same partition. Receipts tell when a partition has so much room that this is
+ * needless.
  */
 #include "client/lib/publish.h"
 
@@ -23,8 +24,8 @@
 
 enum {
     REROUTE_SPARE_PARTS = 4, /* a client counts on one part of the room in a receipt */
-    REROUTE_RUN_MAX = 16,    /* batches that follow each other to one partition, before the next has its turn */
-    REROUTE_ASKED_MAX = 32   /* with more partitions, not every message asks them all */
+    REROUTE_RUN_MAX = 16,  /* batches that follow each other to one partition, before the next has its turn */
+    REROUTE_ASKED_MAX = 32 /* with more partitions, not every message asks them all */
 };
 
 static usec_t now_of(const struct mailbox *m) {
@@ -47,8 +48,8 @@ void reroute_note_receipt(struct partition *p, const Mr__Receipt *r) {
         p->refused = (struct full_mark){0};
 }
 
-/* A gateway repeats a batch after a failover. So a refusal such as BUSY may be for a batch that is stored. FULL
- * and OUT_OF_ORDER come only after the leader has looked for a duplicate. */
+/* A gateway repeats a batch after a failover. So a refusal such as BUSY may be for a batch that is stored.
+ * FULL and OUT_OF_ORDER come only after the leader has looked for a duplicate. */
 void reroute_note_refusal(struct batch *b, const Mr__Refused *r) {
     struct mailbox *m = b->mailbox;
     struct partition *p = b->partition;
@@ -80,8 +81,9 @@ bool reroute_seems_full(const struct partition *p, const struct batch *b) {
     return has_refused_as_much(p, b) && now_of(p->mailbox) - p->refused.at < REROUTE_AVOID_USEC;
 }
 
-/* A refusal from before the publish proves nothing, because consumers may have made room. But to ask very many
- * partitions takes long. There, one new refusal confirms the others, which last 1 ms for each partition. */
+/* A refusal from before the publish proves nothing, because consumers may have made room. But to ask very
+ * many partitions takes long. There, one new refusal confirms the others, which last 1 ms for each partition.
+ */
 static bool lacks_room(const struct partition *p, const struct batch *b) {
     const struct mailbox *m = p->mailbox;
     if (!has_refused_as_much(p, b))
@@ -193,7 +195,8 @@ bool reroute_lets_send(struct mailbox *m, struct partition **only) {
 
 /* ---- messages in the partitions' lanes ---- */
 
-/* A partition that is up, and whose lane has had neither this message nor a later one. NULL: there is none. */
+/* A partition that is up, and whose lane has had neither this message nor a later one. NULL: there is none.
+ */
 static struct partition *early_target(struct mailbox *m, uint64_t rank) {
     struct partition *best = NULL;
     for (uint32_t i = 0; i < m->partitions_count; i++) {

@@ -22,7 +22,8 @@ static void publish(mr_client *client, int number, size_t padding, bool has_key)
     p.key = &number;
     p.key_size = has_key ? sizeof number : 0;
     codes[number] = PENDING;
-    cr_assert_eq(mr_publish_async(client, "orders", &p, TIMEOUT_MS, 0, on_outcome, &codes[number], NULL), MR_OK);
+    cr_assert_eq(mr_publish_async(client, "orders", &p, TIMEOUT_MS, 0, on_outcome, &codes[number], NULL),
+                 MR_OK);
 }
 
 /* Compares what the partitions have stored with what the client has reported. */
@@ -43,7 +44,8 @@ static void check_stored(struct fake *f, uint64_t seed) {
     fake_unlock(f);
     for (int i = 0; i < MESSAGES; i++)
         if (codes[i] != MR_EUNKNOWN && codes[i] != (copies[i] ? MR_OK : MR_EFULL))
-            cr_assert_fail("seed %d: message %d has code %d and %d copies", (int)seed, i, codes[i], copies[i]);
+            cr_assert_fail("seed %d: message %d has code %d and %d copies", (int)seed, i, codes[i],
+                           copies[i]);
 }
 
 /* A mailbox whose partitions have unequal room, for `total` messages in all. */
@@ -111,14 +113,16 @@ Test(reroute, faults_cause_no_duplicate_and_no_disorder) {
     enum { BURST = 300 };
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct rng rng = {seed};
-        struct fake *f = draw_mailbox(&rng, MESSAGES / 2 + rng_below(&rng, 10 * (uint64_t)MESSAGES) * (seed % 2));
+        struct fake *f =
+            draw_mailbox(&rng, MESSAGES / 2 + rng_below(&rng, 10 * (uint64_t)MESSAGES) * (seed % 2));
         if (seed % 3 == 0)
             f->route = MR_ROUTE_KEY;
         mr_client *client = fake_client(f, TIMEOUT_MS);
         for (int i = 0; i < MESSAGES; i++) {
             if (!rng_below(&rng, 60))
                 disturb(f, &rng);
-            publish(client, i, rng_below(&rng, PAYLOAD_BYTES_MAX), f->route == MR_ROUTE_KEY && !rng_below(&rng, 200));
+            publish(client, i, rng_below(&rng, PAYLOAD_BYTES_MAX),
+                    f->route == MR_ROUTE_KEY && !rng_below(&rng, 200));
             if ((i + 1) % BURST == 0)
                 recover(f, i);
         }

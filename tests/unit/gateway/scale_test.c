@@ -91,7 +91,8 @@ STORY(loads, come_with_the_return_of_a_batch_that_may_move, world_ready()) {
     connect_all(w, "pool");
     map_find_partition(&w->gateway->map, POOL_P0)->leader = 0;
     struct session *s = w->gateway->sessions;
-    on_publish(s, s->link, NEW(publish, .request = 2, .mailbox_id = POOL, .exchange = "", .may_move = true), body);
+    on_publish(s, s->link, NEW(publish, .request = 2, .mailbox_id = POOL, .exchange = "", .may_move = true),
+               body);
     cr_assert_eq(w->gateway->inflight.count, 0);
     Mr__Receipts *answers = (Mr__Receipts *)end_expect(&w->clients[0], FRAME_RECEIPTS);
     cr_assert_eq(answers->refused[0]->reason, REASON_PARTITION_DOWN);

@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What a client keeps for publishing: messages, batches, lanes, partitions and mailboxes. */
+#ifndef MAILROOM_CLIENT_PUBLISH_STATE_H
+#define MAILROOM_CLIENT_PUBLISH_STATE_H
+
+#include <uthash.h>
+
+#include "base/body.h"
+#include "base/err.h"
+#include "base/heap.h"
+#include "base/patience.h"
+#include "base/rng.h"
+#include "base/units.h"
+#include "client/include/mailroom.h"
+#include "proto/batch.h"
+
+struct entry { /* the outcome of one message of a batch */
+    mr_published published;
+    void *ctx;
+    struct proxy_account *account; /* not NULL: the message is patient (proxy.h) */
+    usec_t deadline;               /* 0: completed */
+    uint64_t early_rank;   /* see early_route.ranked; 0: it is in mailbox.any, or tied to its partition */
+    bool optional;         /* MR_IF_SUPPORTED */
+    bool known;            /* it was left out, because its id is known */
+    bool inner;            /* a copy or an attempt: its callback completes the program's message */
+    bool drops_unroutable; /* see proxy_account */
+    uint32_t round;        /* in client.backlog */
+};
+
+struct completions { /* messages whose callbacks run now; only for the client's thread, without the lock */
+    struct completed {
+        uint32_t round;
+        uint64_t messages;
+    } * items; /* they leave client.backlog together */
+    size_t count, capacity;
+    const struct entry *entry; /* whose callback is running; NULL: none */
+    const char *target;        /* if that has failed: as from target_text */
+};
+
+enum batch_state {
+    BATCH_OPEN,      /* in a lane, not sent yet */
+    BATCH_IN_FLIGHT, /* sent in this session, no reply yet */
+    BATCH_RESEND,    /* to be resent unchanged */
+    BATCH_DONE       /* in client.done */
+};
+
+struct batch {
+    struct batch *prev, *next;             /* in a lane, a partition or client.done */
+    struct batch *all_prev, *all_next;     /* in client.batches */
+    struct batch *fresh_prev, *fresh_next; /* in mailbox.fresh */
+    UT_hash_handle hh;                     /* in client.requests, once sent */
+    struct mailbox *mailbox;
+    struct lane *lane;           /* until it is sent */
+    struct partition *partition; /* once it is sent */
+    struct lane *home;           /* the lane that it was sent from */
+    enum batch_state state;
+    bool fresh;      /* sent less than SENDER_FRESH_USEC ago, no reply yet */
+    bool part;       /* one half of a batch that was refused as too large */
+    bool asked;      /* all its messages were accepted before the mailbox's last LOOKUP was sent */
+    bool in_doubt;   /* an attempt got no answer from a leader: it may be stored, now or later */
+    bool unanswered; /* the same, but also set for a patient batch */
+    bool unclear;  /* a refusal has left open whether the leader has the batch; a later one can settle that */
+    bool restored; /* restore.c has finished it; it has one entry, and built.count is 1 */
+    uint32_t restored_partition;
+    struct batch_builder built;
+    struct entry *entries;
+    size_t entries_capacity;
+    uint32_t open;       /* messages that are not completed */
+    size_t buffered;     /* bytes counted in client.buffered */
+    usec_t earliest;     /* first deadline of these */
+    struct body *body;   /* set when it is sent; never changes afterwards */
+    struct body *shared; /* not NULL: `built` is that of a shared_message, and `body` has only the header */
+    struct pacing_line *line;              /* not NULL: it may not be sent yet */
+    struct batch *paced_prev, *paced_next; /* in that line, or in pacing.admitted */
+    size_t admitted_bytes;                 /* 0: not in pacing.admitted */
+    usec_t admitted_at;
+    uint64_t request;
+    uint64_t sequence;
+    uint64_t after;
+    uint64_t rank;            /* place of its first message among those sent from mailbox.any; 0: none yet */
+    uint64_t rank_before;     /* partition.rank before the batch was sent there */
+    uint64_t refusals_before; /* mailbox.refusals when its last message was accepted */
+    usec_t routed_at;         /* when its messages first looked for a partition; 0: not yet */
+    int64_t published;        /* by our wall clock */
+    usec_t first_sent;
+    usec_t sent_at;
+    struct err_detail refusal; /* the most recent one, for the error text at the deadline */
+    /* when done: */
+    mr_receipt receipt;
+    mr_error error; /* MR_OK: the receipt is valid */
+    char *target;   /* after an error: as from target_text */
+};
+
+struct pacing_line { /* the batches of one publisher's broadcasts that wait to be sent */
+    struct pacing_line *prev, *next;
+    struct batch *batches;
+};
+
+struct pacing {
+    struct pacing_line *lines; /* those with batches, in the order of their turns */
+    struct batch *admitted;    /* oldest first */
+    size_t count, bytes;       /* of these */
+    struct patience patience;
+};
+
+struct lane {                    /* batches for one partition, or for any */
+    struct lane *prev, *next;    /* in mailbox.lanes while there is something in it */
+    struct partition *partition; /* NULL: chosen when a batch is sent */
+    struct batch *batches;       /* oldest first; the last one is being filled */
+};
+
+struct full_mark {   /* the last batch that a partition has refused as FULL */
+    uint64_t number; /* in mailbox.refusals; 0: none */
+    uint32_t messages;
+    size_t bytes;
+    usec_t at;
+};
+
+struct partition {
+    struct mailbox *mailbox;
+    uint32_t number;
+    struct lane lane;        /* route by key */
+    struct batch *queue;     /* sent, no receipt yet; by sequence */
+    uint32_t queued;         /* batches in it */
+    uint32_t resend, slow;   /* of these: to be resent; without a reply for long */
+    size_t bytes;            /* of it */
+    uint64_t last_receipted; /* last sequence with a receipt */
+    uint64_t rank;           /* a batch with a lower rank would be out of order here */
+    usec_t receipted_at;     /* time of the last receipt */
+    enum err full;           /* why there was no room: FULL, DISK_FULL or NO_MEMORY */
+    uint64_t full_until;     /* last sequence that was sent before the client knew that */
+    size_t full_bytes;       /* size of the batch that had no room */
+    bool at_limit;           /* a limit keeps its publishers waiting: only the first batch is sent */
+    bool stalled;            /* its patient messages have waited for long: only the first batch is sent */
+    usec_t retry_at;         /* 0: not waiting */
+    usec_t backoff;
+    uint64_t load;     /* expected wait in usec, as reported by the gateway */
+    usec_t down_since; /* when the gateway reported that the partition is down; 0: it is up */
+    struct full_mark refused;
+    bool refused_single;                  /* a single message was refused as FULL since the last receipt */
+    uint32_t spare_messages, spare_bytes; /* see Receipt; 0 after a refusal as FULL */
+    uint32_t messages;                    /* in `queue` */
+    uint32_t run;                         /* batches sent since `queue` was empty */
+    uint64_t early_rank;                  /* of the last message that has joined `lane` */
+};
+
+struct early_route {    /* for messages without a key or id among those with one, or with drop-oldest: see
+                           route.c */
+    bool is_on;         /* mailbox.any takes no more messages */
+    uint32_t partition; /* the last choice */
+    uint32_t repeats;   /* further messages that follow the last choice */
+    uint64_t ranked;    /* counts the messages that have joined the partitions' lanes */
+};
+
+enum mailbox_state { MAILBOX_STALE, MAILBOX_LOOKED_UP, MAILBOX_KNOWN };
+
+struct mailbox {
+    UT_hash_handle hh;    /* in client.mailboxes, by name */
+    UT_hash_handle hh_id; /* in client.mailboxes_by_id or aliases_by_id, once the id is known */
+    struct mailbox *alias_prev, *alias_next; /* the aliases with this id */
+    UT_hash_handle hh_lookup;                /* in client.lookups, while LOOKED_UP */
+    struct heap_node timer;                  /* in client.timers */
+    struct mailbox *dirty_next;
+    bool dirty;
+    mr_client *client;
+    char *name;     /* TARGET or EXCHANGE>TARGET */
+    char *target;   /* in `name`: a mailbox's name or a queue address */
+    char *exchange; /* whose right is used; "": none */
+    bool alias;     /* another entry may stand for the same mailbox, so this one has its own producer */
+    struct producer_id producer;
+    bool gone;   /* a batch was refused because the mailbox with this id is deleted */
+    bool unsure; /* a copy of some batch may still be on its way */
+    usec_t used_at;
+    uint32_t level, priorities; /* see MailboxInfo */
+    bool drops_oldest;          /* the same */
+    bool limited;               /* the same */
+    uint64_t refusals;          /* batches that were refused as FULL */
+    uint32_t part_messages;     /* half of the last batch that was too large for the mailbox */
+    enum mailbox_state state;   /* in this session */
+    uint64_t request;           /* of the LOOKUP */
+    usec_t retry_at;
+    usec_t backoff;
+    struct err_detail refusal;
+    uint64_t id; /* 0: not known yet */
+    int route;
+    struct partition *partitions;
+    uint32_t partitions_count;
+    uint32_t turn;   /* round-robin: next partition */
+    struct lane any; /* the route chooses their partitions */
+    struct early_route early;
+    struct rng rng;      /* calling threads route too, so they cannot use the loop's */
+    uint64_t ranked;     /* messages that have been sent from `any` */
+    struct lane *lanes;  /* those that are not empty */
+    uint32_t batches;    /* in client.batches */
+    struct batch *fresh; /* see batch.fresh; oldest first */
+    uint32_t fresh_count;
+    bool may_follow;        /* small batches have waited long enough for the receipts of the fresh ones */
+    uint32_t resend;        /* batches to be resent */
+    uint32_t stalled;       /* partitions */
+    size_t unreceipted;     /* its part of client.unreceipted */
+    struct callback *finds; /* of mr_mailbox_find_async */
+};
+
+#endif
