@@ -6,9 +6,10 @@
  * other consumer that has ever offered credit is healthy, however busy, and also during the grace after its
  * loss. Passive consumers are neither: they ask for each message.
  *
- *   beside a healthy consumer   a hung one rests: it gets no messages and no active role. After an ack
- * timeout without a lease it gets one message, the probe, which is not on its last attempt without a healthy
- * consumer  hung ones are served, but each holds only one message on its last attempt
+ * Beside a healthy consumer, a hung one rests: it gets no messages and no active role. After an ack timeout
+ * without a lease it gets one message, the probe, which is not on its last attempt.
+ *
+ * Without a healthy consumer, hung ones are served, but each holds only one message on its last attempt.
  *
  * A message is a probe at most once, so that hung consumers cannot pass it around among themselves.
  *
