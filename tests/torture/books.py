@@ -91,7 +91,7 @@ class Reader:
         self.books, self.name = books, name
         self.deliveries = collections.defaultdict(list)  # (publisher, seq) -> [Delivery], by time
         self.done = collections.defaultdict(list)  # (publisher, seq) -> [(time of the reply, delivered)] acked
-        self.rejected = set()
+        self.rejected = {}
         self.answers = collections.Counter()
         self.duplicates = collections.Counter()  # reason -> count
         self.shared = collections.Counter()  # two consumers held a message or an exclusive group: reason -> count
@@ -134,10 +134,11 @@ class Reader:
         self.answers[(kind, result)] += 1
         if result != DONE:
             return
+        answer = (int(words[7]), int(words[8]) if len(words) > 8 else 0)
         if kind == ACK:
-            self.done[key].append((int(words[7]), int(words[8]) if len(words) > 8 else 0))
+            self.done[key].append(answer)
         elif kind == REJECT:
-            self.rejected.add(key)
+            self.rejected[key] = answer
 
     def check(self):
         for got in self.deliveries.values():
@@ -153,7 +154,7 @@ class Reader:
         return self.books.written and any(self.books.faults.blackout_after(t) for t, _ in self.done.get(key, []))
 
     def repeated_in_vain(self, key: tuple[int, int], answered: int, delivered: int) -> bool:
-        """An ack that was resent after a fault found the message acked by its next consumer.
+        """An ack or reject that was resent after a fault found the message acked by its next consumer.
 
         The library cannot tell that from the success of its own first copy."""
         acked = {at for _, at in self.done[key]}
@@ -180,6 +181,9 @@ class Reader:
             for answer in [a for a in answers if len(answers) > 1 and self.repeated_in_vain(key, *a)]:
                 answers.remove(answer)
                 self.books.excused['resent acks that found the message acked'] += 1
+            if key in self.rejected and self.repeated_in_vain(key, *self.rejected[key]):
+                del self.rejected[key]
+                self.books.excused['resent rejects that found the message acked'] += 1
             times = [t for t, _ in answers]
             if len(times) > 1 and not self.taken_back(key):
                 self.error(f'{key} was acked {len(times)} times')
@@ -375,7 +379,7 @@ class Books:
             return
         letters = self.letters.deliveries
         for reader in self.readers.values():
-            for key in reader.rejected - set(letters):
+            for key in set(reader.rejected) - set(letters):
                 self.error(f'{key} was rejected, and is not among the dead letters')
             for key in set(reader.done) & set(letters):
                 self.error(f'{key} was acked, and is among the dead letters: {letters[key][0]}')
