@@ -27,8 +27,7 @@ enum {
     GREETING_US = 6000000,
     CLIENT_LINK_US = 31000000,
     ATTACHED_US = 1000000, /* after the end of the link */
-    LOOK_US = 500000,      /* how often a leader looks for its majority */
-    OUTAGE_US = 1500000    /* after the leader has seen that its majority is back for a second */
+    OUTAGE_US = 2000000    /* after the leader's majority has been back for a second */
 };
 
 /* Returns for how long the process has run without a pause since this time. */
@@ -104,6 +103,10 @@ static bool is_same(const struct orphan *a, const struct orphan *b) {
     return memcmp(&a->id, &b->id, sizeof a->id) == 0 && memcmp(&a->place, &b->place, sizeof a->place) == 0;
 }
 
+static bool lacks_majority(const struct process *p, const struct dispatcher *d) {
+    return process_now(p) >= d->allowed_until || process_now(p) < d->excused_until;
+}
+
 static void note_orphan(struct process *p, const struct partition *at, const char *what, struct orphan seen) {
     struct sim *s = p->sim;
     seen.partition = at->id;
@@ -118,8 +121,10 @@ static void note_orphan(struct process *p, const struct partition *at, const cha
         LL_PREPEND(s->orphans, o);
     }
     o->seen_at = s->now;
-    if (seen.in_outage)
+    /* A lapse of the lease can begin and end between two polls, so a new mark counts once by itself. */
+    if (seen.in_outage && (!o->in_outage || lacks_majority(p, at->mailbox->dispatcher)))
         o->since = s->now + OUTAGE_US - ATTACHED_US;
+    o->in_outage = seen.in_outage;
     if (awake_since(p, o->since) > ATTACHED_US + SLACK_US)
         sim_violation(s, "released", "p%d: %s keeps %s that has had no gateway for %lld ms", (int)at->id,
                       p->name, what, (long long)((s->now - o->since) / USEC_MS));
@@ -141,13 +146,6 @@ static bool reader_has_link(const struct process *p, const struct mailbox *m, co
     return false;
 }
 
-static bool is_in_outage(const struct process *p, const struct consumer *c) {
-    const struct dispatcher *d = c->queue->dispatcher;
-    bool has_lease = process_now(p) < d->allowed_until;
-    bool lease_is_new = process_now(p) < d->excused_until + LOOK_US;
-    return c->lost_in_outage && (!has_lease || lease_is_new);
-}
-
 static void check_attached(struct process *p, const struct partition *at) {
     const struct dispatcher *d = at->mailbox->dispatcher;
     if (at->preserved) /* a superseded site serves nothing, and changes nothing before its export */
@@ -156,7 +154,7 @@ static void check_attached(struct process *p, const struct partition *at) {
         for (const struct consumer *c = d->queues[i]->attached; c; c = c->next)
             if (!has_link(p, c->place.gateway))
                 note_orphan(p, at, "a consumer",
-                            (struct orphan){.id = c->id, .place = c->place, .in_outage = is_in_outage(p, c)});
+                            (struct orphan){.id = c->id, .place = c->place, .in_outage = c->lost_in_outage});
     const struct mailbox_reader *reader = NULL;
     for (struct consumer_stats stats; readers_stats(at->mailbox, &reader, &stats);)
         if (!reader_has_link(p, at->mailbox, &stats.id))
