@@ -395,7 +395,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->passive = m->flags & SUBSCRIBE_PASSIVE;
     c->only_moves = m->flags & SUBSCRIBE_ONLY_MOVES;
     consumer_set_automatic(c, m->flags & SUBSCRIBE_AUTOMATIC);
-    workload_begins(&c->workload, loop_now(g->loop));
+    workload_init(&c->workload, c->held, loop_now(g->loop));
     c->priority = m->priority;
     c->hung = m->hung;
     c->newcomer = !m->mailbox_id;
@@ -534,8 +534,7 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
         return;
     }
     answer_subscribe(g, c, p->mailbox);
-    if (consumer_load(c) == d->count)
-        workload_begins(&c->workload, loop_now(g->loop));
+    consumer_measure(c, MEASURED_DELIVERY, p->number, &run, loop_now(g->loop));
     c->fetch.got += d->count;
     d->partition = p->number;
     d->consumer = c->handle;

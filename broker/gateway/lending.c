@@ -6,7 +6,8 @@
 Mr__Workload workload_message(const struct gateway *g, const struct part *part) {
     struct workload_report report = favourites_report(part, loop_now(g->loop));
     return *NEW(workload, .mean_ns = report.pace.mean_ns, .spread_ns = report.pace.spread_ns,
-                .failures = report.failures, .age_us = report.age, .held = report.held);
+                .failures = report.failures, .age_us = report.age, .load = report.load,
+                .took_age_us = report.took_age, .overtakes = report.overtakes);
 }
 
 static_assert(

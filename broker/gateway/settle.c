@@ -79,9 +79,9 @@ static int64_t frees_early(const struct consumer *c, const struct settlement *it
 
 static void measure(struct consumer *c, const struct settlement *item, usec_t now) {
     if (item->kind == SETTLEMENT_ACK)
-        workload_acked(&c->workload, item->range.count, now);
+        consumer_measure(c, MEASURED_ACK, item->partition, &item->range, now);
     else if (settlement_ends(item->kind) && !item->unseen)
-        workload_failed(&c->workload, item->range.count, now);
+        consumer_measure(c, MEASURED_FAILURE, item->partition, &item->range, now);
 }
 
 static void begin_settle(struct session *s, const Mr__Settle *m, struct consumer *c,
@@ -95,8 +95,8 @@ static void begin_settle(struct session *s, const Mr__Settle *m, struct consumer
     struct ack_part *part;
     s->settle_items += weight_of(pending);
     for (size_t i = 0; i < m->n_items; i++) {
-        consumer_acking(&g->consumers, c, frees_early(c, &items[i]));
         measure(c, &items[i], loop_now(g->loop));
+        consumer_acking(&g->consumers, c, frees_early(c, &items[i]));
     }
     DL_FOREACH(pending->parts, part) {
         part->sent = send_part(g, part);

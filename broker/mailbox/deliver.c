@@ -112,7 +112,7 @@ void deliver(struct consumer *c, const struct stored_batch *b, const struct rang
     d->mailbox->traffic_bytes += (uint64_t)count * q->message_bytes;
     c->credit -= count;
     c->credit_bytes -= (uint64_t)count * q->message_bytes;
-    rotation_delivered(c, count);
+    rotation_delivered(c, r);
     consumer_reorder(c);
 }
 

@@ -29,7 +29,7 @@ static uint32_t seat_number(uint32_t arrival, uint32_t partition) {
 void rotation_join(struct consumer *c) {
     struct queue *q = c->queue;
     c->seat.number = seat_number(++q->rotation.seats, q->dispatcher->mailbox->options.partition);
-    c->seat.workload.since = q->dispatcher->now;
+    workload_init(&c->seat.workload, 0, q->dispatcher->now);
     q->rotation.served = 0;
 }
 
@@ -44,6 +44,10 @@ int64_t rotation_next_turn(const struct consumer *c) {
     return in_this_round > last ? in_this_round : in_this_round + ROUND;
 }
 
+static uint64_t held_by(const struct consumer *c) {
+    return c->unsettled + c->seat.held_elsewhere;
+}
+
 static struct rank rank_of(const struct consumer *c) {
     const struct queue *q = c->queue;
     const struct seat *s = &c->seat;
@@ -51,7 +55,8 @@ static struct rank rank_of(const struct consumer *c) {
     if (!q->rotation.by_load)
         return (struct rank){.value = s->turn, .until = USEC_NEVER};
     usec_t known_at = s->held_elsewhere ? s->reported_at : now;
-    return ranking_of(&s->workload, c->unsettled + s->held_elsewhere, &q->rotation.pool, known_at, now);
+    return ranking_of(&s->workload, workload_load(&s->workload, held_by(c)), &q->rotation.pool, known_at,
+                      now);
 }
 
 void rotation_place(struct consumer *c, bool eligible) {
@@ -157,11 +162,9 @@ uint64_t rotation_run(const struct consumer *c, uint64_t batch_messages) {
     return lesser(most, r->quantum - r->taken);
 }
 
-void rotation_delivered(struct consumer *c, uint64_t messages) {
+static void pass_turn(struct consumer *c, uint64_t messages) {
     struct queue *q = c->queue;
     struct rotation *r = &q->rotation;
-    if (c->unsettled + c->seat.held_elsewhere == messages)
-        workload_begins(&c->seat.workload, q->dispatcher->now);
     r->served += messages;
     r->taken += messages;
     bool has_more = c->credit && q->counts[MESSAGE_READY];
@@ -177,21 +180,42 @@ void rotation_delivered(struct consumer *c, uint64_t messages) {
 
 /* ---- what consumers do ---- */
 
-static void learn_from(const struct consumer *c) {
+static struct workload_run run_of(const struct range *r) {
+    return (struct workload_run){.first = (uint32_t)r->first, .count = (uint32_t)(r->end - r->first)};
+}
+
+void rotation_delivered(struct consumer *c, const struct range *messages) {
+    struct queue *q = c->queue;
+    struct rotation *r = &q->rotation;
+    const struct dispatcher *d = q->dispatcher;
+    struct workload_run run = run_of(messages);
+    workload_took(&c->seat.workload, run, held_by(c) - run.count, d->now);
+    if (r->by_load && r->delivered_at) {
+        usec_t each = (d->now - r->delivered_at) / run.count / d->ledger->settings.partitions;
+        ranking_learn_round(&r->pool, each * HASH_COUNT(q->consumers));
+    }
+    r->delivered_at = d->now;
+    pass_turn(c, run.count);
+}
+
+static void learn_from(const struct consumer *c, bool after_failure) {
     struct rotation *r = &c->queue->rotation;
-    bool is_first = !r->pool.mean_ns;
-    ranking_learn(&r->pool, &c->seat.workload);
+    bool is_first = !r->pool.pace.mean_ns && c->seat.workload.pace.mean_ns;
+    ranking_learn_ack(&r->pool, &c->seat.workload, after_failure);
     if (is_first && r->by_load)
         reorder_all(c->queue);
 }
 
-void rotation_settled(struct consumer *c, const struct mailbox_settlement *item, uint64_t messages) {
+void rotation_settled(struct consumer *c, const struct mailbox_settlement *item,
+                      const struct range *messages) {
+    struct workload *w = &c->seat.workload;
     usec_t now = c->queue->dispatcher->now;
     if (item->kind == SETTLE_ACK) {
-        workload_acked(&c->seat.workload, messages, now);
-        learn_from(c);
+        bool after_failure = w->failures > 0;
+        workload_acked(w, run_of(messages), held_by(c), now);
+        learn_from(c, after_failure);
     } else if (item->kind != SETTLE_EXTEND && !item->unseen) {
-        workload_failed(&c->seat.workload, messages, now);
+        workload_failed(w, run_of(messages), held_by(c), now);
     }
 }
 
@@ -202,11 +226,11 @@ void mailbox_workload(struct mailbox *m, const struct consumer_id *consumer, con
     struct consumer *c = q ? consumer_find(q, consumer) : NULL;
     if (!c)
         return;
-    bool holds_more = d->ledger->settings.partitions > 1 && report->held > c->unsettled;
+    bool holds_more = d->ledger->settings.partitions > 1 && report->load > c->unsettled;
     workload_adopt(&c->seat.workload, report, now);
-    c->seat.held_elsewhere = holds_more ? report->held - c->unsettled : 0;
+    c->seat.held_elsewhere = holds_more ? report->load - c->unsettled : 0;
     c->seat.reported_at = now;
-    if (c->seat.workload.pace.mean_ns && !q->rotation.pool.mean_ns)
-        learn_from(c);
+    if (!q->rotation.pool.pace.mean_ns)
+        learn_from(c, false);
     consumer_reorder(c);
 }

@@ -15,12 +15,13 @@
 struct consumer;
 struct mailbox_settlement;
 struct queue;
+struct range;
 
 struct seat { /* of a consumer */
     uint32_t number;
     int64_t turn; /* its next one: the round in the high bits, then `number` */
     struct workload workload;
-    uint64_t held_elsewhere; /* in other partitions, at `reported_at` */
+    uint64_t held_elsewhere; /* load from other partitions, at `reported_at` */
     usec_t reported_at;
     usec_t patience;         /* see struct rank */
     struct heap_node review; /* in rotation.reviews */
@@ -37,7 +38,8 @@ struct rotation {     /* of a queue */
     size_t turns_left; /* in this round */
     /* least-loaded: */
     bool by_load; /* the present order */
-    struct pace pool;
+    struct usual pool;
+    usec_t delivered_at;
     struct heap reviews;  /* eligible consumers, by when their rank changes */
     usec_t waiting_since; /* messages have been ready without a pause since then; 0: none is */
 };
@@ -54,7 +56,8 @@ void rotation_end(struct queue *q);   /* after it */
 bool rotation_awaits_better(const struct consumer *c);
 /* The most messages for the next delivery, from a batch of this size. */
 uint64_t rotation_run(const struct consumer *c, uint64_t batch_messages);
-void rotation_delivered(struct consumer *c, uint64_t messages);
-void rotation_settled(struct consumer *c, const struct mailbox_settlement *item, uint64_t messages);
+void rotation_delivered(struct consumer *c, const struct range *messages);
+void rotation_settled(struct consumer *c, const struct mailbox_settlement *item,
+                      const struct range *messages);
 
 #endif

@@ -48,7 +48,7 @@ static void settle_run(const struct settling *g, struct range r) {
     struct lease *l = state_of(&r) == MESSAGE_DELIVERED ? lease_of(&r) : NULL;
     usec_t delay = item->delay;
     if (g->c && l)
-        rotation_settled(g->c, item, r.end - r.first);
+        rotation_settled(g->c, item, &r);
     if (item->annotations.size && item->kind != SETTLE_ACK && item->kind != SETTLE_EXTEND)
         annotate_propose(q, r.first, item->annotations);
     switch (item->kind) {

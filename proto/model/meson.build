@@ -20,6 +20,7 @@ model_sources = files(
   'topics.c',
   'users.c',
   'vhosts.c',
+  'workload.c',
 )
 
 login_sources = files('credentials_file.c', 'login.c', 'password.c', 'password_hash.c')

@@ -2,136 +2,107 @@
 #include "model/ranking.h"
 
 enum {
-    NS_PER_US = 1000,
-    MEMORY = 8,       /* measurements that make up a consumer's pace */
-    POOL_MEMORY = 16, /* the same for a pool */
-    MESSAGE_WEIGHT = 16,
-    WEIGHT_MAX = 1024 * MESSAGE_WEIGHT,
-    NOISE_US = 1000,  /* shorter times say more about the broker than about a consumer */
-    IDLE_JOBS = 8,    /* an idle consumer's wait counts after the time of so many of its jobs */
-    FAILING = 2,      /* failures in a row */
-    OVERDUE_PART = 4, /* of the time of an overdue job is expected for each further one */
-    SPREAD_PART = 3,  /* of the pool's spread is added to every pace */
+    MILLION = 1000000,
+    POOL_MEMORY = 16,     /* measurements that make up what is usual */
+    RECOVERY_MEMORY = 32, /* the same for recoveries */
+    IDLE_JOBS = 8,        /* an idle consumer's wait counts after the time of so many of its jobs */
+    OVERDUE_PART = 4,     /* of the time of an overdue job is expected for each further one */
+    SPREAD_PART = 3,      /* of the pool's spread is added to every pace, so that chance counts less */
+    SILENT_JOBS = 8,
+    FAILING = 2,      /* unusual failures in a row */
+    EXCUSED_MAX = 16, /* failures in a row that are usual if every ack follows one */
     REST_JOBS_MAX = 8,
     REST_US_MIN = 20000, /* a returned message is ready again by then */
-    HELD_MAX = 1000000,
+    LOAD_MAX = MILLION,
     RUN_US = 10000, /* of work */
     PATIENCE_PART = 8,
     PATIENCE_US_MAX = 20000
 };
-#define JOB_US_MAX     (21600 * USEC_S)
 #define JOB_US_UNKNOWN (600 * USEC_S) /* before the pool's first ack */
 #define RANK_IDLE      (INT64_MIN / 2)
 #define RANK_FAILING   (INT64_MAX / 2)
 
-static int64_t within(int64_t value, int64_t least, int64_t most) {
-    if (value < least)
-        return least;
-    return value < most ? value : most;
+static usec_t longer(usec_t a, usec_t b) {
+    return a > b ? a : b;
 }
 
-static int64_t at_most(uint64_t value, int64_t most) {
-    return value < (uint64_t)most ? (int64_t)value : most;
+/* ---- the pool ---- */
+
+void ranking_learn_ack(struct usual *pool, const struct workload *w, bool after_failure) {
+    int64_t memory = pool->pace.mean_ns ? POOL_MEMORY : 1;
+    if (!w->pace.mean_ns)
+        return;
+    pool->pace.mean_ns += (w->pace.mean_ns - pool->pace.mean_ns) / memory;
+    pool->pace.spread_ns += (w->pace.spread_ns - pool->pace.spread_ns) / memory;
+    pool->recoveries += ((after_failure ? MILLION : 0) - pool->recoveries) / RECOVERY_MEMORY;
 }
 
-/* ---- measuring ---- */
-
-void workload_begins(struct workload *w, usec_t now) {
-    w->since = now;
+/* One long pause, such as a night, changes little. */
+void ranking_learn_round(struct usual *pool, usec_t round) {
+    usec_t most = workload_clamp(POOL_MEMORY * pool->round, USEC_S, WORKLOAD_JOB_US_MAX);
+    pool->round += (workload_clamp(round, 0, most) - pool->round) / POOL_MEMORY;
 }
 
-/* Old measurements fade with each new one, not with each ack. Otherwise a consumer that acks a hundred
- * messages at once would seem to need no time. */
-void workload_acked(struct workload *w, uint64_t messages, usec_t now) {
-    struct pace *p = &w->pace;
-    int64_t count = at_most(messages, HELD_MAX);
-    int64_t error = within(now - w->since, 0, JOB_US_MAX) * NS_PER_US / count + 1 - p->mean_ns;
-    if (now - w->measured_at >= NOISE_US) {
-        w->measured_at = now;
-        w->weight -= w->weight / MEMORY;
-        if (p->mean_ns)
-            p->spread_ns += ((error < 0 ? -error : error) - p->spread_ns) / MEMORY;
-    }
-    int64_t weight = within(count * MESSAGE_WEIGHT, 1, WEIGHT_MAX);
-    w->weight = (uint32_t)within(w->weight + weight, 1, (int64_t)MEMORY * WEIGHT_MAX);
-    p->mean_ns += error * weight / w->weight;
-    w->failures = 0;
-    w->since = now;
+static usec_t pool_job(const struct usual *pool) {
+    return pool->pace.mean_ns ? pool->pace.mean_ns / WORKLOAD_NS_PER_US : JOB_US_UNKNOWN;
 }
 
-void workload_failed(struct workload *w, uint64_t messages, usec_t now) {
-    w->failures = (uint32_t)at_most(w->failures + messages, REST_JOBS_MAX);
-    w->since = now;
+/* ---- a consumer ---- */
+
+static usec_t own_job(const struct workload *w, const struct usual *pool) {
+    return WORKLOAD_NOISE_US + (w->pace.mean_ns ? w->pace.mean_ns / WORKLOAD_NS_PER_US : pool_job(pool));
 }
 
-bool workload_is_failing(const struct workload *w) {
-    return w->failures >= FAILING;
+static int64_t unusual_failures(const struct workload *w, const struct usual *pool) {
+    int64_t excused = (pool->recoveries * EXCUSED_MAX + MILLION / 2) / MILLION;
+    return workload_clamp(w->failures - excused, 0, REST_JOBS_MAX);
 }
 
-struct workload_report workload_report(const struct workload *w, uint64_t held, usec_t now) {
-    return (struct workload_report){
-        .pace = w->pace, .failures = w->failures, .age = now - w->since, .held = held};
+/* A silent consumer is either stuck, or has set its messages aside. Only a further message can tell which.
+ * Each such try doubles the time until the next. */
+static usec_t idle_from(const struct workload *w, uint64_t load, const struct usual *pool) {
+    usec_t rest = unusual_failures(w, pool) * longer(pool_job(pool), REST_US_MIN);
+    if (!load)
+        return w->since + rest;
+    usec_t job = longer(own_job(w, pool), pool_job(pool));
+    usec_t silence = SILENT_JOBS * longer(job, pool->round);
+    if (w->overtakes && load == 1)
+        silence = job + job / 2;
+    return w->took_at + rest + longer(silence, w->took_at - w->since);
 }
 
-void workload_adopt(struct workload *w, const struct workload_report *report, usec_t now) {
-    w->pace.mean_ns = within(report->pace.mean_ns, 0, JOB_US_MAX * NS_PER_US);
-    w->pace.spread_ns = within(report->pace.spread_ns, 0, JOB_US_MAX * NS_PER_US);
-    w->weight = w->pace.mean_ns ? MEMORY * MESSAGE_WEIGHT : 0;
-    w->failures = (uint32_t)at_most(report->failures, REST_JOBS_MAX);
-    w->since = now - within(report->age, 0, HELD_MAX * JOB_US_MAX);
-}
-
-void ranking_learn(struct pace *pool, const struct workload *w) {
-    int64_t memory = pool->mean_ns ? POOL_MEMORY : 1;
-    pool->mean_ns += (w->pace.mean_ns - pool->mean_ns) / memory;
-    pool->spread_ns += (w->pace.spread_ns - pool->spread_ns) / memory;
-}
-
-/* ---- ranking ---- */
-
-static usec_t pool_job(const struct pace *pool) {
-    return pool->mean_ns ? pool->mean_ns / NS_PER_US : JOB_US_UNKNOWN;
-}
-
-static usec_t own_job(const struct workload *w, const struct pace *pool) {
-    return w->pace.mean_ns ? w->pace.mean_ns / NS_PER_US : pool_job(pool);
-}
-
-static struct rank busy_rank(const struct workload *w, int64_t held, const struct pace *pool,
+static struct rank busy_rank(const struct workload *w, int64_t load, const struct usual *pool,
                              usec_t known_at) {
-    usec_t job = own_job(w, pool) + NOISE_US;
-    struct rank r = {.patience = within(job / PATIENCE_PART, 0, PATIENCE_US_MAX)};
-    usec_t current = job;
-    while (w->since + current <= known_at && current < JOB_US_MAX)
+    usec_t job = own_job(w, pool), current = job;
+    while (w->since + current <= known_at && current < WORKLOAD_JOB_US_MAX)
         current *= 2;
     usec_t further =
-        within(current / OVERDUE_PART, job, INT64_MAX) + pool->spread_ns / NS_PER_US / SPREAD_PART;
-    r.until = w->since + current;
-    r.value = r.until + (held + w->failures) * further;
-    return r;
+        longer(job, current / OVERDUE_PART) + pool->pace.spread_ns / WORKLOAD_NS_PER_US / SPREAD_PART;
+    return (struct rank){.value = w->since + current + load * further,
+                         .until = w->since + current,
+                         .patience = workload_clamp(job / PATIENCE_PART, 0, PATIENCE_US_MAX)};
 }
 
-struct rank ranking_of(const struct workload *w, uint64_t held, const struct pace *pool, usec_t known_at,
+struct rank ranking_of(const struct workload *w, uint64_t load, const struct usual *pool, usec_t known_at,
                        usec_t now) {
-    usec_t rest_ends = w->since + w->failures * within(pool_job(pool), REST_US_MIN, JOB_US_MAX);
-    if (!held && rest_ends <= now)
-        return (struct rank){RANK_IDLE + rest_ends + IDLE_JOBS * own_job(w, pool), USEC_NEVER, 0};
-    struct rank r = busy_rank(w, at_most(held, HELD_MAX), pool, known_at);
-    if (workload_is_failing(w)) {
+    usec_t idle_at = idle_from(w, load, pool);
+    if (idle_at <= now)
+        return (struct rank){RANK_IDLE + idle_at + IDLE_JOBS * own_job(w, pool), USEC_NEVER, 0};
+    int64_t failures = unusual_failures(w, pool);
+    struct rank r = busy_rank(w, (load < LOAD_MAX ? (int64_t)load : LOAD_MAX) + failures, pool, known_at);
+    if (failures >= FAILING) {
         r.value += RANK_FAILING;
         r.patience = PATIENCE_US_MAX;
     }
-    if (r.patience < NOISE_US / 2)
+    if (r.patience < WORKLOAD_NOISE_US / 2)
         r.patience = 0;
-    if (!held)
-        r.until = rest_ends;
-    else if (r.until <= now)
-        r.until = USEC_NEVER;
+    if (r.until <= now || r.until > idle_at)
+        r.until = idle_at;
     return r;
 }
 
 uint64_t ranking_run(const struct workload *w) {
     if (!w->pace.mean_ns || w->failures)
         return 1;
-    return (uint64_t)((int64_t)RUN_US * NS_PER_US / w->pace.mean_ns) + 1;
+    return (uint64_t)((int64_t)RUN_US * WORKLOAD_NS_PER_US / w->pace.mean_ns) + 1;
 }

@@ -4,42 +4,21 @@
  *
  * Idle consumers come first: the one that has waited longest, where a slow one has to wait longer. Busy
  * consumers follow, by when each would have finished one more message. That time comes from the consumer's
- * pace, which is its busy time for each ack, and grows while an ack is overdue. A new consumer has the pace
- * of its pool, and differences in pace count less the more the pool's jobs vary. A failure is no work done:
- * the consumer counts as busy for the time of one more job, and comes last after two failures in a row. It
- * is tried again after the time of as many jobs as it has failed, and of eight at most.
- *
- * Gateways and leaders both keep a `struct workload` for each consumer. The gateway's covers all partitions
- * and outlasts a leader, so it replaces the leader's whenever the gateway reports it.
+ * load and pace (workload.h), and grows while an ack is overdue. A new consumer has the pace of its pool. A
+ * failure beyond what is usual in the pool counts as one more job to do, and two in a row put the consumer
+ * last. No verdict is final: a failing or silent consumer counts as idle again after a while, for one job.
  *
  * Pure: no clock.
  */
 #ifndef MAILROOM_MODEL_RANKING_H
 #define MAILROOM_MODEL_RANKING_H
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "model/workload.h"
 
-#include "base/units.h"
-
-struct pace {          /* of a consumer, or of all consumers of a subscription */
-    int64_t mean_ns;   /* busy time for one message; 0: not measured yet */
-    int64_t spread_ns; /* mean deviation of the measurements */
-};
-
-struct workload {
+struct usual { /* for the pool: the consumers of a subscription */
     struct pace pace;
-    uint32_t weight;    /* of the measurements so far, against the next one */
-    uint32_t failures;  /* in a row */
-    usec_t since;       /* the last settlement, or the first delivery after an idle time */
-    usec_t measured_at; /* acks that follow closely belong to the same measurement */
-};
-
-struct workload_report { /* from a gateway to a leader, whose clocks differ */
-    struct pace pace;
-    uint32_t failures;
-    usec_t age;    /* of `since` */
-    uint64_t held; /* messages of all partitions */
+    int64_t recoveries; /* of a million acks, so many follow a failure: the job was bad, not the consumer */
+    usec_t round;       /* in this time, as many messages are delivered as there are consumers */
 };
 
 struct rank {
@@ -48,17 +27,11 @@ struct rank {
     usec_t patience; /* how long a message should wait for a better consumer's credit */
 };
 
-void workload_begins(struct workload *w, usec_t now); /* an idle consumer gets a message */
-void workload_acked(struct workload *w, uint64_t messages, usec_t now);
-void workload_failed(struct workload *w, uint64_t messages, usec_t now);
-bool workload_is_failing(const struct workload *w);
-struct workload_report workload_report(const struct workload *w, uint64_t held, usec_t now);
-void workload_adopt(struct workload *w, const struct workload_report *report, usec_t now);
-
-/* A consumer of the pool has acked. */
-void ranking_learn(struct pace *pool, const struct workload *w);
+/* A consumer of the pool has acked. after_failure: its previous settlement was a failure. */
+void ranking_learn_ack(struct usual *pool, const struct workload *w, bool after_failure);
+void ranking_learn_round(struct usual *pool, usec_t round);
 /* known_at: until then, the caller would have heard of any settlement. */
-struct rank ranking_of(const struct workload *w, uint64_t held, const struct pace *pool, usec_t known_at,
+struct rank ranking_of(const struct workload *w, uint64_t load, const struct usual *pool, usec_t known_at,
                        usec_t now);
 /* How many messages the consumer may get before the ranks are compared again. */
 uint64_t ranking_run(const struct workload *w);

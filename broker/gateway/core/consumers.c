@@ -218,12 +218,24 @@ static void update_message_bytes(struct consumer *c, uint32_t count, size_t byte
         c->message_bytes = (uint32_t)((c->message_bytes * 7ull + mean) / 8);
 }
 
-uint64_t consumer_load(const struct consumer *c) {
+uint64_t consumer_unsettled(const struct consumer *c) {
     return c->held > c->acking ? c->held - c->acking : 0;
 }
 
+void consumer_measure(struct consumer *c, enum measured event, uint32_t partition,
+                      const struct unacked_range *range, usec_t now) {
+    struct workload_run run = {partition, (uint32_t)range->first, range->count};
+    uint64_t held = consumer_unsettled(c);
+    if (event == MEASURED_DELIVERY)
+        workload_took(&c->workload, run, held > run.count ? held - run.count : 0, now);
+    else if (event == MEASURED_ACK)
+        workload_acked(&c->workload, run, held, now);
+    else
+        workload_failed(&c->workload, run, held, now);
+}
+
 static uint64_t credit_free(const struct consumer *c) {
-    uint64_t used = c->lent + (MUTATED(held_not_counted) ? 0 : consumer_load(c));
+    uint64_t used = c->lent + (MUTATED(held_not_counted) ? 0 : consumer_unsettled(c));
     return used < c->credit && !c->unresolved ? c->credit - used : 0;
 }
 
@@ -269,6 +281,7 @@ void consumers_free(struct consumers *t) {
 void consumer_present(struct consumers *t, struct consumer *c, uint32_t partition,
                       const struct unacked_range *range) {
     c->held += unacked_add(&part_of(c, partition)->unacked, range);
+    c->workload.pending = c->held;
 }
 
 void consumer_credit(struct consumers *t, struct consumer *c, uint32_t credit) {
@@ -558,13 +571,17 @@ static bool lend_round(struct consumers *t, struct consumer *c,
     return progress;
 }
 
+static uint64_t load_of(const struct part *p) {
+    return workload_load(&p->consumer->workload, consumer_unsettled(p->consumer));
+}
+
 /* Least-loaded: a leader compares only the consumers that were asked. So of the first few in the line, the
- * one that holds least is asked, and those before it go to the end. */
+ * one with the least load is asked, and those before it go to the end. */
 static struct part *next_in_line(struct line *l) {
     struct part *best = l->first, *p = best;
     bool by_load = group_is_asked_by_load(best->consumer->group);
     for (int i = 0; p && i < CONSUMERS_COMPARED && by_load; i++, p = p->next_in_line)
-        if (consumer_load(p->consumer) < consumer_load(best->consumer))
+        if (load_of(p) < load_of(best))
             best = p;
     while (l->first != best)
         line_rotate(l);

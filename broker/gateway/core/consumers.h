@@ -280,8 +280,12 @@ uint64_t consumer_settled(struct consumers *t, struct consumer *c, uint32_t part
 
 bool group_is_asked_by_load(const struct group *group); /* false also if automatic acks hide the load */
 void part_guess(struct part *p, uint32_t messages);
-/* The messages that the consumer still has to work on. */
-uint64_t consumer_load(const struct consumer *c);
+/* Updates the consumer's workload: after consumer_delivered, or before consumer_acking. */
+enum measured { MEASURED_DELIVERY, MEASURED_ACK, MEASURED_FAILURE };
+void consumer_measure(struct consumer *c, enum measured event, uint32_t partition,
+                      const struct unacked_range *range, usec_t now);
+/* The held messages for which no ack is on its way. */
+uint64_t consumer_unsettled(const struct consumer *c);
 /* An ack of so many messages was sent; negative: it has its result. */
 void consumer_acking(struct consumers *t, struct consumer *c, int64_t messages);
 /* Lend.drain was sent, with `more` in addition to the consumer's credit. */

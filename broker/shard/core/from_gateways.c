@@ -179,7 +179,8 @@ static void adopt_workload(struct hosted_partition *h, const struct consumer_id 
     if (!m)
         return;
     struct workload_report report = {
-        .pace = {m->mean_ns, m->spread_ns}, .failures = m->failures, .age = m->age_us, .held = m->held};
+        .pace = {m->mean_ns, m->spread_ns}, .failures = m->failures, .age = m->age_us, .load = m->load,
+        .took_age = m->took_age_us, .overtakes = m->overtakes};
     mailbox_workload(h->partition->mailbox, id, subscription, &report, shard_now(h->shard),
                      &h->partition->mailbox_effects);
 }

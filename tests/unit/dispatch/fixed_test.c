@@ -140,6 +140,43 @@ IN_EACH_LAYOUT(round_robin_reaches_the_workers_of_all_nodes) {
     cr_expect(largest(o.shares) == 10, "one worker got %u of 30", largest(o.shares));
 }
 
+/* Equal workers and evenly spaced, equal jobs are the best case of round-robin. Some jobs are like `odd`. */
+static void check_odd_jobs(struct pool p, unsigned percent, struct job odd, const char *name) {
+    pool_add_workers(&p, 4, (struct worker){.prefetch = 100});
+    pool_add_jobs(&p, 1000, 0.1, 0.3);
+    for (unsigned i = 0; i < p.job_count; i++) {
+        odd.at = p.jobs[i].at;
+        if (rng_below(&p.rng, 100) < percent)
+            p.jobs[i] = odd;
+    }
+    struct comparison c = pool_compare(&p, name);
+    cr_expect(c.least_loaded.wait < c.round_robin.wait + 0.12, "%s", c.text);
+}
+
+IN_EACH_LAYOUT(jobs_that_are_set_aside_are_no_load) {
+    check_odd_jobs(p, 10, (struct job){.length = 100, .set_aside = true}, __func__);
+}
+
+IN_EACH_LAYOUT(bad_jobs_do_not_count_against_their_workers) {
+    p.max_deliveries = 4;
+    check_odd_jobs(p, 10, (struct job){.length = 100, .poison = true}, __func__);
+    p.max_deliveries = 1;
+    check_odd_jobs(p, 40, (struct job){.length = 300 * USEC_MS, .poison = true}, __func__);
+}
+
+/* Celery holds tasks with a countdown like this. */
+IN_EACH_LAYOUT(workers_that_have_set_all_jobs_aside_get_more) {
+    pool_add_workers(&p, 3, unlimited);
+    pool_add_jobs(&p, 30, 0.01, 0.0001);
+    for (unsigned i = 0; i < p.job_count; i++)
+        p.jobs[i].set_aside = true;
+    p.workers[2].joins_at = pool_last_publish(&p) + USEC_S / 10;
+    p.measured_from = p.job_count;
+    pool_add_jobs(&p, 100, 0.5, 1);
+    struct comparison c = pool_compare(&p, __func__);
+    cr_expect(c.least_loaded.wait < 1, "%s", c.text);
+}
+
 static void check_unequal_threads(struct pool *p, double length, const char *name) {
     pool_add_workers(p, 2, (struct worker){.prefetch = 32});
     pool_add_workers(p, 1, (struct worker){.prefetch = 32, .threads = 8});

@@ -130,6 +130,10 @@ static void renew(void *data) {
 
 static void start_tasks(unsigned worker);
 
+static void ack_late(void *data) {
+    settle(*(struct step *)data, SETTLE_ACK);
+}
+
 static void finish(void *data) {
     const struct step *s = data;
     run->processes[s->worker].busy--;
@@ -140,7 +144,10 @@ static void finish(void *data) {
         run->outcome.repeated += work->end != 0;
         *work = (struct work){s->worker, s->start, events_now()};
     }
-    settle(*s, s->kind);
+    if (run->pool->jobs[task_of(s)->delivery.job].set_aside)
+        AFTER(100 * run->mean_length, ack_late, *s);
+    else
+        settle(*s, s->kind);
     start_tasks(s->worker);
 }
 
@@ -154,6 +161,8 @@ static void start_tasks(unsigned worker) {
             s.kind = w->fault == NACKS ? SETTLE_NACK : SETTLE_REJECT;
             time = run->mean_length / FAILURES_PER_JOB_LENGTH;
         }
+        if (run->pool->jobs[task_of(&s)->delivery.job].poison)
+            s.kind = SETTLE_NACK;
         if (w->acks == ACKS_AT_START)
             settle(s, SETTLE_ACK);
         AFTER(time, finish, s);

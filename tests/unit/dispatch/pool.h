@@ -28,6 +28,8 @@ struct worker {
 
 struct job {
     usec_t at, length;
+    bool poison;    /* every worker nacks it */
+    bool set_aside; /* its worker goes on with other jobs, and acks it after the time of a hundred */
 };
 
 struct pool {

@@ -136,7 +136,7 @@ void wiring_subscribe(unsigned worker) {
     c->newcomer = true;
     c->any_order = true;
     consumer_set_automatic(c, p->workers[worker].acks == ACKS_AUTOMATIC);
-    workload_begins(&c->workload, now());
+    workload_init(&c->workload, 0, now());
     c->group->by_load = net->dispatch == DISPATCH_LEAST_LOADED;
     c->eager = p->partitions == 1;
     net->consumers[worker] = c;
@@ -218,8 +218,7 @@ static void on_delivery(const struct frame *f) {
     bool attached = consumer_delivered(table_of(f), net->consumers[d.worker], f->partition, &run,
                                        (size_t)run.count * JOB_BYTES);
     CHECK(attached);
-    if (consumer_load(net->consumers[d.worker]) == run.count)
-        workload_begins(&net->consumers[d.worker]->workload, now());
+    consumer_measure(net->consumers[d.worker], MEASURED_DELIVERY, f->partition, &run, now());
     for (d.offset = run.first; d.offset < run.first + run.count; d.offset++) {
         d.job = net->leaders[f->partition].jobs[d.offset];
         net->deliver(&d);
@@ -276,11 +275,10 @@ void wiring_settle(const struct delivery *d, enum settle_kind kind) {
     struct frame f = frame_of(d->worker, d->partition);
     f.settle = (struct mailbox_settlement){
         .kind = kind, .first_offset = d->offset, .count = 1, .epoch = d->epoch, .delivery_number = d->number};
+    if (kind != SETTLE_EXTEND)
+        consumer_measure(net->consumers[d->worker], kind == SETTLE_ACK ? MEASURED_ACK : MEASURED_FAILURE,
+                         d->partition, &(struct unacked_range){.first = d->offset, .count = 1}, now());
     consumer_acking(table_of(&f), net->consumers[d->worker], kind == SETTLE_ACK);
-    if (kind == SETTLE_ACK)
-        workload_acked(&net->consumers[d->worker]->workload, 1, now());
-    else if (kind != SETTLE_EXTEND)
-        workload_failed(&net->consumers[d->worker]->workload, 1, now());
     send_settle(&f);
     wake_gateway(f.gateway);
 }
