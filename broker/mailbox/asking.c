@@ -12,6 +12,7 @@
 #include "mailbox/hung.h"
 
 enum {
+    INVITED_MAX = 32,          /* in one dispatch */
     EXPECTED_US = 200000,      /* messages wait this long for credit that a gateway should lend */
     EXPECTED_FIRST_US = 20000, /* for the first consumers that were asked; then all others are asked too */
 };
@@ -110,6 +111,31 @@ void announce_all(struct queue *q) {
     }
     for (; c && !many; c = c->next)
         c->announced = true;
+}
+
+void asking_invite(struct consumer *c) {
+    if (c->credit || c->announced || !c->askable)
+        return;
+    struct mailbox_effect *e = ready_add(c->queue, c->place.gateway);
+    e->ready.messages = 1;
+    e->ready.whom = READY_NAMED;
+    e->ready.consumer = c->id;
+    c->announced = true;
+}
+
+/* Otherwise such a consumer would get no message for as long as the others have credit. */
+void asking_invite_refused(struct queue *q) {
+    int left = INVITED_MAX;
+    if (!q->has_refused)
+        return;
+    for (struct consumer *c = q->attached; c && left > 0; c = c->next) {
+        if (!c->refused)
+            continue;
+        c->refused = false;
+        asking_invite(c);
+        left--;
+    }
+    q->has_refused = left == 0;
 }
 
 void asking_answered(const struct consumer *c) {

@@ -25,6 +25,8 @@ bool credit_allows(struct consumer *c, uint64_t count) {
     if (count == 1) {
         struct queue *q = c->queue;
         credit_back(c);
+        c->refused = c->keeps_credit;
+        q->has_refused |= c->refused;
         q->refused_bytes = q->refused_bytes > q->message_bytes ? q->refused_bytes : q->message_bytes;
         q->reason = WAIT_NOTHING; /* so that its gateway gets READY */
     }
@@ -226,6 +228,8 @@ static void dispatch(struct queue *q) {
     q->reason = reason;
     if (waits && !announced)
         announce_all(q);
+    if (!waits)
+        asking_invite_refused(q);
     if (!ordering)
         expiry_offered(q);
     limits_trim(q);

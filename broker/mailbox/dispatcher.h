@@ -184,6 +184,7 @@ struct consumer {
     struct consumer_role role;
     struct consumer_health health;
     bool keeps_credit;
+    bool refused; /* its kept credit went back, because a message was too large for that credit */
     uint32_t drains;                          /* that are not answered yet */
     struct consumer *drain_prev, *drain_next; /* then it is in queue->draining */
     usec_t expected_until;                    /* messages wait for its credit; 0: they do not */
@@ -259,6 +260,7 @@ struct queue {
     /* asking.c */
     struct gateway_count *gateways;
     size_t gateways_count, gateways_capacity;
+    bool has_refused;           /* a consumer may be marked as `refused` */
     struct consumer *lenders;   /* may have credit that has to be returned */
     struct heap unasked;        /* consumers with room whose credit was not expected yet, by priority */
     struct consumer *expected;  /* those whose credit is expected, oldest first */
@@ -518,6 +520,9 @@ void asking_begin(struct consumer *c);  /* it has attached */
 void asking_end(struct consumer *c);    /* before it leaves its gateway, or becomes passive */
 void asking_update(struct consumer *c); /* its credit, its room or its terms have changed */
 void asking_reset(struct consumer *c);  /* credit was lent or returned, so it has to be asked again */
+/* Asks for credit even if no message waits: a gateway that got kept credit back lends no more by itself. */
+void asking_invite(struct consumer *c);
+void asking_invite_refused(struct queue *q);
 void asking_answered(const struct consumer *c); /* it has become eligible */
 bool asking_lacks_answers(const struct queue *q);
 void asking_give_up(struct queue *q); /* on those answers */

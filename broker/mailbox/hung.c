@@ -28,20 +28,6 @@ static void report(const struct consumer *c, enum health_news news) {
     e->health.news = news;
 }
 
-/* Asks even if no message waits: a gateway that got credit back lends no more by itself. */
-static void ask_for_credit(struct consumer *c) {
-    if (c->credit || c->announced || !c->askable)
-        return;
-    struct mailbox_effect *e = effect_add(c->queue->dispatcher->fx, MAILBOX_READY);
-    e->ready.gateway = c->place.gateway;
-    e->ready.subscription = c->queue->name;
-    e->ready.messages = 1;
-    e->ready.message_bytes = c->queue->message_bytes;
-    e->ready.whom = READY_NAMED;
-    e->ready.consumer = c->id;
-    c->announced = true;
-}
-
 static void permit_ask(struct consumer *c) {
     if (c->health.permit != PERMIT_NONE || !c->askable)
         return;
@@ -93,7 +79,7 @@ static void set_resting(struct consumer *c, bool rests) {
     asking_reset(c);
     consumer_reorder(c);
     if (consumer_served(c))
-        ask_for_credit(c);
+        asking_invite(c);
 }
 
 static void set_hung(struct consumer *c, bool hung) {
@@ -223,7 +209,7 @@ void hung_review(struct queue *q) {
         set_resting(c, should_rest(c));
         review_permit(c);
         if (hung_awaits_probe(c))
-            ask_for_credit(c);
+            asking_invite(c);
         else if (c->health.rests && c->credit)
             credit_back(c);
         usec_t at = c->health.permit == PERMIT_GRANTED ? c->health.permit_until : c->health.probe_at;
@@ -326,7 +312,7 @@ void hung_send_probes(struct queue *q) {
         if (is_outranked(c))
             continue;
         if (!credit_allows(c, 1)) {
-            ask_for_credit(c);
+            asking_invite(c);
             continue;
         }
         r.end = r.first + 1;
@@ -348,7 +334,7 @@ static bool take_last_attempt(struct consumer *c) {
     if (c->health.permit != PERMIT_GRANTED)
         return false;
     if (!consumer_eligible(c) || !credit_allows(c, 1)) {
-        ask_for_credit(c);
+        asking_invite(c);
         return false;
     }
     c->health.permit = PERMIT_USED;

@@ -196,6 +196,23 @@ IN_EACH_LAYOUT(more_threads_get_more_jobs_of_minutes) {
     check_unequal_threads(&p, 120, __func__);
 }
 
+/* A gateway lends a new consumer's credit for small messages, so the leader returns that credit. */
+Test(one_partition, large_jobs_reach_all_workers) {
+    for (unsigned count = 3; count <= 30; count *= 10) {
+        struct pool p = pool_new(1, 1, 1);
+        p.padding = 10000;
+        pool_add_workers(&p, count, (struct worker){.prefetch = 4});
+        pool_add_jobs(&p, 10, 0.1, 0.05);
+        p.workers[0].joins_at = pool_last_publish(&p);
+        pool_add_jobs(&p, 10 * count, 0.1, 0.05);
+        struct comparison c = pool_compare(&p, __func__);
+        for (unsigned i = 0; i < count; i++)
+            cr_assert(c.round_robin.shares[i] >= 8 && c.least_loaded.shares[i] >= 8,
+                      "worker %u got %u and %u: %s", i, c.round_robin.shares[i], c.least_loaded.shares[i],
+                      c.text);
+    }
+}
+
 /* Four workers at 54 % load. Nine jobs in ten take 0.1 s, the others 3 s. */
 static struct comparison check_unequal_jobs(const char *name, unsigned prefetch, enum acks acks,
                                             double ratio) {

@@ -35,7 +35,8 @@ struct job {
 struct pool {
     struct rng rng;
     unsigned gateways, partitions, max_deliveries;
-    usec_t latency; /* of the slowest link between nodes, one way */
+    unsigned padding; /* bytes that each job has beyond a hundred */
+    usec_t latency;   /* of the slowest link between nodes, one way */
     usec_t ack_timeout;
     usec_t failover_at;     /* 0: the leaders stay */
     unsigned measured_from; /* earlier jobs count neither in the mean wait nor in the shares */

@@ -12,7 +12,14 @@
 
 #define SUBSCRIPTION "default"
 #define WALL_OFFSET  (1700000000 * USEC_S)
-enum { MAILBOX_ID = 1, TURN_US = 20, LOCAL_LINK_US = 50, SYNC_US = 500, JOB_BYTES = 100 };
+enum {
+    MAILBOX_ID = 1,
+    TURN_US = 20,
+    LOCAL_LINK_US = 50,
+    SYNC_US = 500,
+    JOB_BYTES = 100,
+    JOB_BYTES_MAX = 65536
+};
 
 /* The fields of all kinds of frames. The function that receives a frame stands for its kind. */
 struct frame {
@@ -216,7 +223,7 @@ static void on_delivery(const struct frame *f) {
                          .epoch = e->deliver.epoch};
     struct unacked_range run = {e->deliver.first_offset, d.epoch, d.number, e->deliver.count};
     bool attached = consumer_delivered(table_of(f), net->consumers[d.worker], f->partition, &run,
-                                       (size_t)run.count * JOB_BYTES);
+                                       (size_t)run.count * (JOB_BYTES + net->pool->padding));
     CHECK(attached);
     consumer_measure(net->consumers[d.worker], MEASURED_DELIVERY, f->partition, &run, now());
     for (d.offset = run.first; d.offset < run.first + run.count; d.offset++) {
@@ -409,12 +416,12 @@ void wiring_change_leaders(void) {
 }
 
 void wiring_publish(unsigned first_job, unsigned count) {
-    static const uint8_t payload[JOB_BYTES];
+    static const uint8_t payload[JOB_BYTES_MAX];
     unsigned partition = (unsigned)rng_below(&net->rng, net->pool->partitions);
     struct leader *l = &net->leaders[partition];
     struct batch_builder b = {0};
     for (unsigned i = 0; i < count; i++) {
-        batch_add(&b, "", 0, NULL, 0, payload, sizeof payload);
+        batch_add(&b, "", 0, NULL, 0, payload, JOB_BYTES + net->pool->padding);
         l->jobs[l->published++] = first_job + i;
     }
     batch_finish(&b, &(struct producer_id){{1}}, ++net->batches, 0, 0, 0);
