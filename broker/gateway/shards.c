@@ -336,7 +336,8 @@ void shards_follow_map(struct gateway *g) {
     }
 }
 
-/* A shard that the map names as a leader, but that is unreachable from this node. */
+/* A shard that the map names as a leader, but that is unreachable from this node. No other gateway would reach
+ * a shard that the cluster knows to be dead. */
 static const struct shard_link *unreachable_leader(const struct gateway *g, usec_t now) {
     const struct shard_link *down = g->shards;
     while (down && down->link)
@@ -345,7 +346,7 @@ static const struct shard_link *unreachable_leader(const struct gateway *g, usec
         if (p->leader == 0 || p->led)
             continue;
         const struct map_shard *s = map_find_shard(&g->map, p->leader);
-        const struct shard_link *l = s ? find_shard(g, s->node, s->index) : NULL;
+        const struct shard_link *l = s && s->alive ? find_shard(g, s->node, s->index) : NULL;
         if (l && !l->link && now - l->down_since > GATEWAY_UNREACHABLE_US)
             return l;
     }

@@ -222,3 +222,21 @@ Test(flow, deliveries_on_a_broken_link_to_a_leader_are_repeated) {
 Test(flow, consumers_keep_their_messages_when_sessions_break) {
     flow(close_sessions);
 }
+
+static bool is_cut_off_from_second_shard(struct gateway *g, bool alive) {
+    map_shard_put(&g->map, 12, "n2", 0, "127.0.0.1:1", alive);
+    g->lease_until = USEC_NEVER;
+    for (struct shard_link *l = g->shards; l; l = l->next)
+        l->down_since = 0;
+    shards_scan(g);
+    return g->cut_off;
+}
+
+STORY(flow, a_leader_that_is_known_to_be_dead_sends_no_clients_away, world_ready()) {
+    send_map(w, true, 2, 12);
+    end_die(&w->shards[1]);
+    UNTIL(w->loop,
+          map_find_partition(&w->gateway->map, WORLD_P0)->leader == 12 && !shards_connected(w->gateway, 12));
+    cr_expect_not(is_cut_off_from_second_shard(w->gateway, false));
+    cr_expect(is_cut_off_from_second_shard(w->gateway, true));
+}
