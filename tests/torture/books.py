@@ -41,11 +41,11 @@ class Slow(NamedTuple):
 
 
 class Faults:
-    """The times of all faults: [(begin us, end us)]; of blackouts; the slow paths: [Slow]; and the nodes without a
-    network: [(begin us, end us, address)]."""
+    """The times of all faults: [(begin us, end us)]; of blackouts; the slow paths: [Slow]; and the nodes whose
+    gateways were frozen or unplugged: [(begin us, end us, address)]."""
 
-    def __init__(self, spans=(), blackouts=(), slow=(), unplugged=()):
-        self.slow, self.unplugged = slow, unplugged
+    def __init__(self, spans=(), blackouts=(), slow=(), stalled=()):
+        self.slow, self.stalled = slow, stalled
         self.spans = sorted((a - BEFORE_US, b + AFTER_US) for a, b in spans)
         self.latest = []
         for _, b in self.spans:
@@ -164,17 +164,20 @@ class Reader:
                     for d in self.deliveries[key]))
 
     def was_under_way(self, key: tuple[int, int], late: Delivery) -> bool:
-        """An earlier delivery, which TCP has kept while its gateway was unplugged and another consumer acked.
+        """An earlier delivery, which waited at a frozen or unplugged gateway while another consumer acked.
 
-        The logs lack the time of sending. So the message must have been published, or have come back from a nack,
-        just as the network failed, when the leader still had its lease."""
+        The logs lack the time of sending. A lower attempt shows that the delivery was earlier. With the same attempt,
+        the message must have been published, or have come back from a nack, just as the gateway stalled."""
         acked = next((d for d in self.deliveries[key] if d.time == min(self.done[key])[1]), None)
+        if acked is None or acked.consumer == late.consumer or late.attempt > acked.attempt:
+            return False
+        stalls = [begin for begin, end, address in self.books.faults.stalled
+                  if address in late.gateways and begin <= acked.time <= end and late.time <= end + AFTER_US]
+        if late.attempt < acked.attempt:
+            return bool(stalls)
         nacks = [d.until for d in self.deliveries[key] if d.kind == NACK]
-        return (acked is not None and acked.consumer != late.consumer and late.attempt <= acked.attempt and
-                any(address in late.gateways and begin <= acked.time <= end and late.time <= end + AFTER_US and
-                    (any(abs(begin - nack) <= NACK_DELAY_US for nack in nacks) or
-                     (late.attempt == 1 and self.books.was_being_published(key, begin)))
-                    for begin, end, address in self.books.faults.unplugged))
+        retried = any(abs(begin - nack) <= NACK_DELAY_US for begin in stalls for nack in nacks)
+        return retried or (late.attempt == 1 and any(self.books.was_being_published(key, begin) for begin in stalls))
 
     def check_settled(self):
         for key, answers in self.done.items():
@@ -191,7 +194,7 @@ class Reader:
             if after and self.taken_back(key):
                 self.books.excused['came again after an ack that a blackout took'] += 1
             elif len(after) == 1 and self.was_under_way(key, after[0]):
-                self.books.excused['arrived late from an unplugged node'] += 1
+                self.books.excused['arrived late from a stalled gateway'] += 1
             elif after:
                 self.error(f'{key} was delivered again after its ack was confirmed at {min(times)}: {after[0]}')
 

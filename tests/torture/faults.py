@@ -65,7 +65,7 @@ class Tormentor:
                       if (not kinds or k in kinds) and (namespaces or k not in NEED_NAMESPACES)}
         self.active = []
         self.watch, self.end = watch.Watch(run), 0
-        self.spans, self.blackouts, self.slow, self.unplugged = [], [], [], []  # in us, for books.py
+        self.spans, self.blackouts, self.slow, self.stalled = [], [], [], []  # in us, for books.py
         self.busy = set()  # nodes with a longer fault
         self.hurt_disk = None  # the last node that lost power or its disk; None: the cluster has recovered
 
@@ -236,17 +236,25 @@ class Tormentor:
             node.wanted = True
             yield f'rolling restart: {node.name}', (self.run.all_well, WHOLE_S, 'whole')
 
+    def note_stall(self, node, begin):
+        self.stalled.append((begin, time.monotonic_ns() // 1000, node.address))
+
     def fault_stop(self):
         node = self.any_node()
+        begin = time.monotonic_ns() // 1000
         node.stop([node.process.pid, *node.children()])
         yield f'stop {node.name}', self.random.choice([0.2, 0.7, 1.5, 4])
         node.go_on()
+        self.note_stall(node, begin)
 
     def fault_stop_child(self):
         node, pid, role = self.some_child()
+        begin = time.monotonic_ns() // 1000
         node.stop([pid])
         yield f'stop {node.name} {role} pid {pid}', self.random.choice([0.2, 0.7, 1.5, 4])
         node.go_on()
+        if role.startswith('gateway'):
+            self.note_stall(node, begin)
 
     def fault_crash_child(self):
         node, pid, role = self.some_child()
@@ -260,7 +268,7 @@ class Tormentor:
         node.unplug()
         yield f'unplug {node.name}', self.random.choice([0.3, 1, 3, 6])
         node.unplug(False)
-        self.unplugged.append((begin, time.monotonic_ns() // 1000, node.address))
+        self.note_stall(node, begin)
 
     def fault_cut(self):
         a, b = self.random.sample(self.up(), 2)
@@ -365,10 +373,13 @@ class Tormentor:
         residents = self.add_residents(node)
         for a, b in cuts:
             a.cut(b)
+        begin = time.monotonic_ns() // 1000
         if how == 'frozen':
             node.stop([node.process.pid, *node.children()])
         self.watch.expect_service(seconds, node)
         node.go_on()
+        if how == 'frozen':
+            self.note_stall(node, begin)
         for a, b in cuts:
             a.mend(b)
         mended = time.monotonic()
