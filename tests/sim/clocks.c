@@ -84,6 +84,17 @@ void clocks_shard_opened(struct process *p, usec_t steady_offset) {
     *last = (struct steady){offset, p->sim->now, true};
 }
 
+/* A leader passes its error on to the next, even if it has stored no batch. */
+static bool restarted_shard_has_led(struct process *p, const struct partition *at,
+                                    const struct sample *last) {
+    for (uint64_t epoch = last->epoch + 1; epoch < at->mailbox->dispatcher->epoch; epoch++) {
+        struct process *leader = checker_leader(p->sim, at->id, epoch);
+        if (leader && steady_of(leader)->since >= last->at)
+            return true;
+    }
+    return steady_of(p)->since >= last->at;
+}
+
 void clocks_applies(struct process *p, const struct partition *at, const struct entry *e) {
     const struct dispatcher *d = at->mailbox->dispatcher;
     struct sim *s = p->sim;
@@ -93,7 +104,7 @@ void clocks_applies(struct process *p, const struct partition *at, const struct 
     struct sim_clocks *c = clocks_of(s);
     struct sample *last = item_at(&c->samples, &c->samples_capacity, at->id, sizeof *c->samples);
     usec_t offset = minus_true_time(p, d->clock_offset), jump = offset - last->offset;
-    usec_t excused = steady_of(p)->since < last->at ? 0 : c->missed;
+    usec_t excused = restarted_shard_has_led(p, at, last) ? c->missed : 0;
     if (e->epoch < last->epoch)
         return;
     if (last->index && mailbox_batch_live(at->mailbox, last->index) &&
