@@ -4,10 +4,11 @@
 #include "mailbox/dispatcher.h"
 
 enum {
-    ROUND = 1 << 24,    /* seats */
-    QUANTUM_MAX = 256,  /* messages to one consumer before the next one's turn */
-    QUANTUM_SHARE = 32, /* and at most 1/32 of the messages that each has got, for fairness */
-    ANSWER_US = 3000,   /* a gateway that takes longer to lend has no free credit, or is far away */
+    ROUND = 1 << 24,      /* seats */
+    QUANTUM_MAX = 256,    /* messages to one consumer before the next one's turn */
+    QUANTUM_SHARE = 32,   /* and at most 1/32 of the messages that each has got, for fairness */
+    ANSWER_US = 3000,     /* a gateway that takes longer to lend has no free credit, or is far away */
+    ADMISSION_US = 20000, /* for the HOLDER entries of consumers that lend for the first time */
     NEW_LEADER_US = 2000000
 };
 #define TURN_MAX (INT64_MAX / 2)
@@ -18,17 +19,10 @@ static uint64_t lesser(uint64_t a, uint64_t b) {
 
 /* ---- the order ---- */
 
-/* Publishers take the partitions in turn. With one order of seats in all of them, a consumer would get a
- * message from each partition before the next consumer got any. */
-static uint32_t seat_number(uint32_t arrival, uint32_t partition) {
-    uint64_t mixed = ((uint64_t)partition << 32 | arrival) * UINT64_C(0x9e3779b97f4a7c15);
-    mixed = (mixed ^ mixed >> 32) * UINT64_C(0x9e3779b97f4a7c15);
-    return (partition ? (uint32_t)(mixed >> 32) : arrival) % ROUND;
-}
-
 void rotation_join(struct consumer *c) {
     struct queue *q = c->queue;
-    c->seat.number = seat_number(++q->rotation.seats, q->dispatcher->mailbox->options.partition);
+    c->seat.number = ++q->rotation.seats % ROUND;
+    q->rotation.staggered = false;
     workload_init(&c->seat.workload, 0, q->dispatcher->now);
     q->rotation.served = 0;
 }
@@ -61,6 +55,8 @@ static struct rank rank_of(const struct consumer *c) {
 
 void rotation_place(struct consumer *c, bool eligible) {
     struct queue *q = c->queue;
+    if (c->eligible_after > q->rotation.admitted_after)
+        q->rotation.admitted_after = c->eligible_after;
     if (!eligible) {
         heap_remove(&q->eligible, &c->turn);
         heap_remove(&q->rotation.reviews, &c->seat.review);
@@ -87,6 +83,21 @@ static void reorder_all(struct queue *q) {
     }
 }
 
+/* Publishers take the partitions in turn. If all rings began at the same seat, a consumer would get a message
+ * from each partition before the next consumer got any. Among many consumers, the gateways see to that. */
+static void stagger(struct queue *q) {
+    const struct dispatcher *d = q->dispatcher;
+    const struct consumer *first = q->attached;
+    q->rotation.staggered = true;
+    if (!first || d->ledger->settings.partitions == 1 || has_many_consumers(q))
+        return;
+    uint64_t place = d->mailbox->options.partition + q->delivered;
+    for (uint64_t skipped = place % HASH_COUNT(q->consumers); skipped > 0; skipped--)
+        first = first->next;
+    q->rotation.turn = rotation_next_turn(first) - 1;
+    reorder_all(q);
+}
+
 /* ---- a dispatch ---- */
 
 void rotation_begin(struct queue *q) {
@@ -94,6 +105,8 @@ void rotation_begin(struct queue *q) {
     struct rotation *r = &q->rotation;
     bool by_load = d->ledger->settings.dispatch == DISPATCH_LEAST_LOADED && !r->automatic;
     r->quantum = r->taken = r->turns_left = 0;
+    if (!r->staggered)
+        stagger(q);
     if (by_load != r->by_load || r->turn > TURN_MAX) {
         r->by_load = by_load;
         r->turn %= ROUND;
@@ -112,9 +125,11 @@ void rotation_end(struct queue *q) {
 
 static usec_t patience_with(const struct consumer *c) {
     const struct queue *q = c->queue;
+    bool has_siblings = q->dispatcher->ledger->settings.partitions > 1;
+    if (has_siblings && q->rotation.admitted_after > q->dispatcher->proposals.committed)
+        return ADMISSION_US;
     if (q->rotation.by_load)
         return c->seat.patience;
-    bool has_siblings = q->dispatcher->ledger->settings.partitions > 1;
     return has_siblings && asking_lacks_answers(q) ? ANSWER_US : 0;
 }
 

@@ -27,11 +27,13 @@ struct seat { /* of a consumer */
     struct heap_node review; /* in rotation.reviews */
 };
 
-struct rotation {     /* of a queue */
-    uint32_t seats;   /* given out so far */
-    int64_t turn;     /* the last one that was taken */
-    uint64_t served;  /* messages since a consumer attached or left */
-    size_t automatic; /* consumers that ack automatically */
+struct rotation {            /* of a queue */
+    uint32_t seats;          /* given out so far */
+    int64_t turn;            /* the last one that was taken */
+    uint64_t served;         /* messages since a consumer attached or left */
+    size_t automatic;        /* consumers that ack automatically */
+    uint64_t admitted_after; /* committed proposals before all consumers that have lent are eligible */
+    bool staggered;          /* the ring begins at this partition's own seat */
     /* in one dispatch: */
     uint64_t quantum;  /* messages for each turn of this round */
     uint64_t taken;    /* of these, in the current turn */

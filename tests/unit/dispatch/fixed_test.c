@@ -213,6 +213,14 @@ Test(one_partition, large_jobs_reach_all_workers) {
     }
 }
 
+Test(twelve_partitions, the_first_jobs_go_to_different_workers) {
+    struct pool p = pool_new(1, 1, 12);
+    pool_add_workers(&p, 6, unlimited);
+    pool_add_jobs(&p, 12, 0.1, 5);
+    struct outcome o = pool_run(&p, DISPATCH_ROUND_ROBIN);
+    cr_expect(largest(o.shares) <= 4, "one worker got %u of 12", largest(o.shares));
+}
+
 /* Four workers at 54 % load. Nine jobs in ten take 0.1 s, the others 3 s. */
 static struct comparison check_unequal_jobs(const char *name, unsigned prefetch, enum acks acks,
                                             double ratio) {
