@@ -4,11 +4,13 @@
 #include "mailbox/dispatcher.h"
 
 enum {
-    ROUND = 1 << 24,      /* seats */
-    QUANTUM_MAX = 256,    /* messages to one consumer before the next one's turn */
-    QUANTUM_SHARE = 32,   /* and at most 1/32 of the messages that each has got, for fairness */
-    ANSWER_US = 3000,     /* a gateway that takes longer to lend has no free credit, or is far away */
-    ADMISSION_US = 20000, /* for the HOLDER entries of consumers that lend for the first time */
+    ROUND = 1 << 24,        /* seats */
+    QUANTUM_MAX = 256,      /* messages to one consumer before the next one's turn */
+    QUANTUM_SHARE = 32,     /* and at most 1/32 of the messages that each has got, for fairness */
+    ANSWER_US = 3000,       /* a gateway that takes longer to lend has no free credit, or is far away */
+    ADMISSION_US = 20000,   /* for the HOLDER entries of consumers that lend for the first time */
+    FLOW_US = 2000,         /* between the messages of a mailbox, on average, */
+    FLOW_PAUSE_US = 200000, /* and at most between those of a partition */
     NEW_LEADER_US = 2000000
 };
 #define TURN_MAX (INT64_MAX / 2)
@@ -123,6 +125,14 @@ void rotation_end(struct queue *q) {
     asking_give_up(q);
 }
 
+/* A fast flow uses up the credit of the nearest consumers, and so reaches the others as far as needed. */
+static bool flows_fast(const struct queue *q) {
+    const struct rotation *r = &q->rotation;
+    if (r->served < QUANTUM_SHARE || r->automatic || q->dispatcher->now - r->delivered_at > FLOW_PAUSE_US)
+        return false;
+    return r->pool.round < (usec_t)FLOW_US * HASH_COUNT(q->consumers);
+}
+
 static usec_t patience_with(const struct consumer *c) {
     const struct queue *q = c->queue;
     bool has_siblings = q->dispatcher->ledger->settings.partitions > 1;
@@ -130,7 +140,7 @@ static usec_t patience_with(const struct consumer *c) {
         return ADMISSION_US;
     if (q->rotation.by_load)
         return c->seat.patience;
-    return has_siblings && asking_lacks_answers(q) ? ANSWER_US : 0;
+    return has_siblings && !flows_fast(q) && asking_lacks_answers(q) ? ANSWER_US : 0;
 }
 
 /* The leader of a lone partition keeps its consumers' credit. Other leaders have to ask for credit, and the
@@ -159,7 +169,10 @@ bool rotation_awaits_better(const struct consumer *c) {
 static void begin_round(struct queue *q, uint64_t batch_messages) {
     struct rotation *r = &q->rotation;
     uint64_t for_all = lesser(r->served / QUANTUM_SHARE, q->counts[MESSAGE_READY]);
-    uint64_t quantum = lesser(for_all / q->eligible.count, lesser(batch_messages, QUANTUM_MAX));
+    uint64_t share = for_all / q->eligible.count;
+    if (for_all % q->eligible.count && flows_fast(q)) /* saves a further round of single messages */
+        share++;
+    uint64_t quantum = lesser(share, lesser(batch_messages, QUANTUM_MAX));
     r->quantum = quantum ? quantum : 1;
     r->turns_left = q->eligible.count;
 }
@@ -205,7 +218,7 @@ void rotation_delivered(struct consumer *c, const struct range *messages) {
     const struct dispatcher *d = q->dispatcher;
     struct workload_run run = run_of(messages);
     workload_took(&c->seat.workload, run, held_by(c) - run.count, d->now);
-    if (r->by_load && r->delivered_at) {
+    if (r->delivered_at) {
         usec_t each = (d->now - r->delivered_at) / run.count / d->ledger->settings.partitions;
         ranking_learn_round(&r->pool, each * HASH_COUNT(q->consumers));
     }
