@@ -11,6 +11,7 @@ enum {
     ADMISSION_US = 20000,   /* for the HOLDER entries of consumers that lend for the first time */
     FLOW_US = 2000,         /* between the messages of a mailbox, on average, */
     FLOW_PAUSE_US = 200000, /* and at most between those of a partition */
+    FAST_RUN = 4,           /* in a fast flow, a consumer that may get more at once gets whole runs */
     NEW_LEADER_US = 2000000
 };
 #define TURN_MAX (INT64_MAX / 2)
@@ -181,12 +182,14 @@ uint64_t rotation_run(const struct consumer *c, uint64_t batch_messages) {
     struct queue *q = c->queue;
     struct rotation *r = &q->rotation;
     uint64_t most = r->by_load ? ranking_run(&c->seat.workload) : UINT64_MAX;
+    if (most > FAST_RUN && flows_fast(q))
+        most = UINT64_MAX;
     if (q->eligible.count <= 1) {
         bool has_waited = r->waiting_since || HASH_COUNT(q->consumers) == 1;
-        return has_waited || c->keeps_credit || most > QUANTUM_SHARE ? UINT64_MAX : most;
+        return has_waited || c->keeps_credit ? UINT64_MAX : most;
     }
     if (!r->turns_left)
-        begin_round(q, batch_messages);
+        begin_round(q, r->by_load ? QUANTUM_MAX : batch_messages);
     return lesser(most, r->quantum - r->taken);
 }
 
