@@ -11,7 +11,8 @@ enum {
     ADMISSION_US = 20000,   /* for the HOLDER entries of consumers that lend for the first time */
     FLOW_US = 2000,         /* between the messages of a mailbox, on average, */
     FLOW_PAUSE_US = 200000, /* and at most between those of a partition */
-    FAST_RUN = 4,           /* in a fast flow, a consumer that may get more at once gets whole runs */
+    FAST_RUN = 4,           /* a consumer is fast if ranking_run allows more */
+    FLOW_MESSAGES = 4096,   /* before that, paces may come from a few empty jobs */
     NEW_LEADER_US = 2000000
 };
 #define TURN_MAX (INT64_MAX / 2)
@@ -178,19 +179,25 @@ static void begin_round(struct queue *q, uint64_t batch_messages) {
     r->turns_left = q->eligible.count;
 }
 
+/* In a fast flow, a fast consumer gets a whole run even if others get nothing. Their ranks make up for that.
+ */
+static uint64_t run_by_load(const struct consumer *c, uint64_t share) {
+    uint64_t brief = ranking_run(&c->seat.workload);
+    if (brief <= FAST_RUN || c->queue->rotation.served < FLOW_MESSAGES || !flows_fast(c->queue))
+        return lesser(brief, share);
+    return share > brief ? share : lesser(brief, QUANTUM_MAX);
+}
+
 uint64_t rotation_run(const struct consumer *c, uint64_t batch_messages) {
     struct queue *q = c->queue;
     struct rotation *r = &q->rotation;
-    uint64_t most = r->by_load ? ranking_run(&c->seat.workload) : UINT64_MAX;
-    if (most > FAST_RUN && flows_fast(q))
-        most = UINT64_MAX;
     if (q->eligible.count <= 1) {
-        bool has_waited = r->waiting_since || HASH_COUNT(q->consumers) == 1;
-        return has_waited || c->keeps_credit ? UINT64_MAX : most;
+        bool others_may_come = !r->waiting_since && !c->keeps_credit && HASH_COUNT(q->consumers) > 1;
+        return r->by_load && others_may_come ? run_by_load(c, UINT64_MAX) : UINT64_MAX;
     }
     if (!r->turns_left)
         begin_round(q, r->by_load ? QUANTUM_MAX : batch_messages);
-    return lesser(most, r->quantum - r->taken);
+    return r->by_load ? run_by_load(c, r->quantum) : r->quantum - r->taken;
 }
 
 static void pass_turn(struct consumer *c, uint64_t messages) {
