@@ -239,7 +239,10 @@ static void explain_held(struct explain *x, const struct sum *s, const mr_verdic
     } else {
         append(text, "every message is being processed: ");
     }
+    size_t before = strlen(text);
     append_holders(x, s, text);
+    if (!text[before])
+        append(text, "none holds a lease");
     add_finding(x, v->state, info_text(x->info, text), advice, s);
 }
 
