@@ -8,6 +8,7 @@ enum {
     IDLE_JOBS = 8,        /* an idle consumer's wait counts after the time of so many of its jobs */
     OVERDUE_PART = 4,     /* of the time of an overdue job is expected for each further one */
     SPREAD_PART = 3,      /* of the pool's spread is added to every pace, so that chance counts less */
+    TAIL_FACTOR = 8,      /* with a long tail, the time of a job so far counts so many times */
     SILENT_JOBS = 8,
     FAILING = 2,      /* unusual failures in a row */
     EXCUSED_MAX = 16, /* failures in a row that are usual if every ack follows one */
@@ -71,16 +72,33 @@ static usec_t idle_from(const struct workload *w, uint64_t load, const struct us
     return w->took_at + rest + longer(silence, w->took_at - w->since);
 }
 
+/* Returns the first of step, 2 * step, 4 * step and so on that is longer than the time. */
+static usec_t doubled_beyond(usec_t step, usec_t time) {
+    while (step <= time && step < WORKLOAD_JOB_US_MAX)
+        step *= 2;
+    return step;
+}
+
+/* Where a few jobs are far longer than the rest, a job that has taken long is likely to be one of those. */
+static bool has_long_tail(const struct usual *pool) {
+    return pool->pace.spread_ns > pool->pace.mean_ns;
+}
+
 static struct rank busy_rank(const struct workload *w, int64_t load, const struct usual *pool,
                              usec_t known_at) {
-    usec_t job = own_job(w, pool), current = job;
-    while (w->since + current <= known_at && current < WORKLOAD_JOB_US_MAX)
-        current *= 2;
+    usec_t job = own_job(w, pool), elapsed = known_at - w->since;
+    usec_t current = doubled_beyond(job, elapsed);
     usec_t further =
         longer(job, current / OVERDUE_PART) + pool->pace.spread_ns / WORKLOAD_NS_PER_US / SPREAD_PART;
-    return (struct rank){.value = w->since + current + load * further,
-                         .until = w->since + current,
-                         .patience = workload_clamp(job / PATIENCE_PART, 0, PATIENCE_US_MAX)};
+    struct rank r = {.value = w->since + current + load * further,
+                     .until = w->since + current,
+                     .patience = workload_clamp(job / PATIENCE_PART, 0, PATIENCE_US_MAX)};
+    if (has_long_tail(pool)) {
+        usec_t step = doubled_beyond(WORKLOAD_NOISE_US + pool_job(pool) / TAIL_FACTOR, elapsed);
+        r.value += TAIL_FACTOR * workload_clamp(step, 0, pool_job(pool));
+        r.until = w->since + (step < current ? step : current);
+    }
+    return r;
 }
 
 struct rank ranking_of(const struct workload *w, uint64_t load, const struct usual *pool, usec_t known_at,

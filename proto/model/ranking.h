@@ -4,9 +4,10 @@
  *
  * Idle consumers come first: the one that has waited longest, where a slow one has to wait longer. Busy
  * consumers follow, by when each would have finished one more message. That time comes from the consumer's
- * load and pace (workload.h), and grows while an ack is overdue. A new consumer has the pace of its pool. A
- * failure beyond what is usual in the pool counts as one more job to do, and two in a row put the consumer
- * last. No verdict is final: a failing or silent consumer counts as idle again after a while, for one job.
+ * load and pace (workload.h), and grows while an ack is overdue, sooner if jobs vary widely. A new consumer
+ * has the pace of its pool. A failure beyond what is usual in the pool counts as one more job to do, and two
+ * in a row put the consumer last. No verdict is final: a failing or silent consumer counts as idle again
+ * after a while, for one job.
  *
  * Pure: no clock.
  */
