@@ -273,11 +273,8 @@ static void explain_hung(struct explain *x, const struct sum *sum) {
         const mr_partition_info *p = x->mailbox->partitions[i];
         for (size_t k = 0; k < p->subscriptions_count; k++) {
             const mr_subscription_state *s = p->subscriptions[k];
-            size_t hung = 0;
-            for (size_t n = 0; is(s->name, sum->name) && n < s->consumers_count; n++)
-                hung += shown_is_hung(s->consumers[n]);
-            if (hung > count) {
-                count = hung;
+            if (is(s->name, sum->name) && shown_count_hung(s) > count) {
+                count = shown_count_hung(s);
                 listed = s;
             }
         }
@@ -439,7 +436,7 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
         text = fmt(x, "%s: %s", which,
                    count == x->mailbox->partitions_count
                        ? plain.summary
-                       : "full. Messages without a key or id go to the other partitions; those that a key or id "
+                       : "full. Messages without a key or id go to others if they can; those that a key or id "
                          "sends here are refused, and dead letters wait");
         advice = fmt(x, "Let the consumers catch up, or raise the limit with %s",
                      raising(x, s->max_messages ? MR_UPDATE_MAX_MESSAGES : MR_UPDATE_MAX_BYTES));

@@ -28,4 +28,11 @@ static inline uint32_t shown_hung_consumers(const mr_subscription_stats *stats) 
     return ((const struct shown_subscription *)stats)->hung_consumers;
 }
 
+static inline size_t shown_count_hung(const mr_subscription_state *s) {
+    size_t count = 0;
+    for (size_t i = 0; i < s->consumers_count; i++)
+        count += shown_is_hung(s->consumers[i]);
+    return count;
+}
+
 #endif

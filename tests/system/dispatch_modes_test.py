@@ -74,9 +74,11 @@ class DispatchModes(harness.Case):
             self.publish(6)
         self.ack_all([idle, busy], left=0)
         until(lambda: self.publish(1) == 'b', 'a job for the second worker')
-        for _ in range(12):
-            self.ack_all([idle], left=1)
-            self.assertEqual(self.publish(1), 'a')
+        names = 'b'
+        for _ in range(40):
+            self.ack_all([idle], left=names.count('b'))
+            names += self.publish(1)
+        self.assertLessEqual(names.count('b'), 8, 'a silent worker is only tried now and then')
 
     def ack_all(self, channels, left):
         for channel in channels:

@@ -62,7 +62,7 @@ class Full(Publishing):
         for name in ROUTES:
             node.cli(f'mailbox create {name} --partitions 4 --max-messages 28 --dedup-window 0s --route {name}')
             self.fill_one_partition(name, 7)
-            self.assertIn('go to the other partitions', ' '.join(node.cli('explain', name, check=False).stdout.split()))
+            self.assertIn('go to others if they can', ' '.join(node.cli('explain', name, check=False).stdout.split()))
             publishers = self.publishers(node, name)
             for publish in publishers * 3:
                 publish()
