@@ -504,6 +504,15 @@ static void on_level(struct shard_link *l, struct hosted_partition *none, const 
 
 /* ---- drops and planned moves ---- */
 
+/* A former replica can become a new copy in the same epoch, and a repeated order to drop can arrive after that.
+ * If the order is meant for the new copy, the controller repeats the order until the record agrees. */
+static bool is_wanted_again(const struct hosted_partition *h, const Mr__DropReplica *m) {
+    member_t self = h->shard->self;
+    if (m->removed || h->record.epoch < m->epoch)
+        return false;
+    return replica_set_has(&h->record.learners, self) || h->record.standby == self;
+}
+
 static void on_drop_replica(struct shard_link *l, struct hosted_partition *h, const void *message,
                             struct body *body) {
     const Mr__DropReplica *m = message;
@@ -512,6 +521,8 @@ static void on_drop_replica(struct shard_link *l, struct hosted_partition *h, co
         controllers_report(h, CONTROL_SUPERSEDED, replica_promise(h->partition->replica), 0);
         return;
     }
+    if (h && is_wanted_again(h, m))
+        return;
     if (h) {
         if (m->removed) /* this frame has overtaken the record of the deletion */
             price_report(h, NULL);
