@@ -240,3 +240,11 @@ STORY(flow, a_leader_that_is_known_to_be_dead_sends_no_clients_away, world_ready
     cr_expect_not(is_cut_off_from_second_shard(w->gateway, false));
     cr_expect(is_cut_off_from_second_shard(w->gateway, true));
 }
+
+STORY(flow, a_late_order_to_drop_spares_a_new_copy, world_new()) {
+    struct real_shard *s = real_shard_new(w->loop, 11, "tcp://127.0.0.1:0");
+    real_shard_lead(s, mem_disk_new(), 1);
+    cr_assert_not(real_shard_drop(s, true));
+    cr_assert(real_shard_drop(s, false));
+    real_shard_free(s);
+}

@@ -147,6 +147,14 @@ void real_shard_lead(struct real_shard *s, struct mem_disk *disk, uint64_t epoch
         attach_gateway(s);
 }
 
+bool real_shard_drop(struct real_shard *s, bool is_learner) {
+    struct hosted_partition *h = shard_find(&s->core, WORLD_P0);
+    Mr__DropReplica *order = NEW(drop_replica, .partition = WORLD_P0, .epoch = h->record.epoch);
+    h->record.learners = (struct replica_set){.count = is_learner, .members = {SELF}};
+    from_controllers[FRAME_DROP_REPLICA].call(&(struct shard_link){.shard = &s->core}, h, order, NULL);
+    return !h->partition;
+}
+
 /* ---- the gateway ---- */
 
 static void lose_gateway(struct real_shard *s) {
