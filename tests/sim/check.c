@@ -461,6 +461,17 @@ static void order_arrived(struct sim *s, int k, const struct delivery *d, uint64
     check_history(l, k, offset)->held_back = false;
 }
 
+void checker_delivery_left(struct process *p, uint64_t partition, const char *subscription, uint64_t first,
+                           uint32_t count) {
+    const struct box *b = clients_box_of(p->sim, partition);
+    int k = b ? clients_subscription(b, subscription) : -1;
+    if (k < 0 || p->sim->sites)
+        return;
+    struct log *l = check_log_at(p, partition);
+    for (uint32_t i = 0; i < count && !l->recreated[k]; i++)
+        check_history(l, k, first + i)->left = true;
+}
+
 static void record_sent(struct process *p, uint64_t partition, const struct mailbox_effect *e) {
     const struct box *b = clients_box_of(p->sim, partition);
     int k = b ? clients_subscription(b, e->deliver.subscription) : -1;
@@ -474,7 +485,7 @@ static void record_sent(struct process *p, uint64_t partition, const struct mail
         kept_delivery(p, partition, k, e->deliver.first_offset + i, e->deliver.epoch,
                       e->deliver.delivery_number);
         struct history *h = check_history(check_log_at(p, partition), k, e->deliver.first_offset + i);
-        if (h->held_back && h->sent_epoch != e->deliver.epoch) /* it may never have left the earlier leader */
+        if (h->held_back && !h->left && h->sent_epoch != e->deliver.epoch) /* the earlier leader kept it */
             h->sent = h->held_back = false;
         h->sends++;
         h->sent_at = p->sim->now;

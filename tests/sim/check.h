@@ -34,6 +34,7 @@ struct origin { /* where the message at an offset comes from */
 struct history { /* of one message in one subscription */
     bool sent, delivered, acked;
     bool held_back; /* its first delivery had to wait for a commit, and has not arrived */
+    bool left;      /* a leader has passed a delivery to the network */
     bool seen;      /* by the program of a consumer, */
     uint32_t seen_number; /* first with this delivery number */
     uint32_t sends;       /* how often leaders have sent it */

@@ -80,6 +80,13 @@ static void on_shard_receipts(struct process *from, const Mr__ShardReceipts *m) 
         CHECK(m->refused[i]->code != ERR_DAMAGED && m->refused[i]->code != ERR_INVALID);
 }
 
+static void on_shard_delivery(struct process *from, const Mr__ShardDelivery *m) {
+    read_check_sent(from, m);
+    checker_delivery_left(from, m->partition, m->subscription, m->delivery->first_offset, m->delivery->count);
+    if (m->delivery->attempt > 1)
+        sim_count(from->sim, RARE_redeliveries);
+}
+
 static void observe_frame(struct process *from, int to, uint16_t type, const void *header) {
     switch (type) {
     case FRAME_APPENDS:
@@ -116,9 +123,7 @@ static void observe_frame(struct process *from, int to, uint16_t type, const voi
         on_shard_receipts(from, header);
         break;
     case FRAME_SHARD_DELIVERY:
-        read_check_sent(from, header);
-        if (((const Mr__ShardDelivery *)header)->delivery->attempt > 1)
-            sim_count(from->sim, RARE_redeliveries);
+        on_shard_delivery(from, header);
         break;
     case FRAME_FORWARD_REPLY:
         if (((const Mr__ForwardReply *)header)->code == ERR_OK)
