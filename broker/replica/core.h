@@ -267,8 +267,12 @@ void peer_free(struct peer *p);
 /* Forget what is in flight and search the last common entry again. */
 void peer_probe(struct replica *r, struct peer *p, uint64_t next);
 void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
-void peer_sent(struct peer *p, uint64_t last, size_t bytes);
-void peer_arrived(struct peer *p, uint64_t upto);
+/* Whether the next piece of a copy may be sent or fetched. Ask last, when nothing else is in the way: a peer that is
+ * refused waits in line, and is pumped again in its turn. */
+bool peer_window_open(struct replica *r, struct peer *p, usec_t now);
+void peer_forget_sent(struct peer *p);
+void peer_sent(struct peer *p, uint64_t last, size_t bytes, usec_t now);
+void peer_arrived(struct peer *p, uint64_t upto, usec_t now);
 void peer_fetch(struct peer *p, uint64_t from, uint64_t to, struct replica_effects *fx);
 void peer_fetched(struct replica *r, struct peer *p, const struct entry *entries, size_t count, usec_t now,
                   struct replica_effects *fx);

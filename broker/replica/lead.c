@@ -269,7 +269,7 @@ static void on_stored(struct replica *r, struct peer *p, const struct replica_ap
         p->next = p->match + 1;
     }
     if (p->mode == PEER_STREAM) {
-        peer_arrived(p, p->match);
+        peer_arrived(p, p->match, now);
         p->retry_at = p->sent_count || p->damaged ? now + REPLICA_RETRY_US : USEC_NEVER;
     }
     if (m->sent_at >= p->commit_sent_at && m->verified >= p->commit_sent)

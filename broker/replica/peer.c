@@ -34,19 +34,27 @@ void peer_probe(struct replica *r, struct peer *p, uint64_t next) {
     p->mode = PEER_PROBE;
     p->waiting = p->probed = false;
     p->next = next <= r->log.last_index ? next : r->log.last_index + 1;
-    p->sent_count = p->sent_bytes = 0;
+    peer_forget_sent(p);
     p->retry_at = p->notice_at = USEC_NEVER;
 }
 
 /* ---- in flight ---- */
 
-void peer_sent(struct peer *p, uint64_t last, size_t bytes) {
+bool peer_window_open(struct replica *r, struct peer *p, usec_t now) {
+    return p->sent_bytes < REPLICA_WINDOW_BYTES_MAX;
+}
+
+void peer_forget_sent(struct peer *p) {
+    p->sent_count = p->sent_bytes = 0;
+}
+
+void peer_sent(struct peer *p, uint64_t last, size_t bytes, usec_t now) {
     xgrow(&p->sent, &p->sent_capacity, p->sent_count + 1, sizeof *p->sent);
     p->sent[p->sent_count++] = (struct sent){.last = last, .bytes = bytes};
     p->sent_bytes += bytes;
 }
 
-void peer_arrived(struct peer *p, uint64_t upto) {
+void peer_arrived(struct peer *p, uint64_t upto, usec_t now) {
     size_t i = 0;
     while (i < p->sent_count && p->sent[i].last <= upto)
         p->sent_bytes -= p->sent[i++].bytes;
@@ -102,7 +110,7 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
     } else if (count) {
         p->next += count;
         p->streamed_at = now;
-        peer_sent(p, p->next - 1, bytes);
+        peer_sent(p, p->next - 1, bytes, now);
     }
 }
 
@@ -260,7 +268,7 @@ void peer_retry(struct replica *r, struct peer *p, usec_t now, struct replica_ef
     struct snapshot_send *g = &p->snapshot_send;
     if (p->mode == PEER_SNAPSHOT && g->passed) { /* continue after the last confirmed chunk */
         g->next = g->done;
-        p->sent_count = p->sent_bytes = 0;
+        peer_forget_sent(p);
         p->retry_at = USEC_NEVER;
     } else if (p->mode == PEER_SNAPSHOT) {
         g->asked_at = g->asked_at ? g->asked_at : now;

@@ -23,7 +23,7 @@ void snapshot_send_start(struct peer *p, struct replica_effects *fx) {
     snapshot_send_free(&p->snapshot_send);
     p->mode = PEER_SNAPSHOT;
     p->waiting = false;
-    p->sent_count = p->sent_bytes = 0;
+    peer_forget_sent(p);
     p->retry_at = p->notice_at = USEC_NEVER;
     p->snapshot_send.requested = true;
     fx_push(fx, REPLICA_SNAPSHOT)->peer = p->id;
@@ -67,7 +67,7 @@ static struct replica_chunk *send(struct replica *r, struct peer *p, size_t byte
                                 .base_epoch = g->base_epoch,
                                 .number = g->next,
                                 .last = g->next + 1 == chunks_total(g)};
-    peer_sent(p, g->next++, bytes);
+    peer_sent(p, g->next++, bytes, now);
     g->asked_at = 0;
     g->passed = false;
     p->retry_at = now + REPLICA_RETRY_US;
@@ -98,8 +98,7 @@ static void fetch(struct peer *p, struct replica_effects *fx) {
 
 void snapshot_send_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     struct snapshot_send *g = &p->snapshot_send;
-    while (!g->requested && g->next < chunks_total(g) && p->sent_bytes < REPLICA_WINDOW_BYTES_MAX &&
-           !p->fetch_from) {
+    while (!g->requested && g->next < chunks_total(g) && !p->fetch_from && peer_window_open(r, p, now)) {
         uint64_t index = next_live(g);
         const struct slot *slot = index ? log_slot(&r->log, index) : NULL;
         if (slot) {
@@ -152,7 +151,7 @@ void replica_on_chunk_reply(struct replica *r, const struct replica_chunk_reply 
         g->done = m->number + 1;
         if (g->next < g->done)
             g->next = g->done;
-        peer_arrived(p, m->number);
+        peer_arrived(p, m->number, now);
         p->retry_at = now + REPLICA_RETRY_US;
         if (g->done > p->copied) { /* otherwise, it only repeats what an earlier snapshot had reached */
             p->copied = g->done;
