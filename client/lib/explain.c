@@ -5,7 +5,6 @@
  */
 #include <inttypes.h>
 #include <poll.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,34 +12,14 @@
 
 #include "base/states.h"
 #include "base/xalloc.h"
-#include "client/lib/holders.h"
+#include "client/lib/explain.h"
 #include "client/lib/settings_public.h"
 #include "client/lib/show_private.h"
 #include "client/lib/verdict.h"
 #include "model/queue_arguments.h"
 #include "wire/shown_times.h"
 
-enum { LOOK_MS = 1000, LOOK_EVERY_MS = 100, HOLDERS_NAMED = 3, TEXT_BYTES = VERDICT_TEXT_BYTES };
-
-/* one subscription, over all partitions */
-struct sum {
-    const char *name, *dying_reason;
-    uint64_t ready, leased, delayed, dying, overdue, progress;
-    int64_t delayed_until;
-    uint32_t partition, partitions; /* with messages: the first, and how many */
-};
-
-struct explain {
-    mr_client *client;
-    int64_t timeout_ms;
-    const mr_mailbox_info *mailbox;
-    const mr_cluster_info *cluster; /* NULL: no reply, or the user may not see it */
-    struct info *info;
-    struct sum *sums;
-    size_t sums_count;
-    mr_finding **findings;
-    size_t count, capacity;
-};
+enum { LOOK_MS = 1000, LOOK_EVERY_MS = 100, HOLDERS_NAMED = 3 };
 
 static bool is(const char *a, const char *b) {
     return strcmp(a, b) == 0;
@@ -86,14 +65,11 @@ static uint64_t unsettled(const struct sum *s) {
 
 /* ---- text ---- */
 
-#define fmt(x, ...) info_format((x)->info, __VA_ARGS__)
-
 static const char *mailbox_with(struct explain *x, const char *options) {
     return info_arguments(x->info, x->mailbox->name, options);
 }
 
-/* The command that raises one of these limits. An update would stay behind a policy's lower value. */
-static const char *raising(struct explain *x, unsigned field) {
+const char *raising(struct explain *x, unsigned field) {
     const mr_declared *d = x->mailbox->declared;
     const char *option = field == MR_UPDATE_ACK_TIMEOUT    ? "--ack-timeout DURATION"
                          : field == MR_UPDATE_MAX_MESSAGES ? "--max-messages N"
@@ -105,18 +81,8 @@ static const char *raising(struct explain *x, unsigned field) {
     return fmt(x, "'mailroom mailbox update %s'", mailbox_with(x, fmt(x, " %s", option)));
 }
 
-static void append(char text[TEXT_BYTES], const char *format, ...) __attribute__((format(printf, 2, 3)));
-static void append(char text[TEXT_BYTES], const char *format, ...) {
-    size_t size = strlen(text);
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text + size, TEXT_BYTES - size, format, args);
-    va_end(args);
-}
-
-/* where: its name, partition and partitions are used */
-static void add_finding(struct explain *x, const char *code, const char *text, const char *advice,
-                        const struct sum *where) {
+void add_finding(struct explain *x, const char *code, const char *text, const char *advice,
+                 const struct sum *where) {
     xgrow(&x->findings, &x->capacity, x->count + 1, sizeof *x->findings);
     mr_finding *f = x->findings[x->count++] = info_piece(x->info, sizeof *f);
     *f = (mr_finding){
@@ -314,165 +280,8 @@ static void explain_subscription(struct explain *x, const struct sum *s, const M
         add_finding(x, v->state, v->summary, v->advice, s);
 }
 
-/* ---- partitions ---- */
-
-static bool all_nodes_alive(const struct explain *x, const mr_partition_info *p) {
-    size_t alive = 0;
-    for (size_t i = 0; x->cluster && i < x->cluster->nodes_count; i++) {
-        const mr_node_info *n = x->cluster->nodes[i];
-        for (size_t k = 0; k < p->copies_count; k++)
-            alive += strcmp(n->name, p->copies[k]->node) == 0 && state_is(n->state, STATE_ALIVE);
-    }
-    return alive == p->copies_count;
-}
-
-static const char *code_of(const struct explain *x, const mr_partition_info *p) {
-    /* No data is lost and no node has to be started: the leader only does not reach the others. */
-    if (state_is(p->state, STATE_NO_MAJORITY) && state_is(p->reason, STATE_NO_PROGRESS) &&
-        all_nodes_alive(x, p))
-        return p->reason;
-    static const char *const states[] = {"quarantined", "no-majority", "damaged"};
-    for (size_t i = 0; i < sizeof states / sizeof *states; i++)
-        if (strcmp(p->state, states[i]) == 0)
-            return states[i];
-    return p->no_reply ? "no-leader" : p->reason;
-}
-
-static void list_copies(const mr_partition_info *p, bool usable, char text[TEXT_BYTES]) {
-    for (size_t i = 0; i < p->copies_count; i++) {
-        const mr_replica_info *c = p->copies[i];
-        if (usable == (!state_is(c->state, STATE_UNREACHABLE) && !state_is(c->state, STATE_DAMAGED)))
-            append(text, "%s%s", text[0] ? ", " : "", c->node[0] ? c->node : "a disk that was replaced");
-    }
-}
-
-static const char *recover(struct explain *x, const mr_partition_info *p, const char *first) {
-    char usable[TEXT_BYTES] = "";
-    size_t nodes = 0;
-    /* The others may be serving the mailbox: only a node in the majority can tell that data is lost. */
-    if (!x->cluster || x->cluster->cut_off)
-        return fmt(x, "Ask another node with --server, because this one may be cut off. %s", first);
-    for (size_t i = 0; i < p->copies_count; i++)
-        nodes += p->copies[i]->node[0] != 0;
-    if (p->copies_count && !nodes)
-        return "The data is lost with its disks. Create another mailbox, and fill it from a backup";
-    list_copies(p, true, usable);
-    usable[strcspn(usable, ",")] = 0;
-    return fmt(x,
-               "%s. If the data is lost for good, read 'mailroom mailbox recover --help'. The "
-               "node to continue with is %s",
-               first,
-               usable[0]         ? usable
-               : p->copies_count ? p->copies[0]->node
-                                 : "the one with the last copy");
-}
-
-/* Whether a partition with durability written has a majority but no leader, while a replica is unreachable. An
- * election then lasts only if a running replica cannot vouch for its log. Lists the missing nodes in `down`. */
-static bool awaits_complete_log(const struct explain *x, const mr_partition_info *p, char down[TEXT_BYTES]) {
-    if (x->mailbox->settings->durability != MR_WRITTEN)
-        return false;
-    if (x->cluster && x->cluster->cut_off)
-        return false;
-    if (!state_is(p->state, STATE_ELECTING) && !state_is(p->state, STATE_DAMAGED))
-        return false;
-    for (size_t i = 0; i < p->copies_count; i++)
-        if (state_is(p->copies[i]->state, STATE_UNREACHABLE) && p->copies[i]->node[0])
-            append(down, "%s%s", down[0] ? " or " : "", p->copies[i]->node);
-    return down[0] != 0;
-}
-
-/* Adds to the text of a shortage who has caused it. */
-static const char *with_holders(struct explain *x, const char *code, const char *text) {
-    static const char *const codes[] = {
-        [SHORT_OF_MEMORY] = "memory-full", [SHORT_OF_DISK] = "disk-full", [SHORT_IN_VHOST] = "vhost-full", NULL};
-    int shortage = choice_parse(code, codes);
-    Mr__StatsGet all = MR__STATS_GET__INIT;
-    Mr__Response *stats;
-    if (shortage < 0 || call_run(x->client, MR__REQUEST__WHAT_STATS, &all, x->timeout_ms, &stats, NULL) != MR_OK)
-        return text;
-    const char *holders = holders_text(x->info, stats, (enum shortage)shortage, x->mailbox->name);
-    mr__response__free_unpacked(stats, NULL);
-    return holders ? fmt(x, "%s. Of what you may see, %s", text, holders) : text;
-}
-
-static void explain_partitions(struct explain *x, const char *code, const mr_partition_info *p,
-                               uint32_t count) {
-    const mr_settings *s = x->mailbox->settings;
-    const char *name = x->mailbox->name, *text, *advice;
-    const char *node = p->leader[0] ? p->leader : p->copies_count ? p->copies[0]->node : "NODE";
-    char lost[TEXT_BYTES] = "", nodes[TEXT_BYTES] = "", which[64];
-    snprintf(which, sizeof which, count > 1 ? "partition %u and %u more" : "partition %u", p->partition,
-             count - 1);
-    const mr_verdict plain = verdict_of_partitions(code);
-    advice = plain.advice;
-    if (state_is(code, STATE_QUARANTINED)) {
-        text = fmt(x, "%s: stopped after crashing its process repeatedly", which);
-        advice = fmt(x,
-                     "See the crashes with 'mailroom node deaths %s', then restart it with 'mailroom mailbox "
-                     "release %s'",
-                     info_arguments(x->info, node, ""), info_arguments(x->info, name, ""));
-    } else if (state_is(code, STATE_NO_MAJORITY)) {
-        list_copies(p, false, lost);
-        text = fmt(x, "%s: no majority of the replicas; unreachable: %s", which, lost);
-        advice = recover(x, p, "Start these nodes again");
-    } else if (awaits_complete_log(x, p, lost)) {
-        text = fmt(x,
-                   "%s: waits for node %s, which is down. It may have confirmed messages that a running replica "
-                   "has lost in a power failure or through a fault of its disk",
-                   which, lost);
-        advice = fmt(x,
-                     "Start node %s. If it is lost for good, read 'mailroom mailbox recover --help', and continue "
-                     "with a node that had no such failure",
-                     lost);
-    } else if (state_is(code, STATE_DAMAGED)) {
-        text = fmt(x, "%s: the data on node %s is damaged", which, node);
-        advice = recover(x, p, "It is repaired from other replicas when they can be reached");
-    } else if (state_is(code, STATE_DISK_FULL)) {
-        list_copies(p, true, nodes);
-        text = fmt(x, "%s: publishes are refused because the disk of %s %s is nearly full", which,
-                   strchr(nodes, ',') ? "one of the nodes" : "node", nodes);
-    } else if (state_is(code, STATE_MAILBOX_FULL)) {
-        text = fmt(x, "%s: %s", which,
-                   count == x->mailbox->partitions_count
-                       ? plain.summary
-                       : "full. Messages without a key or id go to others if they can; those that a key or id "
-                         "sends here are refused, and dead letters wait");
-        advice = fmt(x, "Let the consumers catch up, or raise the limit with %s",
-                     raising(x, s->max_messages ? MR_UPDATE_MAX_MESSAGES : MR_UPDATE_MAX_BYTES));
-    } else if (!state_is(code, STATE_NO_LEADER)) {
-        text = fmt(x, "%s, led by node %s: %s", which, node, plain.summary);
-    } else {
-        text = p->leader[0] ? fmt(x, "%s: its leader on node %s does not reply", which, node)
-                            : fmt(x, "%s: has no leader, the cluster is choosing one", which);
-    }
-    add_finding(x, code, with_holders(x, code, text), advice,
-                &(struct sum){.name = "", .partition = p->partition, .partitions = count});
-}
-
-static void explain_all_partitions(struct explain *x) {
-    static const char *const codes[] = {"quarantined",  "no-majority",  "damaged",   "no-leader",
-                                        "no-progress",  "disk-stalled", "disk-full", "memory-full",
-                                        "vhost-full",   "mailbox-full", "ids-full",  "waiting-full"};
-    for (size_t c = 0; c < sizeof codes / sizeof *codes; c++) {
-        const mr_partition_info *first = NULL;
-        uint32_t count = 0;
-        for (size_t i = 0; i < x->mailbox->partitions_count; i++) {
-            const mr_partition_info *p = x->mailbox->partitions[i];
-            if (strcmp(code_of(x, p), codes[c]) != 0)
-                continue;
-            first = first ? first : p;
-            count++;
-        }
-        if (first)
-            explain_partitions(x, codes[c], first, count);
-    }
-}
-
-/* Notes about conditions that hold up no message. */
-static void explain_notes(struct explain *x) {
-    struct sum scheduled = {.name = "", .delayed_until = INT64_MAX}, rebuilt = {.name = ""};
-    const char *learner = NULL;
+static void explain_scheduled(struct explain *x) {
+    struct sum scheduled = {.name = "", .delayed_until = INT64_MAX};
     char number[40], left[32];
     for (uint32_t i = 0; i < x->mailbox->partitions_count; i++) {
         const mr_partition_info *p = x->mailbox->partitions[i];
@@ -481,13 +290,6 @@ static void explain_notes(struct explain *x) {
             scheduled.partition = i;
         if (p->scheduled && p->next_due_us < scheduled.delayed_until)
             scheduled.delayed_until = p->next_due_us;
-        size_t k = 0;
-        while (k < p->copies_count && !state_is(p->copies[k]->state, STATE_LEARNER))
-            k++;
-        if (k < p->copies_count && rebuilt.partitions++ == 0) {
-            rebuilt.partition = i;
-            learner = p->copies[k]->node;
-        }
     }
     int64_t wait = scheduled.delayed_until - wall_now();
     if (scheduled.delayed)
@@ -498,11 +300,6 @@ static void explain_notes(struct explain *x) {
                         messages_text(scheduled.delayed, "", number), duration_about(llabs(wait), left)),
                     fmt(x, "See them with 'mailroom mailbox peek %s'", mailbox_with(x, " --scheduled")),
                     &scheduled);
-    if (learner)
-        add_finding(
-            x, "rebuilding",
-            fmt(x, "partition %u: its replica on node %s is still being rebuilt", rebuilt.partition, learner),
-            "Stop no other node until it is complete", &rebuilt);
 }
 
 /* ---- a declaration that had no effect ---- */
@@ -645,7 +442,8 @@ static const mr_explanation *explain(struct explain *x, const Mr__MailboxStats *
         add_finding(x, v->state, v->summary, v->advice, &everywhere);
     for (size_t i = 0; i < x->sums_count; i++)
         explain_hung(x, &x->sums[i]);
-    explain_notes(x);
+    explain_scheduled(x);
+    explain_replicas(x);
     explain_ignored(x, &everywhere);
     explain_warning(x, "clock", "Synchronise the clocks of the nodes", &everywhere);
     explain_warning(x, "other-cluster", "", &everywhere);
