@@ -341,6 +341,7 @@ int controller_main(struct child *child) {
     struct controller_process *p = controller_process_open(child, &exit_code);
     if (!p)
         return exit_code;
+    on_child(&p->child_watch, POLLIN); /* the events that child_await_space has kept */
     child_ready(child);
     turn_meter_start(p->loop);
     loop_run(p->loop);

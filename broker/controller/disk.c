@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Opens and closes the journal, and posts its completions into the event loop. */
 #include <errno.h>
-#include <poll.h>
 
 #include "base/log.h"
 #include "controller/process.h"
@@ -17,11 +16,8 @@ static void on_synced(struct loop_ticket *t, uint64_t ticket) {
     rlogs_synced(&p->controller.logs, ticket, loop_now(p->loop));
 }
 
-/* The shards report the full disk. */
 static bool wait_for_space(void *ctx) {
-    enum { PAUSE_MS = 100 };
-    child_beat(((struct controller_process *)ctx)->child);
-    poll(NULL, 0, PAUSE_MS);
+    child_await_space(((struct controller_process *)ctx)->child);
     return true;
 }
 

@@ -51,6 +51,10 @@ struct disk {
     int (*space)(struct disk *d, const char *folder, uint64_t *free_bytes, uint64_t *total);
     /* Cut the file to `bytes`. EMLINK: it has a second name. May be NULL: files are only removed whole. */
     int (*shrink)(struct disk *d, struct disk_file *f, uint64_t bytes);
+    /* Free the space of a range, which then reads as zeros. The file keeps its size. May be NULL. */
+    int (*punch_hole)(struct disk *d, struct disk_file *f, uint64_t offset, uint64_t bytes);
+    /* Whether a part of the file has no reserved space. May be NULL: never. */
+    bool (*has_holes)(struct disk *d, struct disk_file *f);
     /* False: a read of this range would wait for the device, which now fetches the range in the background.
      * May be NULL: reads never wait. */
     bool (*prefetch)(struct disk *d, struct disk_file *f, uint64_t offset, size_t size);

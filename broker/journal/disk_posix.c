@@ -224,6 +224,16 @@ static int posix_shrink(struct disk *d, struct disk_file *f, uint64_t bytes) {
     return ftruncate(f->fd, (off_t)bytes) == 0 ? 0 : errno;
 }
 
+static int posix_punch_hole(struct disk *d, struct disk_file *f, uint64_t offset, uint64_t bytes) {
+    int mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
+    return fallocate(f->fd, mode, (off_t)offset, (off_t)bytes) == 0 ? 0 : errno;
+}
+
+static bool posix_has_holes(struct disk *d, struct disk_file *f) {
+    struct stat st;
+    return fstat(f->fd, &st) == 0 && st.st_blocks * S_BLKSIZE < st.st_size;
+}
+
 static int posix_space(struct disk *d, const char *folder, uint64_t *free_bytes, uint64_t *total) {
     struct statvfs s;
     if (statvfs(folder, &s) != 0)
@@ -251,6 +261,8 @@ struct disk *disk_posix(void) {
                                .remove = posix_remove,
                                .space = posix_space,
                                .shrink = posix_shrink,
+                               .punch_hole = posix_punch_hole,
+                               .has_holes = posix_has_holes,
                                .prefetch = posix_prefetch};
     return &disk;
 }

@@ -384,6 +384,14 @@ uint64_t journal_space(const struct journal *j) {
     return atomic_load(&j->store.free_bytes);
 }
 
+uint64_t journal_writable(const struct journal *j) {
+    const struct segment *head = segment_head(&j->state);
+    uint64_t bytes = journal_space(j) + head->bytes - head->end, unwritten = journal_unwritten(j);
+    if (atomic_load(&j->store.has_spare))
+        bytes += atomic_load(&j->store.next_bytes);
+    return bytes > unwritten ? bytes - unwritten : 0;
+}
+
 uint64_t journal_reserve(const struct journal *j) {
     return atomic_load(&j->store.reserve);
 }

@@ -306,6 +306,9 @@ uint64_t journal_space(const struct journal *j);
 void journal_measure(struct journal *j); /* again soon, for an owner that calls journal_reclaim rarely */
 uint64_t journal_reserve(const struct journal *j);
 bool journal_full(const struct journal *j);
+/* About how many further bytes fit, in the free space and in the space that the journal has reserved. A write
+ * beyond that waits, and holds up the records that would free space. */
+uint64_t journal_writable(const struct journal *j);
 
 /* Memory for the positions of the partition's entries. */
 size_t journal_memory(const struct journal *j, uint64_t partition);

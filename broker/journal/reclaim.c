@@ -91,6 +91,11 @@ static bool too_much_used(const struct journal *j) {
     return j->space_target && total > j->space_target && live < j->space_target;
 }
 
+/* Copies leave space for the records that remove a segment. */
+static bool copies_fit(const struct journal *j, uint64_t bytes) {
+    return !journal_full(j) || bytes <= journal_writable(j) / 4 * 3;
+}
+
 static void victim_clear(struct journal *j) {
     scan_free(&j->copies);
     seal_close(&j->seal);
@@ -121,7 +126,7 @@ static struct segment *victim(struct journal *j) {
          * that contains little else. */
         uint64_t used = (g->not_worthwhile ? g->held : g->live) + g->checkpoints;
         unsigned most = g->refs || percent > RECLAIM_ROUND_PERCENT ? percent : RECLAIM_ROUND_PERCENT;
-        if (!chosen && is_below_percent(used, g->bytes, most))
+        if (!chosen && is_below_percent(used, g->bytes, most) && copies_fit(j, used))
             chosen = g;
     }
     j->victim = chosen ? chosen->number : 0;
@@ -319,7 +324,9 @@ static bool carry_ownerless(struct journal *j, const struct segment *g) {
 /* Every newer record is synced, but most of the segment is still referenced. Perhaps it was consumed
  * after the last checkpoints, so request newer ones, once. */
 static bool skip_victim(struct journal *j, struct segment *g) {
-    if (j->copied > 0 || too_much_used(j) || is_below_percent(g->held, g->bytes, RECLAIM_ROUND_PERCENT))
+    bool worthwhile =
+        j->copied > 0 || too_much_used(j) || is_below_percent(g->held, g->bytes, RECLAIM_ROUND_PERCENT);
+    if (worthwhile && copies_fit(j, g->held))
         return false;
     const struct segment *head = segment_head(&j->state);
     if (g->wants_after.segment)

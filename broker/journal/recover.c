@@ -178,6 +178,8 @@ static enum err write_fresh(struct recover *r) {
     uint64_t damages = RECORD_HEADER_BYTES * (uint64_t)HASH_COUNT(w->state->partitions);
     uint64_t need = 4096 + r->out->rewritten_bytes + damages + 8 * (uint64_t)r->count;
     need = (need + 4095) / 4096 * 4096;
+    if (r->short_of_space)
+        least = recover_claim_space(r, (uint32_t)need);
 
     w->identity = r->identity;
     w->flush = r->flush;
@@ -353,7 +355,9 @@ static void begin_new(struct recover *r) {
 static enum err restore(struct recover *r) {
     r->out->start = r->writer->start = next_start(r);
     r->replay.identity = r->identity;
-    enum err e = find_checkpoints(r);
+    enum err e = recover_make_space(r);
+    if (e == ERR_OK)
+        e = find_checkpoints(r);
     if (e == ERR_OK)
         e = replay_proven(r, false);
     count_torn(r);

@@ -5,7 +5,7 @@
  * to a new segment, which is synced and only then gets its list and becomes valid.
  *
  * recover_table.c has all other cases. Until the new segment is valid, nothing existing is changed or
- * removed, so after a crash, the same recovery runs again.
+ * removed, so after a crash, the same recovery runs again. recover_space.c has the way on a full disk.
  */
 #ifndef MAILROOM_JOURNAL_RECOVER_H
 #define MAILROOM_JOURNAL_RECOVER_H
@@ -45,6 +45,7 @@ struct recover {
     uint64_t flush; /* highest number found */
     bool list_bad;  /* the list of the head is unreadable */
     bool end_lost;  /* the last segment is sealed, so the next one is missing */
+    bool short_of_space;
     struct replay replay;
 };
 
@@ -61,5 +62,11 @@ struct recover_file *recover_find(const struct recover *r, uint32_t number);
 bool recover_is_sealed(struct recover *r, const struct recover_file *f, uint32_t end);
 /* The records of a file: from its seal if possible, else by scanning. */
 enum err recover_load(struct recover *r, struct recover_file *f, struct scan *out, bool *borrowed);
+
+/* recover_space.c: sets r->short_of_space. If so, moves the proven position to the end of the valid records,
+ * and removes the files of reclaimed segments. */
+enum err recover_make_space(struct recover *r);
+/* Reserves the file for the new segment, and returns its size, which is at least `least`. */
+uint32_t recover_claim_space(struct recover *r, uint32_t least);
 
 #endif

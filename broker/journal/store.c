@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/xalloc.h"
@@ -36,6 +37,7 @@ static void spare_close(struct store *s) {
     if (s->spare)
         s->disk->close(s->disk, s->spare);
     s->spare = NULL;
+    atomic_store(&s->has_spare, false);
 }
 
 void store_close(struct store *s) {
@@ -194,6 +196,7 @@ static uint32_t fitting_bytes(const struct store *s) {
 
 static void spare_is(struct store *s, struct disk_file *file, uint32_t bytes, bool reused) {
     s->spare = file;
+    atomic_store(&s->has_spare, file != NULL);
     s->over_quota = s->over_quota && !file;
     s->spare_bytes = bytes;
     s->spare_reused = reused;
@@ -206,6 +209,17 @@ void store_add_spare(struct store *s, struct disk_file *file, uint64_t size) {
         spare_is(s, file, bytes, true);
     else
         s->disk->close(s->disk, file); /* store_reserve removes it */
+}
+
+bool store_remove_spare(struct store *s) {
+    char path[STORE_PATH_BYTES_MAX];
+    spare_close(s);
+    store_path(s, spare_name, path);
+    return s->disk->remove(s->disk, path) == 0;
+}
+
+bool store_has_holes(const struct store *s, struct disk_file *file) {
+    return s->disk->has_holes && s->disk->has_holes(s->disk, file);
 }
 
 static bool has_reused_spare(const struct store *s) {
@@ -266,12 +280,11 @@ static int create_whole(struct store *s, const char *to, uint64_t bytes, struct 
     if (s->spare && s->spare_bytes == bytes) {
         *out = s->spare;
         s->spare = NULL;
+        atomic_store(&s->has_spare, false);
         return give_name(s, path, to, out);
     }
-    if (s->spare) { /* its space may be needed */
-        spare_close(s);
-        s->disk->remove(s->disk, path);
-    }
+    if (s->spare) /* its space may be needed */
+        store_remove_spare(s);
     trash_free_scratch(s);
     store_path(s, STORE_SCRATCH_NAME, path);
     int error = create_file(s, path, bytes, out);
@@ -280,7 +293,6 @@ static int create_whole(struct store *s, const char *to, uint64_t bytes, struct 
 
 /* After an error that lost nothing: frees what was lacking, or waits for it. False: give up. */
 static bool may_retry(struct store *s, int error) {
-    char path[STORE_PATH_BYTES_MAX];
     bool freed;
     if (lacks_descriptors(error)) {
         pthread_mutex_lock(&s->mutex);
@@ -291,14 +303,42 @@ static bool may_retry(struct store *s, int error) {
             return true;
         atomic_store(&s->full, true);
         s->refused = true;
-        spare_close(s);
-        store_path(s, spare_name, path);
-        freed = s->disk->remove(s->disk, path) == 0;
+        freed = store_remove_spare(s);
     } else {
         s->refused = false;
         return false;
     }
     return freed || (s->wait_for_space && s->wait_for_space(s->waiter));
+}
+
+uint32_t store_claim(struct store *s, uint32_t least, uint32_t most) {
+    char path[STORE_PATH_BYTES_MAX];
+    struct disk_file *file;
+    uint32_t bytes = most;
+    int error;
+    store_path(s, spare_name, path);
+    for (;; bytes -= bytes / 4) {
+        bytes = MAX(least, bytes / STORE_BLOCK_BYTES * STORE_BLOCK_BYTES);
+        error = create_file(s, path, bytes, &file);
+        bool try_smaller = lacks_space(error) && bytes > least;
+        if (!try_smaller && !may_retry(s, error))
+            break;
+    }
+    if (store_fail(s, error, "create", spare_name) == 0)
+        spare_is(s, file, bytes, false);
+    return bytes;
+}
+
+void store_release_unused(struct store *s, uint32_t number, uint64_t end) {
+    int error;
+    struct store_file *f = s->disk->punch_hole ? file_hold(s, number, &error) : NULL;
+    if (!f)
+        return;
+    uint64_t from = roundup(end, STORE_BLOCK_BYTES), to = f->bytes / STORE_BLOCK_BYTES * STORE_BLOCK_BYTES;
+    if (from < to)
+        s->disk->punch_hole(s->disk, f->file, from, to - from);
+    file_release(s, f);
+    store_measure(s);
 }
 
 int store_begin(struct store *s, uint32_t number, uint32_t bytes) {
@@ -407,7 +447,7 @@ static int remove_file(struct store *s, uint32_t number, bool in_steps) {
         return 0;
     }
     bool wanted = idle && f->file && f->bytes == fitting_bytes(s) && !has_reused_spare(s);
-    if (wanted && s->disk->rename(s->disk, path, spare) == 0) {
+    if (wanted && !store_has_holes(s, f->file) && s->disk->rename(s->disk, path, spare) == 0) {
         spare_close(s);
         spare_is(s, f->file, (uint32_t)f->bytes, true);
         free(f);

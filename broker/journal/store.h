@@ -27,7 +27,8 @@
 enum {
     STORE_PATH_BYTES_MAX = 4096,
     STORE_OPEN_FILES_MAX = 32,
-    STORE_SEGMENT_BYTES_LEAST = 64 << 10, /* on a completely full disk */
+    STORE_BLOCK_BYTES = 4096,
+    STORE_SEGMENT_BYTES_LEAST = 8 << 10, /* on a completely full disk */
     STORE_TIGHT_RESERVES = 4,          /* with less free space, the trash is freed without pauses */
     STORE_SEGMENT_BYTES_MIN = 1 << 20, /* unless segment_bytes is smaller */
     STORE_SEGMENT_PART = 64,           /* a new segment takes at most this part of the free space */
@@ -65,6 +66,7 @@ struct store {
     uint64_t uses;
     struct disk_file *spare; /* the file for the next segment, with reserved space */
     uint32_t spare_bytes;
+    _Atomic bool has_spare; /* for other threads */
     bool spare_reused; /* it was a segment: syncs over written blocks are faster than over reserved ones */
     struct trash trash;
     bool frees_in_steps;   /* somebody calls store_free_step */
@@ -115,6 +117,15 @@ bool store_free_step(struct store *s);
 void store_forget(struct store *s, uint32_t number);
 /* Create a spare, so that the next segment can start at once. On a full disk there is none. */
 void store_reserve(struct store *s);
+/* False: there was no spare. */
+bool store_remove_spare(struct store *s);
+/* Create a spare of `most` bytes, or a smaller one if that does not fit; wait if `least` bytes do not fit.
+ * Returns its size. There must be no spare. */
+uint32_t store_claim(struct store *s, uint32_t least, uint32_t most);
+/* Free the space between the end of a segment's records and its seal, if the disk can do that. */
+void store_release_unused(struct store *s, uint32_t number, uint64_t end);
+/* Such a file must not become the spare: writes to it would need space. */
+bool store_has_holes(const struct store *s, struct disk_file *file);
 /* Measure the free space. If the spare is too large for it, replace it by a smaller one. */
 void store_measure(struct store *s);
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Opens and closes the journal, and posts its completions into the event loop. */
 #include <inttypes.h>
-#include <poll.h>
 #include <stdio.h>
 #include <sys/random.h>
 
@@ -10,7 +9,7 @@
 #include "base/log.h"
 #include "shard/process.h"
 
-enum { SEGMENT_MEMORY_PART = 16, SPACE_PAUSE_MS = 100 };
+enum { SEGMENT_MEMORY_PART = 16 };
 
 static void on_synced_thread(void *ctx, uint64_t ticket) {
     loop_ticket_post(&((struct shard_process *)ctx)->synced, ticket);
@@ -55,13 +54,9 @@ static void on_opening(void *ctx) {
 
 static bool wait_for_space(void *ctx) {
     struct shard_process *p = ctx;
-    if (!p->disk_full)
-        log_event(LOG_ERROR, EVENT_DISK_FULL, "", "the disk of %s is full: waiting for 1 MiB to start",
-                  p->config->data);
     p->disk_full = true;
     counters_set(COUNTER_disk_full, 1);
-    child_beat(p->child);
-    poll(NULL, 0, SPACE_PAUSE_MS);
+    child_await_space(p->child);
     return true;
 }
 
@@ -122,7 +117,8 @@ static void report_stall(struct shard_process *p) {
                   "where they can",
                   p->config->data, limit);
     else
-        log_event(LOG_INFO, EVENT_DISK_STALLED, "", "the disk of %s completes writes again", p->config->data);
+        log_event(LOG_INFO, EVENT_DISK_STALLED, "", "the disk of %s completes writes and reads again",
+                  p->config->data);
 }
 
 static void report_memory(struct shard_process *p) {

@@ -317,6 +317,7 @@ int shard_main(struct child *child) {
     struct shard_process *p = shard_process_open(child, &exit_code);
     if (!p)
         return exit_code;
+    on_child(&p->child_watch, POLLIN); /* the events that child_await_space has kept */
     child_ready(child);
     turn_meter_start(p->loop);
     turn_meter_names(p->loop, name_partition, &p->shard);

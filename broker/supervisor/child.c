@@ -28,6 +28,8 @@
 enum {
     CHILD_HELLO_WAIT_MS = 10000,
     CHILD_SEND_WAIT_MS = 1000,
+    CHILD_SPACE_PAUSE_MS = 100,
+    CHILD_POSTPONED_MAX = 4 * TREE_CHILDREN_MAX,
     CHILD_EXIT_USAGE = 2,
     CHILD_BEATS_PER_WATCHDOG = 4
 };
@@ -50,6 +52,8 @@ struct child {
     char *keys_memory;    /* memory of these texts; NULL: none */
     unsigned events_lost; /* atomic: number of events lost since the last report */
     struct known_peer peers[TREE_CHILDREN_MAX];
+    struct child_event *postponed; /* arrived during child_await_space; NULL: it was never called */
+    size_t postponed_count, postponed_taken;
 };
 
 static _Noreturn void refuse(const char *why) {
@@ -200,6 +204,7 @@ void child_close(struct child *child) {
             munmap(child->peers[i].counters, COUNTERS_SEGMENT_BYTES);
     config_free(&child->config);
     free(child->keys_memory);
+    free(child->postponed);
     free(child);
 }
 
@@ -277,7 +282,7 @@ static bool handle_message(struct child *c, const struct control_message *m, int
     }
 }
 
-bool child_next(struct child *child, struct child_event *out) {
+static bool receive_event(struct child *child, struct child_event *out) {
     struct control_message m;
     int attached = -1;
     for (;;) {
@@ -294,6 +299,31 @@ bool child_next(struct child *child, struct child_event *out) {
         if (known)
             return true;
     }
+}
+
+bool child_next(struct child *child, struct child_event *out) {
+    if (child->postponed_taken == child->postponed_count)
+        return receive_event(child, out);
+    *out = child->postponed[child->postponed_taken++];
+    return true;
+}
+
+void child_await_space(struct child *child) {
+    struct child_event e;
+    if (!child->postponed) {
+        child->postponed = xcalloc(CHILD_POSTPONED_MAX, sizeof e);
+        log_event(LOG_ERROR, EVENT_DISK_FULL, "",
+                  "the disk of %s is full: waiting to start; free 1 MiB outside this folder, or enlarge the disk",
+                  child->config.data);
+    }
+    while (receive_event(child, &e)) {
+        /* After too many events, the next process starts with the present state. */
+        if (e.kind == CHILD_EVENT_STOP || child->postponed_count == CHILD_POSTPONED_MAX)
+            _exit(0);
+        child->postponed[child->postponed_count++] = e;
+    }
+    child_beat(child);
+    poll(NULL, 0, CHILD_SPACE_PAUSE_MS);
 }
 
 /* ---- to the supervisor ---- */

@@ -124,6 +124,9 @@ void child_close(struct child *child);
 int child_fd(const struct child *child);
 /* False: there is nothing now. If the supervisor has ended, the process exits. */
 bool child_next(struct child *child, struct child_event *out);
+/* Pauses a start that finds the disk full. The process exits if it is asked to stop. Other events are kept for
+ * child_next, but child_fd does not show them. */
+void child_await_space(struct child *child);
 
 /* This instance accepts requests, and opens no further port. Call it once. */
 void child_ready(struct child *child);

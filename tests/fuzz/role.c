@@ -108,6 +108,9 @@ enum err child_order(struct child *c, enum child_order_kind kind, unsigned flags
     return ERR_TOO_LARGE;
 }
 
+void child_await_space(struct child *c) {
+}
+
 void child_beat(struct child *c) {
 }
 

@@ -209,6 +209,9 @@ void child_released(struct child *child) {
 void child_beat(struct child *child) {
     (void)child;
 }
+void child_await_space(struct child *child) {
+    (void)child;
+}
 void child_give_up(struct child *child, const char *reason) {
     releases_too_old(child->process, reason);
 }

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Opens a journal on a full disk. Only an open journal can free space, so opening must need next to none.
+ *
+ * The records after the proven position are proven where they are, instead of being copied. The new segment
+ * then takes the space of files and parts of files that hold no record. No step changes what a later recovery
+ * finds.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "base/xalloc.h"
+#include "journal/recover.h"
+
+enum { PIECE_BYTES = 256 << 10, ENOUGH_FREE_BYTES = 4 * STORE_SEGMENT_BYTES_MIN };
+
+static bool is_unproven(const struct recover_file *f) {
+    return f->place == PLACE_HEAD || f->place == PLACE_TAIL;
+}
+
+static uint32_t unproven_from(const struct recover_file *f) {
+    return f->place == PLACE_HEAD ? f->end : 0;
+}
+
+static bool is_short_of_space(const struct recover *r) {
+    uint64_t wanted = r->store->reserve;
+    for (size_t i = 0; i < r->count; i++) {
+        const struct recover_file *f = r->files[i];
+        if (is_unproven(f) && f->scan.end > unproven_from(f))
+            wanted += f->scan.end - unproven_from(f);
+    }
+    return r->store->free_bytes < wanted;
+}
+
+static bool has_intact_end(const struct recover *r) {
+    for (size_t i = 0; i < r->count; i++)
+        if (is_unproven(r->files[i]) && r->files[i]->state != FILE_WHOLE)
+            return false;
+    return !r->list_bad && !r->end_lost;
+}
+
+/* A sync alone proves nothing: after a failed sync, the page cache takes its bytes for written. */
+static void write_again(struct store *s, const struct recover_file *f) {
+    uint8_t *piece = xmalloc(PIECE_BYTES);
+    for (size_t at = unproven_from(f); at < f->scan.end && !store_failed(s); at += PIECE_BYTES) {
+        size_t size = MIN(f->scan.end - at, (size_t)PIECE_BYTES), got = 0;
+        enum err e = store_read(s, f->number, at, piece, size, &got);
+        if (e == ERR_OK && got == size)
+            store_write(s, f->number, at, &(struct iovec){piece, size}, 1);
+        else
+            store_fail(s, EIO, "read", "tail");
+    }
+    free(piece);
+    store_sync(s, f->number);
+}
+
+static enum err prove_in_place(struct recover *r) {
+    for (size_t i = 0; i < r->count; i++) {
+        struct recover_file *f = r->files[i];
+        if (!is_unproven(f))
+            continue;
+        write_again(r->store, f);
+        f->end = recover_unbroken(&f->scan, f->end);
+        f->place = PLACE_LISTED;
+        r->proven = (struct position){f->number, f->end};
+    }
+    recover_find(r, r->proven.segment)->place = PLACE_HEAD;
+    return store_failed(r->store) ? ERR_IO : ERR_OK;
+}
+
+/* The REMOVED records of these files must be proven. */
+static void remove_reclaimed(struct recover *r) {
+    for (size_t i = 0; i < r->count; i++) {
+        const struct recover_file *f = r->files[i];
+        if (f->place == PLACE_UNLISTED && file_decide(f->place, f->state) == FILE_REMOVE)
+            store_remove(r->store, f->number);
+    }
+}
+
+enum err recover_make_space(struct recover *r) {
+    r->short_of_space = is_short_of_space(r);
+    if (!r->short_of_space || !has_intact_end(r))
+        return ERR_OK;
+    enum err e = prove_in_place(r);
+    if (e == ERR_OK)
+        remove_reclaimed(r);
+    return e;
+}
+
+/* Frees the unused ends of segments, newest first, until enough is free. */
+static void release_unused(struct recover *r) {
+    for (size_t i = r->count; i-- > 0 && r->store->free_bytes < ENOUGH_FREE_BYTES;) {
+        const struct recover_file *f = r->files[i];
+        bool never_written = f->place == PLACE_BEGUN && f->state == FILE_HEADLESS;
+        if (f->state == FILE_WHOLE || never_written)
+            store_release_unused(r->store, f->number, MAX(f->end, f->scan.end));
+        if (r->options->opening)
+            r->options->opening(r->options->ctx);
+    }
+}
+
+uint32_t recover_claim_space(struct recover *r, uint32_t least) {
+    struct store *s = r->store;
+    store_measure(s);
+    uint64_t shared = s->free_bytes;
+    store_remove_spare(s);
+    trash_free_scratch(s);
+    store_measure(s);
+    if (!r->list_bad)
+        release_unused(r);
+    /* Half of the space that was free before is left to the node's other journals. */
+    uint64_t available = s->free_bytes - MIN(shared, s->free_bytes) / 2;
+    uint32_t usual = MIN(s->segment_bytes, (uint32_t)STORE_SEGMENT_BYTES_MIN);
+    return store_claim(s, least, (uint32_t)MIN(available, usual));
+}
