@@ -159,6 +159,8 @@ void replica_on_chunk(struct replica *r, const struct replica_chunk *m, usec_t n
         new_chunk_reply(r, m, fx)->done = true;
         return;
     }
+    if (m->base_index && m->base_index <= r->log.last_index && replica_epoch_at(r, m->base_index) == m->base_epoch)
+        return; /* the base waits for the disk, and the entries after it are about to be confirmed */
     if (m->number == 0 && !is_same_snapshot(t, m)) {
         if (t->open)
             snapshot_receive_abandon(r, fx);
