@@ -46,6 +46,8 @@ struct mem_disk {
     struct change *changes;
     size_t changes_count, changes_capacity;
     uint64_t limit;
+    struct mem_space (*measure_shared)(void *ctx); /* may be NULL */
+    void *shared_ctx;
     _Atomic int fail_after; /* set by the test while the journal's thread writes */
     _Atomic bool failing;
     bool locked;
@@ -218,6 +220,15 @@ uint64_t mem_disk_used(const struct mem_disk *m) {
     return sum;
 }
 
+static struct mem_space space_of(const struct mem_disk *m) {
+    uint64_t used = mem_disk_used(m);
+    struct mem_space own = {used < m->limit ? m->limit - used : 0, m->limit};
+    if (!m->measure_shared)
+        return own;
+    struct mem_space shared = m->measure_shared(m->shared_ctx);
+    return shared.free_bytes < own.free_bytes ? shared : own;
+}
+
 /* ---- the functions of struct disk ---- */
 
 static int disk_make_folder(struct disk *d, const char *folder) {
@@ -266,7 +277,7 @@ static int disk_create(struct disk *d, const char *path, uint64_t bytes, struct 
     struct mem_disk *m = of(d);
     if (name_find(&m->now, base(path)) < m->now.count)
         return EEXIST;
-    if (mem_disk_used(m) + bytes > m->limit)
+    if (bytes > space_of(m).free_bytes)
         return ENOSPC;
     struct inode *i = inode_new(m);
     inode_grow(i, bytes);
@@ -311,7 +322,7 @@ static int disk_write(struct disk *d, struct disk_file *f, uint64_t offset, cons
         end += pieces[n].iov_len;
     if (fails(m))
         return EIO;
-    if (end > i->size && mem_disk_used(m) + (end - i->size) > m->limit)
+    if (end > i->size && end - i->size > space_of(m).free_bytes)
         return ENOSPC;
     inode_grow(i, end);
     inode_dirty(i, at, end);
@@ -361,11 +372,10 @@ static int disk_remove(struct disk *d, const char *path) {
 }
 
 static int disk_space(struct disk *d, const char *folder, uint64_t *free_bytes, uint64_t *total) {
-    struct mem_disk *m = of(d);
-    uint64_t used = mem_disk_used(m);
+    struct mem_space space = space_of(of(d));
     (void)folder;
-    *free_bytes = used < m->limit ? m->limit - used : 0;
-    *total = m->limit;
+    *free_bytes = space.free_bytes;
+    *total = space.total_bytes;
     return 0;
 }
 
@@ -432,6 +442,11 @@ void mem_disk_fail_after(struct mem_disk *m, int n) {
 
 void mem_disk_limit(struct mem_disk *m, uint64_t bytes) {
     m->limit = bytes;
+}
+
+void mem_disk_share(struct mem_disk *m, struct mem_space (*measure)(void *ctx), void *ctx) {
+    m->measure_shared = measure;
+    m->shared_ctx = ctx;
 }
 
 void mem_disk_wipe(struct mem_disk *m) {

@@ -28,6 +28,11 @@ void mem_disk_sync_deferred(struct mem_disk *m);
 void mem_disk_settle(struct mem_disk *m);
 /* Limit for the total size of all files; beyond it, writes fail with ENOSPC. */
 void mem_disk_limit(struct mem_disk *m, uint64_t bytes);
+struct mem_space {
+    uint64_t free_bytes, total_bytes;
+};
+/* Puts the files on a file system that others use too. `measure` returns its space, which is a second limit. */
+void mem_disk_share(struct mem_disk *m, struct mem_space (*measure)(void *ctx), void *ctx);
 uint64_t mem_disk_used(const struct mem_disk *m);
 /* The n-th write or sync from now on fails with EIO, and so do all later ones. 0: no more errors. */
 void mem_disk_fail_after(struct mem_disk *m, int n);

@@ -13,6 +13,7 @@
 #include "base/xalloc.h"
 #include "cluster/rescue.h"
 #include "check.h"
+#include "copies.h"
 #include "kept.h"
 #include "mailbox/entries.h"
 
@@ -90,6 +91,21 @@ void checker_write(struct process *p, uint64_t partition, const struct entry *e)
     }
     xgrow(&slot->written, &slot->written_capacity, slot->written_count + 1, sizeof *slot->written);
     slot->written[slot->written_count++] = (struct written){e->epoch, crc};
+}
+
+bool check_is_committed(struct process *p, uint64_t partition, const struct entry *e) {
+    uint32_t crc = crc_of(e);
+    const struct slot *slot = slot_of(check_log_at(p, partition), e->index);
+    if (slot->committed)
+        return slot->epoch == e->epoch && slot->crc == crc;
+    struct log *other;
+    for (size_t i = 0; (other = check_lineage(p->sim, partition, i)); i++) {
+        slot = slot_of(other, e->index);
+        for (size_t k = 0; k < slot->written_count; k++)
+            if (slot->written[k].epoch == e->epoch && slot->written[k].crc == crc)
+                return true;
+    }
+    return false;
 }
 
 /* ---- once, order, honest: committed messages ---- */
@@ -565,6 +581,7 @@ static void check_conserved(struct process *p, struct partition *partition) {
 void checker_turn(struct process *p, struct partition *partition) {
     if (!replica_damaged(partition->replica))
         power_repaired(p, partition->id);
+    copy_check_turn(p, partition);
     if (p->sim->result.events % 4 == 0)
         check_conserved(p, partition);
 }

@@ -40,6 +40,13 @@ struct log *check_log_at(struct process *p, uint64_t partition) {
     return &l->log;
 }
 
+struct log *check_lineage(struct sim *s, uint64_t partition, size_t i) {
+    for (struct lineage *l = s->checker->lineages; l; l = l->next)
+        if (l->partition == partition && i-- == 0)
+            return &l->log;
+    return NULL;
+}
+
 struct checker *checker_new(struct sim *s) {
     struct checker *c = xcalloc(1, sizeof *c);
     c->sim = s;

@@ -49,6 +49,9 @@
     X(slow_path)                                                                                             \
     X(memory_full)                                                                                           \
     X(set_back)                                                                                              \
+    X(absence)                                                                                               \
+    X(small_disk)                                                                                            \
+    X(space_taken) /* by another program */                                                                  \
     X(lasting)                                                                                               \
     X(resize) /* change the number of replicas */                                                            \
     X(upgrade)                                                                                               \
@@ -76,6 +79,16 @@
     X(checkpoints_sent)                                                                                      \
     X(checkpoints_installed)                                                                                 \
     X(checkpoints_abandoned) /* before the snapshot was complete */                                          \
+    X(copied_merged)                                                                                         \
+    X(copied_scheduled)                                                                                      \
+    X(copied_written)                                                                                        \
+    X(copied_after_damage)                                                                                   \
+    X(copied_to_learner)                                                                                     \
+    X(copied_across_releases)                                                                                \
+    X(copy_receiver_crashed)                                                                                 \
+    X(copy_sender_crashed)                                                                                   \
+    X(copy_damaged_meanwhile)                                                                                \
+    X(late_chunks)                                                                                           \
     X(damaged)                                                                                               \
     X(mended)                                                                                                \
     X(reminded) /* a replica got a lost promise back */                                                      \
@@ -162,6 +175,7 @@
     X(promoted_whole) /* no mailbox was affected */                                                          \
     X(promoted_affected)                                                                                     \
     X(promoted_again)                                                                                        \
+    X(copied_after_promotion)                                                                                \
     X(acks_undone)                                                                                           \
     X(messages_lost) /* from after the safe point */                                                         \
     X(definitions_lost)                                                                                      \

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "clients.h"
+#include "copies.h"
 #include "scripts.h"
 
 enum {
@@ -469,6 +470,8 @@ void faults_start(struct sim *s) {
         if (s->swarm.interval[i] && kinds[i])
             sim_at(s, s->now + sim_between(&s->rng, 0, 2 * s->swarm.interval[i]), on_fault)->a = (uint64_t)i;
     scripts_start(s);
+    if (s->swarm.copies)
+        copies_start(s);
     if (s->lasting)
         lasting_start(s);
     if (s->swarm.theme == THEME_catch_up)
@@ -484,6 +487,8 @@ void faults_stop(struct sim *s) {
     scripts_stop(s);
     s->publishers_paused = false;
     network_heal(s);
+    for (int node = 0; node < s->nodes_count; node++)
+        space_unlimit(s, node);
     for (int i = 0; i < s->processes_count; i++) {
         struct process *p = &s->processes[i];
         if (p->disk) {

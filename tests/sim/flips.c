@@ -86,6 +86,7 @@ bool flips_one(struct process *p, bool last) {
             read_segment(&f, mem_disk_name(p->disk, i));
     if (last ? !flip_last(&f, p) : !mem_disk_flip(p->disk, &p->sim->rng, may_flip, &f))
         return false;
+    p->flipped_at = p->sim->now;
     sim_trace(p->sim, "%s disk: a bit flips in %s, byte %zu", p->name, f.name, f.at);
     return true;
 }

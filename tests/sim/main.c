@@ -62,6 +62,7 @@ const char *const sim_count_names[] = {
 };
 
 static uint64_t failures;
+static char theme_options[200]; /* as given, for the command that replays a seed */
 
 void sim_failed(void) {
     fflush(stdout);
@@ -159,8 +160,7 @@ static uint64_t finished(struct job *job, int status, struct sim_result *all) {
     if (++failures <= FAILURES_SHOWN) {
         unsigned long long seed = share->seed;
         printf("seed %llu: %s\n", seed, WIFSIGNALED(status) ? strsignal(WTERMSIG(status)) : share->now.text);
-        printf("    replay: ./tests/sim/run --seed %llu --trace%s%s\n", seed,
-               *swarm_forced() ? " --theme " : "", swarm_forced());
+        printf("    replay: ./tests/sim/run --seed %llu --trace%s\n", seed, theme_options);
         fflush(stdout);
     }
     return done;
@@ -331,6 +331,12 @@ static bool parse_minutes(const char *text, double *out) {
     return end != text && !*end && *out > 0 && *out <= MINUTES_MAX;
 }
 
+static bool parse_theme(const char *name) {
+    size_t used = strlen(theme_options);
+    snprintf(theme_options + used, sizeof theme_options - used, " --theme %s", name);
+    return swarm_force(name);
+}
+
 /* Returns NULL or an error text. */
 static const char *parse_option(struct options *o, const char *name, const char *value) {
     bool good;
@@ -341,7 +347,7 @@ static const char *parse_option(struct options *o, const char *name, const char 
     else if (strcmp(name, "--minutes") == 0)
         good = parse_minutes(value, &o->minutes);
     else if (strcmp(name, "--theme") == 0)
-        return swarm_force(value) ? NULL : "no such theme";
+        return parse_theme(value) ? NULL : "no such theme";
     else if (strcmp(name, "--mutation") == 0)
         return sim_mutate(value) ? NULL : "no such mutation, or not built for mutations";
     else if (strcmp(name, "--jobs") == 0)

@@ -326,6 +326,8 @@ static struct packet *apply_faults(struct stream *st, int to, struct packet *p, 
         }
         if (may_lose && sim_chance(&s->rng, s->swarm.delayed)) {
             sim_count(s, FAULT_message_late);
+            if (p->type == FRAME_CHUNK)
+                sim_count(s, RARE_late_chunks);
             send_separately(st, to, p, at + sim_between(&s->rng, 0, LATE_US_MAX));
             continue;
         }
@@ -347,17 +349,22 @@ static const struct sim_path *path_to(const struct stream *st, int to) {
 }
 
 /* Frames take turns on the path, but a single packet passes those of other connections. Meanwhile the
- * receiver sees bytes arrive. */
+ * receiver sees bytes arrive. In a shared queue, nothing passes, and no byte of a frame arrives before its turn. */
 static void transmit_slowly(struct stream *st, int to, struct packet *p, usec_t trip) {
     struct sim *s = st->sim;
     usec_t *free_at =
         &s->path_free_at[network_node_of(s, st->process[!to])][network_node_of(s, st->process[to])];
-    if (st->last[to] < s->now + trip)
+    enum sim_queue queue = path_to(st, to)->queue;
+    if (queue)
+        free_at = &s->queue_free_at[queue];
+    if (queue && *free_at + trip > st->last[to])
+        st->progress[to] = MAX(*free_at, s->now) + trip;
+    else if (st->last[to] < s->now + trip)
         st->progress[to] = s->now + trip;
     for (struct packet *next; p; p = next) {
         usec_t takes = (usec_t)(packet_bytes(p) * USEC_S / path_to(st, to)->bytes_per_s);
         *free_at = (*free_at > s->now ? *free_at : s->now) + takes;
-        usec_t at = trip + (packet_bytes(p) > PACKET_BYTES ? *free_at : s->now + takes);
+        usec_t at = trip + (queue || packet_bytes(p) > PACKET_BYTES ? *free_at : s->now + takes);
         while (st->progress[to] + LINK_PROGRESS_USEC < at)
             arrival_schedule_in_order(arrival_new(st, to, ARRIVAL_PROGRESS),
                                       st->progress[to] += LINK_PROGRESS_USEC);
@@ -478,6 +485,7 @@ void network_shape(struct sim *s, int from, int to, struct sim_path path) {
     struct stream *st, *next;
     s->paths[from][to] = path;
     s->path_free_at[from][to] = 0;
+    s->queue_free_at[path.queue] = 0;
     DL_FOREACH_SAFE(s->streams, st, next) {
         int side = path_to(st, 1) == &s->paths[from][to];
         if (!st->blocked[side] || path_to(st, side) != &s->paths[from][to])

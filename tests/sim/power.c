@@ -85,6 +85,10 @@ void power_repaired(struct process *p, uint64_t partition) {
         *may_lack_entries(p->sim, p->id, partition) = false;
 }
 
+bool power_may_lack(struct process *p, uint64_t partition) {
+    return p->sim->power && *may_lack_entries(p->sim, p->id, partition);
+}
+
 bool power_may_lose(struct sim *s, uint64_t partition) {
     return s->power && written(s, partition) &&
            (s->power->lost[partition] || any_majority_may_lack(s, partition));

@@ -8,6 +8,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "clients.h"
+#include "copies.h"
 #include "kept.h"
 #include "readers.h"
 #include "sites.h"
@@ -169,6 +170,7 @@ static void run_faults(struct sim *s) {
 void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
     struct sim *s = sim_new(seed, trace, out);
     swarm_draw(s);
+    copies_draw(s);
     releases_draw(s);
     world_make(s, s->nodes_count, s->shards_per_node, SIM_PARTITIONS_MAX + SIM_TENANT_PARTITIONS);
     sim_add_nodes(s);

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "base/check.h"
+#include "copies.h"
 #include "kept.h"
 #include "readers.h"
 #include "shard/process.h"
@@ -17,6 +18,8 @@ enum { SLICED_SEEDS = 4, LOOK_US = 3000 };
 enum { STEPPED_SEEDS = 3, STEP_BATCHES_MAX = 8, STEP_US = 1000, STEPPED_CHECKPOINT_ENTRIES = 30 };
 
 static bool is_stepped(void) {
+    if (sim_world()->swarm.merges)
+        return true;
     if (sim_has_readers(sim_world()) && sim_world()->seed % 2) /* small steps let short histories merge */
         return true;
     return sim_world()->seed % STEPPED_SEEDS == 2;
@@ -48,6 +51,8 @@ static const struct shard_calls *calls;
 static void on_replica_effect(void *host, struct partition *at, const struct replica_effect *e) {
     struct process *p = process_at(host);
     kept_effect(p, at, e);
+    copy_check_effect(p, at, e);
+    copies_effect(p, at, e);
     if (e->type == REPLICA_WRITE) {
         checker_write(p, at->id, &e->entry);
         partial_written(p, at, &e->entry);
@@ -108,6 +113,8 @@ static void on_timer(void *host, struct hosted_partition *h, usec_t at) {
         h->partition->log->checkpoint_entries = JOBS_CHECKPOINT_ENTRIES;
     else if (h && h->partition && is_stepped())
         h->partition->log->checkpoint_entries = STEPPED_CHECKPOINT_ENTRIES;
+    if (h && h->partition && sim_world()->swarm.short_logs)
+        copies_shorten_log(h->partition);
     if (h && h->partition && sim_world()->sites)
         sites_limit_log(process_at(h->shard), h->partition);
     if (at != USEC_NEVER && h && h->partition && rlog_busy(h->partition->log))
@@ -134,6 +141,8 @@ void shard_configure(struct process *p) {
     s->append_entries = p->sim->swarm.append_entries;
     if (p->sim->lasting)
         budget_set(&s->budget, SIM_LASTING_MEMORY_BYTES, 1);
+    if (p->sim->swarm.merges) /* without a limit, memory never counts as ample */
+        s->budget.limit = 0;
     partition_host = shard_partition_host();
     watched = *partition_host;
     watched.replica_effect = on_replica_effect;

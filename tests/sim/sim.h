@@ -119,6 +119,7 @@ struct process {
     usec_t stalled_until;   /* its disk completes nothing before */
     usec_t reads_hang_until;
     bool set_back;          /* its disk was, at any time before */
+    usec_t flipped_at;      /* when a bit of its disk last flipped; 0: never */
     uint64_t disk_failures; /* storage failures; each may have lost unsynced writes */
 
     union { /* depends on `kind` */
@@ -127,6 +128,7 @@ struct process {
         struct gateway_process *gateway;
     };
     uint64_t reclaimed; /* deleted journal segments that are counted already */
+    struct holding *holdings; /* check_copies.c */
 };
 
 struct node {
@@ -147,6 +149,8 @@ struct node {
     bool too_old;            /* a process has stopped because its release is too old */
     int stopping_process;    /* id + 1 of the process that is stopping; 0: none */
     usec_t stop_deadline;
+    uint64_t disk_bytes;    /* for all its shards; 0: unlimited */
+    uint64_t foreign_bytes; /* the part of the disk that another program has taken */
     uint64_t boots;
     usec_t boot_offset; /* CLOCK_BOOTTIME = simulated time + this */
     usec_t wall_offset; /* wall clock = simulated time + SIM_WALL_START + this */
@@ -202,6 +206,7 @@ struct swarm {
     int boxes_max, partitions_max, publishers_more; /* see clients_draw.c */
     usec_t publish_min, publish_max;                /* between two batches of a publisher */
     unsigned large_payloads;                        /* share, of 10000 */
+    uint32_t payload_bytes;                         /* each batch has two messages of this size; 0: any */
     size_t append_entries;                          /* limit for one append; 0: the default */
     usec_t outage_max;                              /* longest outage of links, power and processes */
     usec_t cool, settle;                            /* delays of the placement (cluster/control.h) */
@@ -213,6 +218,9 @@ struct swarm {
     usec_t interval[SIM_COUNTS];        /* time between two faults, by kind */
     usec_t faults_duration;             /* how long faults are injected */
     bool prompt_network; /* a cut resets its connections soon, and no back-off follows a repair */
+    bool copies;         /* see copies.c */
+    bool merges;         /* retained batches are merged, although memory is ample */
+    bool short_logs;     /* see copies_shorten_log */
     bool clocks_differ;
     bool timeouts_differ; /* each start of a shard draws its failure timeout */
     uint32_t older_level; /* older release level that some nodes start with; 0: all nodes have the newest */
@@ -222,11 +230,15 @@ struct swarm {
     int victim;           /* the only node whose disks may be damaged; -1: none */
 };
 
+/* A bottleneck that several paths share. Their frames pass it strictly in order. */
+enum sim_queue { QUEUE_NONE, QUEUE_OUT, QUEUE_BACK, SIM_QUEUES };
+
 /* The network from one node to another. */
 struct sim_path {
     uint64_t bytes_per_s;   /* shared by all connections; 0: unlimited */
     usec_t latency;         /* added */
     size_t frame_bytes_max; /* a larger frame blocks its connection, as a wrong MTU does; 0: any */
+    enum sim_queue queue;   /* then bytes_per_s is the rate of that queue */
 };
 
 struct sim {
@@ -259,6 +271,7 @@ struct sim {
     bool **cut[CUTS];        /* [from node][to node] */
     struct sim_path paths[SIM_NODES_MAX][SIM_NODES_MAX];
     usec_t path_free_at[SIM_NODES_MAX][SIM_NODES_MAX];
+    usec_t queue_free_at[SIM_QUEUES];
     struct stream *streams;
     struct listener *listeners;
     struct loop *clients_loop;
@@ -481,6 +494,7 @@ void power_lost(struct sim *s, struct process *p); /* or its disk failed; call i
 void power_repaired(struct process *p, uint64_t partition);
 /* True if committed messages may be lost: a majority of the partition's replicas has lost power. */
 bool power_may_lose(struct sim *s, uint64_t partition);
+bool power_may_lack(struct process *p, uint64_t partition); /* this replica may have lost entries so */
 void power_new_epoch(struct sim *s, uint64_t partition);
 void power_free(struct sim *s);
 

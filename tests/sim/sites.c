@@ -56,7 +56,9 @@ void sites_cut(struct sim *s, bool cut) {
 void sites_shape(struct sim *s, struct sim_path path) {
     SITE_FOREACH(s, 0, a) {
         SITE_FOREACH(s, 1, b) {
+            path.queue = QUEUE_OUT;
             network_shape(s, a, b, path);
+            path.queue = QUEUE_BACK;
             network_shape(s, b, a, path);
         }
     }

@@ -6,6 +6,7 @@
  */
 #include <string.h>
 
+#include "copies.h"
 #include "sites.h"
 
 enum {
@@ -83,6 +84,10 @@ static int forced = -1; /* theme of all seeds; -1: drawn */
 bool swarm_force(const char *theme) {
     if (strcmp(theme, "releases") == 0) {
         releases_force();
+        return true;
+    }
+    if (strcmp(theme, "copies") == 0) {
+        copies_force();
         return true;
     }
     for (int i = 0; i < THEMES; i++)

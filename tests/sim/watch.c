@@ -2,6 +2,7 @@
 #include "watch.h"
 
 #include "base/check.h"
+#include "copies.h"
 #include "kept.h"
 #include "readers.h"
 #include "scripts.h"
@@ -169,6 +170,10 @@ void watch_before_receive(struct process *at, const struct frame *frame) {
         mr__restore_promise__free_unpacked(m, NULL);
     } else if (frame->type == FRAME_INTRODUCE) {
         count_new_member(at, frame);
+    } else if (frame->type == FRAME_CHUNK) {
+        Mr__Chunk *m = mr__chunk__unpack(NULL, frame->header_size, frame->header);
+        copy_check_offer(at, m->partition, m->base_index, m->base_epoch);
+        mr__chunk__free_unpacked(m, NULL);
     }
 }
 

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "copies.h"
 #include "scripts.h"
 #include "sim.h"
 
@@ -321,11 +322,13 @@ static bool process_open_journal(struct process *p, uint8_t batch_type) {
     struct err_detail detail = {0};
     p->queued = p->running = NULL;
     p->synced_posted = p->written_posted = p->storage_failed = p->syncing = false;
+    if (p->kind == PROCESS_SHARD)
+        space_attach(p);
     uint64_t random = rng_next(&p->sim->rng) | 1;
     enum err err = journal_open(&(struct journal_options){.disk = mem_disk_disk(p->disk),
                                                           .folder = "j",
                                                           .segment_bytes = p->sim->segment_bytes,
-                                                          .reserve_bytes = 4 * p->sim->segment_bytes,
+                                                          .reserve_bytes = space_reserve(p->sim),
                                                           .batch_type = batch_type,
                                                           .saved_type = ENTRY_SAVED,
                                                           .random = random,
@@ -529,4 +532,5 @@ void process_free(struct process *p) {
         process_end(p, false);
     if (p->disk)
         mem_disk_free(p->disk);
+    copy_check_free(p);
 }

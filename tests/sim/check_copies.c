@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * After a copy, a replica's journal has each batch that its state needs, as it was committed (copied).
+ * Everything committed stays on a majority, and a replica empties its log only if that majority does not need
+ * the replica (majority). Both are judged by the journals and the injected faults, not by what replicas report.
+ */
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include <utlist.h>
+
+#include "base/xalloc.h"
+#include "check.h"
+#include "copies.h"
+#include "kept.h"
+#include "sites.h"
+
+struct log_position {
+    uint64_t index, epoch;
+};
+
+/* What one disk has of one partition. */
+struct holding {
+    struct holding *next;
+    uint64_t partition;
+    member_t self;
+    const struct log *log;       /* differs between generations */
+    struct log_position end;     /* after the partition's last turn */
+    struct log_position offered; /* the base of the last chunk that has arrived */
+    uint64_t incarnation;        /* of the process at that turn */
+    bool has_copied;             /* it has received a chunk, at any time */
+    bool just_installed;
+    usec_t damaged_at; /* when the unrepaired damage was first marked; 0: there is none */
+};
+
+static struct holding *holding_of(struct process *p, uint64_t partition) {
+    struct holding *h;
+    LL_FOREACH(p->holdings, h) {
+        if (h->partition == partition && h->self == p->self)
+            return h;
+    }
+    h = xmalloc(sizeof *h);
+    *h = (struct holding){.partition = partition, .self = p->self};
+    LL_PREPEND(p->holdings, h);
+    return h;
+}
+
+void copy_check_free(struct process *p) {
+    struct holding *h, *next;
+    LL_FOREACH_SAFE(p->holdings, h, next) {
+        free(h);
+    }
+}
+
+/* Large clusters have too many partitions for these checks. */
+static bool is_checked(const struct process *p) {
+    return p->kind == PROCESS_SHARD && p->sim->branches;
+}
+
+/* ---- majority ---- */
+
+static struct log_position log_end(struct process *p, uint64_t partition) {
+    struct journal_partition stored = {0};
+    if (!p->up)
+        return holding_of(p, partition)->end;
+    journal_get(p->journal, partition, &stored);
+    return (struct log_position){stored.last_index, stored.last_epoch};
+}
+
+static bool reaches(struct log_position end, struct log_position committed) {
+    return end.index >= committed.index && end.epoch >= committed.epoch;
+}
+
+/* True if an injected fault may have taken entries that the replica had confirmed. */
+static bool is_harmed(struct process *p, uint64_t partition) {
+    return p->flipped_at || p->set_back || power_may_lack(p, partition);
+}
+
+/* A replica that has lost entries through a fault or a promotion counts, because the broker is not to blame. */
+static bool counts_as_holder(struct process *p, uint64_t partition, const struct log *l, uint64_t index) {
+    if (!p || !mem_disk_count(p->disk) || is_harmed(p, partition))
+        return true;
+    const struct log *own = holding_of(p, partition)->log;
+    if (own && own != l)
+        return true;
+    return reaches(log_end(p, partition), (struct log_position){index, l->slots[index].epoch});
+}
+
+/* True if a majority has the committed entries up to `index`, not counting the member `without`. */
+static bool majority_holds(struct process *p, uint64_t partition, uint64_t index, member_t without) {
+    const struct log *l = check_log_at(p, partition);
+    const struct replica_set *set = l->record.activating ? &l->record.previous : &l->record.current;
+    if (!index || !set->count || l->deleted || power_may_lose(p->sim, partition))
+        return true;
+    uint32_t holders = 0;
+    for (uint32_t i = 0; i < set->count; i++)
+        if (set->members[i] != without)
+            holders += counts_as_holder(sites_shard_of(p->sim, set->members[i]), partition, l, index);
+    return holders * 2 > set->count;
+}
+
+void copy_check_emptying(struct process *p, const struct partition *at) {
+    struct log_position end = log_end(p, at->id);
+    uint64_t needed = check_log_at(p, at->id)->applied;
+    sim_trace(p->sim, "%s p%d empties its log, which ends at %llu", p->name, (int)at->id,
+              (unsigned long long)end.index);
+    if (is_harmed(p, at->id)) /* the fault has taken the later entries already */
+        needed = MIN(needed, end.index);
+    if (!majority_holds(p, at->id, needed, p->self))
+        sim_violation(p->sim, "majority", "p%d: %s empties its log, but no other majority has entry %llu",
+                      (int)at->id, p->name, (unsigned long long)needed);
+    /* A leader may still count the replica's confirmations of entries after the base. */
+    struct log_position base = holding_of(p, at->id)->offered;
+    if (reaches(end, base))
+        sim_violation(p->sim, "majority", "p%d: %s empties a log that has the snapshot's base %llu",
+                      (int)at->id, p->name, (unsigned long long)base.index);
+    kept_dropped(p, at->id);
+}
+
+/* ---- copied ---- */
+
+/* A flipped bit may stay unnoticed, but the repair of a damaged replica must read what it keeps. */
+static bool may_be_unreadable(const struct process *p, const struct holding *h) {
+    if (!p->flipped_at)
+        return false;
+    return !h->just_installed || h->damaged_at <= p->flipped_at;
+}
+
+static void count_batch(struct sim *s, const struct entry *e) {
+    struct batch_header header;
+    if (e->type != ENTRY_BATCH)
+        return;
+    batch_read_header(e->body->data, &header);
+    if (header.version == BATCH_VERSION_MERGED)
+        sim_count(s, RARE_copied_merged);
+    else if (header.flags & BATCH_FLAG_SCHEDULED)
+        sim_count(s, RARE_copied_scheduled);
+}
+
+static void check_batch(struct process *p, uint64_t partition, uint64_t index) {
+    struct journal_location location;
+    struct entry e = {.index = index};
+    enum err err = journal_locate(p->journal, partition, index, &location);
+    if (err == ERR_OK)
+        err = journal_read(p->journal, &location, &e.body);
+    if (err != ERR_OK && may_be_unreadable(p, holding_of(p, partition)))
+        return;
+    if (err != ERR_OK)
+        sim_violation(p->sim, "copied", "p%d: %s cannot read batch %llu after a copy: %s", (int)partition,
+                      p->name, (unsigned long long)index, err_text(err));
+    e.epoch = location.epoch;
+    e.type = location.type;
+    if (!check_is_committed(p, partition, &e))
+        sim_violation(p->sim, "copied", "p%d: batch %llu of epoch %llu at %s is not the committed one",
+                      (int)partition, (unsigned long long)index, (unsigned long long)e.epoch, p->name);
+    count_batch(p->sim, &e);
+    body_drop(e.body);
+}
+
+static void check_batches(struct process *p, struct partition *at) {
+    const struct rlog *log = at->log;
+    if (losses_entry(check_log_at(p, at->id), log->applied, replica_epoch_at(at->replica, log->applied)))
+        return;
+    struct encoder state = {0};
+    size_t count = 0;
+    uint64_t *needed = log->machine->checkpoint(log->owner, &state, &count);
+    for (size_t i = 0; i < count; i++)
+        check_batch(p, at->id, needed[i]);
+    free(needed);
+    encoder_free(&state);
+}
+
+/* ---- events ---- */
+
+static void count_install(struct process *p, const struct partition *at) {
+    struct sim *s = p->sim;
+    if (holding_of(p, at->id)->damaged_at)
+        sim_count(s, RARE_copied_after_damage);
+    if (at->settings.durability == DURABILITY_WRITTEN)
+        sim_count(s, RARE_copied_written);
+    if (replica_set_has(&shard_record(p, at->id)->learners, p->self))
+        sim_count(s, RARE_copied_to_learner);
+    const struct process *leader = sites_shard_of(s, replica_followed(at->replica));
+    if (leader && leader->level != p->level)
+        sim_count(s, RARE_copied_across_releases);
+    if (shard_record(p, at->id)->generation)
+        sim_count(s, SITE_copied_after_promotion);
+}
+
+void copy_check_effect(struct process *p, const struct partition *at, const struct replica_effect *e) {
+    if (!is_checked(p))
+        return;
+    struct holding *h = holding_of(p, at->id);
+    if (e->type == REPLICA_MARK_DAMAGED && !h->damaged_at)
+        h->damaged_at = p->sim->now;
+    if (e->type == REPLICA_MARK_WHOLE)
+        h->damaged_at = 0;
+    if (e->type == REPLICA_INSTALLED && e->install.base_index) {
+        h->just_installed = true;
+        count_install(p, at);
+    }
+}
+
+void copy_check_offer(struct process *p, uint64_t partition, uint64_t base_index, uint64_t base_epoch) {
+    if (!is_checked(p))
+        return;
+    struct holding *h = holding_of(p, partition);
+    h->offered = (struct log_position){base_index, base_epoch};
+    h->has_copied = true;
+}
+
+/* While a checkpoint replaces the log, the state in memory is still the old one. */
+static bool state_matches_journal(const struct process *p, const struct partition *at) {
+    struct journal_partition stored = {0};
+    journal_get(p->journal, at->id, &stored);
+    return stored.base_index <= at->log->applied && at->log->applied <= stored.last_index;
+}
+
+void copy_check_turn(struct process *p, struct partition *at) {
+    if (!is_checked(p))
+        return;
+    struct holding *h = holding_of(p, at->id);
+    struct log_position before = h->end;
+    bool restarted = h->incarnation != p->incarnation;
+    h->incarnation = p->incarnation;
+    h->end = log_end(p, at->id);
+    h->log = check_log_at(p, at->id);
+    bool due = h->just_installed || (restarted && h->has_copied);
+    if (due && state_matches_journal(p, at))
+        check_batches(p, at);
+    h->just_installed = false;
+    bool may_have_changed = h->end.index < before.index || replica_leading(at->replica);
+    if (may_have_changed && !majority_holds(p, at->id, h->log->applied, 0))
+        sim_violation(p->sim, "majority", "p%d: no majority has the committed entry %llu", (int)at->id,
+                      (unsigned long long)h->log->applied);
+}
