@@ -31,6 +31,8 @@ struct journal {
     bool flush_wanted;
     bool prove_wanted;
     unsigned reclaims; /* calls */
+    unsigned futile_reclaims; /* in a row, on a full disk */
+    bool compacting;
     bool reserve_wanted;
 
     uint32_t victim;    /* the segment that is being reclaimed; 0: none */
@@ -53,6 +55,8 @@ struct position journal_put(struct journal *j, struct partition *p, struct recor
                             size_t prefix_size, struct body *body);
 /* Whether to put a read off until a later call. cached: the result of store_prefetch. */
 bool reclaim_awaits_disk(struct journal *j, bool cached);
+/* Sets at->in_flight. ERR_DAMAGED: the bytes are lost. */
+enum err journal_prepare_read(const struct journal *j, struct journal_location *at);
 /* Read a record's body; *header must have the expected header. Any thread. */
 enum err journal_read_at(struct store *s, uint64_t identity, struct position at, uint32_t bytes,
                          struct record *header, struct body **out);
@@ -62,6 +66,9 @@ void journal_put_drop(struct journal *j, struct partition *p);
  * unchanged. */
 enum err journal_put_checkpoint(struct journal *j, struct partition *p, const struct journal_checkpoint *c,
                                 struct live_runs *runs, bool repeated);
+
+/* staging.c: releases about so many bytes of interrupted snapshots */
+void staging_give_way(struct state *s, uint64_t bytes);
 
 /* carry.c */
 void carry_at_once(struct journal *j, struct partition *p);

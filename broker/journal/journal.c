@@ -293,23 +293,25 @@ static struct body *in_flight_body(const struct journal *j, struct position at) 
     return b ? body_keep(b) : body_new(0); /* only empty bodies are not kept */
 }
 
-enum err journal_locate(const struct journal *j, uint64_t partition, uint64_t index,
-                        struct journal_location *out) {
+bool journal_describe(const struct journal *j, uint64_t partition, uint64_t index,
+                      struct journal_location *out) {
     const struct partition *p = partition_find(&j->state, partition);
     uint64_t epoch = 0;
     const struct slot *slot = p ? partition_slot(p, index, &epoch) : NULL;
-    if (!slot)
-        return ERR_NOT_FOUND;
-    *out = (struct journal_location){.partition = partition,
-                                     .index = index,
-                                     .epoch = epoch,
-                                     .type = slot->type,
-                                     .bytes = slot->bytes,
-                                     .segment = slot->segment,
-                                     .offset = slot->offset};
-    if (!slot->segment)
+    if (slot)
+        *out = slot_location(partition, index, epoch, slot);
+    return slot;
+}
+
+enum err journal_locate(const struct journal *j, uint64_t partition, uint64_t index,
+                        struct journal_location *out) {
+    return journal_describe(j, partition, index, out) ? journal_prepare_read(j, out) : ERR_NOT_FOUND;
+}
+
+enum err journal_prepare_read(const struct journal *j, struct journal_location *at) {
+    if (!at->segment)
         return ERR_DAMAGED;
-    out->in_flight = in_flight_body(j, (struct position){slot->segment, slot->offset});
+    at->in_flight = in_flight_body(j, (struct position){at->segment, at->offset});
     return ERR_OK;
 }
 
@@ -400,8 +402,8 @@ size_t journal_memory(const struct journal *j, uint64_t partition) {
     const struct partition *p = partition_find(&j->state, partition);
     if (!p)
         return 0;
-    return p->count * sizeof *p->entries + live_memory(&p->live) + live_memory(&p->staged) +
-           pruning_memory(p->pruning);
+    return p->count * sizeof *p->entries + live_memory(&p->live) + live_memory(&p->staging.batches) +
+           live_memory(&p->staging.earlier) + pruning_memory(p->pruning);
 }
 
 bool journal_full(const struct journal *j) {

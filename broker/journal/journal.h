@@ -174,6 +174,8 @@ struct journal_location {
  * are lost (index and epoch are set). */
 enum err journal_locate(const struct journal *j, uint64_t partition, uint64_t index,
                         struct journal_location *out);
+/* The same for an entry that is not going to be read. False: not found. */
+bool journal_describe(const struct journal *j, uint64_t partition, uint64_t index, struct journal_location *out);
 /* Read its body; the caller gets a reference. Any thread; blocks on the disk. ERR_STALE: it was moved
  * or reclaimed since journal_locate: locate it again. ERR_DAMAGED: a CRC is wrong; the owner's thread
  * must then call journal_write_damage. ERR_IO: the disk failed. */
@@ -207,7 +209,7 @@ struct journal_checkpoint {
     uint64_t base_index; /* not below the current base */
     uint64_t base_epoch;
     /* Batches up to the base that are still needed, ascending. The journal must have each: in the log,
-     * live, or (with `install`) staged. epoch 0: the one it has; with `install`, set the epoch. */
+     * or live. epoch 0: the one it has. Not for `install`. */
     const struct journal_live *live;
     size_t live_count;
     /* If `live` is NULL: reads them from a list of another form, which saves a copy. */
@@ -215,8 +217,8 @@ struct journal_checkpoint {
     const void *live_list;
     struct body *body; /* the owner's bytes; NULL: empty */
     /* false: covers the partition's own log; entries after the base stay. true: a leader's snapshot
-     * replaces everything. Then the log ends at the base, which can be any index. Live batches are
-     * staged ones, or existing ones with the same index and epoch; other staged batches are dropped. */
+     * replaces everything. Then the log ends at the base, which can be any index. With `runs`, all staged
+     * batches become live (staging.h). Without, no batch is live, and the staged ones stay. */
     bool install;
     /* Work that was done beforehand, if any: the live batches (from journal_list_live; with `install`, staged
      * ones), and the checksum of the body's last bytes. */
@@ -229,11 +231,6 @@ bool journal_list_live(struct journal *j, uint64_t partition, const struct journ
  * journal_write_mended). ERR_NOT_FOUND: the journal does not have a live batch; nothing changed.
  * ERR_TOO_LARGE: see segment_bytes. */
 enum err journal_write_checkpoint(struct journal *j, uint64_t partition, const struct journal_checkpoint *c);
-/* Store a batch of a snapshot that is being received. It is not part of the log until a checkpoint
- * with `install` names it. A restart discards it. */
-void journal_write_staged(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index, uint8_t type,
-                          struct body *body);
-void journal_forget_staged(struct journal *j, uint64_t partition);
 /* Delete all data. A tombstone keeps the promise, which never decreases. */
 void journal_write_drop(struct journal *j, uint64_t partition, uint64_t promise);
 /* The partition's id will never be used again: its tombstone is deleted with the last segment that
@@ -281,6 +278,9 @@ bool journal_pruning(const struct journal *j, uint64_t partition);
 void journal_mark_dead(struct journal *j, uint64_t partition, uint64_t index);
 /* The partition is not in the metadata: keep its data, and copy it forward without asking for checkpoints. */
 void journal_set_aside(struct journal *j, uint64_t partition, bool aside);
+
+/* While a copy waits for room, segments are copied forward as soon as a quarter of their records is dead. */
+void journal_set_compacting(struct journal *j, bool compacting);
 
 enum journal_progress {
     JOURNAL_IDLE,   /* there is nothing to reclaim */

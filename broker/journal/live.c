@@ -87,6 +87,15 @@ struct slot live_put(struct live_list *l, uint64_t index, uint64_t epoch, struct
     return old;
 }
 
+struct slot live_pop(struct live_list *l) {
+    struct slot last = l->items[--l->count];
+    if (l->spans[l->spans_count - 1].first == l->count)
+        l->spans_count--;
+    if (!l->count)
+        live_free(l);
+    return last;
+}
+
 bool live_shrink(struct live_list *l) {
     if (!l->count)
         live_free(l);

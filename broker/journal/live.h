@@ -10,7 +10,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { SLOT_DEAD = 1 };
+enum {
+    SLOT_DEAD = 1,
+    SLOT_CHECKED = 2 /* staged: written or read since the start */
+};
 
 struct slot {
     uint32_t segment; /* 0: the bytes are lost */
@@ -49,6 +52,7 @@ struct slot *live_find(const struct live_list *l, uint64_t index, uint64_t *epoc
 void live_append(struct live_list *l, uint64_t index, uint64_t epoch, struct slot slot);
 /* At any index; fast only at the end. Returns the slot that it replaces, or zeros. */
 struct slot live_put(struct live_list *l, uint64_t index, uint64_t epoch, struct slot slot);
+struct slot live_pop(struct live_list *l); /* removes the last item */
 bool live_shrink(struct live_list *l); /* frees some unused capacity. True: none is left */
 size_t live_memory(const struct live_list *l);
 void live_free(struct live_list *l);

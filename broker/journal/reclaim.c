@@ -26,6 +26,8 @@ enum {
     RECLAIM_PREFETCH_CALLS = 100,       /* then a read waits, because the page cache may keep nothing */
     RECLAIM_LIVE_PERCENT = 25,          /* mostly dead: less than this is live */
     RECLAIM_CROWDED_PERCENT = 90, /* if the journal is too large: copy a segment if less than this is live */
+    RECLAIM_COMPACT_PERCENT = 75, /* see journal_set_compacting */
+    RECLAIM_FUTILE_CALLS = 20,    /* on a full disk; then staged batches go */
     RECLAIM_ROUND_PERCENT = 50    /* if more is still referenced, copying is not worthwhile */
 };
 
@@ -96,6 +98,16 @@ static bool copies_fit(const struct journal *j, uint64_t bytes) {
     return !journal_full(j) || bytes <= journal_writable(j) / 4 * 3;
 }
 
+void journal_set_compacting(struct journal *j, bool compacting) {
+    j->compacting = compacting;
+}
+
+/* The records' headers count as used, so that the copies do not form such a segment again. */
+static bool is_worth_compacting(const struct journal *j, const struct segment *g) {
+    uint64_t used = g->held + g->refs * record_space(1) + g->checkpoints;
+    return j->compacting && g->refs && is_below_percent(used, g->end, RECLAIM_COMPACT_PERCENT) && copies_fit(j, used);
+}
+
 static void victim_clear(struct journal *j) {
     scan_free(&j->copies);
     seal_close(&j->seal);
@@ -110,6 +122,7 @@ static struct segment *victim(struct journal *j) {
     if (chosen)
         return chosen;
     victim_clear(j);
+    struct segment *sparse = NULL;
     /* on a full disk, copy no more than skip_victim() accepts, to avoid copying the same data repeatedly */
     unsigned percent = too_much_used(j)  ? RECLAIM_CROWDED_PERCENT
                        : journal_full(j) ? RECLAIM_ROUND_PERCENT
@@ -128,7 +141,10 @@ static struct segment *victim(struct journal *j) {
         unsigned most = g->refs || percent > RECLAIM_ROUND_PERCENT ? percent : RECLAIM_ROUND_PERCENT;
         if (!chosen && is_below_percent(used, g->bytes, most) && copies_fit(j, used))
             chosen = g;
+        if (!sparse && is_worth_compacting(j, g))
+            sparse = g;
     }
+    chosen = chosen ? chosen : sparse;
     j->victim = chosen ? chosen->number : 0;
     return chosen;
 }
@@ -156,15 +172,39 @@ static bool is_at(const struct slot *slot, struct position at) {
     return slot && slot->segment == at.segment && slot->offset == at.offset;
 }
 
+enum holder { HOLDER_LOG, HOLDER_STAGED, HOLDER_EARLIER, HOLDERS };
+
+/* NULL: this list of the partition does not reference the record. */
+static struct slot *slot_in(struct partition *p, enum holder holder, uint64_t index, struct position at) {
+    const struct live_list *list = holder == HOLDER_STAGED ? &p->staging.batches : &p->staging.earlier;
+    struct slot *slot = holder == HOLDER_LOG ? partition_slot(p, index, NULL) : live_find(list, index, NULL);
+    return is_at(slot, at) ? slot : NULL;
+}
+
 /* NULL: nothing references this record. */
 static struct slot *reference_to(struct journal *j, const struct segment *g, const struct scan_item *item) {
     struct position at = {g->number, item->offset};
     bool entry = item->what != SCAN_GAP && record_has_entry(item->record.kind);
     struct partition *p = entry ? partition_find(&j->state, item->record.partition) : NULL;
-    struct slot *slot = p ? partition_slot(p, item->record.index, NULL) : NULL;
-    if (p && !is_at(slot, at))
-        slot = live_find(&p->staged, item->record.index, NULL);
-    return is_at(slot, at) ? slot : NULL;
+    struct slot *slot = NULL;
+    for (enum holder holder = 0; p && !slot && holder < HOLDERS; holder++)
+        slot = slot_in(p, holder, item->record.index, at);
+    return slot;
+}
+
+/* Moves all slots of a record. Segment 0: its bytes are lost. */
+static void move_slots(struct journal *j, struct partition *p, uint64_t index, struct position from,
+                       struct position to) {
+    for (enum holder holder = 0; holder < HOLDERS; holder++) {
+        struct slot *slot = slot_in(p, holder, index, from);
+        if (!slot)
+            continue;
+        slot_move(&j->state, slot, to.segment, to.offset);
+        if (!to.segment && holder == HOLDER_LOG)
+            journal_write_damage(j, p->id, index);
+        if (!to.segment && holder == HOLDER_STAGED)
+            p->staging.missing++;
+    }
 }
 
 /* Returns the number of copied bytes. */
@@ -179,24 +219,23 @@ static size_t copy_record(struct journal *j, const struct segment *g, const stru
     enum err e = journal_read_at(&j->store, j->writer.identity, from, slot->bytes, &r, &body);
     if (e != ERR_OK) {
         store_fail(&j->store, e == ERR_IO ? EIO : 0, "read", "segment");
-        slot_move(&j->state, slot, 0, 0);
-        journal_write_damage(j, p->id, item->record.index);
+        move_slots(j, p, item->record.index, from, (struct position){0});
         return 0;
     }
-    struct record copy = {
-        .kind = RECORD_MOVED, .type = slot->type, .epoch = r.epoch, .index = item->record.index};
-    struct position to = journal_put(j, p, &copy, NULL, 0, body->size ? body : NULL);
-    slot_move(&j->state, slot, to.segment, to.offset);
+    bool is_in_log = slot_in(p, HOLDER_LOG, item->record.index, from);
+    struct record copy = {.kind = is_in_log ? RECORD_MOVED : RECORD_STAGED,
+                          .type = slot->type,
+                          .epoch = r.epoch,
+                          .index = item->record.index};
+    move_slots(j, p, copy.index, from, journal_put(j, p, &copy, NULL, 0, body->size ? body : NULL));
     body_drop(body);
     return copy.bytes + RECORD_HEADER_BYTES;
 }
 
-static void mark_lost(struct journal *j, struct partition *p, uint64_t index, struct slot *slot,
+static void mark_lost(struct journal *j, struct partition *p, uint64_t index, const struct slot *slot,
                       uint32_t segment) {
-    if (slot->segment != segment)
-        return;
-    slot_move(&j->state, slot, 0, 0);
-    journal_write_damage(j, p->id, index);
+    if (slot->segment == segment)
+        move_slots(j, p, index, (struct position){segment, slot->offset}, (struct position){0});
 }
 
 /* All records were copied, but a referenced one was not found: its header has become unreadable since
@@ -204,12 +243,12 @@ static void mark_lost(struct journal *j, struct partition *p, uint64_t index, st
 static void report_missing(struct journal *j, uint32_t segment) {
     struct partition *p, *next;
     HASH_ITER(hh, j->state.partitions, p, next) {
-        for (struct live_cursor c = live_from(&p->live, 0); c.slot; live_next(&p->live, &c))
-            mark_lost(j, p, c.index, c.slot, segment);
+        const struct live_list *lists[] = {&p->live, &p->staging.batches, &p->staging.earlier};
+        for (size_t k = 0; k < sizeof lists / sizeof *lists; k++)
+            for (struct live_cursor c = live_from(lists[k], 0); c.slot; live_next(lists[k], &c))
+                mark_lost(j, p, c.index, c.slot, segment);
         for (size_t i = 0; i < p->count; i++)
             mark_lost(j, p, p->base_index + 1 + i, &p->entries[i].slot, segment);
-        for (struct live_cursor c = live_from(&p->staged, 0); c.slot; live_next(&p->staged, &c))
-            mark_lost(j, p, c.index, c.slot, segment);
     }
 }
 
@@ -328,6 +367,8 @@ static bool skip_victim(struct journal *j, struct segment *g) {
         j->copied > 0 || too_much_used(j) || is_below_percent(g->held, g->bytes, RECLAIM_ROUND_PERCENT);
     if (worthwhile && copies_fit(j, g->held))
         return false;
+    if (is_worth_compacting(j, g))
+        return false;
     const struct segment *head = segment_head(&j->state);
     if (g->wants_after.segment)
         g->not_worthwhile = true;
@@ -342,6 +383,15 @@ void journal_measure(struct journal *j) {
         j->execute(j->executor, job_chore(&j->store, JOB_MEASURE, 0));
 }
 
+/* Freed space shows only after a while, so staged batches go in portions. */
+static void relieve_full_disk(struct journal *j, bool has_victim) {
+    j->futile_reclaims = journal_full(j) && !has_victim ? j->futile_reclaims + 1 : 0;
+    if (j->futile_reclaims < RECLAIM_FUTILE_CALLS)
+        return;
+    j->futile_reclaims = 0;
+    staging_give_way(&j->state, journal_reserve(j) / 2);
+}
+
 enum journal_progress journal_reclaim(struct journal *j) {
     /* other programs use the disk too: measure in every tenth call, and in every call while it is full */
     bool due = ++j->reclaims % RECLAIM_CALLS_PER_MEASUREMENT == 0 || journal_full(j);
@@ -350,6 +400,7 @@ enum journal_progress journal_reclaim(struct journal *j) {
 
     bool worked = remove_left(j);
     struct segment *g = store_failed(&j->store) ? NULL : victim(j);
+    relieve_full_disk(j, g);
     if (!g)
         return worked ? JOURNAL_WORKED : j->leaving_count ? JOURNAL_WAITS : JOURNAL_IDLE;
     if (carry_ownerless(j, g))

@@ -177,7 +177,7 @@ static void apply(struct partition *p, const struct record *record, struct posit
         if (record->index && !(record->flags & PROMISE_FLAG_CANDIDATE))
             p->boot = record->index;
         break;
-    default: /* STAGED: a restart discards it */
+    default: /* STAGED: see note_stray */
         break;
     }
 }
@@ -220,6 +220,21 @@ static void on_bad_body(struct replay *r, struct partition *p, const struct reco
     }
 }
 
+/* No record lists the staged batches. They are those above the base that a snapshot has brought, and those of
+ * a log that the latest checkpoint has emptied. One too many does no harm: the next snapshot releases it. */
+static void note_stray(struct replay *r, struct partition *p, const struct record *record, struct position now) {
+    bool was_emptied = !p->reached && p->checkpoint.segment && partition_last(p) == 0;
+    if (record->kind != RECORD_STAGED && !was_emptied)
+        return;
+    if (record->index <= p->base_index || !state_keeps(r->state, record->type))
+        return;
+    xgrow(&p->strays, &p->strays_capacity, p->strays_count + 1, sizeof *p->strays);
+    p->strays[p->strays_count++] = (struct stray){
+        .index = record->index,
+        .epoch = record->epoch,
+        .slot = {.segment = now.segment, .offset = now.offset, .bytes = record->bytes, .type = record->type}};
+}
+
 void replay_record(struct replay *r, const struct record *record, uint8_t what, struct position from,
                    struct position now) {
     uint8_t kind = record->kind;
@@ -234,6 +249,10 @@ void replay_record(struct replay *r, const struct record *record, uint8_t what, 
         partition_promise(p, record->epoch, record->flags & PROMISE_FLAG_CANDIDATE ? record->index : 0);
     if (!p->reset.segment)
         p->reached = true;
+    if (kind == RECORD_DROP)
+        p->strays_count = 0;
+    if (record_has_entry(kind) && what == SCAN_RECORD)
+        note_stray(r, p, record, now);
     if (!p->reached && position_value(from) == position_value(p->reset)) {
         p->reached = true;
         p->reset = now;
@@ -301,7 +320,34 @@ void replay_segment(struct replay *r, uint32_t segment, const struct scan *scan,
     }
 }
 
+static int by_index_then_newest(const void *a, const void *b) {
+    const struct stray *x = a, *y = b;
+    if (x->index != y->index)
+        return x->index < y->index ? -1 : 1;
+    struct position first = {x->slot.segment, x->slot.offset}, second = {y->slot.segment, y->slot.offset};
+    return position_before(first, second) - position_before(second, first);
+}
+
+static void stage_strays(struct state *s, struct partition *p) {
+    if (p->strays_count)
+        qsort(p->strays, p->strays_count, sizeof *p->strays, by_index_then_newest);
+    for (size_t i = 0; i < p->strays_count && !p->dropped; i++) {
+        const struct stray *stray = &p->strays[i];
+        uint64_t epoch = 0;
+        bool is_in_log = partition_slot(p, stray->index, &epoch) && epoch == stray->epoch;
+        bool is_older_copy = i && stray[-1].index == stray->index;
+        if (is_in_log || is_older_copy)
+            continue;
+        live_append(&p->staging.batches, stray->index, stray->epoch, stray->slot);
+        slot_hold(s, &stray->slot);
+    }
+    free(p->strays);
+    p->strays = NULL;
+    p->strays_count = p->strays_capacity = 0;
+}
+
 static void finish_partition(struct state *s, struct partition *p) {
+    stage_strays(s, p);
     checkpoint_count(s, p, 1);
     for (struct live_cursor c = live_from(&p->live, 0); c.slot; live_next(&p->live, &c)) {
         slot_hold(s, c.slot);

@@ -122,6 +122,17 @@ void slot_kill(struct state *s, struct slot *slot) {
     slot->flags |= SLOT_DEAD;
 }
 
+struct journal_location slot_location(uint64_t partition, uint64_t index, uint64_t epoch,
+                                      const struct slot *slot) {
+    return (struct journal_location){.partition = partition,
+                                     .index = index,
+                                     .epoch = epoch,
+                                     .type = slot->type,
+                                     .bytes = slot->bytes,
+                                     .segment = slot->segment,
+                                     .offset = slot->offset};
+}
+
 void checkpoint_count(struct state *s, const struct partition *p, int by) {
     struct segment *g = p->checkpoint.segment ? segment_find(s, p->checkpoint.segment) : NULL;
     if (g)
@@ -150,7 +161,9 @@ void partition_clear(struct partition *p) {
     struct partition cleared = {.id = p->id, .reject = p->reject, .hh = p->hh};
     free(p->entries);
     live_free(&p->live);
-    live_free(&p->staged);
+    live_free(&p->staging.batches);
+    live_free(&p->staging.earlier);
+    free(p->strays);
     *p = cleared;
 }
 
@@ -212,19 +225,15 @@ void partition_truncate(struct state *s, struct partition *p, uint64_t after_ind
         slot_release(s, &p->entries[--p->count].slot);
 }
 
-void partition_stage(struct state *s, struct partition *p, uint64_t index, uint64_t epoch, struct slot slot) {
-    struct slot old = live_put(&p->staged, index, epoch, slot);
-    slot_hold(s, &slot);
-    slot_release(s, &old);
-}
-
 void partition_forget_staged(struct state *s, struct partition *p) {
-    prune_list(s, &p->staged);
+    prune_list(s, &p->staging.batches);
+    prune_list(s, &p->staging.earlier);
+    p->staging = (struct staging){0};
 }
 
 void partition_drop(struct state *s, struct partition *p, uint64_t promise) {
     prune_all(s, p);
-    prune_list(s, &p->staged);
+    partition_forget_staged(s, p);
     p->base_index = p->base_epoch = 0;
     checkpoint_count(s, p, -1);
     p->checkpoint = (struct slot){0};
@@ -250,19 +259,6 @@ void partition_mend(struct partition *p) {
 
 /* ---- checkpoints ---- */
 
-/* Finds batches in ascending order. A checkpoint of the partition's own log only lists what the log contains.
- * Staged batches stay separate; otherwise two slots would reference one record, and reclaiming would move
- * only one. */
-struct finder {
-    const struct partition *p;
-    struct live_cursor live, staged;
-};
-
-static struct finder finder_of(const struct partition *p, bool install, uint64_t from) {
-    return (struct finder){p, live_from(&p->live, from),
-                           install ? live_from(&p->staged, 0) : (struct live_cursor){0}};
-}
-
 static bool reaches(const struct live_list *l, struct live_cursor *c, struct journal_live *want) {
     while (c->slot && c->index < want->index)
         live_next(l, c);
@@ -272,58 +268,43 @@ static bool reaches(const struct live_list *l, struct live_cursor *c, struct jou
     return true;
 }
 
-/* Sets want->epoch if it is 0. NULL: not found. */
-static const struct slot *find_next(struct finder *f, struct journal_live *want) {
+/* Finds the log's batches in ascending order. Sets want->epoch if it is 0. */
+static bool find_next(const struct partition *p, struct live_cursor *live, struct journal_live *want) {
     uint64_t epoch = want->epoch;
-    if (reaches(&f->p->staged, &f->staged, want))
-        return f->staged.slot;
-    if (want->index <= f->p->base_index)
-        return reaches(&f->p->live, &f->live, want) ? f->live.slot : NULL;
-    const struct slot *slot = partition_slot(f->p, want->index, &want->epoch);
-    return !epoch || epoch == want->epoch ? slot : NULL;
+    if (want->index <= p->base_index)
+        return reaches(&p->live, live, want);
+    return partition_slot(p, want->index, &want->epoch) && (!epoch || epoch == want->epoch);
 }
 
 bool partition_resolve(const struct partition *p, const struct journal_checkpoint *c, struct live_runs *out) {
-    struct finder f = {0};
+    struct live_cursor live = {0};
+    if (c->install)
+        return !c->runs || (!p->staging.missing && c->runs->batches == p->staging.batches.count);
     for (size_t i = 0; i < c->live_count; i++) {
         struct journal_live want = c->live ? c->live[i] : c->live_at(c->live_list, i);
         CHECK(want.index <= c->base_index);
         if (i == 0)
-            f = finder_of(p, c->install, want.index);
-        if (!find_next(&f, &want))
+            live = live_from(&p->live, want.index);
+        if (!find_next(p, &live, &want))
             return false;
         runs_add(out, want.index, want.epoch);
     }
     return true;
 }
 
-static void install(struct state *s, struct partition *p, const struct journal_checkpoint *c,
-                    const struct body *runs) {
-    struct finder f = finder_of(p, true, 0);
-    struct live_list live = {0};
-    bool takes_all_staged = c->runs && c->runs->batches == p->staged.count;
-    if (takes_all_staged) {
-        live = p->staged;
-        p->staged = (struct live_list){0};
-    }
-    for (struct runs_reader r = {.bytes = decoder_of(runs->data, runs->size)};
-         !takes_all_staged && runs_next(&r);) {
-        for (struct journal_live want = {r.first, r.epoch}; want.index <= r.last; want.index++) {
-            const struct slot *slot = find_next(&f, &want);
-            CHECK(slot);
-            slot_hold(s, slot);
-            live_append(&live, want.index, want.epoch, *slot);
-        }
-    }
+static void install(struct state *s, struct partition *p, const struct journal_checkpoint *c) {
     prune_all(s, p);
-    prune_list(s, &p->staged);
-    p->live = live;
+    if (!c->runs)
+        return;
+    p->live = p->staging.batches;
+    p->staging.batches = (struct live_list){0};
+    partition_forget_staged(s, p);
 }
 
 void partition_rebase(struct state *s, struct partition *p, const struct journal_checkpoint *c,
                       struct body *runs) {
     if (c->install)
-        install(s, p, c, runs);
+        install(s, p, c);
     else
         prune_to(s, p, c->base_index, runs);
     p->base_index = c->base_index;

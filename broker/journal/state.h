@@ -23,6 +23,21 @@ struct entry_slot {
     uint64_t epoch;
 };
 
+/* See staging.h. While a snapshot is open, one record can have a slot here and another in the log. */
+struct staging {
+    bool open;
+    struct live_list batches;
+    size_t missing;           /* of those, with segment 0 */
+    struct live_list earlier; /* of an interrupted snapshot; those up to `listed_to` are released */
+    uint64_t listed_to;
+};
+
+/* Replay: a batch that the log does not need, which may have been staged. */
+struct stray {
+    uint64_t index, epoch;
+    struct slot slot;
+};
+
 struct partition {
     uint64_t id;
     uint64_t promise;
@@ -33,7 +48,9 @@ struct partition {
     struct entry_slot *entries; /* base+1 .. last */
     size_t count, capacity;
     struct live_list live;
-    struct live_list staged;
+    struct staging staging;
+    struct stray *strays;
+    size_t strays_count, strays_capacity;
     struct pruning *pruning; /* not NULL: `live` is not complete yet */
     struct slot checkpoint; /* its record; segment 0: none */
     struct position reset;  /* position of the latest checkpoint or drop; 0: none */
@@ -108,13 +125,14 @@ void slot_hold(struct state *s, const struct slot *slot);
 void slot_release(struct state *s, const struct slot *slot);
 void slot_move(struct state *s, struct slot *slot, uint32_t segment, uint32_t offset);
 void slot_kill(struct state *s, struct slot *slot);
+struct journal_location slot_location(uint64_t partition, uint64_t index, uint64_t epoch,
+                                      const struct slot *slot);
 
 /* Count the partition's checkpoint in its segment (by = 1), or no longer (-1). */
 void checkpoint_count(struct state *s, const struct partition *p, int by);
 
 void partition_append(struct state *s, struct partition *p, uint64_t epoch, struct slot slot);
 void partition_truncate(struct state *s, struct partition *p, uint64_t after_index);
-void partition_stage(struct state *s, struct partition *p, uint64_t index, uint64_t epoch, struct slot slot);
 void partition_forget_staged(struct state *s, struct partition *p);
 /* Promise this epoch, if it is new. False: nothing has changed. */
 bool partition_promise(struct partition *p, uint64_t epoch, uint64_t candidate);

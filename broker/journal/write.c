@@ -65,20 +65,6 @@ void journal_write_truncate(struct journal *j, uint64_t partition, uint64_t afte
     partition_truncate(&j->state, p, after_index);
 }
 
-void journal_write_staged(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index, uint8_t type,
-                          struct body *body) {
-    struct partition *p = partition_get(&j->state, partition);
-    struct record r = {.kind = RECORD_STAGED, .type = type, .epoch = epoch, .index = index};
-    struct position at = journal_put(j, p, &r, NULL, 0, body);
-    partition_stage(&j->state, p, index, epoch, slot_at(at, &r));
-}
-
-void journal_forget_staged(struct journal *j, uint64_t partition) {
-    struct partition *p = partition_find(&j->state, partition);
-    if (p)
-        partition_forget_staged(&j->state, p);
-}
-
 void journal_forget(struct journal *j, uint64_t partition) {
     struct partition *p = partition_find(&j->state, partition);
     if (p)

@@ -26,6 +26,7 @@ Mr__Append *replication_append(uint64_t partition, const struct replica_append *
     m->damage = a->damage;
     m->mend_to = a->mend_to;
     m->sent_at = a->sent_at;
+    m->needed = a->needed;
     m->n_entries = a->count;
     m->entries = (Mr__EntryHead **)(heads + a->count);
     for (size_t i = 0; i < a->count; i++) {
@@ -50,6 +51,7 @@ bool replication_read_append(const Mr__Append *m, struct body *frame, size_t *at
                                    .standby_match = m->standby_match,
                                    .damage = m->damage,
                                    .mend_to = m->mend_to,
+                                   .needed = m->needed,
                                    .sent_at = m->sent_at,
                                    .entries = xcalloc(m->n_entries, sizeof *out->entries),
                                    .count = m->n_entries};
@@ -90,6 +92,7 @@ void replication_append_reply(uint64_t partition, const struct replica_append_re
     out->status = a->status;
     out->verified = a->verified;
     out->promise = a->promise;
+    out->wants_snapshot = a->wants_snapshot;
     out->damaged = a->damaged;
     out->damage = a->damage;
     out->sent_at = a->sent_at;
@@ -101,6 +104,7 @@ bool replication_read_append_reply(const Mr__AppendReply *m, struct replica_appe
                                          .epoch = m->epoch,
                                          .status = m->status,
                                          .verified = m->verified,
+                                         .wants_snapshot = m->wants_snapshot,
                                          .promise = m->promise,
                                          .damaged = m->damaged,
                                          .damage = m->damage,
@@ -118,6 +122,11 @@ void replication_chunk(uint64_t partition, const struct replica_chunk *a, Mr__Ch
     out->base_epoch = a->base_epoch;
     out->number = a->number;
     out->last = a->last;
+    out->offer = a->offer;
+    out->list_bytes = a->list_bytes;
+    out->state_bytes = a->state_bytes;
+    out->needed = a->needed;
+    out->may_empty = a->may_empty;
     out->is_batch = a->is_batch;
     out->batch_index = a->batch.index;
     out->batch_epoch = a->batch.epoch;
@@ -136,6 +145,11 @@ void replication_read_chunk(const Mr__Chunk *m, struct body *body, struct replic
                                   .base_epoch = m->base_epoch,
                                   .number = m->number,
                                   .last = m->last,
+                                  .offer = m->offer,
+                                  .list_bytes = m->list_bytes,
+                                  .state_bytes = m->state_bytes,
+                                  .needed = m->needed,
+                                  .may_empty = m->may_empty,
                                   .is_batch = m->is_batch};
     if (m->is_batch)
         out->batch = (struct entry){m->batch_index, m->batch_epoch, (uint8_t)m->batch_type, body};
@@ -153,6 +167,10 @@ void replication_chunk_reply(uint64_t partition, const struct replica_chunk_repl
     out->number = a->number;
     out->done = a->done;
     out->refused = a->refused;
+    out->offer = a->offer;
+    out->until = a->until;
+    out->no_room = a->no_room;
+    out->lacks_bytes = a->lacks_bytes;
     out->promise = a->promise;
 }
 
@@ -164,6 +182,10 @@ void replication_read_chunk_reply(const Mr__ChunkReply *m, struct replica_chunk_
                                         .number = m->number,
                                         .done = m->done,
                                         .refused = m->refused,
+                                        .offer = m->offer,
+                                        .until = m->until,
+                                        .no_room = m->no_room,
+                                        .lacks_bytes = m->lacks_bytes,
                                         .promise = m->promise};
 }
 

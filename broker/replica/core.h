@@ -8,6 +8,7 @@
 #include "base/codec.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
+#include "replica/batch_list.h"
 #include "replica/replica.h"
 
 /* ---- log.c: the epochs' starts, and recent entries ---- */
@@ -56,6 +57,12 @@ struct sent {
     size_t bytes;
 };
 
+struct list_place {
+    struct listed_batch batch;
+    uint64_t end; /* the position after the batch's bytes */
+    struct decoder rest;
+};
+
 struct snapshot_send {
     bool requested; /* SNAPSHOT was emitted, and the reply is pending */
     uint64_t base_index, base_epoch;
@@ -63,10 +70,26 @@ struct snapshot_send {
     uint64_t *live;
     size_t live_count;
     uint64_t states; /* number of chunks with state; the batches follow */
+    uint64_t total;  /* the number after the last one */
     uint64_t next;   /* number of the next chunk to send */
     uint64_t done;   /* chunks below this number are stored there */
     usec_t asked_at; /* of the first empty append since the last chunk or progress; 0: none */
     bool passed;     /* the peer has replied to it, so no chunk is on its way any more */
+
+    /* A listed snapshot. */
+    struct body *list;
+    uint64_t offer;
+    uint64_t until;          /* the peer wants no byte from here on, so far */
+    struct list_place place; /* of `next` */
+    struct body *fetched;    /* batches that wait for the window */
+    uint64_t fetched_start;
+};
+
+struct peer_wait { /* see waiting.c */
+    bool waits;
+    bool was_needed; /* at the last offer; a needed peer may use more room */
+    uint64_t lacks_bytes;
+    usec_t since, offer_at;
 };
 
 struct peer {
@@ -108,6 +131,7 @@ struct peer {
     struct sent *sent; /* in flight, oldest first */
     size_t sent_count, sent_capacity, sent_bytes;
     struct snapshot_send snapshot_send;
+    struct peer_wait wait;
 };
 
 /* ---- receiving a snapshot ---- */
@@ -123,8 +147,10 @@ struct snapshot_receive {
     uint64_t ack, ack_mark; /* chunks below `ack` are stored when ack_mark is written */
     uint64_t mark;          /* of the latest STAGE or INSTALL */
     struct encoder state;
-    struct replica_live *live;
-    size_t live_count, live_capacity;
+    uint64_t newest;              /* without a list: the index of the latest batch */
+    uint64_t offer, list_bytes, state_bytes; /* as in the chunks */
+    bool needed, may_empty;       /* as in the latest chunk */
+    uint64_t until;               /* as in the replies */
     struct body *checkpoint;      /* installing: what INSTALL writes */
     struct replica_state decoded; /* the replica's part of it */
 };
@@ -195,12 +221,15 @@ struct replica {
     usec_t led_since;
     usec_t lease_at; /* when the old leader's lease ends, in case no other event follows; USEC_NEVER: none */
     usec_t report_at;
+    uint64_t offers; /* listed snapshots so far */
     bool dirty;
     struct peer *peers;
     size_t peers_count, peers_capacity;
     member_t *learners; /* replica_set_learners */
     size_t learners_count, standbys_count;
 };
+
+#define STANDBY_WAITS UINT64_MAX /* as standby_match: the copy waits for room, so nobody keeps the log for it */
 
 /* It can neither promise nor lead. */
 static inline bool broken(const struct replica *r) {
@@ -221,6 +250,10 @@ void log_init(struct replica *r, const struct replica_state *state);
 void log_free(struct log *log);
 /* Replace everything by a snapshot's state. */
 void log_reset(struct replica *r, const struct replica_state *state);
+/* Delete the log, and emit an empty checkpoint as INSTALL or EMPTY. */
+void log_empty(struct replica *r, enum replica_effect_type type, struct replica_effects *fx);
+/* After that: the state machine starts again too. */
+void log_forget_applied(struct replica *r, struct replica_effects *fx);
 /* Append an entry and emit WRITE. Takes a reference to the body. */
 void log_append(struct replica *r, const struct entry *entry, struct replica_effects *fx);
 /* Emits TRUNCATE. */
@@ -286,6 +319,26 @@ void snapshot_send_free(struct snapshot_send *g);
 void snapshot_send_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
 void snapshot_send_fetched(struct replica *r, struct peer *p, const struct entry *entries, size_t count,
                            usec_t now, struct replica_effects *fx);
+
+/* Sends everything again that the peer has not confirmed. */
+void snapshot_send_rewind(struct peer *p);
+struct replica_chunk *snapshot_send_chunk(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
+/* Whether a fetch of the batches from `from` to `to` should also take the next one. */
+bool snapshot_fetch_reaches(uint64_t from, uint64_t to, uint64_t next);
+
+/* ---- snapshot_listed.c ---- */
+
+void listed_begin(struct replica *r, struct snapshot_send *g, const struct replica_snapshot *snapshot);
+void listed_rewind(struct snapshot_send *g);
+void listed_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
+void listed_fetched(struct snapshot_send *g, const struct entry *entries, size_t count);
+
+/* ---- waiting.c ---- */
+
+bool peer_needed(const struct replica *r, const struct peer *p);
+bool peer_may_empty(const struct replica *r, const struct peer *p);
+void peer_wait(struct replica *r, struct peer *p, uint64_t lacks_bytes, usec_t now);
+bool peer_offer_due(const struct replica *r, const struct peer *p, usec_t now);
 
 /* ---- snapshot_receive.c ---- */
 

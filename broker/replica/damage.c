@@ -23,6 +23,8 @@ bool replica_accepts_loss(const struct replica *r, uint64_t index) {
 static void mark(struct replica *r, uint64_t from, struct replica_effects *fx) {
     bool everything =
         !only_copy(r) && (from <= r->log.base_index || from <= r->log.written_base || r->log.last_index == 0);
+    if (r->snapshot_receive.open) /* it may rely on the damaged batch */
+        snapshot_receive_abandon(r, fx);
     r->damage++;
     r->tail_suspect = r->whole_written = false;
     r->mend_to = 0;
@@ -38,12 +40,8 @@ static void mark(struct replica *r, uint64_t from, struct replica_effects *fx) {
     if (r->promise)
         promise_record(r, fx);
     r->report_at = 0; /* at the next tick, which is due at once */
-    if (everything) { /* only the promise is left: an empty checkpoint replaces everything */
-        struct encoder e = {0};
-        log_reset(r, &(struct replica_state){.config = *log_voters(r)});
-        core_encode(r, 0, &e);
-        fx_journal(r, fx, REPLICA_INSTALL)->install.state = encoder_body(&e);
-    }
+    if (everything) /* only the promise is left: an empty checkpoint replaces everything */
+        log_empty(r, REPLICA_INSTALL, fx);
 }
 
 /* Also cut what follows the readable end in the journal. Otherwise it would be found again after the
@@ -76,15 +74,10 @@ void damage_found(struct replica *r, uint64_t index, struct replica_effects *fx)
 }
 
 void damage_overruled(struct replica *r, struct replica_effects *fx) {
-    struct encoder e = {0};
-    if (r->snapshot_receive.open)
-        snapshot_receive_abandon(r, fx);
     r->damaged = true;
     r->reply_pending = false;
     mark(r, 0, fx);
-    r->commit = r->applied = r->verified = r->reported = 0;
-    core_encode(r, 0, &e);
-    fx_push(fx, REPLICA_INSTALLED)->install.state = encoder_body(&e);
+    log_forget_applied(r, fx);
 }
 
 void replica_set_back(struct replica *r, uint64_t damage, struct replica_effects *fx) {

@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/large.h"
 #include "replica/core.h"
 
 const char *replica_effect_name(enum replica_effect_type type) {
@@ -47,10 +46,14 @@ static void drop(struct replica_effect *e) {
     case REPLICA_SEND_CHUNK:
         body_drop(e->chunk.is_batch ? e->chunk.batch.body : e->chunk.state);
         break;
+    case REPLICA_LIST:
+    case REPLICA_PIECE:
+        body_drop(e->piece.bytes);
+        break;
+    case REPLICA_EMPTY:
     case REPLICA_INSTALL:
     case REPLICA_INSTALLED:
         body_drop(e->install.state);
-        large_free(e->install.live);
         break;
     default:
         break;

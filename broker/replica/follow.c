@@ -218,7 +218,8 @@ void replica_on_append(struct replica *r, const struct replica_append *m, usec_t
         damage_overruled(r, fx); /* also records the promise */
         return;
     }
-    if (previous_matches(r, m)) {
+    bool matches = previous_matches(r, m);
+    if (matches && !m->declined) {
         accept(r, m, due, fx);
         damage_stored(r, now, fx);
         follow_stored(r, fx);
@@ -228,12 +229,16 @@ void replica_on_append(struct replica *r, const struct replica_append *m, usec_t
         promise_write(r, fx);
     /* Suggest where to continue: before the epoch that differs, or at the end of this log. */
     uint64_t hint = r->log.last_index;
-    if (m->prev_index <= hint) {
+    if (matches) {
+        hint = m->prev_index;
+        r->current = false;
+    } else if (m->prev_index <= hint) {
         hint = log_epoch_first(&r->log, m->prev_index) - 1;
         if (hint < committed_here(r))
             hint = committed_here(r);
     }
     struct replica_append_reply *a = new_append_reply(r, m->from, m->epoch, REPLICA_APPEND_MISMATCH, fx);
     a->verified = hint;
+    a->wants_snapshot = matches;
     a->sent_at = m->sent_at;
 }

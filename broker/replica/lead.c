@@ -261,7 +261,7 @@ static void on_stored(struct replica *r, struct peer *p, const struct replica_ap
         p->matched_at = now;
         p->takes = p->takes ? (3 * p->takes + now - m->sent_at) / 4 : now - m->sent_at;
     }
-    if (p->id == r->record.standby && p->mode != PEER_SNAPSHOT)
+    if (p->id == r->record.standby && p->mode != PEER_SNAPSHOT && !p->wait.waits)
         r->standby_match = p->match;
     if (p->mode == PEER_PROBE) {
         p->mode = PEER_STREAM;
@@ -277,7 +277,7 @@ static void on_stored(struct replica *r, struct peer *p, const struct replica_ap
     lead_commit(r, now, fx);
     bool voter = replica_set_has(replica_voters(r), p->id) ||
                  (r->record.activating && replica_set_has(&r->record.previous, p->id));
-    if (!p->caught_up && !voter && !p->standby && !p->damaged && r->commit >= r->epoch_index &&
+    if (!p->caught_up && !voter && !p->standby && !p->damaged && !p->wait.waits && r->commit >= r->epoch_index &&
         has_caught_up(r, p, now)) {
         p->caught_up = true;
         p->report_at = p->learner ? now + REPLICA_RETRY_US : USEC_NEVER;
@@ -302,6 +302,16 @@ static void on_mismatch(struct replica *r, struct peer *p, const struct replica_
     if (p->mode == PEER_PROBE && next >= p->next)
         next = p->next > 1 ? p->next - 1 : 1;
     peer_probe(r, p, next > p->match ? next : p->match + 1);
+}
+
+static void on_declined(struct replica *r, struct peer *p, const struct replica_append_reply *m, usec_t now,
+                        struct replica_effects *fx) {
+    if (p->mode == PEER_SNAPSHOT || p->wait.waits || m->sent_at < p->probe_at)
+        return;
+    if (r->applied > m->verified)
+        snapshot_send_start(p, fx);
+    else /* a snapshot would have nothing new */
+        peer_wait(r, p, 0, now);
 }
 
 void replica_on_append_reply(struct replica *r, const struct replica_append_reply *m, usec_t now,
@@ -337,6 +347,8 @@ void replica_on_append_reply(struct replica *r, const struct replica_append_repl
         p->snapshot_send.passed = true;
     if (m->status == REPLICA_APPEND_STORED)
         on_stored(r, p, m, now, fx);
+    else if (m->wants_snapshot)
+        on_declined(r, p, m, now, fx);
     else if (m->status == REPLICA_APPEND_MISMATCH)
         on_mismatch(r, p, m);
 }
@@ -346,6 +358,7 @@ void replica_peer_up(struct replica *r, member_t peer, usec_t now, struct replic
     if (!p)
         return;
     p->up = true;
+    p->wait.offer_at = 0;
     peer_probe(r, p, p->match ? p->match + 1 : p->next);
     r->dirty = true;
 }
@@ -365,5 +378,6 @@ void replica_peer_down(struct replica *r, member_t peer, usec_t now, struct repl
     if (!p)
         return;
     p->up = false;
+    r->dirty = true; /* a peer that waits may be needed now */
     peer_probe(r, p, p->match ? p->match + 1 : p->next);
 }

@@ -151,6 +151,22 @@ void log_init(struct replica *r, const struct replica_state *state) {
     log->uncommitted_bytes = log->cache_bytes;
 }
 
+static struct body *empty_checkpoint(const struct replica *r) {
+    struct encoder e = {0};
+    core_encode(r, 0, &e);
+    return encoder_body(&e);
+}
+
+void log_empty(struct replica *r, enum replica_effect_type type, struct replica_effects *fx) {
+    log_reset(r, &(struct replica_state){.config = *log_voters(r)});
+    fx_journal(r, fx, type)->install.state = empty_checkpoint(r);
+}
+
+void log_forget_applied(struct replica *r, struct replica_effects *fx) {
+    r->commit = r->applied = r->verified = r->reported = 0;
+    fx_push(fx, REPLICA_INSTALLED)->install.state = empty_checkpoint(r);
+}
+
 void log_reset(struct replica *r, const struct replica_state *state) {
     struct log *log = &r->log;
     while (log->ring_count)

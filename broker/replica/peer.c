@@ -92,6 +92,7 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
                                  .sent_at = now,
                                  .entries = xmalloc((count ? count : 1) * sizeof *m->entries),
                                  .count = count};
+    m->needed = count && prev < r->commit && peer_needed(r, p);
     for (size_t i = 0; i < count; i++) {
         m->entries[i] = entries[i];
         body_keep(entries[i].body);
@@ -164,7 +165,7 @@ void peer_fetched(struct replica *r, struct peer *p, const struct entry *entries
         p->retry_at = now + REPLICA_IDLE_US;
         return;
     }
-    if (p->mode != PEER_STREAM || !p->up || count == 0 || entries[0].index != p->next)
+    if (p->mode != PEER_STREAM || !p->up || p->wait.waits || count == 0 || entries[0].index != p->next)
         return;
     size_t good = 0, bytes = 0;
     while (good < count && entries[good].index == p->next + good &&
@@ -188,6 +189,7 @@ static bool can_feed(const struct replica *r, uint64_t next) {
 /* `other` gets entries at once, is not behind `p`, and is not clearly slower. */
 static bool stands_in(const struct peer *other, const struct peer *p) {
     return other && other != p && other->up && !other->paused && !other->damaged && !other->trails &&
+           !other->wait.waits &&
            other->mode == PEER_STREAM && other->match >= p->match && other->takes <= p->takes + p->takes / 4;
 }
 
@@ -224,15 +226,29 @@ static usec_t notice_time(const struct replica *r, const struct peer *p, usec_t 
     return p->standby_match_sent != r->standby_match && !p->standby ? now + REPLICA_RETRY_US : USEC_NEVER;
 }
 
+static bool is_between_offers(const struct peer *p) {
+    return p->wait.waits && p->mode != PEER_SNAPSHOT;
+}
+
 void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     p->trails = false;
-    if (!p->up || p->paused || (p->mode == PEER_PROBE && p->waiting) || replica_promoting(r))
+    if (!p->up || p->paused || replica_promoting(r))
+        return;
+    if (is_between_offers(p)) {
+        if (!peer_offer_due(r, p, now))
+            return;
+        if (r->applied)
+            snapshot_send_start(p, fx);
+        else
+            p->wait.waits = false;
+    }
+    if (p->mode == PEER_PROBE && p->waiting)
         return;
     if (p->mode != PEER_SNAPSHOT && !can_feed(r, p->next))
         snapshot_send_start(p, fx);
     if (p->mode == PEER_SNAPSHOT) {
-        if (p->id ==
-            r->record.standby) /* all replicas keep their logs, until the copy says where it continues */
+        /* all replicas keep their logs, until the copy says where it continues */
+        if (p->id == r->record.standby && !p->wait.waits)
             r->standby_match = 0;
         snapshot_send_pump(r, p, now, fx);
         return;
@@ -267,9 +283,7 @@ void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_eff
 void peer_retry(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     struct snapshot_send *g = &p->snapshot_send;
     if (p->mode == PEER_SNAPSHOT && g->passed) { /* continue after the last confirmed chunk */
-        g->next = g->done;
-        peer_forget_sent(p);
-        p->retry_at = USEC_NEVER;
+        snapshot_send_rewind(p);
     } else if (p->mode == PEER_SNAPSHOT) {
         g->asked_at = g->asked_at ? g->asked_at : now;
         send(r, p, NULL, 0, 0, now, fx);
@@ -294,6 +308,8 @@ usec_t peer_deadline(const struct peer *p) {
     usec_t at = p->report_at;
     if (p->up && p->retry_at < at)
         at = p->retry_at;
+    if (p->up && !p->paused && is_between_offers(p) && p->wait.offer_at < at)
+        at = p->wait.offer_at;
     if (p->trails && trail_end(p) < at)
         at = trail_end(p);
     if (p->up && !p->paused && !p->trails && p->notice_at < at)

@@ -238,6 +238,8 @@ uint64_t replica_config_index(const struct replica *r) {
 static bool needs_log(const struct replica *r, const struct peer *p, uint64_t base) {
     if (p->mode == PEER_SNAPSHOT)
         return p->snapshot_send.base_index >= base;
+    if (p->wait.waits)
+        return false;
     bool is_behind =
         p->match && p->next <= r->applied && p->id != r->record.standby; /* see replica_standby_lacks */
     return is_behind && p->next > base && !replica_accepts_loss(r, p->next);
@@ -247,6 +249,15 @@ bool replica_feeds_from_log(const struct replica *r, uint64_t base) {
     for (size_t i = 0; i < r->peers_count; i++)
         if (r->peers[i].up && needs_log(r, &r->peers[i], base))
             return true;
+    return false;
+}
+
+bool replica_awaits_return(const struct replica *r, uint64_t base) {
+    for (size_t i = 0; i < r->peers_count; i++) {
+        const struct peer *p = &r->peers[i];
+        if (!p->up && !p->wait.waits && p->next > base && replica_set_has(&r->record.current, p->id))
+            return true;
+    }
     return false;
 }
 
@@ -267,6 +278,10 @@ uint64_t replica_match(const struct replica *r, member_t peer) {
 bool replica_peer_status(const struct replica *r, member_t peer, struct replica_peer_status *out) {
     const struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
     if (p)
-        *out = (struct replica_peer_status){.match = p->match, .up = p->up, .damaged = p->damaged};
+        *out = (struct replica_peer_status){.match = p->match,
+                                            .up = p->up,
+                                            .damaged = p->damaged,
+                                            .waits = p->wait.waits,
+                                            .lacks_bytes = p->wait.lacks_bytes};
     return p;
 }

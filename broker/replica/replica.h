@@ -13,7 +13,7 @@
  * replica_stored() with this mark. The replica holds back every reply that confirms something
  * (appended, sealed, committed, activated) until the mark that it depends on is stored, so SEND
  * effects can always be sent at once. Each effect for the journal increases the mark: WRITE, TRUNCATE,
- * PROMISE, MARK_*, STAGE, INSTALL.
+ * PROMISE, MARK_*, STAGE, PIECE, INSTALL, EMPTY.
  *
  * Bodies. An EPOCH entry has none (NULL); all others have one.
  *
@@ -45,7 +45,7 @@ enum {
     REPLICA_FIRST_RETRY_US = 20000,    /* the same for the first append of a new log */
     REPLICA_PROBE_BYTES_MAX = 65536,   /* bodies in a probe, which may have to be sent again */
     REPLICA_COPYING_US = 60000000,     /* interval of REPORT_COPYING */
-    REPLICA_CHUNK_BYTES_MAX = 1048576, /* state in one chunk of a snapshot */
+    REPLICA_CHUNK_BYTES_MAX = 65536,   /* in one chunk of a snapshot, unless that is a whole batch */
     REPLICA_IDLE_US = 10000,           /* a commit index that no append has carried is sent after this time */
     REPLICA_TRAIL_US = 5000,           /* see replica_options.trailing */
     REPLICA_STANDBY_TRAIL_US = 50000,  /* the same for the standby copy, to save bytes on its link */
@@ -139,6 +139,8 @@ struct replica_append {
     usec_t sent_at;        /* the leader's time, returned in the reply: confirms the lease */
     struct entry *entries; /* from prev_index + 1 on, without gaps */
     size_t count;          /* 0: a probe, a commit index or mend_to alone */
+    bool needed;           /* it has committed entries, and see replica_peer_needed */
+    bool declined;         /* set by the receiver's owner: store nothing, and ask for a snapshot */
 };
 
 enum replica_append_status {
@@ -156,6 +158,7 @@ struct replica_append_reply {
     bool damaged;    /* it counts toward no majority until it is repaired */
     uint64_t damage; /* number of its last damage, also after the repair, to recognise old replies */
     usec_t sent_at;  /* from the append */
+    bool wants_snapshot; /* with MISMATCH: the append was declined */
 };
 
 struct replica_seal {
@@ -178,8 +181,13 @@ struct replica_seal_reply {
     usec_t extension;  /* set by the owner: what remains of a longer lease (peers_extension) */
 };
 
-/* A snapshot, for a peer that needs entries at or below the leader's base index. The first chunks
- * contain the state, then each live batch is a chunk of its own. */
+/* A part of a snapshot, for a peer that cannot continue with the leader's log.
+ *
+ * A listed snapshot is one sequence of bytes: the list of its live batches (batch_list.h), the state, and the
+ * batches. `number` is a position in these. After the list, the peer gets only the bytes that it asks for.
+ *
+ * The metadata group and links below LEVEL_RESILIENCE have no list. There, `number` counts the chunks: the first
+ * ones contain the state, then each live batch is a chunk of its own. */
 struct replica_chunk {
     member_t from, to;
     uint64_t epoch;
@@ -188,7 +196,12 @@ struct replica_chunk {
     bool last;
     bool is_batch;
     struct entry batch; /* if is_batch */
-    struct body *state; /* otherwise: the next bytes of the encoded state */
+    struct body *state; /* otherwise: the next bytes of the state, or of a listed snapshot */
+    uint64_t offer;     /* tells the listed snapshots of an epoch apart; 0: no list */
+    uint64_t list_bytes, state_bytes;
+    bool needed;    /* see replica_peer_needed */
+    bool may_empty; /* a majority without the peer is up, and has everything committed */
+    bool declined;  /* set by the receiver's owner: there is no room */
 };
 
 struct replica_chunk_reply {
@@ -199,11 +212,10 @@ struct replica_chunk_reply {
     bool done;       /* installed and synced */
     bool refused;    /* it has promised a higher epoch, or has restarted: start again */
     uint64_t promise;
-};
-
-/* A batch of a snapshot. */
-struct replica_live {
-    uint64_t index, epoch;
+    uint64_t offer;
+    uint64_t until;       /* listed: it wants the bytes after `number` and before this position */
+    bool no_room;         /* with `refused` */
+    uint64_t lacks_bytes; /* of disk space; 0: it lacks memory */
 };
 
 /* ---- effects ---- */
@@ -215,9 +227,12 @@ struct replica_live {
     X(MARK_DAMAGED) /* damage: write it to the journal; recovery then sets state.damaged until MARK_WHOLE */ \
     X(MARK_WHOLE)   /* journal: the repair is complete, and the log is complete under this boot */           \
     X(STAGE)        /* entry: write a batch of a snapshot to the journal, without changing the log */        \
-    X(UNSTAGE)      /* discard the staged batches (a restart does this too) */                               \
+    X(LIST)         /* piece: the next bytes of a snapshot's list; see "receiving a listed snapshot" */      \
+    X(PIECE)        /* piece: the next bytes of the batches that the owner wants; stage them */              \
+    X(UNSTAGE)      /* the snapshot is interrupted; the next one may use its staged batches */               \
+    X(EMPTY)        /* install: like INSTALL of an empty checkpoint, but the staged batches stay */          \
     X(INSTALL)      /* the snapshot is complete: one journal record replaces checkpoint and log, */          \
-                    /* and the staged batches in its list become live */                                     \
+                    /* and the staged batches become live */                                                 \
     X(INSTALLED)    /* now restore the state machine from it; without state after ours, it starts empty */   \
     X(APPLY)        /* entry: committed; in order, once each */                                              \
     X(FETCH)        /* from, to, reader: read entries from the journal, then call replica_fetched() */       \
@@ -265,11 +280,13 @@ struct replica_effect {
         } damage;            /* MARK_DAMAGED */
         struct {
             uint64_t base_index, base_epoch;
-            struct body *state; /* INSTALL, INSTALLED: the output of */
-            struct replica_live *live;
-            size_t live_count;
-        } install;                    /* replica_encode, followed by the state machine's state; */
-                                      /* the effects own `live` */
+            struct body *state; /* the output of replica_encode, followed by the state machine's state */
+        } install;              /* INSTALL, EMPTY, INSTALLED */
+        struct {
+            struct body *bytes;
+            uint64_t base_index;
+            bool ends_list;
+        } piece;                      /* LIST, PIECE */
         member_t peer;                /* SNAPSHOT, REPORT_CAUGHT_UP, REPORT_COPYING */
         uint64_t epoch;               /* LEADING, ACTIVE, STOPPED, REPORT_* */
         struct replica_append append; /* the effects own the array of entries */
@@ -348,6 +365,35 @@ uint64_t replica_standby_lag(const struct replica *r, uint64_t stored_bytes);
  * the leader sends nothing; afterwards, its peers start from a snapshot. */
 bool replica_promoting(const struct replica *r);
 
+/* ---- receiving a listed snapshot (snapshot_receive.c) ----
+ *
+ * The owner knows which batches the journal has, and whether the others fit. After the last LIST effect, it steers
+ * the copy with these calls, each at a time when all effects are carried out. */
+
+struct replica_offer {
+    uint64_t state_bytes;
+    bool has_state; /* all of it has arrived */
+    bool needed;    /* see replica_peer_needed */
+};
+/* False: no listed snapshot is open, or it is complete. */
+bool replica_offered(const struct replica *r, struct replica_offer *out);
+/* Asks for the state, and for these bytes of the batches. `from` stays 0 until the state has arrived. */
+void replica_snapshot_want(struct replica *r, uint64_t from, uint64_t to, struct replica_effects *fx);
+/* Ends the snapshot for lack of so much disk space. 0: for another reason, and the leader starts again. */
+void replica_snapshot_refuse(struct replica *r, uint64_t lacks_bytes, struct replica_effects *fx);
+void replica_snapshot_install(struct replica *r, struct replica_effects *fx);
+/* Deletes log and state to make room for the snapshot, and keeps the promise. False: that is not safe now. */
+bool replica_empty(struct replica *r, struct replica_effects *fx);
+
+/* ---- peers without room (waiting.c) ---- */
+
+/* Leader: no majority is up, undamaged and has room without this peer. */
+bool replica_peer_needed(const struct replica *r, member_t peer);
+/* Leader: the peer waits as if it had refused a snapshot. Only for a peer that takes listed snapshots. */
+void replica_peer_pass(struct replica *r, member_t peer, usec_t now);
+/* Leader: a waiting peer may have room now. */
+void replica_peer_wake(struct replica *r, member_t peer);
+
 /* ---- creation ---- */
 
 struct replica *replica_new(const struct replica_options *options, const struct replica_state *state);
@@ -403,12 +449,19 @@ void replica_fetched(struct replica *r, member_t reader, uint64_t from, const st
 /* The owner found an unreadable entry when it read for a delivery: the replica is damaged. If the
  * entry is at or below the base, everything has to be copied again. */
 void replica_unreadable(struct replica *r, uint64_t index, usec_t now, struct replica_effects *fx);
-/* The reply to SNAPSHOT, at once or later: replica_snapshot_head followed by the state machine's state at
- * base_index, and the indexes of the live batches up to there, ascending. Takes a reference to the state, and
- * frees the list. The peer's INSTALL and INSTALLED have these bytes as `state`: they can be stored as a
- * checkpoint, and read with replica_decode and then the state machine's restore (shard/core/partition.c). */
-void replica_snapshot(struct replica *r, member_t peer, uint64_t base_index, struct body *state,
-                      uint64_t *live, size_t live_count, usec_t now, struct replica_effects *fx);
+struct replica_snapshot {
+    uint64_t base_index;
+    /* replica_snapshot_head followed by the state machine's state at base_index. The peer's INSTALL and INSTALLED
+     * have these bytes as `state`: they can be stored as a checkpoint, and read with replica_decode and then the
+     * state machine's restore (shard/core/partition.c). */
+    struct body *state;
+    struct body *list;    /* of the live batches (batch_list.h) */
+    uint64_t batch_bytes; /* their sum */
+    uint64_t *live;       /* for a peer that takes no list: their indexes, ascending */
+    size_t live_count;
+};
+/* The reply to SNAPSHOT, at once or later. Takes references to the bodies, and frees `live`. */
+void replica_snapshot(struct replica *r, member_t peer, const struct replica_snapshot *snapshot);
 /* A peer's link is up, or down: frames in flight are lost. After LEADING, links are assumed to be up,
  * so report those that are down. */
 void replica_peer_up(struct replica *r, member_t peer, usec_t now, struct replica_effects *fx);
@@ -465,6 +518,8 @@ uint64_t replica_config_index(const struct replica *r);
 /* Leader: a peer is catching up, and needs applied entries that follow the checkpoint at `base`, now or after its
  * snapshot. A new checkpoint would make that peer start again. */
 bool replica_feeds_from_log(const struct replica *r, uint64_t base);
+/* Leader: a voter is down, and could continue with the entries that follow the checkpoint at `base`. */
+bool replica_awaits_return(const struct replica *r, uint64_t base);
 /* The entry's body if it is in the cache, else NULL. Takes no reference. */
 struct body *replica_cached(const struct replica *r, uint64_t index);
 /* Memory of the cache, and the part of it that is not committed. */
@@ -486,6 +541,8 @@ uint64_t replica_match(const struct replica *r, member_t peer);
 struct replica_peer_status {
     uint64_t match; /* as replica_match */
     bool up, damaged;
+    bool waits;           /* for room: it gets no entries */
+    uint64_t lacks_bytes; /* of disk space, if it waits; 0: it lacks memory, or has not said yet */
 };
 bool replica_peer_status(const struct replica *r, member_t peer, struct replica_peer_status *out);
 /* The replica's part of a checkpoint (promise, base, epochs, candidate, voters). The state machine's

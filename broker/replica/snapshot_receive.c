@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Receives a snapshot. Its batches are staged in the journal as they arrive; the state is collected in
- * memory. After the last chunk, INSTALL replaces checkpoint and log by both, in one record. Until that
+ * memory. When all are there, INSTALL replaces checkpoint and log by both, in one record. Until that
  * is synced, the old state remains valid, also after a crash. Then the state machine is restored.
  *
  * If the log already has the snapshot's (index, epoch), the snapshot is not installed: that would
@@ -19,7 +19,6 @@ enum {
 
 void snapshot_receive_free(struct snapshot_receive *t) {
     encoder_free(&t->state);
-    large_free(t->live);
     body_drop(t->checkpoint);
     free((void *)t->decoded.epochs);
     *t = (struct snapshot_receive){0};
@@ -38,34 +37,54 @@ static struct replica_chunk_reply *new_chunk_reply(struct replica *r, const stru
                                       .to = m->from,
                                       .epoch = m->epoch,
                                       .base_index = m->base_index,
+                                      .offer = m->offer,
                                       .promise = r->promise};
     return a;
 }
 
+static struct replica_chunk sender_of(const struct snapshot_receive *t) {
+    return (struct replica_chunk){.from = t->from, .epoch = t->epoch, .base_index = t->base_index, .offer = t->offer};
+}
+
+static struct replica_chunk_reply *reply_to_sender(struct replica *r, struct replica_effects *fx) {
+    struct replica_chunk m = sender_of(&r->snapshot_receive);
+    return new_chunk_reply(r, &m, fx);
+}
+
 static void reply_progress(struct replica *r, uint64_t below, struct replica_effects *fx) {
-    const struct snapshot_receive *t = &r->snapshot_receive;
-    struct replica_chunk m = {.from = t->from, .epoch = t->epoch, .base_index = t->base_index};
-    new_chunk_reply(r, &m, fx)->number = below - 1;
+    struct replica_chunk_reply *reply = reply_to_sender(r, fx);
+    reply->number = below - 1;
+    reply->until = r->snapshot_receive.until;
+}
+
+static struct replica_chunk_reply *refuse(struct replica *r, struct replica_effects *fx) {
+    struct replica_chunk m = sender_of(&r->snapshot_receive);
+    snapshot_receive_abandon(r, fx);
+    struct replica_chunk_reply *reply = new_chunk_reply(r, &m, fx);
+    reply->refused = true;
+    return reply;
 }
 
 static bool is_same_snapshot(const struct snapshot_receive *t, const struct replica_chunk *m) {
     return t->open && t->from == m->from && t->epoch == m->epoch && t->base_index == m->base_index &&
-           t->base_epoch == m->base_epoch;
+           t->base_epoch == m->base_epoch && t->offer == m->offer;
 }
 
 static bool log_has(const struct replica *r, uint64_t index, uint64_t epoch) {
-    return index && index <= r->log.stored && replica_epoch_at(r, index) == epoch;
+    return index && index <= r->log.last_index && replica_epoch_at(r, index) == epoch && !MUTATED(emptied_with_base);
+}
+
+static bool log_has_stored(const struct replica *r, uint64_t index, uint64_t epoch) {
+    return log_has(r, index, epoch) && index <= r->log.stored;
 }
 
 /* ---- chunks ---- */
 
 static bool add_batch(struct replica *r, const struct replica_chunk *m, struct replica_effects *fx) {
     struct snapshot_receive *t = &r->snapshot_receive;
-    uint64_t newest = t->live_count ? t->live[t->live_count - 1].index : 0;
-    if (!m->batch.body || m->batch.index <= newest || m->batch.index > t->base_index)
+    if (!m->batch.body || m->batch.index <= t->newest || m->batch.index > t->base_index)
         return false;
-    large_grow(&t->live, &t->live_capacity, t->live_count + 1, sizeof *t->live);
-    t->live[t->live_count++] = (struct replica_live){m->batch.index, m->batch.epoch};
+    t->newest = m->batch.index;
     struct replica_effect *e = fx_journal(r, fx, REPLICA_STAGE);
     e->entry = m->batch;
     body_keep(e->entry.body);
@@ -77,10 +96,14 @@ static struct decoder received_state(const struct snapshot_receive *t) {
     return decoder_of(t->state.data + HEADROOM_BYTES, t->state.size - HEADROOM_BYTES);
 }
 
+static bool has_state(const struct snapshot_receive *t) {
+    return t->offer ? t->next >= t->list_bytes + t->state_bytes : t->newest != 0;
+}
+
 struct decoder replica_arriving_state(const struct replica *r) {
     struct replica_state head;
     struct decoder d =
-        r->snapshot_receive.live_count ? received_state(&r->snapshot_receive) : (struct decoder){0};
+        has_state(&r->snapshot_receive) && !r->snapshot_receive.installing ? received_state(&r->snapshot_receive) : (struct decoder){0};
     if (!replica_decode(&d, &head))
         return (struct decoder){0};
     free((void *)head.epochs);
@@ -111,35 +134,61 @@ static void fill(struct snapshot_receive *t, struct replica_effect *e) {
     e->install.base_index = t->base_index;
     e->install.base_epoch = t->base_epoch;
     e->install.state = body_keep(t->checkpoint);
-    e->install.live = t->live; /* only INSTALL needs the list */
-    e->install.live_count = t->live_count;
-    t->live = NULL;
-    t->live_count = t->live_capacity = 0;
+}
+
+void replica_snapshot_install(struct replica *r, struct replica_effects *fx) {
+    struct snapshot_receive *t = &r->snapshot_receive;
+    if (log_has(r, t->base_index, t->base_epoch) || !assemble(r)) {
+        refuse(r, fx);
+        return;
+    }
+    fill(t, fx_journal(r, fx, REPLICA_INSTALL));
+    t->installing = true;
+    t->mark = r->mark;
+}
+
+static bool add_state(struct snapshot_receive *t, const struct body *bytes) {
+    if (!bytes || has_state(t) || t->state.size + bytes->size > REPLICA_STATE_BYTES_MAX)
+        return false;
+    large_grow(&t->state.data, &t->state.capacity, t->state.size + bytes->size, 1);
+    encode_raw(&t->state, bytes->data, bytes->size);
+    return true;
 }
 
 static void add(struct replica *r, const struct replica_chunk *m, struct replica_effects *fx) {
     struct snapshot_receive *t = &r->snapshot_receive;
-    bool good;
-    if (m->is_batch) {
-        good = add_batch(r, m, fx);
-    } else {
-        good = m->state && !t->live_count && t->state.size + m->state->size <= REPLICA_STATE_BYTES_MAX;
-        if (good) {
-            large_grow(&t->state.data, &t->state.capacity, t->state.size + m->state->size, 1);
-            encode_raw(&t->state, m->state->data, m->state->size);
-        }
-    }
+    bool good = m->is_batch ? add_batch(r, m, fx) : add_state(t, m->state);
     t->next++;
-    if (!good || (m->last && !assemble(r))) {
-        snapshot_receive_abandon(r, fx);
-        new_chunk_reply(r, m, fx)->refused = true;
+    if (!good)
+        refuse(r, fx);
+    else if (m->last)
+        replica_snapshot_install(r, fx);
+}
+
+/* A chunk has bytes of only one of the list, the state and the batches. */
+static void add_listed(struct replica *r, const struct replica_chunk *m, struct replica_effects *fx) {
+    struct snapshot_receive *t = &r->snapshot_receive;
+    uint64_t end = t->next + m->state->size;
+    bool is_list = t->next < t->list_bytes;
+    bool is_state = !is_list && !has_state(t);
+    bool good = end <= t->until && t->state_bytes <= REPLICA_STATE_BYTES_MAX;
+    if (good && is_state)
+        good = end <= t->list_bytes + t->state_bytes && add_state(t, m->state);
+    if (!good) {
+        refuse(r, fx);
         return;
     }
-    if (m->last) {
-        fill(t, fx_journal(r, fx, REPLICA_INSTALL));
-        t->installing = true;
+    t->next = end;
+    t->needed = m->needed;
+    t->may_empty = m->may_empty;
+    if (is_state)
+        return;
+    struct replica_effect *e = is_list ? fx_push(fx, REPLICA_LIST) : fx_journal(r, fx, REPLICA_PIECE);
+    e->piece.bytes = body_keep(m->state);
+    e->piece.base_index = t->base_index;
+    e->piece.ends_list = end == t->list_bytes;
+    if (!is_list)
         t->mark = r->mark;
-    }
 }
 
 void replica_on_chunk(struct replica *r, const struct replica_chunk *m, usec_t now,
@@ -155,11 +204,11 @@ void replica_on_chunk(struct replica *r, const struct replica_chunk *m, usec_t n
     }
     if (follow(r, m->epoch, m->from, fx))
         promise_write(r, fx);
-    if (log_has(r, m->base_index, m->base_epoch)) {
+    if (log_has_stored(r, m->base_index, m->base_epoch)) {
         new_chunk_reply(r, m, fx)->done = true;
         return;
     }
-    if (m->base_index && m->base_index <= r->log.last_index && replica_epoch_at(r, m->base_index) == m->base_epoch)
+    if (log_has(r, m->base_index, m->base_epoch))
         return; /* the base waits for the disk, and the entries after it are about to be confirmed */
     if (m->number == 0 && !is_same_snapshot(t, m)) {
         if (t->open)
@@ -170,16 +219,68 @@ void replica_on_chunk(struct replica *r, const struct replica_chunk *m, usec_t n
                                        .from = m->from,
                                        .epoch = m->epoch,
                                        .base_index = m->base_index,
-                                       .base_epoch = m->base_epoch};
+                                       .base_epoch = m->base_epoch,
+                                       .offer = m->offer,
+                                       .list_bytes = m->list_bytes,
+                                       .state_bytes = m->state_bytes,
+                                       .until = m->list_bytes};
+        if (!r->config_in_log) /* the entries after the snapshot are still part of the copy */
+            r->current = false;
         encode_raw(&t->state, (uint8_t[HEADROOM_BYTES]){0}, HEADROOM_BYTES);
     }
     if (!is_same_snapshot(t, m))
         new_chunk_reply(r, m, fx)->refused = true;
-    else if (m->number == t->next)
+    else if (m->declined)
+        refuse(r, fx)->no_room = true;
+    else if (m->number == t->next && m->offer && m->state)
+        add_listed(r, m, fx);
+    else if (m->number == t->next && !m->offer)
         add(r, m, fx);
     else if (t->confirmed)
         reply_progress(r, t->confirmed, fx);
     snapshot_receive_stored(r, fx);
+}
+
+/* ---- the owner's part in a listed snapshot ---- */
+
+bool replica_offered(const struct replica *r, struct replica_offer *out) {
+    const struct snapshot_receive *t = &r->snapshot_receive;
+    *out = (struct replica_offer){.state_bytes = t->state_bytes, .has_state = has_state(t), .needed = t->needed};
+    return t->offer && !t->installing;
+}
+
+void replica_snapshot_want(struct replica *r, uint64_t from, uint64_t to, struct replica_effects *fx) {
+    struct snapshot_receive *t = &r->snapshot_receive;
+    uint64_t start = t->list_bytes + t->state_bytes;
+    bool skips = from && start + from > t->next;
+    if (skips) { /* a reply that names the new gap must also pass the bytes before it */
+        t->confirmed = t->next = start + from;
+        t->ack = 0;
+    }
+    if (!skips && t->until == start + to)
+        return;
+    t->until = start + to;
+    reply_progress(r, t->confirmed, fx);
+}
+
+void replica_snapshot_refuse(struct replica *r, uint64_t lacks_bytes, struct replica_effects *fx) {
+    struct replica_chunk_reply *reply = refuse(r, fx);
+    reply->no_room = lacks_bytes != 0;
+    reply->lacks_bytes = lacks_bytes;
+}
+
+/* The base is committed, and this log does not have it. So no later commit relies on this replica, and every seal
+ * finds a better log among the majority that the leader has named. */
+bool replica_empty(struct replica *r, struct replica_effects *fx) {
+    const struct snapshot_receive *t = &r->snapshot_receive;
+    bool has_base = log_has(r, t->base_index, t->base_epoch);
+    if (!t->may_empty || has_base || r->config_in_log || r->promise_lost || !r->log.last_index)
+        return false;
+    r->reply_pending = false;
+    promise_record(r, fx);
+    log_empty(r, REPLICA_EMPTY, fx);
+    log_forget_applied(r, fx);
+    return true;
 }
 
 /* ---- stored ---- */
@@ -192,13 +293,13 @@ void snapshot_receive_stored(struct replica *r, struct replica_effects *fx) {
         r->verified = t->epoch == r->follow_epoch ? t->base_index : 0;
         r->reported = 0;
         fill(t, fx_push(fx, REPLICA_INSTALLED));
-        struct replica_chunk m = {.from = t->from, .epoch = t->epoch, .base_index = t->base_index};
-        new_chunk_reply(r, &m, fx)->done = true;
+        reply_to_sender(r, fx)->done = true;
         snapshot_receive_free(t);
     }
     if (!t->open || t->installing)
         return;
-    if (log_has(r, t->base_index, t->base_epoch)) { /* the leader has sent entries instead of the rest */
+    /* the leader has sent entries instead of the rest */
+    if (log_has_stored(r, t->base_index, t->base_epoch)) {
         snapshot_receive_abandon(r, fx);
         return;
     }

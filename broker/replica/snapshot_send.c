@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Sends a snapshot to a peer: chunks with the state, then one chunk per live batch, with at most
- * REPLICA_WINDOW_BYTES_MAX in flight. Chunks are numbered, so after a lost connection it continues
- * with the first one that is not confirmed. A peer that has restarted refuses the chunk and gets a new
- * snapshot.
+ * Sends a snapshot to a peer (see struct replica_chunk); snapshot_listed.c chooses the chunks of a listed one.
+ * Chunks are numbered, so after a loss it continues with the first one that is not confirmed. A peer that has
+ * restarted refuses the chunk and gets a new snapshot.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +14,8 @@ enum { FETCH_GAP_MAX = 16 };
 
 void snapshot_send_free(struct snapshot_send *g) {
     body_drop(g->state);
+    body_drop(g->list);
+    body_drop(g->fetched);
     large_free(g->live);
     *g = (struct snapshot_send){0};
 }
@@ -33,31 +34,37 @@ void replica_snapshot_head(const struct replica *r, uint64_t base_index, struct 
     core_encode(r, base_index, e);
 }
 
-void replica_snapshot(struct replica *r, member_t peer, uint64_t base_index, struct body *state,
-                      uint64_t *live, size_t live_count, usec_t now, struct replica_effects *fx) {
+void replica_snapshot(struct replica *r, member_t peer, const struct replica_snapshot *snapshot) {
     struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
     if (!p || p->mode != PEER_SNAPSHOT || !p->snapshot_send.requested) {
-        large_free(live);
+        large_free(snapshot->live);
         return;
     }
-    CHECK(base_index <= r->applied && base_index >= r->log.base_index);
+    CHECK(snapshot->base_index <= r->applied && snapshot->base_index >= r->log.base_index);
     struct snapshot_send *g = &p->snapshot_send;
     g->requested = false;
-    g->base_index = base_index;
-    g->base_epoch = replica_epoch_at(r, base_index);
-    g->state = body_keep(state);
+    g->base_index = snapshot->base_index;
+    g->base_epoch = replica_epoch_at(r, g->base_index);
+    g->state = body_keep(snapshot->state);
     g->states = (g->state->size + REPLICA_CHUNK_BYTES_MAX - 1) / REPLICA_CHUNK_BYTES_MAX;
-    g->live = live;
-    g->live_count = live_count;
+    g->live = snapshot->live;
+    g->live_count = snapshot->live_count;
+    g->total = g->states + g->live_count;
+    if (snapshot->list)
+        listed_begin(r, g, snapshot);
     r->dirty = true;
 }
 
-static uint64_t chunks_total(const struct snapshot_send *g) {
-    return g->states + g->live_count;
+void snapshot_send_rewind(struct peer *p) {
+    struct snapshot_send *g = &p->snapshot_send;
+    if (g->list && g->next > g->done)
+        listed_rewind(g);
+    g->next = g->done;
+    peer_forget_sent(p);
+    p->retry_at = USEC_NEVER;
 }
 
-static struct replica_chunk *send(struct replica *r, struct peer *p, size_t bytes, usec_t now,
-                                  struct replica_effects *fx) {
+struct replica_chunk *snapshot_send_chunk(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     struct snapshot_send *g = &p->snapshot_send;
     struct replica_chunk *m = &fx_push(fx, REPLICA_SEND_CHUNK)->chunk;
     *m = (struct replica_chunk){.from = r->self,
@@ -66,11 +73,23 @@ static struct replica_chunk *send(struct replica *r, struct peer *p, size_t byte
                                 .base_index = g->base_index,
                                 .base_epoch = g->base_epoch,
                                 .number = g->next,
-                                .last = g->next + 1 == chunks_total(g)};
-    peer_sent(p, g->next++, bytes, now);
+                                .needed = peer_needed(r, p)};
     g->asked_at = 0;
     g->passed = false;
     p->retry_at = now + REPLICA_RETRY_US;
+    return m;
+}
+
+bool snapshot_fetch_reaches(uint64_t from, uint64_t to, uint64_t next) {
+    return next <= to + FETCH_GAP_MAX && next - from < REPLICA_APPEND_ENTRIES_MAX;
+}
+
+static struct replica_chunk *send(struct replica *r, struct peer *p, size_t bytes, usec_t now,
+                                  struct replica_effects *fx) {
+    struct snapshot_send *g = &p->snapshot_send;
+    struct replica_chunk *m = snapshot_send_chunk(r, p, now, fx);
+    m->last = g->next + 1 == g->total;
+    peer_sent(p, g->next++, bytes, now);
     return m;
 }
 
@@ -91,14 +110,18 @@ static uint64_t next_live(const struct snapshot_send *g) {
 static void fetch(struct peer *p, struct replica_effects *fx) {
     const struct snapshot_send *g = &p->snapshot_send;
     uint64_t i = g->next - g->states, from = g->live[i], to = from;
-    while (++i < g->live_count && g->live[i] <= to + FETCH_GAP_MAX && g->live[i] - from < REPLICA_APPEND_ENTRIES_MAX)
+    while (++i < g->live_count && snapshot_fetch_reaches(from, to, g->live[i]))
         to = g->live[i];
     peer_fetch(p, from, to, fx);
 }
 
 void snapshot_send_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     struct snapshot_send *g = &p->snapshot_send;
-    while (!g->requested && g->next < chunks_total(g) && !p->fetch_from && peer_window_open(r, p, now)) {
+    if (g->list) {
+        listed_pump(r, p, now, fx);
+        return;
+    }
+    while (!g->requested && g->next < g->total && !p->fetch_from && peer_window_open(r, p, now)) {
         uint64_t index = next_live(g);
         const struct slot *slot = index ? log_slot(&r->log, index) : NULL;
         if (slot) {
@@ -124,16 +147,43 @@ void snapshot_send_fetched(struct replica *r, struct peer *p, const struct entry
         snapshot_send_start(p, fx);
         return;
     }
-    for (size_t i = 0; i < count && g->next < chunks_total(g); i++)
+    if (g->list) {
+        listed_fetched(g, entries, count);
+        return;
+    }
+    for (size_t i = 0; i < count && g->next < g->total; i++)
         if (entries[i].index == next_live(g))
             send_batch(r, p, &entries[i], now, fx);
+}
+
+static void on_progress(struct peer *p, const struct replica_chunk_reply *m, usec_t now, struct replica_effects *fx) {
+    struct snapshot_send *g = &p->snapshot_send;
+    if (m->number >= g->total || m->until > g->total || m->number + 1 < g->done)
+        return;
+    if (g->until < m->until)
+        g->until = m->until;
+    if (!g->list || g->until > g->list->size)
+        p->wait = (struct peer_wait){0};
+    if (m->number < g->done)
+        return;
+    bool has_staged = g->list && g->done >= g->list->size + g->state->size && p->sent_count;
+    g->done = m->number + 1;
+    if (g->next < g->done)
+        g->next = g->done;
+    peer_arrived(p, m->number, now);
+    p->retry_at = now + REPLICA_RETRY_US;
+    /* otherwise, it only repeats what an earlier snapshot had reached */
+    if (!p->wait.waits && (has_staged || g->done > p->copied)) {
+        p->copied = g->done;
+        lead_copying(p, now, fx);
+    }
 }
 
 void replica_on_chunk_reply(struct replica *r, const struct replica_chunk_reply *m, usec_t now,
                             struct replica_effects *fx) {
     struct peer *p = r->leading && m->to == r->self && m->epoch == r->epoch ? lead_peer(r, m->from) : NULL;
     if (!p || p->mode != PEER_SNAPSHOT || p->snapshot_send.requested ||
-        p->snapshot_send.base_index != m->base_index)
+        p->snapshot_send.base_index != m->base_index || p->snapshot_send.offer != m->offer)
         return;
     struct snapshot_send *g = &p->snapshot_send;
     r->dirty = true;
@@ -141,26 +191,21 @@ void replica_on_chunk_reply(struct replica *r, const struct replica_chunk_reply 
         if (g->base_index > p->match)
             p->match = g->base_index;
         p->copied = 0;
+        p->wait = (struct peer_wait){0};
         p->probe_at = now; /* a mismatch from before would start another snapshot */
         peer_probe(r, p, p->match + 1); /* at once: it informs a damaged peer how far it has to catch up */
         return;
     }
     if (!m->refused) {
-        if (m->number >= chunks_total(g) || m->number < g->done)
-            return;
-        g->done = m->number + 1;
-        if (g->next < g->done)
-            g->next = g->done;
-        peer_arrived(p, m->number, now);
-        p->retry_at = now + REPLICA_RETRY_US;
-        if (g->done > p->copied) { /* otherwise, it only repeats what an earlier snapshot had reached */
-            p->copied = g->done;
-            lead_copying(p, now, fx);
-        }
+        on_progress(p, m, now, fx);
         return;
     }
     if (m->promise > r->epoch)
         fx_push(fx, REPLICA_REPORT_SUPERSEDED)->promise.epoch = m->promise;
+    if (m->no_room || p->wait.waits) {
+        peer_wait(r, p, m->lacks_bytes, now);
+        return;
+    }
     /* Pause, so that a peer that cannot accept it is not flooded. */
     peer_probe(r, p, p->next);
     p->waiting = true;

@@ -33,6 +33,10 @@ uint64_t replica_standby_lag(const struct replica *r, uint64_t stored_bytes) {
     if (!p)
         return 0;
     const struct snapshot_send *g = &p->snapshot_send;
+    if (r->standby_match == STANDBY_WAITS)
+        return stored_bytes;
+    if (p->mode == PEER_SNAPSHOT && g->list)
+        return g->total - g->done;
     if (p->mode == PEER_SNAPSHOT && g->live_count)
         return stored_bytes - stored_bytes / (g->states + g->live_count) * g->done;
     if (!r->standby_match || r->standby_match < r->log.base_index)

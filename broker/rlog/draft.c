@@ -15,6 +15,7 @@
 #include "base/large.h"
 #include "base/xalloc.h"
 #include "journal/runs.h"
+#include "replica/batch_list.h"
 #include "rlog/rlog.h"
 #include "testing/mutation.h"
 
@@ -25,15 +26,20 @@ struct draft {
     bool waits;  /* for the standby copy */
     bool urgent; /* an earlier draft has waited in vain */
     struct encoder state;
-    uint64_t *live; /* of a checkpoint: only those that are not in `runs` yet */
+    uint64_t *live; /* those that are not in `runs` or `list` yet */
     size_t live_count, live_capacity;
     struct live_runs runs;
     struct journal_sum sum;
+    bool lists; /* a listed snapshot */
+    struct encoder list;
+    struct listed_batch listed; /* the last one in the list */
+    uint64_t listed_bytes;
 };
 
 static void begin(struct rlog *l, member_t peer, uint64_t base) {
     struct draft *d = l->draft = xmalloc(sizeof *d);
     *d = (struct draft){.peer = peer, .base = base};
+    d->lists = peer && l->logs->takes_lists && l->logs->takes_lists(l->logs->host, peer);
     rlog_announce(l, l->checkpoint_bytes);
     if (peer)
         replica_snapshot_head(l->replica, base, &d->state);
@@ -49,6 +55,7 @@ static void end(struct rlog *l) {
     if (d->stepped)
         l->machine->end(l->owner);
     encoder_free(&d->state);
+    encoder_free(&d->list);
     runs_free(&d->runs);
     large_free(d->live);
     free(d);
@@ -144,13 +151,38 @@ bool rlog_checkpoint(struct rlog *l) {
     return true;
 }
 
+/* A batch whose bytes are lost is listed too: the attempt to fetch it reports the damage. */
+static void list_batches(struct rlog *l, struct draft *d) {
+    for (size_t i = 0; i < d->live_count; i++) {
+        struct journal_location at = {0};
+        journal_describe(l->logs->journal, l->id, d->live[i], &at);
+        struct listed_batch batch = {
+            .index = d->live[i], .epoch = at.epoch, .bytes = at.bytes ? at.bytes : 1, .type = at.type};
+        batch_list_add(&d->list, &d->listed, batch);
+        d->listed_bytes += batch.bytes;
+    }
+    d->live_count = 0;
+}
+
 static void snapshot_step(struct rlog *l, struct draft *d, usec_t now) {
-    if (!encode_part(l, d))
+    bool complete = encode_part(l, d);
+    if (d->lists)
+        list_batches(l, d);
+    if (!complete)
         return;
-    struct body *state = encoder_body(&d->state);
-    replica_snapshot(l->replica, d->peer, d->base, state, d->live, d->live_count, now, l->effects);
-    d->live = NULL;
-    body_drop(state);
+    struct replica_snapshot snapshot = {.base_index = d->base, .state = encoder_body(&d->state)};
+    if (d->lists) {
+        batch_list_end(&d->list);
+        snapshot.list = encoder_body(&d->list);
+        snapshot.batch_bytes = d->listed_bytes;
+    } else {
+        snapshot.live = d->live;
+        snapshot.live_count = d->live_count;
+        d->live = NULL;
+    }
+    replica_snapshot(l->replica, d->peer, &snapshot);
+    body_drop(snapshot.state);
+    body_drop(snapshot.list);
     end(l);
     replica_pump(l->replica, now, l->effects); /* there may be no other event for a long time */
 }
@@ -195,5 +227,6 @@ void draft_cancel(struct rlog *l) {
 }
 
 bool rlog_busy(const struct rlog *l) {
-    return (l->draft && !l->draft->waits) || l->askers_count || journal_pruning(l->logs->journal, l->id);
+    return (l->draft && !l->draft->waits) || l->askers_count || gaps_busy(l) ||
+           journal_pruning(l->logs->journal, l->id);
 }

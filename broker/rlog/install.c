@@ -9,9 +9,8 @@
 #include "base/crc.h"
 #include "base/xalloc.h"
 #include "journal/runs.h"
+#include "journal/staging.h"
 #include "rlog/rlog.h"
-
-enum { LEAD = 4 }; /* the decoding visits so many batches for each one that arrives */
 
 struct arrival {
     struct live_runs runs;
@@ -25,13 +24,46 @@ static void sum_more(struct journal_sum *sum, const struct decoder *state, size_
     sum->bytes += bytes;
 }
 
-void install_stage(struct rlog *l, const struct entry *batch) {
-    struct arrival *a = l->arrival = l->arrival ? l->arrival : xcalloc(1, sizeof *a);
+void install_begin(struct rlog *l) {
+    if (l->arrival)
+        return;
+    l->arrival = xcalloc(1, sizeof *l->arrival);
+    l->may_have_staged = true;
+    struct journal *j = l->logs->journal;
+    struct journal_partition jp;
+    if (journal_get(j, l->id, &jp) && jp.dropped) /* a restart finds no staged batches of a tombstone */
+        CHECK(journal_write_checkpoint(j, l->id, &(struct journal_checkpoint){.install = true}) == ERR_OK);
+    journal_stage_begin(j, l->id);
+}
+
+struct journal_location install_describe(const struct rlog *l, const struct entry *batch) {
+    return (struct journal_location){.partition = l->id,
+                                     .index = batch->index,
+                                     .epoch = batch->epoch,
+                                     .type = batch->type,
+                                     .bytes = (uint32_t)batch->body->size};
+}
+
+/* Without a list, each batch arrives. So a damaged log, which would have to read its own, writes that. */
+void install_stage(struct rlog *l, const struct entry *entry) {
+    struct journal *j = l->logs->journal;
+    struct journal_location batch = install_describe(l, entry);
+    install_begin(l);
+    journal_stage(j, &batch);
+    enum staged_state state = journal_staged_from(j, l->id, entry->index, &batch);
+    if (state == STAGED_UNCHECKED)
+        journal_staged_checked(j, &batch, false);
+    if (state != STAGED_HELD)
+        journal_write_staged(j, &batch, entry->body);
+    install_count(l, &batch);
+}
+
+void install_count(struct rlog *l, const struct journal_location *batch) {
+    struct arrival *a = l->arrival;
     size_t step = l->logs->step;
-    journal_write_staged(l->logs->journal, l->id, batch->epoch, batch->index, batch->type, batch->body);
     runs_add(&a->runs, batch->index, batch->epoch);
-    a->credit += LEAD;
-    if (!step || a->credit < step / LEAD)
+    a->credit += INSTALL_LEAD;
+    if (!step || a->credit < step / INSTALL_LEAD)
         return;
     struct decoder state = replica_arriving_state(l->replica);
     if (state.size && state.size >= a->sum.bytes) {
@@ -54,11 +86,39 @@ static struct decoder machine_part(struct rlog *l, const struct replica_effect *
     return d;
 }
 
+/* Keeps the batches that a snapshot may need: the listed ones if one is open, and otherwise all. */
+void install_empty(struct rlog *l, const struct replica_effect *e) {
+    struct journal *j = l->logs->journal;
+    struct journal_checkpoint c = {.body = e->install.state, .install = true};
+    draft_cancel(l);
+    rlog_announce(l, 0);
+    if (!l->arrival)
+        journal_stage_log(j, l->id);
+    l->may_have_staged = true;
+    CHECK(journal_write_checkpoint(j, l->id, &c) == ERR_OK);
+    install_pause(l);
+}
+
+void install_pause(struct rlog *l) {
+    install_forget(l);
+    rlog_announce(l, 0);
+    journal_stage_pause(l->logs->journal, l->id);
+}
+
+void rlog_forget_staged(struct rlog *l) {
+    if (l->arrival || !(l->may_have_staged || l->wait.lacks_bytes))
+        return;
+    l->may_have_staged = false;
+    room_end_wait(l);
+    journal_forget_staged(l->logs->journal, l->id);
+}
+
 /* The snapshot is complete: in the journal, it replaces everything at once. */
 void install_write(struct rlog *l, const struct replica_effect *e) {
-    struct arrival empty = {0}, *a = l->arrival ? l->arrival : &empty;
+    install_begin(l);
+    room_end_wait(l);
+    struct arrival *a = l->arrival;
     struct decoder state = machine_part(l, e);
-    CHECK(a->runs.batches == e->install.live_count);
     draft_cancel(l);
     sum_more(&a->sum, &state, SIZE_MAX);
     struct journal_checkpoint c = {.base_index = e->install.base_index,
@@ -80,6 +140,7 @@ void install_restore(struct rlog *l, const struct replica_effect *e) {
 }
 
 void install_forget(struct rlog *l) {
+    gaps_forget(l);
     if (!l->arrival)
         return;
     if (l->machine->prepare)

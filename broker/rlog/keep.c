@@ -65,9 +65,18 @@ static bool must_give_way(const struct rlog *l, bool for_owner) {
     return disk_fills || (too_long && !for_owner) || memory_fills;
 }
 
+/* A snapshot carries the whole state, which is about as large as the journal's index. So after a short absence
+ * from a history of many batches, the log is cheaper. */
+static bool is_cheaper_than_snapshot(const struct rlog *l) {
+    uint64_t state_bytes = journal_memory(l->logs->journal, l->id);
+    bool is_mostly_live = l->dead * ENTRY_MEMORY_BYTES < state_bytes / 2;
+    return state_bytes > REPLICA_CHUNK_BYTES_MAX && is_mostly_live && l->kept.bytes < KEPT_FACTOR * state_bytes;
+}
+
 bool keep_log(struct rlog *l) {
     bool for_owner = l->machine->needs_log && l->machine->needs_log(l->owner);
     bool for_peer = draft_awaits_standby(l) || replica_feeds_from_log(l->replica, l->checkpoint_base);
+    for_peer |= replica_awaits_return(l->replica, l->checkpoint_base) && is_cheaper_than_snapshot(l);
     if (!(for_owner || for_peer) || MUTATED(log_not_kept))
         return false;
     if (!l->kept.prev)

@@ -133,6 +133,7 @@ struct rlog *rlog_open(struct rlogs *s, const struct rlog_options *o) {
                        .effects = o->effects,
                        .checkpoint_entries = o->checkpoint_entries,
                        .check_boot = o->check_boot,
+                       .may_have_staged = true,
                        .references = 1};
     if (!recover(l, o)) {
         free(l);
@@ -157,6 +158,7 @@ void rlog_close(struct rlog *l) {
     keep_end(l);
     draft_cancel(l);
     install_forget(l);
+    room_end_wait(l);
     HASH_DEL(l->logs->open, l);
     replica_free(l->replica);
     l->replica = NULL;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/xalloc.h"
+#include "journal/staging.h"
 #include "rlog/rlog.h"
 
 void rlog_read_execute(struct rlog_read *job) {
@@ -36,8 +37,8 @@ void rlog_read_done(struct rlog_read *job, usec_t now) {
     rlog_read_free(job);
 }
 
-void rlog_read(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
-               void (*done)(struct rlog_read *job, usec_t now), usec_t now) {
+static void start(struct rlog *l, bool staged, uint64_t from, uint64_t to, member_t reader,
+                  void (*done)(struct rlog_read *job, usec_t now), usec_t now) {
     size_t room = to - from + 1 < RLOG_FETCH_ENTRIES ? (size_t)(to - from + 1) : RLOG_FETCH_ENTRIES;
     struct rlog_read *job = xcalloc(1, sizeof *job);
     *job = (struct rlog_read){.log = l, .from = from, .to = to, .reader = reader, .done = done};
@@ -47,8 +48,8 @@ void rlog_read(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
     job->bodies = xcalloc(room, sizeof *job->bodies);
     job->errs = xcalloc(room, sizeof *job->errs);
     for (uint64_t index = from, bytes = 0; index < from + room && bytes < RLOG_FETCH_BYTES; index++) {
-        enum err err = journal_locate(l->logs->journal, l->id, index, &job->at[job->count]);
-        bool between_live_batches = err == ERR_NOT_FOUND && reader && job->count;
+        enum err err = (staged ? journal_locate_staged : journal_locate)(l->logs->journal, l->id, index, &job->at[job->count]);
+        bool between_live_batches = err == ERR_NOT_FOUND && (reader || staged) && job->count;
         if (err == ERR_OK)
             bytes += job->at[job->count++].bytes;
         else if (!between_live_batches)
@@ -60,6 +61,15 @@ void rlog_read(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
     }
     rlog_read_execute(job);
     rlog_read_done(job, now);
+}
+
+void rlog_read(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
+               void (*done)(struct rlog_read *job, usec_t now), usec_t now) {
+    start(l, false, from, to, reader, done, now);
+}
+
+void rlog_read_staged(struct rlog *l, uint64_t from, void (*done)(struct rlog_read *job, usec_t now), usec_t now) {
+    start(l, true, from, UINT64_MAX - 1, 0, done, now);
 }
 
 static void fetched(struct rlog_read *job, usec_t now) {

@@ -82,6 +82,7 @@ static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now
     l->machine->effect(l->owner, e, now);
     switch (e->type) {
     case REPLICA_WRITE:
+        rlog_forget_staged(l); /* the log goes on without a snapshot */
         keep_count(l, &e->entry);
         (replica_needs_sync(l->replica, e->entry.type) ? journal_write_entry : journal_write_entry_late)(
             j, l->id, e->entry.epoch, e->entry.index, e->entry.type, e->entry.body);
@@ -102,12 +103,18 @@ static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now
     case REPLICA_STAGE:
         install_stage(l, &e->entry);
         break;
-    case REPLICA_UNSTAGE:
-        install_forget(l);
-        journal_forget_staged(j, l->id);
+    case REPLICA_LIST:
+        gaps_list(l, e);
         return;
+    case REPLICA_PIECE:
+        gaps_fill(l, e->piece.bytes);
+        break;
+    case REPLICA_UNSTAGE:
+        install_pause(l);
+        return;
+    case REPLICA_EMPTY:
     case REPLICA_INSTALL:
-        install_write(l, e);
+        (e->install.base_index ? install_write : install_empty)(l, e);
         break;
     case REPLICA_INSTALLED:
         install_restore(l, e);
@@ -147,6 +154,12 @@ void rlog_pump(struct rlog *l, usec_t now) {
     if (replica_dirty(l->replica))
         replica_pump(l->replica, now, l->effects);
     l->machine->run(l->owner, now);
+    if (l->gaps) {
+        gaps_pump(l, now);
+        l->machine->run(l->owner, now);
+    }
+    if (replica_current(l->replica) && replica_counts(l->replica))
+        rlog_forget_staged(l);
     if (rlog_busy(l)) {
         draft_pump(l, now);
         l->machine->run(l->owner, now);
@@ -191,6 +204,10 @@ void rlogs_flush(struct rlogs *s) {
     s->flushes_last = f;
     if (!s->written_next)
         s->written_next = f;
+}
+
+bool rlogs_unreported(const struct rlogs *s) {
+    return s->flushes && s->flushes->ticket <= s->synced;
 }
 
 static usec_t spent(const struct rlogs *s) {
@@ -304,6 +321,7 @@ bool rlogs_reclaim(struct rlogs *s) {
     enum journal_progress progress = JOURNAL_WORKED;
     usec_t began = spent(s);
     s->reclaim_until = began + RLOG_SLICE_US;
+    journal_set_compacting(s->journal, s->waiting_count > 0);
     review_kept(s);
     rlog_working_on(s, NULL);
     for (int i = 0; i < RLOG_RECLAIM_STEPS && progress == JOURNAL_WORKED && may_reclaim(s); i++) {

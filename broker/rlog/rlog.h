@@ -84,6 +84,23 @@ struct kept_log {
     struct rlog *prev, *next;
 };
 
+/* A snapshot that has no room on the disk (room.c). */
+struct room_wait {
+    uint64_t lacks_bytes; /* 0: none waits */
+    uint64_t frees_bytes; /* by so much, the snapshot is smaller than the log that it replaces */
+};
+
+/* The disk space of a journal's copies, which the shards of a node tell each other. */
+struct copy_room {
+    uint64_t promised_bytes; /* admitted, and not written yet */
+    uint64_t outdated_bytes; /* the sum of frees_bytes */
+};
+
+struct copy_size {
+    uint64_t missing_bytes, state_bytes;
+    uint64_t reused_bytes; /* of the replica's own log */
+};
+
 struct rlog {
     uint64_t id; /* in the journal */
     struct rlogs *logs;
@@ -102,6 +119,11 @@ struct rlog {
     struct kept_log kept;
     struct draft *draft;     /* a checkpoint or snapshot that is being encoded */
     struct arrival *arrival; /* a snapshot that is being received */
+    struct gaps *gaps;       /* if that has a list */
+    bool checks_staged;      /* a read is under way */
+    bool may_have_staged;
+    uint64_t promised_bytes;
+    struct room_wait wait;
     member_t *askers;        /* peers that wait for the draft of their snapshot to begin */
     size_t askers_count, askers_capacity;
     bool check_boot;
@@ -126,7 +148,12 @@ struct rlogs {
     /* The processor time of this turn so far, by which work on many logs is sliced. NULL: no slices. */
     usec_t (*spent)(void *host);
     uint64_t kept_memory_max; /* for dead batches that are kept for peers; 0: memory is not scarce */
+    /* Whether the peer takes listed snapshots. NULL: none does. */
+    bool (*takes_lists)(void *host, member_t peer);
+    struct copy_room siblings_room; /* of other journals on the same disk */
 
+    struct copy_room room;
+    size_t waiting_count; /* logs that wait for room */
     size_t step; /* 0: no steps */
     struct rlog *keeping;
     size_t keeping_count;
@@ -176,6 +203,8 @@ bool rlog_run(struct rlog *l, usec_t now);
 void rlog_pump(struct rlog *l, usec_t now);
 /* After that, pass what all logs wrote in this turn to the journal's thread. */
 void rlogs_flush(struct rlogs *s);
+/* A flush had nothing to write, so no completion follows: call rlogs_continue. */
+bool rlogs_unreported(const struct rlogs *s);
 /* All flushes up to this ticket are written, or synced. */
 void rlogs_written(struct rlogs *s, uint64_t ticket, usec_t now);
 void rlogs_synced(struct rlogs *s, uint64_t ticket, usec_t now);
@@ -193,6 +222,15 @@ bool rlog_checkpoint(struct rlog *l);
 void rlog_batch_dead(struct rlog *l, uint64_t index);
 /* From time to time: free space in the journal. False: the journal is at rest. */
 bool rlogs_reclaim(struct rlogs *s);
+
+/* ---- room.c, install.c ---- */
+
+/* The disk space that is missing to copy so many bytes; 0: they fit. needed: see replica_peer_needed. */
+uint64_t rlogs_lack(const struct rlogs *s, uint64_t bytes, bool needed);
+/* Before each chunk of a snapshot without a list. False: decline it. */
+bool rlog_takes_unlisted(struct rlog *l, const struct replica_chunk *m, bool needed);
+/* Releases the batches that are kept for the next snapshot. */
+void rlog_forget_staged(struct rlog *l);
 
 /* ---- read.c ---- */
 
@@ -230,6 +268,22 @@ void draft_pump(struct rlog *l, usec_t now);
 uint64_t
 draft_awaits_standby(const struct rlog *l); /* the bytes of the checkpoint that waits; 0: none does */
 void draft_cancel(struct rlog *l); /* with the snapshots that wait */
+bool room_admit(struct rlog *l, const struct copy_size *size, bool needed); /* false: the snapshot is refused */
+void room_refuse(struct rlog *l, uint64_t lacks_bytes);
+void room_promise(struct rlog *l, uint64_t bytes);
+void room_end_wait(struct rlog *l);
+void gaps_list(struct rlog *l, const struct replica_effect *e);
+void gaps_fill(struct rlog *l, struct body *bytes);
+void gaps_pump(struct rlog *l, usec_t now);
+bool gaps_busy(const struct rlog *l);
+void gaps_forget(struct rlog *l);
+void rlog_read_staged(struct rlog *l, uint64_t from, void (*done)(struct rlog_read *job, usec_t now), usec_t now);
+enum { INSTALL_LEAD = 4 }; /* the decoding of a state visits so many batches for each one that is counted */
+struct journal_location install_describe(const struct rlog *l, const struct entry *batch);
+void install_begin(struct rlog *l);
+void install_count(struct rlog *l, const struct journal_location *batch); /* the next one is staged */
+void install_empty(struct rlog *l, const struct replica_effect *e);
+void install_pause(struct rlog *l);
 void install_stage(struct rlog *l, const struct entry *batch);
 void install_write(struct rlog *l, const struct replica_effect *e);
 void install_restore(struct rlog *l, const struct replica_effect *e);

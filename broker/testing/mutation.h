@@ -127,6 +127,11 @@
     X(died_not_in_checkpoint, "a checkpoint in steps contains the batches that die between the steps") \
     X(checkpoint_ahead, "a checkpoint covers applied entries only: the others are lost") \
     X(log_not_kept, "a leader keeps the log for a peer that catches up: it sends one snapshot after another") \
+    X(reuse_ignores_epoch, "a snapshot reuses a batch only if index and epoch match: an uncommitted batch replaces a committed one") \
+    X(damaged_bytes_reused, "a damaged replica reads each batch before it reuses it: the repair keeps the damage") \
+    X(emptied_with_base, "a replica empties its log only if a majority has all commits without it: a commit loses its majority") \
+    X(nothing_reused, "a snapshot sends only the batches that the replica lacks: a short absence copies the whole history") \
+    X(copy_not_admitted, "a copy that does not fit waits: it fills the disk") \
     X(reclaimed_unsaid, "a segment is deleted after newer records repeat what it says: promises and truncations are lost") \
     X(reclaimed_unsynced, "a segment is deleted after those records are synced: a power failure loses replicas")
 /* clang-format on */

@@ -29,6 +29,7 @@ if get_option('fuzz')
     'amqp_states': [amqp, batch, fuzz_amqp_cluster],
     'arguments': [client_json],
     'batch': [batch],
+    'batch_list': [replica],
     'origins': [base],
     'repeats': [wire],
     'routing': [base],

@@ -70,6 +70,8 @@ static void on_replica_effect(void *host, struct partition *at, const struct rep
             sim_count(p->sim, RARE_chosen_tail_suspect);
         else if (replica_tail_suspect(at->replica))
             sim_count(p->sim, RARE_rejoined);
+    } else if (e->type == REPLICA_EMPTY) {
+        copy_check_emptying(p, at);
     } else if (e->type == REPLICA_INSTALL) {
         kept_install_started(p, at->id);
         sim_count(p->sim, RARE_checkpoints_installed);

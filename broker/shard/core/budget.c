@@ -17,6 +17,7 @@ enum {
     RESUME_PERCENT = 95,    /* a full backlog accepts batches again below this */
     REPORT_STEPS = 64,      /* siblings know the use to this part of the limit */
     DEAD_BATCH_BYTES = 256, /* if memory is short: a checkpoint is worth so many bytes for each dead batch */
+    COPY_REPORT_PART = 16,  /* siblings know the room of copies to this part */
     RELIEVE_US = 500000
 };
 
@@ -202,6 +203,8 @@ void budget_send(struct shard *s, struct peer *p, bool receiving) {
     m.receiving = receiving;
     m.backlog_bytes = p->sibling ? r->backlog_bytes : 0;
     m.transit_bytes = p->sibling ? r->transit_bytes : 0;
+    m.promised_bytes = p->sibling ? r->copies.promised_bytes : 0;
+    m.outdated_bytes = p->sibling ? r->copies.outdated_bytes : 0;
     if (p->link)
         frame_send_disk_state(shard_out(p->link), &m, NULL, 0);
 }
@@ -214,11 +217,14 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
                                  .memory_full = m->memory_full,
                                  .history_full = m->history_full,
                                  .behind = m->behind,
+                                 .copies = {m->promised_bytes, m->outdated_bytes},
                                  .backlog_bytes = m->backlog_bytes,
                                  .transit_bytes = m->transit_bytes};
     b->full_peers = b->full_peers - is_full(&before) + is_full(&now);
     b->siblings_backlog_bytes = b->siblings_backlog_bytes - before.backlog_bytes + now.backlog_bytes;
     b->siblings_transit_bytes = b->siblings_transit_bytes - before.transit_bytes + now.transit_bytes;
+    s->logs.siblings_room.promised_bytes += now.copies.promised_bytes - before.copies.promised_bytes;
+    s->logs.siblings_room.outdated_bytes += now.copies.outdated_bytes - before.copies.outdated_bytes;
     p->resources = now;
     wake_leaders(s, &before, &now);
 }
@@ -235,6 +241,11 @@ static bool differs(uint64_t a, uint64_t b, uint64_t by) {
     return (a > b ? a - b : b - a) > by;
 }
 
+static bool copies_differ(const struct copy_room *a, const struct copy_room *b) {
+    return differs(a->promised_bytes, b->promised_bytes, a->promised_bytes / COPY_REPORT_PART) ||
+           differs(a->outdated_bytes, b->outdated_bytes, a->outdated_bytes / COPY_REPORT_PART);
+}
+
 void budget_turn(struct shard *s) {
     struct budget *b = &s->budget;
     const struct resources before = b->sent;
@@ -244,6 +255,7 @@ void budget_turn(struct shard *s) {
                             .memory_full = b->full,
                             .history_full = histories_are_full(b),
                             .behind = unwritten > transit_room(b) / (before.behind ? 2 : 1),
+                            .copies = s->logs.room,
                             .backlog_bytes = b->backlog_bytes,
                             .transit_bytes =
                                 unwritten > b->uncommitted_bytes ? unwritten : b->uncommitted_bytes};
@@ -253,6 +265,7 @@ void budget_turn(struct shard *s) {
         b->shards > 1 &&
         (differs(now.backlog_bytes, before.backlog_bytes, b->backlog_limit / REPORT_STEPS / b->shards) ||
          differs(now.transit_bytes, before.transit_bytes, b->transit_limit / 2 / b->shards));
+    to_siblings |= copies_differ(&now.copies, &before.copies);
     if (to_all || to_siblings)
         b->sent = now;
     wake_leaders(s, &before, &now);

@@ -21,6 +21,7 @@
 
 #include "base/err.h"
 #include "base/units.h"
+#include "rlog/rlog.h"
 #include "wire/frames.h"
 
 struct hosted_partition;
@@ -33,6 +34,7 @@ struct resources {
     bool history_full; /* see budget_history_full */
     bool behind;       /* too many bytes wait for its disk */
     uint64_t backlog_bytes, transit_bytes;
+    struct copy_room copies;
 };
 
 /* A partition's part of the sums in struct budget. */

@@ -6,6 +6,7 @@
 #include "base/xalloc.h"
 #include "peering/replication.h"
 #include "shard/core/core.h"
+#include "shard/core/intake.h"
 
 enum {
     ASK_AGAIN_US = 100000,
@@ -187,6 +188,11 @@ static uint64_t outdated_bytes(const struct copy *c, const struct partition *p) 
     return stuck && c->told.stored_bytes < own / 2 ? own - c->told.stored_bytes : 0;
 }
 
+/* A listed snapshot frees disk space, and keeps the batches that are still needed (rlog/room.c). */
+static bool makes_room_itself(const struct hosted_partition *h) {
+    return !h->shard->budget.full && intake_lists(h->shard, h->record.leader);
+}
+
 /* The safe point stands still, and disk or memory fill. The copies become incomplete. */
 static void give_way(struct shard *s, uint64_t outdated) {
     bool frees_disk = journal_space(s->journal) + outdated > journal_reserve(s->journal) / 4 * 5;
@@ -197,9 +203,10 @@ static void give_way(struct shard *s, uint64_t outdated) {
         if (p && replica_applied(p->replica) < replica_commit(p->replica)) {
             p->log->checkpoint_due = replica_commit(p->replica);
             apply_until(h, replica_commit(p->replica));
-        } else if (p && starts_again && outdated_bytes(c, p)) {
+        } else if (p && starts_again && outdated_bytes(c, p) && !makes_room_itself(h)) {
             replica_discard(p->replica, &p->replica_effects);
             apply_until(h, c->safe.index);
+            rlog_forget_staged(p->log);
         }
     }
     LINKS_EACH(s, l) { /* for the next `told.stored_bytes` */

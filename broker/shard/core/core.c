@@ -14,6 +14,7 @@
 #include "base/counters.h"
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "shard/core/intake.h"
 
 enum { SAY_BYTES_MAX = 512, LARGE_BACKLOG_BYTES = 16 << 20, PUMP_SLICE_US = 10000 };
 
@@ -210,6 +211,12 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
         if (replica_promise_lost(h->partition->replica))
             controllers_report(h, CONTROL_PROMISE_LOST, replica_damage(h->partition->replica), 0);
         break;
+    case REPLICA_EMPTY:
+        shard_event(h->shard, LOG_WARN, EVENT_NONE, shard_name(h, name),
+                    "%s: the replica on this node deletes its outdated messages, to make room for those that it "
+                    "has missed",
+                    name);
+        break;
     case REPLICA_REPORT_MENDED:
         controllers_report(h, CONTROL_MENDED, h->record.epoch, 0);
         shard_event(h->shard, LOG_INFO, EVENT_DAMAGE, shard_name(h, name),
@@ -322,6 +329,10 @@ static usec_t on_spent(void *host) {
     return shard_spent(host);
 }
 
+static bool on_takes_lists(void *host, member_t peer) {
+    return intake_lists(host, peer);
+}
+
 void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_t starts, uint64_t boot) {
     s->journal = journal;
     s->self = self;
@@ -333,6 +344,7 @@ void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_
                              .working_on = on_working_on,
                              .long_step = on_long_step,
                              .spent = on_spent,
+                             .takes_lists = on_takes_lists,
                              .read = on_read};
     rlogs_set_step(&s->logs, RLOG_STEP_BATCHES);
     usec_t lease = s->failure_timeout / 3 < SHARD_LEASE_US_MAX ? s->failure_timeout / 3 : SHARD_LEASE_US_MAX;
@@ -486,6 +498,8 @@ void shard_turn(struct shard *s) {
         s->calls->timer(s->host, NULL, now);
     set_back_turn(s);
     rlogs_flush(&s->logs);
+    if (rlogs_unreported(&s->logs))
+        s->calls->timer(s->host, NULL, now);
     copies_flushed(s);
     for (size_t i = 0; i < s->pumped_count; i++) {
         struct hosted_partition *h = s->pumped[i];

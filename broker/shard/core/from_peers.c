@@ -11,6 +11,7 @@
 #include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
+#include "shard/core/intake.h"
 #include "peering/replication.h"
 
 enum { FIRST_EPOCH = 1 };
@@ -98,12 +99,6 @@ static bool in_sets(const struct hosted_partition *h, member_t m) {
     return replica_set_has(&h->record.current, m) || replica_set_has(&h->record.previous, m);
 }
 
-/* A learner copies nothing while its disk or memory is full. The leader tries again. */
-static bool has_no_room(const struct hosted_partition *h) {
-    const struct shard *s = h->shard;
-    return budget_overrun(s) || ((journal_full(s->journal) || s->budget.full) && !in_sets(h, s->self));
-}
-
 static void on_appends(struct shard_link *l, struct hosted_partition *none, const void *message,
                        struct body *body) {
     const Mr__Appends *m = message;
@@ -114,10 +109,8 @@ static void on_appends(struct shard_link *l, struct hosted_partition *none, cons
         struct replica_append a;
         struct hosted_partition *h = receiver(s, m->appends[i]->partition, m->appends[i]->to);
         good = replication_read_append(m->appends[i], body, &at, &a);
-        if (good && h && !has_no_room(h)) {
-            replica_on_append(h->partition->replica, &a, shard_now(s), &h->partition->replica_effects);
-            partition_run(h->partition, shard_now(s));
-        }
+        if (good && h)
+            intake_append(h, &a);
         replication_entries_free(&a);
     }
     if (!good || at != (body ? body->size : 0))
@@ -148,10 +141,10 @@ static void on_chunk(struct shard_link *l, struct hosted_partition *h, const voi
                      struct body *body) {
     const Mr__Chunk *m = message;
     struct replica_chunk a;
-    if (!h || m->to != l->shard->self || has_no_room(h))
+    if (!h || m->to != l->shard->self)
         return;
     replication_read_chunk(m, body, &a);
-    replica_on_chunk(h->partition->replica, &a, shard_now(l->shard), &h->partition->replica_effects);
+    intake_chunk(h, &a);
 }
 
 static void on_chunk_reply(struct shard_link *l, struct hosted_partition *h, const void *message,

@@ -2,7 +2,7 @@
 shard_core_sources = files(
   'commits.c', 'copies.c', 'copies_table.c',
   'core.c', 'notices.c', 'own_reads.c', 'backups.c', 'budget.c', 'clocks.c', 'price.c', 'progress.c', 'set_back.c', 'partition.c', 'from_gateways.c', 'from_peers.c', 'from_controllers.c',
-  'saving.c', 'seals.c', 'deliver.c', 'dead_letters.c', 'leases.c', 'leaving.c', 'sweep.c', 'load.c', 'behind.c', 'stored.c', 'show.c', 'peek.c', 'replay.c')
+  'saving.c', 'seals.c', 'deliver.c', 'dead_letters.c', 'intake.c', 'leases.c', 'leaving.c', 'sweep.c', 'load.c', 'behind.c', 'stored.c', 'show.c', 'peek.c', 'replay.c')
 shard_core = declare_dependency(
   link_with: static_library('shard_core', shard_core_sources,
     c_args: get_option('tests').allowed() ? ['-DMAILROOM_FAULTS'] : [],

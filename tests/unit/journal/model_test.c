@@ -157,16 +157,14 @@ static void do_checkpoint(struct story *s, const struct op *op) {
                                    .live_count = op->live_count,
                                    .body = body,
                                    .install = op->kind == OP_INSTALL};
+    if (c.install)
+        journal_stage_begin(s->rig.journal, id);
     for (size_t i = 0; i < op->live_count; i++) {
         live[i] = (struct journal_live){op->live[i], c.install ? op->epoch : 0};
-        if (!c.install)
-            continue;
-        struct body *b =
-            rig_body(id, op->epoch, op->live[i], entry_of(op->partition, op->live[i], op->epoch).size);
-        journal_write_staged(s->rig.journal, id, op->epoch, op->live[i], TYPE_BATCH, b);
-        body_drop(b);
+        if (c.install)
+            rig_stage(&s->rig, id, op->epoch, op->live[i], entry_of(op->partition, op->live[i], op->epoch).size);
     }
-    cr_assert_eq(journal_write_checkpoint(s->rig.journal, id, &c), ERR_OK);
+    cr_assert_eq(c.install ? rig_install(&s->rig, id, c) : journal_write_checkpoint(s->rig.journal, id, &c), ERR_OK);
     body_drop(body);
 }
 

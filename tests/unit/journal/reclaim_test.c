@@ -406,18 +406,16 @@ Test(checkpoint, a_checkpoint_is_installed_completely_or_not_at_all) {
         struct journal_partition p;
         rig_begin(&r);
         fill(&r, 1, 1, 5);
-        for (uint64_t i = 10; i <= 12; i++) {
-            struct body *b = rig_body(1, 3, i, 400);
-            journal_write_staged(r.journal, 1, 3, i, TYPE_BATCH, b);
-            body_drop(b);
-        }
+        journal_stage_begin(r.journal, 1);
+        rig_stage(&r, 1, 3, 10, 400);
+        rig_stage(&r, 1, 3, 12, 400);
         rig_sync(&r);
         cr_assert(journal_get(r.journal, 1, &p) && p.last_index == 5,
                   "staged batches are not part of the log");
         struct journal_live live[] = {{10, 3}, {12, 3}};
         struct journal_checkpoint c = {
             .base_index = 20, .base_epoch = 3, .live = live, .live_count = 2, .install = true};
-        cr_assert_eq(journal_write_checkpoint(r.journal, 1, &c), ERR_OK);
+        cr_assert_eq(rig_install(&r, 1, c), ERR_OK);
         if (synced)
             rig_sync(&r);
         rig_abandon(&r);
@@ -430,17 +428,16 @@ Test(checkpoint, a_checkpoint_is_installed_completely_or_not_at_all) {
     }
 }
 
-/* While a replica installs a checkpoint, it still writes checkpoints of its old log. Then the same batches
- * exist twice, and each copy is moved on its own. */
+/* While a replica installs a checkpoint, it still writes checkpoints of its old log. Then a record has two
+ * slots, which are moved together. */
 STORY(checkpoint, checkpoints_of_the_old_log_do_not_include_staged_batches, rig_start()) {
     struct journal_partition p;
     static const uint64_t live[] = {2};
     fill(r, 1, 1, 1);
     rig_entry(r, 1, 1, 2, 100);
     fill(r, 1, 3, 6);
-    struct body *b = rig_body(1, 1, 2, 100);
-    journal_write_staged(r->journal, 1, 1, 2, TYPE_BATCH, b);
-    body_drop(b);
+    journal_stage_begin(r->journal, 1);
+    rig_stage(r, 1, 1, 2, 100);
     fill(r, 1, 7, 20);
     checkpoint(r, 1, 20, live, 1);
     fill(r, 1, 21, 40);
@@ -459,11 +456,9 @@ STORY(checkpoint, checkpoints_of_the_old_log_do_not_include_staged_batches, rig_
 }
 
 STORY(checkpoint, staged_batches_can_be_discarded, rig_start()) {
-    for (uint64_t i = 1; i <= 20; i++) {
-        struct body *b = rig_body(1, 3, i, 900);
-        journal_write_staged(r->journal, 1, 3, i, TYPE_BATCH, b);
-        body_drop(b);
-    }
+    journal_stage_begin(r->journal, 1);
+    for (uint64_t i = 1; i <= 20; i++)
+        rig_stage(r, 1, 3, i, 900);
     fill(r, 2, 1, 2);
     rig_reclaim(r, NULL, NULL);
     cr_assert_geq(segments(r), 5, "staged batches must not be deleted");
@@ -474,7 +469,7 @@ STORY(checkpoint, staged_batches_can_be_discarded, rig_start()) {
     struct journal_live live = {20, 3};
     struct journal_checkpoint c = {
         .base_index = 20, .base_epoch = 3, .live = &live, .live_count = 1, .install = true};
-    cr_assert_eq(journal_write_checkpoint(r->journal, 1, &c), ERR_NOT_FOUND);
+    cr_assert_eq(rig_install(r, 1, c), ERR_NOT_FOUND);
 }
 
 static void check_body(struct rig *r, const char *want) {

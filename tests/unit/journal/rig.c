@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
+#include "journal/runs.h"
 
 static void on_completed(void *ctx, uint64_t ticket) {
     struct rig *r = ctx;
@@ -159,4 +160,24 @@ bool rig_has(struct rig *r, uint64_t partition, uint64_t epoch, uint64_t index, 
     bool same = at.epoch == epoch && rig_matches(got, partition, epoch, index, size);
     body_drop(got);
     return same;
+}
+
+enum staged_source rig_stage(struct rig *r, uint64_t partition, uint64_t epoch, uint64_t index, size_t size) {
+    struct journal_location batch = {
+        .partition = partition, .index = index, .epoch = epoch, .type = TYPE_BATCH, .bytes = (uint32_t)size};
+    enum staged_source source = journal_stage(r->journal, &batch);
+    struct body *body = rig_body(partition, epoch, index, size);
+    if (source == STAGED_NOWHERE)
+        journal_write_staged(r->journal, &batch, body);
+    body_drop(body);
+    return source;
+}
+
+enum err rig_install(struct rig *r, uint64_t partition, struct journal_checkpoint c) {
+    struct live_runs runs = {0};
+    for (size_t i = 0; i < c.live_count; i++)
+        runs_add(&runs, c.live[i].index, c.live[i].epoch);
+    c.install = true;
+    c.runs = &runs;
+    return journal_write_checkpoint(r->journal, partition, &c);
 }

@@ -4,6 +4,7 @@
 #define MAILROOM_TEST_RIG_H
 
 #include "journal/journal.h"
+#include "journal/staging.h"
 #include "mem_disk.h"
 
 enum { TYPE_BATCH = 1, TYPE_SETTLEMENT = 2 };
@@ -43,6 +44,10 @@ struct body *rig_body(uint64_t partition, uint64_t epoch, uint64_t index, size_t
 bool rig_matches(const struct body *got, uint64_t partition, uint64_t epoch, uint64_t index, size_t size);
 void rig_write(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index, size_t size);
 void rig_entry(struct rig *r, uint64_t partition, uint64_t epoch, uint64_t index, size_t size);
+/* The next batch of a snapshot; it is written unless the journal has it. */
+enum staged_source rig_stage(struct rig *r, uint64_t partition, uint64_t epoch, uint64_t index, size_t size);
+/* Writes the checkpoint with `install`; its live batches are the staged ones. */
+enum err rig_install(struct rig *r, uint64_t partition, struct journal_checkpoint c);
 /* True if the entry exists with this epoch and the correct bytes. */
 bool rig_has(struct rig *r, uint64_t partition, uint64_t epoch, uint64_t index, size_t size);
 

@@ -99,10 +99,10 @@ static void do_install(struct node *n, const struct replica_effect *e) {
     r->number = e->install.base_index;
     r->epoch = e->install.base_epoch;
     r->state = body_keep(e->install.state);
-    r->live_count = e->install.live_count;
+    r->live_count = n->disk.staged_count;
     r->live = xmalloc((r->live_count + 1) * sizeof *r->live);
     for (size_t i = 0; i < r->live_count; i++)
-        r->live[i] = e->install.live[i].index;
+        r->live[i] = n->disk.staged[i].index;
     replay(&n->disk, r);
 }
 
@@ -471,8 +471,9 @@ void read_node(struct harness *h, member_t id) {
         replica_snapshot_head(n->r, n->machine.applied, &e);
         machine_encode(&n->machine, &e);
         struct body *state = encoder_body(&e);
-        replica_snapshot(n->r, peer, n->machine.applied, state, live, live_of(&n->machine, live), h->now,
-                         &fx);
+        struct replica_snapshot snapshot = {
+            .base_index = n->machine.applied, .state = state, .live = live, .live_count = live_of(&n->machine, live)};
+        replica_snapshot(n->r, peer, &snapshot);
         body_drop(state);
         carry_out(h, n, &fx);
     }

@@ -1,0 +1,220 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "journal/staging.h"
+
+#include "base/check.h"
+#include "journal/internal.h"
+#include "testing/mutation.h"
+
+/* ---- listing a snapshot ---- */
+
+void journal_stage_begin(struct journal *j, uint64_t partition) {
+    journal_stage_pause(j, partition);
+    struct partition *p = partition_get(&j->state, partition);
+    p->staging = (struct staging){.open = true, .earlier = p->staging.batches};
+}
+
+static bool is_batch(const struct slot *slot, uint64_t epoch, const struct journal_location *batch) {
+    if (!slot || !slot->segment || MUTATED(nothing_reused))
+        return false;
+    if (MUTATED(reuse_ignores_epoch))
+        return true;
+    return epoch == batch->epoch && slot->type == batch->type && slot->bytes == batch->bytes;
+}
+
+/* Releases the earlier batches up to this one, and returns its slot if it is among them. */
+static struct slot pass_earlier(struct state *s, struct staging *g, const struct journal_location *batch) {
+    struct slot found = {0};
+    for (struct live_cursor c = live_from(&g->earlier, g->listed_to + 1); c.slot && c.index <= batch->index;
+         live_next(&g->earlier, &c)) {
+        if (c.index == batch->index && is_batch(c.slot, c.epoch, batch))
+            found = *c.slot;
+        slot_move(s, c.slot, 0, 0);
+    }
+    g->listed_to = batch->index;
+    return found;
+}
+
+enum staged_source journal_stage(struct journal *j, const struct journal_location *batch) {
+    struct partition *p = partition_get(&j->state, batch->partition);
+    struct staging *g = &p->staging;
+    CHECK(g->open && batch->index > g->listed_to);
+    uint64_t epoch = 0;
+    const struct slot *own = partition_slot(p, batch->index, &epoch);
+    struct slot slot = pass_earlier(&j->state, g, batch);
+    enum staged_source source = slot.segment ? STAGED_EARLIER : STAGED_NOWHERE;
+    if (source == STAGED_NOWHERE && is_batch(own, epoch, batch)) {
+        source = STAGED_FROM_LOG;
+        slot = (struct slot){.segment = own->segment, .offset = own->offset};
+    }
+    slot.bytes = batch->bytes;
+    slot.type = batch->type;
+    slot_hold(&j->state, &slot);
+    live_append(&g->batches, batch->index, batch->epoch, slot);
+    g->missing += source == STAGED_NOWHERE;
+    return source;
+}
+
+void journal_stage_end(struct journal *j, uint64_t partition) {
+    prune_list(&j->state, &partition_get(&j->state, partition)->staging.earlier);
+}
+
+void journal_write_staged(struct journal *j, const struct journal_location *batch, struct body *body) {
+    struct partition *p = partition_get(&j->state, batch->partition);
+    struct slot *slot = live_find(&p->staging.batches, batch->index, NULL);
+    CHECK(slot && !slot->segment && slot->bytes == body->size);
+    struct record r = {
+        .kind = RECORD_STAGED, .type = batch->type, .epoch = batch->epoch, .index = batch->index};
+    struct position at = journal_put(j, p, &r, NULL, 0, body);
+    slot->flags = SLOT_CHECKED;
+    slot_move(&j->state, slot, at.segment, at.offset);
+    p->staging.missing--;
+}
+
+/* ---- between snapshots ---- */
+
+/* `own` moves through the live batches, so the calls must ascend. */
+static bool log_has_record(const struct partition *p, struct live_cursor *own, const struct live_cursor *c) {
+    while (own->slot && own->index < c->index)
+        live_next(&p->live, own);
+    const struct slot *slot = c->index > p->base_index ? partition_slot(p, c->index, NULL) : own->slot;
+    return slot && slot->segment == c->slot->segment && slot->offset == c->slot->offset;
+}
+
+/* A record with two slots counts twice in its segment, which would keep that from being reclaimed. */
+static void keep_records(struct state *s, struct partition *p, struct live_list *list) {
+    struct live_cursor own = live_from(&p->live, 0);
+    for (struct live_cursor c = live_from(list, 0); c.slot; live_next(list, &c)) {
+        if (c.slot->segment && !log_has_record(p, &own, &c))
+            live_append(&p->staging.batches, c.index, c.epoch, *c.slot);
+        else
+            slot_release(s, c.slot);
+    }
+    live_free(list);
+}
+
+void journal_stage_pause(struct journal *j, uint64_t partition) {
+    struct partition *p = partition_find(&j->state, partition);
+    if (!p || !p->staging.open)
+        return;
+    struct staging old = p->staging;
+    p->staging = (struct staging){0};
+    prune_finish(&j->state, p);
+    keep_records(&j->state, p, &old.batches);
+    keep_records(&j->state, p, &old.earlier);
+}
+
+/* Appends the items of `old` up to this index, and then the slot of the log, unless `old` had that index. */
+static void merge(struct state *s, struct partition *p, const struct live_list *old, struct live_cursor *c,
+                  uint64_t index, struct entry_slot own) {
+    bool is_wanted = own.slot.segment && state_keeps(s, own.slot.type);
+    for (; c->slot && c->index <= index; live_next(old, c)) {
+        live_append(&p->staging.batches, c->index, c->epoch, *c->slot);
+        is_wanted &= c->index < index;
+    }
+    if (!is_wanted)
+        return;
+    own.slot.flags = 0;
+    slot_hold(s, &own.slot);
+    live_append(&p->staging.batches, index, own.epoch, own.slot);
+}
+
+void journal_stage_log(struct journal *j, uint64_t partition) {
+    struct state *s = &j->state;
+    struct partition *p = partition_get(s, partition);
+    journal_stage_pause(j, partition);
+    prune_finish(s, p);
+    struct live_list old = p->staging.batches;
+    struct live_cursor c = live_from(&old, 0);
+    p->staging.batches = (struct live_list){0};
+    for (struct live_cursor own = live_from(&p->live, 0); own.slot; live_next(&p->live, &own))
+        merge(s, p, &old, &c, own.index, (struct entry_slot){*own.slot, own.epoch});
+    for (size_t i = 0; i < p->count; i++)
+        merge(s, p, &old, &c, p->base_index + 1 + i, p->entries[i]);
+    merge(s, p, &old, &c, UINT64_MAX, (struct entry_slot){0});
+    live_free(&old);
+}
+
+void journal_forget_staged(struct journal *j, uint64_t partition) {
+    struct partition *p = partition_find(&j->state, partition);
+    if (p)
+        partition_forget_staged(&j->state, p);
+}
+
+void staging_give_way(struct state *s, uint64_t bytes) {
+    uint64_t released = 0;
+    for (struct partition *p = s->partitions; p; p = p->hh.next) {
+        while (!p->staging.open && p->staging.batches.count && released < bytes) {
+            struct slot slot = live_pop(&p->staging.batches);
+            slot_release(s, &slot);
+            released += record_space(slot.bytes);
+        }
+    }
+}
+
+/* ---- questions ---- */
+
+enum staged_state journal_staged_from(const struct journal *j, uint64_t partition, uint64_t index,
+                                      struct journal_location *out) {
+    const struct partition *p = partition_find(&j->state, partition);
+    struct live_cursor c = live_from(&p->staging.batches, index);
+    if (!c.slot)
+        return STAGED_END;
+    *out = slot_location(partition, c.index, c.epoch, c.slot);
+    if (!c.slot->segment)
+        return STAGED_MISSING;
+    bool is_trusted = !p->damaged || (c.slot->flags & SLOT_CHECKED) || MUTATED(damaged_bytes_reused);
+    return is_trusted ? STAGED_HELD : STAGED_UNCHECKED;
+}
+
+enum err journal_locate_staged(const struct journal *j, uint64_t partition, uint64_t index,
+                               struct journal_location *out) {
+    if (journal_staged_from(j, partition, index, out) == STAGED_END || out->index != index)
+        return ERR_NOT_FOUND;
+    return journal_prepare_read(j, out);
+}
+
+void journal_staged_checked(struct journal *j, const struct journal_location *at, bool readable) {
+    struct staging *g = &partition_get(&j->state, at->partition)->staging;
+    struct slot *slot = live_find(&g->batches, at->index, NULL);
+    if (!slot || slot->segment != at->segment || slot->offset != at->offset)
+        return;
+    if (readable) {
+        slot->flags |= SLOT_CHECKED;
+    } else {
+        slot_move(&j->state, slot, 0, 0);
+        g->missing++;
+    }
+}
+
+bool journal_can_reuse(const struct journal *j, const struct journal_location *batch) {
+    const struct partition *p = partition_find(&j->state, batch->partition);
+    uint64_t epoch = 0;
+    if (!p)
+        return false;
+    const struct slot *slot = partition_slot(p, batch->index, &epoch);
+    if (is_batch(slot, epoch, batch))
+        return true;
+    slot = live_find(p->staging.open ? &p->staging.earlier : &p->staging.batches, batch->index, &epoch);
+    return is_batch(slot, epoch, batch);
+}
+
+bool journal_has_staged(const struct journal *j, uint64_t partition) {
+    const struct partition *p = partition_find(&j->state, partition);
+    return p && p->staging.batches.count;
+}
+
+bool journal_misses_staged(const struct journal *j, uint64_t partition) {
+    const struct partition *p = partition_find(&j->state, partition);
+    return p && p->staging.open && p->staging.missing;
+}
+
+uint64_t journal_log_space(struct journal *j, uint64_t partition) {
+    struct partition *p = partition_get(&j->state, partition);
+    uint64_t bytes = p->checkpoint.bytes;
+    prune_finish(&j->state, p);
+    for (size_t i = 0; i < p->live.count; i++)
+        bytes += record_space(p->live.items[i].bytes);
+    for (size_t i = 0; i < p->count; i++)
+        bytes += record_space(p->entries[i].slot.bytes);
+    return bytes;
+}

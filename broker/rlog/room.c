@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Disk space for copies. A copy leaves a quarter more than the reserve, so that it never makes the disk full.
+ * Only a replica that its majority needs may use half of the reserve: without it, no ack could commit and
+ * free space.
+ */
+#include "journal/staging.h"
+#include "rlog/rlog.h"
+#include "testing/mutation.h"
+
+uint64_t rlogs_lack(const struct rlogs *s, uint64_t bytes, bool needed) {
+    uint64_t reserve = journal_reserve(s->journal);
+    uint64_t space = journal_space(s->journal);
+    uint64_t wanted = bytes + journal_unwritten(s->journal) + (needed ? reserve / 2 : reserve + reserve / 4);
+    if (journal_full(s->journal) && space >= reserve + reserve / 4) /* a quota refuses writes */
+        space = reserve;
+    return wanted > space && !MUTATED(copy_not_admitted) ? wanted - space : 0;
+}
+
+void room_promise(struct rlog *l, uint64_t bytes) {
+    l->logs->room.promised_bytes += bytes - l->promised_bytes;
+    l->promised_bytes = bytes;
+}
+
+static void set_wait(struct rlog *l, struct room_wait wait) {
+    struct rlogs *s = l->logs;
+    s->waiting_count -= l->wait.lacks_bytes != 0;
+    s->waiting_count += wait.lacks_bytes != 0;
+    s->room.outdated_bytes += wait.frees_bytes - l->wait.frees_bytes;
+    l->wait = wait;
+}
+
+void room_end_wait(struct rlog *l) {
+    set_wait(l, (struct room_wait){0});
+}
+
+void room_refuse(struct rlog *l, uint64_t lacks_bytes) {
+    set_wait(l, (struct room_wait){.lacks_bytes = lacks_bytes, .frees_bytes = l->wait.frees_bytes});
+    replica_snapshot_refuse(l->replica, lacks_bytes, l->effects);
+}
+
+/* The size of such a snapshot is unknown, so each batch is admitted by itself. */
+bool rlog_takes_unlisted(struct rlog *l, const struct replica_chunk *m, bool needed) {
+    struct journal *j = l->logs->journal;
+    if (!m->is_batch || !m->batch.body)
+        return true;
+    if (journal_misses_staged(j, l->id))
+        return false;
+    struct journal_location batch = install_describe(l, &m->batch);
+    uint64_t lacks = journal_can_reuse(j, &batch) ? 0 : rlogs_lack(l->logs, batch.bytes, needed);
+    if (lacks)
+        set_wait(l, (struct room_wait){.lacks_bytes = lacks});
+    return !lacks;
+}
+
+/* The log is emptied only if the copy fits afterwards. The logs of a node share their segments and their
+ * disk, so the space that other waiting copies will free counts too. */
+static void wait_or_empty(struct rlog *l, const struct copy_size *size, uint64_t outdated, uint64_t lacks) {
+    const struct rlogs *s = l->logs;
+    uint64_t takes = size->missing_bytes + size->state_bytes;
+    uint64_t of_others = s->room.outdated_bytes - l->wait.frees_bytes + s->siblings_room.outdated_bytes;
+    struct room_wait wait = {.lacks_bytes = lacks, .frees_bytes = outdated > takes ? outdated - takes : 0};
+    if (!replica_last_index(l->replica)) /* emptied, but its segments may wait for the other logs */
+        wait.frees_bytes = l->wait.frees_bytes;
+    set_wait(l, wait);
+    uint64_t lacks_alone = rlogs_lack(s, takes, false);
+    bool is_enough = lacks_alone <= outdated || (wait.frees_bytes && lacks_alone <= outdated + of_others);
+    if (lacks_alone && is_enough)
+        replica_empty(l->replica, l->effects);
+    room_refuse(l, lacks);
+}
+
+bool room_admit(struct rlog *l, const struct copy_size *size, bool needed) {
+    const struct rlogs *s = l->logs;
+    uint64_t promised = needed ? 0 : s->room.promised_bytes + s->siblings_room.promised_bytes;
+    uint64_t lacks = rlogs_lack(s, promised + size->missing_bytes + size->state_bytes, needed);
+    uint64_t outdated = lacks ? journal_log_space(s->journal, l->id) : 0;
+    outdated = outdated > size->reused_bytes ? outdated - size->reused_bytes : 0;
+    /* Such a snapshot is like a checkpoint of the log itself, for which the reserve is meant. */
+    bool only_frees = !size->missing_bytes && (needed || outdated > 2 * size->state_bytes);
+    if (lacks && !only_frees) {
+        wait_or_empty(l, size, outdated, lacks);
+        return false;
+    }
+    room_end_wait(l);
+    room_promise(l, size->missing_bytes);
+    return true;
+}
