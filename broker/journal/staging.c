@@ -118,7 +118,7 @@ static void merge(struct state *s, struct partition *p, const struct live_list *
     live_append(&p->staging.batches, index, own.epoch, own.slot);
 }
 
-void journal_stage_log(struct journal *j, uint64_t partition) {
+void journal_stage_log(struct journal *j, uint64_t partition, uint64_t from) {
     struct state *s = &j->state;
     struct partition *p = partition_get(s, partition);
     journal_stage_pause(j, partition);
@@ -126,9 +126,9 @@ void journal_stage_log(struct journal *j, uint64_t partition) {
     struct live_list old = p->staging.batches;
     struct live_cursor c = live_from(&old, 0);
     p->staging.batches = (struct live_list){0};
-    for (struct live_cursor own = live_from(&p->live, 0); own.slot; live_next(&p->live, &own))
+    for (struct live_cursor own = live_from(&p->live, from); own.slot; live_next(&p->live, &own))
         merge(s, p, &old, &c, own.index, (struct entry_slot){*own.slot, own.epoch});
-    for (size_t i = 0; i < p->count; i++)
+    for (size_t i = from > p->base_index ? from - p->base_index - 1 : 0; i < p->count; i++)
         merge(s, p, &old, &c, p->base_index + 1 + i, p->entries[i]);
     merge(s, p, &old, &c, UINT64_MAX, (struct entry_slot){0});
     live_free(&old);

@@ -34,8 +34,8 @@ void journal_stage_end(struct journal *j, uint64_t partition);
 void journal_write_staged(struct journal *j, const struct journal_location *batch, struct body *body);
 /* The snapshot is interrupted: keeps the batches that the log does not have, unless the disk stays full. */
 void journal_stage_pause(struct journal *j, uint64_t partition);
-/* Before a damaged log is emptied: keeps its batches for the next snapshot. */
-void journal_stage_log(struct journal *j, uint64_t partition);
+/* Before a damaged log is cut or emptied: keeps its batches from this index on for the next snapshot. */
+void journal_stage_log(struct journal *j, uint64_t partition, uint64_t from);
 void journal_forget_staged(struct journal *j, uint64_t partition);
 
 /* The first staged batch with this index or a higher one. */

@@ -86,15 +86,19 @@ static struct decoder machine_part(struct rlog *l, const struct replica_effect *
     return d;
 }
 
-/* Keeps the batches that a snapshot may need: the listed ones if one is open, and otherwise all. */
+/* An open snapshot has staged the batches that it needs already. */
+void install_keep_batches(struct rlog *l, uint64_t from) {
+    rlog_announce(l, 0);
+    if (!l->arrival)
+        journal_stage_log(l->logs->journal, l->id, from);
+    l->may_have_staged = true;
+}
+
 void install_empty(struct rlog *l, const struct replica_effect *e) {
     struct journal *j = l->logs->journal;
     struct journal_checkpoint c = {.body = e->install.state, .install = true};
     draft_cancel(l);
-    rlog_announce(l, 0);
-    if (!l->arrival)
-        journal_stage_log(j, l->id);
-    l->may_have_staged = true;
+    install_keep_batches(l, 1);
     CHECK(journal_write_checkpoint(j, l->id, &c) == ERR_OK);
     install_pause(l);
 }

@@ -88,6 +88,8 @@ static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now
             j, l->id, e->entry.epoch, e->entry.index, e->entry.type, e->entry.body);
         break;
     case REPLICA_TRUNCATE:
+        if (replica_damaged(l->replica))
+            install_keep_batches(l, e->index + 1);
         journal_write_truncate(j, l->id, e->index);
         break;
     case REPLICA_PROMISE:

@@ -282,6 +282,7 @@ enum { INSTALL_LEAD = 4 }; /* the decoding of a state visits so many batches for
 struct journal_location install_describe(const struct rlog *l, const struct entry *batch);
 void install_begin(struct rlog *l);
 void install_count(struct rlog *l, const struct journal_location *batch); /* the next one is staged */
+void install_keep_batches(struct rlog *l, uint64_t from); /* before they leave the log */
 void install_empty(struct rlog *l, const struct replica_effect *e);
 void install_pause(struct rlog *l);
 void install_stage(struct rlog *l, const struct entry *batch);

@@ -124,7 +124,7 @@ STORY(staging, a_pause_counts_no_record_twice, with_log()) {
 STORY(staging, a_damaged_log_reuses_only_what_it_has_read, with_log()) {
     struct journal_location at;
     journal_write_damage(r->journal, COPIED, 1);
-    journal_stage_log(r->journal, COPIED);
+    journal_stage_log(r->journal, COPIED, 1);
     empty_log(r);
     journal_stage_begin(r->journal, COPIED);
     stage(r, 1, 1, 2, STAGED_EARLIER);
@@ -133,6 +133,16 @@ STORY(staging, a_damaged_log_reuses_only_what_it_has_read, with_log()) {
         journal_staged_checked(r->journal, &at, i == 1);
         cr_assert_eq(journal_staged_from(r->journal, COPIED, i, &at), i == 1 ? STAGED_HELD : STAGED_MISSING);
     }
+}
+
+STORY(staging, the_batches_after_a_damage_outlast_its_cut, with_log()) {
+    journal_write_damage(r->journal, COPIED, 6);
+    journal_stage_log(r->journal, COPIED, 6);
+    journal_write_truncate(r->journal, COPIED, 5);
+    journal_stage_begin(r->journal, COPIED);
+    stage(r, 1, 1, 5, STAGED_FROM_LOG);
+    stage(r, 1, 6, 10, STAGED_EARLIER);
+    install(r, 1, 10);
 }
 
 STORY(staging, a_lost_staged_batch_is_no_damage_and_is_not_installed, with_log()) {
