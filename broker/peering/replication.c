@@ -27,6 +27,8 @@ Mr__Append *replication_append(uint64_t partition, const struct replica_append *
     m->mend_to = a->mend_to;
     m->sent_at = a->sent_at;
     m->needed = a->needed;
+    m->whole_bytes = a->whole_bytes;
+    m->part_at = a->part_at;
     m->n_entries = a->count;
     m->entries = (Mr__EntryHead **)(heads + a->count);
     for (size_t i = 0; i < a->count; i++) {
@@ -53,6 +55,8 @@ bool replication_read_append(const Mr__Append *m, struct body *frame, size_t *at
                                    .mend_to = m->mend_to,
                                    .needed = m->needed,
                                    .sent_at = m->sent_at,
+                                   .whole_bytes = m->whole_bytes,
+                                   .part_at = m->part_at,
                                    .entries = xcalloc(m->n_entries, sizeof *out->entries),
                                    .count = m->n_entries};
     for (size_t i = 0; i < m->n_entries; i++) {

@@ -10,6 +10,7 @@
 #include "base/xalloc.h"
 #include "replica/batch_list.h"
 #include "replica/replica.h"
+#include "replica/window.h"
 
 /* ---- log.c: the epochs' starts, and recent entries ---- */
 
@@ -92,6 +93,19 @@ struct peer_wait { /* see waiting.c */
     usec_t since, offer_at;
 };
 
+struct peer_pace {
+    bool live;                  /* the peer has caught up, so its entries ignore the window */
+    uint64_t copied_bytes;      /* since the peer was last live */
+    struct window_claim *claim; /* NULL: the peer has no place in the window */
+};
+
+/* Entries that were read for a peer that catches up, and wait for the window. */
+struct unsent {
+    struct entry *entries;
+    size_t count, next;
+    size_t part_at; /* so many bytes of the next entry are sent */
+};
+
 struct peer {
     member_t id;
     bool learner; /* in the record's learners: CAUGHT_UP is reported repeatedly */
@@ -128,6 +142,8 @@ struct peer {
     uint64_t copied;   /* most chunks stored there of any snapshot since the last complete one */
     usec_t confirmed;  /* latest sent_at that it has replied to, for the lease */
     usec_t answered;   /* the same without an extension of the lease */
+    struct peer_pace pace;
+    struct unsent unsent;
     struct sent *sent; /* in flight, oldest first */
     size_t sent_count, sent_capacity, sent_bytes;
     struct snapshot_send snapshot_send;
@@ -153,6 +169,13 @@ struct snapshot_receive {
     uint64_t until;               /* as in the replies */
     struct body *checkpoint;      /* installing: what INSTALL writes */
     struct replica_state decoded; /* the replica's part of it */
+};
+
+/* An entry that arrives in parts. */
+struct parts {
+    uint64_t epoch, index; /* the epoch is the sender's */
+    struct body *body;     /* NULL: none arrives */
+    size_t filled;
 };
 
 struct pending_seal {
@@ -192,6 +215,7 @@ struct replica {
     uint64_t verified;  /* last index that was verified in follow_epoch */
     bool reply_pending; /* a reply waits for its mark */
     uint64_t reported;
+    struct parts parts;
     usec_t last_sent_at; /* latest sent_at in follow_epoch */
     struct snapshot_receive snapshot_receive;
 
@@ -227,6 +251,8 @@ struct replica {
     size_t peers_count, peers_capacity;
     member_t *learners; /* replica_set_learners */
     size_t learners_count, standbys_count;
+    struct window *(*window_to)(void *owner, member_t peer); /* may be NULL */
+    void *windows_owner;
 };
 
 #define STANDBY_WAITS UINT64_MAX /* as standby_match: the copy waits for room, so nobody keeps the log for it */
@@ -292,6 +318,13 @@ uint64_t set_majority(const struct replica *r, const struct replica_set *set,
                       uint64_t (*value)(const struct peer *peer), uint64_t own);
 /* The same for both sets while activating: the smaller one. */
 uint64_t sets_majority(const struct replica *r, uint64_t (*value)(const struct peer *peer), uint64_t own);
+
+/* ---- pace.c, parts.c ---- */
+
+struct window *pace_window(const struct replica *r, const struct peer *p); /* may be NULL */
+void pace_sent(struct peer *p, size_t bytes, usec_t now);
+void pace_leave(struct peer *p);
+void parts_free(struct parts *parts);
 
 /* ---- peer.c ---- */
 

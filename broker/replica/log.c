@@ -188,6 +188,7 @@ void log_free(struct log *log) {
 /* ---- append and truncate ---- */
 
 void log_append(struct replica *r, const struct entry *entry, struct replica_effects *fx) {
+    parts_free(&r->parts); /* their sender has given up */
     struct log *log = &r->log;
     extend(r, entry);
     struct replica_effect *e = fx_journal(r, fx, REPLICA_WRITE);

@@ -5,6 +5,9 @@
  *   PROBE   one append at a time until the logs agree; with entries only if that is likely
  *   STREAM  up to REPLICA_WINDOW_BYTES_MAX in flight, from the cache or by one FETCH at a time
  *
+ * Until a peer has been sent all committed entries, it catches up: its appends wait for the window of the link
+ * (pace.c). Then it is live, until it needs a probe or an entry that has left the cache.
+ *
  * A peer that needs entries at or below the base gets a snapshot (snapshot_send.c). If there is no
  * reply for REPLICA_RETRY_US, an empty append follows. The link keeps the order, so its reply shows what
  * is missing, and nothing is sent again that is only slow.
@@ -23,7 +26,16 @@ void peer_init(const struct replica *r, struct peer *p, member_t id) {
                        .report_at = USEC_NEVER};
 }
 
+static void drop_unsent(struct peer *p) {
+    for (size_t i = 0; i < p->unsent.count; i++)
+        body_drop(p->unsent.entries[i].body);
+    free(p->unsent.entries);
+    p->unsent = (struct unsent){0};
+}
+
 void peer_free(struct peer *p) {
+    drop_unsent(p);
+    pace_leave(p);
     snapshot_send_free(&p->snapshot_send);
     free(p->sent);
     p->sent = NULL;
@@ -40,18 +52,17 @@ void peer_probe(struct replica *r, struct peer *p, uint64_t next) {
 
 /* ---- in flight ---- */
 
-bool peer_window_open(struct replica *r, struct peer *p, usec_t now) {
-    return p->sent_bytes < REPLICA_WINDOW_BYTES_MAX;
-}
-
 void peer_forget_sent(struct peer *p) {
     p->sent_count = p->sent_bytes = 0;
+    p->pace.live = false;
+    drop_unsent(p);
 }
 
 void peer_sent(struct peer *p, uint64_t last, size_t bytes, usec_t now) {
     xgrow(&p->sent, &p->sent_capacity, p->sent_count + 1, sizeof *p->sent);
     p->sent[p->sent_count++] = (struct sent){.last = last, .bytes = bytes};
     p->sent_bytes += bytes;
+    pace_sent(p, bytes, now);
 }
 
 void peer_arrived(struct peer *p, uint64_t upto, usec_t now) {
@@ -76,8 +87,8 @@ static usec_t retry_pause(const struct replica *r, const struct peer *p, usec_t 
 }
 
 /* Send entries from p->next on (without any: a probe, or a commit index). */
-static void send(struct replica *r, struct peer *p, const struct entry *entries, size_t count, size_t bytes,
-                 usec_t now, struct replica_effects *fx) {
+static struct replica_append *send(struct replica *r, struct peer *p, const struct entry *entries, size_t count,
+                                   size_t bytes, usec_t now, struct replica_effects *fx) {
     uint64_t prev = p->next - 1;
     struct replica_append *m = &fx_push(fx, REPLICA_SEND_APPEND)->append;
     *m = (struct replica_append){.from = r->self,
@@ -109,10 +120,11 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
         p->waiting = p->probed = true;
         p->probe_at = now;
     } else if (count) {
-        p->next += count;
+        p->next += p->unsent.part_at ? 0 : count; /* further parts of the entry follow */
         p->streamed_at = now;
         peer_sent(p, p->next - 1, bytes, now);
     }
+    return m;
 }
 
 /* A peer that may be at the other site gets only committed entries: the standby copy, and the learners of a
@@ -123,9 +135,8 @@ static uint64_t last_to_send(const struct replica *r, const struct peer *p) {
     return may_be_promoted && !r->config_in_log ? r->commit : r->log.last_index;
 }
 
-/* Send as many entries from the cache as one append may have. */
-static void send_cached(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
-    struct entry entries[REPLICA_APPEND_CACHED_MAX];
+/* Takes as many entries from the cache as one append may have, and returns their number. */
+static size_t read_cached(const struct replica *r, const struct peer *p, struct entry *entries, size_t *total) {
     size_t count = 0, bytes = 0;
     bool probe = p->mode == PEER_PROBE;
     const struct slot *slot;
@@ -138,7 +149,89 @@ static void send_cached(struct replica *r, struct peer *p, usec_t now, struct re
         bytes += cost;
         count++;
     }
+    *total = bytes;
+    return count;
+}
+
+static void send_cached(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
+    struct entry entries[REPLICA_APPEND_CACHED_MAX];
+    size_t bytes, count = read_cached(r, p, entries, &bytes);
+    struct window *w = pace_window(r, p);
     send(r, p, entries, count, bytes, now, fx);
+    if (w)
+        window_live(w, bytes);
+}
+
+/* ---- catching up ---- */
+
+/* Whether the next entries may ignore the window. The last few that a peer lacks are counted there, but do not wait. */
+static bool passes_window(struct replica *r, struct peer *p) {
+    if (p->unsent.count || !log_slot(&r->log, p->next))
+        return false;
+    struct window *w = p->pace.live || p->next > r->commit ? NULL : pace_window(r, p);
+    size_t bytes = 0;
+    if (!w)
+        return true;
+    for (uint64_t index = p->next; index <= r->commit && bytes <= REPLICA_TRAIL_BYTES_MAX; index++)
+        bytes += body_cost(log_slot(&r->log, index)->body);
+    return bytes <= REPLICA_TRAIL_BYTES_MAX && window_express(w, bytes);
+}
+
+static void keep_unsent(struct peer *p, const struct entry *entries, size_t count) {
+    drop_unsent(p);
+    p->unsent = (struct unsent){.entries = xmalloc(count * sizeof *entries), .count = count};
+    for (size_t i = 0; i < count; i++) {
+        p->unsent.entries[i] = entries[i];
+        body_keep(entries[i].body);
+    }
+}
+
+static void read_unsent(struct replica *r, struct peer *p, struct replica_effects *fx) {
+    if (!log_slot(&r->log, p->next)) {
+        uint64_t to = r->log.cache_from - 1;
+        if (to - p->next >= REPLICA_APPEND_ENTRIES_MAX)
+            to = p->next + REPLICA_APPEND_ENTRIES_MAX - 1;
+        peer_fetch(p, p->next, to, fx);
+    } else {
+        struct entry entries[REPLICA_APPEND_CACHED_MAX];
+        size_t bytes;
+        keep_unsent(p, entries, read_cached(r, p, entries, &bytes));
+    }
+}
+
+static void send_part(struct replica *r, struct peer *p, size_t most, usec_t now, struct replica_effects *fx) {
+    struct unsent *u = &p->unsent;
+    struct entry part = u->entries[u->next];
+    size_t at = u->part_at, whole = part.body->size;
+    bool is_last = whole - at <= most;
+    part.body = body_slice(part.body, at, is_last ? whole - at : most);
+    u->part_at = is_last ? 0 : at + most;
+    u->next += is_last;
+    struct replica_append *m = send(r, p, &part, 1, body_cost(part.body), now, fx);
+    m->part_at = (uint32_t)at;
+    m->whole_bytes = (uint32_t)whole;
+    body_drop(part.body);
+}
+
+/* Sends one piece of the entries that were read. */
+static void send_unsent(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
+    struct unsent *u = &p->unsent;
+    const struct window *w = pace_window(r, p);
+    const struct entry *first = &u->entries[u->next];
+    size_t most = w ? window_piece_bytes(w) : SIZE_MAX, bytes = body_cost(first->body), count = 1;
+    bool may_cut = w && w->takes_parts && bytes <= REPLICA_PARTS_BYTES_MAX;
+    CHECK(first->index == p->next);
+    if (u->part_at || (may_cut && bytes > most + most / 4)) {
+        send_part(r, p, most, now, fx);
+    } else {
+        while (u->next + count < u->count && first[count].index <= last_to_send(r, p) &&
+               bytes + body_cost(first[count].body) <= most)
+            bytes += body_cost(first[count++].body);
+        u->next += count;
+        send(r, p, first, count, bytes, now, fx);
+    }
+    if (u->next == u->count)
+        drop_unsent(p);
 }
 
 void peer_fetch(struct peer *p, uint64_t from, uint64_t to, struct replica_effects *fx) {
@@ -167,13 +260,15 @@ void peer_fetched(struct replica *r, struct peer *p, const struct entry *entries
     }
     if (p->mode != PEER_STREAM || !p->up || p->wait.waits || count == 0 || entries[0].index != p->next)
         return;
-    size_t good = 0, bytes = 0;
+    size_t good = 0;
     while (good < count && entries[good].index == p->next + good &&
            entries[good].index <= last_to_send(r, p) &&
            log_epoch_at(&r->log, entries[good].index) == entries[good].epoch)
-        bytes += body_cost(entries[good++].body);
+        good++;
     if (good)
-        send(r, p, entries, good, bytes, now, fx);
+        keep_unsent(p, entries, good);
+    while (p->unsent.count && peer_window_open(r, p, now))
+        send_unsent(r, p, now, fx);
 }
 
 /* ---- the turn ---- */
@@ -230,7 +325,31 @@ static bool is_between_offers(const struct peer *p) {
     return p->wait.waits && p->mode != PEER_SNAPSHOT;
 }
 
-void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
+static void become_live(struct peer *p) {
+    p->pace.live = true;
+    p->pace.copied_bytes = 0;
+}
+
+static void stream(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
+    while (p->next <= last_to_send(r, p) && !p->fetch_from) {
+        if (p->sent_bytes >= REPLICA_WINDOW_BYTES_MAX && !p->unsent.count)
+            return;
+        if (passes_window(r, p)) {
+            become_live(p);
+            send_cached(r, p, now, fx);
+        } else if (!peer_window_open(r, p, now)) {
+            return;
+        } else if (p->unsent.count) {
+            send_unsent(r, p, now, fx);
+        } else {
+            read_unsent(r, p, fx);
+        }
+    }
+    if (p->next > last_to_send(r, p))
+        become_live(p);
+}
+
+static void pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     p->trails = false;
     if (!p->up || p->paused || replica_promoting(r))
         return;
@@ -254,7 +373,7 @@ void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_eff
         return;
     }
     if (p->mode == PEER_PROBE) {
-        if (p->next >= r->epoch_index && log_slot(&r->log, p->next))
+        if (p->next >= r->epoch_index && passes_window(r, p))
             send_cached(r, p, now, fx);
         else
             send(r, p, NULL, 0, 0, now, fx);
@@ -263,21 +382,20 @@ void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_eff
     p->trails = may_trail(r, p, now);
     if (p->trails)
         return;
-    while (p->next <= last_to_send(r, p) && p->sent_bytes < REPLICA_WINDOW_BYTES_MAX && !p->fetch_from) {
-        if (log_slot(&r->log, p->next)) {
-            send_cached(r, p, now, fx);
-            continue;
-        }
-        uint64_t to = r->log.cache_from - 1;
-        if (to - p->next >= REPLICA_APPEND_ENTRIES_MAX)
-            to = p->next + REPLICA_APPEND_ENTRIES_MAX - 1;
-        peer_fetch(p, p->next, to, fx);
-    }
+    stream(r, p, now, fx);
     usec_t notice_at = notice_time(r, p, now);
     if (notice_at == USEC_NEVER || notice_at < p->notice_at)
         p->notice_at = notice_at;
     if (p->notice_at <= now)
         send(r, p, NULL, 0, 0, now, fx);
+}
+
+void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
+    if (p->pace.claim)
+        p->pace.claim->asks = false;
+    pump(r, p, now, fx);
+    if (p->pace.claim && !p->pace.claim->asks && !p->fetch_from)
+        pace_leave(p);
 }
 
 void peer_retry(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {

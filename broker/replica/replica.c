@@ -57,6 +57,7 @@ void replica_free(struct replica *r) {
         peer_free(&r->peers[i]);
     free(r->peers);
     free(r->learners);
+    parts_free(&r->parts);
     snapshot_receive_free(&r->snapshot_receive);
     log_free(&r->log);
     free(r);

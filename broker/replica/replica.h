@@ -52,6 +52,7 @@ enum {
     REPLICA_TRAIL_BYTES_MAX = 16384,   /* so much is worth an append of its own */
     REPLICA_UNCOMMITTED_BYTES_MAX = 67108864, /* proposed but not committed; beyond it, ERR_BUSY */
     REPLICA_STATE_BYTES_MAX = 503316480,      /* state of a snapshot; fits into a record of the journal */
+    REPLICA_PARTS_BYTES_MAX = 67108864,       /* of an entry that is sent in parts */
     REPLICA_ENTRY_COST_BYTES = 64,            /* added for each entry in the limits above */
     REPLICA_APPEND_ENTRIES_MAX = 4096,        /* entries in one append or FETCH */
     REPLICA_APPEND_CACHED_MAX = 256,          /* entries in one append from the cache */
@@ -141,6 +142,8 @@ struct replica_append {
     size_t count;          /* 0: a probe, a commit index or mend_to alone */
     bool needed;           /* it has committed entries, and see replica_peer_needed */
     bool declined;         /* set by the receiver's owner: store nothing, and ask for a snapshot */
+    uint32_t whole_bytes;  /* not 0: the only entry has just a part of a body of this size, */
+    uint32_t part_at;      /* which begins here; see replica_join_part */
 };
 
 enum replica_append_status {
@@ -393,6 +396,20 @@ bool replica_peer_needed(const struct replica *r, member_t peer);
 void replica_peer_pass(struct replica *r, member_t peer, usec_t now);
 /* Leader: a waiting peer may have room now. */
 void replica_peer_wake(struct replica *r, member_t peer);
+
+/* ---- pacing copies (pace.c, parts.c) ---- */
+
+struct window;
+/* From now on, snapshots and catch-up appends wait for the window of their link (window.h), with claims of this
+ * `owner`. If window_to returns NULL, nothing waits. */
+void replica_set_windows(struct replica *r, struct window *(*window_to)(void *owner, member_t peer), void *owner);
+/* A window admits a claim of this replica: pump it in this turn. */
+void replica_window_opened(struct replica *r);
+/* Leader: a copy to this peer is being read, or waits for the window. */
+bool replica_peer_paced(const struct replica *r, member_t peer);
+/* Call this before replica_on_append. It turns an append with a part of an entry into an empty one, or with the last
+ * part into one with the whole entry. `m` owns its bodies. False: the append is malformed. */
+bool replica_join_part(struct replica *r, struct replica_append *m);
 
 /* ---- creation ---- */
 

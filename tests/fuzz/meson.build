@@ -45,7 +45,7 @@ if get_option('fuzz')
     'spare': [controller, fuzz_fixture],
     'checkpoint': [mailbox, replica],
     'journal': [journal_rig, journal],
-    'replication': [replication, batch],
+    'replication': [replication, replica, batch],
     'gateway': [gateway, fuzz_world],
     'shard': [fuzz_role, shard, batch],
     'controller': [fuzz_role, controller],

@@ -10,14 +10,17 @@
 
 static void appends(const Mr__Appends *m, struct body *body) {
     size_t at = 0;
+    struct replica *r = replica_new(&(struct replica_options){.self = 2}, &(struct replica_state){0});
     for (size_t i = 0; i < m->n_appends; i++) {
         struct replica_append a = {0};
         bool good = replication_read_append(m->appends[i], body, &at, &a);
         EXPECT(at <= (body ? body->size : 0));
+        good = good && replica_join_part(r, &a);
         replication_entries_free(&a);
         if (!good)
-            return;
+            break;
     }
+    replica_free(r);
 }
 
 static void read_as(uint16_t type, void *header, struct body *body) {
@@ -75,6 +78,9 @@ void fuzz_seeds(void) {
     Mr__Appends appends_message = MR__APPENDS__INIT;
     appends_message.appends = list;
     appends_message.n_appends = 1;
+    seed(FRAME_APPENDS, &appends_message.base, text->data, text->size);
+    append->n_entries = 1;
+    append->whole_bytes = 24;
     seed(FRAME_APPENDS, &appends_message.base, text->data, text->size);
     free(append);
     body_drop(text);

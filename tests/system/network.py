@@ -128,6 +128,11 @@ class Network:
         one.host.sh(f'tc qdisc add dev eth0 root tbf rate {rate} burst 64k latency 50ms')
         self.faults.callback(one.host.sh, 'tc qdisc del dev eth0 root')
 
+    def rate_to(self, one, rate):
+        """Limit what it receives, so that all senders share one bottleneck."""
+        sh(f'tc qdisc add dev {one.host.link} root tbf rate {rate} burst 64k latency 200ms')
+        self.faults.callback(sh, f'tc qdisc del dev {one.host.link} root')
+
     def delay(self, round_trip_ms):
         """Between all hosts."""
         self._detour(self.hosts, round_trip_ms / 2000, 1 << 16)

@@ -14,6 +14,8 @@ enum {
     KEPT_PART = 16,      /* of the backlog limit, if memory is short: see rlogs.kept_memory_max */
     LINK_QUEUE_PART = 4, /* of the transit limit, for one peer */
     LINK_QUEUE_BYTES_MAX = 64 << 20,
+    DISK_BUSY_PART = 4, /* of the transit limit */
+    DISK_BUSY_BYTES_MAX = 32 << 20,
     RESUME_PERCENT = 95,    /* a full backlog accepts batches again below this */
     REPORT_STEPS = 64,      /* siblings know the use to this part of the limit */
     DEAD_BATCH_BYTES = 256, /* if memory is short: a checkpoint is worth so many bytes for each dead batch */
@@ -167,6 +169,15 @@ static bool is_behind(const struct budget *b, const struct peer *p) {
     return p->resources.behind || queued > transit_room(b) / LINK_QUEUE_PART || queued > LINK_QUEUE_BYTES_MAX;
 }
 
+size_t budget_copy_bytes(const struct budget *b, const struct peer *p) {
+    return is_behind(b, p) ? 0 : transit_room(b) / LINK_QUEUE_PART / 2;
+}
+
+static bool disk_is_busy(const struct budget *b, uint64_t unwritten) {
+    uint64_t bytes = b->sent.disk_busy ? 2 * unwritten : unwritten; /* it stays busy until half is written */
+    return bytes > transit_room(b) / DISK_BUSY_PART || bytes > DISK_BUSY_BYTES_MAX;
+}
+
 void budget_sent(struct hosted_partition *h, struct peer *p) {
     if (is_behind(&h->shard->budget, p))
         p->paused |= replica_peer_pause(h->partition->replica, p->member, true);
@@ -200,6 +211,7 @@ void budget_send(struct shard *s, struct peer *p, bool receiving) {
     m.memory_full = r->memory_full;
     m.history_full = r->history_full;
     m.behind = r->behind;
+    m.disk_busy = r->disk_busy;
     m.receiving = receiving;
     m.backlog_bytes = p->sibling ? r->backlog_bytes : 0;
     m.transit_bytes = p->sibling ? r->transit_bytes : 0;
@@ -218,6 +230,7 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
                                  .history_full = m->history_full,
                                  .behind = m->behind,
                                  .copies = {m->promised_bytes, m->outdated_bytes},
+                                 .disk_busy = m->disk_busy,
                                  .backlog_bytes = m->backlog_bytes,
                                  .transit_bytes = m->transit_bytes};
     b->full_peers = b->full_peers - is_full(&before) + is_full(&now);
@@ -256,11 +269,13 @@ void budget_turn(struct shard *s) {
                             .history_full = histories_are_full(b),
                             .behind = unwritten > transit_room(b) / (before.behind ? 2 : 1),
                             .copies = s->logs.room,
+                            .disk_busy = disk_is_busy(b, unwritten),
                             .backlog_bytes = b->backlog_bytes,
                             .transit_bytes =
                                 unwritten > b->uncommitted_bytes ? unwritten : b->uncommitted_bytes};
     bool to_all = now.disk_full != before.disk_full || now.memory_full != before.memory_full ||
                   now.history_full != before.history_full || now.behind != before.behind;
+    to_all |= now.disk_busy != before.disk_busy;
     bool to_siblings =
         b->shards > 1 &&
         (differs(now.backlog_bytes, before.backlog_bytes, b->backlog_limit / REPORT_STEPS / b->shards) ||

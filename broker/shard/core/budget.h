@@ -33,6 +33,7 @@ struct resources {
     bool disk_full, memory_full;
     bool history_full; /* see budget_history_full */
     bool behind;       /* too many bytes wait for its disk */
+    bool disk_busy;    /* fewer do: only copies slow down */
     uint64_t backlog_bytes, transit_bytes;
     struct copy_room copies;
 };
@@ -76,6 +77,8 @@ bool budget_crowded(const struct shard *s); /* too many bytes wait for the disk 
 bool budget_overrun(const struct shard *s);
 /* Entries of the partition were sent to p: pauses that if its link or its disk is behind. */
 void budget_sent(struct hosted_partition *h, struct peer *p);
+/* Returns the bytes of copies that may be in flight to p: too few to cause such a pause, and 0 during one. */
+size_t budget_copy_bytes(const struct budget *b, const struct peer *p);
 void budget_send(struct shard *s, struct peer *p, bool receiving);
 void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m); /* NULL: its link has ended */
 /* Histories have used up their part of the node's memory, and this partition is one of them. */

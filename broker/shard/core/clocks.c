@@ -22,12 +22,15 @@ void shard_clock_open(struct shard *s) {
         .member = s->self, .start = journal_random(s->journal) | 1, .offset = steady - shard_now(s)};
 }
 
+void shard_clock_ping(struct shard *s, struct peer *p) {
+    SEND(shard_out(p->link), clock, .sent_at = shard_now(s));
+    window_pinged(&p->window);
+}
+
 static void ask(struct shard *s, struct peer *p) {
-    Mr__Clock m = MR__CLOCK__INIT;
-    m.sent_at = shard_now(s);
-    p->clock.ask_at = m.sent_at + p->clock.pause;
+    p->clock.ask_at = shard_now(s) + p->clock.pause;
     p->clock.pause = p->clock.pause * 4 < ASK_US_MAX ? p->clock.pause * 4 : ASK_US_MAX;
-    frame_send_clock(shard_out(p->link), &m, NULL, 0);
+    shard_clock_ping(s, p);
 }
 
 void shard_clock_turn(struct shard *s) {
@@ -90,6 +93,7 @@ void on_clock(struct shard_link *l, struct hosted_partition *none, const void *m
         link_refuse(l->link, ERR_PROTOCOL, "CLOCK: a time is out of range");
     } else if (l == l->peer->link) {
         measured(s, l->peer, m);
+        window_ponged(&l->peer->window, shard_now(s) - m->sent_at, shard_now(s));
     }
 }
 

@@ -30,6 +30,8 @@ void shard_clock_open(struct shard *s); /* after history_open */
 void shard_clock_turn(struct shard *s); /* before the turn's writes are flushed */
 /* A link is up. The reply arrives before that to any log entry. */
 void shard_clock_ask(struct shard *s, struct peer *p);
+/* Sends one request, which is also a ping for the window of the link. */
+void shard_clock_ping(struct shard *s, struct peer *p);
 void on_clock(struct shard_link *l, struct hosted_partition *none, const void *message, struct body *body);
 /* See partition_host. */
 size_t shard_clocks_of(void *shard, struct partition *p, struct replica_clock out[CLOCKS_MAX]);

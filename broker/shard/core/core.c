@@ -393,6 +393,7 @@ void shard_open_partition(struct hosted_partition *h, bool only_copy) {
                         ? "%s: the only replica is damaged; 'mailbox recover' continues with what can be read"
                         : "%s: the replica on this node is damaged; repairing it from the others",
                     name);
+    windows_attach(h);
     journal_set_aside(s->journal, h->id, false);
     partition_time(h->partition, shard_now(s), s->calls->wall(s->host));
     shard_working_on(s, 0);
@@ -492,10 +493,10 @@ void shard_turn(struct shard *s) {
     bool unfinished = rlogs_continue(&s->logs, now);
     unfinished |= leases_wake(s);
     unfinished |= sweep_turn(s);
+    windows_wake(s);
     pump_partitions(s, now);
     replay_turn(s);
-    if (unfinished || s->dirty_first || journal_unfinished(s->journal))
-        s->calls->timer(s->host, NULL, now);
+    unfinished |= s->dirty_first || journal_unfinished(s->journal);
     set_back_turn(s);
     rlogs_flush(&s->logs);
     if (rlogs_unreported(&s->logs))
@@ -524,12 +525,14 @@ void shard_turn(struct shard *s) {
     free_forgotten(s);
     own_reads_turn(s);
     leases_send(s);
-    if (stored_turn(s))
-        s->calls->timer(s->host, NULL, now);
+    unfinished |= stored_turn(s);
     /* Send what the turn has collected. Followers first, because commits wait for them. */
     for (struct peer *p = s->peers; p; p = p->hh.next)
         if (p->link)
             send_collected(p->link);
+    usec_t copies_at = windows_ping(s);
+    if (unfinished || copies_at != USEC_NEVER)
+        s->calls->timer(s->host, NULL, unfinished ? now : copies_at);
     LINKS_EACH(s, l) {
         if (l->kind == LINK_GATEWAY)
             gateways_reply_purges(l);
@@ -541,7 +544,7 @@ void shard_turn(struct shard *s) {
 
 bool shard_idle(const struct shard *s) {
     for (const struct peer *p = s->peers; p; p = p->hh.next)
-        if (p->paused || (p->link && link_partial_bytes(p->link->link)))
+        if (p->paused || p->window.seated || (p->link && link_partial_bytes(p->link->link)))
             return false;
     return !s->active_count && !s->progress.watched_count && !s->progress.stalled && !s->progress.probing &&
            !journal_unwritten(s->journal) && !journal_full(s->journal) && !s->own_reads.waiting.count &&

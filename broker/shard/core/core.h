@@ -34,6 +34,7 @@
 #include "shard/core/replay.h"
 #include "shard/core/stored.h"
 #include "shard/core/sweep.h"
+#include "shard/core/windows.h"
 #include "wire/frames.h"
 #include "wire/outbox.h"
 
@@ -128,6 +129,7 @@ struct peer {
     struct resources resources;
     struct peer_progress progress;
     struct peer_clock clock;
+    struct window window;
     UT_hash_handle hh;
 };
 

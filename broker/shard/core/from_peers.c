@@ -110,6 +110,8 @@ static void on_appends(struct shard_link *l, struct hosted_partition *none, cons
         struct hosted_partition *h = receiver(s, m->appends[i]->partition, m->appends[i]->to);
         good = replication_read_append(m->appends[i], body, &at, &a);
         if (good && h)
+            good = replica_join_part(h->partition->replica, &a);
+        if (good && h)
             intake_append(h, &a);
         replication_entries_free(&a);
     }
@@ -347,6 +349,7 @@ void peers_note_shared(const struct hosted_partition *h) {
 
 void peers_remove(struct shard *s, struct peer *p) {
     HASH_DEL(s->peers, p);
+    window_free(&p->window);
     s->leases.outdated = true;
     fences_clear(p);
 }
@@ -356,6 +359,8 @@ void peers_up(struct shard_link *l, struct peer *p) {
     l->kind = LINK_PEER;
     l->peer = p;
     p->link = l;
+    window_reset(&p->window);
+    p->window.takes_parts = link_level(l->link) >= LEVEL_RESILIENCE;
     marks_ask(l->link, &s->logs, p->member);
     shard_clock_ask(s, p);
     budget_received(s, p, NULL);
