@@ -201,8 +201,9 @@ void control_review(struct control *c, struct watch *w, usec_t now, struct contr
         if (now >= w->cool_until &&
             !move_start(c, w, change_best(c, r, 0), "the leader is no longer a replica", now, fx))
             w->cool_until = now + CONTROL_SWEEP_US;
+    } else if (r->learners.count && learners_stay(c, w, now)) {
+        c->plan_wanted = true;
     } else if (r->learners.count && (!w->proposed_at || now >= w->proposed_at + CONTROL_PROPOSE_US)) {
-        /* left over from an earlier controller */
         change_propose_learners(c, w, &(struct replica_set){0}, now, fx);
     }
 }
@@ -368,7 +369,7 @@ void control_member(struct control *c, member_t member, enum detector_health hea
         if (op->stage == STAGE_SEAL)
             seal_member(c, op, member, now, fx);
         else if (!usable && needed && op->stage != STAGE_COMMIT)
-            change_cancel(c, op, "a replica it needs is down", now, fx);
+            change_suspend(c, op, "a replica it needs is down", now, fx);
     }
     struct watch *w, *next;
     HASH_ITER(hh, c->watches, w, next) {
@@ -433,7 +434,7 @@ static void on_cannot(struct control *c, struct watch *w, uint64_t epoch, usec_t
     if (w->led_epoch == epoch)
         w->led_epoch = 0;
     if (op && (op->stage == STAGE_HOLD || op->stage == STAGE_LEARN))
-        change_cancel(c, op, "the leader requested a new epoch", now, fx);
+        change_suspend(c, op, "the leader requested a new epoch", now, fx);
     control_review(c, w, now, fx);
 }
 
@@ -445,7 +446,7 @@ static void on_superseded(struct control *c, struct watch *w, uint64_t promise, 
     if (op && op->stage == STAGE_SEAL && promise > op->epoch)
         seal_start(c, op, now, fx);
     else if (op && (op->stage == STAGE_HOLD || op->stage == STAGE_LEARN))
-        change_cancel(c, op, "a replica has promised a newer epoch", now, fx);
+        change_suspend(c, op, "a replica has promised a newer epoch", now, fx);
     control_review(c, w, now, fx);
 }
 
@@ -506,6 +507,8 @@ static void on_partition_report(struct control *c, struct watch *w, const struct
         break;
     case CONTROL_COPYING:
     case CONTROL_CAUGHT_UP:
+        if (now_leads && !r->peer) /* a new epoch would only start the wait again */
+            w->led_tries = 0;
         if (w->op && w->op->stage == STAGE_LEARN && r->from == p->record.leader)
             change_learner(c, w->op, r, now, fx);
         break;
@@ -671,8 +674,10 @@ void control_tick(struct control *c, usec_t now, struct control_effects *fx) {
         if (op->stage == STAGE_COMMIT) { /* no result: start again */
             op_end(c, op);
             control_review(c, w, now, fx);
-        } else if (op->stage != STAGE_SEAL || now >= op->cancel_at) {
+        } else if (op->stage != STAGE_SEAL) {
             change_cancel(c, op, "timed out", now, fx);
+        } else if (now >= op->cancel_at) {
+            change_suspend(c, op, "timed out", now, fx);
         } else {
             seal_tick(c, op, now, fx);
         }

@@ -70,7 +70,8 @@ enum control_report_kind {
     CONTROL_PROMISE_LOST, /* damaged, and a promise may be lost: see replica_on_restore_promise */
     CONTROL_LEAVING,      /* from a shard that is about to stop: move its leaderships. Its `partition` is 0.
                              Repeated every CONTROL_LEAVING_US / 4 */
-    CONTROL_COPYING,      /* a learner receives data. Repeated every REPLICA_COPYING_US */
+    CONTROL_COPYING,      /* a learner receives data. Repeated every REPLICA_COPYING_US. Without `peer`: a new
+                             leader's entries are on their way to a majority. Repeated often */
     CONTROL_USED,         /* auto-delete: the mailbox has its first consumer. Repeated */
     CONTROL_IDLE,         /* the mailbox's lifetime is over. Repeated */
     CONTROL_NO_COMMIT,    /* the leader gets nothing committed. Repeated */

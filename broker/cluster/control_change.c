@@ -9,7 +9,7 @@
  *   4. If the leader is not in S, move the leadership.
  *   5. Replicas that are not in S delete their data.
  *
- * If a step fails, the learners are removed and P stays as it is.
+ * If a step fails, P stays as it is. The learners are removed, or stay for another try (control_learners.c).
  */
 #include <stdlib.h>
 #include <string.h>
@@ -90,7 +90,7 @@ static const char *reason_of(const struct placement_step *s) {
         [PLACEMENT_COUNT] = "balancing replicas", [PLACEMENT_REPAIR] = "adding replicas",
         [PLACEMENT_DISK] = "the disk is filling", [PLACEMENT_ZONES] = "spreading over zones",
         [PLACEMENT_LOAD] = "balancing load",      [PLACEMENT_HOME] = "the leader locator",
-        [PLACEMENT_SITE] = "switching sites"};
+        [PLACEMENT_SITE] = "switching sites",     [PLACEMENT_RESUME] = "finishing an interrupted copy"};
     return s->reason == PLACEMENT_COUNT && s->type == PLACEMENT_LEAD ? "balancing leaders"
                                                                      : reasons[s->reason];
 }
@@ -172,7 +172,7 @@ static bool change_start(struct control *c, struct watch *w, const struct placem
     bool leads = step->reason == PLACEMENT_LOAD || step->reason == PLACEMENT_SITE; /* the new replica */
     const struct replica_record *r = &control_partition(c, w)->record;
     struct replica_set learners = set_difference(set, &r->current);
-    if (w->op || r->activating || r->learners.count || c->changes >= c->changes_max ||
+    if (w->op || r->activating || c->changes >= c->changes_max ||
         change_impossible(c, w, &learners) || !detector_majority(c->d, &r->current))
         return false;
     /* If the leader does not stay, a member that does takes over first, so that the leadership does not
@@ -199,6 +199,13 @@ static bool change_start(struct control *c, struct watch *w, const struct placem
         return true;
     }
     op->stage = STAGE_LEARN;
+    op->resumed = r->learners.count > 0;
+    w->learners_up_at = 0;
+    w->learners_dismissed = false;
+    if (op->resumed) {
+        change_applied(c, op, r, now, fx);
+        return true;
+    }
     op->deadline =
         now + control_wait(c, CONTROL_PROPOSE_US); /* for the proposal; catching up has another deadline */
     change_propose_learners(c, w, &learners, now, fx);
@@ -244,6 +251,11 @@ void change_learner(struct control *c, struct op *op, const struct control_repor
 
 void change_cancel(struct control *c, struct op *op, const char *why, usec_t now,
                    struct control_effects *fx) {
+    op->watch->learners_dismissed |= op->kind == OP_CHANGE;
+    change_suspend(c, op, why, now, fx);
+}
+
+void change_suspend(struct control *c, struct op *op, const char *why, usec_t now, struct control_effects *fx) {
     struct watch *w = op->watch;
     const struct metadata_partition *p = control_partition(c, w);
     char name[NAME_BYTES_MAX + 16];
@@ -251,8 +263,10 @@ void change_cancel(struct control *c, struct op *op, const char *why, usec_t now
                 op->kind == OP_MOVE ? "moving the leader" : "changing the replicas", why);
     w->cool_until = control_cool_until(c, &p->record, now);
     bool learning = op->kind == OP_CHANGE;
+    if (learning && !learners_worth_keeping(c, op, now))
+        w->learners_dismissed = true;
     op_end(c, op);
-    if (learning && p->record.learners.count)
+    if (learning && p->record.learners.count && !learners_stay(c, w, now))
         change_propose_learners(c, w, &(struct replica_set){0}, now, fx);
     control_review(c, w, now, fx);
 }
@@ -277,7 +291,7 @@ void change_nodes_changed(struct control *c, usec_t now, struct control_effects 
     struct op *op, *next;
     DL_FOREACH_SAFE(c->ops, op, next) {
         if ((op->stage == STAGE_HOLD || op->stage == STAGE_LEARN) && op_member_replaced(c, op))
-            change_cancel(c, op, "a replica's disk was replaced", now, fx);
+            change_suspend(c, op, "a replica's disk was replaced", now, fx);
     }
 }
 
@@ -415,7 +429,9 @@ static bool repair_in_progress(const struct watch *w, const struct replica_recor
 
 static bool may_change(void *ctx, const struct metadata_partition *p) {
     struct may *may = ctx;
-    const struct watch *w = watch_of(may->c, p->id);
+    struct watch *w = watch_of(may->c, p->id);
+    if (w && !w->op && p->record.learners.count && !learners_may_resume(may->c, w, may->now))
+        return false;
     if (!replica_set_has(&p->record.current, p->record.leader))
         return false; /* it hands over first: it could not be its own learner */
     return w && !w->op && !w->queued && !w->blocked && may->now >= w->cool_until &&

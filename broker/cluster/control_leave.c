@@ -23,6 +23,8 @@ size_t control_vacate(struct control *c, member_t member, usec_t now, struct con
         if (!c->running || p->record.leader != member)
             continue;
         leads++;
+        if (w->op && w->op->stage == STAGE_LEARN && change_best(c, &p->record, member))
+            change_suspend(c, w->op, "the leader is about to restart", now, fx);
         if (!w->op && control_led(w, p) && !p->record.activating)
             move_start(c, w, change_best(c, &p->record, member), "the leader is about to restart", now, fx);
     }

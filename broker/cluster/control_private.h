@@ -56,6 +56,7 @@ struct op {
     bool failover;      /* SEAL: `from` has failed */
     bool lossy;         /* SEAL: a majority may have lost messages in a power failure */
     bool before_change; /* MOVE: it prepares a change of replicas */
+    bool resumed;       /* CHANGE: an earlier operation chose its learners */
     bool hand_over;     /* SEAL: `from` is alive but makes no progress */
     bool save, if_empty; /* of the leader's seal. With either, the others are asked only after its promise */
     struct placement_step step; /* that started it; partition 0: none */
@@ -98,6 +99,8 @@ struct watch {
     usec_t hand_over_at;             /* the next one is not before */
     uint32_t hand_overs;             /* in a row */
     usec_t proposed_at; /* when ACTIVATED, LEARNERS or CRASHES was proposed; 0: none is pending */
+    usec_t learners_up_at;   /* without an operation: when all learners were last seen up; 0: not looked yet */
+    bool learners_dismissed; /* their change was cancelled */
     struct replica_set damaged;
     struct lost_promise *lost_promises;
     struct op *op;
@@ -283,6 +286,8 @@ void change_applied(struct control *c, struct op *op, const struct replica_recor
 /* COPYING or CAUGHT_UP */
 void change_learner(struct control *c, struct op *op, const struct control_report *report, usec_t now,
                     struct control_effects *fx);
+/* Both end a planned operation. After change_suspend, its learners may stay (control_learners.c). */
+void change_suspend(struct control *c, struct op *op, const char *why, usec_t now, struct control_effects *fx);
 void change_cancel(struct control *c, struct op *op, const char *why, usec_t now, struct control_effects *fx);
 void change_propose_learners(struct control *c, struct watch *w, const struct replica_set *learners,
                              usec_t now, struct control_effects *fx);
@@ -291,6 +296,13 @@ void control_plan(struct control *c, usec_t now, struct control_effects *fx);
 void control_send_drops(struct control *c, usec_t now, struct control_effects *fx);
 void control_view(struct control *c, struct placement_view *v, usec_t now); /* free v->nodes */
 void control_view_away(struct control *c, struct placement_view *v, usec_t now);
+
+/* ---- control_learners.c ---- */
+/* Whether the record should keep learners that no operation waits for. */
+bool learners_stay(const struct control *c, struct watch *w, usec_t now);
+bool learners_may_resume(const struct control *c, struct watch *w, usec_t now);
+/* False: a learner of this interrupted change is down, and has copied too little to wait for. */
+bool learners_worth_keeping(const struct control *c, const struct op *op, usec_t now);
 
 /* ---- control_nodes.c ---- */
 /* ERR_UNSAFE: the node cannot be drained or removed now; detail has the reason. */

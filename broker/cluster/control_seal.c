@@ -253,6 +253,8 @@ static void decide(struct control *c, struct op *op, enum verdict v, usec_t now)
         next.activating = true;
         next.previous = r->current;
         next.current = op->set;
+    } else if (learners_stay(c, op->watch, now)) {
+        next.learners = r->learners;
     }
     const struct vote *best = pick(c, op, r, &next.current, &next.previous);
     CHECK(best);

@@ -141,15 +141,15 @@ void control_sites_changed(struct control *c, usec_t now, struct control_effects
     c->all_at_home = false;
 }
 
-/* Small partitions spend their time on round trips, so ever more of them may move at once. A slow change
- * means that the link is busy. */
+/* Small partitions spend their time on round trips, so ever more of them may move at once while most
+ * changes end. A slow change means that the link is busy. */
 void control_pace_switch(struct control *c, usec_t now) {
     bool switching = metadata_sites(c->m)->target[0], quick = switching;
     for (const struct op *op = c->ops; op && quick; op = op->next)
         quick = now - op->started_at < control_wait(c, CONTROL_PLANNED_US);
     if (!quick)
         c->changes_max = CONTROL_CHANGES_MAX;
-    else if (c->changes_max < CONTROL_SWITCH_CHANGES_MAX)
+    else if (c->changes_max < CONTROL_SWITCH_CHANGES_MAX && c->changes <= c->changes_max / 2)
         c->changes_max *= 2;
     c->moves_max = switching ? PLACEMENT_STEPS_MAX : CONTROL_MOVES_MAX;
     c->all_at_home = switching && !metadata_partitions_away(c->m);

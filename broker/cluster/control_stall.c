@@ -56,7 +56,7 @@ static void hand_over(struct control *c, struct watch *w, const char *why, usec_
     if (w->op && w->op->stage != STAGE_HOLD && w->op->stage != STAGE_LEARN)
         return;
     if (w->op)
-        op_end(c, w->op); /* the new record has no learners */
+        op_end(c, w->op);
     usec_t pause = control_wait(c, PAUSE_US);
     w->hand_overs = next_strike(w->hand_overs, w->hand_over_at, pause, now);
     w->hand_over_at = now + (pause << w->hand_overs);

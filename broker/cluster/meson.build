@@ -1,7 +1,7 @@
 cluster_sources = files(
   'command.c',
   'control.c',
-  'control_change.c', 'control_leave.c',
+  'control_change.c', 'control_learners.c', 'control_leave.c',
   'control_effects.c',
   'control_nodes.c',
   'control_policies.c',
@@ -28,7 +28,7 @@ cluster_sources = files(
   'operation.c',
   'placement.c',
   'placement_chain.c', 'placement_copies.c',
-  'placement_load.c',
+  'placement_load.c', 'placement_resume.c',
   'usage.c')
 cluster = declare_dependency(
   link_with: static_library('cluster', cluster_sources,

@@ -671,6 +671,7 @@ size_t placement_plan(struct placement_view *v, const struct metadata *m, placem
         zones |= v->nodes[i].zone[0] != 0;
         plan.all_tight &= !v->nodes[i].usable || !disk_fits(&v->nodes[i].disk, 0);
     }
+    plan_resume(&plan);
     plan_pass(&plan, PASS_REPAIR);
     if (v->paused || metadata_sites(m)->target[0])
         return plan.count;

@@ -84,7 +84,8 @@ enum placement_reason {
     PLACEMENT_ZONES,
     PLACEMENT_LOAD,
     PLACEMENT_HOME,
-    PLACEMENT_SITE
+    PLACEMENT_SITE,
+    PLACEMENT_RESUME /* the record has learners, whose first reason is not known */
 };
 struct placement_step {
     enum placement_step_type type;

@@ -48,4 +48,7 @@ struct placement_step *plan_leader(struct plan *plan, const struct metadata_part
 /* placement_load.c */
 void plan_load(struct plan *plan);
 
+/* placement_resume.c */
+void plan_resume(struct plan *plan);
+
 #endif

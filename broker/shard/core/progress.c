@@ -70,13 +70,18 @@ void progress_postpone_probes(struct hosted_partition *h) {
     }
 }
 
-static bool majority_receives(const struct hosted_partition *h) {
+/* The peer catches up as fast as the window of its link allows. */
+static bool catches_up(const struct hosted_partition *h, const struct peer *p) {
+    return p && replica_peer_paced(h->partition->replica, p->member) &&
+           shard_now(h->shard) - p->window.moved_at < h->shard->failure_timeout;
+}
+
+static bool majority_receives(const struct hosted_partition *h, const struct replica_set *set) {
     struct shard *s = h->shard;
-    const struct replica_set *set = &h->record.current;
     uint32_t slow = 0, complete = 0;
     for (uint32_t i = 0; i < set->count; i++) {
         const struct peer *p = peers_find(s, set->members[i]);
-        if (is_busy(s, p) || (p && p->progress.receiving_until > s->progress.awake))
+        if (is_busy(s, p) || catches_up(h, p) || (p && p->progress.receiving_until > s->progress.awake))
             slow++;
         else if (set->members[i] == s->self ||
                  replica_match(h->partition->replica, set->members[i]) > h->progress.commit)
@@ -94,16 +99,28 @@ void progress_watch(struct hosted_partition *h) {
     struct progress *g = &h->shard->progress;
     if (h->progress.watched || !has_work(h))
         return;
-    h->progress = (struct partition_progress){.watched = true};
+    h->progress = (struct partition_progress){.watched = true, .reported_at = g->awake};
     xgrow(&g->watched, &g->watched_capacity, g->watched_count + 1, sizeof *g->watched);
     g->watched[g->watched_count++] = h->id;
+}
+
+/* Without this report, the controller seals a leader that takes long to commit its first entry. */
+static void report_slow_start(struct hosted_partition *h) {
+    usec_t awake = h->shard->progress.awake;
+    if (awake - h->progress.reported_at < CONTROL_LED_US)
+        return;
+    h->progress.reported_at = awake;
+    controllers_report(h, CONTROL_COPYING, replica_epoch(h->partition->replica), 0);
 }
 
 static void check_leader(struct hosted_partition *h) {
     struct shard *s = h->shard;
     struct partition_progress *p = &h->progress;
     const struct replica *r = h->partition->replica;
-    bool excused = p->epoch != replica_epoch(r) || majority_receives(h), was_stuck = p->stuck;
+    bool receives = majority_receives(h, &h->record.current) || majority_receives(h, &h->record.previous);
+    bool excused = p->epoch != replica_epoch(r) || receives, was_stuck = p->stuck;
+    if (receives && !mailbox_leading(h->partition->mailbox))
+        report_slow_start(h);
     if (excused || p->commit != replica_commit(r) || p->commit == replica_last_index(r))
         p->committed_at = s->progress.awake;
     if (excused || p->commit != replica_commit(r) || !lease_in_doubt(h) ||

@@ -537,6 +537,64 @@ Test(control, a_learner_whose_disk_is_replaced_is_removed) {
     story_free(s);
 }
 
+/* A learner that leaves the record deletes its data, so the record is checked at every step. */
+static void expect_learner_becomes_voter(struct story *s, member_t learner) {
+    for (int ms = 0; ms < 20000 && !replica_set_has(&record(s, 1)->current, learner); ms++) {
+        cr_assert(replica_set_has(&record(s, 1)->learners, learner), "dropped after %d ms", ms);
+        world_run(s->world, MS(1));
+    }
+    cr_expect(replica_set_has(&record(s, 1)->current, learner));
+    cr_expect_eq(record(s, 1)->current.count, 3);
+}
+
+Test(control, a_learner_outlasts_its_leader_and_the_controller) {
+    for (int with_controller = 0; with_controller < 2; with_controller++) {
+        unsigned n[4];
+        struct story *s = with_slow_learner(26, n);
+        if (with_controller)
+            take_over_without_leader(s);
+        else
+            kill_node(s, n[0], true);
+        expect_learner_becomes_voter(s, member_on(s, n[3], 0));
+        cr_expect_not(replica_set_has(&record(s, 1)->current, member_on(s, n[0], 0)), "the dead one gives way");
+        story_free(s);
+    }
+}
+
+Test(control, a_learner_outlasts_its_own_restart) {
+    unsigned n[4];
+    struct story *s = with_slow_learner(27, n);
+    kill_node(s, n[3], true);
+    world_run(s->world, MS(GRACE_MS / 2));
+    start_node(s, n[3]);
+    world_cut(s->world, member_on(s, n[0], 0), member_on(s, n[3], 0), false);
+    expect_learner_becomes_voter(s, member_on(s, n[3], 0));
+    story_free(s);
+}
+
+Test(control, a_learner_that_stays_down_is_removed) {
+    unsigned n[4];
+    struct story *s = with_slow_learner(28, n);
+    kill_node(s, n[3], true);
+    world_run(s->world, MS(2 * GRACE_MS));
+    cr_expect_eq(record(s, 1)->learners.count, 0);
+    story_free(s);
+}
+
+STORY(control, a_new_leader_is_not_sealed_while_its_entries_are_arriving, story_new(3, 29)) {
+    for (unsigned n = 1; n <= 3; n++)
+        world_cut(s->world, member_on(s, n, 0), member_on(s, n % 3 + 1, 0), true);
+    create(s, "orders", 1, 3);
+    for (int i = 0; i < 20; i++) {
+        report(s, (struct control_report){
+                      .kind = CONTROL_COPYING, .partition = 1, .from = record(s, 1)->leader, .epoch = 1});
+        world_run(s->world, CONTROL_LED_US);
+    }
+    cr_expect_eq(record(s, 1)->epoch, 1);
+    world_run(s->world, 5 * CONTROL_LED_US);
+    cr_expect_gt(record(s, 1)->epoch, 1, "without the reports, it is sealed");
+}
+
 /* Copying a large partition takes hours. */
 Test(control, a_learner_is_abandoned_only_when_it_receives_nothing) {
     unsigned n[4];
