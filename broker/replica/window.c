@@ -13,6 +13,7 @@
 enum {
     SIZE_MIN_BYTES = 4096,
     PINGS_PER_WINDOW = 8,
+    LARGE_PIECE_BYTES = 1 << 20,
     LIVE_PART = 8,
     CREDIT_BYTES_MAX = 1 << 20,
     QUEUE_US = 40000,       /* the delay that copies may add, besides half a round trip */
@@ -146,6 +147,8 @@ static void count_sent(struct window *w, size_t bytes) {
     w->in_flight += bytes;
     w->unpinged += bytes;
     w->was_full |= w->in_flight >= w->size;
+    /* If turns are longer than round trips, the limit is one piece in a turn. */
+    w->was_full |= w->unpinged >= window_piece_bytes(w) && w->unpinged < LARGE_PIECE_BYTES;
 }
 
 void window_sent(struct window_claim *claim, size_t bytes, usec_t now) {

@@ -163,6 +163,13 @@ static void deliver(struct window_claim *claim, size_t bytes, usec_t delay) {
     window_ponged(claim->window, delay, 0);
 }
 
+Test(window, pieces_grow_if_each_is_answered_before_the_next_turn) {
+    start(1, 10000, 1);
+    for (int i = 0; i < 20; i++)
+        deliver(&links->copy, window_piece_bytes(&links->window), net.round_trip);
+    cr_assert_eq(window_piece_bytes(&links->window), 1 << 20);
+}
+
 Test(window, few_copies_are_seated_and_a_short_one_passes_the_long_ones) {
     static struct window_claim many[1000], small;
     start(1, 20, 40);
