@@ -26,6 +26,7 @@
     X(paused, "1 while deliveries are paused", s->paused != 0)                                               \
     X(consumers, "connected consumers", s->consumers)                                                        \
     X(hung_consumers, "consumers that have settled nothing since a lease ran out", shown_hung_consumers(s))  \
+    X(exceeds_retention, "1 while it keeps a stream above its retention", shown_exceeds_retention(s))        \
     X(oldest_message_age_seconds, "age of the oldest unsettled message; 0: there is none", age(s, now_us))
 #define COUNTS(X)                                                                                            \
     X(published, "messages published since the subscription was created")                                    \

@@ -19,7 +19,8 @@ uint64_t operation_begins(const struct apply *a) {
 
 static void raise_level(struct apply *a, uint32_t level) {
     bool migrates = a->m->level < LEVEL_TENANTS && level >= LEVEL_TENANTS;
-    if (a->m->level < LEVEL_RESILIENCE && level >= LEVEL_RESILIENCE)
+    bool changes_streams = a->m->level < LEVEL_RESILIENCE && level >= LEVEL_RESILIENCE;
+    if (changes_streams)
         streams_keep_retention(a);
     if (level > a->m->level)
         a->m->level = level;
@@ -27,6 +28,8 @@ static void raise_level(struct apply *a, uint32_t level) {
         vhosts_migrate(a);
         policies_migrate(a);
     }
+    if (changes_streams)
+        streams_take_caps(a);
 }
 
 static void apply_level(struct apply *a, const struct command *c) {

@@ -30,8 +30,10 @@ static void derive(const struct metadata *m, const struct policy *const policies
     if (m->level < LEVEL_RESILIENCE)
         d->lowest_counts = true;
     settings_in_force(policies, mailbox, d, out);
-    if (m->level < LEVEL_RESILIENCE)
-        d->lowest_counts = false; /* such a cluster does not store the flag */
+    if (m->level < LEVEL_RESILIENCE) { /* such a cluster stores neither */
+        d->lowest_counts = false;
+        out->stream_cap = 0;
+    }
 }
 
 /* ---- checks ---- */
@@ -263,7 +265,7 @@ void apply_mailbox_ignored(struct apply *a, const struct command *c) {
         metadata_changed_mailbox(a->changes, slot->mailbox.id);
 }
 
-/* ---- streams that keep the retention of an earlier level ---- */
+/* ---- streams from an earlier level ---- */
 
 const struct policy *metadata_outranked_policy(const struct metadata *m, const struct metadata_mailbox *b) {
     const struct policy *policies[POLICY_LAYERS];
@@ -293,6 +295,22 @@ void streams_keep_retention(struct apply *a) {
     for (uint64_t after = 0; (b = metadata_mailbox_next(a->m, after)); after = b->id)
         if (metadata_outranked_policy(a->m, b))
             set_lowest_counts(a, b, true);
+}
+
+void streams_take_caps(struct apply *a) {
+    const struct metadata_mailbox *b;
+    for (uint64_t after = 0; (b = metadata_mailbox_next(a->m, after)); after = b->id) {
+        if (!b->settings.stream)
+            continue;
+        const struct policy *policies[POLICY_LAYERS];
+        struct mailbox_settings next = b->settings;
+        struct declaration d;
+        declaration_of(b, &d);
+        policies_named(a->m, b->name, &d, policies);
+        next.stream_cap = policy_stream_cap(policies[POLICY_OF_OPERATOR]);
+        if (next.stream_cap)
+            mailbox_put(a, &metadata_slot_named(a->m, b->name)->mailbox, &d, &next);
+    }
 }
 
 void streams_follow_policy(struct apply *a, const struct policy *p) {

@@ -155,6 +155,7 @@ static void add_subscription(Mr__SubscriptionShow *to, const Mr__SubscriptionSho
     to->delayed_until = earlier(to->delayed_until, s->delayed_until);
     to->idle_us = s->idle_us < to->idle_us ? s->idle_us : to->idle_us;
     to->fetched |= s->fetched;
+    to->exceeds_retention |= s->exceeds_retention;
     if (s->active.len && !to->active.len)
         to->active = (ProtobufCBinaryData){s->active.len, memcpy(xmalloc(s->active.len), s->active.data, s->active.len)};
     if (!to->dying_reason[0])

@@ -7,6 +7,7 @@
  * and trimmed after its consumers had their turn.
  */
 #include "mailbox/dispatcher.h"
+#include "mailbox/stream_cap.h"
 
 enum { TRIM_RUNS_PER_TURN = 8192, DEAD_END_STEPS_MAX = 16 };
 
@@ -291,6 +292,8 @@ struct stored_amount mailbox_stored(const struct mailbox *m) {
 }
 
 bool limits_full(const struct dispatcher *d) {
+    if (stream_cap_exceeded(d, BATCH_FLAG_SCHEDULED))
+        return true;
     uint64_t least = d->latest_settings.limit_ready ? 1 : BATCH_HEADER_BYTES + 1;
     enum err fit = limits_fit(d, 1, least, 0);
     return fit != ERR_OK && !(fit == ERR_BUSY && weighing_is_due(d));

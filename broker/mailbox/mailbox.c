@@ -11,6 +11,7 @@
 #include <utlist.h>
 
 #include "mailbox/dispatcher.h"
+#include "mailbox/stream_cap.h"
 #include "mailbox/hold.h"
 #include "mailbox/failing.h"
 
@@ -437,6 +438,7 @@ bool mailbox_subscription_stats(const struct mailbox *m, size_t i, struct subscr
                                        .expired = s->expired,
                                        .dropped = s->dropped,
                                        .purged = s->purged,
+                                       .exceeds_retention = subscription_exceeds_retention(l, s, oldest),
                                        .expires = oldest ? expiry_time(l, oldest, at) : 0,
                                        .oldest = oldest ? oldest->stamp : 0};
     if (m->dispatcher)

@@ -618,6 +618,7 @@ struct subscription_stats {
     bool fetched;                    /* the last delivery went to a passive consumer */
     size_t consumers;
     uint32_t hung_consumers;
+    bool exceeds_retention; /* see stream_cap.h */
     const char *dying_reason; /* why the oldest dead letter was refused: an err_name, or "" */
 };
 struct consumer;

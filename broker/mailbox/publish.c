@@ -10,6 +10,7 @@
 
 #include "base/backup_id.h"
 #include "mailbox/dispatcher.h"
+#include "mailbox/stream_cap.h"
 
 enum {
     PRODUCERS_DROP_MAX = 1024,   /* in one entry */
@@ -295,6 +296,12 @@ static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_
         why->text = "the mailbox's waiting dead letters and scheduled messages have reached twice its max-bytes";
         why->reason = REASON_MUCH_WAITING;
         why->dead_end = limits_steps_to_dead_end(d);
+        return ERR_BUSY;
+    }
+    if (limited && stream_cap_exceeded(d, a->header.flags)) {
+        why->text = "the stream's unsettled messages exceed the size in its operator policy; see 'mailroom explain'";
+        why->reason = REASON_MUCH_WAITING;
+        why->dead_end = 1; /* a stream has no dead letters, so it is in no cycle */
         return ERR_BUSY;
     }
     d->waiting_refused = 0;

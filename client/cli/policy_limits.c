@@ -26,6 +26,9 @@ static const char *obstacle(const struct policy *p, const struct outlook_mailbox
                    ? "another policy goes first"
                    : "a stream needs --apply-to streams, and only settings that streams have";
     }
+    bool is_operators_size = policy_layer(p) == POLICY_OF_OPERATOR && limit != LIMIT_AGE;
+    if (is_operators_size && wanted == next->in_force.stream_cap)
+        return NULL;
     if (in_force != value_of(&next->own, limit))
         return "a lower limit of a policy counts";
     if (limit_is_lower(wanted, in_force))

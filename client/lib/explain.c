@@ -262,6 +262,14 @@ static void explain_hung(struct explain *x, const struct sum *sum) {
                 &(struct sum){.name = sum->name, .partitions = (uint32_t)x->mailbox->partitions_count});
 }
 
+static void explain_retention(struct explain *x, const struct sum *s) {
+    char number[40];
+    add_finding(x, "exceeds-retention",
+                fmt(x, "the stream keeps more than its retention allows, because '%s' has not settled %s",
+                    s->name, messages_text(unsettled(s), "", number)),
+                "Let its consumers catch up. If their program is retired, see 'mailroom subscription --help'", s);
+}
+
 /* The subscription's verdict, with details where there are some. */
 static void explain_subscription(struct explain *x, const struct sum *s, const Mr__MailboxStats *m,
                                  const Mr__SubscriptionShow *counted) {
@@ -440,8 +448,12 @@ static const mr_explanation *explain(struct explain *x, const Mr__MailboxStats *
     if (state_is(v->state, STATE_NO_SUBSCRIPTION) ||
         (!x->count && !(state_is(v->state, STATE_SCHEDULED) && any_scheduled(x->mailbox))))
         add_finding(x, v->state, v->summary, v->advice, &everywhere);
-    for (size_t i = 0; i < x->sums_count; i++)
+    for (size_t i = 0; i < x->sums_count; i++) {
+        const Mr__SubscriptionShow *counted = counted_as(m, x->sums[i].name, i);
+        if (counted && counted->exceeds_retention)
+            explain_retention(x, &x->sums[i]);
         explain_hung(x, &x->sums[i]);
+    }
     explain_scheduled(x);
     explain_replicas(x);
     explain_ignored(x, &everywhere);

@@ -183,6 +183,7 @@ static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr
                                            .active = in->subscriptions[i]->active.len ? hex(info, &in->subscriptions[i]->active) : "",
                                            .verdict = verdict_of_subscription(info, in, in->subscriptions[i], now)};
         ((struct shown_subscription *)list[i])->hung_consumers = in->subscriptions[i]->hung_consumers;
+        ((struct shown_subscription *)list[i])->exceeds_retention = in->subscriptions[i]->exceeds_retention;
     }
     *m = (mr_mailbox_stats){.name = in->name,
                             .partitions = in->partitions,

@@ -18,6 +18,7 @@ struct shown_consumer {
 struct shown_subscription {
     mr_subscription_stats stats;
     uint32_t hung_consumers;
+    bool exceeds_retention;
 };
 
 static inline bool shown_is_hung(const mr_consumer_info *info) {
@@ -26,6 +27,10 @@ static inline bool shown_is_hung(const mr_consumer_info *info) {
 
 static inline uint32_t shown_hung_consumers(const mr_subscription_stats *stats) {
     return ((const struct shown_subscription *)stats)->hung_consumers;
+}
+
+static inline bool shown_exceeds_retention(const mr_subscription_stats *stats) {
+    return ((const struct shown_subscription *)stats)->exceeds_retention;
 }
 
 static inline size_t shown_count_hung(const mr_subscription_state *s) {

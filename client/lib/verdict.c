@@ -289,6 +289,20 @@ static mr_verdict without_messages(const struct hearing *h) {
                         : fine("empty", "no messages wait");
 }
 
+const char *full_stream_text(struct info *info, bool has_scheduled) {
+    return info_format(info, "publishers wait because unsettled %smessages exceed the operator policy's size",
+                       has_scheduled ? "and scheduled " : "");
+}
+
+static const char *full_stream_summary(const struct hearing *h) {
+    const Mr__MailboxStats *m = h->mailbox;
+    const char *summary = full_stream_text(h->info, m->scheduled);
+    for (size_t i = 0; i < m->n_subscriptions; i++)
+        if (m->subscriptions[i]->exceeds_retention)
+            return line(h, "%s; subscription '%s' is behind", summary, m->subscriptions[i]->name);
+    return summary;
+}
+
 const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *m, int64_t now) {
     const char *trouble = !state_is(m->state, STATE_OK) ? m->state : m->unanswered ? "no-leader" : m->reason;
     const struct hearing *h = &(struct hearing){info, m, NULL, now};
@@ -305,6 +319,8 @@ const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *
         v = verdict_of_partitions(info_text(info, trouble));
         if (state_is(trouble, STATE_MAILBOX_FULL) && m->partitions > 1)
             v.summary = "at least one partition is full: publishes that no other can take are refused";
+        if (state_is(trouble, STATE_MAILBOX_FULL) && m->stream)
+            v.summary = full_stream_summary(h);
         v.stuck |= also_stuck;
     }
     return kept(info, v);

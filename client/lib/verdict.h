@@ -16,6 +16,8 @@ const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxSt
 const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *m, int64_t now);
 /* The words for a state of partitions, or for a reason why they refuse publishes. */
 mr_verdict verdict_of_partitions(const char *state);
+/* What the state mailbox-full means for a stream. */
+const char *full_stream_text(struct info *info, bool has_scheduled);
 
 enum { VERDICT_TEXT_BYTES = 2048 };
 /* The text belongs to `info`, and is cut at that size. */

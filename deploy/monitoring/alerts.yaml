@@ -156,7 +156,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} completes no writes"
+          summary: "The disk of {{ $labels.instance }} completes no writes or no reads"
           action: "Check the disk, or drain the node."
       - alert: MailroomMemoryFull
         expr: mailroom_memory_full == 1 unless on (job, instance) instance:mailroom_site_standby:or_old
@@ -212,6 +212,13 @@ groups:
         annotations:
           summary: "Messages wait in {{ $labels.mailbox }}, and nobody consumes {{ $labels.subscription }}"
           action: "Start the program that processes them."
+      - alert: MailroomStreamExceedsRetention
+        expr: max without (instance) (mailroom_mailbox_exceeds_retention) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Stream {{ $labels.mailbox }} exceeds its retention, because subscription {{ $labels.subscription }} is behind"
+          action: "Run 'mailroom explain {{ $labels.mailbox }}'. Let the subscription's consumers catch up: the stream grows, or its publishers wait."
       - alert: MailroomMessageKeepsFailing
         expr: max without (state, level) (mailbox:mailroom_mailbox_state:max{state="failing"})
         for: 2m

@@ -63,6 +63,21 @@ tests:
               summary: "A consumer of jobs let a lease run out, and has settled nothing since"
               action: "'mailroom explain jobs' names it. Restart that program."
 
+  - name: one subscription of a stream is forgotten, and another catches up; the controller moves
+    interval: 1m
+    input_series:
+      - {series: 'mailroom_mailbox_exceeds_retention{instance="n1",mailbox="events",subscription="old"}', values: '1 1 1 stale'}
+      - {series: 'mailroom_mailbox_exceeds_retention{instance="n2",mailbox="events",subscription="old"}', values: '_ _ _ 1x7'}
+      - {series: 'mailroom_mailbox_exceeds_retention{instance="n2",mailbox="events",subscription="busy"}', values: '1 1 1 0 1x6'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: MailroomStreamExceedsRetention
+        exp_alerts:
+          - exp_labels: {severity: warning, mailbox: events, subscription: old}
+            exp_annotations:
+              summary: "Stream events exceeds its retention, because subscription old is behind"
+              action: "Run 'mailroom explain events'. Let the subscription's consumers catch up: the stream grows, or its publishers wait."
+
   - name: a job keeps outlasting its lease
     interval: 30s
     input_series:
@@ -324,7 +339,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
             exp_annotations:
-              summary: "The disk of n1 completes no writes"
+              summary: "The disk of n1 completes no writes or no reads"
               action: "Check the disk, or drain the node."
       - eval_time: 20m
         alertname: MailroomMemoryFull

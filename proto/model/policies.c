@@ -130,7 +130,8 @@ bool policy_decode(struct decoder *d, struct policy *out) {
     out->priority = (int64_t)decode_u64(d);
     out->flags = (uint32_t)decode_varint(d);
     out->fields = (uint32_t)decode_varint(d);
-    bool valid = settings_decode(d, &out->settings) && !out->settings.keeps_unrouted;
+    bool valid =
+        settings_decode(d, &out->settings) && !out->settings.keeps_unrouted && !out->settings.stream_cap;
     out->typed = out->flags & ENCODED_TYPED;
     out->flags &= ~(uint32_t)ENCODED_TYPED;
     out->target = out->typed ? decode_u8(d) : policy_target_of(out->flags);

@@ -90,6 +90,8 @@ bool policy_aims_at_exchanges(const struct policy *p);
  * has the rules. */
 void settings_in_force(const struct policy *const policies[POLICY_LAYERS], const char *mailbox,
                        struct declaration *d, struct mailbox_settings *out);
+/* Returns the size to which an operator policy limits streams; 0 if it gives no size, or `p` is NULL. */
+uint64_t policy_stream_cap(const struct policy *p);
 /* The part of d->chosen that d->own cannot tell. */
 uint32_t settings_chosen_defaults(const struct declaration *d);
 

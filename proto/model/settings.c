@@ -14,7 +14,7 @@
  * A value is a varint or a string.
  */
 enum { FORMAT_POSITIONAL = 1, FORMAT_TAGGED = 2 };
-enum { ROW_KEEPS_UNROUTED = 127 }; /* follows all others, and has no value */
+enum { ROW_KEEPS_UNROUTED = 127 /* has no value */, ROW_STREAM_CAP }; /* these follow the table's rows */
 
 static const char *const durability_names[] = {"synced", "written", "none", NULL};
 static const char *const route_names[] = {"round-robin", "least-loaded", "key", NULL};
@@ -158,11 +158,14 @@ const char *settings_difference(const struct mailbox_settings *a, const struct m
 }
 
 bool settings_equal(const struct mailbox_settings *a, const struct mailbox_settings *b) {
-    return !settings_difference(a, b) && a->keeps_unrouted == b->keeps_unrouted;
+    return !settings_difference(a, b) && a->keeps_unrouted == b->keeps_unrouted &&
+           a->stream_cap == b->stream_cap;
 }
 
 uint32_t settings_level(const struct mailbox_settings *s) {
     uint32_t level = s->keeps_unrouted ? LEVEL_TENANTS : LEVEL_FIRST;
+    if (s->stream_cap)
+        level = LEVEL_RESILIENCE;
     SETTINGS_FOREACH(row) {
         if (row->level > level && setting_is_on(row, s))
             level = row->level;
@@ -249,6 +252,10 @@ void settings_encode(const struct mailbox_settings *s, struct encoder *e) {
     }
     if (s->keeps_unrouted)
         encode_varint(e, ROW_KEEPS_UNROUTED);
+    if (s->stream_cap) {
+        encode_varint(e, ROW_STREAM_CAP);
+        encode_varint(e, s->stream_cap);
+    }
     if (tagged)
         encode_varint(e, 0);
 }
@@ -272,12 +279,16 @@ bool settings_decode(struct decoder *d, struct mailbox_settings *out) {
     while (!settings_table[next].level)
         setting_decode(&settings_table[next++], d, out);
     for (uint64_t row; format == FORMAT_TAGGED && (row = decode_varint(d)); next = row + 1) {
-        if (row < next || (row >= SETTINGS_COUNT && row != ROW_KEEPS_UNROUTED))
+        if (row < next)
             return false;
         if (row == ROW_KEEPS_UNROUTED)
             out->keeps_unrouted = true;
-        else
+        else if (row == ROW_STREAM_CAP && out->stream)
+            out->stream_cap = decode_varint(d);
+        else if (row < SETTINGS_COUNT)
             setting_decode(&settings_table[row], d, out);
+        else
+            return false;
     }
     return !d->failed;
 }

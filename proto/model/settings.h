@@ -73,6 +73,9 @@ struct mailbox_settings {
 #undef X
     /* A dead letter without a route waits for one. Only settings_in_force sets this, so it has no row. */
     bool keeps_unrouted;
+    /* The size that an operator policy gives to a stream: publishers wait while the unsettled messages take
+     * more. This has no row either, and clients are not told. */
+    uint64_t stream_cap;
 };
 
 /* The mailbox keeps messages that all its subscriptions have settled. */

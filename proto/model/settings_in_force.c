@@ -156,6 +156,13 @@ static bool limit_history(const struct policy *p, struct mailbox_settings *s) {
     return settings_retain_less(&before, s);
 }
 
+uint64_t policy_stream_cap(const struct policy *p) {
+    struct mailbox_settings unlimited = {.stream = true};
+    if (p)
+        limit_history(p, &unlimited);
+    return unlimited.retain_bytes;
+}
+
 uint32_t settings_chosen_defaults(const struct declaration *d) {
     uint32_t defaults = 0;
     if (d->own.limit_ready || d->own.overflow == OVERFLOW_REJECT)
@@ -201,6 +208,7 @@ static void merge_policies(const struct policy *const policies[POLICY_LAYERS], c
     settle_overflow(policies, d, out);
     settle_dispatch(policies, d, out);
     settle_dead_letters(policies, d, out);
+    out->stream_cap = out->stream ? policy_stream_cap(policies[POLICY_OF_OPERATOR]) : 0;
 }
 
 void settings_in_force(const struct policy *const policies[POLICY_LAYERS], const char *mailbox,

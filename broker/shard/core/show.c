@@ -97,6 +97,7 @@ static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h,
     out->dying_reason = (char *)(uintptr_t)stats.dying_reason;
     out->consumer_count = (uint32_t)stats.consumers;
     out->hung_consumers = stats.hung_consumers;
+    out->exceeds_retention = stats.exceeds_retention;
     if (stats.active)
         out->active = (ProtobufCBinaryData){sizeof *stats.active, (uint8_t *)(uintptr_t)stats.active};
     if (!consumers)
