@@ -311,6 +311,8 @@ void checker_apply(struct process *p, uint64_t partition, const struct entry *e)
     slot->epoch = e->epoch;
     slot->crc = crc;
     l->applied = e->index;
+    if (partition && e->body)
+        p->sim->committed_bytes += e->body->size;
     if (partition && p->sim->sites) /* sites_check.c follows the messages */
         return;
     if (partition)

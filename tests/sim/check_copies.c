@@ -26,9 +26,9 @@ struct holding {
     member_t self;
     const struct log *log;       /* differs between generations */
     struct log_position end;     /* after the partition's last turn */
-    struct log_position offered; /* the base of the last chunk that has arrived */
+    uint64_t offered_base;       /* of the last snapshot whose list has arrived */
     uint64_t incarnation;        /* of the process at that turn */
-    bool has_copied;             /* it has received a chunk, at any time */
+    bool has_copied;             /* it has begun a copy, at any time */
     bool just_installed;
     usec_t damaged_at; /* when the unrepaired damage was first marked; 0: there is none */
 };
@@ -99,9 +99,17 @@ static bool majority_holds(struct process *p, uint64_t partition, uint64_t index
     return holders * 2 > set->count;
 }
 
+static bool has_committed_entry(struct process *p, const struct partition *at, uint64_t index) {
+    const struct log *l = check_log_at(p, at->id);
+    if (index > l->applied || index > log_end(p, at->id).index)
+        return false;
+    return replica_epoch_at(at->replica, index) == l->slots[index].epoch;
+}
+
 void copy_check_emptying(struct process *p, const struct partition *at) {
     struct log_position end = log_end(p, at->id);
     uint64_t needed = check_log_at(p, at->id)->applied;
+    sim_count(p->sim, RARE_logs_emptied);
     sim_trace(p->sim, "%s p%d empties its log, which ends at %llu", p->name, (int)at->id,
               (unsigned long long)end.index);
     if (is_harmed(p, at->id)) /* the fault has taken the later entries already */
@@ -110,10 +118,10 @@ void copy_check_emptying(struct process *p, const struct partition *at) {
         sim_violation(p->sim, "majority", "p%d: %s empties its log, but no other majority has entry %llu",
                       (int)at->id, p->name, (unsigned long long)needed);
     /* A leader may still count the replica's confirmations of entries after the base. */
-    struct log_position base = holding_of(p, at->id)->offered;
-    if (reaches(end, base))
+    uint64_t base = holding_of(p, at->id)->offered_base;
+    if (has_committed_entry(p, at, base))
         sim_violation(p->sim, "majority", "p%d: %s empties a log that has the snapshot's base %llu",
-                      (int)at->id, p->name, (unsigned long long)base.index);
+                      (int)at->id, p->name, (unsigned long long)base);
     kept_dropped(p, at->id);
 }
 
@@ -187,26 +195,30 @@ static void count_install(struct process *p, const struct partition *at) {
         sim_count(s, SITE_copied_after_promotion);
 }
 
+static bool writes_missed_batch(struct process *p, const struct partition *at, const struct replica_effect *e) {
+    if (e->type == REPLICA_WRITE && e->entry.type == ENTRY_BATCH)
+        return e->entry.index + COPY_CURRENT_ENTRIES <= check_log_at(p, at->id)->applied;
+    return e->type == REPLICA_PIECE || e->type == REPLICA_STAGE;
+}
+
 void copy_check_effect(struct process *p, const struct partition *at, const struct replica_effect *e) {
     if (!is_checked(p))
         return;
     struct holding *h = holding_of(p, at->id);
+    if (writes_missed_batch(p, at, e))
+        p->sim->nodes[p->node].copied_at = p->sim->now;
     if (e->type == REPLICA_MARK_DAMAGED && !h->damaged_at)
         h->damaged_at = p->sim->now;
+    if (e->type == REPLICA_LIST)
+        h->offered_base = e->piece.base_index;
+    if (e->type == REPLICA_LIST || e->type == REPLICA_STAGE)
+        h->has_copied = true;
     if (e->type == REPLICA_MARK_WHOLE)
         h->damaged_at = 0;
     if (e->type == REPLICA_INSTALLED && e->install.base_index) {
         h->just_installed = true;
         count_install(p, at);
     }
-}
-
-void copy_check_offer(struct process *p, uint64_t partition, uint64_t base_index, uint64_t base_epoch) {
-    if (!is_checked(p))
-        return;
-    struct holding *h = holding_of(p, partition);
-    h->offered = (struct log_position){base_index, base_epoch};
-    h->has_copied = true;
 }
 
 /* While a checkpoint replaces the log, the state in memory is still the old one. */

@@ -152,6 +152,8 @@ void clients_make(struct sim *s) {
     s->clients = c;
     c->boxes_count = 1 + (int)rng_below(&s->work, (uint64_t)s->swarm.boxes_max);
     c->has_dead_letter_box = c->boxes_count > 1 && sim_chance(&s->work, by_theme(s, 4000, 7000));
+    if (s->swarm.theme == THEME_returns) /* a large mailbox and a small one */
+        c->boxes_count = 2;
     jobs_draw_clients(s);
     for (int i = 0; i < c->boxes_count; i++)
         draw_box(s, i);

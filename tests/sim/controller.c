@@ -99,6 +99,8 @@ static void on_effect(void *controller, const struct replica_effect *e) {
     case REPLICA_MARK_DAMAGED:
         sim_count(p->sim, RARE_damaged);
         break;
+    case REPLICA_EMPTY:
+        sim_violation(p->sim, "majority", "%s empties the log of the metadata group", p->name);
     case REPLICA_INSTALL:
         sim_count(p->sim, RARE_checkpoints_installed);
         break;

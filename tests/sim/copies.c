@@ -26,6 +26,10 @@ void copies_force(void) {
     forced = true;
 }
 
+bool copies_forced(void) {
+    return forced;
+}
+
 /* With a generator of its own, so that other seeds do not change. */
 void copies_draw(struct sim *s) {
     struct swarm *w = &s->swarm;
@@ -100,7 +104,7 @@ static void on_return(struct sim *s, struct event *e) {
     if (s->faults_over)
         return;
     if (sim_chance(&s->rng, 6000))
-        space_limit(s, node, space_reserve(s) + rng_below(&s->rng, 2 * space_reserve(s)));
+        space_limit(s, node, space_reserve(s) * 5 / 4 + rng_below(&s->rng, space_reserve(s) / 2));
     struct sim_path path = {0};
     if (sim_chance(&s->rng, 6000)) /* so that a copy takes many turns */
         path.bytes_per_s = (uint64_t)sim_between(&s->rng, 300000, 2000000);
@@ -127,7 +131,7 @@ void copies_start(struct sim *s) {
         if (s->swarm.merges) /* a merged batch takes only a small part of a size limit */
             settings->retain_time = 3600 * USEC_S;
         else
-            settings->retain_bytes = (uint64_t)sim_between(&s->rng, 40000, 200000);
+            settings->retain_bytes = (uint64_t)sim_between(&s->rng, 15000, 100000) / settings->partitions;
     }
     sim_at(s, s->now + sim_between(&s->rng, USEC_S, 2 * USEC_S), on_absence);
 }
@@ -183,7 +187,12 @@ static unsigned fault_chance(enum replica_effect_type step) {
     case REPLICA_STAGE:
     case REPLICA_SEND_CHUNK_REPLY:
         return CHUNK_FAULTS_OF_10000;
+    case REPLICA_LIST:
+    case REPLICA_PIECE:
     case REPLICA_UNSTAGE:
+        return STEP_FAULTS_OF_10000 / 4;
+    case REPLICA_EMPTY:
+        return 2 * STEP_FAULTS_OF_10000;
     case REPLICA_INSTALL:
     case REPLICA_INSTALLED:
         return STEP_FAULTS_OF_10000;

@@ -5,6 +5,8 @@
 
 #include "sim.h"
 
+enum { COPY_CURRENT_ENTRIES = 10 }; /* a replica that lacks fewer entries is current */
+
 /* ---- space.c: the disk that the shards of a node share ---- */
 uint64_t space_reserve(const struct sim *s);
 void space_attach(struct process *shard);
@@ -22,12 +24,12 @@ void space_give_back(struct sim *s, int node);
 void copy_check_effect(struct process *p, const struct partition *at, const struct replica_effect *e);
 /* Call it before the replica empties its log to make room for a copy. */
 void copy_check_emptying(struct process *p, const struct partition *at);
-void copy_check_offer(struct process *p, uint64_t partition, uint64_t base_index, uint64_t base_epoch);
 void copy_check_turn(struct process *p, struct partition *at);
 void copy_check_free(struct process *p);
 
 /* ---- copies.c: absences, small disks and faults at each step of a copy, on top of another theme ---- */
 void copies_force(void); /* all seeds get them */
+bool copies_forced(void);
 void copies_draw(struct sim *s);
 void copies_start(struct sim *s);
 void copies_effect(struct process *p, const struct partition *at, const struct replica_effect *e);
@@ -36,5 +38,9 @@ void copies_shorten_log(struct partition *at);
 /* The node's shards get nothing until copies_end_absence: they are cut off, killed, or without power. */
 void copies_begin_absence(struct sim *s, int node);
 void copies_end_absence(struct sim *s, int node);
+
+/* ---- returns.c ---- */
+void returns_draw(struct sim *s);
+void returns_run(struct sim *s); /* in place of the time of faults */
 
 #endif

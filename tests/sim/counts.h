@@ -89,6 +89,14 @@
     X(copy_sender_crashed)                                                                                   \
     X(copy_damaged_meanwhile)                                                                                \
     X(late_chunks)                                                                                           \
+    X(copies_waited)                                                                                         \
+    X(logs_emptied)                                                                                          \
+    X(leader_lost_after_emptying)                                                                            \
+    X(returned)                                                                                              \
+    X(returned_interrupted)                                                                                  \
+    X(returned_under_load)                                                                                   \
+    X(returned_after_waiting)                                                                                \
+    X(returned_damaged)                                                                                      \
     X(damaged)                                                                                               \
     X(mended)                                                                                                \
     X(reminded) /* a replica got a lost promise back */                                                      \
@@ -162,11 +170,14 @@
     X(copy_damaged)                                                                                          \
     X(switched_calmly)                                                                                       \
     X(switched_with_faults)                                                                                  \
+    X(switched_slowly)                                                                                       \
+    X(standby_outgrown)                                                                                      \
     X(switch_cancelled)                                                                                      \
     X(lost)                                                                                                  \
     X(cut_off) /* the old site goes on serving */                                                            \
     X(lost_in_snapshot)                                                                                      \
     X(lost_with_damage) /* at the standby */                                                                 \
+    X(lost_after_emptying)                                                                                   \
     X(lost_in_switch)                                                                                        \
     X(promotion_refused)                                                                                     \
     X(promotion_interrupted)                                                                                 \

@@ -23,6 +23,7 @@
 #include "wire/frames.h"
 
 enum { TWICE_US_MAX = 50000, LATE_US_MAX = 100000 };
+enum { STALE_OF_10000 = 1000, STALE_US_MAX = 2000000 }; /* chunks that arrive again, often after their copy */
 enum { BACKOFF_US_MIN = 200000, BACKOFF_US_MAX = 120000000 }; /* as in Linux */
 
 /* ---- connections ---- */
@@ -324,10 +325,13 @@ static struct packet *apply_faults(struct stream *st, int to, struct packet *p, 
             sim_count(s, FAULT_message_twice);
             send_separately(st, to, packet_copy(p), at + sim_between(&s->rng, 0, TWICE_US_MAX));
         }
+        bool may_go_stale = may_lose && p->type == FRAME_CHUNK && s->swarm.copies;
+        if (may_go_stale && sim_chance(&s->rng, STALE_OF_10000)) {
+            sim_count(s, RARE_late_chunks);
+            send_separately(st, to, packet_copy(p), at + sim_between(&s->rng, 0, STALE_US_MAX));
+        }
         if (may_lose && sim_chance(&s->rng, s->swarm.delayed)) {
             sim_count(s, FAULT_message_late);
-            if (p->type == FRAME_CHUNK)
-                sim_count(s, RARE_late_chunks);
             send_separately(st, to, p, at + sim_between(&s->rng, 0, LATE_US_MAX));
             continue;
         }

@@ -40,7 +40,8 @@ static void make_batch(struct sim *s, struct publisher *p, int lane) {
     *b = (struct batch){.sequence = l->next_sequence++, .after = l->after, .created_at = s->now};
     enum job_kind kind = jobs_draw_batch(s);
     b->count = 1 + (uint32_t)rng_below(&s->work, BATCH_MESSAGES_SIM_MAX);
-    if (s->swarm.payload_bytes)
+    bool is_uniform = s->swarm.payload_bytes && p->box == 0;
+    if (is_uniform)
         b->count = 2;
     for (uint32_t i = 0; i < b->count; i++) {
         uint32_t room =
@@ -51,7 +52,7 @@ static void make_batch(struct sim *s, struct publisher *p, int lane) {
                               .number = i,
                               .sequence = b->sequence,
                               .size = PAYLOAD_HEAD_BYTES + (uint32_t)rng_below(&s->work, room)};
-        if (s->swarm.payload_bytes)
+        if (is_uniform)
             stamp.size = s->swarm.payload_bytes;
         char key[4] = {(char)('a' + rng_below(&s->work, 8))};
         payload_fill(&stamp, payload);

@@ -158,8 +158,10 @@ static void run_faults(struct sim *s) {
     tenant_start(s);
     s->faults_started = true;
     faults_start(s);
-    usec_t faults_end_at = s->now + s->swarm.faults_duration;
-    sim_until(s, faults_end_at);
+    if (s->swarm.theme == THEME_returns)
+        returns_run(s);
+    else
+        sim_until(s, s->now + s->swarm.faults_duration);
     faults_stop(s);
     sim_until(s, s->now + (s->swarm.theme == THEME_big ? 2 * USEC_S : 300 * USEC_MS));
     s->publishers_stopped = true;

@@ -18,6 +18,8 @@ enum { SLICED_SEEDS = 4, LOOK_US = 3000 };
 enum { STEPPED_SEEDS = 3, STEP_BATCHES_MAX = 8, STEP_US = 1000, STEPPED_CHECKPOINT_ENTRIES = 30 };
 
 static bool is_stepped(void) {
+    if (sim_world()->swarm.theme == THEME_returns) /* retention would fall behind the publishers */
+        return false;
     if (sim_world()->swarm.merges)
         return true;
     if (sim_has_readers(sim_world()) && sim_world()->seed % 2) /* small steps let short histories merge */

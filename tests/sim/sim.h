@@ -151,6 +151,8 @@ struct node {
     usec_t stop_deadline;
     uint64_t disk_bytes;    /* for all its shards; 0: unlimited */
     uint64_t foreign_bytes; /* the part of the disk that another program has taken */
+    uint64_t received_bytes; /* in the bodies of appends and chunks, by its shards */
+    usec_t copied_at;        /* when it last wrote a batch that it had missed */
     uint64_t boots;
     usec_t boot_offset; /* CLOCK_BOOTTIME = simulated time + this */
     usec_t wall_offset; /* wall clock = simulated time + SIM_WALL_START + this */
@@ -190,6 +192,7 @@ enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUT_SITES, CUTS };
     X(voter_goes)   /* a node is removed while another one is down */                                        \
     X(stale_record) /* a leader fails before the record with the new replicas is committed */                \
     X(forgetful)    /* a replica promises a newer epoch, and its disk loses the promise */                   \
+    X(returns)      /* a node returns to a history that takes most of its disk (returns.c) */                \
     X(sites)        /* a standby site (sites.h); this theme and the next only with --theme */                \
     X(late_attach)  /* an Attach reaches a leader of a later epoch, after its consumer has ended */
 
@@ -206,7 +209,7 @@ struct swarm {
     int boxes_max, partitions_max, publishers_more; /* see clients_draw.c */
     usec_t publish_min, publish_max;                /* between two batches of a publisher */
     unsigned large_payloads;                        /* share, of 10000 */
-    uint32_t payload_bytes;                         /* each batch has two messages of this size; 0: any */
+    uint32_t payload_bytes;                         /* box0 gets pairs of messages of this size; 0: any */
     size_t append_entries;                          /* limit for one append; 0: the default */
     usec_t outage_max;                              /* longest outage of links, power and processes */
     usec_t cool, settle;                            /* delays of the placement (cluster/control.h) */
@@ -282,6 +285,7 @@ struct sim {
     void (*on_event)(struct sim *s, struct process *p, struct event *e); /* instead of fire; may be NULL */
     uint64_t frames[FRAME_TYPES];                                        /* sent, by type */
     uint64_t append_bytes;                                               /* of the APPENDS that were carried */
+    uint64_t committed_bytes;                                            /* in the entries of all partitions */
     uint64_t pumps;                                                      /* of all partitions */
     struct clients *clients;
     struct checker *checker;

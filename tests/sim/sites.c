@@ -9,6 +9,7 @@
 
 #include "base/xalloc.h"
 #include "cluster/sites.h"
+#include "copies.h"
 #include "readers.h"
 
 enum {
@@ -17,6 +18,7 @@ enum {
     RECOVER_US_MAX = 60000000,
     PATIENCE_US = 10000000, /* then the operator looks for the cause */
     NOISE_FAULTS_MAX = 6,
+    BACKLOG_SEEDS = 17, /* one of so many begins with a large backlog */
     BUSY_US = 2500000,
     AFTERMATH_US = 5000000 /* of a fault: leases end, and leaders are balanced again */
 };
@@ -277,8 +279,13 @@ static void set_up(struct sim *s) {
 void sites_run(struct sim *s) {
     struct sites *t = s->sites;
     set_up(s);
+    bool has_backlog = s->seed % BACKLOG_SEEDS == 0 || copies_forced();
     do {
-        sites_episode(s);
+        if (has_backlog)
+            sites_backlog_episode(s);
+        else
+            sites_episode(s);
+        has_backlog = false;
         sites_await_following(s);
     } while (t->has_standby && t->promotions_count < PROMOTIONS_MAX && sim_chance(&s->story, 3000));
     s->faults_over = s->publishers_stopped = true;

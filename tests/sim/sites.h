@@ -16,6 +16,7 @@
 
 enum { BOX_DEAD, BOX_RESULTS, BOX_STEPS, BOX_JOBS, BOX_MEMORY, BOX_LATE, NO_BOX = -1 };
 enum { SITE_PARTITIONS_MAX = 3, PROMOTIONS_MAX = 3, DEFINITIONS_MAX = 64, ANY_SITE = -1 };
+enum { SITE_BULK_BYTES = 16384 }; /* of each message of a backlog */
 
 /* When a client learned something, and from which generation. at 0: never. */
 struct moment {
@@ -35,6 +36,7 @@ struct site_message {
     struct moment delivered;    /* last */
     struct place *place;        /* latest */
     bool exported;
+    bool is_bulk;
 };
 
 struct promotion {
@@ -132,6 +134,9 @@ void sites_needless_promotion(struct sim *s);
 void sites_repair(struct sim *s, int site);
 void sites_empty_node(struct sim *s, int node); /* it stays off until node_return */
 
+/* ---- sites_copies.c ---- */
+void sites_backlog_episode(struct sim *s);
+
 /* ---- sites_operator.c ---- */
 void operator_start(struct sim *s);
 void operator_recover_damaged(struct sim *s);
@@ -150,6 +155,8 @@ bool operator_done(const struct sim *s);
 
 /* ---- sites_clients.c ---- */
 void site_clients_start(struct sim *s);
+void site_clients_add(struct sim *s, int source); /* a worker for this mailbox; NO_BOX: a publisher */
+void site_clients_publish_bulk(struct sim *s);    /* one large result */
 void site_clients_tick(struct sim *s);
 void site_clients_collect(struct sim *s); /* starts consumers for the ends of the chain */
 bool site_clients_done(struct sim *s, char *reason, size_t size);

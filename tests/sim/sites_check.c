@@ -16,8 +16,7 @@ enum {
     SWITCH_WAIT_US_MAX = 3000000,
     EARLY_US_MAX = 200000, /* as for the invariant `timely` */
     RECENT_MESSAGES = 32,
-    PEEKED_MAX = 100,
-    PEEKED_BYTES_MAX = 4096
+    PEEKED_MAX = 100
 };
 
 struct visit { /* what happened at an offset in one generation */
@@ -323,7 +322,7 @@ void site_check_export(struct sim *s, int site, uint32_t generation) {
     for (uint32_t partition = 0; partition < b->settings.partitions; partition++) {
         Mr__MailboxPeek *peek =
             NEW(mailbox_peek, .name = b->name, .subscription = (char *)"default", .partition = partition,
-                .messages = PEEKED_MAX, .bytes = PEEKED_BYTES_MAX);
+                .messages = PEEKED_MAX, .bytes = SITE_BULK_BYTES);
         do {
             const Mr__Response *r = operator_call(s, site, MR__REQUEST__WHAT_MAILBOX_PEEK, peek);
             for (size_t i = 0; i < r->n_peeked; i++)
@@ -333,6 +332,8 @@ void site_check_export(struct sim *s, int site, uint32_t generation) {
     }
     for (size_t i = 0; i < s->sites->messages_count; i++) {
         const struct site_message *m = s->sites->messages[i];
+        if (m->delivered.at) /* sites_copies.c consumes results early */
+            continue;
         if (m->box == BOX_RESULTS && m->stored.at && m->stored.generation == generation && !m->exported)
             VIOLATION(s, "generation", m, "cannot be exported from site %s", site_names[site]);
     }

@@ -57,13 +57,15 @@ struct site_client {
 /* ---- publishing ---- */
 
 static void publish(struct sim *s, struct site_client *c, struct site_message *m, struct task *task) {
-    uint8_t payload[PAYLOAD_BYTES_MAX];
+    uint8_t payload[SITE_BULK_BYTES];
     char id[16];
     struct batch_builder builder = {0};
     struct batch_attributes attributes = {.delay = m->delay};
     bool large = sim_chance(&s->work, s->swarm.large_payloads);
     struct stamp stamp = {.number = m->number, .size = large ? PAYLOAD_BYTES_MAX : PAYLOAD_HEAD_BYTES + 8};
     uint64_t sequence = ++c->sequences[m->box][m->partition];
+    if (m->is_bulk)
+        stamp.size = SITE_BULK_BYTES;
     if (m->id)
         attributes.id = (struct batch_string){id, (size_t)snprintf(id, sizeof id, "%u", m->id)};
     payload_fill(&stamp, payload);
@@ -89,6 +91,13 @@ static void publish_job(struct sim *s, struct site_client *c) {
     }
     if (!memory && sim_chance(&s->work, 1000))
         m->delay = swarm_rate(s, 300 * USEC_MS, 2 * USEC_S);
+    publish(s, c, m, NULL);
+}
+
+void site_clients_publish_bulk(struct sim *s) {
+    struct site_client *c = &s->sites->clients[0];
+    struct site_message *m = site_message_new(s, BOX_RESULTS, c->generation, NULL);
+    m->is_bulk = true;
     publish(s, c, m, NULL);
 }
 
@@ -330,7 +339,7 @@ static void tick(struct sim *s, struct site_client *c) {
 
 /* ---- all clients ---- */
 
-static void add_client(struct sim *s, int source) {
+void site_clients_add(struct sim *s, int source) {
     struct site_client *c = &s->sites->clients[s->sites->clients_count++];
     c->source = source;
     start_over(s, c);
@@ -344,7 +353,7 @@ void site_clients_start(struct sim *s) {
     s->sites->clients = xcalloc(CLIENTS_MAX, sizeof *s->sites->clients);
     for (size_t i = 0; i < sizeof sources / sizeof *sources; i++)
         for (int n = sim_chance(&s->work, 3000) ? 2 : 1; n > 0; n--)
-            add_client(s, sources[i]);
+            site_clients_add(s, sources[i]);
 }
 
 void site_clients_tick(struct sim *s) {
@@ -355,7 +364,7 @@ void site_clients_tick(struct sim *s) {
 void site_clients_collect(struct sim *s) {
     for (int box = 0; box < s->clients->boxes_count; box++)
         if (box != BOX_JOBS && box != BOX_STEPS && clients_box(s, box)->created)
-            add_client(s, box);
+            site_clients_add(s, box);
 }
 
 bool site_clients_done(struct sim *s, char *reason, size_t size) {

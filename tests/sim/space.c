@@ -2,10 +2,13 @@
 /* The disk of a node, which its shards share with another program. Its size outlasts restarts. */
 #include "copies.h"
 
-enum { RESERVE_SEGMENTS = 4 };
+/* Real segments shrink with the free space, but these are too small for that. So where the reserve is judged, it has
+ * more of them. */
+enum { RESERVE_SEGMENTS = 4, JUDGED_RESERVE_SEGMENTS = 16 };
 
 uint64_t space_reserve(const struct sim *s) {
-    return (uint64_t)RESERVE_SEGMENTS * s->segment_bytes;
+    uint64_t segments = s->swarm.theme == THEME_returns ? JUDGED_RESERVE_SEGMENTS : RESERVE_SEGMENTS;
+    return segments * s->segment_bytes;
 }
 
 uint64_t space_used(struct sim *s, int node) {

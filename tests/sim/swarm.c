@@ -246,11 +246,13 @@ void swarm_draw(struct sim *s) {
     w->theme = sim_chance(&s->rng, BIG_OF_10000) ? THEME_big : (enum theme)rng_below(&s->rng, THEME_big);
     struct rng own = {s->seed ^ 0x9E6C63D0876A9A47u}; /* so that other seeds do not change */
     if (sim_chance(&own, SCRIPTED_OF_10000))
-        w->theme = (enum theme)(THEME_big + 1 + rng_below(&s->rng, THEME_sites - THEME_big - 1));
+        w->theme = (enum theme)(THEME_big + 1 + rng_below(&s->rng, THEME_returns - THEME_big - 1));
     else if (sim_chance(&own, SCRIPTED_OF_10000))
         w->theme = THEME_lasting;
     else if (sim_chance(&own, JOBS_OF_10000))
         w->theme = THEME_jobs;
+    else if (sim_chance(&own, SCRIPTED_OF_10000))
+        w->theme = THEME_returns;
     if (forced >= 0)
         w->theme = (enum theme)forced;
     if (w->theme == THEME_big)
@@ -274,6 +276,8 @@ void swarm_draw(struct sim *s) {
         lasting_draw(s);
     else if (w->theme == THEME_catch_up)
         catch_up_draw(s);
+    else if (w->theme == THEME_returns)
+        returns_draw(s);
     else if (w->theme == THEME_leases || w->theme == THEME_late_fence || w->theme == THEME_partial)
         w->timeouts_differ = sim_chance(&s->rng, 4000);
 }

@@ -2,7 +2,7 @@
 #include "watch.h"
 
 #include "base/check.h"
-#include "copies.h"
+#include "base/level.h"
 #include "kept.h"
 #include "readers.h"
 #include "scripts.h"
@@ -41,12 +41,20 @@ static void on_seal_replies(struct process *from, const Mr__SealReplies *m) {
 }
 
 static void on_chunk(struct process *from, int to, const Mr__Chunk *m) {
-    if (m->number == 0)
+    if (m->number == 0) {
         sim_count(from->sim, RARE_checkpoints_sent);
+        sim_trace(from->sim, "%s p%d offers the snapshot at %llu to %s", from->name, (int)m->partition,
+                  (unsigned long long)m->base_index, from->sim->processes[to].name);
+    }
     branches_chunk(from->sim, to, m->partition, m->number, m->base_index, m->last);
 }
 
 static void on_chunk_reply(struct process *from, const Mr__ChunkReply *m) {
+    if (m->no_room) {
+        sim_count(from->sim, RARE_copies_waited);
+        sim_trace(from->sim, "%s p%d lacks %llu bytes for a copy", from->name, (int)m->partition,
+                  (unsigned long long)m->lacks_bytes);
+    }
     if (m->refused)
         sim_count(from->sim, RARE_checkpoints_abandoned);
     if (m->done)
@@ -172,7 +180,8 @@ void watch_before_receive(struct process *at, const struct frame *frame) {
         count_new_member(at, frame);
     } else if (frame->type == FRAME_CHUNK) {
         Mr__Chunk *m = mr__chunk__unpack(NULL, frame->header_size, frame->header);
-        copy_check_offer(at, m->partition, m->base_index, m->base_epoch);
+        if (m->offer && at->level < LEVEL_RESILIENCE)
+            sim_violation(at->sim, "agreement", "%s gets a listed snapshot, which it cannot read", at->name);
         mr__chunk__free_unpacked(m, NULL);
     }
 }
@@ -204,6 +213,8 @@ bool watch_refuse_publish(struct process *at, struct link *link, const struct fr
 void watch_after_receive(struct process *at, const struct frame *frame) {
     if (!at || at->kind != PROCESS_SHARD)
         return;
+    if (frame->body && (frame->type == FRAME_APPENDS || frame->type == FRAME_CHUNK))
+        at->sim->nodes[at->node].received_bytes += frame->body->size;
     if (frame->type == FRAME_RESTORE_PROMISE) {
         Mr__RestorePromise *m = mr__restore_promise__unpack(NULL, frame->header_size, frame->header);
         if (promise_was_lost && !promise_lost(at, m->partition)) {
