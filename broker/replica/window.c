@@ -107,8 +107,13 @@ static size_t usable_size(const struct window *w) {
     return w->disk_busy ? MIN(size, WINDOW_PIECE_BYTES) : size;
 }
 
+/* A piece of whole entries is a little smaller than the usual size. That leaves no room for another one. */
+static bool fills(const struct window *w, size_t size) {
+    return w->in_flight >= size - MIN(size, WINDOW_PIECE_BYTES) / 2;
+}
+
 static bool has_room(const struct window *w, const struct window_claim *claim, usec_t now) {
-    return w->in_flight < usable_size(w) && (now >= w->pause_until || claim->lane == LANE_NEEDED);
+    return !fills(w, usable_size(w)) && (now >= w->pause_until || claim->lane == LANE_NEEDED);
 }
 
 size_t window_piece_bytes(const struct window *w) {
@@ -146,7 +151,7 @@ usec_t window_deadline(const struct window *w, usec_t now) {
 static void count_sent(struct window *w, size_t bytes) {
     w->in_flight += bytes;
     w->unpinged += bytes;
-    w->was_full |= w->in_flight >= w->size;
+    w->was_full |= fills(w, w->size);
     /* If turns are longer than round trips, the limit is one piece in a turn. */
     w->was_full |= w->unpinged >= window_piece_bytes(w) && w->unpinged < LARGE_PIECE_BYTES;
 }
@@ -182,7 +187,7 @@ bool window_wants_early_ping(const struct window *w) {
 }
 
 void window_pinged(struct window *w) {
-    bool ends_round = !w->in_round && (w->unpinged || w->seated);
+    bool ends_round = !w->in_round && !w->draining_bytes && (w->unpinged || w->seated);
     xgrow(&w->pings, &w->pings_capacity, w->pings_count + 1, sizeof *w->pings);
     w->pings[w->pings_count++] = (struct window_ping){
         .bytes = w->unpinged, .alone = w->unpinged == w->in_flight, .ends_round = ends_round};
@@ -194,8 +199,9 @@ void window_pinged(struct window *w) {
 static void grow(struct window *w, bool quickly) {
     if (!w->was_full)
         return;
+    bool stays_at_piece = w->piece_is_slow && w->size <= WINDOW_PIECE_BYTES;
     w->size += quickly ? w->size : w->size / 16 + MIN(w->size / 4, SIZE_MIN_BYTES);
-    w->size = MIN(w->size, WINDOW_BYTES_MAX);
+    w->size = MIN(w->size, stays_at_piece ? WINDOW_PIECE_BYTES : WINDOW_BYTES_MAX);
 }
 
 static void shrink(struct window *w, usec_t delay, usec_t target) {
@@ -225,6 +231,7 @@ static usec_t allowed_queue(const struct window *w) {
 }
 
 static void end_round(struct window *w, usec_t delay) {
+    size_t size_before = w->size;
     review_base(w, delay, w->base_delay + allowed_queue(w));
     usec_t allowed = allowed_queue(w), target = w->base_delay + allowed;
     delay = MAX(delay, w->piece_delay - OWN_PIECE_US);
@@ -234,11 +241,13 @@ static void end_round(struct window *w, usec_t delay) {
         shrink(w, delay, target);
     else if (w->last_delay > target) /* one late round may be a lost packet, or a busy processor */
         shrink(w, MIN(delay, w->last_delay), target);
+    if (size_before > WINDOW_PIECE_BYTES && w->size == WINDOW_PIECE_BYTES)
+        w->draining_bytes = w->in_flight;
     w->last_delay = delay;
     w->piece_delay = 0;
     w->express_bytes = 0;
     w->in_round = false;
-    w->was_full = w->in_flight >= w->size;
+    w->was_full = fills(w, w->size);
 }
 
 /* Returns the pause that keeps the bytes in flight at the window's size on average. Its length varies, so
@@ -263,8 +272,11 @@ void window_ponged(struct window *w, usec_t delay, usec_t now) {
     struct window_ping ping = w->pings[0];
     memmove(w->pings, w->pings + 1, --w->pings_count * sizeof *w->pings);
     w->in_flight -= ping.bytes;
+    w->draining_bytes -= MIN(w->draining_bytes, ping.bytes);
     w->base_delay = MIN(w->base_delay, delay);
     usec_t counted = delay - oversize_time(w, ping.bytes);
+    if (ping.bytes >= WINDOW_PIECE_BYTES / 2)
+        w->piece_is_slow = counted > w->base_delay + allowed_queue(w);
     if (ping.ends_round)
         end_round(w, counted);
     else if (ping.bytes && ping.alone)

@@ -73,6 +73,8 @@ struct window {
 
     /* The size changes once in a round trip. */
     bool in_round, was_full;
+    bool piece_is_slow;     /* the last piece took too long, so a second one would only queue */
+    size_t draining_bytes;  /* in flight when the window shrank to one piece; no round begins behind them */
     usec_t base_delay;      /* the round trip without a queue */
     usec_t piece_delay;     /* of a piece that travelled alone in this round */
     usec_t last_delay;      /* of the round before */
