@@ -2,7 +2,8 @@
 /*
  * After a copy, a replica's journal has each batch that its state needs, as it was committed (copied).
  * Everything committed stays on a majority, and a replica empties its log only if that majority does not need
- * the replica (majority). Both are judged by the journals and the injected faults, not by what replicas report.
+ * the replica (majority). Both are judged by the journals and the injected faults, not by what replicas
+ * report.
  */
 #include <stdlib.h>
 #include <sys/param.h>
@@ -24,11 +25,11 @@ struct holding {
     struct holding *next;
     uint64_t partition;
     member_t self;
-    const struct log *log;       /* differs between generations */
-    struct log_position end;     /* after the partition's last turn */
-    uint64_t offered_base;       /* of the last snapshot whose list has arrived */
-    uint64_t incarnation;        /* of the process at that turn */
-    bool has_copied;             /* it has begun a copy, at any time */
+    const struct log *log;   /* differs between generations */
+    struct log_position end; /* after the partition's last turn */
+    uint64_t offered_base;   /* of the last snapshot whose list has arrived */
+    uint64_t incarnation;    /* of the process at that turn */
+    bool has_copied;         /* it has begun a copy, at any time */
     bool just_installed;
     usec_t damaged_at; /* when the unrepaired damage was first marked; 0: there is none */
 };
@@ -76,7 +77,8 @@ static bool is_harmed(struct process *p, uint64_t partition) {
     return p->flipped_at || p->set_back || power_may_lack(p, partition);
 }
 
-/* A replica that has lost entries through a fault or a promotion counts, because the broker is not to blame. */
+/* A replica that has lost entries through a fault or a promotion counts, because the broker is not to blame.
+ */
 static bool counts_as_holder(struct process *p, uint64_t partition, const struct log *l, uint64_t index) {
     if (!p || !mem_disk_count(p->disk) || is_harmed(p, partition))
         return true;
@@ -195,7 +197,8 @@ static void count_install(struct process *p, const struct partition *at) {
         sim_count(s, SITE_copied_after_promotion);
 }
 
-static bool writes_missed_batch(struct process *p, const struct partition *at, const struct replica_effect *e) {
+static bool writes_missed_batch(struct process *p, const struct partition *at,
+                                const struct replica_effect *e) {
     if (e->type == REPLICA_WRITE && e->entry.type == ENTRY_BATCH)
         return e->entry.index + COPY_CURRENT_ENTRIES <= check_log_at(p, at->id)->applied;
     return e->type == REPLICA_PIECE || e->type == REPLICA_STAGE;

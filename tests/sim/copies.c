@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Makes copies frequent, on top of a seed's theme. Mailboxes retain messages, and logs are short. One node after
- * the other is absent while retention replaces some or all of its data, and often returns to a small disk.
- * Each step of a copy may bring a fault at either end.
+ * Makes copies frequent, on top of a seed's theme. Mailboxes retain messages, and logs are short. One node
+ * after the other is absent while retention replaces some or all of its data, and often returns to a small
+ * disk. Each step of a copy may bring a fault at either end.
  */
 #include "copies.h"
 

@@ -353,7 +353,8 @@ static const struct sim_path *path_to(const struct stream *st, int to) {
 }
 
 /* Frames take turns on the path, but a single packet passes those of other connections. Meanwhile the
- * receiver sees bytes arrive. In a shared queue, nothing passes, and no byte of a frame arrives before its turn. */
+ * receiver sees bytes arrive. In a shared queue, nothing passes, and no byte of a frame arrives before its
+ * turn. */
 static void transmit_slowly(struct stream *st, int to, struct packet *p, usec_t trip) {
     struct sim *s = st->sim;
     usec_t *free_at =

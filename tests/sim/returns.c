@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The theme `returns`: a node is absent while retention replaces some or all of a history that takes most of its
- * disk. Its return has one complication, and no other fault. Publishers go on all the time.
+ * The theme `returns`: a node is absent while retention replaces some or all of a history that takes most of
+ * its disk. Its return has one complication, and no other fault. Publishers go on all the time.
  *
  * The node must become current by itself (live), get little more than it has missed (frugal), and leave the
  * reserve of its disk alone (reserve). No publisher may have to wait for it (undelayed).
@@ -68,8 +68,9 @@ static void check_publishers(const struct story *t) {
         for (uint32_t k = 0; k < b->settings.partitions; k++) {
             usec_t since = MAX(p->lanes[k].window[0].created_at, t->judged_from);
             if (p->lanes[k].count && s->now - since > DELAY_US_MAX)
-                sim_violation(s, "undelayed", "a publish to %s waits since %lld ms, although a majority is well",
-                              b->name, (long long)(since / USEC_MS));
+                sim_violation(s, "undelayed",
+                              "a publish to %s waits since %lld ms, although a majority is well", b->name,
+                              (long long)(since / USEC_MS));
         }
     }
 }
@@ -125,8 +126,7 @@ static void await(const struct story *t, bool (*holds)(const struct story *t), u
     struct sim *s = t->sim;
     for (usec_t until = s->now + limit; !holds(t); pass(t, POLL_US))
         if (s->now > until)
-            sim_violation(s, "live", "%s does not return by itself; it has %llu bytes free",
-                          s->nodes[t->node].name, (unsigned long long)space_free(s, t->node));
+            sim_violation(s, "live", "%s does not become current by itself", s->nodes[t->node].name);
 }
 
 /* ---- the absence ---- */
@@ -282,7 +282,8 @@ static void leaderless_return(struct story *t) {
     for (int i = 0; i < s->shards_per_node; i++)
         mem_disk_wipe(sim_shard(s, leader, i)->disk);
     move_clients(s, t->node);
-    t->free_bytes_min = space_reserve(s) / 2 - SEGMENT_BYTES; /* the majority needs it; files grow by segments */
+    /* The majority needs the replica now, and its files grow by whole segments. */
+    t->free_bytes_min = space_reserve(s) / 2 - SEGMENT_BYTES;
     t->excused_bytes += ATTEMPT_BYTES;
     t->judged_from = s->now + COPY_US_MAX;
     pass(t, sim_between(&s->rng, SYNCED_US, USEC_S));
@@ -304,7 +305,8 @@ static void damaged_return(struct story *t) {
         for (int flips = 0; flips < 4; flips++)
             flips_one(p, flips == 0);
     }
-    t->excused_bytes += 2 * HISTORY_BYTES; /* a flipped bit may hide the rest of its segment, or the checkpoint */
+    /* A flipped bit may hide the rest of its segment, or the checkpoint. */
+    t->excused_bytes += HISTORY_BYTES;
     copies_end_absence(s, t->node);
 }
 
@@ -343,11 +345,12 @@ void returns_run(struct sim *s) {
     move_clients(s, (t.node + 1) % s->nodes_count);
     publish(&t, HISTORY_BYTES);
     for (int node = 0; node < s->nodes_count; node++)
-        space_limit(s, node, space_reserve(s) * 5 / 4 + (node == t.node ? HISTORY_BYTES * 2 / 5 : 6 * HISTORY_BYTES));
+        space_limit(s, node,
+                    space_reserve(s) * 5 / 4 + (node == t.node ? HISTORY_BYTES * 2 / 5 : 6 * HISTORY_BYTES));
     kinds[kind].run(&t);
     await(&t, is_current, COPY_US_MAX);
-    sim_trace(s, "COPIES: current again: %llu bytes missed, %llu received", (unsigned long long)missed_bytes(&t),
-              (unsigned long long)received_bytes(&t));
+    sim_trace(s, "COPIES: current again: %llu bytes missed, %llu received",
+              (unsigned long long)missed_bytes(&t), (unsigned long long)received_bytes(&t));
     check_bytes(&t);
     sim_count(s, kinds[kind].counter);
 }

@@ -85,6 +85,7 @@ void sites_draw(struct sim *s) {
     t->link.latency =
         sim_between(&s->story, 5 * USEC_MS, sim_chance(&s->story, 3000) ? 100 * USEC_MS : 40 * USEC_MS);
     t->steady_from = USEC_NEVER;
+    t->backlog_is_due = s->seed % BACKLOG_SEEDS == 0 || copies_forced();
     s->nodes_count = t->sizes[0] + t->sizes[1];
     s->shards_per_node = sim_chance(&s->story, s->nodes_count == 2 ? 6000 : 1000) ? 2 : 1;
     s->rebuild_grace = sim_chance(&s->story, 3000) ? sim_between(&s->story, USEC_S, 4 * USEC_S) : 60 * USEC_S;
@@ -279,13 +280,12 @@ static void set_up(struct sim *s) {
 void sites_run(struct sim *s) {
     struct sites *t = s->sites;
     set_up(s);
-    bool has_backlog = s->seed % BACKLOG_SEEDS == 0 || copies_forced();
     do {
-        if (has_backlog)
+        if (t->backlog_is_due)
             sites_backlog_episode(s);
         else
             sites_episode(s);
-        has_backlog = false;
+        t->backlog_is_due = false;
         sites_await_following(s);
     } while (t->has_standby && t->promotions_count < PROMOTIONS_MAX && sim_chance(&s->story, 3000));
     s->faults_over = s->publishers_stopped = true;

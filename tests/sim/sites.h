@@ -67,6 +67,7 @@ struct sites {
     int sizes[2]; /* nodes; those of site 0 come first */
     int active, asked_site;
     bool has_standby;
+    bool backlog_is_due; /* the next episode is one of sites_copies.c */
     uint32_t generation;
     uint32_t superseded_below; /* all nodes of lower generations have said that they are superseded */
     struct sim_path link;

@@ -320,9 +320,8 @@ void site_check_definitions(struct sim *s, const struct metadata *m) {
 void site_check_export(struct sim *s, int site, uint32_t generation) {
     struct box *b = clients_box(s, BOX_RESULTS);
     for (uint32_t partition = 0; partition < b->settings.partitions; partition++) {
-        Mr__MailboxPeek *peek =
-            NEW(mailbox_peek, .name = b->name, .subscription = (char *)"default", .partition = partition,
-                .messages = PEEKED_MAX, .bytes = SITE_BULK_BYTES);
+        Mr__MailboxPeek *peek = NEW(mailbox_peek, .name = b->name, .subscription = (char *)"default",
+                                    .partition = partition, .messages = PEEKED_MAX, .bytes = SITE_BULK_BYTES);
         do {
             const Mr__Response *r = operator_call(s, site, MR__REQUEST__WHAT_MAILBOX_PEEK, peek);
             for (size_t i = 0; i < r->n_peeked; i++)

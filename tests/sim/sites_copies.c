@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Episodes of the theme `sites` with a backlog that is large beside the link, or beside the standby's disks. */
+/* Episodes of the theme `sites` with a backlog that is large beside the link, or beside the standby's disks.
+ */
 #include "copies.h"
 #include "sites.h"
 
@@ -57,7 +58,8 @@ static void enlarge_standby(struct sim *s) {
     }
 }
 
-/* Preferably just after a copy has emptied its log. The promotion must name that mailbox as affected (safe). */
+/* Preferably just after a copy has emptied its log. The promotion must name that mailbox as affected (safe).
+ */
 static void lose_active_site(struct sim *s) {
     const uint64_t *emptied = &s->result.counts[RARE_logs_emptied];
     for (usec_t until = s->now + USEC_S; !*emptied && s->now < until;)
@@ -69,7 +71,8 @@ static void lose_active_site(struct sim *s) {
     sites_disaster(s);
 }
 
-/* Once the backlog is consumed, the standby must follow again on the same disks, without getting the backlog. */
+/* Once the backlog is consumed, the standby must follow again on the same disks, without getting the backlog.
+ */
 static void outgrow_standby(struct sim *s) {
     struct sites *t = s->sites;
     sim_trace(s, "SITES: a backlog outgrows the standby");
@@ -98,8 +101,7 @@ static void outgrow_standby(struct sim *s) {
 }
 
 void sites_backlog_episode(struct sim *s) {
-    bool may_shrink = !settings_retain(&clients_box(s, BOX_RESULTS)->settings);
-    if (may_shrink && s->segment_bytes <= SEGMENT_BYTES_MAX)
+    if (s->segment_bytes <= SEGMENT_BYTES_MAX)
         outgrow_standby(s);
     else
         switch_slowly(s);

@@ -199,7 +199,10 @@ static void create_mailbox(struct sim *s, struct definer *o, int box) {
         b->settings.dedup_window = 3600 * USEC_S;
         name_copy(b->settings.dead_letter, clients_box(s, BOX_DEAD)->name);
     }
-    if (box < BOX_LATE)
+    /* Readers of a backlog would fill a slow link by themselves, and retention would keep it from shrinking.
+     */
+    bool gets_backlog = box == BOX_RESULTS && s->sites->backlog_is_due;
+    if (box < BOX_LATE && !gets_backlog)
         sim_readers_draw_box(s, b);
     settings_fill_message(&b->settings, &o->settings);
     o->create = *NEW(mailbox_create, .name = b->name, .settings = &o->settings);

@@ -2,8 +2,8 @@
 /* The disk of a node, which its shards share with another program. Its size outlasts restarts. */
 #include "copies.h"
 
-/* Real segments shrink with the free space, but these are too small for that. So where the reserve is judged, it has
- * more of them. */
+/* Real segments shrink with the free space, but these are too small for that. So where the reserve is judged,
+ * it has more of them. */
 enum { RESERVE_SEGMENTS = 4, JUDGED_RESERVE_SEGMENTS = 16 };
 
 uint64_t space_reserve(const struct sim *s) {
