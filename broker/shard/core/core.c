@@ -499,8 +499,7 @@ void shard_turn(struct shard *s) {
     unfinished |= s->dirty_first || journal_unfinished(s->journal);
     set_back_turn(s);
     rlogs_flush(&s->logs);
-    if (rlogs_unreported(&s->logs))
-        s->calls->timer(s->host, NULL, now);
+    unfinished |= rlogs_unreported(&s->logs);
     copies_flushed(s);
     for (size_t i = 0; i < s->pumped_count; i++) {
         struct hosted_partition *h = s->pumped[i];
