@@ -12,15 +12,13 @@ MESSAGES = 4  # of 1 MB, in each large mailbox: 13 s on the link
 
 
 class SlowLink(harness.Case):
-    def setUp(self):
+    def prepare(self, shards, large_replicas):
         self.net = self.enterContext(network.Network())
-        self.cluster = self.start(3, {'shards': 2, 'failure': {'timeout': '3s'}}, network=self.net)
+        self.cluster = self.start(3, {'shards': shards, 'failure': {'timeout': '3s'}}, network=self.net)
         for name in SMALL:
             self.cluster.cli('mailbox create', name)
-
-    def create_large(self, replicas):
         for name in LARGE:
-            self.cluster.cli(f'mailbox create --replicas {replicas}', name)
+            self.cluster.cli(f'mailbox create --replicas {large_replicas}', name)
 
     def fill(self):
         for name in LARGE:
@@ -40,8 +38,8 @@ class SlowLink(harness.Case):
         return longest
 
     def test_small_mailboxes_commit_on_a_node_that_catches_up(self):
+        self.prepare(shards=2, large_replicas=3)
         leader, other, slow = self.cluster.nodes
-        self.create_large(3)
         slow.stop()
         self.fill()
         self.net.rate_to(slow, '20mbit')
@@ -52,7 +50,7 @@ class SlowLink(harness.Case):
             self.assertEqual(len(leader.consume(name, MESSAGES)), MESSAGES)
 
     def test_small_mailboxes_commit_while_new_replicas_are_built(self):
-        self.create_large(1)
+        self.prepare(shards=1, large_replicas=1)  # so every link carries copies
         self.fill()
         for node in self.cluster.nodes:
             self.net.rate(node, '20mbit')
