@@ -141,6 +141,7 @@ void op_end(struct control *c, struct op *op) {
     c->ops_count--;
     c->moves -= op->kind == OP_MOVE;
     c->changes -= op->kind == OP_CHANGE;
+    c->waiting_changes -= op->waits;
     c->failovers -= op->failover;
     c->vacate_wanted = true;
     if (p)
@@ -543,9 +544,10 @@ static void on_partition_report(struct control *c, struct watch *w, const struct
         if (now_leads)
             on_lifetime(c, p, r->kind == CONTROL_IDLE, fx);
         break;
+    case CONTROL_NO_ROOM:
     case CONTROL_NO_COMMIT:
         if (now_leads)
-            stall_of_leader(c, w, now, fx);
+            stall_of_leader(c, w, r->kind, now, fx);
         break;
     default:
         break;
@@ -690,6 +692,7 @@ void control_tick(struct control *c, usec_t now, struct control_effects *fx) {
         control_send_drops(c, now, fx);
     if (now >= c->plan_at) {
         control_remove_nodes(c, fx);
+        control_review_waits(c, now, fx);
         control_pace_switch(c, now);
         control_plan_copies(c, now, fx);
         control_plan(c, now, fx);

@@ -75,7 +75,8 @@ enum control_report_kind {
     CONTROL_USED,         /* auto-delete: the mailbox has its first consumer. Repeated */
     CONTROL_IDLE,         /* the mailbox's lifetime is over. Repeated */
     CONTROL_NO_COMMIT,    /* the leader gets nothing committed. Repeated */
-    CONTROL_DISK_STALLED  /* the shard's disk completes nothing. Its `partition` is 0. Repeated */
+    CONTROL_DISK_STALLED, /* the shard's disk completes nothing. Its `partition` is 0. Repeated */
+    CONTROL_NO_ROOM       /* the leader's disk is full, and a majority has room. Repeated */
 };
 
 struct control_report {

@@ -172,7 +172,7 @@ static bool change_start(struct control *c, struct watch *w, const struct placem
     bool leads = step->reason == PLACEMENT_LOAD || step->reason == PLACEMENT_SITE; /* the new replica */
     const struct replica_record *r = &control_partition(c, w)->record;
     struct replica_set learners = set_difference(set, &r->current);
-    if (w->op || r->activating || c->changes >= c->changes_max ||
+    if (w->op || r->activating || c->changes - c->waiting_changes >= c->changes_max ||
         change_impossible(c, w, &learners) || !detector_majority(c->d, &r->current))
         return false;
     /* If the leader does not stay, a member that does takes over first, so that the leadership does not
@@ -468,7 +468,8 @@ static bool plan_pending(const struct control *c, usec_t now) {
 }
 
 void control_plan(struct control *c, usec_t now, struct control_effects *fx) {
-    size_t busy = c->moves + c->changes, room = c->moves_max > busy ? c->moves_max - busy : 0;
+    size_t busy = c->moves + c->changes - c->waiting_changes;
+    size_t room = c->moves_max > busy ? c->moves_max - busy : 0;
     c->plan_at = now + CONTROL_PLAN_US;
     if (!c->plan_wanted || room == 0)
         return;

@@ -57,6 +57,7 @@ struct op {
     bool lossy;         /* SEAL: a majority may have lost messages in a power failure */
     bool before_change; /* MOVE: it prepares a change of replicas */
     bool resumed;       /* CHANGE: an earlier operation chose its learners */
+    bool waits;         /* CHANGE: counted in control.waiting_changes */
     bool hand_over;     /* SEAL: `from` is alive but makes no progress */
     bool save, if_empty; /* of the leader's seal. With either, the others are asked only after its promise */
     struct placement_step step; /* that started it; partition 0: none */
@@ -137,6 +138,7 @@ struct control {
     struct watch *watches;
     struct op *ops;
     size_t ops_count, moves, changes;
+    size_t waiting_changes; /* those among `changes` whose learner waits for room */
     struct watch *queue;
     struct watch *active; /* watches that sweep() checks: they need something, or may soon */
     size_t queue_count;
@@ -262,8 +264,12 @@ void control_pace_switch(struct control *c, usec_t now); /* before each plan */
 
 /* ---- control_stall.c ---- */
 void stall_of_disk(struct control *c, member_t member, usec_t now, struct control_effects *fx);
-void stall_of_leader(struct control *c, struct watch *w, usec_t now, struct control_effects *fx);
+void stall_of_leader(struct control *c, struct watch *w, enum control_report_kind kind, usec_t now,
+                     struct control_effects *fx);
 bool control_shunned(const struct control *c, member_t member);
+
+/* ---- control_waits.c ---- */
+void control_review_waits(struct control *c, usec_t now, struct control_effects *fx); /* before each plan */
 
 /* ---- control_volatile.c ---- */
 bool volatile_restart(struct control *c, struct watch *w, usec_t now); /* true: an operation has started */

@@ -146,10 +146,11 @@ void control_sites_changed(struct control *c, usec_t now, struct control_effects
 void control_pace_switch(struct control *c, usec_t now) {
     bool switching = metadata_sites(c->m)->target[0], quick = switching;
     for (const struct op *op = c->ops; op && quick; op = op->next)
-        quick = now - op->started_at < control_wait(c, CONTROL_PLANNED_US);
+        quick = op->waits || now - op->started_at < control_wait(c, CONTROL_PLANNED_US);
     if (!quick)
         c->changes_max = CONTROL_CHANGES_MAX;
-    else if (c->changes_max < CONTROL_SWITCH_CHANGES_MAX && c->changes <= c->changes_max / 2)
+    else if (c->changes_max < CONTROL_SWITCH_CHANGES_MAX &&
+             c->changes - c->waiting_changes <= c->changes_max / 2)
         c->changes_max *= 2;
     c->moves_max = switching ? PLACEMENT_STEPS_MAX : CONTROL_MOVES_MAX;
     c->all_at_home = switching && !metadata_partitions_away(c->m);

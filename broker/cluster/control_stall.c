@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Leaders that are alive but make no progress: they get nothing committed, or their disk has stalled. If the
- * other replicas are a majority by themselves, one of them takes over.
+ * Leaders that are alive but make no progress: they get nothing committed, or their disk has stalled or is
+ * full. If the other replicas are a majority by themselves, one of them takes over.
  *
  * Two rules prevent flapping. The shard is shunned: it gets no leaders for a time that doubles if it fails
- * again. And a partition whose next leader does no better waits twice as long before each hand-over.
+ * again. And a partition whose next leader does no better waits twice as long before each hand-over. A shard
+ * is also shunned while its disk is full, or one of its copies waits for room.
  */
 #include "cluster/control_private.h"
 
@@ -15,7 +16,8 @@ enum {
 };
 
 bool control_shunned(const struct control *c, member_t member) {
-    return c->now < usage_of_shard(&c->usage, member)->shunned_until;
+    const struct shard_usage *s = usage_of_shard(&c->usage, member);
+    return c->now < s->shunned_until || s->disk_full || s->waits_count;
 }
 
 /* Counts a failure. The count starts again if the last pause ended long ago. */
@@ -39,7 +41,8 @@ static bool others_can(const struct control *c, const struct watch *w, const str
     for (uint32_t i = 0; i < set->count; i++) {
         member_t m = set->members[i];
         able += m != leader && detector_member(c->d, m) == DETECTOR_UP && !replica_set_has(&w->damaged, m) &&
-                now >= usage_of_shard(&c->usage, m)->stalled_until;
+                now >= usage_of_shard(&c->usage, m)->stalled_until &&
+                !usage_waits(&c->usage, m, w->partition);
     }
     return able * 2 > set->count;
 }
@@ -69,8 +72,10 @@ static void hand_over(struct control *c, struct watch *w, const char *why, usec_
     seal_start(c, op, now, fx);
 }
 
-void stall_of_leader(struct control *c, struct watch *w, usec_t now, struct control_effects *fx) {
-    hand_over(c, w, "the old leader could not commit", now, fx);
+void stall_of_leader(struct control *c, struct watch *w, enum control_report_kind kind, usec_t now,
+                     struct control_effects *fx) {
+    bool is_full = kind == CONTROL_NO_ROOM;
+    hand_over(c, w, is_full ? "the old leader's disk is full" : "the old leader could not commit", now, fx);
 }
 
 void stall_of_disk(struct control *c, member_t member, usec_t now, struct control_effects *fx) {

@@ -10,6 +10,8 @@ cluster_sources = files(
   'control_seal.c',
   'control_sites.c',
   'control_stall.c',
+  'control_waits.c',
+  'waits.c',
   'control_vhosts.c',
   'control_volatile.c',
   'detector.c',

@@ -7,6 +7,7 @@
 
 #include "cluster/control.h"
 #include "cluster/sites.h"
+#include "cluster/waits.h"
 
 const char *operation_state_name(enum operation_state s) {
     static const char *const names[] = {
@@ -73,6 +74,46 @@ static void name_down_nodes(const struct operation_view *v, const struct metadat
             progress.text, down.names);
 }
 
+/* ---- copies that hold up an operation ---- */
+
+/* The partitions that an operation moves: those of the node, those of the mailbox, or all. */
+struct scope {
+    const struct metadata_node *node;
+    const struct metadata_mailbox *mailbox;
+};
+
+static bool node_holds(const struct metadata_node *n, const struct metadata_partition *p) {
+    for (uint32_t s = 0; s < n->info.shards_count; s++)
+        if (metadata_holds(&p->record, n->info.shards[s]))
+            return true;
+    return false;
+}
+
+static bool is_in_scope(const void *ctx, const struct metadata_partition *p, member_t member) {
+    const struct scope *scope = ctx;
+    if (member == p->record.standby && !replica_set_has(&p->record.learners, member))
+        return false;
+    if (scope->node)
+        return node_holds(scope->node, p);
+    return !scope->mailbox || scope->mailbox->id == p->mailbox;
+}
+
+/* Adds the first node that lacks room to the text of a running operation. */
+static void name_waiting_copy(const struct operation_view *v, struct scope scope, struct operation *out) {
+    char text[WAITS_TEXT_BYTES];
+    const struct operation progress = *out;
+    for (size_t i = 0; out->state == OPERATION_RUNNING && i < metadata_nodes_count(v->m); i++) {
+        const struct metadata_node *n = metadata_node_at(v->m, i);
+        if (n == scope.node || detector_node(v->d, n->id) != DETECTOR_UP)
+            continue;
+        struct node_waits waits = waits_of_node(v->usage, v->m, &n->info, is_in_scope, &scope);
+        if (waits.count) {
+            set(out, OPERATION_RUNNING, "%s; %s", progress.text, waits_describe(&waits, v->m, &n->info, text));
+            return;
+        }
+    }
+}
+
 /* ---- nodes ---- */
 
 /* The roles and data that a node still has. */
@@ -88,10 +129,7 @@ static struct holdings holdings_of(const struct operation_view *v, const struct 
     if (n->state == NODE_LEFT)
         return h; /* a node is removed only when it holds nothing, and its entry remains */
     while ((p = metadata_partition_next(v->m, p ? p->id : 0))) {
-        bool holds = false;
-        for (uint32_t s = 0; s < n->info.shards_count && !holds; s++)
-            holds = metadata_holds(&p->record, n->info.shards[s]);
-        if (!holds)
+        if (!node_holds(n, p))
             continue;
         h.replicas++;
         h.leaders += metadata_node_of(v->m, p->record.leader, NULL) == n;
@@ -130,6 +168,7 @@ static void node_operation(const struct operation_view *v, const struct metadata
     else
         set(out, OPERATION_DONE, "node %s is removed from the cluster", name);
     name_down_nodes(v, n, out);
+    name_waiting_copy(v, (struct scope){.node = n}, out);
 }
 
 /* ---- mailboxes ---- */
@@ -151,6 +190,7 @@ static void mailbox_operation(const struct operation_view *v, const struct metad
     else
         set(out, OPERATION_DONE, "mailbox %s has %u replicas", b->name, wanted);
     name_down_nodes(v, NULL, out);
+    name_waiting_copy(v, (struct scope){.mailbox = b}, out);
 }
 
 /* ---- sites ---- */
@@ -178,6 +218,7 @@ static void switch_operation(const struct operation_view *v, struct operation *o
     else
         set(out, OPERATION_RUNNING, "switching to site %s: the controller is moving%s", s->target, obstacle);
     name_down_nodes(v, NULL, out);
+    name_waiting_copy(v, (struct scope){0}, out);
 }
 
 /* ---- all ---- */

@@ -31,6 +31,7 @@ struct operation_view {
     const struct detector *d;
     const struct replica_set *voters; /* of the metadata group */
     member_t leader;                  /* of that group; 0: unknown */
+    const struct usage *usage;        /* may be NULL */
 };
 
 /* FAILED: another operation has replaced it. False: this controller has not applied its command yet. */

@@ -92,6 +92,7 @@ static bool node_up(const struct placement_node *n) {
 struct chosen {
     const struct placement_node *nodes[REPLICA_SET_MAX];
     uint32_t count;
+    uint64_t bytes; /* that a further replica has to copy */
 };
 
 static bool chosen_has(const struct chosen *c, const struct placement_node *n) {
@@ -115,6 +116,8 @@ static bool node_better(const struct placement_view *v, const struct chosen *c,
         return node_up(a);
     if (a->lost != b->lost)
         return b->lost;
+    if (disk_holds(&a->disk, c->bytes) != disk_holds(&b->disk, c->bytes))
+        return disk_holds(&a->disk, c->bytes);
     if (disk_filling(&a->disk) != disk_filling(&b->disk))
         return disk_filling(&b->disk);
     uint32_t za = zone_mates(c, a), zb = zone_mates(c, b);
@@ -338,7 +341,7 @@ static void keep_lost(const struct plan *plan, const struct replica_set *old, st
  * ones, and will lead. */
 static void plan_site(struct plan *plan, const struct metadata_partition *p, uint32_t wanted) {
     struct replica_set set = {0};
-    struct chosen c = {.count = 0};
+    struct chosen c = {.bytes = usage_of(plan->v->usage, p->id)->bytes};
     size_t up = 0;
     for (size_t i = 0; i < plan->v->count; i++)
         up += node_up(&plan->v->nodes[i]);
@@ -389,7 +392,7 @@ static void plan_repair(struct plan *plan, const struct metadata_partition *p) {
         return;
     }
     struct replica_set set = {0};
-    struct chosen c = {.count = 0};
+    struct chosen c = {.bytes = usage_of(plan->v->usage, p->id)->bytes};
     for (uint32_t i = 0; i < p->record.current.count; i++) {
         int shard;
         const struct placement_node *n = host_of(plan->v, plan->m, p->record.current.members[i], &shard);
@@ -509,7 +512,8 @@ uint32_t plan_zone_mates(const struct plan *plan, const struct replica_set *set,
 }
 
 bool plan_fits(const struct plan *plan, const struct metadata_partition *p, const struct placement_node *n) {
-    return plan->all_tight || disk_fits(&n->disk, usage_of(plan->v->usage, p->id)->bytes);
+    uint64_t bytes = usage_of(plan->v->usage, p->id)->bytes;
+    return plan->all_tight ? disk_holds(&n->disk, bytes) : disk_fits(&n->disk, bytes);
 }
 
 struct placement_step *plan_replace(struct plan *plan, const struct metadata_partition *p, uint32_t at,

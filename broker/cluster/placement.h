@@ -31,7 +31,7 @@ struct placement_node {
     bool lost; /* its replicas have to be rebuilt elsewhere: left, draining, or dead for longer than the grace
                   period */
     bool stays;    /* neither left nor draining: new partitions use it even while it is down */
-    bool shunned;  /* it has failed as a leader recently */
+    bool shunned;  /* it has failed as a leader recently, or lacks room */
     uint64_t load; /* measured; decides between equal counts */
     struct disk_usage disk;
     uint64_t leaving_bytes; /* of replicas that are being moved away */

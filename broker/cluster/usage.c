@@ -19,6 +19,7 @@ void usage_free(struct usage *u) {
     }
     for (struct shard_usage *next; s; s = next) {
         next = s->hh.next;
+        free(s->waits);
         free(s);
     }
 }
@@ -104,6 +105,7 @@ void usage_roll(struct usage *u, const struct metadata *m, usec_t window) {
         if (metadata_node_of(m, s->member, NULL))
             continue;
         HASH_DEL(u->shards, s);
+        free(s->waits);
         free(s);
     }
 }
@@ -137,4 +139,29 @@ bool disk_filling(const struct disk_usage *d) {
 
 bool disk_fits(const struct disk_usage *d, uint64_t bytes) {
     return !d->reserve || d->free >= bytes + 4 * d->reserve + (d->used + bytes) / 3;
+}
+
+bool disk_holds(const struct disk_usage *d, uint64_t bytes) {
+    return !d->reserve || d->free >= bytes + bytes / 8 + d->reserve * 3 / 2;
+}
+
+/* ---- copies that wait for room ---- */
+
+static int by_partition(const void *a, const void *b) {
+    const struct copy_wait *x = a, *y = b;
+    return (x->partition > y->partition) - (x->partition < y->partition);
+}
+
+void usage_set_waits(struct usage *u, member_t member, struct copy_wait *waits, size_t count) {
+    struct shard_usage *s = usage_shard(u, member);
+    qsort(waits, count, sizeof *waits, by_partition);
+    free(s->waits);
+    s->waits = waits;
+    s->waits_count = count;
+}
+
+bool usage_waits(const struct usage *u, member_t member, uint64_t partition) {
+    const struct shard_usage *s = usage_of_shard(u, member);
+    const struct copy_wait key = {.partition = partition};
+    return s->waits_count && bsearch(&key, s->waits, s->waits_count, sizeof key, by_partition);
 }

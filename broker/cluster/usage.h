@@ -38,11 +38,19 @@ struct disk_usage {
     uint64_t free, reserve, used; /* bytes; all 0: not known */
 };
 
+struct copy_wait {
+    uint64_t partition;
+    uint64_t lacks_bytes; /* of disk space; 0: it lacks memory */
+};
+
 struct shard_usage {
     member_t member;
     struct disk_usage disk;
     uint64_t load; /* average of the last few reports, for display */
     bool busy;     /* in the last report */
+    bool disk_full;
+    struct copy_wait *waits; /* its replicas that wait for room, ascending by partition */
+    size_t waits_count;
     /* control_stall.c */
     usec_t stalled_until; /* its disk completes nothing */
     usec_t shunned_until; /* it gets no leaders */
@@ -60,6 +68,9 @@ void usage_free(struct usage *u);
 /* A shard has done `work` in `period`: for one partition, and in all. */
 void usage_add(struct usage *u, uint64_t partition, uint64_t work, usec_t period, uint64_t bytes);
 void usage_add_shard(struct usage *u, member_t member, uint64_t work, usec_t period, struct disk_usage disk);
+/* Takes ownership of `waits`, which is not NULL. */
+void usage_set_waits(struct usage *u, member_t member, struct copy_wait *waits, size_t count);
+bool usage_waits(const struct usage *u, member_t member, uint64_t partition);
 /* Ends a window of this length. Forgets partitions and shards that are not in the metadata. */
 void usage_roll(struct usage *u, const struct metadata *m, usec_t window);
 
@@ -74,5 +85,7 @@ struct disk_usage usage_node_disk(const struct usage *u, const struct node_info 
 bool disk_filling(const struct disk_usage *d);
 /* With so many more bytes, the disk is still clearly not filling. */
 bool disk_fits(const struct disk_usage *d, uint64_t bytes);
+/* A copy of so many bytes would not have to wait for room. */
+bool disk_holds(const struct disk_usage *d, uint64_t bytes);
 
 #endif

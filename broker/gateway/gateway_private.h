@@ -554,6 +554,8 @@ void publish_tick(struct gateway *g);
 void publish_refuse_all(struct gateway *g, const struct map_partition *p, enum err code, const char *text);
 /* Refuses the partition's publishes: it has no leader until an operator releases it. */
 void publish_quarantined(struct gateway *g, const struct map_partition *p);
+/* Refuses the partition's unsent publishes with DISK_FULL. The others may be stored, so they wait. */
+void publish_without_room(struct gateway *g, const struct map_partition *p);
 void on_publish_retry(struct loop_timer *timer);
 
 /* ---- consume.c ---- */

@@ -324,6 +324,16 @@ void publish_quarantined(struct gateway *g, const struct map_partition *p) {
         fail_publish(g, first, first->was_sent ? ERR_UNKNOWN : ERR_QUARANTINED, err_text(ERR_QUARANTINED), NULL);
 }
 
+void publish_without_room(struct gateway *g, const struct map_partition *p) {
+    for (struct publish *at = inflight_first(&g->inflight, p->id), *next; at; at = next) {
+        next = at->next;
+        /* An earlier client would conclude that its attempts on other connections are not stored either. */
+        const struct session *s = sessions_find(g, at->owner);
+        if (!at->was_sent && s && s->link && link_level(s->link) >= LEVEL_TENANTS)
+            fail_publish(g, at, ERR_DISK_FULL, err_text(ERR_DISK_FULL), NULL);
+    }
+}
+
 /* ---- dead letters from this node's shards ---- */
 
 void on_forward_publish(void *ctx, struct link *link, const void *header, struct body *body) {

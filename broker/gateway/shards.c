@@ -165,6 +165,11 @@ void on_not_leading(void *ctx, struct link *link, const void *header, struct bod
     for (size_t i = 0; i < m->n_partitions; i++)
         if (map_not_leading(&l->gateway->map, m->partitions[i], l->member))
             gateway_leader_lost(l->gateway, map_find_partition(&l->gateway->map, m->partitions[i]));
+    for (size_t i = 0; i < m->n_without_room; i++) {
+        const struct map_partition *p = map_find_partition(&l->gateway->map, m->without_room[i]);
+        if (p && p->leader == l->member && !p->led)
+            publish_without_room(l->gateway, p);
+    }
 }
 
 void on_partition_loads(void *ctx, struct link *link, const void *header, struct body *body) {

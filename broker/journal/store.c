@@ -194,6 +194,12 @@ static uint32_t fitting_bytes(const struct store *s) {
     return bytes;
 }
 
+/* Another program has probably filled the disk, and may take whatever the journal frees. So the journal keeps a
+ * spare of any size. */
+static bool is_starved(const struct store *s) {
+    return s->free_bytes < s->reserve / 4;
+}
+
 static void spare_is(struct store *s, struct disk_file *file, uint32_t bytes, bool reused) {
     s->spare = file;
     atomic_store(&s->has_spare, file != NULL);
@@ -250,7 +256,8 @@ void store_reserve(struct store *s) {
     char path[STORE_PATH_BYTES_MAX];
     struct disk_file *file;
     uint32_t bytes = fitting_bytes(s);
-    if (store_failed(s) || (s->spare && s->spare_bytes <= bytes) || spare_from_trash(s, bytes))
+    bool keeps = s->spare && (s->spare_bytes <= bytes || is_starved(s));
+    if (store_failed(s) || keeps || spare_from_trash(s, bytes))
         return;
     spare_close(s);
     store_path(s, spare_name, path);
@@ -442,7 +449,9 @@ static int remove_file(struct store *s, uint32_t number, bool in_steps) {
         uint64_t bytes = f->bytes;
         file_close(s, f);
         trash_add(s, number, bytes);
-        if (!has_reused_spare(s))
+        if (!s->spare && is_starved(s))
+            spare_from_trash(s, (uint32_t)bytes);
+        else if (!has_reused_spare(s) && !is_starved(s))
             spare_from_trash(s, fitting_bytes(s));
         return 0;
     }

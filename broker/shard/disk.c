@@ -153,7 +153,7 @@ void disk_statistics(struct shard_process *p) {
             log_event(
                 LOG_ERROR, EVENT_DISK_FULL, "",
                 "the disk is nearly full: %s free, %s are reserved for consumers; publishes are refused "
-                "until there is more space",
+                "until there is more space, except where a majority of the replicas has room",
                 free_bytes, reserve);
         else
             log_event(LOG_INFO, EVENT_DISK_FREE, "",
@@ -163,6 +163,8 @@ void disk_statistics(struct shard_process *p) {
     report_memory(p);
     counters_set(COUNTER_disk_stalled, p->disk_stalled);
     counters_set(COUNTER_partitions_stuck, p->shard.progress.stuck);
+    counters_set(COUNTER_copies_waiting, p->shard.work.waiting);
+    counters_set(COUNTER_copy_lacks_bytes, p->shard.work.lacks_bytes);
     counters_set(COUNTER_memory_full, p->shard.budget.full);
     counters_set(COUNTER_backlog_memory_bytes, p->shard.budget.backlog_bytes);
     counters_set(COUNTER_backlog_memory_limit_bytes,

@@ -2,6 +2,7 @@
 /* Commands for a cluster with a standby site: status, switch, promote. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/states.h"
 #include "base/units.h"
@@ -54,6 +55,9 @@ static int status(struct cli *cli, char **argv) {
         code = json_print(json_sites(info->sites));
     } else {
         print_sites(info->sites);
+        for (size_t i = 0; i < info->warnings_count; i++)
+            if (strcmp(info->warnings[i]->kind, "no-room") == 0)
+                print_line(stdout, "warning: %s", info->warnings[i]->text);
         if (info->cut_off)
             print_line(
                 stdout,

@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The findings of mr_mailbox_explain() about partitions: their nodes, disks and replicas. */
+#include <inttypes.h>
+#include <sys/param.h>
+
 #include "base/states.h"
+#include "base/units.h"
 #include "client/lib/explain.h"
 #include "client/lib/holders.h"
+#include "client/lib/show_private.h"
 
 static bool all_nodes_alive(const struct explain *x, const mr_partition_info *p) {
     size_t alive = 0;
@@ -32,6 +37,12 @@ static void list_copies(const mr_partition_info *p, bool usable, char text[TEXT_
         if (usable == (!state_is(c->state, STATE_UNREACHABLE) && !state_is(c->state, STATE_DAMAGED)))
             append(text, "%s%s", text[0] ? ", " : "", c->node[0] ? c->node : "a disk that was replaced");
     }
+}
+
+/* Returns the partition's replica number `i` if it waits for room. The standby copy follows the others. */
+static const struct shown_replica *waiting_copy(const mr_partition_info *p, size_t i) {
+    const struct shown_replica *copy = (const void *)(i < p->copies_count ? p->copies[i] : p->standby);
+    return copy && copy->waits ? copy : NULL;
 }
 
 static const char *recover(struct explain *x, const mr_partition_info *p, const char *first) {
@@ -170,7 +181,73 @@ void explain_all_partitions(struct explain *x) {
     }
 }
 
+/* The replicas on one node that wait for room. */
+struct waiting {
+    const struct shown_replica *largest;
+    struct sum where;
+    uint32_t last_partition;
+};
+enum { WAITING_NODES_MAX = 16 };
+
+static void count_wait(struct waiting *nodes, const struct shown_replica *copy, uint32_t partition) {
+    for (struct waiting *w = nodes; w < nodes + WAITING_NODES_MAX; w++) {
+        if (w->largest && strcmp(w->largest->info.node, copy->info.node) != 0)
+            continue;
+        if (w->largest && w->last_partition == partition)
+            return; /* in a switch, the standby copy is also a learner */
+        if (!w->largest || copy->lacks_bytes > w->largest->lacks_bytes) {
+            w->largest = copy;
+            w->where.partition = partition;
+        }
+        w->where.name = "";
+        w->where.partitions++;
+        w->last_partition = partition;
+        return;
+    }
+}
+
+static void explain_wait(struct explain *x, const struct waiting *w) {
+    const char *node = w->largest->info.node, *lacks = "memory", *remedy = "Raise limits.memory";
+    const char *others = "";
+    if (w->largest->lacks_bytes) {
+        lacks = fmt(x, "%" PRIu64 " MiB of disk space", (uint64_t)howmany(w->largest->lacks_bytes, MIB));
+        remedy = "Free that much space or enlarge the disk";
+    }
+    if (w->where.partitions > 1)
+        others = fmt(x, "; the replicas of %u more need room there too", w->where.partitions - 1);
+    const char *text = fmt(x, "partition %u: its replica on node %s waits for room, and lacks %s%s",
+                           w->where.partition, node, lacks, others);
+    /* Without a majority, no ack or purge commits. */
+    const mr_partition_info *p = x->mailbox->partitions[w->where.partition];
+    uint32_t working = 0;
+    for (size_t i = 0; i < p->copies_count; i++) {
+        const char *state = p->copies[i]->state;
+        working += !waiting_copy(p, i) && (state_is(state, STATE_LEADER) || state_is(state, STATE_FOLLOWER));
+    }
+    const char *otherwise = working > p->replicas_count / 2
+                                ? "store less there: let the consumers catch up, or retain less"
+                                : "start the nodes that are down: the partition has no majority without it";
+    add_finding(x, "no-room", text,
+                fmt(x, "%s on node %s; the replica then continues by itself. Or %s", remedy, node, otherwise),
+                &w->where);
+}
+
+static void explain_waits(struct explain *x) {
+    struct waiting nodes[WAITING_NODES_MAX] = {0};
+    for (uint32_t i = 0; i < x->mailbox->partitions_count; i++) {
+        const mr_partition_info *p = x->mailbox->partitions[i];
+        for (size_t k = 0; k <= p->copies_count; k++) {
+            const struct shown_replica *copy = waiting_copy(p, k);
+            if (copy)
+                count_wait(nodes, copy, i);
+        }
+    }
+    for (size_t i = 0; i < WAITING_NODES_MAX && nodes[i].largest; i++)
+        explain_wait(x, &nodes[i]);
+}
+
 void explain_replicas(struct explain *x) {
+    explain_waits(x);
     struct sum rebuilt = {.name = ""};
     const char *learner = NULL;
     for (uint32_t i = 0; i < x->mailbox->partitions_count; i++) {

@@ -118,6 +118,8 @@ static void subscription_read(struct info *info, const Mr__SubscriptionShow *in,
 
 static const mr_replica_info *replica_read(const Mr__ReplicaShow *in, mr_replica_info *r) {
     *r = (mr_replica_info){in->node, in->state, in->lag_known ? (int64_t)in->lag : -1};
+    ((struct shown_replica *)r)->waits = in->waits;
+    ((struct shown_replica *)r)->lacks_bytes = in->lacks_bytes;
     return r;
 }
 
@@ -144,11 +146,11 @@ static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_pa
                              .disk_bytes = in->disk_bytes,
                              .uncounted_bytes = in->uncounted_bytes,
                              .ids = in->ids};
-    mr_replica_info **copies = info_list(info, in->n_copies, sizeof **copies);
+    mr_replica_info **copies = info_list(info, in->n_copies, sizeof(struct shown_replica));
     for (size_t i = 0; i < in->n_copies; i++)
         replica_read(in->copies[i], copies[i]);
     if (in->standby)
-        p->standby = replica_read(in->standby, info_piece(info, sizeof *p->standby));
+        p->standby = replica_read(in->standby, info_piece(info, sizeof(struct shown_replica)));
     p->copies = (const mr_replica_info *const *)copies;
     mr_subscription_state **list = info_list(info, in->n_subscriptions, sizeof **list);
     for (size_t i = 0; i < in->n_subscriptions; i++)

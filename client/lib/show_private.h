@@ -10,6 +10,12 @@
 
 #include "client/include/mailroom.h"
 
+struct shown_replica {
+    mr_replica_info info;
+    bool waits;           /* for room */
+    uint64_t lacks_bytes; /* of disk space; 0: it lacks memory */
+};
+
 struct shown_consumer {
     mr_consumer_info info;
     bool hung;

@@ -135,8 +135,15 @@ groups:
         expr: mailroom_disk_full == 1 unless on (job, instance) instance:mailroom_site_standby:or_old
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is nearly full: publishes are refused"
+          summary: "The disk of {{ $labels.instance }} is nearly full: it takes no new messages"
           action: "Free space on that disk, or enlarge it."
+      - alert: MailroomCopyWaitsForRoom
+        expr: sum by (job, instance) (mailroom_copies_waiting) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replicas on {{ $labels.instance }} wait for room, so their partitions have fewer copies"
+          action: "Run 'mailroom cluster status' to see what is missing. Make room there before you stop another node."
       - alert: MailroomDiskFillsUp
         expr: mailroom_disk_free_bytes < 4 * mailroom_disk_reserved_bytes
         for: 5m

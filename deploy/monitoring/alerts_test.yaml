@@ -249,6 +249,18 @@ tests:
           - {labels: '{alertname="MailroomMailboxNeedsAttention",mailbox="hung",severity="warning"}', value: 1}
           - {labels: '{alertname="MailroomMessageKeepsFailing",mailbox="bad",severity="warning"}', value: 1}
 
+  - name: copies wait for room on n1, and only for a moment on n2
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_copies_waiting{instance="n1",index="0"}', values: '2x10'}
+      - {series: 'mailroom_copies_waiting{instance="n1",index="1"}', values: '1x10'}
+      - {series: 'mailroom_copies_waiting{instance="n2",index="0"}', values: '0x7 1 0'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MailroomCopyWaitsForRoom",alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{instance="n1"}', value: 1}
+
   - name: a process that keeps dying, on a disk that fills up
     interval: 30s
     input_series:
@@ -277,7 +289,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
             exp_annotations:
-              summary: "The disk of n1 is nearly full: publishes are refused"
+              summary: "The disk of n1 is nearly full: it takes no new messages"
               action: "Free space on that disk, or enlarge it."
 
   - name: n1 has every partial failure, n2 has none, n3 has no TLS

@@ -71,7 +71,9 @@
     X(journal_bytes, GAUGE, "shard", "size of the journal")                                                  \
     X(disk_free_bytes, GAUGE, "shard", "free space in the data folder")                                      \
     X(disk_reserved_bytes, GAUGE, "shard", "with less free space than this, publishes are refused")          \
-    X(disk_full, GAUGE, "shard", "1 while publishes are refused because the disk is nearly full")            \
+    X(disk_full, GAUGE, "shard", "1 while the disk is nearly full, and takes no new messages")               \
+    X(copies_waiting, GAUGE, "shard", "replicas that wait for disk space or memory")                         \
+    X(copy_lacks_bytes, GAUGE, "shard", "the most disk space that one of the waiting replicas lacks")        \
     X(disk_stalled, GAUGE, "shard", "1 while a write has waited for the disk for two failure timeouts")      \
     X(memory_full, GAUGE, "shard", "1 while publishes are refused because of limits.memory")                 \
     X(backlog_memory_bytes, GAUGE, "shard", "memory for stored messages and their indexes")                  \

@@ -109,7 +109,7 @@ static uint64_t free_bytes(const char *folder) {
 }
 
 static int publish_much(void) {
-    return shell(c, "mailroom --timeout 500ms bench publish a --size 65536 --count 4400 --window 100");
+    return shell(c, "mailroom bench publish a --size 65536 --count 4400 --window 100");
 }
 
 /* The leader has enough space, but a follower does not. */
@@ -131,8 +131,8 @@ Test(small_disk, a_follower_does_not_fill_its_disk) {
         SHELL(c, 0, "mailroom mailbox delete a; mailroom mailbox create a");
     } while (leader_of(c, client, "a") == 1);
     UNTIL(c, all_have_replicas(client, 3));
-    cr_expect_eq(publish_much(), 1);
-    UNTIL(c, shell(c, "mailroom explain a | grep 'one of the nodes .*n2.* is nearly full'") == 0);
+    cr_expect_eq(publish_much(), 0);
+    UNTIL(c, shell(c, "mailroom explain a | grep 'node n2 waits for room'") == 0);
     cr_expect_gt(free_bytes(data), 4u << 20);
     consume_all();
     UNTIL(c, free_bytes(data) > 100u << 20);

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node whose disk has no free byte starts, stops, and recovers when room is made."""
+import earlier
 import harness
 import network
 import small_disks
 from harness import until
+from small_disks import MIB
 
 BLOCK = 4096
 
@@ -53,6 +55,25 @@ class FullNode(harness.Case):
         until(lambda: node.metric('mailroom_disk_full') == 2, 'both shards to notice')
         node.cli('mailbox update large --retain 2MiB')
         self.expect_recovery(node)
+
+    def test_a_folder_that_0_4_has_filled_with_a_second_copy(self):
+        earlier.V0_4.build()
+        cluster = small_disks.start(self, 100, 100, 100, program=earlier.V0_4.mailroomd)
+        node = cluster['n3']
+        cluster.cli('mailbox create events --stream --retain 55MiB')
+        small_disks.publish(cluster, 'events', 55)
+        small_disks.await_caught_up(cluster, 'events', node)
+        node.stop()
+        small_disks.publish(cluster, 'events', 15)
+        until(lambda: all(small_disks.free(n) > 28 * MIB for n in cluster.running()), 'checkpoints')
+        node.start()
+        until(lambda: small_disks.free(node) < 2 * MIB, 'the copy to fill the disk')
+        node.kill()
+        small_disks.fill(node)
+        node.program = harness.MAILROOMD
+        node.start()
+        small_disks.await_caught_up(cluster, 'events', node)
+        until(lambda: cluster.cli('publish events x'), 'room')
 
     def test_a_start_that_waits_can_be_stopped_and_continued(self):
         node = small_disks.start(self, 64)['n1']

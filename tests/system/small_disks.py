@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Nodes whose data folders are small file systems. The test's program must start with network.main()."""
 import contextlib
+import re
 import shutil
 import unittest
 
@@ -47,3 +48,29 @@ def remove_filler(node):
 def publish(client, mailbox, mib, **options):
     """16 messages for each MiB."""
     return client.cli(f'bench publish {mailbox} --size 65536 --count {16 * mib} --window 4', **options)
+
+
+def warning(client, node):
+    """The text of `cluster status` about the node's waiting copies, or None."""
+    warnings = client.json('cluster status', check=False).get('warnings', [])
+    return next((w['text'] for w in warnings if (w['kind'], w['subject']) == ('no-room', node.name)), None)
+
+
+def await_no_room(client, mailbox, node):
+    """Until the metrics, `cluster status` and `explain` say that a copy waits there. Returns the finding."""
+    def finding():
+        findings = client.json('explain', mailbox, check=False).get('findings', [])
+        pattern = rf'node {node.name} waits for room, and lacks \d+ MiB'
+        return next((f for f in findings if f['code'] == 'no-room' and re.search(pattern, f['text'])), None)
+    harness.until(lambda: node.metric('mailroom_copies_waiting') and node.metric('mailroom_copy_lacks_bytes'),
+                  'the metrics')
+    harness.until(lambda: warning(client, node), 'the warning')
+    return harness.until(finding, 'the finding')
+
+
+def await_caught_up(client, mailbox, node):
+    def lags():
+        partitions = client.json('mailbox show', mailbox)['partitions']
+        return {copy['lag'] for partition in partitions for copy in partition['copies']}
+    harness.until(lambda: lags() == {0}, 'all replicas to catch up')
+    harness.until(lambda: not node.metric('mailroom_copies_waiting') and not warning(client, node), 'no warning')

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "base/states.h"
+#include "cluster/waits.h"
 #include "controller/core/core.h"
 
 enum { TEXT_BYTES = NAME_BYTES_MAX + 256 };
@@ -20,8 +21,18 @@ struct need {
     const struct replica_set *first_set;
 };
 
+static bool is_voting_copy(const void *ctx, const struct metadata_partition *p, member_t member) {
+    return replica_set_has(&p->record.current, member);
+}
+
+static bool waits_for_room(struct controller *c, const struct metadata_node *n) {
+    return waits_of_node(control_usage(c->control), c->metadata, &n->info, is_voting_copy, NULL).count > 0;
+}
+
 static bool node_counts(struct controller *c, const struct metadata_node *n) {
     const struct peer *p = controllers_member(c, n->info.controller);
+    if (waits_for_room(c, n))
+        return false;
     if (n->info.controller == c->self)
         return c->readiness.counts;
     return p && p->link && !p->behind && readiness_reaches(c, p) &&
@@ -66,7 +77,8 @@ static const char *cause(struct controller *c, const struct need *needs, const s
         if (n == leaving || needs[n->id - 1].counts)
             continue;
         bool up = detector_node(c->detector, n->id) == DETECTOR_UP;
-        snprintf(text, TEXT_BYTES, "node %s %s", n->info.name, up ? "has not caught up" : "is down");
+        const char *lag = waits_for_room(c, n) ? "waits for disk space" : "has not caught up";
+        snprintf(text, TEXT_BYTES, "node %s %s", n->info.name, up ? lag : "is down");
         return text;
     }
     return set->count == 1 ? "there is only one" : "there are only two";

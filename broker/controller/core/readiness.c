@@ -18,6 +18,7 @@
 
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "cluster/waits.h"
 #include "controller/core/core.h"
 
 enum {
@@ -48,6 +49,11 @@ __attribute__((format(printf, 2, 3))) static bool waits(struct controller *c, co
 static bool waits_for_partitions(struct controller *c, const struct awaited *a, const char *what) {
     if (!a->count)
         return false;
+    const struct node_info *own = &metadata_node_named(c->metadata, c->config->node)->info;
+    struct node_waits for_room = waits_of_node(control_usage(c->control), c->metadata, own, NULL, NULL);
+    char text[WAITS_TEXT_BYTES];
+    if (for_room.count)
+        return waits(c, "%s", waits_describe(&for_room, c->metadata, own, text));
     bool stuck = partition_state(a->first, c->detector) == PARTITION_NO_MAJORITY;
     return waits(c, "%" PRIu64 " partition%s still %s, first %s/%u%s", a->count,
                  a->count == 1 ? " is" : "s are", what,

@@ -375,6 +375,14 @@ void on_reports(struct controller_link *l, const void *message, struct body *bod
     }
 }
 
+static void note_room(struct usage *usage, member_t member, const Mr__ShardLoad *m) {
+    struct copy_wait *waits = xcalloc(m->n_waits + 1, sizeof *waits);
+    for (size_t i = 0; i < m->n_waits; i++)
+        waits[i] = (struct copy_wait){m->waits[i]->partition, m->waits[i]->lacks_bytes};
+    usage_set_waits(usage, member, waits, m->n_waits);
+    usage_shard(usage, member)->disk_full = m->disk_full;
+}
+
 void on_shard_load(struct controller_link *l, const void *message, struct body *body) {
     const Mr__ShardLoad *m = message;
     struct controller *c = l->controller;
@@ -387,6 +395,7 @@ void on_shard_load(struct controller_link *l, const void *message, struct body *
         work += m->work[i]->work;
         usage_add(usage, m->work[i]->partition, m->work[i]->work, m->period_us, m->work[i]->bytes);
     }
+    note_room(usage, l->shard->member, m);
     struct disk_usage before = usage_node_disk(usage, &n->info);
     usage_add_shard(usage, l->shard->member, work, m->period_us,
                     (struct disk_usage){m->free_disk_bytes, m->reserved_disk_bytes, m->journal_bytes});

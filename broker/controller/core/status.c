@@ -270,6 +270,7 @@ static Mr__NodeStatus *node_status(struct controller *c, const struct metadata_n
 static struct operation_view operation_view(struct controller *c) {
     return (struct operation_view){.m = c->metadata,
                                    .d = c->detector,
+                                   .usage = control_usage(c->control),
                                    .voters = replica_voters(c->replica),
                                    .leader = election_leader(c->election)};
 }

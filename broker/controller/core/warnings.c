@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/counters.h"
+#include "cluster/waits.h"
 #include "controller/core/core.h"
 
 enum { WARNINGS_MAX = 64, TEXT_BYTES = 400, SURVEY_US = 1000000, CLOCK_OFFSET_US_MAX = 1000000 };
@@ -141,6 +142,10 @@ static void add_disk(struct controller *c, Mr__ClusterStatus *status, const stru
     struct disk_usage disk = usage_node_disk(control_usage(c->control), n);
     if (is_stalled(c, n))
         warn(c, status, "disk-stalled", n->name, TEXT_STALLED, n->name);
+    struct node_waits waits = waits_of_node(control_usage(c->control), c->metadata, n, NULL, NULL);
+    char text[WAITS_TEXT_BYTES];
+    if (waits.count)
+        warn(c, status, "no-room", n->name, "%s", waits_describe(&waits, c->metadata, n, text));
     if (disk_filling(&disk))
         warn(c, status, "disk-filling", n->name,
              "the disk of node %s is filling: %" PRIu64 " MiB are free, and %s refused below %" PRIu64 " MiB",

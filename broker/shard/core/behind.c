@@ -6,6 +6,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
+#include "shard/core/intake.h"
 
 enum {
     /* Each new partition and each failover leaves followers behind for a moment. After a start, there is no
@@ -21,7 +22,7 @@ static bool lags(const struct hosted_partition *h) {
     const struct replica *r = h->partition->replica;
     if (replica_damaged(r))
         return h->record.current.count > 1; /* nothing repairs an only replica */
-    return !replica_current(r) || !replica_counts(r);
+    return !replica_current(r) || !replica_counts(r) || intake_waits(h);
 }
 
 bool behind_check(struct hosted_partition *h, usec_t now) {
@@ -29,6 +30,8 @@ bool behind_check(struct hosted_partition *h, usec_t now) {
     struct partition_behind *b = &h->behind;
     if (!lags(h))
         b->due = 0;
+    else if (intake_waits(h))
+        b->due = now;
     else if (!b->due)
         b->due = now + (all->link ? GRACE_US : 0);
     bool counts = b->due && now >= b->due;

@@ -97,15 +97,10 @@ static struct resources of_followers(const struct hosted_partition *h) {
     struct resources any = {0};
     for (uint32_t i = 0; h->shard->budget.full_peers && i < set->count; i++) {
         const struct peer *p = peers_find(h->shard, set->members[i]);
-        any.disk_full |= p && p->resources.disk_full;
         any.memory_full |= p && p->resources.memory_full;
         any.history_full |= p && p->resources.history_full;
     }
     return any;
-}
-
-bool peers_disk_full(const struct hosted_partition *h) {
-    return journal_full(h->shard->journal) || of_followers(h).disk_full;
 }
 
 bool followers_memory_full(const struct hosted_partition *h) {
@@ -135,12 +130,13 @@ bool budget_crowded(const struct shard *s) {
     return journal_unwritten(s->journal) > transit_room(&s->budget);
 }
 
-enum err budget_refusal(const struct hosted_partition *h, const char **text) {
+enum err budget_refusal(struct hosted_partition *h, size_t bytes, const char **text) {
     const struct budget *b = &h->shard->budget;
     uint64_t own = replica_uncommitted_bytes(h->partition->replica);
     *text = NULL;
-    if (peers_disk_full(h))
-        return ERR_DISK_FULL;
+    enum err for_disks = full_disks_refusal(h, bytes, text);
+    if (for_disks != ERR_OK)
+        return for_disks;
     if (budget_history_full(h)) {
         *text =
             "retained messages have reached a node's memory limit: lower --retain, or raise limits.memory";
@@ -199,15 +195,16 @@ static bool is_full(const struct resources *r) {
 
 /* Scheduled messages may be waiting for room. */
 static void wake_leaders(struct shard *s, const struct resources *before, const struct resources *now) {
-    if (before->disk_full <= now->disk_full && before->memory_full <= now->memory_full)
-        return;
-    sweep_add(s, NULL, 0);
+    bool may_pass_now = s->budget.full_peers && now->clear_room > before->clear_room;
+    if (may_pass_now || before->disk_full > now->disk_full || before->memory_full > now->memory_full)
+        sweep_add(s, NULL, 0);
 }
 
 void budget_send(struct shard *s, struct peer *p, bool receiving) {
     const struct resources *r = &s->budget.sent;
     Mr__DiskState m = MR__DISK_STATE__INIT;
     m.full = r->disk_full;
+    m.clear_room = r->clear_room;
     m.memory_full = r->memory_full;
     m.history_full = r->history_full;
     m.behind = r->behind;
@@ -226,6 +223,7 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
     struct resources before = p->resources, now = {0};
     if (m)
         now = (struct resources){.disk_full = m->full,
+                                 .clear_room = m->clear_room,
                                  .memory_full = m->memory_full,
                                  .history_full = m->history_full,
                                  .behind = m->behind,
@@ -239,6 +237,8 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
     s->logs.siblings_room.promised_bytes += now.copies.promised_bytes - before.copies.promised_bytes;
     s->logs.siblings_room.outdated_bytes += now.copies.outdated_bytes - before.copies.outdated_bytes;
     p->resources = now;
+    if (m && before.disk_full && !now.disk_full)
+        full_disks_wake(s, p);
     wake_leaders(s, &before, &now);
 }
 
@@ -265,6 +265,7 @@ void budget_turn(struct shard *s) {
     uint64_t unwritten = journal_unwritten(s->journal);
     check_backlog(s);
     struct resources now = {.disk_full = journal_full(s->journal),
+                            .clear_room = full_disks_has_clear_room(s),
                             .memory_full = b->full,
                             .history_full = histories_are_full(b),
                             .behind = unwritten > transit_room(b) / (before.behind ? 2 : 1),
@@ -276,6 +277,7 @@ void budget_turn(struct shard *s) {
     bool to_all = now.disk_full != before.disk_full || now.memory_full != before.memory_full ||
                   now.history_full != before.history_full || now.behind != before.behind;
     to_all |= now.disk_busy != before.disk_busy;
+    to_all |= now.clear_room != before.clear_room;
     bool to_siblings =
         b->shards > 1 &&
         (differs(now.backlog_bytes, before.backlog_bytes, b->backlog_limit / REPORT_STEPS / b->shards) ||

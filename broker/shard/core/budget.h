@@ -9,8 +9,8 @@
  *   reads     batches from disk; as much as the cache   the oldest are dropped (deliver.c, replay.c)
  *
  * The shards of a node share the first two, so that one partition can use all of them: each reports its use
- * to the others. A follower cannot refuse an entry. It reports a full backlog or disk to all shards, and the
- * leaders refuse.
+ * to the others. A follower reports a full backlog to all shards, and the leaders refuse. It reports a full
+ * disk too: see full_disks.h.
  */
 #ifndef MAILROOM_SHARD_BUDGET_H
 #define MAILROOM_SHARD_BUDGET_H
@@ -31,6 +31,7 @@ struct shard;
 /* A shard's report to the others (DISK_STATE). */
 struct resources {
     bool disk_full, memory_full;
+    bool clear_room;   /* on its disk */
     bool history_full; /* see budget_history_full */
     bool behind;       /* too many bytes wait for its disk */
     bool disk_busy;    /* fewer do: only copies slow down */
@@ -56,7 +57,7 @@ struct budget {
     bool full;                /* the node's backlog is at its limit */
     struct resources sent;
     unsigned full_peers; /* with a full disk or backlog */
-    usec_t relieve_at;
+    usec_t relieve_at, hand_over_at;
 };
 
 void budget_set(struct budget *b, uint64_t limit, unsigned shards);
@@ -66,9 +67,8 @@ void budget_relieve(struct shard *s);          /* periodically: frees memory if 
 
 /* Why a client's batch cannot be stored now: DISK_FULL, NO_MEMORY or BUSY, with *text (NULL: that of the
  * code). Otherwise ERR_OK. */
-enum err budget_refusal(const struct hosted_partition *h, const char **text);
+enum err budget_refusal(struct hosted_partition *h, size_t bytes, const char **text);
 /* Here or at another replica, which would have to store a batch too. */
-bool peers_disk_full(const struct hosted_partition *h);
 bool peers_memory_full(const struct hosted_partition *h);
 bool followers_memory_full(const struct hosted_partition *h);
 bool budget_crowded(const struct shard *s); /* too many bytes wait for the disk */

@@ -22,6 +22,7 @@
 #include "proto/batch.h"
 #include "shard/core/backups.h"
 #include "shard/core/behind.h"
+#include "shard/core/full_disks.h"
 #include "shard/core/budget.h"
 #include "shard/core/clocks.h"
 #include "shard/core/commits.h"
@@ -230,6 +231,7 @@ struct hosted_partition {
     size_t held_bytes; /* its part of shard_backups.held_bytes */
     struct partition_stored stored;
     struct partition_behind behind;
+    usec_t hand_over_by; /* a leader with a full disk asks publishers to wait until then; 0: it has not */
     struct partition_commits commits;
     struct partition_replay replay;
     bool used;                 /* auto-delete: the metadata says that the mailbox has had a consumer */

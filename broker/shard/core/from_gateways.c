@@ -121,7 +121,7 @@ static void on_publish(struct shard_link *l, struct hosted_partition *h, const v
     stored_count(h); /* it may have begun to lead in this turn */
     h->partition->refusal = m->only_moves ? (struct mailbox_refusal){0} : stored_refusal(h, header.flags);
     if (h->partition->refusal.code == ERR_OK)
-        h->partition->refusal.code = budget_refusal(h, &h->partition->refusal.text);
+        h->partition->refusal.code = budget_refusal(h, body->size, &h->partition->refusal.text);
     partition_publish(h->partition, (struct mailbox_origin){l->id, m->request}, body, now);
     stored_count(h);
     if (!h->sample_index) { /* measure the commit time of this publish */

@@ -49,9 +49,11 @@ void peers_effect(struct hosted_partition *h, const struct replica_effect *e) {
     struct shard_link *l;
     switch (e->type) {
     case REPLICA_SEND_APPEND:
-        if ((l = link_to(h, e->append.to)))
-            send_append(l, h->id, &e->append);
-        if (l && e->append.count)
+        l = link_to(h, e->append.to);
+        if (!l || full_disks_pass(h, l->peer, &e->append))
+            break;
+        send_append(l, h->id, &e->append);
+        if (e->append.count)
             budget_sent(h, l->peer);
         break;
     case REPLICA_SEND_APPEND_REPLY: {

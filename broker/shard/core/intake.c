@@ -30,13 +30,35 @@ static bool lacks_memory(const struct hosted_partition *h) {
     return h->shard->budget.full && !is_voter(h);
 }
 
+bool intake_waits(const struct hosted_partition *h) {
+    if (!h->partition || replica_leading(h->partition->replica))
+        return false;
+    return h->partition->log->wait.lacks_bytes || lacks_memory(h);
+}
+
+static bool is_batch(const struct entry *e) {
+    return e->body && (e->type == ENTRY_BATCH || e->type == ENTRY_SAVED);
+}
+
+uint64_t intake_batch_bytes(const struct replica_append *m) {
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < m->count; i++)
+        bytes += is_batch(&m->entries[i]) ? m->entries[i].body->size : 0;
+    return bytes;
+}
+
+/* A journal that waits for space cannot even delete a mailbox. */
+static bool would_block_journal(const struct journal *j, const struct replica_append *m) {
+    uint64_t bytes = intake_batch_bytes(m), margin = journal_reserve(j) / 8;
+    return bytes + (bytes < margin ? bytes : margin) > journal_writable(j);
+}
+
 /* The bytes of the append's batches that are committed without this replica. */
 static uint64_t missed_bytes(const struct replica *r, const struct replica_append *m) {
     uint64_t bytes = 0;
     for (size_t i = 0; i < m->count && m->entries[i].index <= m->commit; i++) {
         const struct entry *e = &m->entries[i];
-        bool is_batch = e->body && (e->type == ENTRY_BATCH || e->type == ENTRY_SAVED);
-        if (is_batch && replica_epoch_at(r, e->index) != e->epoch)
+        if (is_batch(e) && replica_epoch_at(r, e->index) != e->epoch)
             bytes += e->body->size;
     }
     return bytes;
@@ -78,6 +100,8 @@ void intake_append(struct hosted_partition *h, struct replica_append *m) {
     if (budget_overrun(s) || (!fits && !lists))
         return;
     m->declined = !fits || (lists && m->count && prefers_snapshot(h, m));
+    if (!m->declined && would_block_journal(s->journal, m))
+        return;
     replica_on_append(p->replica, m, shard_now(s), &p->replica_effects);
     partition_run(p, shard_now(s));
 }

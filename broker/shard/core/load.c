@@ -6,10 +6,12 @@
 
 #include "base/xalloc.h"
 #include "shard/core/core.h"
+#include "shard/core/intake.h"
 
 enum {
     IDLE_REPORTS = 5,     /* an idle shard reports so many times less often */
     REPORTED_MAX = 65536, /* partitions in one frame */
+    WAITS_MAX = 16384,
     LARGE_BYTES = 1 << 20
 };
 
@@ -67,7 +69,7 @@ static void measure_work(struct hosted_partition *h, const struct mailbox_stats 
 /* Adds the partition if it has had work, or is large. m->work has room for it. */
 static void add_work(Mr__ShardLoad *m, Mr__PartitionWork *items, struct hosted_partition *h) {
     struct mailbox_stats stats = {0};
-    if (h->partition && h->settings.durability != DURABILITY_NONE)
+    if (h->partition && h->settings.durability != DURABILITY_NONE && !intake_waits(h))
         mailbox_stats(h->partition->mailbox, &stats);
     if (m->n_work < REPORTED_MAX && (h->work.unreported || stats.stored_bytes >= LARGE_BYTES)) {
         items[m->n_work] =
@@ -78,18 +80,46 @@ static void add_work(Mr__ShardLoad *m, Mr__PartitionWork *items, struct hosted_p
     h->work.unreported = 0;
 }
 
+static bool may_have_waits(const struct shard *s) {
+    return s->logs.waiting_count || s->budget.full;
+}
+
+/* Adds the copies that wait for room. The caller frees the result and m->waits. */
+static Mr__CopyWait *add_waits(struct shard *s, Mr__ShardLoad *m) {
+    s->work.waiting = s->work.lacks_bytes = 0;
+    if (!may_have_waits(s))
+        return NULL;
+    size_t capacity = HASH_COUNT(s->partitions) + 1;
+    Mr__CopyWait *items = xmalloc(capacity * sizeof *items);
+    m->waits = xmalloc(capacity * sizeof(Mr__CopyWait *));
+    for (const struct hosted_partition *h = s->partitions; h && m->n_waits < WAITS_MAX; h = h->hh.next) {
+        if (!intake_waits(h))
+            continue;
+        Mr__CopyWait *wait = &items[m->n_waits];
+        *wait = *NEW(copy_wait, .partition = h->id, .lacks_bytes = h->partition->log->wait.lacks_bytes);
+        m->waits[m->n_waits++] = wait;
+        if (wait->lacks_bytes > s->work.lacks_bytes)
+            s->work.lacks_bytes = wait->lacks_bytes;
+    }
+    s->work.waiting = m->n_waits;
+    return items;
+}
+
 /* To all controllers. Idle partitions cost nothing, except while replicas may have to leave this disk: then
  * the controller needs their sizes. */
 static void report_work(struct shard *s, usec_t now) {
     struct shard_work *all = &s->work;
     struct journal_statistics journal;
     usec_t period = all->reported_at ? now - all->reported_at : USAGE_REPORT_US;
-    if (period < USAGE_REPORT_US)
+    bool full = journal_full(s->journal), has_flipped = full != all->disk_full;
+    if (period < (has_flipped ? SHARD_CONFIRM_US : USAGE_REPORT_US))
         return;
     all->reported_at = now;
     uint64_t space = journal_space(s->journal);
     bool shrinks = space < all->space - all->space / 64;
-    all->quiet = all->busy_count || shrinks ? 0 : all->quiet + 1;
+    bool lacks_room = full || may_have_waits(s);
+    all->disk_full = full;
+    all->quiet = all->busy_count || shrinks || lacks_room ? 0 : all->quiet + 1;
     if (all->quiet > IDLE_REPORTS && all->quiet % IDLE_REPORTS)
         return;
     all->space = space;
@@ -97,6 +127,8 @@ static void report_work(struct shard *s, usec_t now) {
     Mr__ShardLoad *m =
         NEW(shard_load, .member = s->self, .period_us = period, .free_disk_bytes = space,
             .reserved_disk_bytes = journal_reserve(s->journal), .journal_bytes = journal.total_bytes);
+    m->disk_full = full;
+    Mr__CopyWait *waits = add_waits(s, m);
     bool tight = space / 4 < m->reserved_disk_bytes + m->journal_bytes;
     size_t room = 1 + (tight ? HASH_COUNT(s->partitions) : all->busy_count);
     Mr__PartitionWork *items = xmalloc(room * sizeof *items);
@@ -114,6 +146,8 @@ static void report_work(struct shard *s, usec_t now) {
         frame_send_shard_load(shard_out(l), m, NULL, 0);
     free(m->work);
     free(items);
+    free(m->waits);
+    free(waits);
 }
 
 void shard_send_loads(struct shard *s) {
@@ -128,6 +162,8 @@ void shard_send_loads(struct shard *s) {
             mailbox_stats(h->partition->mailbox, &stats);
             measure_work(h, &stats);
         }
+        if (leads && h->record.learners.count) /* the controller needs its size if a learner has no room */
+            shard_work_add(h, 1);
         update_load(h, leads, stats.messages, now);
         h->active = leads && h->sample_index;
         h->active |= behind_check(h, now);

@@ -18,8 +18,10 @@ struct shard_work {
     uint64_t *busy; /* partitions with unreported work */
     size_t busy_count, busy_capacity;
     usec_t reported_at;
-    uint64_t quiet; /* periods in a row without news */
-    uint64_t space; /* on the disk, as reported */
+    uint64_t quiet;                /* periods in a row without news */
+    uint64_t space;                /* on the disk, as reported */
+    bool disk_full;                /* as reported */
+    uint64_t waiting, lacks_bytes; /* as reported: copies that wait for room, and the most that one lacks */
     /* Partitions of deleted mailboxes, ascending (from_controllers.c). */
     struct id_range {
         uint64_t first, last;

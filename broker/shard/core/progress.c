@@ -147,6 +147,7 @@ static void check_leaders(struct shard *s) {
             g->next++;
             leases_read(h);
             check_leader(h);
+            full_disks_tell_gateways(h);
             g->stuck_so_far += h->progress.stuck;
             example = h->progress.stuck ? h : example;
             continue;
@@ -224,12 +225,13 @@ void progress_check(struct shard *s) {
     check_disk(s);
     if (g->stalled && (report || !was_stalled) && !MUTATED(stuck_not_reported))
         controllers_report_all(s, CONTROL_DISK_STALLED);
+    full_disks_hand_over(s);
     check_leaders(s);
     check_probe(s);
 }
 
 const char *shard_obstacle(const struct hosted_partition *h) {
-    if (peers_disk_full(h))
+    if (full_disks_refuse(h))
         return "disk-full";
     if (peers_memory_full(h) || budget_history_full(h))
         return "memory-full";

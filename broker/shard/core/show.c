@@ -110,6 +110,14 @@ static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h,
     return out;
 }
 
+/* A follower that the leader has just passed has not said yet what it lacks. */
+static void show_wait(const struct hosted_partition *h, const struct replica_peer_status *status,
+                      Mr__ReplicaShow *copy) {
+    const struct peer *p = peers_find(h->shard, copy->member);
+    copy->waits = status->lacks_bytes || (p && p->resources.memory_full);
+    copy->lacks_bytes = status->lacks_bytes;
+}
+
 static void show_copies(const struct hosted_partition *h, const struct replica_set *set, const char *role,
                         Mr__PartitionShow *show) {
     const struct replica *r = h->partition->replica;
@@ -126,6 +134,8 @@ static void show_copies(const struct hosted_partition *h, const struct replica_s
                                           : !status.up     ? state_word(STATE_UNREACHABLE)
                                           : status.damaged ? state_word(STATE_DAMAGED)
                                                            : role);
+        if (!self && status.up && status.waits)
+            show_wait(h, &status, copy);
         copy->lag_known = self || status.match;
         if (!self && status.match && status.match < replica_commit(r))
             copy->lag = replica_commit(r) - status.match;
@@ -152,6 +162,8 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     show->state = (char *)(uintptr_t)state_of(h, leads);
     const char *obstacle = shard_obstacle(h);
     show->reason = (char *)(uintptr_t)(obstacle ? obstacle : ""); /* why publishes are refused */
+    if (!leads && details && full_disks_stop_commits(h))
+        show_copies(h, &h->record.current, state_word(STATE_FOLLOWER), show);
     if (!leads)
         return;
     const struct mailbox *m = h->partition->mailbox;

@@ -121,6 +121,17 @@ Test(small_disk, a_large_spare_segment_shrinks_when_the_disk_becomes_small) {
     close_shelf(&s);
 }
 
+Test(small_disk, the_spare_is_not_given_to_a_program_that_has_filled_the_disk) {
+    struct shelf s;
+    open_small(&s, 300 * MIB);
+    store_reserve(&s.store);
+    fill_disk(&s, 296 * MIB);
+    store_measure(&s.store);
+    cr_assert_eq(s.store.next_bytes, 4 * MIB);
+    cr_assert_eq(mem_disk_used(s.disk), 300 * MIB);
+    close_shelf(&s);
+}
+
 static bool free_space(void *waiter) {
     struct shelf *s = waiter;
     mem_disk_delete(s->disk, "others");

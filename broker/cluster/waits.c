@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cluster/waits.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+struct node_waits waits_of_node(const struct usage *u, const struct metadata *m, const struct node_info *n,
+                                waits_filter *filter, const void *ctx) {
+    struct node_waits all = {0};
+    for (uint32_t i = 0; i < n->shards_count; i++) {
+        const struct shard_usage *s = usage_of_shard(u, n->shards[i]);
+        for (size_t k = 0; k < s->waits_count; k++) {
+            const struct metadata_partition *p = metadata_partition(m, s->waits[k].partition);
+            if (!p || !metadata_holds(&p->record, s->member))
+                continue;
+            if (filter && !filter(ctx, p, s->member))
+                continue;
+            all.count++;
+            if (all.largest && all.lacks_bytes >= s->waits[k].lacks_bytes)
+                continue;
+            all.largest = p;
+            all.lacks_bytes = s->waits[k].lacks_bytes;
+        }
+    }
+    return all;
+}
+
+const char *waits_describe(const struct node_waits *w, const struct metadata *m, const struct node_info *n,
+                           char out[WAITS_TEXT_BYTES]) {
+    char lacks[48] = "memory", others[48] = "";
+    if (w->lacks_bytes)
+        snprintf(lacks, sizeof lacks, "%" PRIu64 " MiB of disk space", (w->lacks_bytes - 1) / MIB + 1);
+    if (w->count > 1)
+        snprintf(others, sizeof others, " with %zu more", w->count - 1);
+    snprintf(out, WAITS_TEXT_BYTES,
+             "node %.64s lacks %s for its copy of %.100s/%u, which waits%s: %s there, or store less", n->name,
+             lacks, metadata_mailbox(m, w->largest->mailbox)->name, w->largest->number, others,
+             w->lacks_bytes ? "make room" : "raise limits.memory");
+    return out;
+}
