@@ -57,6 +57,18 @@ class FullFollower(harness.Case):
         await_caught_up(cluster, 'q', cluster['n3'])
         until(lambda: small_disks.free(cluster['n3']) > 20 * MIB, 'free space')
 
+    def test_its_wait_ends_if_a_new_leader_sends_the_log(self):
+        cluster = small_disks.start(self, 64, 64, 64)
+        full = cluster['n3']
+        self.fill(full, 3 * MIB)
+        cluster.cli('mailbox create q')
+        cluster.cli('publish q x')
+        await_no_room(cluster, 'q', full)
+        cluster.leader('q').kill()
+        self.assertEqual(cluster.consume('q', 1)[0]['body'], 'x')
+        cluster.start()
+        await_caught_up(cluster, 'q', full)
+
     def test_publishes_are_refused_if_the_majority_needs_it(self):
         cluster = small_disks.start(self, 64, 64, 64)
         full = cluster['n3']
