@@ -27,6 +27,7 @@ Mr__Append *replication_append(uint64_t partition, const struct replica_append *
     m->mend_to = a->mend_to;
     m->sent_at = a->sent_at;
     m->needed = a->needed;
+    m->relay = a->relay;
     m->whole_bytes = a->whole_bytes;
     m->part_at = a->part_at;
     m->n_entries = a->count;
@@ -53,6 +54,7 @@ bool replication_read_append(const Mr__Append *m, struct body *frame, size_t *at
                                    .standby_match = m->standby_match,
                                    .damage = m->damage,
                                    .mend_to = m->mend_to,
+                                   .relay = m->relay,
                                    .needed = m->needed,
                                    .sent_at = m->sent_at,
                                    .whole_bytes = m->whole_bytes,
@@ -96,6 +98,10 @@ void replication_append_reply(uint64_t partition, const struct replica_append_re
     out->status = a->status;
     out->verified = a->verified;
     out->promise = a->promise;
+    out->relay = a->relay.ask;
+    out->relay_progress = a->relay.progress;
+    out->relay_caught_up = a->relay.caught_up;
+    out->relay_failed = a->relay.failed;
     out->wants_snapshot = a->wants_snapshot;
     out->damaged = a->damaged;
     out->damage = a->damage;
@@ -113,6 +119,8 @@ bool replication_read_append_reply(const Mr__AppendReply *m, struct replica_appe
                                          .damaged = m->damaged,
                                          .damage = m->damage,
                                          .sent_at = m->sent_at};
+    out->relay = (struct replica_relay){
+        .ask = m->relay, .progress = m->relay_progress, .caught_up = m->relay_caught_up, .failed = m->relay_failed};
     return m->status <= REPLICA_APPEND_REFUSED;
 }
 

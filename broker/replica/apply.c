@@ -49,7 +49,7 @@ void commit_to(struct replica *r, uint64_t index, struct replica_effects *fx) {
     uint64_t from = r->commit;
     r->commit = index;
     log_commit_moved(r, from);
-    r->dirty = r->dirty || r->leading;
+    r->dirty = r->dirty || replica_sends(r);
     apply_committed(r, fx);
 }
 
@@ -83,7 +83,7 @@ void replica_fetched(struct replica *r, member_t reader, uint64_t from, const st
             apply_committed(r, fx);
         return;
     }
-    struct peer *p = r->leading ? lead_peer(r, reader) : NULL;
+    struct peer *p = lead_peer(r, reader);
     if (!p || p->fetch_from != from)
         return;
     p->fetch_from = 0;

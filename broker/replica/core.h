@@ -178,6 +178,14 @@ struct parts {
     size_t filled;
 };
 
+/* The leader's view of a relay (relay.c). */
+struct relayed {
+    uint64_t ask; /* 0: the leader feeds all peers */
+    uint64_t progress;
+    usec_t until; /* the end of this state, unless the relay makes progress */
+    usec_t poll_at;
+};
+
 struct pending_seal {
     uint64_t token;
     uint64_t epoch;
@@ -216,6 +224,7 @@ struct replica {
     bool reply_pending; /* a reply waits for its mark */
     uint64_t reported;
     struct parts parts;
+    struct replica_relay relay;
     usec_t last_sent_at; /* latest sent_at in follow_epoch */
     struct snapshot_receive snapshot_receive;
 
@@ -245,7 +254,8 @@ struct replica {
     usec_t led_since;
     usec_t lease_at; /* when the old leader's lease ends, in case no other event follows; USEC_NEVER: none */
     usec_t report_at;
-    uint64_t offers; /* listed snapshots so far */
+    uint64_t offers; /* listed snapshots and requests for a relay so far */
+    struct relayed relayed;
     bool dirty;
     struct peer *peers;
     size_t peers_count, peers_capacity;
@@ -308,7 +318,10 @@ void apply_committed(struct replica *r, struct replica_effects *fx);
 
 void lead_stop(struct replica *r, struct replica_effects *fx);
 /* The peer has stored more data. */
-void lead_copying(struct peer *p, usec_t now, struct replica_effects *fx);
+void lead_copying(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
+void lead_caught_up(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
+void lead_add_learners(struct replica *r);
+void lead_free_peers(struct replica *r);
 void lead_commit(struct replica *r, usec_t now, struct replica_effects *fx);
 /* Repeat the reports that follow from the record. */
 void report_again(struct replica *r, usec_t now, struct replica_effects *fx);
@@ -342,6 +355,7 @@ void peer_arrived(struct peer *p, uint64_t upto, usec_t now);
 void peer_fetch(struct peer *p, uint64_t from, uint64_t to, struct replica_effects *fx);
 void peer_fetched(struct replica *r, struct peer *p, const struct entry *entries, size_t count, usec_t now,
                   struct replica_effects *fx);
+void peer_send_empty(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
 void peer_retry(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
 usec_t peer_deadline(const struct peer *p);
 
@@ -365,6 +379,18 @@ void listed_begin(struct replica *r, struct snapshot_send *g, const struct repli
 void listed_rewind(struct snapshot_send *g);
 void listed_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
 void listed_fetched(struct snapshot_send *g, const struct entry *entries, size_t count);
+
+/* ---- relay.c ---- */
+
+/* For the leader. */
+bool relay_feeds(const struct replica *r, const struct peer *p);
+void relay_review(struct replica *r, usec_t now, struct replica_effects *fx);
+void relay_reported(struct replica *r, const struct replica_relay *report, usec_t now, struct replica_effects *fx);
+/* For the standby copy. */
+void relay_asked(struct replica *r, uint64_t ask);
+void relay_caught_up(struct replica *r, struct replica_effects *fx); /* one of its peers has */
+void relay_check_peers(struct replica *r);
+void relay_stop(struct replica *r);
 
 /* ---- waiting.c ---- */
 

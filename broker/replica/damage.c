@@ -25,6 +25,7 @@ static void mark(struct replica *r, uint64_t from, struct replica_effects *fx) {
         !only_copy(r) && (from <= r->log.base_index || from <= r->log.written_base || r->log.last_index == 0);
     if (r->snapshot_receive.open) /* it may rely on the damaged batch */
         snapshot_receive_abandon(r, fx);
+    relay_stop(r);
     r->damage++;
     r->tail_suspect = r->whole_written = false;
     r->mend_to = 0;
@@ -89,6 +90,7 @@ void replica_set_back(struct replica *r, uint64_t damage, struct replica_effects
         lead_stop(r, fx);
         r->cannot = !r->config_in_log;
     }
+    relay_stop(r);
     r->tail_suspect = r->tail_suspect || !r->damaged;
     r->damaged = r->damage_marked = r->promise_lost = true;
     r->whole_written = r->reply_pending = r->current = false;

@@ -21,6 +21,7 @@ void follow_reset(struct replica *r) {
     r->reply_pending = false;
     r->last_sent_at = 0;
     r->mend_to = 0;
+    relay_asked(r, 0);
 }
 
 bool follow(struct replica *r, uint64_t epoch, member_t leader, struct replica_effects *fx) {
@@ -35,6 +36,12 @@ bool follow(struct replica *r, uint64_t epoch, member_t leader, struct replica_e
         r->follow_leader = leader;
         if (epoch > r->epoch)
             r->epoch = epoch;
+    }
+    if (epoch == r->follow_epoch && leader != r->follow_leader) { /* a relay begins or ends; it has its own clock */
+        r->follow_leader = leader;
+        r->reported = 0;
+        r->last_sent_at = 0;
+        r->reply_pending = false;
     }
     if (epoch <= r->promise)
         return false;
@@ -85,6 +92,7 @@ void follow_stored(struct replica *r, struct replica_effects *fx) {
     struct replica_append_reply *a =
         new_append_reply(r, r->follow_leader, r->follow_epoch, REPLICA_APPEND_STORED, fx);
     a->verified = stored;
+    a->relay = r->relay;
     a->sent_at = r->last_sent_at;
 }
 
@@ -221,6 +229,7 @@ void replica_on_append(struct replica *r, const struct replica_append *m, usec_t
     bool matches = previous_matches(r, m);
     if (matches && !m->declined) {
         accept(r, m, due, fx);
+        relay_asked(r, m->relay);
         damage_stored(r, now, fx);
         follow_stored(r, fx);
         return;

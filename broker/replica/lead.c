@@ -10,7 +10,7 @@
 
 #include "replica/core.h"
 
-enum { SHORT_ROUND_US = 500000 };
+enum { SHORT_ROUND_US = 500000, LEAVING_BYTES_MAX = 65536 };
 
 /* ---- reports ---- */
 
@@ -63,6 +63,20 @@ static void add_peers(struct replica *r, const member_t *members, size_t count, 
     }
 }
 
+void lead_add_learners(struct replica *r) {
+    add_peers(r, r->record.learners.members, r->record.learners.count, true);
+    r->dirty = true;
+}
+
+void lead_free_peers(struct replica *r) {
+    for (size_t i = 0; i < r->peers_count; i++)
+        peer_free(&r->peers[i]);
+    free(r->peers);
+    r->peers = NULL;
+    r->peers_count = r->peers_capacity = 0;
+    r->dirty = false;
+}
+
 static void lead_peers(struct replica *r) {
     for (size_t i = 0; i < r->peers_count; i++)
         r->peers[i].keep = false;
@@ -70,7 +84,7 @@ static void lead_peers(struct replica *r) {
     add_peers(r, voters->members, voters->count, false);
     if (r->record.activating)
         add_peers(r, previous->members, previous->count, false);
-    add_peers(r, r->record.learners.members, r->record.learners.count, true);
+    lead_add_learners(r);
     add_peers(r, r->learners, r->learners_count, false);
     add_peers(r, &r->record.standby, r->record.standby != 0, false);
     size_t kept = 0;
@@ -171,12 +185,9 @@ static void lead(struct replica *r, usec_t now, struct replica_effects *fx) {
 
 void lead_stop(struct replica *r, struct replica_effects *fx) {
     CHECK(r->leading);
-    r->leading = r->active = r->activated = r->dirty = false;
-    for (size_t i = 0; i < r->peers_count; i++)
-        peer_free(&r->peers[i]);
-    free(r->peers);
-    r->peers = NULL;
-    r->peers_count = r->peers_capacity = 0;
+    r->leading = r->active = r->activated = false;
+    r->relayed = (struct relayed){0};
+    lead_free_peers(r);
     fx_epoch(fx, REPLICA_STOPPED, r->epoch);
 }
 
@@ -195,6 +206,9 @@ void replica_on_record(struct replica *r, const struct replica_record *record, u
         return;
     if (record->standby != r->record.standby)
         r->standby_match = 0;
+    bool same_learners = record->standby == r->record.standby && replica_set_equal(&record->learners, &r->record.learners);
+    if (replica_sends(r) && (!same_learners || record->epoch != r->record.epoch))
+        relay_stop(r);
     r->record = *record;
     damage_mark_due(r, fx); /* depends on the record */
     r->cannot = false;
@@ -208,13 +222,19 @@ void replica_on_record(struct replica *r, const struct replica_record *record, u
     } else if (record->leader == r->self) {
         r->cannot = true;
         report_again(r, now, fx);
+    } else {
+        relay_asked(r, r->relay.ask);
     }
 }
 
 /* ---- proposals ---- */
 
+/* For a moment at the end of a switch, all voters are at the other site, and each entry crosses the link once for
+ * each. A queue there would delay the other partitions, and the hand-over itself. */
 bool replica_room(const struct replica *r) {
-    return r->leading && r->log.uncommitted_bytes < REPLICA_UNCOMMITTED_BYTES_MAX;
+    bool leaves_site = r->record.standby && !replica_set_has(&r->record.current, r->self);
+    size_t most = leaves_site ? LEAVING_BYTES_MAX : REPLICA_UNCOMMITTED_BYTES_MAX;
+    return r->leading && r->log.uncommitted_bytes < most;
 }
 
 enum err replica_propose(struct replica *r, uint8_t type, struct body *body, usec_t now, uint64_t *index,
@@ -235,7 +255,21 @@ enum err replica_propose(struct replica *r, uint8_t type, struct body *body, use
 
 /* ---- replies ---- */
 
-void lead_copying(struct peer *p, usec_t now, struct replica_effects *fx) {
+void lead_caught_up(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
+    p->caught_up = true;
+    if (!r->leading) {
+        relay_caught_up(r, fx);
+        return;
+    }
+    p->report_at = p->learner ? now + REPLICA_RETRY_US : USEC_NEVER;
+    fx_push(fx, REPLICA_REPORT_CAUGHT_UP)->peer = p->id;
+}
+
+void lead_copying(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
+    if (!r->leading) {
+        r->relay.progress += !p->caught_up;
+        return;
+    }
     if (!p->learner || p->caught_up || now < p->copying_at)
         return;
     p->copying_at = now + REPLICA_COPYING_US;
@@ -274,17 +308,16 @@ static void on_stored(struct replica *r, struct peer *p, const struct replica_ap
     }
     if (m->sent_at >= p->commit_sent_at && m->verified >= p->commit_sent)
         p->commit_confirmed = p->commit_sent;
-    lead_commit(r, now, fx);
+    if (r->leading)
+        lead_commit(r, now, fx);
+    relay_reported(r, &m->relay, now, fx);
     bool voter = replica_set_has(replica_voters(r), p->id) ||
                  (r->record.activating && replica_set_has(&r->record.previous, p->id));
     if (!p->caught_up && !voter && !p->standby && !p->damaged && !p->wait.waits && r->commit >= r->epoch_index &&
-        has_caught_up(r, p, now)) {
-        p->caught_up = true;
-        p->report_at = p->learner ? now + REPLICA_RETRY_US : USEC_NEVER;
-        fx_push(fx, REPLICA_REPORT_CAUGHT_UP)->peer = p->id;
-    }
+        has_caught_up(r, p, now))
+        lead_caught_up(r, p, now, fx);
     if (more)
-        lead_copying(p, now, fx);
+        lead_copying(r, p, now, fx);
 }
 
 /* Choose where to search the last common entry next. Ignore replies to anything sent before the latest
@@ -316,9 +349,13 @@ static void on_declined(struct replica *r, struct peer *p, const struct replica_
 
 void replica_on_append_reply(struct replica *r, const struct replica_append_reply *m, usec_t now,
                              struct replica_effects *fx) {
-    struct peer *p = r->leading && m->to == r->self && m->epoch == r->epoch ? lead_peer(r, m->from) : NULL;
-    if (!p || (m->status == REPLICA_APPEND_STORED && m->verified > r->log.last_index))
+    struct peer *p = m->to == r->self && m->epoch == r->epoch ? lead_peer(r, m->from) : NULL;
+    if (!p || relay_feeds(r, p) || (m->status == REPLICA_APPEND_STORED && m->verified > r->log.last_index))
         return;
+    if (!r->leading && (m->damaged || m->status == REPLICA_APPEND_REFUSED)) { /* matters for the leader */
+        relay_stop(r);
+        return;
+    }
     r->dirty = true;
     if (m->status == REPLICA_APPEND_REFUSED) {
         if (m->promise <= r->epoch)
@@ -354,7 +391,7 @@ void replica_on_append_reply(struct replica *r, const struct replica_append_repl
 }
 
 void replica_peer_up(struct replica *r, member_t peer, usec_t now, struct replica_effects *fx) {
-    struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    struct peer *p = lead_peer(r, peer);
     if (!p)
         return;
     p->up = true;
@@ -364,7 +401,7 @@ void replica_peer_up(struct replica *r, member_t peer, usec_t now, struct replic
 }
 
 bool replica_peer_pause(struct replica *r, member_t peer, bool paused) {
-    struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    struct peer *p = lead_peer(r, peer);
     if (!p || p->paused == paused)
         return false;
     p->paused = paused;
@@ -373,7 +410,7 @@ bool replica_peer_pause(struct replica *r, member_t peer, bool paused) {
 }
 
 void replica_peer_down(struct replica *r, member_t peer, usec_t now, struct replica_effects *fx) {
-    struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    struct peer *p = lead_peer(r, peer);
     r->current &= peer != r->follow_leader;
     if (!p)
         return;

@@ -16,7 +16,7 @@ void replica_set_windows(struct replica *r, struct window *(*window_to)(void *ow
 }
 
 void replica_window_opened(struct replica *r) {
-    r->dirty = r->leading;
+    r->dirty = replica_sends(r);
 }
 
 bool replica_peer_paced(const struct replica *r, member_t peer) {

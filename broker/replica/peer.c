@@ -103,6 +103,7 @@ static struct replica_append *send(struct replica *r, struct peer *p, const stru
                                  .sent_at = now,
                                  .entries = xmalloc((count ? count : 1) * sizeof *m->entries),
                                  .count = count};
+    m->relay = p->id == r->record.standby ? r->relayed.ask : 0;
     m->needed = count && prev < r->commit && peer_needed(r, p);
     for (size_t i = 0; i < count; i++) {
         m->entries[i] = entries[i];
@@ -351,7 +352,7 @@ static void stream(struct replica *r, struct peer *p, usec_t now, struct replica
 
 static void pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     p->trails = false;
-    if (!p->up || p->paused || replica_promoting(r))
+    if (!p->up || p->paused || replica_promoting(r) || relay_feeds(r, p))
         return;
     if (is_between_offers(p)) {
         if (!peer_offer_due(r, p, now))
@@ -396,6 +397,10 @@ void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_eff
     pump(r, p, now, fx);
     if (p->pace.claim && !p->pace.claim->asks && !p->fetch_from)
         pace_leave(p);
+}
+
+void peer_send_empty(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
+    send(r, p, NULL, 0, 0, now, fx);
 }
 
 void peer_retry(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {

@@ -105,8 +105,12 @@ bool replica_dirty(const struct replica *r) {
 }
 
 void replica_pump(struct replica *r, usec_t now, struct replica_effects *fx) {
-    if (!r->leading || (r->log.stored < r->epoch_index && !MUTATED(epoch_unsynced)))
+    if (r->leading && r->log.stored < r->epoch_index && !MUTATED(epoch_unsynced))
         return;
+    if (r->leading)
+        relay_review(r, now, fx);
+    else
+        relay_check_peers(r);
     r->dirty = false;
     for (size_t i = 0; i < r->peers_count; i++)
         peer_pump(r, &r->peers[i], now, fx);
@@ -118,7 +122,9 @@ usec_t replica_deadline(const struct replica *r) {
     usec_t at = r->report_at;
     if (r->leading && r->lease_at < at)
         at = r->lease_at;
-    bool sending = r->leading && r->log.stored >= r->epoch_index;
+    if (r->relayed.ask && r->relayed.poll_at < at)
+        at = r->relayed.poll_at;
+    bool sending = !r->leading || r->log.stored >= r->epoch_index;
     for (size_t i = 0; sending && i < r->peers_count; i++) {
         usec_t peer_at = peer_deadline(&r->peers[i]);
         if (peer_at < at)
@@ -131,7 +137,7 @@ void replica_tick(struct replica *r, usec_t now, struct replica_effects *fx) {
     damage_mark_due(r, fx);
     if (r->report_at <= now)
         report_again(r, now, fx);
-    if (!r->leading)
+    if (!replica_sends(r))
         return;
     if (r->lease_at <= now) /* the owner calls replica_lease_until after each event */
         r->lease_at = USEC_NEVER;

@@ -141,6 +141,7 @@ struct replica_append {
     struct entry *entries; /* from prev_index + 1 on, without gaps */
     size_t count;          /* 0: a probe, a commit index or mend_to alone */
     bool needed;           /* it has committed entries, and see replica_peer_needed */
+    uint64_t relay;        /* asks the standby copy to feed the other learners (relay.c); 0: it must not */
     bool declined;         /* set by the receiver's owner: store nothing, and ask for a snapshot */
     uint32_t whole_bytes;  /* not 0: the only entry has just a part of a body of this size, */
     uint32_t part_at;      /* which begins here; see replica_join_part */
@@ -150,6 +151,13 @@ enum replica_append_status {
     REPLICA_APPEND_STORED,   /* everything up to `verified` is stored */
     REPLICA_APPEND_MISMATCH, /* the previous entry differs; `verified` suggests where to continue */
     REPLICA_APPEND_REFUSED   /* it has promised a higher epoch: `promise` */
+};
+
+/* How the standby copy feeds the other learners. */
+struct replica_relay {
+    uint64_t ask;      /* `relay` of the latest append */
+    uint64_t progress; /* rises when a learner has stored more */
+    bool caught_up, failed;
 };
 
 struct replica_append_reply {
@@ -162,6 +170,7 @@ struct replica_append_reply {
     uint64_t damage; /* number of its last damage, also after the repair, to recognise old replies */
     usec_t sent_at;  /* from the append */
     bool wants_snapshot; /* with MISMATCH: the append was declined */
+    struct replica_relay relay;
 };
 
 struct replica_seal {
@@ -508,6 +517,7 @@ void replica_tick(struct replica *r, usec_t now, struct replica_effects *fx);
 /* Leader: whether a BATCH or COMMAND would be accepted now. */
 bool replica_room(const struct replica *r);
 bool replica_leading(const struct replica *r);   /* between LEADING and STOPPED */
+bool replica_sends(const struct replica *r);     /* it leads, or feeds learners for its leader */
 uint64_t replica_epoch(const struct replica *r); /* the led epoch, or the latest known one */
 uint64_t replica_promise(const struct replica *r);
 uint64_t replica_last_index(const struct replica *r);

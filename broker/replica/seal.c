@@ -58,6 +58,7 @@ static void promise(struct replica *r, uint64_t epoch, member_t candidate, usec_
     }
     if (r->snapshot_receive.open && !r->snapshot_receive.installing)
         snapshot_receive_abandon(r, fx);
+    relay_stop(r);
     r->reply_pending = false;
     r->promise = epoch;
     r->candidate = candidate;

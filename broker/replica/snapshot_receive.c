@@ -213,6 +213,7 @@ void replica_on_chunk(struct replica *r, const struct replica_chunk *m, usec_t n
     if (m->number == 0 && !is_same_snapshot(t, m)) {
         if (t->open)
             snapshot_receive_abandon(r, fx);
+        relay_stop(r);
         if (MUTATED(checkpoint_not_atomic) && r->log.last_index > r->log.base_index)
             log_truncate(r, r->log.base_index, fx);
         *t = (struct snapshot_receive){.open = true,

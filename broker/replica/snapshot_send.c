@@ -35,7 +35,7 @@ void replica_snapshot_head(const struct replica *r, uint64_t base_index, struct 
 }
 
 void replica_snapshot(struct replica *r, member_t peer, const struct replica_snapshot *snapshot) {
-    struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    struct peer *p = lead_peer(r, peer);
     if (!p || p->mode != PEER_SNAPSHOT || !p->snapshot_send.requested) {
         large_free(snapshot->live);
         return;
@@ -156,7 +156,8 @@ void snapshot_send_fetched(struct replica *r, struct peer *p, const struct entry
             send_batch(r, p, &entries[i], now, fx);
 }
 
-static void on_progress(struct peer *p, const struct replica_chunk_reply *m, usec_t now, struct replica_effects *fx) {
+static void on_progress(struct replica *r, struct peer *p, const struct replica_chunk_reply *m, usec_t now,
+                        struct replica_effects *fx) {
     struct snapshot_send *g = &p->snapshot_send;
     if (m->number >= g->total || m->until > g->total || m->number + 1 < g->done)
         return;
@@ -175,13 +176,13 @@ static void on_progress(struct peer *p, const struct replica_chunk_reply *m, use
     /* otherwise, it only repeats what an earlier snapshot had reached */
     if (!p->wait.waits && (has_staged || g->done > p->copied)) {
         p->copied = g->done;
-        lead_copying(p, now, fx);
+        lead_copying(r, p, now, fx);
     }
 }
 
 void replica_on_chunk_reply(struct replica *r, const struct replica_chunk_reply *m, usec_t now,
                             struct replica_effects *fx) {
-    struct peer *p = r->leading && m->to == r->self && m->epoch == r->epoch ? lead_peer(r, m->from) : NULL;
+    struct peer *p = m->to == r->self && m->epoch == r->epoch ? lead_peer(r, m->from) : NULL;
     if (!p || p->mode != PEER_SNAPSHOT || p->snapshot_send.requested ||
         p->snapshot_send.base_index != m->base_index || p->snapshot_send.offer != m->offer)
         return;
@@ -197,10 +198,10 @@ void replica_on_chunk_reply(struct replica *r, const struct replica_chunk_reply 
         return;
     }
     if (!m->refused) {
-        on_progress(p, m, now, fx);
+        on_progress(r, p, m, now, fx);
         return;
     }
-    if (m->promise > r->epoch)
+    if (m->promise > r->epoch && r->leading)
         fx_push(fx, REPLICA_REPORT_SUPERSEDED)->promise.epoch = m->promise;
     if (m->no_room || p->wait.waits) {
         peer_wait(r, p, m->lacks_bytes, now);

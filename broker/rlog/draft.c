@@ -200,7 +200,7 @@ void draft_snapshot(struct rlog *l, member_t peer, usec_t now) {
 }
 
 void draft_pump(struct rlog *l, usec_t now) {
-    if (!replica_leading(l->replica))
+    if (!replica_sends(l->replica))
         l->askers_count = 0;
     if (l->draft && l->draft->waits && l->askers_count)
         end(l);
@@ -209,7 +209,7 @@ void draft_pump(struct rlog *l, usec_t now) {
     struct draft *d = l->draft;
     if (!d || d->waits)
         return;
-    bool is_wanted = d->peer ? replica_leading(l->replica) : replica_counts(l->replica);
+    bool is_wanted = d->peer ? replica_sends(l->replica) : replica_counts(l->replica);
     if (!is_wanted)
         end(l);
     else if (d->peer)

@@ -377,7 +377,7 @@ void checker_leading(struct process *p, uint64_t partition, uint64_t epoch) {
         xgrow(&l->leaders, &l->leaders_capacity, l->leaders_count + 1, sizeof *l->leaders);
         e = &l->leaders[l->leaders_count++];
     }
-    *e = (struct epoch_leader){epoch, p->id, false};
+    *e = (struct epoch_leader){.epoch = epoch, .process = p->id};
     sim_count(p->sim, RARE_leader_changes);
     sim_trace(p->sim, "%s p%d leads epoch %llu", p->name, (int)partition, (unsigned long long)epoch);
     if (p->kind == PROCESS_SHARD)
@@ -391,6 +391,19 @@ void checker_sends(struct process *p, uint64_t partition, uint64_t epoch) {
         sim_violation(p->sim, "one leader", "p%d: %s sends entries of epoch %llu, which it does not lead",
                       (int)partition, p->name, (unsigned long long)epoch);
     e->has_sent = true;
+}
+
+void checker_asks_for_relay(struct process *p, uint64_t partition, uint64_t epoch, member_t relay, uint64_t commit) {
+    checker_sends(p, partition, epoch);
+    struct epoch_leader *e = leader_of(check_log_at(p, partition), epoch);
+    if (!replica_set_has(&e->relays, relay) && e->relays.count < REPLICA_SET_MAX)
+        e->relays.members[e->relays.count++] = relay;
+    e->relay_commit = commit;
+}
+
+bool checker_relays(struct process *p, uint64_t partition, uint64_t epoch, member_t member, uint64_t index) {
+    const struct epoch_leader *e = leader_of(check_log_at(p, partition), epoch);
+    return e && replica_set_has(&e->relays, member) && index <= e->relay_commit;
 }
 
 void checker_active(struct process *p, uint64_t partition, uint64_t epoch, uint64_t applied) {

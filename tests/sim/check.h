@@ -60,6 +60,8 @@ struct epoch_leader {
     uint64_t epoch;
     int process;
     bool has_sent;
+    struct replica_set relays; /* standby copies that it has asked to feed learners */
+    uint64_t relay_commit;
 };
 
 struct stored_letter {

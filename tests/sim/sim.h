@@ -417,6 +417,9 @@ void checker_apply(struct process *p, uint64_t partition, const struct entry *e)
 /* Called before the partition applies the entry. With durability none, the index is 0. */
 void checker_partition_apply(struct process *p, struct partition *at, const struct entry *entry);
 void checker_leading(struct process *p, uint64_t partition, uint64_t epoch);
+void checker_asks_for_relay(struct process *p, uint64_t partition, uint64_t epoch, member_t relay, uint64_t commit);
+/* Whether the epoch's leader has asked this member to feed learners, and has committed up to this index. */
+bool checker_relays(struct process *p, uint64_t partition, uint64_t epoch, member_t member, uint64_t index);
 void checker_sends(struct process *p, uint64_t partition, uint64_t epoch);
 void checker_active(struct process *p, uint64_t partition, uint64_t epoch, uint64_t applied);
 void checker_delivery_left(struct process *p, uint64_t partition, const char *subscription, uint64_t first,

@@ -13,8 +13,14 @@ enum { BUSY_SEEDS = 16 /* one of so many has busy leaders */, BUSY_OF_10000 = 20
 /* ---- sent ---- */
 
 static void on_appends(struct process *from, const Mr__Appends *m) {
-    for (size_t i = 0; i < m->n_appends; i++)
-        checker_sends(from, m->appends[i]->partition, m->appends[i]->epoch);
+    for (size_t i = 0; i < m->n_appends; i++) {
+        const Mr__Append *a = m->appends[i];
+        uint64_t last = a->n_entries ? a->prev_index + a->n_entries : 0;
+        if (a->relay)
+            checker_asks_for_relay(from, a->partition, a->epoch, a->to, a->commit);
+        if (!checker_relays(from, a->partition, a->epoch, a->from, last > a->commit ? last : a->commit))
+            checker_sends(from, a->partition, a->epoch);
+    }
 }
 
 static void on_append_replies(struct process *from, const Mr__AppendReplies *m) {

@@ -39,7 +39,7 @@ void sweep_forget(const struct hosted_partition *h) {
 static void visit(struct hosted_partition *h) {
     if (!h->partition || h->swept == h->shard->sweep.latest)
         return;
-    if (replica_leading(h->partition->replica)) {
+    if (replica_sends(h->partition->replica)) {
         shard_touch(h);
         return;
     }
