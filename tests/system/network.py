@@ -67,6 +67,10 @@ class Host:
     def sent_bytes(self):
         return int(self.sh('cat /proc/net/dev').split('eth0:')[1].split()[8])
 
+    def received_bytes(self):
+        with open(f'/proc/{self.holder.pid}/net/dev') as counters:
+            return int(counters.read().split('eth0:')[1].split()[0])
+
 
 class Network:
     """Each fault lasts until heal(). The test itself still reaches a host that is cut or delayed."""
@@ -141,6 +145,14 @@ class Network:
         table = self._detour([], round_trip_ms / 2000, 1 << 16)
         for one, other in (*itertools.product(some, others), *itertools.product(others, some)):
             self._rule(f'priority 40000 iif {one.host.link} to {other.address} table {table}')
+
+    def link_between(self, some, others, round_trip_ms, rate):
+        """Like delay_between(), and all packets of one direction share this rate."""
+        for senders, receivers in (some, others), (others, some):
+            table = self._detour([], round_trip_ms / 2000, 1 << 16)
+            sh(f'tc qdisc add dev wan{table} root tbf rate {rate} burst 64k latency 200ms')
+            for one, other in itertools.product(senders, receivers):
+                self._rule(f'priority 40000 iif {one.host.link} to {other.address} table {table}')
 
     def delay_ports(self, ports, round_trip_ms):
         """For programs on the router itself: their TCP connections to these ports of 127.0.0.1."""
