@@ -290,6 +290,9 @@ enum journal_progress {
 /* Do one step between turns: delete an unused segment, or copy at most 1 MiB of a mostly unused one
  * forward, once that is in the page cache. Its records are written with the next flush. */
 enum journal_progress journal_reclaim(struct journal *j);
+/* Whether space is short and a segment is being freed. That takes several calls of journal_reclaim with a sync
+ * between them, so the next call should come soon. */
+bool journal_reclaim_is_urgent(const struct journal *j);
 /* Call `each` for the partitions whose old records block the deletion of the next segment; some
  * thousands per call at most. Write a checkpoint for each, or call journal_carry. `each` may write.
  * Returns their number. */

@@ -27,6 +27,7 @@ enum {
     RECLAIM_LIVE_PERCENT = 25,          /* mostly dead: less than this is live */
     RECLAIM_CROWDED_PERCENT = 90, /* if the journal is too large: copy a segment if less than this is live */
     RECLAIM_COMPACT_PERCENT = 75, /* see journal_set_compacting */
+    RECLAIM_URGENT_RESERVES = 4,  /* with less free space, see journal_reclaim_is_urgent */
     RECLAIM_FUTILE_CALLS = 20,    /* on a full disk; then staged batches go */
     RECLAIM_ROUND_PERCENT = 50    /* if more is still referenced, copying is not worthwhile */
 };
@@ -390,6 +391,11 @@ static void relieve_full_disk(struct journal *j, bool has_victim) {
         return;
     j->futile_reclaims = 0;
     staging_give_way(&j->state, journal_reserve(j) / 2);
+}
+
+bool journal_reclaim_is_urgent(const struct journal *j) {
+    bool is_short = journal_space(j) < RECLAIM_URGENT_RESERVES * journal_reserve(j);
+    return is_short && j->victim && !j->cold_since;
 }
 
 enum journal_progress journal_reclaim(struct journal *j) {

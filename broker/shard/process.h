@@ -69,6 +69,7 @@ struct shard_process {
     struct loop_timer beat_timer, tick_timer, stop_timer;
     bool resting; /* nothing to do: tick_timer runs slowly */
     usec_t reclaim_at;
+    struct loop_timer reclaim_timer; /* between the ticks, while space is short */
     struct loop_timer turn_timer; /* the shard needs another turn */
     usec_t counted_at;            /* when partitions were last counted */
     uint64_t next_link_id;

@@ -146,6 +146,18 @@ static void on_beat(struct loop_timer *timer) {
 }
 
 /* One timer does all of it, so that the process wakes up rarely. */
+static void reclaim_soon_if_urgent(struct shard_process *p) {
+    if (journal_reclaim_is_urgent(p->shard.journal))
+        loop_timer_start(p->loop, &p->reclaim_timer, loop_now(p->loop) + SHARD_RECLAIM_US / 10);
+}
+
+static void on_urgent_reclaim(struct loop_timer *timer) {
+    struct shard_process *p = PROCESS_OF(timer, reclaim_timer);
+    turn_doing(p->loop, "reclaiming the journal", NULL);
+    rlogs_reclaim(&p->shard.logs);
+    reclaim_soon_if_urgent(p);
+}
+
 static void on_tick(struct loop_timer *timer) {
     struct shard_process *p = PROCESS_OF(timer, tick_timer);
     struct shard *s = &p->shard;
@@ -167,6 +179,7 @@ static void on_tick(struct loop_timer *timer) {
         p->reclaim_at = now + SHARD_RECLAIM_US;
         p->resting = !rlogs_reclaim(&s->logs) && p->settled && shard_idle(s);
         disk_statistics(p);
+        reclaim_soon_if_urgent(p);
     }
     if (p->resting && pause == USEC_NEVER)
         loop_timer_start_lazy(p->loop, timer, PROCESS_REST_US);
@@ -179,6 +192,7 @@ static void start_timers(struct shard_process *p) {
     large_defer(true);
     p->beat_timer.fire = on_beat;
     p->tick_timer.fire = on_tick;
+    p->reclaim_timer.fire = on_urgent_reclaim;
     loop_timer_start(p->loop, &p->beat_timer, now);
     loop_timer_start(p->loop, &p->tick_timer, now + SHARD_CONFIRM_US);
 }
@@ -187,6 +201,7 @@ static void stop_timers(struct shard_process *p) {
     large_defer(false);
     loop_timer_stop(p->loop, &p->beat_timer);
     loop_timer_stop(p->loop, &p->tick_timer);
+    loop_timer_stop(p->loop, &p->reclaim_timer);
     p->resting = false;
     loop_timer_stop(p->loop, &p->stop_timer);
     loop_timer_stop(p->loop, &p->turn_timer);
