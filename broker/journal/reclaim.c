@@ -35,8 +35,11 @@ enum {
 void journal_mark_dead(struct journal *j, uint64_t partition, uint64_t index) {
     struct partition *p = partition_find(&j->state, partition);
     struct slot *slot = p ? partition_slot(p, index, NULL) : NULL;
-    if (slot && state_keeps(&j->state, slot->type))
-        slot_kill(&j->state, slot);
+    if (!slot || !state_keeps(&j->state, slot->type))
+        return;
+    slot_kill(&j->state, slot);
+    if (slot->segment)
+        segment_note_death(&j->state, slot->segment, p);
 }
 
 void journal_set_aside(struct journal *j, uint64_t partition, bool aside) {
@@ -201,6 +204,8 @@ static void move_slots(struct journal *j, struct partition *p, uint64_t index, s
         if (!slot)
             continue;
         slot_move(&j->state, slot, to.segment, to.offset);
+        if (to.segment && slot->flags & SLOT_DEAD)
+            segment_note_death(&j->state, to.segment, p);
         if (!to.segment && holder == HOLDER_LOG)
             journal_write_damage(j, p->id, index);
         if (!to.segment && holder == HOLDER_STAGED)

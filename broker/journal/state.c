@@ -71,13 +71,29 @@ void segment_free(struct segment *g) {
     free(g);
 }
 
-void segment_note(struct segment *g, struct partition *p) {
-    if (p->noted == g->number)
-        return;
-    p->noted = g->number;
+static void add_holder(struct segment *g, struct partition *p) {
     p->holders++;
     xgrow(&g->partitions, &g->partitions_capacity, g->partitions_count + 1, sizeof *g->partitions);
     g->partitions[g->partitions_count++] = p->id;
+}
+
+void segment_note(struct segment *g, struct partition *p) {
+    if (p->noted != g->number)
+        add_holder(g, p);
+    p->noted = g->number;
+}
+
+void segment_note_death(struct state *s, uint32_t number, struct partition *p) {
+    struct segment *g = segment_find(s, number);
+    if (!g->has_copies || p->noted_death == number)
+        return;
+    p->noted_death = number;
+    for (size_t i = 0; i < g->partitions_count; i++)
+        if (g->partitions[i] == p->id)
+            return;
+    add_holder(g, p);
+    if (g == segment_head(s))
+        p->noted = number;
 }
 
 /* ---- slots ---- */

@@ -61,6 +61,7 @@ struct partition {
     bool dropped, damaged, promise_lost, aside, forgotten;
     uint64_t damaged_from;
     uint32_t noted;   /* the last segment whose `partitions` contains this one */
+    uint32_t noted_death; /* the last segment that segment_note_death has checked */
     uint32_t holders; /* how many segments' `partitions` contain it */
     UT_hash_handle hh;
 };
@@ -76,7 +77,8 @@ struct segment {
     uint64_t release;            /* ticket of the turn in which the last reference ended */
     struct position wants_after; /* newer checkpoints than this are requested; 0: none */
     bool not_worthwhile;         /* copying it forward was not worthwhile; from now on, `held` decides */
-    uint64_t *partitions;        /* those with a record that exists nowhere else */
+    bool has_copies;             /* MOVED or STAGED records */
+    uint64_t *partitions;        /* those with a record that exists nowhere else, or with a dead copy */
     size_t partitions_count, partitions_capacity;
 };
 
@@ -106,6 +108,9 @@ struct segment *segment_head(const struct state *s);
 struct segment *segment_take(struct state *s, uint32_t number);
 void segment_free(struct segment *g);
 void segment_note(struct segment *g, struct partition *p);
+/* A batch in this segment has died. Only a checkpoint releases the batch, so reclaiming must ask the partition for
+ * one, even if the segment has nothing but copies of the partition's batches. */
+void segment_note_death(struct state *s, uint32_t number, struct partition *p);
 
 /* ---- partitions ---- */
 

@@ -12,6 +12,8 @@ struct position journal_put(struct journal *j, struct partition *p, struct recor
     struct position at = writer_add(&j->writer, r, prefix, prefix_size, body);
     if (record_states(r->kind))
         segment_note(segment_head(&j->state), p);
+    else
+        segment_head(&j->state)->has_copies = true;
     return at;
 }
 

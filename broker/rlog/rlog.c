@@ -167,7 +167,7 @@ void rlog_pump(struct rlog *l, usec_t now) {
         l->machine->run(l->owner, now);
     }
     uint64_t entries = l->checkpoint_entries + l->checkpoint_bytes / RLOG_CHECKPOINT_BYTES_PER_ENTRY;
-    /* A purge needs few entries, and segments that only hold copies of batches ask for no checkpoint. */
+    /* A purge needs few entries, and dead batches take memory until the next checkpoint. */
     bool many_died = l->dead > entries && l->dead * DEAD_BATCH_WORTH_BYTES > l->checkpoint_bytes;
     bool due = l->kept.prev || many_died || l->applied >= l->checkpoint_base + entries ||
                (l->checkpoint_due && l->applied >= l->checkpoint_due);

@@ -472,6 +472,30 @@ STORY(checkpoint, staged_batches_can_be_discarded, rig_start()) {
     cr_assert_eq(rig_install(r, 1, c), ERR_NOT_FOUND);
 }
 
+Test(reclaim, a_checkpoint_is_requested_when_the_batches_of_a_snapshot_die) {
+    for (int restarts = 0; restarts < 2; restarts++) {
+        struct rig *r = rig_start();
+        struct journal_live live[40];
+        journal_stage_begin(r->journal, 1);
+        for (uint64_t i = 1; i <= 40; i++) {
+            rig_stage(r, 1, 1, i, 900);
+            live[i - 1] = (struct journal_live){i, 1};
+        }
+        struct journal_checkpoint c = {
+            .base_index = 40, .base_epoch = 1, .live = live, .live_count = 40, .install = true};
+        cr_assert_eq(rig_install(r, 1, c), ERR_OK);
+        fill(r, 1, 41, 41);
+        if (restarts)
+            rig_reopen(r);
+        for (uint64_t i = 10; i <= 30; i++)
+            journal_mark_dead(r->journal, 1, i);
+        uint64_t before = segments(r);
+        rig_reclaim(r, checkpoint_consumed, r);
+        cr_assert_lt(segments(r), before - 3);
+        rig_end(r);
+    }
+}
+
 static void check_body(struct rig *r, const char *want) {
     struct body *body;
     cr_assert_eq(journal_read_checkpoint(r->journal, 1, &body), ERR_OK);
