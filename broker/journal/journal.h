@@ -307,6 +307,7 @@ void journal_carry(struct journal *j, uint64_t partition);
  * since. Then refuse publishes, but continue with settlements. */
 uint64_t journal_space(const struct journal *j);
 void journal_measure(struct journal *j); /* again soon, for an owner that calls journal_reclaim rarely */
+bool journal_measuring(const struct journal *j); /* that measurement is not done yet */
 uint64_t journal_reserve(const struct journal *j);
 bool journal_full(const struct journal *j);
 /* About how many further bytes fit, in the free space and in the space that the journal has reserved. A write

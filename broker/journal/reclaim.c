@@ -384,6 +384,10 @@ static bool skip_victim(struct journal *j, struct segment *g) {
     return true;
 }
 
+bool journal_measuring(const struct journal *j) {
+    return atomic_load(&j->store.measuring);
+}
+
 void journal_measure(struct journal *j) {
     if (!atomic_exchange(&j->store.measuring, true))
         j->execute(j->executor, job_chore(&j->store, JOB_MEASURE, 0));

@@ -151,6 +151,7 @@ struct rlogs {
     /* Whether the peer takes listed snapshots. NULL: none does. */
     bool (*takes_lists)(void *host, member_t peer);
     struct copy_room siblings_room; /* of other journals on the same disk */
+    uint64_t unmeasured_bytes; /* that copies of other shards have written, and journal_space may not show */
 
     struct copy_room room;
     size_t waiting_count; /* logs that wait for room */

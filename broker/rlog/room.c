@@ -72,7 +72,8 @@ static void wait_or_empty(struct rlog *l, const struct copy_size *size, uint64_t
 
 bool room_admit(struct rlog *l, const struct copy_size *size, bool needed) {
     const struct rlogs *s = l->logs;
-    uint64_t promised = needed ? 0 : s->room.promised_bytes + s->siblings_room.promised_bytes;
+    uint64_t of_siblings = s->siblings_room.promised_bytes + s->unmeasured_bytes;
+    uint64_t promised = needed ? 0 : s->room.promised_bytes + of_siblings;
     uint64_t lacks = rlogs_lack(s, promised + size->missing_bytes + size->state_bytes, needed);
     uint64_t outdated = lacks ? journal_log_space(s->journal, l->id) : 0;
     outdated = outdated > size->reused_bytes ? outdated - size->reused_bytes : 0;

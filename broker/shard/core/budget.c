@@ -236,6 +236,10 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
     b->siblings_transit_bytes = b->siblings_transit_bytes - before.transit_bytes + now.transit_bytes;
     s->logs.siblings_room.promised_bytes += now.copies.promised_bytes - before.copies.promised_bytes;
     s->logs.siblings_room.outdated_bytes += now.copies.outdated_bytes - before.copies.outdated_bytes;
+    if (m && now.copies.promised_bytes < before.copies.promised_bytes) {
+        s->logs.unmeasured_bytes += before.copies.promised_bytes - now.copies.promised_bytes;
+        journal_measure(s->journal);
+    }
     p->resources = now;
     if (m && before.disk_full && !now.disk_full)
         full_disks_wake(s, p);
@@ -259,17 +263,29 @@ static bool copies_differ(const struct copy_room *a, const struct copy_room *b) 
            differs(a->outdated_bytes, b->outdated_bytes, a->outdated_bytes / COPY_REPORT_PART);
 }
 
+/* To the other shards, space stays promised until the disk shows that it is taken. */
+static struct copy_room room_to_report(const struct shard *s) {
+    struct copy_room room = s->logs.room;
+    uint64_t reported = s->budget.sent.copies.promised_bytes;
+    uint64_t pending = room.promised_bytes + journal_unwritten(s->journal);
+    if (room.promised_bytes < reported)
+        room.promised_bytes = pending < reported ? pending : reported;
+    return room;
+}
+
 void budget_turn(struct shard *s) {
     struct budget *b = &s->budget;
     const struct resources before = b->sent;
     uint64_t unwritten = journal_unwritten(s->journal);
     check_backlog(s);
+    if (!journal_measuring(s->journal))
+        s->logs.unmeasured_bytes = 0;
     struct resources now = {.disk_full = journal_full(s->journal),
                             .clear_room = full_disks_has_clear_room(s),
                             .memory_full = b->full,
                             .history_full = histories_are_full(b),
                             .behind = unwritten > transit_room(b) / (before.behind ? 2 : 1),
-                            .copies = s->logs.room,
+                            .copies = room_to_report(s),
                             .disk_busy = disk_is_busy(b, unwritten),
                             .backlog_bytes = b->backlog_bytes,
                             .transit_bytes =
