@@ -60,7 +60,7 @@ void window_join(struct window *w, struct window_claim *claim, enum window_lane 
     if (now - w->used_at > IDLE_US + w->last_delay)
         w->size = MIN(w->size, WINDOW_PIECE_BYTES);
     if (!w->seated && now - w->pause_until > IDLE_US)
-        w->rounds = 0;
+        w->rounds = w->arrived_bytes = 0;
     window_leave(claim);
     *claim = (struct window_claim){.window = w, .owner = claim->owner, .lane = lane};
     DL_APPEND(w->lanes[lane].line, claim);
@@ -199,7 +199,8 @@ void window_pinged(struct window *w) {
 static void grow(struct window *w, bool quickly) {
     if (!w->was_full)
         return;
-    bool stays_at_piece = w->piece_is_slow && w->size <= WINDOW_PIECE_BYTES;
+    bool may_be_slow = w->piece_is_slow || w->arrived_bytes < WINDOW_PIECE_BYTES / 2;
+    bool stays_at_piece = may_be_slow && w->size <= WINDOW_PIECE_BYTES;
     w->size += quickly ? w->size : w->size / 16 + MIN(w->size / 4, SIZE_MIN_BYTES);
     w->size = MIN(w->size, stays_at_piece ? WINDOW_PIECE_BYTES : WINDOW_BYTES_MAX);
 }
@@ -272,6 +273,7 @@ void window_ponged(struct window *w, usec_t delay, usec_t now) {
     struct window_ping ping = w->pings[0];
     memmove(w->pings, w->pings + 1, --w->pings_count * sizeof *w->pings);
     w->in_flight -= ping.bytes;
+    w->arrived_bytes += ping.bytes;
     w->draining_bytes -= MIN(w->draining_bytes, ping.bytes);
     w->base_delay = MIN(w->base_delay, delay);
     usec_t counted = delay - oversize_time(w, ping.bytes);

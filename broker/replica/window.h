@@ -79,6 +79,7 @@ struct window {
     usec_t piece_delay;     /* of a piece that travelled alone in this round */
     usec_t last_delay;      /* of the round before */
     uint64_t rounds;        /* since the link was last without copies */
+    uint64_t arrived_bytes; /* in these rounds */
     unsigned steady_rounds; /* in a row, with nearly the same delay */
     unsigned late_rounds;   /* in a row, with the smallest size, */
     usec_t best_late_delay; /* and their shortest delay */
