@@ -209,7 +209,7 @@ void copy_check_effect(struct process *p, const struct partition *at, const stru
         return;
     struct holding *h = holding_of(p, at->id);
     if (writes_missed_batch(p, at, e))
-        p->sim->nodes[p->node].copied_at = p->sim->now;
+        p->copied_at = p->sim->now;
     if (e->type == REPLICA_MARK_DAMAGED && !h->damaged_at)
         h->damaged_at = p->sim->now;
     if (e->type == REPLICA_LIST)

@@ -29,6 +29,7 @@ enum {
     LOAD_PERCENT = 70,
     RECEIVED_PERCENT_MAX = 130,
     ATTEMPT_BYTES = 80000, /* each attempt may repeat a probe or chunk, and the state */
+    UNSEEN_BYTES = 131072, /* a shard cannot see what another one is about to write in the same moment */
     PATH_BYTES_PER_S = 1000000
 };
 
@@ -75,6 +76,16 @@ static void check_publishers(const struct story *t) {
     }
 }
 
+static void check_reserve(const struct story *t) {
+    struct sim *s = t->sim;
+    uint64_t copying = 0;
+    for (int i = 0; i < s->shards_per_node; i++)
+        copying += s->now < sim_shard(s, t->node, i)->copied_at + SYNCED_US;
+    if (copying && space_free(s, t->node) < t->free_bytes_min - (copying - 1) * UNSEEN_BYTES)
+        sim_violation(s, "reserve", "a copy leaves %llu bytes free at %s",
+                      (unsigned long long)space_free(s, t->node), s->nodes[t->node].name);
+}
+
 static void pass(const struct story *t, usec_t duration) {
     struct sim *s = t->sim;
     for (usec_t until = s->now + duration; s->now < until;) {
@@ -82,10 +93,7 @@ static void pass(const struct story *t, usec_t duration) {
         check_publishers(t);
         if (s->queue_free_at[QUEUE_OUT] > s->now + s->failure_timeout)
             sim_violation(s, "undelayed", "a copy holds up heartbeats for longer than the failure timeout");
-        bool is_copying = s->now < s->nodes[t->node].copied_at + SYNCED_US;
-        if (is_copying && space_free(s, t->node) < t->free_bytes_min)
-            sim_violation(s, "reserve", "a copy leaves %llu bytes free at %s",
-                          (unsigned long long)space_free(s, t->node), s->nodes[t->node].name);
+        check_reserve(t);
     }
 }
 

@@ -119,6 +119,7 @@ struct process {
     usec_t stalled_until;   /* its disk completes nothing before */
     usec_t reads_hang_until;
     bool set_back;          /* its disk was, at any time before */
+    usec_t copied_at;       /* when it last wrote a batch that it had missed */
     usec_t flipped_at;      /* when a bit of its disk last flipped; 0: never */
     uint64_t disk_failures; /* storage failures; each may have lost unsynced writes */
 
@@ -152,7 +153,6 @@ struct node {
     uint64_t disk_bytes;    /* for all its shards; 0: unlimited */
     uint64_t foreign_bytes; /* the part of the disk that another program has taken */
     uint64_t received_bytes; /* in the bodies of appends and chunks, by its shards */
-    usec_t copied_at;        /* when it last wrote a batch that it had missed */
     uint64_t boots;
     usec_t boot_offset; /* CLOCK_BOOTTIME = simulated time + this */
     usec_t wall_offset; /* wall clock = simulated time + SIM_WALL_START + this */
