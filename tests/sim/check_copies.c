@@ -101,11 +101,20 @@ static bool majority_holds(struct process *p, uint64_t partition, uint64_t index
     return holders * 2 > set->count;
 }
 
+/* Asks the journal, because the replica has forgotten its log before its effect is carried out. */
 static bool has_committed_entry(struct process *p, const struct partition *at, uint64_t index) {
     const struct log *l = check_log_at(p, at->id);
-    if (index > l->applied || index > log_end(p, at->id).index)
+    struct journal_partition stored = {0};
+    struct journal_location entry;
+    journal_get(p->journal, at->id, &stored);
+    if (index > l->applied || losses_entry(l, stored.base_index, stored.base_epoch))
         return false;
-    return replica_epoch_at(at->replica, index) == l->slots[index].epoch;
+    if (index <= stored.base_index)
+        return true;
+    if (journal_locate(p->journal, at->id, index, &entry) != ERR_OK)
+        return false;
+    body_drop(entry.in_flight);
+    return entry.epoch == l->slots[index].epoch;
 }
 
 void copy_check_emptying(struct process *p, const struct partition *at) {

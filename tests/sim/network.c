@@ -308,6 +308,19 @@ static void send_separately(struct stream *st, int to, struct packet *p, usec_t 
     schedule_arrival(a, at);
 }
 
+static void maybe_repeat_chunk(struct stream *st, int to, const struct packet *p, usec_t at) {
+    struct sim *s = st->sim;
+    usec_t after = 0;
+    if (s->swarm.copies && sim_chance(&s->rng, STALE_OF_10000))
+        after = sim_between(&s->rng, 0, STALE_US_MAX);
+    else if (p->body && p->body->size < PACKET_BYTES)
+        after = s->swarm.offers_repeat_after;
+    if (!after)
+        return;
+    sim_count(s, RARE_late_chunks);
+    send_separately(st, to, packet_copy(p), at + after);
+}
+
 /* Drops, duplicates and delays packets. Returns those that stay in order. */
 static struct packet *apply_faults(struct stream *st, int to, struct packet *p, usec_t at) {
     struct sim *s = st->sim;
@@ -325,11 +338,8 @@ static struct packet *apply_faults(struct stream *st, int to, struct packet *p, 
             sim_count(s, FAULT_message_twice);
             send_separately(st, to, packet_copy(p), at + sim_between(&s->rng, 0, TWICE_US_MAX));
         }
-        bool may_go_stale = may_lose && p->type == FRAME_CHUNK && s->swarm.copies;
-        if (may_go_stale && sim_chance(&s->rng, STALE_OF_10000)) {
-            sim_count(s, RARE_late_chunks);
-            send_separately(st, to, packet_copy(p), at + sim_between(&s->rng, 0, STALE_US_MAX));
-        }
+        if (may_lose && p->type == FRAME_CHUNK)
+            maybe_repeat_chunk(st, to, p, at);
         if (may_lose && sim_chance(&s->rng, s->swarm.delayed)) {
             sim_count(s, FAULT_message_late);
             send_separately(st, to, p, at + sim_between(&s->rng, 0, LATE_US_MAX));

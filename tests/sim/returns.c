@@ -22,6 +22,7 @@ enum {
     POLL_US = 5000,
     SYNCED_US = 30000, /* by then, a write is on the disk */
     CALM_US = 1000000, /* until dead segments are reclaimed */
+    ECHO_US = 2500000,
     COPY_US_MAX = 20000000,
     OFFER_US_MAX = 30000000, /* between two offers to a replica that waits */
     DELAY_US_MAX = 1500000,
@@ -318,6 +319,20 @@ static void damaged_return(struct story *t) {
     copies_end_absence(s, t->node);
 }
 
+/* The offer arrives again when the replica is current, and has no room for that old snapshot. */
+static void echoed_return(struct story *t) {
+    struct sim *s = t->sim;
+    stay_away(t, 0, 10);
+    s->swarm.offers_repeat_after = ECHO_US;
+    copies_end_absence(s, t->node);
+    await(t, is_current, COPY_US_MAX);
+    s->swarm.offers_repeat_after = 0;
+    pass(t, CALM_US);
+    space_take(s, t->node, space_reserve(s) * 5 / 4 + 2 * SEGMENT_BYTES);
+    pass(t, ECHO_US - CALM_US);
+    space_give_back(s, t->node);
+}
+
 /* ---- the seed ---- */
 
 static void set_up_clients(struct sim *s) {
@@ -345,6 +360,7 @@ void returns_run(struct sim *s) {
                  {narrow_return, RARE_returned_under_load},
                  {crowded_return, RARE_returned_after_waiting},
                  {leaderless_return, RARE_returned},
+                 {echoed_return, RARE_returned},
                  {damaged_return, RARE_returned_damaged}};
     size_t kind = s->seed % (sizeof kinds / sizeof *kinds);
     struct story t = {.sim = s, .node = (int)rng_below(&s->rng, (uint64_t)s->nodes_count)};

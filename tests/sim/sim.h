@@ -220,6 +220,7 @@ struct swarm {
     unsigned lost, duplicated, delayed; /* share of affected frames between replicas, of 10000 */
     usec_t interval[SIM_COUNTS];        /* time between two faults, by kind */
     usec_t faults_duration;             /* how long faults are injected */
+    usec_t offers_repeat_after;         /* small chunks, such as lists, arrive again so much later; 0: never */
     bool prompt_network; /* a cut resets its connections soon, and no back-off follows a repair */
     bool copies;         /* see copies.c */
     bool merges;         /* retained batches are merged, although memory is ample */
