@@ -75,17 +75,19 @@ bool control_keeps_old_copy(const struct control *c, const struct replica_record
 
 /* ---- a switch ---- */
 
-/* The bytes of further replicas that a node of the site gets on average. Shards with little space report the
- * sizes of all large partitions. */
-static uint64_t bytes_for_each_node(const struct control *c, const char *site) {
+/* The bytes of the further replicas that this node of the site may get. Shards with little space report the sizes
+ * of all large partitions. */
+static uint64_t bytes_for_node(const struct control *c, const char *site, const struct metadata_node *n) {
     struct site_size size = metadata_site_size(c->m, site);
     uint64_t sum = 0;
     for (const struct partition_usage *u = c->usage.partitions; u && size.nodes >= 3; u = u->hh.next) {
         const struct metadata_partition *p = metadata_partition(c->m, u->partition);
         uint64_t replicas = p ? metadata_mailbox(c->m, p->mailbox)->settings.replicas : 1;
-        if (replicas < 2 || size.usable < 2)
+        if (replicas < 2 || size.usable < 2 || metadata_node_of(c->m, p->record.standby, NULL) == n)
             continue;
-        sum += u->bytes * ((replicas < size.usable ? replicas : size.usable) - 1) / size.usable;
+        uint64_t share = u->bytes * (replicas - 1) / (size.usable - 1);
+        share += share / 2; /* shares are uneven */
+        sum += share < u->bytes ? share : u->bytes;
     }
     return sum;
 }
@@ -93,7 +95,6 @@ static uint64_t bytes_for_each_node(const struct control *c, const char *site) {
 enum err control_may_switch(const struct control *c, const char *site, struct err_detail *detail) {
     if (strcmp(site, metadata_away_site(c->m)) != 0 || strcmp(site, metadata_sites(c->m)->active) == 0)
         return ERR_OK; /* the command is wrong, repeated, or cancels a switch: applying it decides */
-    uint64_t bytes = bytes_for_each_node(c, site);
     for (size_t i = 0; i < metadata_nodes_count(c->m); i++) {
         const struct metadata_node *n = metadata_node_at(c->m, i);
         struct disk_usage disk = usage_node_disk(&c->usage, &n->info);
@@ -105,15 +106,12 @@ enum err control_may_switch(const struct control *c, const char *site, struct er
         if (detector_node(c->d, n->id) != DETECTOR_UP)
             return err_set(detail, ERR_UNSAFE, "node %s of site %s is down: start or remove it first",
                            n->info.name, site);
-        if (disk_filling(&disk))
-            return err_set(detail, ERR_UNSAFE, "the disk of node %s is filling: it has no room for replicas",
-                           n->info.name);
-        if (disk.reserve &&
-            disk.free < bytes + bytes / 2 + 2 * disk.reserve) /* with a margin for uneven shares */
+        uint64_t bytes = bytes_for_node(c, site, n);
+        if (!disk_holds(&disk, bytes))
             return err_set(detail, ERR_UNSAFE,
                            "the disk of node %s is too small: %" PRIu64
-                           " MiB are free, and its further replicas take about %" PRIu64 " MiB",
-                           n->info.name, disk.free >> 20, bytes >> 20);
+                           " MiB are free, and its further replicas and its reserve need about %" PRIu64 " MiB",
+                           n->info.name, disk.free >> 20, (disk_needed(&disk, bytes) >> 20) + 1);
     }
     const struct metadata_partition *p = NULL;
     char name[NAME_BYTES_MAX + 16];

@@ -141,8 +141,12 @@ bool disk_fits(const struct disk_usage *d, uint64_t bytes) {
     return !d->reserve || d->free >= bytes + 4 * d->reserve + (d->used + bytes) / 3;
 }
 
+uint64_t disk_needed(const struct disk_usage *d, uint64_t bytes) {
+    return bytes + bytes / 8 + d->reserve * 3 / 2;
+}
+
 bool disk_holds(const struct disk_usage *d, uint64_t bytes) {
-    return !d->reserve || d->free >= bytes + bytes / 8 + d->reserve * 3 / 2;
+    return !d->reserve || d->free >= disk_needed(d, bytes);
 }
 
 /* ---- copies that wait for room ---- */

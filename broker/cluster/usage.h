@@ -87,5 +87,6 @@ bool disk_filling(const struct disk_usage *d);
 bool disk_fits(const struct disk_usage *d, uint64_t bytes);
 /* A copy of so many bytes would not have to wait for room. */
 bool disk_holds(const struct disk_usage *d, uint64_t bytes);
+uint64_t disk_needed(const struct disk_usage *d, uint64_t bytes); /* the free space that this takes */
 
 #endif

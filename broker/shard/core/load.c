@@ -116,10 +116,10 @@ static void report_work(struct shard *s, usec_t now) {
         return;
     all->reported_at = now;
     uint64_t space = journal_space(s->journal);
-    bool shrinks = space < all->space - all->space / 64;
+    bool space_differs = space < all->space - all->space / 64 || space > all->space + all->space / 64;
     bool lacks_room = full || may_have_waits(s);
     all->disk_full = full;
-    all->quiet = all->busy_count || shrinks || lacks_room ? 0 : all->quiet + 1;
+    all->quiet = all->busy_count || space_differs || lacks_room ? 0 : all->quiet + 1;
     if (all->quiet > IDLE_REPORTS && all->quiet % IDLE_REPORTS)
         return;
     all->space = space;
