@@ -9,8 +9,8 @@ enum { WAITS_TEXT_BYTES = 384 };
 
 struct node_waits {
     size_t count;
-    const struct metadata_partition *largest; /* the one that lacks the most */
-    uint64_t lacks_bytes;                     /* of that one; 0: all lack memory */
+    const struct metadata_partition *largest; /* the one that names the most */
+    uint64_t lacks_bytes;                     /* for all of them; 0: all lack memory */
 };
 
 /* Whether to count the copy of this partition at this member. */

@@ -175,7 +175,7 @@ void gaps_pump(struct rlog *l, usec_t now) {
     else if (is_at_end)
         replica_snapshot_install(l->replica, l->effects);
     else if (lacks) /* others have taken the space meanwhile */
-        room_refuse(l, lacks + l->promised_bytes);
+        room_refuse(l, l->promised_bytes, lacks + l->promised_bytes);
     else
         ask_for_gap(l, g);
 }

@@ -86,7 +86,8 @@ struct kept_log {
 
 /* A snapshot that has no room on the disk (room.c). */
 struct room_wait {
-    uint64_t lacks_bytes; /* 0: none waits */
+    uint64_t lacks_bytes; /* for this one and all others that wait on the node; 0: none waits */
+    uint64_t takes_bytes;
     uint64_t frees_bytes; /* by so much, the snapshot is smaller than the log that it replaces */
 };
 
@@ -94,6 +95,7 @@ struct room_wait {
 struct copy_room {
     uint64_t promised_bytes; /* admitted, and not written yet */
     uint64_t outdated_bytes; /* the sum of frees_bytes */
+    uint64_t waiting_bytes;  /* the sum of takes_bytes */
 };
 
 struct copy_size {
@@ -270,7 +272,7 @@ uint64_t
 draft_awaits_standby(const struct rlog *l); /* the bytes of the checkpoint that waits; 0: none does */
 void draft_cancel(struct rlog *l); /* with the snapshots that wait */
 bool room_admit(struct rlog *l, const struct copy_size *size, bool needed); /* false: the snapshot is refused */
-void room_refuse(struct rlog *l, uint64_t lacks_bytes);
+void room_refuse(struct rlog *l, uint64_t takes_bytes, uint64_t lacks_bytes);
 void room_promise(struct rlog *l, uint64_t bytes);
 void room_end_wait(struct rlog *l);
 void gaps_list(struct rlog *l, const struct replica_effect *e);

@@ -27,6 +27,7 @@ static void set_wait(struct rlog *l, struct room_wait wait) {
     s->waiting_count -= l->wait.lacks_bytes != 0;
     s->waiting_count += wait.lacks_bytes != 0;
     s->room.outdated_bytes += wait.frees_bytes - l->wait.frees_bytes;
+    s->room.waiting_bytes += wait.takes_bytes - l->wait.takes_bytes;
     l->wait = wait;
 }
 
@@ -34,9 +35,14 @@ void room_end_wait(struct rlog *l) {
     set_wait(l, (struct room_wait){0});
 }
 
-void room_refuse(struct rlog *l, uint64_t lacks_bytes) {
-    set_wait(l, (struct room_wait){.lacks_bytes = lacks_bytes, .frees_bytes = l->wait.frees_bytes});
-    replica_snapshot_refuse(l->replica, lacks_bytes, l->effects);
+/* An operator who frees the space that is named expects all copies to go on. */
+void room_refuse(struct rlog *l, uint64_t takes_bytes, uint64_t lacks_bytes) {
+    const struct rlogs *s = l->logs;
+    uint64_t of_others = s->room.waiting_bytes - l->wait.takes_bytes + s->siblings_room.waiting_bytes;
+    struct room_wait wait = {
+        .lacks_bytes = lacks_bytes + of_others, .takes_bytes = takes_bytes, .frees_bytes = l->wait.frees_bytes};
+    set_wait(l, wait);
+    replica_snapshot_refuse(l->replica, wait.lacks_bytes, l->effects);
 }
 
 /* The size of such a snapshot is unknown, so each batch is admitted by itself. */
@@ -67,7 +73,7 @@ static void wait_or_empty(struct rlog *l, const struct copy_size *size, uint64_t
     bool is_enough = lacks_alone <= outdated || (wait.frees_bytes && lacks_alone <= outdated + of_others);
     if (lacks_alone && is_enough)
         replica_empty(l->replica, l->effects);
-    room_refuse(l, lacks);
+    room_refuse(l, takes, lacks);
 }
 
 bool room_admit(struct rlog *l, const struct copy_size *size, bool needed) {

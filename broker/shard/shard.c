@@ -145,7 +145,6 @@ static void on_beat(struct loop_timer *timer) {
     loop_timer_start_lazy(p->loop, timer, child_beat_interval(p->child));
 }
 
-/* One timer does all of it, so that the process wakes up rarely. */
 static void reclaim_soon_if_urgent(struct shard_process *p) {
     if (journal_reclaim_is_urgent(p->shard.journal))
         loop_timer_start(p->loop, &p->reclaim_timer, loop_now(p->loop) + SHARD_RECLAIM_US / 10);
@@ -158,6 +157,7 @@ static void on_urgent_reclaim(struct loop_timer *timer) {
     reclaim_soon_if_urgent(p);
 }
 
+/* One timer does all of it, so that the process wakes up rarely. */
 static void on_tick(struct loop_timer *timer) {
     struct shard_process *p = PROCESS_OF(timer, tick_timer);
     struct shard *s = &p->shard;

@@ -214,7 +214,7 @@ static void explain_wait(struct explain *x, const struct waiting *w) {
         remedy = "Free that much space or enlarge the disk";
     }
     if (w->where.partitions > 1)
-        others = fmt(x, "; the replicas of %u more need room there too", w->where.partitions - 1);
+        others = fmt(x, ", together with the replicas of %u more", w->where.partitions - 1);
     const char *text = fmt(x, "partition %u: its replica on node %s waits for room, and lacks %s%s",
                            w->where.partition, node, lacks, others);
     /* Without a majority, no ack or purge commits. */

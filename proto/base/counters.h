@@ -73,7 +73,7 @@
     X(disk_reserved_bytes, GAUGE, "shard", "with less free space than this, publishes are refused")          \
     X(disk_full, GAUGE, "shard", "1 while the disk is nearly full, and takes no new messages")               \
     X(copies_waiting, GAUGE, "shard", "replicas that wait for disk space or memory")                         \
-    X(copy_lacks_bytes, GAUGE, "shard", "the most disk space that one of the waiting replicas lacks")        \
+    X(copy_lacks_bytes, GAUGE, "shard", "disk space that the node lacks for its waiting replicas")           \
     X(disk_stalled, GAUGE, "shard", "1 while a write has waited for the disk for two failure timeouts")      \
     X(memory_full, GAUGE, "shard", "1 while publishes are refused because of limits.memory")                 \
     X(backlog_memory_bytes, GAUGE, "shard", "memory for stored messages and their indexes")                  \

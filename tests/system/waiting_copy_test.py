@@ -41,6 +41,22 @@ class WaitingCopy(harness.Case):
         os.truncate(filler, filler.stat().st_size - int(re.search(r'(\d+) MiB', text)[1]) * MIB)
         self.assertEqual(drain.wait(harness.PATIENCE), 0)
 
+    def test_the_named_space_covers_all_waiting_copies(self):
+        cluster, _ = self.drain_without_room(['a', 'b', 'c'])
+        until(lambda: int(re.search(r'(\d+) MiB', await_no_room(cluster, 'a', cluster['n2'])['text'])[1]) > 12,
+              'a figure that includes the two other copies')
+
+    def test_a_switch_needs_no_room_for_copies_that_are_there(self):
+        sites = self.enterContext(two_sites.Sites(start=False))
+        small_disks.mount(sites['n2'], 32)
+        sites.start()
+        sites.east.cli('mailbox create events --stream')
+        small_disks.publish(sites.east, 'events', 22)
+        until(lambda: 'disk-filling' in str(sites.east.json('cluster status')), 'the controller to know the disk')
+        sites.await_state('following')
+        sites.east.cli('site switch west')
+        self.assertEqual(sites.west.json('mailbox show events')['partitions'][0]['leader'], 'n2')
+
     def test_a_drain_turns_to_a_new_node(self):
         cluster, drain = self.drain_without_room(['large'])
         await_no_room(cluster, 'large', cluster['n2'])

@@ -213,6 +213,7 @@ void budget_send(struct shard *s, struct peer *p, bool receiving) {
     m.backlog_bytes = p->sibling ? r->backlog_bytes : 0;
     m.transit_bytes = p->sibling ? r->transit_bytes : 0;
     m.promised_bytes = p->sibling ? r->copies.promised_bytes : 0;
+    m.waiting_bytes = p->sibling ? r->copies.waiting_bytes : 0;
     m.outdated_bytes = p->sibling ? r->copies.outdated_bytes : 0;
     if (p->link)
         frame_send_disk_state(shard_out(p->link), &m, NULL, 0);
@@ -227,7 +228,7 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
                                  .memory_full = m->memory_full,
                                  .history_full = m->history_full,
                                  .behind = m->behind,
-                                 .copies = {m->promised_bytes, m->outdated_bytes},
+                                 .copies = {m->promised_bytes, m->outdated_bytes, m->waiting_bytes},
                                  .disk_busy = m->disk_busy,
                                  .backlog_bytes = m->backlog_bytes,
                                  .transit_bytes = m->transit_bytes};
@@ -235,6 +236,7 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
     b->siblings_backlog_bytes = b->siblings_backlog_bytes - before.backlog_bytes + now.backlog_bytes;
     b->siblings_transit_bytes = b->siblings_transit_bytes - before.transit_bytes + now.transit_bytes;
     s->logs.siblings_room.promised_bytes += now.copies.promised_bytes - before.copies.promised_bytes;
+    s->logs.siblings_room.waiting_bytes += now.copies.waiting_bytes - before.copies.waiting_bytes;
     s->logs.siblings_room.outdated_bytes += now.copies.outdated_bytes - before.copies.outdated_bytes;
     if (m && now.copies.promised_bytes < before.copies.promised_bytes) {
         s->logs.unmeasured_bytes += before.copies.promised_bytes - now.copies.promised_bytes;
@@ -260,6 +262,7 @@ static bool differs(uint64_t a, uint64_t b, uint64_t by) {
 
 static bool copies_differ(const struct copy_room *a, const struct copy_room *b) {
     return differs(a->promised_bytes, b->promised_bytes, a->promised_bytes / COPY_REPORT_PART) ||
+           differs(a->waiting_bytes, b->waiting_bytes, a->waiting_bytes / COPY_REPORT_PART) ||
            differs(a->outdated_bytes, b->outdated_bytes, a->outdated_bytes / COPY_REPORT_PART);
 }
 
