@@ -75,8 +75,8 @@ bool control_keeps_old_copy(const struct control *c, const struct replica_record
 
 /* ---- a switch ---- */
 
-/* The bytes of the further replicas that this node of the site may get. Shards with little space report the sizes
- * of all large partitions. */
+/* The bytes of the further replicas that this node of the site may get. Shards with little space report the
+ * sizes of all large partitions. */
 static uint64_t bytes_for_node(const struct control *c, const char *site, const struct metadata_node *n) {
     struct site_size size = metadata_site_size(c->m, site);
     uint64_t sum = 0;
@@ -110,7 +110,8 @@ enum err control_may_switch(const struct control *c, const char *site, struct er
         if (!disk_holds(&disk, bytes))
             return err_set(detail, ERR_UNSAFE,
                            "the disk of node %s is too small: %" PRIu64
-                           " MiB are free, and its further replicas and its reserve need about %" PRIu64 " MiB",
+                           " MiB are free, and its further replicas and its reserve need about %" PRIu64
+                           " MiB",
                            n->info.name, disk.free >> 20, (disk_needed(&disk, bytes) >> 20) + 1);
     }
     const struct metadata_partition *p = NULL;

@@ -53,7 +53,7 @@ void live_append(struct live_list *l, uint64_t index, uint64_t epoch, struct slo
 /* At any index; fast only at the end. Returns the slot that it replaces, or zeros. */
 struct slot live_put(struct live_list *l, uint64_t index, uint64_t epoch, struct slot slot);
 struct slot live_pop(struct live_list *l); /* removes the last item */
-bool live_shrink(struct live_list *l); /* frees some unused capacity. True: none is left */
+bool live_shrink(struct live_list *l);     /* frees some unused capacity. True: none is left */
 size_t live_memory(const struct live_list *l);
 void live_free(struct live_list *l);
 

@@ -65,12 +65,13 @@ static bool must_give_way(const struct rlog *l, bool for_owner) {
     return disk_fills || (too_long && !for_owner) || memory_fills;
 }
 
-/* A snapshot carries the whole state, which is about as large as the journal's index. So after a short absence
- * from a history of many batches, the log is cheaper. */
+/* A snapshot carries the whole state, which is about as large as the journal's index. So after a short
+ * absence from a history of many batches, the log is cheaper. */
 static bool is_cheaper_than_snapshot(const struct rlog *l) {
     uint64_t state_bytes = journal_memory(l->logs->journal, l->id);
     bool is_mostly_live = l->dead * ENTRY_MEMORY_BYTES < state_bytes / 2;
-    return state_bytes > REPLICA_CHUNK_BYTES_MAX && is_mostly_live && l->kept.bytes < KEPT_FACTOR * state_bytes;
+    return state_bytes > REPLICA_CHUNK_BYTES_MAX && is_mostly_live &&
+           l->kept.bytes < KEPT_FACTOR * state_bytes;
 }
 
 bool keep_log(struct rlog *l) {

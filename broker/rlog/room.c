@@ -39,8 +39,9 @@ void room_end_wait(struct rlog *l) {
 void room_refuse(struct rlog *l, uint64_t takes_bytes, uint64_t lacks_bytes) {
     const struct rlogs *s = l->logs;
     uint64_t of_others = s->room.waiting_bytes - l->wait.takes_bytes + s->siblings_room.waiting_bytes;
-    struct room_wait wait = {
-        .lacks_bytes = lacks_bytes + of_others, .takes_bytes = takes_bytes, .frees_bytes = l->wait.frees_bytes};
+    struct room_wait wait = {.lacks_bytes = lacks_bytes + of_others,
+                             .takes_bytes = takes_bytes,
+                             .frees_bytes = l->wait.frees_bytes};
     set_wait(l, wait);
     replica_snapshot_refuse(l->replica, wait.lacks_bytes, l->effects);
 }
