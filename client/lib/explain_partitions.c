@@ -19,7 +19,17 @@ static bool all_nodes_alive(const struct explain *x, const mr_partition_info *p)
     return alive == p->copies_count;
 }
 
+/* Returns the node whose replica has to catch up before anything commits, or NULL. */
+static const char *awaited_node(const mr_partition_info *p) {
+    for (size_t i = 0; i < p->copies_count; i++)
+        if (((const struct shown_replica *)p->copies[i])->awaited)
+            return p->copies[i]->node;
+    return NULL;
+}
+
 static const char *code_of(const struct explain *x, const mr_partition_info *p) {
+    if (awaited_node(p))
+        return state_word(STATE_NO_PROGRESS);
     /* No data is lost and no node has to be started: the leader only does not reach the others. */
     if (state_is(p->state, STATE_NO_MAJORITY) && state_is(p->reason, STATE_NO_PROGRESS) &&
         all_nodes_alive(x, p))
@@ -115,6 +125,10 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
                      "See the crashes with 'mailroom node deaths %s', then restart it with 'mailroom mailbox "
                      "release %s'",
                      info_arguments(x->info, node, ""), info_arguments(x->info, name, ""));
+    } else if (awaited_node(p)) {
+        text =
+            fmt(x, "%s: has no majority until its replica on node %s has caught up", which, awaited_node(p));
+        advice = "Wait for that copy, or start the nodes that are down";
     } else if (state_is(code, STATE_NO_MAJORITY)) {
         list_copies(p, false, lost);
         text = fmt(x, "%s: no majority of the replicas; unreachable: %s", which, lost);

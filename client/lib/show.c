@@ -119,6 +119,7 @@ static void subscription_read(struct info *info, const Mr__SubscriptionShow *in,
 static const mr_replica_info *replica_read(const Mr__ReplicaShow *in, mr_replica_info *r) {
     *r = (mr_replica_info){in->node, in->state, in->lag_known ? (int64_t)in->lag : -1};
     ((struct shown_replica *)r)->waits = in->waits;
+    ((struct shown_replica *)r)->awaited = in->awaited;
     ((struct shown_replica *)r)->lacks_bytes = in->lacks_bytes;
     return r;
 }

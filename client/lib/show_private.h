@@ -13,6 +13,7 @@
 struct shown_replica {
     mr_replica_info info;
     bool waits;           /* for room */
+    bool awaited;         /* it catches up, and nothing commits without it */
     uint64_t lacks_bytes; /* of disk space; 0: it lacks memory */
 };
 

@@ -49,6 +49,21 @@ class SlowLink(harness.Case):
         for name in LARGE:
             self.assertEqual(len(leader.consume(name, MESSAGES)), MESSAGES)
 
+    def test_explain_names_the_copy_that_commits_wait_for(self):
+        self.prepare(shards=1, large_replicas=3)
+        survivor, other, slow = self.cluster.nodes
+        slow.stop()
+        names = {self.cluster.leader(name): name for name in LARGE}.values()  # one keeps its leader
+        for name in names:
+            self.cluster.cli(f'bench publish {name} --size 1000000 --count 40')
+        self.net.rate_to(slow, '10mbit')
+        self.cluster.start()
+        other.kill()
+        for name in names:
+            survivor.background('publish', name, 'x')
+            harness.until(lambda n=name: 'on node n3 has caught up' in survivor.cli('explain', n, check=False).stdout,
+                          'the finding')
+
     def test_small_mailboxes_commit_while_new_replicas_are_built(self):
         self.prepare(shards=1, large_replicas=1)  # so every link carries copies
         self.fill()

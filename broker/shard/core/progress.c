@@ -99,7 +99,7 @@ void progress_watch(struct hosted_partition *h) {
     struct progress *g = &h->shard->progress;
     if (h->progress.watched || !has_work(h))
         return;
-    h->progress = (struct partition_progress){.watched = true, .reported_at = g->awake};
+    h->progress = (struct partition_progress){.watched = true, .reported_at = g->awake, .moved_at = g->awake};
     xgrow(&g->watched, &g->watched_capacity, g->watched_count + 1, sizeof *g->watched);
     g->watched[g->watched_count++] = h->id;
 }
@@ -121,7 +121,10 @@ static void check_leader(struct hosted_partition *h) {
     bool excused = p->epoch != replica_epoch(r) || receives, was_stuck = p->stuck;
     if (receives && !mailbox_leading(h->partition->mailbox))
         report_slow_start(h);
-    if (excused || p->commit != replica_commit(r) || p->commit == replica_last_index(r))
+    bool has_moved = p->commit != replica_commit(r) || p->commit == replica_last_index(r);
+    if (has_moved)
+        p->moved_at = s->progress.awake;
+    if (excused || has_moved)
         p->committed_at = s->progress.awake;
     if (excused || p->commit != replica_commit(r) || !lease_in_doubt(h) ||
         replica_lease_until(r, shard_now(s)))
@@ -230,6 +233,13 @@ void progress_check(struct shard *s) {
     check_probe(s);
 }
 
+bool progress_awaits_copy(const struct hosted_partition *h, uint64_t member) {
+    const struct replica *r = h->partition->replica;
+    if (!h->progress.watched || h->shard->progress.awake - h->progress.moved_at < h->shard->failure_timeout)
+        return false;
+    return replica_peer_paced(r, member) && replica_peer_needed(r, member);
+}
+
 const char *shard_obstacle(const struct hosted_partition *h) {
     if (full_disks_refuse(h))
         return "disk-full";
@@ -237,5 +247,8 @@ const char *shard_obstacle(const struct hosted_partition *h) {
         return "memory-full";
     if (h->shard->progress.stalled && h->settings.durability != DURABILITY_NONE)
         return "disk-stalled";
-    return h->progress.stuck ? "no-progress" : NULL;
+    bool stands_still = h->progress.stuck;
+    for (uint32_t i = 0; i < h->record.current.count; i++)
+        stands_still |= progress_awaits_copy(h, h->record.current.members[i]);
+    return stands_still ? "no-progress" : NULL;
 }

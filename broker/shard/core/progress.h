@@ -35,6 +35,7 @@ struct partition_progress {
     usec_t reported_at;
     uint64_t epoch, commit;
     usec_t committed_at, leased_at; /* the last progress, or the last time that it needed none */
+    usec_t moved_at;                /* like committed_at, but a slow link is no excuse */
 };
 
 struct peer_progress {
@@ -66,6 +67,8 @@ void progress_check(struct shard *s);            /* every SHARD_CONFIRM_US, unle
 void progress_answered(struct shard *s, struct peer *p, usec_t sent_at); /* it has replied to an append */
 void progress_frame_moves(struct shard *s, struct peer *p);              /* in either direction */
 void progress_postpone_probes(struct hosted_partition *h);               /* before each tick */
+/* Whether commits have waited for a while, because the majority needs this replica, which is catching up. */
+bool progress_awaits_copy(const struct hosted_partition *h, uint64_t member);
 /* For `mailbox show`: "disk-full", "memory-full", "disk-stalled" or "no-progress"; NULL: none of them. */
 const char *shard_obstacle(const struct hosted_partition *h);
 

@@ -136,6 +136,7 @@ static void show_copies(const struct hosted_partition *h, const struct replica_s
                                                            : role);
         if (!self && status.up && status.waits)
             show_wait(h, &status, copy);
+        copy->awaited = progress_awaits_copy(h, copy->member);
         copy->lag_known = self || status.match;
         if (!self && status.match && status.match < replica_commit(r))
             copy->lag = replica_commit(r) - status.match;
@@ -162,7 +163,7 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     show->state = (char *)(uintptr_t)state_of(h, leads);
     const char *obstacle = shard_obstacle(h);
     show->reason = (char *)(uintptr_t)(obstacle ? obstacle : ""); /* why publishes are refused */
-    if (!leads && details && full_disks_stop_commits(h))
+    if (!leads && details && obstacle && replica_leading(h->partition->replica))
         show_copies(h, &h->record.current, state_word(STATE_FOLLOWER), show);
     if (!leads)
         return;
