@@ -350,6 +350,7 @@ static void fill_view_node(const struct control *c, const struct metadata_node *
         out->shards[s] = n->info.shards[s];
         out->shard_up[s] =
             detector_member(c->d, n->info.shards[s]) == DETECTOR_UP && !control_leaving(c, n->info.shards[s]);
+        out->full |= usage_of_shard(&c->usage, n->info.shards[s])->disk_full;
         out->shunned |= control_shunned(c, n->info.shards[s]);
     }
     out->load = c->loads[n->id];

@@ -169,7 +169,7 @@ static bool has_room_to_lead(const struct placement_view *v, const struct placem
 static uint64_t leader_rank(const struct placement_view *v, const struct placement_node *n, bool all_needed) {
     bool near = n->id == v->near && (!v->near_if_even || has_room_to_lead(v, n, all_needed));
     bool avoided = n->shunned || (!all_needed && disk_filling(&n->disk));
-    return (uint64_t)avoided << 33 | (uint64_t)!near << 32 | n->leaders;
+    return (uint64_t)n->full << 34 | (uint64_t)avoided << 33 | (uint64_t)!near << 32 | n->leaders;
 }
 
 static struct placement_node *leader_pick(const struct placement_view *v, uint32_t replicas) {
@@ -530,15 +530,25 @@ struct placement_step *plan_replace(struct plan *plan, const struct metadata_par
     return s;
 }
 
-/* The best other node for the replica at position `at`, which is on `from`; NULL: none has room. */
-static const struct placement_node *replacement(const struct plan *plan, const struct metadata_partition *p,
-                                                uint32_t at, const struct placement_node *from) {
+/* A replica on a full disk is of no use, so it also goes to a filling disk that keeps clear room. */
+static bool may_take(const struct plan *plan, const struct metadata_partition *p, const struct placement_node *from,
+                     const struct placement_node *to) {
+    uint64_t bytes = usage_of(plan->v->usage, p->id)->bytes;
+    return from->full ? disk_holds(&to->disk, bytes + to->disk.reserve / 2) : plan_fits(plan, p, to);
+}
+
+member_t plan_shard_of(const struct placement_node *n) {
+    return n->shards[shard_least(n, false)];
+}
+
+const struct placement_node *plan_replacement(const struct plan *plan, const struct metadata_partition *p,
+                                              uint32_t at, const struct placement_node *from) {
     struct chosen others = nodes_of(plan, &p->record.current, at);
     const struct placement_node *best = NULL;
     for (size_t i = 0; i < plan->v->count; i++) {
         const struct placement_node *n = &plan->v->nodes[i];
         if (n != from && node_up(n) && !n->shunned && !chosen_has(&others, n) &&
-            (!best || node_better(plan->v, &others, n, best)) && plan_fits(plan, p, n))
+            (!best || node_better(plan->v, &others, n, best)) && may_take(plan, p, from, n))
             best = n;
     }
     return best;
@@ -560,7 +570,7 @@ static void plan_move(struct plan *plan, const struct metadata_partition *p, enu
             (from && from->replicas >= n->replicas) ||
             (reason == PLACEMENT_ZONES ? !mates : n->replicas < s.least + 2))
             continue;
-        const struct placement_node *other = replacement(plan, p, i, n);
+        const struct placement_node *other = plan_replacement(plan, p, i, n);
         uint32_t there = other ? plan_zone_mates(plan, set, i, other) : UINT32_MAX;
         if (reason == PLACEMENT_ZONES ? there < mates
                                       : there <= mates && n->replicas > other->replicas + s.slack) {
@@ -571,53 +581,10 @@ static void plan_move(struct plan *plan, const struct metadata_partition *p, enu
     }
     if (!to)
         return;
-    struct placement_step *step = plan_replace(plan, p, at, to->shards[shard_least(to, false)]);
+    struct placement_step *step = plan_replace(plan, p, at, plan_shard_of(to));
     step->reason = reason;
     step->from_has = from->replicas + 1;
     step->to_has = to->replicas - 1;
-}
-
-/* Moves the largest replica of a filling disk that fits elsewhere. Returns its size; UINT64_MAX: none. */
-static uint64_t plan_evict(struct plan *plan, const struct placement_node *from) {
-    const struct metadata_partition *p = NULL, *best = NULL;
-    const struct placement_node *to = NULL, *other;
-    uint64_t most = 0;
-    uint32_t at = 0;
-    while ((p = metadata_partition_next(plan->m, p ? p->id : 0))) {
-        uint64_t bytes = usage_of(plan->v->usage, p->id)->bytes;
-        for (uint32_t i = 0; (!best || bytes > most) && i < p->record.current.count; i++) {
-            if (plan_host(plan, p->record.current.members[i], NULL) != from || !plan_may_balance(plan, p) ||
-                !(other = replacement(plan, p, i, from)))
-                continue;
-            best = p;
-            most = bytes;
-            to = other;
-            at = i;
-        }
-    }
-    if (!best)
-        return UINT64_MAX;
-    uint64_t there = to->disk.free;
-    struct placement_step *step = plan_replace(plan, best, at, to->shards[shard_least(to, false)]);
-    step->reason = PLACEMENT_DISK;
-    step->from_has = from->disk.free;
-    step->to_has = there;
-    return most;
-}
-
-static void plan_disks(struct plan *plan) {
-    enum { AT_ONCE = 4 };
-    for (size_t i = 0; i < plan->v->count && !plan->all_tight; i++) {
-        const struct placement_node *n = &plan->v->nodes[i];
-        struct disk_usage after = n->disk;
-        after.free += n->leaving_bytes;
-        for (int k = 0; k < AT_ONCE && n->usable && disk_filling(&after) && plan->count < plan->max; k++) {
-            uint64_t bytes = plan_evict(plan, n);
-            if (bytes == UINT64_MAX)
-                break;
-            after.free += bytes;
-        }
-    }
 }
 
 const char *placement_vital_zone(const struct metadata *m, const struct replica_set *set) {

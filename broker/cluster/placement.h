@@ -32,6 +32,7 @@ struct placement_node {
                   period */
     bool stays;    /* neither left nor draining: new partitions use it even while it is down */
     bool shunned;  /* it has failed as a leader recently, or lacks room */
+    bool full;     /* its disk takes no new messages */
     uint64_t load; /* measured; decides between equal counts */
     struct disk_usage disk;
     uint64_t leaving_bytes; /* of replicas that are being moved away */

@@ -18,8 +18,8 @@ static bool is_up(struct spot s) {
 
 /* The lowest gets the next copy. */
 static uint64_t rank(struct spot s) {
-    return (uint64_t)!is_up(s) << 62 | (uint64_t)s.node->lost << 61 |
-           (uint64_t)disk_filling(&s.node->disk) << 60 | (uint64_t)s.node->replicas << 28 |
+    return (uint64_t)!is_up(s) << 62 | (uint64_t)s.node->lost << 61 | (uint64_t)s.node->full << 60 |
+           (uint64_t)disk_filling(&s.node->disk) << 59 | (uint64_t)s.node->replicas << 28 |
            s.node->shard_replicas[s.shard];
 }
 

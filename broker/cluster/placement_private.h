@@ -39,11 +39,19 @@ bool plan_leader_is_pinned(const struct plan *plan, const struct metadata_partit
 uint32_t plan_zone_mates(const struct plan *plan, const struct replica_set *set, uint32_t except,
                          const struct placement_node *n);
 bool plan_fits(const struct plan *plan, const struct metadata_partition *p, const struct placement_node *n);
+/* The best other node for the replica at position `at`, which is on `from`; NULL: none has room. */
+const struct placement_node *plan_replacement(const struct plan *plan, const struct metadata_partition *p,
+                                              uint32_t at, const struct placement_node *from);
+/* The shard that gets the next replica of a node that is up. */
+member_t plan_shard_of(const struct placement_node *n);
 /* Adds the step that replaces the replica at position `at`. */
 struct placement_step *plan_replace(struct plan *plan, const struct metadata_partition *p, uint32_t at,
                                     member_t to);
 /* Adds the step that moves the leader to another replica. */
 struct placement_step *plan_leader(struct plan *plan, const struct metadata_partition *p, member_t to);
+
+/* placement_disks.c */
+void plan_disks(struct plan *plan);
 
 /* placement_load.c */
 void plan_load(struct plan *plan);

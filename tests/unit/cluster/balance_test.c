@@ -208,6 +208,25 @@ STORY(balance, replicas_leave_a_filling_disk_and_do_not_return, story_new(4, 10)
     cr_expect_eq(epochs(s), before);
 }
 
+STORY(balance, a_full_disk_is_avoided_and_left_even_if_all_others_are_filling, story_new(4, 10)) {
+    create_many(s, 8);
+    for (unsigned n = 1; n <= 4; n++) {
+        const struct node_info *info = &metadata_node(s->m, n)->info;
+        for (uint32_t i = 0; i < info->shards_count; i++) {
+            struct shard_usage *shard = usage_shard(control_usage(s->control), info->shards[i]);
+            shard->disk_full = n == 1;
+            shard->disk = (struct disk_usage){
+                .free = n == 1 ? 0 : GIGABYTES(10), .used = GIGABYTES(90), .reserve = GIGABYTES(1)};
+        }
+    }
+    create(s, "single", 8, 1);
+    for (uint64_t p = 9; p <= 16; p++)
+        cr_expect_neq(leader_node(s, p), 1);
+    work(s, 30);
+    cr_expect_eq(replicas_on(s, 1), 0, "%s", s->events);
+    expect_calm(s, 20);
+}
+
 STORY(balance, replicas_spread_when_zones_are_added, story_new(6, 11)) {
     create_many(s, 20);
     for (unsigned n = 1; n <= 6; n++)
