@@ -83,7 +83,7 @@ static bool counts_as_holder(struct process *p, uint64_t partition, const struct
     if (!p || !mem_disk_count(p->disk) || is_harmed(p, partition))
         return true;
     const struct log *own = holding_of(p, partition)->log;
-    if (own && own != l)
+    if ((own && own != l) || check_log_at(p, partition) != l)
         return true;
     return reaches(log_end(p, partition), (struct log_position){index, l->slots[index].epoch});
 }
