@@ -77,13 +77,22 @@ static bool is_harmed(struct process *p, uint64_t partition) {
     return p->flipped_at || p->set_back || power_may_lack(p, partition);
 }
 
+/* A promotion keeps one replica of a partition, and the old generation does not learn that. */
+static bool was_dropped_by_promotion(struct process *p, uint64_t partition, const struct log *l) {
+    struct journal_partition stored = {0};
+    if (!p->up || !p->sim->sites || l->record.generation >= p->sim->sites->generation)
+        return false;
+    journal_get(p->journal, partition, &stored);
+    return stored.dropped && stored.promise > l->record.epoch;
+}
+
 /* A replica that has lost entries through a fault or a promotion counts, because the broker is not to blame.
  */
 static bool counts_as_holder(struct process *p, uint64_t partition, const struct log *l, uint64_t index) {
     if (!p || !mem_disk_count(p->disk) || is_harmed(p, partition))
         return true;
     const struct log *own = holding_of(p, partition)->log;
-    if ((own && own != l) || check_log_at(p, partition) != l)
+    if ((own && own != l) || was_dropped_by_promotion(p, partition, l))
         return true;
     return reaches(log_end(p, partition), (struct log_position){index, l->slots[index].epoch});
 }
