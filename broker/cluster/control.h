@@ -129,6 +129,7 @@ struct control_effect {
         struct {
             uint64_t epoch;
             bool removed;
+            uint64_t version; /* of the record that does not name the member; 0: there is none */
         } drop;
         struct {
             uint64_t epoch, damage;

@@ -328,6 +328,8 @@ void control_send_drops(struct control *c, usec_t now, struct control_effects *f
         if (epoch == 0)
             continue;
         struct control_effect *e = control_effect_add(fx, CONTROL_SEND_DROP, d->member, d->partition);
+        const struct metadata_partition *p = metadata_partition(c->m, d->partition);
+        e->drop.version = p ? p->record.version : 0;
         e->drop.epoch = epoch;
         e->drop.removed = d->removed;
         sent++;

@@ -263,7 +263,7 @@ static void send_effect(struct shard_peer *s, const struct control_effect *e) {
         break;
     case CONTROL_SEND_DROP:
         SEND(link, drop_replica, .partition = e->partition, .epoch = e->drop.epoch,
-             .removed = e->drop.removed);
+             .removed = e->drop.removed, .version = e->drop.version);
         break;
     case CONTROL_SEND_RESTORE_PROMISE:
         SEND(link, restore_promise, .partition = e->partition, .epoch = e->restore_promise.epoch,

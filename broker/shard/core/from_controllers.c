@@ -504,11 +504,10 @@ static void on_level(struct shard_link *l, struct hosted_partition *none, const 
 
 /* ---- drops and planned moves ---- */
 
-/* A former replica can become a new copy in the same epoch, and a repeated order to drop can arrive after that.
- * If the order is meant for the new copy, the controller repeats the order until the record agrees. */
+/* A former replica can become a new copy in the same epoch, and a repeated order to drop can arrive after that. */
 static bool is_wanted_again(const struct hosted_partition *h, const Mr__DropReplica *m) {
     member_t self = h->shard->self;
-    if (m->removed || h->record.epoch < m->epoch)
+    if (m->removed || !m->version || h->record.version <= m->version)
         return false;
     return replica_set_has(&h->record.learners, self) || h->record.standby == self;
 }

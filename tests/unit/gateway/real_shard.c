@@ -147,10 +147,12 @@ void real_shard_lead(struct real_shard *s, struct mem_disk *disk, uint64_t epoch
         attach_gateway(s);
 }
 
-bool real_shard_drop(struct real_shard *s, bool is_learner) {
+bool real_shard_drop(struct real_shard *s, bool is_late) {
     struct hosted_partition *h = shard_find(&s->core, WORLD_P0);
     Mr__DropReplica *order = NEW(drop_replica, .partition = WORLD_P0, .epoch = h->record.epoch);
-    h->record.learners = (struct replica_set){.count = is_learner, .members = {SELF}};
+    h->record.version += 2;
+    order->version = is_late ? h->record.version - 1 : h->record.version + 1;
+    h->record.learners = (struct replica_set){.count = 1, .members = {SELF}};
     from_controllers[FRAME_DROP_REPLICA].call(&(struct shard_link){.shard = &s->core}, h, order, NULL);
     return !h->partition;
 }

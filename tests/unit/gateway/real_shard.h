@@ -26,8 +26,9 @@ struct mem_disk *real_shard_die(struct real_shard *s);
 void real_shard_disconnect(struct real_shard *s);
 /* Call this in each turn of the loop. */
 void real_shard_turn(struct real_shard *s);
-/* Orders the shard to drop partition 0, whose record names it as a learner or not. True: it has obeyed. */
-bool real_shard_drop(struct real_shard *s, bool is_learner);
+/* Orders the shard to drop partition 0, whose record names it as a learner. A late order follows from an
+ * older record, any other from a newer one. True: it has obeyed. */
+bool real_shard_drop(struct real_shard *s, bool is_late);
 /* Sums over all partitions that it leads. */
 struct subscription_stats real_shard_stats(const struct real_shard *s);
 
