@@ -48,10 +48,11 @@ class WaitingCopy(harness.Case):
 
     def test_a_switch_needs_no_room_for_copies_that_are_there(self):
         sites = self.enterContext(two_sites.Sites(start=False))
-        small_disks.mount(sites['n2'], 32)
+        small_disks.mount(sites['n2'], 200)
         sites.start()
         sites.east.cli('mailbox create events --stream')
-        small_disks.publish(sites.east, 'events', 22)
+        small_disks.fill(sites['n2'], 80 * MIB)
+        small_disks.publish(sites.east, 'events', 44)
         until(lambda: 'disk-filling' in str(sites.east.json('cluster status')), 'the controller to know the disk')
         sites.await_state('following')
         sites.east.cli('site switch west')
