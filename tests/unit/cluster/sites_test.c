@@ -233,9 +233,17 @@ STORY(sites, a_switch_needs_the_nodes_of_its_target, two_sites(3, 3)) {
     set_state(s, 4, NODE_DRAINING);
     cr_expect_eq(switch_to(s, "west"), ERR_UNSAFE, "the partitions would get fewer replicas");
     set_state(s, 4, NODE_ALIVE);
-    usage_add(control_usage(s->control), 1, 0, USEC_S, disk.free);
+    uint64_t here = 0, elsewhere = 0; /* partitions, by the node of their standby copy */
+    for (uint64_t p = 1; p <= metadata_partitions_count(s->m); p++) {
+        uint64_t *kind = metadata_node_of(s->m, record(s, p)->standby, NULL)->id == 5 ? &here : &elsewhere;
+        if (record(s, p)->current.count == 3)
+            *kind = p;
+    }
+    cr_assert(here && elsewhere);
+    usage_add(control_usage(s->control), here, 0, USEC_S, disk.free); /* needs no further room */
+    usage_add(control_usage(s->control), elsewhere, 0, USEC_S, disk.free);
     cr_expect_eq(switch_to(s, "west"), ERR_UNSAFE, "there is room for the copy, but not for more replicas");
-    usage_add(control_usage(s->control), 1, 0, USEC_S, disk.free / 2);
+    usage_add(control_usage(s->control), elsewhere, 0, USEC_S, disk.free / 2);
     cr_expect_eq(switch_to(s, "west"), ERR_OK);
     kill_node(s, 5, true);
     world_run(s->world, MS(3 * GRACE_MS));
