@@ -60,7 +60,7 @@ class Peer:
 
     def __init__(self, node):
         self.socket = socket.create_connection((node.address, node.amqp_port), harness.PATIENCE)
-        self.input, self.payload = self.socket.makefile('rb'), b''
+        self.input, self.payload, self.frame_size = self.socket.makefile('rb'), b'', 0
 
     def ask(self, code, *frames):
         """Sends the frames. Returns the fields of the next frame with this code; None if the connection ends."""
@@ -70,7 +70,7 @@ class Peer:
             if start.startswith(b'AMQP') or not (body := self.input.read(int.from_bytes(start[:4]) - 8)):
                 continue
             data = Data()
-            self.payload = body[data.decode(body):]
+            self.payload, self.frame_size = body[data.decode(body):], len(start + body)
             if (got := data.get_object()).descriptor == code:
                 return got.value + [None] * 10
         return None

@@ -29,21 +29,20 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 
-#define OUTGOING_BYTES_MAX ((size_t)MIB)  /* limit of a session's bytes that the client has not read */
-#define DRAIN_USEC         (50 * USEC_MS) /* after a fetch has failed, messages may still arrive */
+#define DRAIN_USEC (50 * USEC_MS) /* after a fetch has failed, messages may still arrive */
 
 #define ONLY_STREAMS                                                                                         \
     "only a stream has filters, and not its subscriptions: bind a mailbox to an exchange instead"
 
 enum { LEAVING_MS = 2000, LEAVING_CHECK_MS = 2 }; /* see struct leaver */
-enum { FETCH_MESSAGES = 1024, PIECE_BYTES = 60 << 10 /* one frame for most clients */ };
+enum { FETCH_MESSAGES = 1024, BATCH_MESSAGES = 32 /* of a link, that wait in libqpid-proton */ };
 
 /* A message that the client has not settled: the context of its delivery. */
 struct outgoing {
     struct outgoing *next; /* in consumer.decided */
     struct server *server;
     mr_message *message;
-    size_t bytes, sent;      /* that are kept for it; of its payload */
+    size_t bytes;            /* that are kept for it */
     pn_delivery_t *delivery; /* NULL: the client does not wait for the confirmation */
     bool decided;            /* the client has sent an outcome: */
     int kind;
@@ -136,7 +135,7 @@ void consumer_settle(struct consumer *k, pn_delivery_t *d) {
     struct outgoing *o = pn_delivery_get_context(d);
     uint64_t state = pn_delivery_remote_state(d);
     bool final = pn_delivery_settled(d) || (state && state != PN_RECEIVED);
-    if (!o || o == k->sending || o->decided || !pn_delivery_updated(d) || !final)
+    if (!o || d == k->unfinished || o->decided || !pn_delivery_updated(d) || !final)
         return;
     consumer_wake(k);
     k->kept_bytes -= o->bytes;
@@ -177,23 +176,79 @@ static void settle_decided(struct consumer *k) {
 
 /* ---- sending ---- */
 
-/* A delivery keeps its buffer, so a large message passes through it in pieces. Meanwhile, the session's
- * context is this consumer, and its other links wait: not all clients accept interleaved messages. */
-static void send_piece(struct consumer *k) {
-    struct outgoing *o = k->sending;
-    size_t size;
-    const char *payload = mr_message_payload(o->message, &size);
-    size_t piece = size - o->sent < PIECE_BYTES ? size - o->sent : PIECE_BYTES;
-    pn_link_send(k->link, payload + o->sent, piece);
-    o->sent += piece;
-    if (size > PIECE_BYTES)
-        pn_session_set_context(pn_link_session(k->link), o->sent < size ? k : NULL);
-    if (o->sent < size)
-        return;
+static void drop_content(const struct consumer *k, mr_message *m) {
+    if (k->settled)
+        mr_message_free(m);
+    else
+        mr_message_trim(m);
+}
+
+static void end_large(struct consumer *k) {
+    pn_session_t *session = pn_link_session(k->link);
+    if (pn_session_get_context(session) == k)
+        pn_session_set_context(session, NULL);
+    encoder_free(&k->engine->head);
+    k->engine->head = k->large.head;
     k->sending = NULL;
-    mr_message_trim(o->message);
+    k->unfinished = NULL;
+}
+
+static void on_large_sent(struct large_message *large) {
+    struct consumer *k = (struct consumer *)((char *)large - offsetof(struct consumer, large));
+    pn_delivery_t *d = k->unfinished;
+    drop_content(k, k->sending);
+    end_large(k);
+    if (d) /* the outcome may have come early */
+        consumer_settle(k, d);
+}
+
+/* The message borrows engine.head. */
+static pn_delivery_t *begin_large(struct consumer *k, mr_message *m) {
+    struct engine *e = k->engine;
+    k->large = (struct large_message){.head = e->head, .presettled = k->settled, .done = on_large_sent};
+    k->large.payload = mr_message_payload(m, &k->large.payload_size);
+    e->head = (struct encoder){0};
+    pn_delivery_t *d = outlet_begin(&e->outlet, &k->large, k->link);
+    k->sending = m;
+    k->unfinished = k->settled ? NULL : d;
+    return d;
+}
+
+static bool has_room_for_piece(const struct consumer *k) {
+    return k->sending && !k->large.offered && engine_can_send(k->engine);
+}
+
+/* Until the last frame, the session's context is this consumer, and its other links wait: not all clients
+ * accept interleaved messages. */
+static void send_pieces(struct consumer *k) {
+    while (has_room_for_piece(k) && engine_turn_lasts(k->engine)) {
+        pn_session_set_context(pn_link_session(k->link), k);
+        outlet_offer(&k->engine->outlet, &k->large);
+        engine_send(k->engine);
+    }
+}
+
+static pn_delivery_t *send_small(struct consumer *k, mr_message *m) {
+    const struct encoder *head = &k->engine->head;
+    size_t size;
+    const char *payload = mr_message_payload(m, &size);
+    pn_delivery_t *d = pn_delivery(k->link, pn_dtag((const char *)&k->tag, sizeof k->tag));
+    pn_link_send(k->link, (const char *)head->data, head->size);
+    pn_link_send(k->link, payload, size);
     pn_link_advance(k->link);
-    consumer_settle(k, o->delivery); /* the outcome may have come early */
+    if (k->settled)
+        pn_delivery_settle(d);
+    drop_content(k, m);
+    return d;
+}
+
+static void await_outcome(struct consumer *k, mr_message *m, pn_delivery_t *d) {
+    struct server *s = k->engine->connection->server;
+    struct outgoing *o = xmalloc(sizeof *o);
+    *o = (struct outgoing){.server = s, .message = m, .delivery = d, .bytes = GATE_DELIVERY_BYTES};
+    s->unacked_bytes += o->bytes;
+    k->kept_bytes += o->bytes;
+    pn_delivery_set_context(d, o);
 }
 
 /* False: the client does not accept its size. The message is released. */
@@ -202,7 +257,7 @@ static bool send_message(struct consumer *k, mr_message *m) {
     struct encoder *head = &k->engine->head;
     uint64_t most = pn_link_remote_max_message_size(k->link);
     size_t size;
-    const char *payload = mr_message_payload(m, &size);
+    mr_message_payload(m, &size);
     outgoing_head(m, loop_wall(s->loop), k->of_stream, head);
     if (most && head->size + size > most) {
         mr_consumer_cancel(k->consumer);
@@ -210,37 +265,29 @@ static bool send_message(struct consumer *k, mr_message *m) {
         return false;
     }
     k->tag++;
-    pn_delivery_t *d = pn_delivery(k->link, pn_dtag((const char *)&k->tag, sizeof k->tag));
-    pn_link_send(k->link, (const char *)head->data, head->size);
-    if (k->settled) { /* whole, so that its first frame says "settled" */
-        pn_link_send(k->link, payload, size);
+    if (k->settled)
         mr_ack(m);
-        mr_message_free(m);
-        pn_delivery_settle(d);
-        return true;
-    }
-    struct outgoing *o = k->sending = xmalloc(sizeof *o);
-    *o = (struct outgoing){.server = s, .message = m, .delivery = d};
-    o->bytes = GATE_DELIVERY_BYTES + head->size + (size < PIECE_BYTES ? size : PIECE_BYTES);
-    s->unacked_bytes += o->bytes;
-    k->kept_bytes += o->bytes;
-    pn_delivery_set_context(d, o);
-    send_piece(k);
+    pn_delivery_t *d = head->size + size > OUTLET_SMALL_BYTES ? begin_large(k, m) : send_small(k, m);
+    if (!k->settled)
+        await_outcome(k, m, d);
+    send_pieces(k);
+    if (pn_link_queued(k->link) >= BATCH_MESSAGES)
+        engine_send(k->engine);
     return true;
 }
 
-static bool has_room_for_piece(const struct consumer *k) {
-    return k->sending && !k->engine->congested && !pn_delivery_pending(k->sending->delivery);
+/* A link whose credit was taken back in the middle of a message does not stop the others. */
+static bool session_is_taken(const struct consumer *k) {
+    const struct consumer *other = pn_session_get_context(pn_link_session(k->link));
+    return other && pn_link_credit(other->link) + pn_link_queued(other->link) > 0;
 }
 
 static bool has_room(const struct consumer *k) {
-    pn_session_t *session = pn_link_session(k->link);
-    const struct consumer *sending = pn_session_get_context(session);
-    if (k->sending || (sending && pn_link_credit(sending->link) > 0))
+    if (k->sending || pn_link_credit(k->link) <= 0 || pn_link_queued(k->link) >= BATCH_MESSAGES)
         return false;
-    return pn_link_credit(k->link) > 0 && !k->engine->congested &&
-           connection_may_deliver(k->engine->connection, k->kept_bytes / GATE_DELIVERY_BYTES) &&
-           pn_session_outgoing_bytes(session) < OUTGOING_BYTES_MAX;
+    if (session_is_taken(k) || !engine_can_send(k->engine))
+        return false;
+    return connection_may_deliver(k->engine->connection, k->kept_bytes / GATE_DELIVERY_BYTES);
 }
 
 bool consumer_can_send(const struct consumer *k) {
@@ -276,7 +323,7 @@ static void drain(struct consumer *k) {
     if (!pn_link_get_drain(k->link) || credit <= 0) {
         k->tag_at_fetch = UINT64_MAX;
         k->drained_at = 0;
-    } else if (k->fetch || !has_room(k) || (k->reads && k->readable)) {
+    } else if (k->fetch || !has_room(k) || k->readable) {
         return;
     } else if (k->drained_at > loop_now(c->server->loop)) {
         connection_wake(c, k->drained_at);
@@ -316,12 +363,11 @@ void consumer_turn(struct consumer *k) {
         return;
     }
     bool continues = has_room_for_piece(k); /* then the next message is another link's */
-    if (continues)
-        send_piece(k);
-    while (!continues && code == MR_OK && has_room(k)) {
+    uint64_t tag_before = k->tag;
+    send_pieces(k);
+    while (!continues && code == MR_OK && has_room(k) && engine_turn_lasts(k->engine)) {
         code = mr_consumer_next(k->consumer, 0, &m, &error);
         if (code == MR_OK && k->reads && !reading_selects(&k->reading, m, &k->engine->head)) {
-            k->readable = true;
             if (!connection_skip(k->engine->connection, m))
                 break;
         } else if (code == MR_OK && !send_message(k, m)) {
@@ -330,7 +376,9 @@ void consumer_turn(struct consumer *k) {
                      "the next message is larger than the link's max-message-size");
         }
     }
-    k->readable &= code != MR_ETIMEOUT;
+    k->readable = code != MR_ETIMEOUT; /* otherwise the link has stopped before it has seen the end */
+    if (k->tag != tag_before && pn_link_queued(k->link))
+        engine_send(k->engine);
     if (code != MR_OK && code != MR_ETIMEOUT) {
         engine_refuse(k->link, engine_condition(code), error.text);
         bell_stop(&k->bell);
@@ -563,6 +611,8 @@ static void leave_after_settlements(struct consumer *k) {
 void consumer_close(struct consumer *k, bool clean) {
     bool failed = !clean && !k->engine->connection->planned;
     bool awaited = clean && (k->tag || k->credit);
+    if (k->sending) /* see outlet_cancel */
+        outlet_collect(&k->engine->outlet);
     if (awaited)
         mr_consumer_cancel(k->consumer);
     if (!clean)
@@ -578,6 +628,12 @@ void consumer_close(struct consumer *k, bool clean) {
         mr_settle_async(o->message, failed ? MR_NACK : MR_RELEASE, 0, NULL, NULL, NULL);
         outgoing_free(o);
     }
+    if (k->sending) {
+        outlet_cancel(&k->engine->outlet, &k->large);
+        if (k->settled)
+            mr_message_free(k->sending);
+        end_large(k);
+    }
     settle_decided(k);
     if (k->opening)
         k->opening->owner = NULL;
@@ -592,8 +648,6 @@ void consumer_close(struct consumer *k, bool clean) {
     pn_link_set_context(k->link, NULL);
     DL_DELETE(k->engine->consumers, k);
     DUE_REMOVE(k->engine->due_consumers, k, due);
-    if (k->sending)
-        pn_session_set_context(pn_link_session(k->link), NULL);
     reading_free(&k->reading);
     free(k->not_found);
     free(k);

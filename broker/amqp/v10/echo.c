@@ -2,14 +2,13 @@
 #include "amqp/v10/echo.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include <uthash.h>
 #include <xxhash.h>
 
 #include "base/xalloc.h"
 
-enum { HEADER_BYTES = 8, CODE_AT = HEADER_BYTES + 2, TRANSFER_BYTES_MAX = 96 /* without its payload */ };
+enum { HEADER_BYTES = 8 };
 
 struct window { /* the receiver allows `size` transfers or deliveries, from number `from` on */
     uint32_t from, size;
@@ -188,43 +187,9 @@ void echo_received(struct echo *e, unsigned channel, const struct performative *
     on_frame(e, ECHO_CLIENT, channel, p);
 }
 
-/* ---- the broker's output ---- */
-
-static size_t frame_size(const uint8_t *header) {
-    return memcmp(header, "AMQP", 4) == 0 ? HEADER_BYTES : __builtin_bswap32(get_u32(header));
-}
-
-/* How much of the frame is needed, as far as its start tells. */
-static size_t needed(const struct encoder *start) {
-    size_t size = start->size < HEADER_BYTES ? HEADER_BYTES : frame_size(start->data);
-    bool may_have_payload = start->size <= CODE_AT || start->data[CODE_AT] == PERFORMATIVE_TRANSFER;
-    return may_have_payload && size > TRANSFER_BYTES_MAX ? TRANSFER_BYTES_MAX : size;
-}
-
-static void on_frame_sent(struct echo *e) {
-    struct encoder *f = &e->frame;
-    struct performative p;
-    unsigned channel = (unsigned)f->data[6] << 8 | f->data[7];
-    if (channel < ECHO_CHANNELS && !performative_read(f->data + HEADER_BYTES, f->size - HEADER_BYTES, &p))
-        on_frame(e, ECHO_BROKER, channel, &p);
-    e->skipped = frame_size(f->data) - f->size;
-    if (f->size > TRANSFER_BYTES_MAX)
-        encoder_free(f);
-    f->size = 0;
-}
-
-void echo_sent(struct echo *e, const uint8_t *data, size_t size) {
-    for (size_t n; size; data += n, size -= n) {
-        n = e->skipped ? e->skipped : needed(&e->frame) - e->frame.size;
-        n = n < size ? n : size;
-        if (e->skipped) {
-            e->skipped -= n;
-            continue;
-        }
-        encode_raw(&e->frame, data, n);
-        if (e->frame.size == needed(&e->frame))
-            on_frame_sent(e);
-    }
+void echo_sent(struct echo *e, unsigned channel, const struct performative *p) {
+    if (channel < ECHO_CHANNELS)
+        on_frame(e, ECHO_BROKER, channel, p);
 }
 
 /* ---- answers ---- */
@@ -277,5 +242,4 @@ void echo_free(struct echo *e) {
     for (unsigned channel = 0; channel < ECHO_CHANNELS; channel++)
         if (e->sessions[ECHO_CLIENT][channel])
             on_end(e, ECHO_CLIENT, e->sessions[ECHO_CLIENT][channel]);
-    encoder_free(&e->frame);
 }

@@ -14,15 +14,13 @@ enum { ECHO_CHANNELS = 64 };
 
 struct echo { /* start with zeros */
     struct echo_session *sessions[ECHO_SIDES][ECHO_CHANNELS];
-    uint64_t due;         /* a bit for each channel of the client that may have an answer to give */
-    struct encoder frame; /* the start of the frame that is being sent */
-    size_t skipped;       /* the bytes that are left of a frame whose start was read */
+    uint64_t due; /* a bit for each channel of the client that may have an answer to give */
 };
 
 /* A frame of a session that has passed the gate. */
 void echo_received(struct echo *e, unsigned channel, const struct performative *p);
-/* The next bytes of libqpid-proton's output. */
-void echo_sent(struct echo *e, const uint8_t *data, size_t size);
+/* The next frame of libqpid-proton's output. */
+void echo_sent(struct echo *e, unsigned channel, const struct performative *p);
 /* Appends the flows that are due. Send them when libqpid-proton has no more output. */
 void echo_answer(struct echo *e, struct encoder *out);
 void echo_free(struct echo *e);

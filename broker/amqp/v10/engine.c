@@ -27,7 +27,11 @@
 enum {
     OWED_BYTES_MAX = 16 << 20, /* see gate.owed: a client that reads no replies is not read either */
     LINKS_MEMORY_PART = 4,     /* of limits.memory */
-    IDLE_MS = 120000           /* the client receives half of this value */
+    WRITE_BYTES = 48 << 10,    /* so much output is written without waiting for the end of the turn */
+    TURN_BATCHES = 64,         /* each leaves two events, whose memory libqpid-proton keeps */
+    TURN_WRITE_BATCHES = 4,    /* a write counts as so many */
+    SCRATCH_BYTES_KEPT = 2048,
+    IDLE_MS = 120000 /* the client receives half of this value */
 };
 
 const char *engine_condition(int code) {
@@ -262,12 +266,15 @@ static void confirm_leaving(struct engine *e) {
     if (type == PN_EVENT_NONE || e->leaving.consumers)
         return;
     e->leaving.type = PN_EVENT_NONE;
+    if (!e->leaving.session) {
+        close_connection(e);
+        return;
+    }
     if (e->leaving.link)
         on_detach(e, e->leaving.link, type == PN_LINK_REMOTE_CLOSE);
-    else if (e->leaving.session)
-        on_session_end(e, e->leaving.session);
     else
-        close_connection(e);
+        on_session_end(e, e->leaving.session);
+    outlet_collect(&e->outlet); /* see outlet_cancel */
 }
 
 /* The client ends a link, a session or the connection. No frame is read until that is confirmed. */
@@ -287,13 +294,9 @@ static void on_leaving(struct engine *e, pn_event_t *event) {
 
 /* Messages on a link that was refused. */
 static void discard(pn_link_t *link) {
-    char bytes[4096];
-    for (pn_delivery_t *d; (d = pn_link_current(link)); pn_delivery_settle(d)) {
-        while (pn_link_recv(link, bytes, sizeof bytes) > 0) {
-        }
-        if (pn_delivery_partial(d))
-            return;
-    }
+    pn_delivery_t *d;
+    while ((d = pn_link_current(link)) && !pn_delivery_partial(d))
+        pn_delivery_settle(d);
 }
 
 static void on_delivery(pn_delivery_t *d) {
@@ -317,7 +320,7 @@ static void on_flow(pn_link_t *link) {
 
 static void handle_events(struct engine *e) {
     pn_event_t *event;
-    while (!e->parked && (event = pn_connection_driver_next_event(&e->driver))) {
+    while ((event = pn_connection_driver_next_event(&e->driver))) {
         pn_event_type_t type = pn_event_type(event);
         if (type == PN_CONNECTION_REMOTE_OPEN)
             on_open(e);
@@ -357,7 +360,7 @@ static void handle_events(struct engine *e) {
 /* Limits the memory for messages without a receipt, and for replies that the client does not read. */
 static bool is_paused(const struct engine *e) {
     bool ahead_of_login = e->checking && e->passed < e->in.size;
-    bool waits = e->parked || e->leaving.type != PN_EVENT_NONE || admission_waits(e->connection);
+    bool waits = e->leaving.type != PN_EVENT_NONE || admission_waits(e->connection);
     if (waits || ahead_of_login || e->gate.owed > OWED_BYTES_MAX)
         return true;
     for (const struct publisher *p = e->due_publishers; p; p = p->next_due)
@@ -383,11 +386,13 @@ static bool pass_frame(struct engine *e) {
         engine_explain(pn_transport_condition(e->driver.transport), e->gate.condition, e->gate.refusal);
         pn_connection_driver_read_close(&e->driver);
     } else if (size) {
-        pn_connection_driver_read_buffer_sized(&e->driver, size);
-        pn_transport_push(e->driver.transport, (const char *)e->in.data + e->passed, size);
+        size_t pushed = size - e->gate.payload_size;
+        pn_connection_driver_read_buffer_sized(&e->driver, pushed);
+        pn_transport_push(e->driver.transport, (const char *)e->in.data + e->passed, pushed);
         e->passed += size;
     }
     handle_events(e);
+    e->gate.payload_size = 0;
     return size > 0;
 }
 
@@ -409,8 +414,7 @@ static bool read_more(struct engine *e) {
 /* True: it has stopped because the connection is paused. */
 static bool read_all(struct engine *e) {
     handle_events(e);
-    if (!e->parked) /* otherwise events may refer to the link */
-        confirm_leaving(e);
+    confirm_leaving(e);
     while (!is_paused(e)) {
         if (connection_yields(e->connection))
             return false;
@@ -425,51 +429,74 @@ static bool read_all(struct engine *e) {
     return true;
 }
 
-static bool may_send_own(struct engine *e) {
+static bool is_open(const struct engine *e) {
     return !e->broken && !(pn_connection_state(e->driver.connection) & PN_LOCAL_CLOSED);
 }
 
-/* These two return true if the stream accepts no more now. */
-static bool write_own(struct engine *e) {
-    struct stream *s = &e->connection->stream;
-    if (!e->own.size)
-        return false;
-    size_t n = stream_write(s, e->own.data, e->own.size);
-    e->own.size -= n;
-    memmove(e->own.data, e->own.data + n, e->own.size);
-    return e->own.size && !s->failed;
+bool engine_can_send(const struct engine *e) {
+    return !e->congested && !e->connection->stream.failed && is_open(e);
 }
 
+bool engine_turn_lasts(const struct engine *e) {
+    return e->batches < TURN_BATCHES;
+}
+
+void engine_send(struct engine *e) {
+    outlet_collect(&e->outlet);
+    e->batches++;
+    if (e->outlet.frames.size < WRITE_BYTES)
+        return;
+    e->congested = outlet_write(&e->outlet, &e->connection->stream);
+    e->batches += TURN_WRITE_BATCHES;
+}
+
+/* Returns true if the stream accepts no more now. */
 static bool write_all(struct engine *e) {
     struct stream *s = &e->connection->stream;
-    if (write_own(e))
+    handle_events(e);
+    if (e->congested && outlet_write(&e->outlet, s))
         return true;
-    for (;;) {
-        handle_events(e);
-        pn_bytes_t from = pn_connection_driver_write_buffer(&e->driver);
-        if (from.size == 0)
-            break;
-        size_t n = stream_write(s, from.start, from.size);
-        if (s->failed) {
-            pn_connection_driver_write_close(&e->driver);
-            handle_events(e);
-            return false;
-        }
-        echo_sent(&e->gate.echo, (const uint8_t *)from.start, n);
-        pn_connection_driver_write_done(&e->driver, n);
-        if (n < from.size)
-            return true;
+    outlet_collect(&e->outlet);
+    if (is_open(e))
+        echo_answer(&e->gate.echo, &e->outlet.frames);
+    bool congested = outlet_write(&e->outlet, s);
+    if (s->failed)
+        pn_connection_driver_write_close(&e->driver);
+    handle_events(e);
+    return congested;
+}
+
+/* The last link that has sent goes to the end, so that the links share a narrow window or stream. */
+static void serve_consumers(struct engine *e) {
+    struct consumer *last = NULL;
+    e->batches = 0;
+    for (struct consumer *k = e->due_consumers; k; k = k->next_due) {
+        unsigned before = e->batches;
+        consumer_turn(k);
+        if (e->batches != before)
+            last = k;
     }
-    if (may_send_own(e))
-        echo_answer(&e->gate.echo, &e->own);
-    return write_own(e);
+    if (!last)
+        return;
+    DUE_REMOVE(e->due_consumers, last, due);
+    DUE_ADD(e->due_consumers, last, due);
+}
+
+/* An idle connection keeps no large buffer. */
+static void free_buffers(struct engine *e) {
+    if (!e->outlet.frames.size)
+        encoder_free(&e->outlet.frames);
+    if (e->head.capacity > SCRATCH_BYTES_KEPT)
+        encoder_free(&e->head);
+    if (e->incoming.head.capacity + e->incoming.texts.capacity > SCRATCH_BYTES_KEPT)
+        incoming_free(&e->incoming);
 }
 
 static void serve_unread(struct engine *e) {
     struct unread duties = connection_unread(e->connection, is_paused(e) && !e->connection->yielded);
     static const char empty_frame[GATE_HEADER_BYTES] = {0, 0, 0, GATE_HEADER_BYTES, 2};
-    if (duties.probe && !e->congested && may_send_own(e))
-        encode_raw(&e->own, empty_frame, sizeof empty_frame);
+    if (duties.probe && engine_can_send(e))
+        encode_raw(&e->outlet.frames, empty_frame, sizeof empty_frame);
     for (const struct consumer *k = e->consumers; k && duties.extend; k = k->next)
         if (k->consumer)
             proxy_extend(k->consumer);
@@ -497,28 +524,27 @@ static void engine_turn(struct connection *c) {
     if (next)
         connection_wake(c, next * USEC_MS);
     struct publisher *p, *next_publisher;
-    e->parked = false;
     DL_FOREACH_SAFE2(e->due_publishers, p, next_publisher, next_due)
     publisher_turn(p);
-    struct consumer *k, *next_consumer;
-    DL_FOREACH2(e->due_consumers, k, next_due)
-    consumer_turn(k);
+    serve_consumers(e);
     if (e->opened)
         serve_unread(e);
     bool blocked = e->congested = write_all(e);
     if (!blocked)
         e->gate.owed = 0;
+    free_buffers(e);
+    struct consumer *k, *next_consumer;
     DL_FOREACH_SAFE2(e->due_consumers, k, next_consumer, next_due)
     consumer_wait(k);
     review_withheld(e);
-    /* TLS may hold input that the socket no longer shows; writing may have handled events that were parked */
-    if ((paused && !is_paused(e)) || c->holding.parked)
+    /* TLS may hold input that the socket no longer shows */
+    if (paused && !is_paused(e))
         connection_dirty(c);
-    if (e->broken || c->stream.ended) /* a frozen client never reads the last frames */
+    bool finished = e->broken || pn_connection_driver_finished(&e->driver);
+    if (finished || c->stream.ended) /* a frozen client never reads the last frames */
         connection_cut_soon(c);
     bool abandoned = c->stream.left && c->blocked && is_paused(e);
-    bool over =
-        pn_connection_driver_finished(&e->driver) || c->stream.failed || abandoned || (e->broken && !blocked);
+    bool over = (finished && !blocked) || c->stream.failed || abandoned;
     if (over && !c->yielded)
         connection_end(c);
     else
@@ -538,6 +564,7 @@ static void *engine_open(struct connection *c) {
     e->gate.phase = c->protocol == &protocol_1_sasl ? GATE_SASL : GATE_OPEN;
     e->gate.frame_bytes_max = CONNECTION_FRAME_BYTES;
     e->connection = c;
+    e->outlet = (struct outlet){.driver = &e->driver, .echo = &e->gate.echo};
     pn_connection_driver_init(&e->driver, NULL, NULL);
     pn_transport_t *t = e->driver.transport;
     pn_transport_set_server(t);
@@ -566,7 +593,7 @@ static void engine_close(struct connection *c) {
     gate_free(&e->gate);
     encoder_free(&e->in);
     encoder_free(&e->head);
-    encoder_free(&e->own);
+    encoder_free(&e->outlet.frames);
     incoming_free(&e->incoming);
     free(e);
 }
@@ -574,9 +601,9 @@ static void engine_close(struct connection *c) {
 static bool engine_busy(const struct connection *c) {
     const struct engine *e = c->state;
     for (const struct consumer *k = e->consumers; k; k = k->next)
-        if (pn_link_unsettled(k->link))
+        if (k->sending || pn_link_unsettled(k->link))
             return true;
-    return e->passed < e->in.size || e->incomplete || e->managing || e->parked || e->congested;
+    return e->passed < e->in.size || e->incomplete || e->managing || e->congested;
 }
 
 const struct protocol protocol_1 = {.greeting = {'A', 'M', 'Q', 'P', 0, 1, 0, 0},

@@ -14,6 +14,7 @@
 #include "amqp/reading.h"
 #include "amqp/server.h"
 #include "amqp/v10/gate.h"
+#include "amqp/v10/outlet.h"
 #include "amqp/v10/terminus.h"
 
 enum {
@@ -59,12 +60,14 @@ struct consumer {
     uint64_t tag, tag_at_fetch;
     struct outgoing *decided, *decided_last; /* to be settled at the end of the turn */
     struct reply *fetch;                     /* for a drain; NULL: none is in progress */
-    usec_t drained_at;        /* when to report that there are no more messages; 0: not known */
-    struct outgoing *sending; /* only a part of it was sent; NULL: none */
-    size_t kept_bytes;        /* of its unsettled deliveries */
-    bool of_stream;           /* it consumes a stream */
-    bool reads;               /* it has joined as a reader, or tries to */
-    bool behind;              /* the reader's last fetch has left messages in the stream */
+    usec_t drained_at;   /* when to report that there are no more messages; 0: not known */
+    mr_message *sending; /* the message in `large`; NULL: none */
+    struct large_message large;
+    pn_delivery_t *unfinished; /* the delivery of `sending`, unless that is presettled */
+    size_t kept_bytes;         /* of its unsettled deliveries */
+    bool of_stream;            /* it consumes a stream */
+    bool reads;                /* it has joined as a reader, or tries to */
+    bool behind;               /* the reader's last fetch has left messages in the stream */
     struct reading reading;
     char *not_found; /* why it could not join a subscription; NULL: it has not tried that in vain */
 };
@@ -93,10 +96,10 @@ struct engine {
     size_t incomplete; /* bytes of the messages that are arriving */
     bool congested;    /* the stream accepts no more; libqpid-proton would buffer without a limit */
     bool managing;     /* a request to /management is in progress */
-    bool parked;       /* a message has to wait, and with it all later events */
     bool warned_of_annotations;
-    struct encoder own; /* frames that libqpid-proton cannot be asked for; they follow its complete output */
-    struct {            /* the client's detach, end or close, which is confirmed when its messages are back */
+    struct outlet outlet;
+    unsigned batches; /* calls of engine_send in this turn */
+    struct {          /* the client's detach, end or close, which is confirmed when its messages are back */
         pn_event_type_t type; /* PN_EVENT_NONE: none */
         pn_session_t *session;
         pn_link_t *link;
@@ -121,6 +124,12 @@ void engine_refuse(pn_link_t *link, const char *condition, const char *text);
 void engine_explain(pn_condition_t *c, const char *condition, const char *text);
 /* Open the link with the termini that the client has asked for; `node` gives a dynamic one its address. */
 void engine_grant(struct engine *e, pn_link_t *link, const struct terminus *node);
+/* Takes a batch of transfers from libqpid-proton, and writes when enough bytes have gathered. */
+void engine_send(struct engine *e);
+/* False: the connection has sent its share for this turn. */
+bool engine_turn_lasts(const struct engine *e);
+/* False: the stream accepts no more, or the connection is closing. */
+bool engine_can_send(const struct engine *e);
 /* A map of the engine as a value, valid until the next call; null if there is none. */
 struct amqp_value engine_map(pn_data_t *data);
 

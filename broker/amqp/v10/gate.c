@@ -292,7 +292,14 @@ static bool on_channel(struct gate *g, unsigned channel, const struct performati
 
 /* ---- frames ---- */
 
-static bool on_frame(struct gate *g, const uint8_t *frame, size_t size) {
+/* libqpid-proton would keep a buffer of the payload's size until the connection ends. */
+static void split_payload(struct gate *g, uint8_t *frame, size_t size, const struct performative *p) {
+    g->payload = p->list.data + p->list.size;
+    g->payload_size = (size_t)(frame + size - g->payload);
+    put_u32(frame, __builtin_bswap32((uint32_t)(size - g->payload_size)));
+}
+
+static bool on_frame(struct gate *g, uint8_t *frame, size_t size) {
     enum { TYPE_AMQP, TYPE_SASL };
     size_t offset = 4 * (size_t)frame[4];
     struct performative p;
@@ -314,7 +321,11 @@ static bool on_frame(struct gate *g, const uint8_t *frame, size_t size) {
         g->phase = GATE_CLOSED;
     else if (on_channel(g, channel, &p))
         echo_received(&g->echo, channel, &p);
-    return !g->refusal;
+    if (g->refusal)
+        return false;
+    if (p.code == PERFORMATIVE_TRANSFER)
+        split_payload(g, frame, size, &p);
+    return true;
 }
 
 static bool on_header(struct gate *g, const uint8_t *header) {

@@ -36,14 +36,16 @@ struct gate {
     struct echo echo;
     const char *condition, *refusal; /* NULL: all frames have passed */
     /* Of the last frame, since libqpid-proton does not have them: */
+    const uint8_t *payload; /* the end of a transfer, which the frame's size no longer includes */
+    size_t payload_size;
     uint32_t message_format;
     int64_t delivery_time, delivery_delay; /* of the outcome "modified", in milliseconds; 0: none */
     struct body *annotations;              /* its other ones (model/annotations.h); NULL: none */
     bool annotations_cut;                  /* some did not fit */
 };
 
-/* Returns the size of the next frame, which has passed and may have been changed. 0: the frame is incomplete,
- * or `refusal` is set. */
+/* Returns the size of the next frame with its payload. The frame has passed, and may have been changed. 0:
+ * the frame is incomplete, or `refusal` is set. */
 size_t gate_pass(struct gate *g, uint8_t *data, size_t size);
 void gate_free(struct gate *g);
 

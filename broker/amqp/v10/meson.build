@@ -6,6 +6,7 @@ v10_sources = files(
   'gate.c',
   'management.c',
   'nodes.c',
+  'outlet.c',
   'performative.c',
   'publisher.c',
   'sasl.c',

@@ -104,12 +104,6 @@ static struct destination destination_of(const struct terminus *to) {
     return (struct destination){NULL, to->name};
 }
 
-static bool park(struct publisher *p, const struct terminus *to, size_t bytes) {
-    bool waits = connection_must_wait(p->engine->connection, destination_of(to), bytes);
-    p->engine->parked |= waits;
-    return waits;
-}
-
 /* The gateway does not see a message that has no route. MR_EBUSY: a slow expression is being matched. */
 static int check_exchange(struct connection *c, const char *exchange, mr_error *error) {
     char prefix[ROUTE_PREFIX_BYTES] = "", declared[ROUTE_NAME_BYTES];
@@ -165,7 +159,7 @@ static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
         return management_request(p->engine, p->link, error);
     if (to->kind == TERMINUS_EXCHANGE && c->server->logins && check_exchange(c, to->name, error) != MR_OK)
         return error->code;
-    if (to == &own && park(p, to, p->size))
+    if (to == &own && connection_must_wait(c, destination_of(to), p->size))
         return MR_EBUSY;
     incoming_fit(in, to->kind == TERMINUS_EXCHANGE);
     c->holding.account.drops_unroutable = t->unconfirmed;
@@ -207,10 +201,11 @@ static void forget_message(struct publisher *p) {
     }
 }
 
-/* True: the message is complete. */
-static bool receive(struct publisher *p, pn_delivery_t *d) {
+/* Takes the payload of the frame that has just passed the gate, if any. False: the link is refused. */
+static bool receive(struct publisher *p) {
+    struct gate *g = &p->engine->gate;
     size_t most = p->engine->connection->server->config->message_bytes_max + MESSAGE_HEAD_BYTES_MAX;
-    size_t pending = pn_delivery_pending(d);
+    size_t pending = g->payload_size;
     if (p->size + pending > most) {
         engine_refuse(p->link, "amqp:link:message-size-exceeded",
                       "the message is larger than the cluster accepts");
@@ -222,10 +217,12 @@ static bool receive(struct publisher *p, pn_delivery_t *d) {
         return false;
     }
     xgrow(&p->message, &p->capacity, p->size + pending + 1, 1);
-    ssize_t n = pending ? pn_link_recv(p->link, (char *)p->message + p->size, pending) : 0;
-    p->size += n > 0 ? (size_t)n : 0;
-    p->engine->incomplete += n > 0 ? (size_t)n : 0;
-    return !pn_delivery_partial(d);
+    if (pending)
+        memcpy(p->message + p->size, g->payload, pending);
+    g->payload_size = 0;
+    p->size += pending;
+    p->engine->incomplete += pending;
+    return true;
 }
 
 /* Publish the complete message. False: the link is stuck. */
@@ -240,13 +237,27 @@ static bool publish_complete(struct publisher *p, pn_delivery_t *d) {
     return true;
 }
 
-/* At the start of a message. Its size is not known before its last frame. */
-static bool must_wait(struct publisher *p, pn_delivery_t *d) {
-    size_t bytes = pn_delivery_partial(d) ? CONNECTION_FRAME_BYTES : pn_delivery_pending(d);
-    if (p->size)
-        return false;
-    p->stuck = is_target(&p->address) && park(p, &p->address, bytes);
-    return p->stuck;
+/* Reads the property "to" from the start of a message. False: it has not arrived, or is no address. */
+static bool peek_address(const struct publisher *p, struct terminus *out) {
+    enum { TO = 2 };
+    size_t size = p->size < MESSAGE_HEAD_BYTES_MAX ? p->size : MESSAGE_HEAD_BYTES_MAX;
+    struct amqp_value properties = message_sections(p->message, size).properties, v;
+    struct amqp_cursor fields = amqp_elements(&properties);
+    for (int i = 0; i <= TO; i++)
+        if (!amqp_read(&fields, &v))
+            return false;
+    return amqp_is_text(&v) && terminus_parse(p->engine->prefix, (const char *)v.data, v.size, out);
+}
+
+/* Is asked after each frame, because a message does not announce its size. For a complete message with its
+ * own address, hand_over asks. */
+static bool must_wait(const struct publisher *p, bool partial) {
+    struct terminus own;
+    const struct terminus *to = &p->address;
+    if (to->kind == TERMINUS_NONE && partial && peek_address(p, &own))
+        to = &own;
+    size_t bytes = p->size + (partial ? CONNECTION_FRAME_BYTES : 0);
+    return is_target(to) && connection_must_wait(p->engine->connection, destination_of(to), bytes);
 }
 
 void publisher_read(struct publisher *p) {
@@ -260,7 +271,11 @@ void publisher_read(struct publisher *p) {
         } else if (pn_delivery_aborted(d)) {
             forget_message(p);
             pn_delivery_settle(d);
-        } else if (must_wait(p, d) || !receive(p, d) || !publish_complete(p, d)) {
+        } else if (!receive(p)) {
+            return;
+        } else if (must_wait(p, pn_delivery_partial(d))) {
+            p->stuck = true;
+        } else if (pn_delivery_partial(d) || !publish_complete(p, d)) {
             return;
         }
     }
@@ -292,6 +307,8 @@ void publisher_turn(struct publisher *p) {
                       "the delivery-count is beyond the credit");
     if (pn_link_state(p->link) & PN_LOCAL_ACTIVE && credit < wanted / 2)
         pn_link_flow(p->link, wanted - credit);
+    if (pn_link_state(p->link) & PN_LOCAL_CLOSED)
+        forget_message(p);
     if (!p->stuck)
         DUE_REMOVE(p->engine->due_publishers, p, due);
     counters_add(COUNTER_amqp_visits, 1);
