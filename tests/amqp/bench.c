@@ -66,6 +66,7 @@ static void report(const char *what) {
     double seconds = now() - phase_began;
     printf("%s %d messages of %zu bytes in %.2f s: %.0f messages/s\n", what, count, bytes, seconds,
            count / seconds);
+    fflush(stdout);
     phase_began = now();
 }
 

@@ -13,6 +13,7 @@ COLUMNS = {
     'Idle': {'percent': '% of a core, per node', 'wakeups': 'wake-ups a second', 'rss': 'sum of RSS, MB',
              'pss': 'PSS, MB', 'anonymous': 'anonymous, MB'},
     'Load': {'rate': 'per second', 'cpu': 'server CPU, us each', 'p50': 'median ms', 'p99': 'p99 ms'},
+    'AMQP 1.0': {'rate': 'per second', 'cpu': 'CPU of the amqp process, us each'},
     'Scale': {'few': 'server CPU beside few, us', 'many': 'beside many, us', 'growth': 'growth'},
     'Wide fan-out': {'ms': 'until the confirm, ms', 'cpu': 'server CPU, ms', 'memory': 'most anonymous memory, MB'},
     'Clients that lose their node': {'first': 'server CPU at first, s', 'again': 'again, s', 'growth': 'growth'},
