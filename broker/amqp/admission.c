@@ -22,6 +22,7 @@ static void on_channel(struct claim *claim, const Mr__CensusItem *reached) {
 void admit_connection(struct connection *c, const char *prefix, connection_admitted admitted) {
     struct places *places = &c->server->places;
     admission_end(c);
+    memory_enter(c, prefix);
     claim_under(places, &c->place, CENSUS_VHOST, prefix);
     if (c->server->logins && !access_of(c->client).of_node) {
         claim_under(places, &c->place, CENSUS_USER, c->user);

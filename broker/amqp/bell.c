@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include <utlist.h>
+
 #include "base/xalloc.h"
 #include "client/lib/proxy.h"
 
@@ -10,18 +12,29 @@ struct bell {
     struct loop_event event; /* first */
     atomic_bool posted;
     struct loop *loop;
+    struct connection *connection;
+    struct bell *prev, *next; /* in supply.bells */
     mr_consumer *consumer;
+    size_t charged;
     void (*ring)(void *owner);
     void *owner; /* NULL: stopped while it was posted, so the event frees it */
 };
 
+void bell_recount(struct bell *b) {
+    size_t bytes = proxy_waiting_bytes(b->consumer);
+    account_recharge(&b->connection->memory[USE_DELIVERIES], &b->charged, bytes);
+}
+
 static void on_event(struct loop_event *event) {
     struct bell *b = (struct bell *)event;
     atomic_store(&b->posted, false);
-    if (b->owner)
-        b->ring(b->owner);
-    else
+    if (!b->owner) {
         free(b);
+        return;
+    }
+    bell_recount(b);
+    supply_check(b->connection->tenant);
+    b->ring(b->owner);
 }
 
 static void post(void *bell) {
@@ -30,10 +43,16 @@ static void post(void *bell) {
         loop_post(b->loop, &b->event);
 }
 
-struct bell *bell_new(struct loop *loop, mr_consumer *consumer, void (*ring)(void *owner), void *owner) {
+struct bell *bell_new(struct connection *c, mr_consumer *consumer, void (*ring)(void *owner), void *owner) {
     struct bell *b = xmalloc(sizeof *b);
-    *b = (struct bell){
-        .event.fire = on_event, .loop = loop, .consumer = consumer, .ring = ring, .owner = owner};
+    *b = (struct bell){.event.fire = on_event,
+                       .loop = c->server->loop,
+                       .connection = c,
+                       .consumer = consumer,
+                       .ring = ring,
+                       .owner = owner};
+    DL_APPEND(c->supply.bells, b);
+    proxy_limit_supply(consumer, supply_limits(c));
     proxy_watch(consumer, post, b);
     return b;
 }
@@ -44,7 +63,25 @@ void bell_stop(struct bell **bell) {
         return;
     *bell = NULL;
     proxy_watch(b->consumer, NULL, NULL);
+    account_release(&b->connection->memory[USE_DELIVERIES], b->charged);
+    DL_DELETE(b->connection->supply.bells, b);
     b->owner = NULL;
     if (!atomic_load(&b->posted))
         free(b);
+}
+
+void bells_recount(const struct connection *c) {
+    for (struct bell *b = c->supply.bells; b; b = b->next)
+        bell_recount(b);
+}
+
+void bells_limit(const struct connection *c) {
+    struct proxy_supply limits = supply_limits(c);
+    for (const struct bell *b = c->supply.bells; b; b = b->next)
+        proxy_limit_supply(b->consumer, limits);
+}
+
+void bells_ring(const struct connection *c) {
+    for (struct bell *b = c->supply.bells; b; b = b->next)
+        post(b);
 }

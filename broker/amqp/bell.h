@@ -1,16 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Tells the loop when a consumer of the library gets messages or ends. It needs no descriptor. */
+/*
+ * Ties a consumer of the library to its connection. The bell tells the loop when the consumer gets messages
+ * or ends, without a descriptor, and charges the messages that wait in the library.
+ */
 #ifndef MAILROOM_AMQP_BELL_H
 #define MAILROOM_AMQP_BELL_H
 
-#include "client/include/mailroom.h"
-#include "wire/loop.h"
+#include "amqp/server.h"
 
 struct bell;
 
-/* Calls `ring` on the loop. It may not ring again before mr_consumer_next has found no message. */
-struct bell *bell_new(struct loop *loop, mr_consumer *consumer, void (*ring)(void *owner), void *owner);
+/* Calls `ring` on the loop. The consumer may have no message then. */
+struct bell *bell_new(struct connection *c, mr_consumer *consumer, void (*ring)(void *owner), void *owner);
 /* Call it before the consumer is closed. *bell may be NULL, and is NULL afterwards. */
 void bell_stop(struct bell **bell);
+/* Call it after taking messages from the consumer. */
+void bell_recount(struct bell *b);
+
+/* For all consumers of a connection: */
+void bells_recount(const struct connection *c);
+void bells_limit(const struct connection *c); /* to supply_limits */
+void bells_ring(const struct connection *c);
 
 #endif

@@ -36,6 +36,7 @@ void connection_drop(struct connection *c) {
         clients_release(c->server, c->client);
         logins_release(c->server->logins, c->client);
     }
+    memory_free(c);
     unbound_forget(&c->unbound, NULL);
     free(c->properties.data);
     free(c);
@@ -59,6 +60,7 @@ void connection_end(struct connection *c) {
         c->protocol->close(c);
     c->state = NULL;
     connection_incomplete(c, 0);
+    memory_leave(c);
     stream_close(&c->stream);
     if (s->swept == c)
         s->swept = c->next;
@@ -134,6 +136,7 @@ void connection_accept(struct server *s, int fd, bool plain) {
     c->since = loop_wall(s->loop);
     c->stream.watch.fire = on_stream;
     stream_open(&c->stream, s->loop, fd, plain ? NULL : s->keys);
+    memory_open(c);
     c->timer.fire = on_login_late;
     loop_timer_start(s->loop, &c->timer, loop_now(s->loop) + CONNECTION_LOGIN_USEC);
     DL_APPEND(s->connections, c);
@@ -198,29 +201,6 @@ void connection_wake(struct connection *c, usec_t at) {
         loop_timer_start(c->server->loop, &c->timer, at);
 }
 
-/* A consumer with few unacked messages always gets more, so that no other can stop it. */
-bool connection_may_deliver(const struct connection *c, size_t unacked) {
-    enum { FEW = 1024 };
-    return !c->leaves_at &&
-           (unacked < FEW || c->server->unacked_bytes < c->server->config->memory_bytes_max / 4);
-}
-
-bool connection_review_withheld(struct connection *c, bool full, bool behind) {
-    bool before = c->withheld;
-    size_t limit = (before ? 1 : 2) * server_memory_share(c->server); /* two limits, so that changes are rare */
-    bool lags = full || (before && behind);
-    c->withheld = lags && proxy_waiting_bytes() > limit;
-    return c->withheld != before;
-}
-
-/* The more consumers there are, the less a new one gets. A small buffer slows a fast one. */
-static size_t consumer_buffer(const struct connection *c) {
-    enum { LEAST = 16 << 10, MOST = 4 << 20 };
-    size_t sharers = c->server->connections_count < 16 ? c->server->connections_count : 16;
-    size_t bytes = server_memory_share(c->server) / 4 / (1 + sharers + c->consumers);
-    return bytes < LEAST ? LEAST : bytes < MOST ? bytes : MOST;
-}
-
 void connection_identify(const struct connection *c, mr_consumer_options *options) {
     enum { NAME_BEFORE_USER_BYTES = 40 };
     static char name[sizeof c->name + sizeof c->user + 16];
@@ -231,7 +211,7 @@ void connection_identify(const struct connection *c, mr_consumer_options *option
         snprintf(name + strlen(name), sizeof name - strlen(name), " (user %s)", c->user);
     options->name = name;
     options->host = c->stream.peer;
-    options->buffer_bytes = consumer_buffer(c);
+    options->buffer_bytes = supply_limits(c).buffer_bytes;
 }
 
 bool connection_address_fits(const struct connection *c) {

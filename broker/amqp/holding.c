@@ -4,13 +4,9 @@
  * is stored or refused for good. It is FLOWING at first, and HELD once the cluster keeps it waiting. A
  * connection with held messages is blocked.
  *
- * Flowing and held messages each have a share of the memory, so held ones slow down nobody else. A connection
- * is not read any more
- *
- *   - when it has CONNECTION_UNSTORED_BYTES without a receipt;
- *   - while it is not blocked, and UNROUTED_MAX of its messages wait for their routes;
- *   - at a message that would be held, when the share for those is used up;
- *   - for a moment, when the share for flowing messages is used up.
+ * Flowing and held messages have separate accounts, so held ones slow down nobody else. A connection is not
+ * read any more at a message that would be held, once its host's account for those is not ample. intake.c
+ * limits the flowing ones.
  *
  * With amqp.publish_timeout, a message fails after that time, which includes the time that it was not read.
  */
@@ -28,39 +24,33 @@
 #define PROBE_USEC  (1 * USEC_S)   /* between two frames to a client that is not read */
 #define GRACE_USEC  (2 * USEC_S)   /* for a message that has used up its time before it was read */
 
-enum {
-    TRANSIT_BYTES = 256, /* what this process and the library keep about a message */
-    UNROUTED_MAX = 32,   /* the library looks at all that wait in each pass */
-    HELD_SHARES_MAX = 3  /* with the little that each connection may add to a full share */
-};
-
-size_t server_memory_share(const struct server *s) {
-    return s->config->memory_bytes_max / SERVER_MEMORY_PART;
-}
-
-static size_t held_bytes_max(const struct server *s) {
-    return HELD_SHARES_MAX * server_memory_share(s);
-}
+enum { TRANSIT_BYTES = 256 }; /* what this process and the library keep about a message */
 
 /* ---- flowing and held ---- */
 
-/* Bring the server's sums up to date. Messages keep their connection's struct after its end. */
+/* Bring the accounts up to date. Messages keep their connection's struct after its end. */
 static void recount(struct connection *c) {
     struct holding *h = &c->holding;
     struct server *s = c->server;
     size_t more = h->account.copied + (c->closing && h->unstored ? sizeof *c : 0);
     size_t all = h->unstored + more, held = h->held ? h->held + more : 0;
     s->unstored = s->unstored - h->counted + all;
-    s->held = s->held - h->counted_held + held;
     h->counted = all;
-    h->counted_held = held;
+    account_set(&c->memory[USE_HELD], held);
+    account_set(&c->memory[USE_FLOWING], all - held + h->incomplete);
+}
+
+static void hold(struct transit *t) {
+    t->held = true;
+    t->connection->holding.held += t->bytes;
+    t->connection->server->held_unconfirmed += t->unconfirmed;
 }
 
 static void set_blocked(struct connection *c) {
     const char *before = c->blocked;
     int cause = c->holding.held || c->holding.parked ? mr_client_blocked(c->client) : -1;
     if (cause < 0)
-        c->blocked = NULL;
+        c->blocked = intake_is_stuck(c) ? "low on memory" : NULL;
     else if (cause != MR_OK)
         c->blocked = cause == MR_ENOMEMORY ? "low on memory" : "low on disk";
     else if (proxy_is_at_limit(c->client))
@@ -86,8 +76,7 @@ static void on_look(struct loop_timer *timer) {
     while (!broadcast_advances && h->flowing && h->flowing->since <= before) {
         struct transit *t = h->flowing;
         DL_DELETE(h->flowing, t);
-        t->held = true;
-        h->held += t->bytes;
+        hold(t);
     }
     recount(c);
     set_blocked(c);
@@ -149,6 +138,34 @@ static void report_drop(const struct connection *c, const mr_error *error) {
               c->stream.peer, error->text);
 }
 
+void connection_report_unread(const struct connection *c, size_t messages) {
+    if (!messages)
+        return;
+    counters_add(COUNTER_amqp_dropped, messages);
+    log_event(
+        LOG_WARN, EVENT_MESSAGE_DROPPED, c->user,
+        "dropped %zu message%s of user '%s' from %s, who publishes without confirms: the connection ended "
+        "while virtual host '%s' had no room to hold more",
+        messages, messages == 1 ? "" : "s", c->user, c->stream.peer, c->vhost);
+}
+
+void holding_report_stop(const struct server *s) {
+    size_t bytes = 0;
+    for (const struct host *h = s->hosts.by_prefix; h; h = h->hh.next)
+        bytes += h->uses[USE_HELD].used;
+    if (bytes)
+        log_warn("stopping with %zu bytes of AMQP messages that the cluster could not store yet", bytes);
+    counters_add(COUNTER_amqp_dropped, s->held_unconfirmed);
+    if (s->held_unconfirmed)
+        log_event(LOG_WARN, EVENT_MESSAGE_DROPPED, "amqp",
+                  "dropped %zu held messages without confirms: the amqp process stops", s->held_unconfirmed);
+}
+
+/* For example, the queue or the user was deleted meanwhile. */
+static bool is_lost_after_waiting(const struct transit *t) {
+    return t->held && t->unconfirmed && t->error && t->error->code != MR_ENOROUTE;
+}
+
 static void on_decided(struct loop_event *event) {
     struct transit *t = (struct transit *)event;
     struct connection *c = t->connection;
@@ -158,6 +175,8 @@ static void on_decided(struct loop_event *event) {
         h->held -= t->bytes;
     else
         DL_DELETE(h->flowing, t);
+    c->server->held_unconfirmed -= t->held && t->unconfirmed;
+    intake_decided(t);
     if (!h->unstored)
         loop_timer_stop(c->server->loop, &h->timer);
     recount(c);
@@ -167,7 +186,7 @@ static void on_decided(struct loop_event *event) {
                      c->server->config->publish_timeout;
     if (timed_out)
         note_timeout(c);
-    if (transit_dropped(t) || (timed_out && t->unconfirmed))
+    if (transit_dropped(t) || (timed_out && t->unconfirmed) || is_lost_after_waiting(t))
         report_drop(c, t->error);
     t->decided(t);
     connection_dirty(c);
@@ -213,9 +232,10 @@ int transit_publish(struct connection *c, struct transit *t, struct destination 
     t->since = loop_now(loop);
     h->unstored += t->bytes;
     if (t->held)
-        h->held += t->bytes;
+        hold(t);
     else
         DL_APPEND(h->flowing, t);
+    intake_published(t);
     recount(c);
     if (t->held && !c->blocked)
         set_blocked(c);
@@ -227,66 +247,37 @@ int transit_publish(struct connection *c, struct transit *t, struct destination 
 
 /* ---- when a connection is not read ---- */
 
-/* A client that has gone cannot have left more data than its socket holds. */
-static bool takes_the_rest(const struct connection *c) {
-    return c->stream.left && c->blocked && c->server->held < held_bytes_max(c->server);
+/* The rest of the room is for connections that hold little, and for clients that have gone. */
+static bool may_hold(const struct connection *c, size_t bytes) {
+    const struct account *held = &c->host->uses[USE_HELD];
+    if (!held->used || account_is_ample(held))
+        return true;
+    if (c->tenant->overdraft.holder == c || intake_takes_the_rest(c))
+        return true;
+    bool little = c->memory[USE_HELD].used + bytes < CONNECTION_FRAME_BYTES;
+    return little && account_room(held) > 0;
 }
 
 bool connection_must_wait(struct connection *c, struct destination to, size_t bytes) {
-    const struct server *s = c->server;
-    struct holding *h = &c->holding;
-    bool little = h->counted_held + bytes < CONNECTION_FRAME_BYTES;
-    bool room = s->held < (little ? held_bytes_max(s) : server_memory_share(s)) || takes_the_rest(c);
-    bool waits = !room && !connection_is_overdue(c) && would_be_held(c, to);
-    h->parked |= waits;
+    bool waits = !may_hold(c, bytes) && !connection_is_overdue(c) && would_be_held(c, to);
+    c->holding.parked |= waits;
     return waits;
 }
 
 void connection_incomplete(struct connection *c, size_t bytes) {
-    struct holding *h = &c->holding;
-    struct server *s = c->server;
-    if (h->admitted && bytes < h->incomplete) {
-        h->admitted = false;
-        s->admitted--;
-    }
-    s->incomplete = s->incomplete - h->incomplete + bytes;
-    h->incomplete = bytes;
+    if (bytes < c->holding.incomplete && c->tenant->overdraft.holder == c)
+        c->tenant->overdraft.completed = true;
+    c->holding.incomplete = bytes;
     recount(c);
-}
-
-/* While memory is short, each connection may publish a little, and large messages arrive one at a time. A
- * slow client must not stop the others, so the next one starts after ADMIT_USEC anyway, up to a last limit.
- */
-bool connection_lacks_memory(struct connection *c, size_t incomplete) {
-    enum { ADMIT_USEC = 250000 };
-    struct server *s = c->server;
-    struct holding *h = &c->holding;
-    usec_t now = loop_now(s->loop);
-    connection_incomplete(c, incomplete > CONNECTION_FRAME_BYTES ? incomplete : 0);
-    if (takes_the_rest(c))
-        return false;
-    size_t share = server_memory_share(s), own = h->counted - h->counted_held;
-    size_t flowing = s->unstored - (s->held < held_bytes_max(s) ? s->held : held_bytes_max(s));
-    bool waits = h->counted >= CONNECTION_UNSTORED_BYTES || (!h->held && h->account.unrouted >= UNROUTED_MAX);
-    if (waits || h->admitted || flowing + s->incomplete < share)
-        return waits;
-    if (own < CONNECTION_FRAME_BYTES && !h->incomplete)
-        return false;
-    bool turn = now >= s->admit_at || (!s->admitted && flowing < share);
-    if (own >= CONNECTION_FRAME_BYTES || !turn || s->unstored >= s->config->memory_bytes_max / 2) {
-        connection_wake(c, now + (own ? ADMIT_USEC : CONNECTION_RETRY_USEC));
-        return true;
-    }
-    h->admitted = true;
-    s->admitted++;
-    s->admit_at = now + ADMIT_USEC;
-    return false;
 }
 
 struct unread connection_unread(struct connection *c, bool unread) {
     struct holding *h = &c->holding;
     usec_t now = loop_now(c->server->loop);
-    if (h->parked || c->blocked)
+    bool lacks_room = h->parked || intake_is_stuck(c);
+    if (lacks_room)
+        tenant_report_short(c->tenant);
+    if (lacks_room || c->blocked)
         set_blocked(c);
     h->parked = false;
     review_backlog(c, unread);

@@ -23,6 +23,7 @@
 #include "client/lib/proxy.h"
 #include "front/keyfile.h"
 #include "peering/security.h"
+#include "supervisor/footprint.h"
 #include "wire/local.h"
 #include "wire/turn_meter.h"
 
@@ -222,7 +223,11 @@ mr_client *server_anonymous(struct server *s) {
 static void on_beat(struct loop_timer *timer) {
     struct amqp *a = AMQP_OF(timer, beat_timer);
     child_beat(a->child);
-    memory_tick();
+    bool is_over = footprint_is_over(a->child);
+    memory_tick(is_over);
+    if (is_over)
+        a->server.measured_at = 0;
+    memory_look(&a->server);
     cut_off_look(&a->server); /* saves a wake-up of its own */
     loop_timer_start(a->server.loop, timer, loop_now(a->server.loop) + child_beat_interval(a->child));
 }
@@ -259,6 +264,7 @@ static void take_terms(struct amqp *a, const struct child_terms *terms) {
     a->config.message_bytes_max = terms->message_bytes;
     a->config.upgrade_grace = terms->grace;
     s->cut_off.limit = (usec_t)terms->cut_off_ms * USEC_MS;
+    s->measured_at = 0;
     on_beat(&a->beat_timer); /* the watchdog's time may be shorter now */
     if (terms->old && !s->retirement.since) {
         close_ports(a);
@@ -337,8 +343,7 @@ int amqp_main(struct child *child) {
     child_settled(child);
     turn_meter_start(a.server.loop);
     loop_run(a.server.loop);
-    if (a.server.held)
-        log_warn("stopping with %zu bytes of AMQP messages that the cluster could not store yet", a.server.held);
+    holding_report_stop(&a.server);
     clients_return_all(&a.server);
     while (a.server.connections)
         connection_dismiss(a.server.connections, "the node is stopping or restarting");

@@ -9,6 +9,7 @@
 #define MAILROOM_AMQP_SERVER_H
 
 #include "amqp/jobs.h"
+#include "amqp/memory.h"
 #include "amqp/stream.h"
 #include "client/lib/proxy.h"
 #include "front/logins.h"
@@ -22,7 +23,6 @@ enum {
     SERVER_CONNECTIONS_MAX = 20000,
     SERVER_STRANGERS_MAX = 4096,   /* connections without a login */
     SERVER_USERS_MAX = 1024,       /* concurrent ones */
-    SERVER_MEMORY_PART = 16,       /* of limits.memory: for publishes, again for held ones, and for deliveries */
     CONNECTION_FRAME_BYTES = 65536 /* largest frame of both protocols */
 };
 #define CONNECTION_LOGIN_USEC     (10 * USEC_S) /* before the check of a login, and again after it */
@@ -72,9 +72,9 @@ struct holding {
     struct proxy_account account;
     struct transit *flowing;      /* oldest first */
     size_t unstored, held;        /* bytes without a receipt; of these, the held ones */
-    size_t counted, counted_held; /* the same with all copies, as the server's sums have them */
-    size_t incomplete;            /* bytes of large messages that are arriving */
-    bool admitted;                /* it may complete one, although memory is short */
+    size_t counted;               /* `unstored` with all copies */
+    size_t incomplete;            /* bytes of the messages that are arriving */
+    bool lined_up;                /* it has asked for its host's overdraft in this turn */
     bool parked;                  /* connection_must_wait has returned true in this turn */
     struct loop_timer timer;      /* runs while it has messages without a receipt */
     usec_t unread_since;          /* 0: it is read */
@@ -149,10 +149,11 @@ struct server {
     struct connection *swept; /* the next one that the sweep looks at; NULL: none */
     struct turns turns;
     size_t connections_count, strangers;
-    size_t unstored, held, incomplete; /* of all connections */
-    size_t admitted;                   /* connections, see connection_lacks_memory */
-    usec_t admit_at;
-    size_t unacked_bytes; /* of the records of deliveries */
+    size_t unstored;         /* bytes of all connections */
+    size_t held_unconfirmed; /* held messages whose clients expect no confirm */
+    struct hosts hosts;
+    usec_t measured_at; /* 0: the next memory_look measures in any case */
+    usec_t over_since;  /* backstop.c; 0: the node is within its limit */
 };
 
 /* The bytes of a connection at an earlier list. */
@@ -186,6 +187,12 @@ struct connection {
     mr_client *client;               /* NULL: not logged in */
     bool own_client;                 /* from server.logins */
     struct holding holding;
+    struct supply supply;
+    struct account memory[USES];
+    struct host *host;                              /* NULL: it has entered none yet */
+    struct tenant *tenant;                          /* of that host */
+    struct connection *prev_in_host, *next_in_host; /* in tenant.connections */
+    struct connection *prev_in_line, *next_in_line; /* in overdraft.line; prev_in_line NULL: it is not */
     struct claim place, channels; /* admission.c */
     connection_admitted admitted;
     uint64_t id;                     /* for `connection close` */
@@ -199,7 +206,6 @@ struct connection {
     ProtobufCBinaryData properties; /* from listing_table */
     uint32_t serial;                /* of its newest channel or consumer */
     unsigned consumers;
-    bool withheld; /* memory is short: its consumers get nothing until the client has caught up */
 };
 
 /* main.c */
@@ -239,7 +245,8 @@ void listing_dial(struct server *s);
 void listing_peer_up(struct server *s, const struct child_peer *peer);
 
 /* holding.c */
-size_t server_memory_share(const struct server *s);
+/* The process ends, and its held messages with it. */
+void holding_report_stop(const struct server *s);
 /* Set t->decided and t->unconfirmed first. After an error, t->decided is not called. */
 int transit_publish(struct connection *c, struct transit *t, struct destination to,
                     const mr_publication *message, size_t bytes, mr_error *error);
@@ -247,13 +254,15 @@ int transit_publish(struct connection *c, struct transit *t, struct destination 
 bool transit_dropped(const struct transit *t);
 /* May a request follow the connection's messages? It overtakes only held ones that are routed already. */
 bool connection_published(const struct connection *c);
-/* True: do not read this message now, because it would be held and there is no room. Ask in each turn. */
+/* True: do not read this message now, because it would be held and there is no room. Ask in each turn,
+ * before connection_may_receive. */
 bool connection_must_wait(struct connection *c, struct destination to, size_t bytes);
 /* True: what the client has sent has waited unread for amqp.publish_timeout. */
 bool connection_is_overdue(const struct connection *c);
-/* True: do not read it now; it gets another turn. incomplete: the bytes of its arriving messages. */
-bool connection_lacks_memory(struct connection *c, size_t incomplete);
+/* Call it whenever the bytes of its arriving messages change. */
 void connection_incomplete(struct connection *c, size_t bytes);
+/* The connection ends while it is not read, and so many of its messages without confirms are lost. */
+void connection_report_unread(const struct connection *c, size_t messages);
 /* The protocol's duties while a client is not read. */
 struct unread {
     bool extend; /* the leases of its deliveries, because its acks cannot arrive */
@@ -297,11 +306,6 @@ void connection_cut_soon(struct connection *c);
 void connection_shut(struct connection *c, const char *reason);
 /* The same as a planned close, without waiting for the client: it has ended when this returns. */
 void connection_dismiss(struct connection *c, const char *reason);
-/* Updates c->withheld; true if that has changed. `full`: the stream takes no more. `behind`: messages wait for
- * their turn to be written. */
-bool connection_review_withheld(struct connection *c, bool full, bool behind);
-/* Is there memory for another delivery to a consumer that holds so many? */
-bool connection_may_deliver(const struct connection *c, size_t unacked);
 /* Set the name and address under which a consumer is shown, and its buffer. The name lasts until the next
  * call. */
 void connection_identify(const struct connection *c, mr_consumer_options *options);

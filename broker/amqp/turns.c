@@ -39,6 +39,7 @@ static usec_t serve(struct turns *t, struct connection **list, usec_t began) {
     turn_doing(c->server->loop, "the AMQP connection", c->stream.peer);
     if (!c->closing)
         connection_turn(c);
+    intake_review(c);
     retire_connection(c);
     usec_t ended = clock_now();
     c->heavy = ended - began >= LIGHT_USEC || (c->heavy && c->holding.unread_since);
@@ -58,6 +59,7 @@ static void on_deferred(struct loop_deferred *deferred) {
         now = serve(t, &t->light, now);
     for (usec_t until = now + SHARE_USEC; t->heavy && now < until;)
         now = serve(t, &t->heavy, now);
+    memory_look(s);
     loop_defer_cancel(s->loop, deferred);
     if (t->light || t->heavy)
         loop_timer_start(s->loop, &t->resume, loop_now(s->loop));

@@ -22,7 +22,16 @@ void memory_keep(size_t bytes) {
 
 /* The trim threshold only concerns the end of the heap: one small block there would retain all memory
  * of a peak forever. */
-void memory_tick(void) {
-    if (++ticks % MEMORY_TICKS_A_LOOK == 0 && mallinfo2().fordblks > kept)
-        malloc_trim(GROW_BYTES);
+void memory_tick(bool over_limit) {
+    if (over_limit || (++ticks % MEMORY_TICKS_A_LOOK == 0 && mallinfo2().fordblks > kept))
+        memory_trim();
+}
+
+void memory_trim(void) {
+    malloc_trim(GROW_BYTES);
+}
+
+size_t memory_heap_bytes(void) {
+    struct mallinfo2 heap = mallinfo2();
+    return heap.uordblks + heap.hblkhd;
 }

@@ -24,6 +24,7 @@
 #include "journal/store.h"
 #include "supervisor/node.h"
 #include "supervisor/trial_file.h"
+#include "supervisor/footprint.h"
 #include "wire/turn_meter.h"
 
 #define PROCESS_OF(timer, field)                                                                             \
@@ -61,18 +62,6 @@ static void superseded(void *host, const char *peer) {
         log_error("%s", detail.text); /* the next process learns it again from the first cluster */
 }
 
-/* Resident memory without mapped files, which the processes share. */
-static uint64_t private_bytes(int pid) {
-    char path[32];
-    unsigned long resident, shared;
-    snprintf(path, sizeof path, "/proc/%d/statm", pid);
-    FILE *f = fopen(path, "re");
-    bool read = f && fscanf(f, "%*u %lu %lu", &resident, &shared) == 2;
-    if (f)
-        fclose(f);
-    return read ? (uint64_t)(resident - shared) * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
-}
-
 /* The folder of another process cannot be listed. Before Linux 6.2 it has no size either, and the size of the
  * process's table is an upper bound. */
 static uint64_t descriptors_of(int pid) {
@@ -90,6 +79,22 @@ static uint64_t descriptors_of(int pid) {
     return count;
 }
 
+/* The other processes see the excess in the counters, and return their freed memory. An excess that outlasts
+ * this is reported. */
+static void check_memory(const struct controller_process *p) {
+    struct footprint node = footprint_measure(p->child);
+    bool was_over = counters_get(COUNTER_memory_excess_bytes);
+    counters_set(COUNTER_memory_excess_bytes, node.excess > 0 ? (uint64_t)node.excess : 0);
+    if (!was_over || node.excess <= 0)
+        return;
+    counters_add(COUNTER_memory_backstops, 1);
+    log_event(LOG_WARN, EVENT_MEMORY_EXCEEDED, p->config->node,
+              "the node takes %.0f MiB, but limits.memory is %.0f MiB; its largest process is %s with %.0f MiB, "
+              "of which %.0f MiB are counted",
+              (double)node.bytes / MIB, (double)p->config->memory_bytes_max / MIB, node.largest,
+              (double)node.largest_bytes / MIB, (double)node.largest_counted / MIB);
+}
+
 static void measure(struct controller_process *p, const struct board_view *board) {
     struct statvfs disk;
     p->memory_due = loop_now(p->loop) + PROCESS_MEMORY_US;
@@ -97,8 +102,9 @@ static void measure(struct controller_process *p, const struct board_view *board
     for (uint32_t i = 0; i < board->processes_count; i++) {
         uint64_t descriptors = descriptors_of(board->processes[i].pid);
         p->descriptors = descriptors > p->descriptors ? descriptors : p->descriptors;
-        p->memory_bytes += private_bytes(board->processes[i].pid);
+        p->memory_bytes += footprint_of(board->processes[i].pid);
     }
+    check_memory(p);
     if (!p->disk_reserve_bytes && statvfs(p->config->data, &disk) == 0)
         p->disk_reserve_bytes = store_reserve_of((uint64_t)disk.f_blocks * disk.f_frsize);
 }
@@ -220,7 +226,7 @@ static void on_turn(void *ctx, struct loop *loop) {
 
 static void on_beat(struct loop_timer *timer) {
     struct controller_process *p = PROCESS_OF(timer, beat_timer);
-    memory_tick();
+    memory_tick(footprint_is_over(p->child));
     loop_count(p->loop);
     counters_set(COUNTER_links, loop_stats(p->loop)->links);
     loop_timer_start_lazy(p->loop, timer, child_beat_interval(p->child));

@@ -9,6 +9,7 @@
 #include <time.h>
 #include <utlist.h>
 
+#include "base/counters.h"
 #include "base/now.h"
 #include "config/address.h"
 #include "base/log.h"
@@ -159,11 +160,13 @@ static int ask_gateway(struct logins *l, struct login *login, mr_error *error) {
                                  .servers = l->o.server,
                                  .name = l->o.name,
                                  .credentials = login->credentials.path};
+    counters_add(COUNTER_login_checks, 1);
     int code = mr_client_open(&options, &login->client, error);
     if (code == MR_OK) {
         proxy_await_verdict(login->client, LOGINS_CHECK_MS);
         code = mr_client_wait(login->client, LOGINS_CHECK_MS, error);
     }
+    counters_sub(COUNTER_login_checks, 1);
     return code == MR_OK ? proxy_await_user(login->client, LOGINS_CHECK_MS, error) : code;
 }
 

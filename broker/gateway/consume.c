@@ -473,6 +473,7 @@ void on_credit(void *ctx, struct link *link, const void *header, struct body *bo
         return; /* without c, it has ended, and ConsumerEnd was sent */
     uint32_t before = c->credit;
     uint64_t credit = m->credit || !m->more ? m->credit : (uint64_t)c->credit + m->more;
+    c->message_bytes_max = m->message_bytes_max;
     consumer_bytes_until(&s->gateway->consumers, c, m->bytes_until);
     if (credit != before)
         consumer_credit(&s->gateway->consumers, c, credit < UINT32_MAX ? (uint32_t)credit : UINT32_MAX);

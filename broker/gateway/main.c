@@ -8,6 +8,7 @@
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 #include "supervisor/child.h"
+#include "supervisor/footprint.h"
 #include "wire/worker.h"
 #include "wire/turn_meter.h"
 
@@ -54,7 +55,7 @@ static void on_child(struct loop_watch *watch, short ready) {
 static void on_beat(struct loop_timer *timer) {
     struct gateway_process *p =
         (struct gateway_process *)((char *)timer - offsetof(struct gateway_process, beat));
-    memory_tick();
+    memory_tick(footprint_is_over(p->child));
     security_remind(&p->security);
     loop_timer_start_lazy(p->loop, timer, child_beat_interval(p->child));
 }

@@ -17,6 +17,7 @@
 #include "config/memory.h"
 #include "shard/process.h"
 #include "supervisor/node.h"
+#include "supervisor/footprint.h"
 #include "wire/turn_meter.h"
 
 /* ---- the shard's host ---- */
@@ -135,7 +136,7 @@ static void on_turn(void *ctx, struct loop *loop) {
 
 static void on_beat(struct loop_timer *timer) {
     struct shard_process *p = PROCESS_OF(timer, beat_timer);
-    memory_tick();
+    memory_tick(footprint_is_over(p->child));
     loop_count(p->loop);
     counters_set(COUNTER_partitions_held, HASH_COUNT(p->shard.logs.open));
     if (loop_now(p->loop) - p->counted_at >= PROCESS_COUNT_US) { /* slow: visits every partition */

@@ -276,6 +276,8 @@ static bool handle_message(struct child *c, const struct control_message *m, int
         out->kind = CHILD_EVENT_TERMS;
         out->terms = m->terms;
         c->config.watchdog = m->terms.watchdog;
+        if (m->terms.node_memory_bytes)
+            c->config.memory_bytes_max = m->terms.node_memory_bytes;
         return true;
     default:
         return false;

@@ -88,6 +88,7 @@ struct child_terms {
     uint32_t old_level;      /* the lowest release level of the node's old processes; 0: there is none */
     uint32_t lacks_plain;    /* 1: the node has no plain AMQP port */
     uint32_t cut_off_ms;     /* from amqp.close_when_cut_off; 0: never */
+    uint64_t node_memory_bytes; /* limits.memory; 0: from an earlier release */
 };
 
 /* An operator's request for the whole node. The board shows the progress. */

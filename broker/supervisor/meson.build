@@ -8,6 +8,7 @@ supervisor = declare_dependency(
     'deaths.c',
     'default_port.c',
     'events.c',
+    'footprint.c',
     'handover.c',
     'keys.c',
     'local.c',

@@ -141,6 +141,7 @@ struct child_terms old_terms(const struct supervisor *s, unsigned i) {
             terms.old_level = b->level;
     }
     terms.memory_bytes = c->memory_bytes_max / (sharers ? sharers : 1);
+    terms.node_memory_bytes = c->memory_bytes_max;
     return terms;
 }
 

@@ -479,7 +479,7 @@ mr_message *run_pop(mr_consumer *k, usec_t now); /* NULL: none */
  * the lock. */
 bool run_unuse(struct run *r);
 bool message_settled(mr_message *m);
-size_t runs_queued_bytes(void); /* of all consumers of the process */
+size_t runs_queued_bytes(const mr_consumer *k); /* see proxy_waiting_bytes */
 /* Release the messages that wait to be handed out, except the oldest `keep`. */
 void runs_release(mr_consumer *k, uint32_t keep);
 void run_release(struct run *r); /* its waiting messages */
@@ -496,6 +496,8 @@ Mr__Held **runs_held(mr_consumer *k, size_t *count);
 /* equal_bodies.c */
 /* This body of a delivery, or an equal one that is in use. The caller gets no reference. */
 struct body *equal_body(mr_client *c, struct body *body, uint32_t crc);
+/* The bytes of a delivered body, divided by the number of its users. */
+size_t equal_body_share(const struct body *body);
 void equal_bodies_tick(mr_client *c, usec_t now);
 void equal_bodies_free(mr_client *c);
 

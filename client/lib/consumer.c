@@ -199,6 +199,7 @@ static void subscribe(mr_consumer *k) {
     k->fetch_sent = false;
     m.credit = k->credit_sent = k->credit_sent_max = credit_offered(k);
     k->received_bytes = 0;
+    k->limits_changed = k->message_bytes_max > 0; /* Subscribe has no such field */
     m.bytes_until = k->bytes_until_sent = consumer_bytes_until(k);
     m.client = k->name;
     m.held = runs_held(k, &m.n_held);
@@ -226,6 +227,8 @@ void consumer_send_credit(mr_consumer *k, uint32_t fetch) {
     m.consumer = k->handle;
     m.credit = k->credit_sent = credit_offered(k);
     m.bytes_until = k->bytes_until_sent = consumer_bytes_until(k);
+    m.message_bytes_max = k->message_bytes_max;
+    k->limits_changed = false;
     if (m.credit > k->credit_sent_max) {
         m.more = m.credit - k->credit_sent_max;
         k->credit_sent_max = m.credit;
@@ -243,7 +246,7 @@ static void consumer_pump(mr_consumer *k, usec_t now) {
         subscribe(k);
     } else if (k->state == CONSUMER_READY) {
         surplus_check(k, now);
-        if (credit_offered(k) != k->credit_sent || consumer_bytes_due(k) ||
+        if (credit_offered(k) != k->credit_sent || consumer_bytes_due(k) || k->limits_changed ||
             (k->flags & MR_CONSUMER_PASSIVE && !k->passive_sent))
             consumer_send_credit(k, 0);
         settle_pump(k, now);

@@ -136,7 +136,9 @@ struct mr_consumer {
     bool lowered;                          /* the program has lowered the credit, and not fetched since */
     enum { PAUSE_NONE, PAUSE_PAUSED, PAUSE_RESUMING } pause; /* see surplus.c */
     usec_t paused_at;
-    bool withheld; /* see proxy_withhold */
+    bool withheld;              /* see struct proxy_supply */
+    uint32_t message_bytes_max; /* likewise */
+    bool limits_changed;        /* the gateway needs a Credit for them */
     struct credit_round round;
     uint32_t message_bytes;         /* recent average */
     uint64_t taken, taken_at_check; /* messages handed out: now, and at the last check */
@@ -158,6 +160,7 @@ struct mr_consumer {
     struct run *queue;          /* those with messages to hand out */
     uint32_t held;              /* messages queued or handed out; without those being settled */
     uint32_t queued;            /* of these: not handed out */
+    size_t queued_runs;         /* the length of `queue` */
     size_t queued_bytes;        /* of the runs in `queue` */
     size_t buffer_bytes;        /* their limit; 0: none */
     uint64_t received_bytes;    /* since the last Subscribe */

@@ -14,8 +14,6 @@
 #include "client/lib/reader.h"
 #include "model/settings.h"
 
-static atomic_size_t all_queued_bytes;
-
 /* The cluster may exceed the credit: when a lease expires, it counts the message as returned, but we
  * may still hold it. More than twice the credit plus this number is a protocol error. */
 enum { DELIVERY_SLACK_MESSAGES = 1024 };
@@ -103,7 +101,7 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
     k->held += r->count;
     k->queued += r->count;
     k->queued_bytes += r->bytes;
-    all_queued_bytes += r->bytes;
+    k->queued_runs++;
     k->received_bytes += r->bytes;
     k->unsettled += r->count;
     credit_delivered(k, r->count, body->size);
@@ -115,11 +113,19 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
     else if (k->flags & MR_CONSUMER_PASSIVE && !k->credit && !(k->fetch && k->fetch_most))
         runs_release(k, k->queued - r->count); /* it was on its way at a cancel, or its fetch has timed out */
     surplus_check(k, r->received);
+    if (k->fd_set && k->readable) /* a proxy counts the bytes that wait */
+        k->readable(k->readable_ctx);
     consumer_notify(k);
 }
 
-size_t runs_queued_bytes(void) {
-    return all_queued_bytes;
+size_t runs_queued_bytes(const mr_consumer *k) {
+    enum { RUNS_VISITED = 16 }; /* a buffer has few bodies that are large enough to be shared */
+    size_t records = k->queued_runs * (sizeof(struct run) + sizeof(struct body)) + k->queued * sizeof(mr_message);
+    size_t bodies = k->queued_bytes;
+    const struct run *r = k->queue;
+    for (int i = 0; r && i < RUNS_VISITED; i++, r = r->queue_next)
+        bodies -= r->bytes - equal_body_share(r->body);
+    return records + bodies;
 }
 
 uint64_t consumer_bytes_until(const mr_consumer *k) {
@@ -134,7 +140,7 @@ bool consumer_bytes_due(const mr_consumer *k) {
 static void run_dequeue(mr_consumer *k, struct run *r) {
     DL_DELETE2(k->queue, r, queue_prev, queue_next);
     k->queued_bytes -= r->bytes;
-    all_queued_bytes -= r->bytes;
+    k->queued_runs--;
     if (!consumer_bytes_due(k))
         return;
     consumer_dirty(k);
@@ -245,7 +251,7 @@ void runs_detach(mr_consumer *k) {
     DL_FOREACH_SAFE(k->runs, r, next)
     run_detach(r);
     k->held = k->queued = k->unsettled = 0;
-    all_queued_bytes -= k->queued_bytes;
+    k->queued_runs = 0;
     k->queued_bytes = 0;
 }
 

@@ -56,6 +56,12 @@ struct body *equal_body(mr_client *c, struct body *body, uint32_t crc) {
     return body;
 }
 
+size_t equal_body_share(const struct body *body) {
+    enum { CACHES = 2 }; /* this table and the link may have references too */
+    int users = __atomic_load_n(&body->refs, __ATOMIC_RELAXED) - CACHES;
+    return users > 1 ? body->size / (size_t)users : body->size;
+}
+
 void equal_bodies_tick(mr_client *c, usec_t now) {
     if (c->equal_bodies && sweep(c->equal_bodies))
         client_wake(c, now + EQUAL_SWEEP_USEC);

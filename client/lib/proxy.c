@@ -179,13 +179,24 @@ int proxy_settle(mr_message *m, int kind, int64_t delay_ms, struct body *annotat
     return code;
 }
 
-size_t proxy_waiting_bytes(void) {
-    return runs_queued_bytes();
+size_t proxy_waiting_bytes(mr_consumer *consumer) {
+    client_lock(consumer->client);
+    size_t bytes = runs_queued_bytes(consumer);
+    client_unlock(consumer->client);
+    return bytes;
 }
 
-void proxy_withhold(mr_consumer *consumer, bool withheld) {
+size_t proxy_payload_bytes(const struct body *payload) {
+    return equal_body_share(payload->owner);
+}
+
+void proxy_limit_supply(mr_consumer *consumer, struct proxy_supply supply) {
     client_lock(consumer->client);
-    consumer->withheld = withheld;
+    consumer->limits_changed |= supply.buffer_bytes < consumer->buffer_bytes / 2;
+    consumer->limits_changed |= supply.message_bytes != consumer->message_bytes_max;
+    consumer->withheld = supply.withheld;
+    consumer->buffer_bytes = supply.buffer_bytes;
+    consumer->message_bytes_max = supply.message_bytes;
     consumer_dirty(consumer);
     client_kick(consumer->client);
     client_unlock(consumer->client);

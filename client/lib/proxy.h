@@ -107,9 +107,10 @@ MR_API bool proxy_is_stalled(mr_client *client);
 /* True: a limit of a virtual host or mailbox has just kept a message of the client waiting. */
 MR_API bool proxy_is_at_limit(mr_client *client);
 
-/* Instead of mr_consumer_fd: calls `readable` whenever that descriptor would become readable. It runs on any
- * thread, with the client locked. NULL: no further call. Messages for which a lowered credit has no room go
- * to other consumers (surplus.c), and no more arrive until its next mr_consumer_next. */
+/* Instead of mr_consumer_fd: calls `readable` whenever that descriptor would become readable, and at each
+ * further delivery. It runs on any thread, with the client locked. NULL: no further call. Messages for which
+ * a lowered credit has no room go to other consumers (surplus.c), and no more arrive until its next
+ * mr_consumer_next. */
 MR_API void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx);
 
 /* True from such a return until the next mr_consumer_next. */
@@ -118,12 +119,17 @@ MR_API bool proxy_has_returned(mr_consumer *consumer);
 /* True if the mailbox of this open consumer is a stream. */
 MR_API bool proxy_consumes_stream(mr_consumer *consumer);
 
-/* The bytes of the messages that wait for mr_consumer_next, in all clients of the process. */
-MR_API size_t proxy_waiting_bytes(void);
-
-/* While `withheld`, the consumer has no credit at its gateway. Messages that wait or are on their way stay.
+/* The memory of the messages that wait for mr_consumer_next. Consumers that share a body each count a part.
  */
-MR_API void proxy_withhold(mr_consumer *consumer, bool withheld);
+MR_API size_t proxy_waiting_bytes(mr_consumer *consumer);
+
+/* Limits the further deliveries to a consumer. Messages that wait or are on their way stay. */
+struct proxy_supply {
+    bool withheld;          /* the consumer has no credit at its gateway */
+    size_t buffer_bytes;    /* replaces mr_consumer_options.buffer_bytes */
+    uint32_t message_bytes; /* a larger message waits in the cluster; 0: no limit */
+};
+MR_API void proxy_limit_supply(mr_consumer *consumer, struct proxy_supply supply);
 /* Acks for which nothing waits gather for longer. For a mailbox that ends with this process, so that a crash
  * cannot cause more redeliveries. */
 MR_API void proxy_ack_lazily(mr_consumer *consumer);
@@ -137,6 +143,8 @@ MR_API int proxy_settle(mr_message *message, int kind, int64_t delay_ms, struct 
 
 /* The payload of a message that is not trimmed, as a body (base/body.h) that may outlive the message. */
 MR_API struct body *proxy_payload(const mr_message *message);
+/* The memory that such a payload keeps, counted as in proxy_waiting_bytes. */
+MR_API size_t proxy_payload_bytes(const struct body *payload);
 
 /* Stores the settings of a declaration that had no effect, as mr_declared.ignored. NULL, or the mailbox's own
  * settings, removes them. Each call is a change of the metadata. */

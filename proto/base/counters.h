@@ -76,6 +76,11 @@
     X(copy_lacks_bytes, GAUGE, "shard", "disk space that the node lacks for its waiting replicas")           \
     X(disk_stalled, GAUGE, "shard", "1 while a write has waited for the disk for two failure timeouts")      \
     X(memory_full, GAUGE, "shard", "1 while publishes are refused because of limits.memory")                 \
+    X(memory_counted_bytes, GAUGE, "", "memory that the process has in its accounts")                        \
+    X(memory_overshoot_bytes, GAUGE, "amqp", "memory that connections may hold beyond limits.memory")        \
+    X(memory_excess_bytes, GAUGE, "controller", "memory of the node beyond limits.memory")                   \
+    X(memory_backstops, COUNTER, "controller amqp", "reports and closes for exceeding limits.memory")        \
+    X(login_checks, GAUGE, "amqp admin", "logins that are being checked")                                    \
     X(backlog_memory_bytes, GAUGE, "shard", "memory for stored messages and their indexes")                  \
     X(backlog_memory_limit_bytes, GAUGE, "shard",                                                            \
       "the part of limits.memory for the backlogs of all shards of the node")                                \
@@ -85,7 +90,7 @@
     X(duplicate_messages, COUNTER, "shard", "messages not stored because their id was known")                \
     X(unroutable_dead_letters, COUNTER, "shard", "dead letters dropped because they had no target")          \
     X(amqp_unroutable, COUNTER, "amqp", "published messages that reached no queue")                          \
-    X(amqp_dropped, COUNTER, "amqp", "messages without confirms that a full queue has refused")              \
+    X(amqp_dropped, COUNTER, "amqp", "messages without confirms that were dropped")                          \
     X(ignored_declarations, COUNTER, "amqp admin", "declarations that differed and had no effect")           \
     X(amqp_visits, COUNTER, "amqp", "times that a channel, consumer or link was served")                     \
     X(amqp_yields, COUNTER, "amqp", "times that a busy connection had to let the others go first")           \

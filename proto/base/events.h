@@ -44,6 +44,8 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(DISK_STALLED, "disk-stalled", LOG_LINES, LOG_PERIOD_S)                                                 \
     X(DISK_SET_BACK, "disk-set-back", LOG_LINES, LOG_PERIOD_S)                                               \
     X(MEMORY_FULL, "memory-full", LOG_LINES, LOG_PERIOD_S)                                                   \
+    X(MEMORY_SHORT, "memory-short", 1, 60)                                                                   \
+    X(MEMORY_EXCEEDED, "memory-exceeded", 3, 60)                                                             \
     X(MEMORY_FREE, "memory-free", LOG_LINES, LOG_PERIOD_S)                                                   \
     X(NO_PROGRESS, "no-progress", LOG_LINES, LOG_PERIOD_S)                                                   \
     X(DENIED, "denied", 100, 60)                                                                             \

@@ -8,12 +8,7 @@
 
 #include "base/check.h"
 
-enum {
-    PASSES = 3,
-    MEMORY_BYTES = 64 << 20,
-    HEX_AT = sizeof PASSWORD_LABEL,
-    HEX_BYTES = 2 * PASSWORD_SALT_BYTES
-};
+enum { PASSES = 3, HEX_AT = sizeof PASSWORD_LABEL, HEX_BYTES = 2 * PASSWORD_SALT_BYTES };
 
 static_assert(PASSWORD_SALT_BYTES == crypto_pwhash_SALTBYTES, "salt of argon2id");
 static_assert(PASSWORD_LABEL_BYTES == HEX_AT + HEX_BYTES + 1, "label");
@@ -64,7 +59,7 @@ bool password_stretch(struct password *p, const uint8_t salt[PASSWORD_SALT_BYTES
     memcpy(p->salt, salt, PASSWORD_SALT_BYTES);
     turn_begin();
     p->stretched = crypto_pwhash(p->secret.seed, sizeof p->secret.seed, p->text, strlen(p->text), salt,
-                                 PASSES, MEMORY_BYTES, crypto_pwhash_ALG_ARGON2ID13) == 0;
+                                 PASSES, PASSWORD_MEMORY_BYTES, crypto_pwhash_ALG_ARGON2ID13) == 0;
     turn_end();
     return p->stretched;
 }

@@ -11,6 +11,8 @@
 
 #define PASSWORD_LABEL "password"
 
+enum { PASSWORD_MEMORY_BYTES = 64 << 20 }; /* for stretching; a process stretches one password at a time */
+
 enum {
     PASSWORD_CHARACTERS_MIN = 12,
     PASSWORD_BYTES_MAX = 256,

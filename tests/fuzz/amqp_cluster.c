@@ -145,6 +145,13 @@ WRAP(void, mr_consumer_close_async, mr_consumer *k) {
 WRAP(void, proxy_extend, mr_consumer *k) {
 }
 
+WRAP(size_t, proxy_waiting_bytes, mr_consumer *k) {
+    return payload_size;
+}
+
+WRAP(void, proxy_limit_supply, mr_consumer *k, struct proxy_supply supply) {
+}
+
 /* ---- the node ---- */
 
 const char mailroom_release[] = "fuzz";

@@ -198,6 +198,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     if (!server.loop) {
         log_open("n1", "amqp", (struct log_settings){.level = LOG_ERROR});
         server.loop = loop_new(NULL);
+        hosts_set_spare(&server.hosts, (int64_t)server.config->memory_bytes_max, 0);
     }
     EXPECT(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends) == 0);
     struct client c = {.in = {data, size}, .socket = ends[0]};
@@ -210,7 +211,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     do
         turn(&c, true);
     while (cluster_answer(server.loop, false) || server.connections);
-    EXPECT(server.unacked_bytes == 0 && server.unstored == 0 && server.incomplete == 0);
+    EXPECT(server.hosts.root.account.used == 0 && server.unstored == 0);
     close(c.socket);
     encoder_free(&c.out);
     return 0;

@@ -20,6 +20,7 @@
 #include "shard/shard.h"
 #include "sim.h"
 #include "supervisor/child.h"
+#include "supervisor/footprint.h"
 #include "supervisor/node.h"
 
 enum {
@@ -329,5 +330,18 @@ void log_event(enum log_level level, enum event_kind event, const char *subject,
     trace_line(text);
 }
 
-void memory_tick(void) {
+void memory_tick(bool over_limit) {
+}
+
+/* Simulated processes have no memory of their own. */
+uint64_t footprint_of(int pid) {
+    return 0;
+}
+
+struct footprint footprint_measure(const struct child *child) {
+    return (struct footprint){0};
+}
+
+bool footprint_is_over(const struct child *child) {
+    return false;
 }

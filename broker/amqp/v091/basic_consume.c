@@ -16,7 +16,12 @@ enum { WINDOW_FIRST = 64 };   /* see subscriber.window */
 enum { FEW_CONSUMERS = 256 }; /* a walk over them is short */
 
 /* Deliveries are written in pieces, so that the client reads the first ones while more are made. */
-#define PIECE_BYTES (128 * KIB)
+#define PIECE_BYTES       (128 * KIB)
+#define SMALL_PIECE_BYTES (24 * KIB) /* while memory is tight */
+
+static size_t subscriber_bytes(const struct subscriber *k) {
+    return sizeof *k + MEMORY_CONSUMER_BYTES + k->arguments.len + k->reading.values.capacity;
+}
 
 /* ---- the consumers that a turn visits ---- */
 
@@ -50,7 +55,8 @@ void subscriber_wake(struct subscriber *k) {
 
 static bool may_send(struct subscriber *k) {
     const struct channel *ch = k->channel;
-    if (ch->all->out.size >= PIECE_BYTES || ch->all->large.payload) {
+    size_t piece = connection_fetches_ahead(ch->all->connection) ? PIECE_BYTES : SMALL_PIECE_BYTES;
+    if (ch->all->out.size >= piece || ch->all->large.payload) {
         ch->all->congested = true;
         return false;
     }
@@ -106,6 +112,7 @@ void subscriber_retire(struct subscriber *k) {
     }
     DL_DELETE(ch->subscribers, k);
     ch->subscribers_count--;
+    account_release(&c->memory[USE_OBJECTS], subscriber_bytes(k));
     reading_free(&k->reading);
     free(k->arguments.data);
     free(k);
@@ -183,6 +190,7 @@ static bool subscriber_turn(struct subscriber *k) {
         subscriber_retire(k);
         return false;
     }
+    bell_recount(k->bell);
     prefetch_set_credit(k);
     return true;
 }
@@ -309,6 +317,7 @@ static void on_opened(struct channel *ch, struct call *call) {
     k->auto_delete = o->queue.settings.auto_delete;
     k->quorum = o->queue.settings.quorum;
     ch->subscribers_count++;
+    account_charge(&ch->all->connection->memory[USE_OBJECTS], subscriber_bytes(k));
     if (o->for_replies)
         ch->reply_to = call->owned;
     if (k->gets) {
@@ -321,9 +330,7 @@ static void on_opened(struct channel *ch, struct call *call) {
     k->serial = ++ch->all->connection->serial;
     ch->all->connection->consumers++;
     prefetch_consuming(k);
-    if (ch->all->connection->withheld)
-        proxy_withhold(k->consumer, true);
-    k->bell = bell_new(ch->all->connection->server->loop, k->consumer, on_readable, k);
+    k->bell = bell_new(ch->all->connection, k->consumer, on_readable, k);
     k->readable = true; /* it stays set until the consumer has no more messages */
     add_due(k);
     if (!o->nowait)
@@ -338,7 +345,8 @@ static struct opening *opening_new(struct channel *ch, amqp_method_number_t meth
         (struct call){.method = method, .run = run_open, .reply = on_opened, .release = release_opening};
     *k = (struct subscriber){
         .channel = ch, .window = WINDOW_FIRST, .no_ack = no_ack, .gets = method == AMQP_BASIC_GET_METHOD};
-    k->credit = prefetch_credit(k);
+    /* the limits of a tight supply apply only to an open consumer */
+    k->credit = connection_fetches_ahead(ch->all->connection) ? prefetch_credit(k) : MR_CREDIT_NONE;
     snprintf(k->queue, sizeof k->queue, "%s", queue);
     memcpy(o->queue.name, k->queue, sizeof k->queue);
     o->options = (mr_consumer_options){.struct_size = sizeof o->options, .credit = k->credit};
@@ -346,6 +354,16 @@ static struct opening *opening_new(struct channel *ch, amqp_method_number_t meth
     snprintf(o->name, sizeof o->name, "%s", o->options.name);
     o->options.name = o->name;
     return o;
+}
+
+bool subscriber_check_room(struct channel *ch, amqp_method_number_t method) {
+    struct connection *c = ch->all->connection;
+    char text[ERR_DETAIL_BYTES];
+    if (connection_has_room(c, USE_OBJECTS, sizeof(struct subscriber) + MEMORY_CONSUMER_BYTES))
+        return true;
+    channel_fail(ch, AMQP_RESOURCE_ERROR, method, "%s",
+                 connection_refusal_for_memory(c, "another consumer", text));
+    return false;
 }
 
 void subscriber_open_for_get(struct channel *ch, const char *queue, bool no_ack) {
@@ -370,7 +388,7 @@ static bool may_consume(struct channel *ch, const amqp_basic_consume_t *m, int64
         channel_fail(ch, AMQP_PRECONDITION_FAILED, method, "reply consumer %s",
                      ch->reply_to ? "already set" : "cannot acknowledge");
     else
-        return true;
+        return subscriber_check_room(ch, method);
     return false;
 }
 

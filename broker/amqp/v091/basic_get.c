@@ -56,5 +56,6 @@ void basic_get(struct channel *ch, const amqp_basic_get_t *m) {
     }
     if (getters >= GETTERS_MAX)
         subscriber_retire(oldest);
-    subscriber_open_for_get(ch, queue, m->no_ack);
+    if (subscriber_check_room(ch, AMQP_BASIC_GET_METHOD))
+        subscriber_open_for_get(ch, queue, m->no_ack);
 }

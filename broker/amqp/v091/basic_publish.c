@@ -61,8 +61,6 @@ static void *place(char **at, const void *data, size_t size) {
 
 static void keep(struct publication *m, const struct arrived *from) {
     size_t key_size = strlen(from->key) + 1;
-    if (m->kept)
-        return;
     m->kept = xmalloc(sizeof *from + key_size + from->properties.len + from->body.len);
     char *at = (char *)(m->kept + 1);
     *m->kept = *from;
@@ -194,8 +192,6 @@ void basic_publish_turn(struct channel *ch) {
     send_ack(ch, last, count);
     end_results(ch);
     counters_add(COUNTER_amqp_visits, 1);
-    if (!ch->arriving && ch->arrival.body.capacity > CONNECTION_FRAME_BYTES)
-        encoder_free(&ch->arrival.body);
 }
 
 /* ---- publishing ---- */
@@ -255,9 +251,42 @@ static void publish(struct publication *m, const struct arrived *arrival) {
 }
 
 static void end_arrival(struct channel *ch) {
+    struct connection *c = ch->all->connection;
     if (ch->arriving == ARRIVING_BODY)
-        ch->all->arriving_bytes -= ch->arrival.body.size;
+        connection_incomplete(c, c->holding.incomplete - ch->arrival.properties.size - ch->arrival.body.size);
     ch->arriving = ARRIVING_NONE;
+}
+
+static size_t uncommitted_bytes(const struct arrived *m) {
+    return sizeof(struct publication) + strlen(m->exchange) + strlen(m->key) + bytes_of(m);
+}
+
+/* A host's transactions may always hold its largest message. */
+static bool transaction_has_room(const struct connection *c, size_t bytes) {
+    const struct account *all = &c->host->uses[USE_TRANSACTIONS];
+    if (all->used + bytes <= c->server->config->message_bytes_max + MEMORY_ASSURED_BYTES)
+        return true;
+    return account_room(all) >= (int64_t)bytes || connection_has_room(c, USE_TRANSACTIONS, bytes);
+}
+
+/* Fails the channel if its transaction cannot take so many more bytes. */
+static void check_transaction(struct channel *ch, size_t bytes) {
+    struct connection *c = ch->all->connection;
+    char text[ERR_DETAIL_BYTES];
+    if (ch->all->uncommitted_bytes >= UNCOMMITTED_BYTES_MAX)
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH_METHOD,
+                     "the open transactions of this connection hold more than %d MiB: commit more often",
+                     (int)(UNCOMMITTED_BYTES_MAX / MIB));
+    else if (!transaction_has_room(c, bytes))
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH_METHOD, "%s; commit more often",
+                     connection_refusal_for_memory(c, "more open transactions", text));
+}
+
+static void leave_transaction(struct channel *ch, struct publication *m) {
+    DL_DELETE(ch->uncommitted, m);
+    ch->uncommitted_count--;
+    ch->all->uncommitted_bytes -= bytes_of(m->kept);
+    account_release(&ch->all->connection->memory[USE_TRANSACTIONS], uncommitted_bytes(m->kept));
 }
 
 static void on_complete(struct channel *ch) {
@@ -270,17 +299,15 @@ static void on_complete(struct channel *ch) {
                               .body = {in->body.size, in->body.data}};
     size_t name_size = strlen(in->exchange) + 1;
     end_arrival(ch);
-    if (ch->mode == MODE_TX && a->uncommitted_bytes >= UNCOMMITTED_BYTES_MAX)
-        channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH_METHOD,
-                     "the open transactions of this connection hold more than %d MiB: commit more often",
-                     (int)(UNCOMMITTED_BYTES_MAX / MIB));
+    if (ch->mode == MODE_TX)
+        check_transaction(ch, uncommitted_bytes(&arrived));
     /* the gateway does not see a message that has no route */
     const char *exchange = in->exchange[0] ? in->exchange : PERMISSION_DEFAULT_EXCHANGE;
     if (!ch->closing && in->permitted != ANSWER_YES) {
         const char *cause = in->permitted == ANSWER_LIMIT ? PERMISSION_TEXT_LIMIT : "";
         log_event(LOG_WARN, EVENT_DENIED, a->connection->user,
-                  "%suser '%s' may not publish to exchange '%s', from %s", cause, a->connection->user, exchange,
-                  a->connection->stream.peer);
+                  "%suser '%s' may not publish to exchange '%s', from %s", cause, a->connection->user,
+                  exchange, a->connection->stream.peer);
         channel_fail(ch, AMQP_ACCESS_REFUSED, AMQP_BASIC_PUBLISH_METHOD,
                      "%swrite access to exchange '%s' in vhost '%s' refused for user '%s'", cause, exchange,
                      a->connection->vhost, a->connection->user);
@@ -299,6 +326,7 @@ static void on_complete(struct channel *ch) {
     }
     keep(m, &arrived);
     a->uncommitted_bytes += bytes_of(m->kept);
+    account_charge(&a->connection->memory[USE_TRANSACTIONS], uncommitted_bytes(m->kept));
     DL_APPEND(ch->uncommitted, m);
     ch->uncommitted_count++;
 }
@@ -306,13 +334,14 @@ static void on_complete(struct channel *ch) {
 bool basic_publish_commit(struct channel *ch) {
     while (ch->uncommitted && !connection_yields(ch->all->connection)) {
         struct publication *m = ch->uncommitted;
-        DL_DELETE(ch->uncommitted, m);
-        ch->uncommitted_count--;
-        ch->all->uncommitted_bytes -= bytes_of(m->kept);
-        if (parse(ch, m->kept))
-            publish(m, m->kept);
+        struct arrived *arrived = m->kept;
+        leave_transaction(ch, m);
+        m->kept = NULL;
+        if (parse(ch, arrived))
+            publish(m, arrived);
         else
             publication_free(m);
+        free(arrived);
     }
     return !ch->uncommitted;
 }
@@ -320,11 +349,9 @@ bool basic_publish_commit(struct channel *ch) {
 void basic_publish_rollback(struct channel *ch) {
     struct publication *m, *next;
     DL_FOREACH_SAFE(ch->uncommitted, m, next) {
-        ch->all->uncommitted_bytes -= bytes_of(m->kept);
+        leave_transaction(ch, m);
         publication_free(m);
     }
-    ch->uncommitted = NULL;
-    ch->uncommitted_count = 0;
 }
 
 /* ---- arriving ---- */
@@ -341,22 +368,48 @@ void basic_publish(struct channel *ch, const amqp_basic_publish_t *m) {
     ch->arriving = ARRIVING_HEADER;
 }
 
-bool basic_header_waits(struct channel *ch, const struct framed *f) {
+/* False: a slow expression is still being matched. */
+static bool judge_permission(struct channel *ch) {
     struct connection *c = ch->all->connection;
-    struct stored_names names;
-    if (ch->arriving != ARRIVING_HEADER)
-        return false;
     const char *exchange = ch->arrival.exchange[0] ? ch->arrival.exchange : PERMISSION_DEFAULT_EXCHANGE;
     ch->arrival.permitted =
         c->server->logins ? access_on_name(c->client, MAY_PUBLISH, ch->all->prefix, exchange) : ANSWER_YES;
-    if (ch->arrival.permitted == ANSWER_PENDING) {
+    if (ch->arrival.permitted == ANSWER_PENDING)
         connection_wake(c, loop_now(c->server->loop) + MATCHER_AGAIN_US);
-        return true;
-    }
-    if (!c->server->held || f->size < FRAMING_CONTENT_BYTES)
+    return ch->arrival.permitted != ANSWER_PENDING;
+}
+
+bool basic_content_waits(struct channel *ch, const struct framed *f) {
+    struct connection *c = ch->all->connection;
+    struct stored_names names;
+    bool is_header = f->type == AMQP_FRAME_HEADER && f->size >= FRAMING_CONTENT_BYTES;
+    bool expected = is_header ? ch->arriving == ARRIVING_HEADER : ch->arriving == ARRIVING_BODY;
+    if (!expected)
         return false;
-    struct destination to = destination_of(ch->all, ch->arrival.exchange, ch->arrival.key, false, &names);
-    return connection_must_wait(c, to, f->size + (uint32_t)framing_u64(f->payload + 4));
+    if (is_header && !judge_permission(ch))
+        return true;
+    if (c->host->uses[USE_HELD].used) {
+        size_t bytes = is_header ? f->size + (uint32_t)framing_u64(f->payload + 4) : ch->body_size;
+        struct destination to = destination_of(ch->all, ch->arrival.exchange, ch->arrival.key, false, &names);
+        if (connection_must_wait(c, to, bytes))
+            return true;
+    }
+    return !connection_may_receive(c, f->size);
+}
+
+/* A connection has many channels, so none keeps a large buffer. */
+static void complete(struct channel *ch) {
+    on_complete(ch);
+    if (ch->arrival.properties.capacity > CHANNEL_BUFFER_BYTES)
+        encoder_free(&ch->arrival.properties);
+    if (ch->arrival.body.capacity > CHANNEL_BUFFER_BYTES)
+        encoder_free(&ch->arrival.body);
+}
+
+static void add_arrived(struct channel *ch, struct encoder *part, const uint8_t *bytes, size_t size) {
+    struct connection *c = ch->all->connection;
+    encode_raw(part, bytes, size);
+    connection_incomplete(c, c->holding.incomplete + size);
 }
 
 void basic_header(struct channel *ch, const struct framed *f) {
@@ -374,10 +427,11 @@ void basic_header(struct channel *ch, const struct framed *f) {
         return;
     }
     ch->arrival.properties.size = ch->arrival.body.size = 0;
-    encode_raw(&ch->arrival.properties, f->payload + FRAMING_CONTENT_BYTES, f->size - FRAMING_CONTENT_BYTES);
+    add_arrived(ch, &ch->arrival.properties, f->payload + FRAMING_CONTENT_BYTES,
+                f->size - FRAMING_CONTENT_BYTES);
     ch->arriving = ARRIVING_BODY;
     if (!ch->body_size)
-        on_complete(ch);
+        complete(ch);
 }
 
 void basic_body(struct channel *ch, const struct framed *f) {
@@ -385,16 +439,14 @@ void basic_body(struct channel *ch, const struct framed *f) {
         channels_fail(ch->all, AMQP_UNEXPECTED_FRAME, 0, "unexpected content, or more than announced");
         return;
     }
-    if (ch->arrival.body.size + f->size >= ch->body_size / RESERVING_PART)
+    const struct connection *c = ch->all->connection;
+    bool is_credible = ch->arrival.body.size + f->size >= ch->body_size / RESERVING_PART;
+    if (is_credible && account_is_ample(&c->host->uses[USE_FLOWING]))
         encoder_reserve(&ch->arrival.body, ch->body_size - ch->arrival.body.size);
-    encode_raw(&ch->arrival.body, f->payload, f->size);
-    ch->all->arriving_bytes += f->size;
-    if (ch->arrival.body.size == ch->body_size) {
-        on_complete(ch);
-        if (ch->body_size > CONNECTION_FRAME_BYTES)
-            encoder_free(&ch->arrival.body);
-    } else if (ch->all->arriving_bytes >
-               ARRIVING_MESSAGES_MAX * ch->all->connection->server->config->message_bytes_max)
+    add_arrived(ch, &ch->arrival.body, f->payload, f->size);
+    if (ch->arrival.body.size == ch->body_size)
+        complete(ch);
+    else if (c->holding.incomplete > ARRIVING_MESSAGES_MAX * c->server->config->message_bytes_max)
         channel_fail(ch, AMQP_RESOURCE_ERROR, AMQP_BASIC_PUBLISH_METHOD,
                      "the incomplete messages of this connection exceed %d times limits.message",
                      ARRIVING_MESSAGES_MAX);

@@ -9,6 +9,8 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 
+enum { CHANNEL_BYTES = sizeof(struct channel) + 2 * (size_t)CHANNEL_BUFFER_BYTES };
+
 void channel_send(struct channel *ch, amqp_method_number_t method, void *fields) {
     framing_method(&ch->all->out, ch->number, method, fields);
 }
@@ -39,6 +41,7 @@ static void channel_free(struct channel *ch) {
     HASH_DEL(ch->all->channels, ch);
     if (!ch->closing)
         claim_less(&ch->all->connection->channels);
+    account_release(&ch->all->connection->memory[USE_OBJECTS], CHANNEL_BYTES);
     ch->removed = true;
     channel_release(ch);
 }
@@ -119,6 +122,7 @@ static void on_admitted(struct connection *c, const char *refusal) {
         return;
     }
     struct channel *ch = xcalloc(1, sizeof *ch);
+    account_charge(&c->memory[USE_OBJECTS], CHANNEL_BYTES);
     ch->all = a;
     ch->number = a->opening;
     ch->serial = ++a->connection->serial;
@@ -138,6 +142,12 @@ static void on_open(struct channels *a, struct channel *old, uint16_t number) {
     }
     if (old) /* not every client confirms a close that crossed its own */
         channel_free(old);
+    if (!connection_has_room(a->connection, USE_OBJECTS, CHANNEL_BYTES)) {
+        char text[ERR_DETAIL_BYTES];
+        channels_fail(a, AMQP_RESOURCE_ERROR, AMQP_CHANNEL_OPEN_METHOD, "%s",
+                      connection_refusal_for_memory(a->connection, "another channel", text));
+        return;
+    }
     a->opening = number;
     admit_channel(a->connection, on_admitted);
 }

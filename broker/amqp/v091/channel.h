@@ -23,6 +23,7 @@ enum {
     CHANNELS_MAX = 2047,          /* per connection */
     CHANNELS_OUT_BYTES = 1 << 20, /* unread output at which the client gets no more messages and replies */
     CHANNEL_CONSUMERS_MAX = 16384,
+    CHANNEL_BUFFER_BYTES = 512, /* that a channel keeps for properties, and again for a body */
     CHANNEL_TEXT_BYTES = 256
 };
 
@@ -80,7 +81,7 @@ struct arrival {
     char exchange[CHANNEL_TEXT_BYTES], key[CHANNEL_TEXT_BYTES];
     bool mandatory;
     struct encoder properties, body;
-    enum user_answer permitted; /* from basic_header_waits */
+    enum user_answer permitted; /* from basic_content_waits */
 };
 
 struct channels;
@@ -111,8 +112,8 @@ struct channel {
     struct delivery *settlements;     /* likewise */
     uint32_t publications_count, uncommitted_count, settlements_count;
     struct bulk bulk;
-    bool removed; /* from its connection; only `bulk` keeps it */
-    channel_rest rest;                /* runs when `publications` is empty; NULL: nothing waits */
+    bool removed;      /* from its connection; only `bulk` keeps it */
+    channel_rest rest; /* runs when `publications` is empty; NULL: nothing waits */
 
     struct subscriber *subscribers; /* those for basic.get come first, from the newest to the oldest */
     struct subscriber *by_tag;      /* the others */
@@ -120,11 +121,11 @@ struct channel {
     bool all_due;                 /* all its consumers are in channels.due */
     struct owned_queue *reply_to; /* see CONTENT_REPLY_TO; NULL: none */
     struct delivery *deliveries;
-    uint64_t tag;              /* of the last delivery */
-    uint32_t consumed;         /* deliveries that count against prefetch_channel */
-    uint32_t prefetch;         /* for each consumer; 0: no limit */
-    uint32_t prefetch_channel; /* for all of them together */
-    bool celery;               /* `prefetch` is for all of them together, too */
+    uint64_t tag;                /* of the last delivery */
+    uint32_t consumed;           /* deliveries that count against prefetch_channel */
+    uint32_t prefetch;           /* for each consumer; 0: no limit */
+    uint32_t prefetch_channel;   /* for all of them together */
+    bool celery;                 /* `prefetch` is for all of them together, too */
     struct subscriber *favoured; /* the last free place of a shared limit is kept for it; NULL: for none */
     usec_t favoured_until;
 };
@@ -147,7 +148,7 @@ struct channels {
         PHASE_LEAVING, /* the client has sent connection.close */
         PHASE_CLOSED   /* this process has sent connection.close or close-ok */
     } phase;
-    uint16_t opening; /* the channel that waits for its admission */
+    uint16_t opening;                /* the channel that waits for its admission */
     char *unchecked;                 /* why its login could not be checked; NULL: it was */
     char prefix[ROUTE_PREFIX_BYTES]; /* of the virtual host */
     bool finished;                   /* the connection ends with this turn */
@@ -181,7 +182,7 @@ struct channels {
     struct owned_queue *owned;
 
     bool frame_waits;           /* the next frame cannot be handled yet */
-    size_t arriving_bytes;      /* of the incomplete messages of all channels */
+    size_t charged;             /* for this struct and its buffers */
     size_t uncommitted_bytes;   /* of all open transactions */
     struct channel *committing; /* its commit goes on in the next turn; NULL: none */
     unsigned settling;          /* channels whose bulk.timer runs */
@@ -195,7 +196,12 @@ struct channels {
 };
 
 /* session.c */
-void channels_release(struct channels *a); /* frees them, unless a call or a channel that settles needs them */
+void channels_release(
+    struct channels *a); /* frees them, unless a call or a channel that settles needs them */
+
+/* unread.c */
+/* If a connection ends while it is blocked: discards its input, and reports the messages without confirms. */
+void unread_report(struct channels *a);
 
 /* describe.c */
 void channels_describe(const struct connection *c, Mr__Connection *out, struct roster_page *page);
@@ -288,7 +294,7 @@ void basic_publish(struct channel *ch, const amqp_basic_publish_t *m);
 void basic_header(struct channel *ch, const struct framed *f);
 void basic_body(struct channel *ch, const struct framed *f);
 /* For a content header: true if its message must not be read now. */
-bool basic_header_waits(struct channel *ch, const struct framed *f);
+bool basic_content_waits(struct channel *ch, const struct framed *f);
 void basic_publish_turn(struct channel *ch);   /* confirms */
 bool basic_publish_commit(struct channel *ch); /* false: the turn is over, and some are left */
 void basic_publish_rollback(struct channel *ch);
@@ -297,6 +303,8 @@ void basic_publish_close(struct channel *ch);
 /* basic_consume.c */
 void basic_consume(struct channel *ch, const amqp_basic_consume_t *m);
 void basic_cancel(struct channel *ch, const amqp_basic_cancel_t *m);
+/* Is there memory for another consumer? If not, the channel fails. */
+bool subscriber_check_room(struct channel *ch, amqp_method_number_t method);
 void basic_qos(struct channel *ch, const amqp_basic_qos_t *m);
 void basic_consume_turn(struct channels *a); /* messages and credit */
 /* Visit it in the next turn, and all that share a prefetch limit with it. */
@@ -351,6 +359,7 @@ void exchange_binding(struct channel *ch, amqp_method_number_t method, const voi
 
 /* output.c */
 void output_message(struct channel *ch, const void *properties, size_t properties_size, const mr_message *m);
+size_t output_memory(const struct channels *a);
 bool output_is_full(const struct channels *a);
 bool output_write(struct channels *a); /* true: the stream accepts no more now */
 void output_free(struct channels *a);

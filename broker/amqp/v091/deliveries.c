@@ -65,7 +65,7 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
     d->subscriber = k;
     d->message = m;
     mr_message_trim(m);
-    a->connection->server->unacked_bytes += DELIVERY_BYTES;
+    account_charge(&a->connection->memory[USE_UNACKED], DELIVERY_BYTES);
     HASH_ADD(hh, ch->deliveries, tag, sizeof d->tag, d);
     k->unacked++;
     ch->consumed += !k->gets;
@@ -81,7 +81,7 @@ static void settle(struct channel *ch, struct delivery *d, int kind) {
     mr_message_free(d->message);
     HASH_DEL(ch->deliveries, d);
     free(d);
-    ch->all->connection->server->unacked_bytes -= DELIVERY_BYTES;
+    account_release(&ch->all->connection->memory[USE_UNACKED], DELIVERY_BYTES);
     ch->consumed -= !k->gets;
     subscriber_wake(k);
     if (--k->unacked == 0 && k->cancelled)

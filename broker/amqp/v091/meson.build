@@ -14,7 +14,7 @@ v091_sources = files(
   'queue.c',
   'session.c',
   'table_check.c',
-  'tx.c',
+  'tx.c', 'unread.c',
   'waiting.c',
   'x_death.c',
 )

@@ -10,12 +10,17 @@ void output_message(struct channel *ch, const void *properties, size_t propertie
     struct channels *a = ch->all;
     size_t size;
     const void *payload = mr_message_payload(m, &size);
+    connection_delivers(a->connection, size);
     framing_header(&a->out, ch->number, properties, properties_size, size);
     if (size < CONNECTION_LARGE_PAYLOAD_BYTES || a->large.payload)
         framing_body(&a->out, ch->number, a->frame_max, payload, size);
     else
         a->large =
             (struct large_output){.payload = proxy_payload(m), .channel = ch->number, .place = a->out.size};
+}
+
+size_t output_memory(const struct channels *a) {
+    return a->out.capacity + (a->large.payload ? proxy_payload_bytes(a->large.payload) : 0);
 }
 
 bool output_is_full(const struct channels *a) {

@@ -7,7 +7,8 @@
  * Under a limit that a channel's consumers share, each has credit for all free places, because any queue may
  * get the next message. The client library returns the messages that find no place (client/lib/surplus.c).
  *
- * A reader of a stream takes nothing from others, so its messages are fetched ahead of these limits.
+ * A reader of a stream takes nothing from others, so its messages are fetched ahead of these limits while
+ * memory is ample.
  */
 #include <string.h>
 
@@ -100,9 +101,10 @@ uint32_t prefetch_credit(const struct subscriber *k) {
     uint32_t credit = ch->prefetch, shared = prefetch_shared(ch);
     if (k->gets)
         return MR_CREDIT_NONE;
-    if (!credit || k->no_ack || k->reads) /* grows in steps, so that it does not change with each message */
+    bool ahead = k->reads && connection_fetches_ahead(ch->all->connection);
+    if (!credit || k->no_ack || ahead) /* grows in steps, so that it does not change with each message */
         credit = (k->unacked / k->window + 2) * k->window;
-    if (shared && !k->no_ack && !k->reads) {
+    if (shared && !k->no_ack && !ahead) {
         uint32_t left = shared > ch->consumed ? shared - ch->consumed : 0;
         if (credit > k->unacked + left)
             credit = k->unacked + left;

@@ -72,14 +72,17 @@ static bool frame_must_wait(struct channels *a, const struct framed *f) {
         return false;
     if (method_of(f) == AMQP_CONNECTION_CLOSE_METHOD)
         return a->connection->holding.unstored;
-    return ch && (ch->rest || (f->type == AMQP_FRAME_HEADER && basic_header_waits(ch, f)));
+    if (method_of(f) == AMQP_BASIC_GET_METHOD && !connection_may_fetch(a->connection))
+        return true;
+    bool is_content = f->type == AMQP_FRAME_HEADER || f->type == AMQP_FRAME_BODY;
+    return ch && (ch->rest || (is_content && basic_content_waits(ch, f)));
 }
 
 /* ---- bytes ---- */
 
 static bool waits_for_cluster(const struct channels *a) {
     return a->waits || a->calls || a->rest || a->frame_waits || a->committing || a->settling ||
-           admission_waits(a->connection) || connection_lacks_memory(a->connection, a->arriving_bytes);
+           admission_waits(a->connection);
 }
 
 /* Limits the memory for messages without a receipt, and for replies that the client does not read. */
@@ -230,12 +233,11 @@ static void confirm_all(struct channels *a) {
         basic_publish_turn(a->decided);
 }
 
-static void review_withheld(struct channels *a, bool full) {
-    if (!connection_review_withheld(a->connection, full, a->congested))
-        return;
-    for (const struct channel *ch = a->channels; ch; ch = ch->hh.next)
-        for (const struct subscriber *k = ch->subscribers; k; k = k->next)
-            proxy_withhold(k->consumer, a->connection->withheld);
+static void charge_buffers(struct channels *a) {
+    size_t buffers =
+        a->in.capacity + a->scratch.capacity + a->incoming.head.capacity + a->incoming.texts.capacity;
+    size_t pool = (size_t)a->pool.pages.num_blocks * POOL_BYTES;
+    account_recharge(&a->connection->memory[USE_OBJECTS], &a->charged, sizeof *a + buffers + pool);
 }
 
 static void channels_turn(struct connection *c) {
@@ -257,7 +259,8 @@ static void channels_turn(struct connection *c) {
         connection_end(c);
         return;
     }
-    review_withheld(a, full);
+    charge_buffers(a);
+    connection_review_supply(c, output_memory(a), full, a->congested);
     if (is_parting(a) && !a->out.size)
         connection_wake(c, a->confirmed_at + PARTING_USEC);
     if (a->congested && !full) /* there is room again */
@@ -292,12 +295,15 @@ void channels_release(struct channels *a) {
 
 static void channels_close(struct connection *c) {
     struct channels *a = c->state;
+    unread_report(a);
+    account_release(&c->memory[USE_OBJECTS], a->charged);
     channels_clear(a);
     steps_abandon(a);
     channels_release(a);
 }
 
 static void channels_shut(struct connection *c, const char *reason) {
+    unread_report(c->state);
     channels_fail(c->state, AMQP_CONNECTION_FORCED, 0, "%s", reason);
 }
 

@@ -40,7 +40,7 @@ enum { FETCH_MESSAGES = 1024, BATCH_MESSAGES = 32 /* of a link, that wait in lib
 /* A message that the client has not settled: the context of its delivery. */
 struct outgoing {
     struct outgoing *next; /* in consumer.decided */
-    struct server *server;
+    struct account *account;
     mr_message *message;
     size_t bytes;            /* that are kept for it */
     pn_delivery_t *delivery; /* NULL: the client does not wait for the confirmation */
@@ -62,7 +62,7 @@ void consumer_wake(struct consumer *k) {
 static void outgoing_free(struct outgoing *o) {
     mr_message_free(o->message);
     body_drop(o->annotations);
-    o->server->unacked_bytes -= o->bytes;
+    account_release(o->account, o->bytes);
     free(o);
 }
 
@@ -123,7 +123,7 @@ static void take_annotations(struct consumer *k, struct outgoing *o) {
     size_t bytes = e->gate.annotations ? e->gate.annotations->size : 0;
     o->annotations = body_keep(e->gate.annotations);
     o->bytes += bytes;
-    o->server->unacked_bytes += bytes;
+    account_charge(o->account, bytes);
     if (e->gate.annotations_cut && !e->warned_of_annotations)
         log_event(LOG_WARN, EVENT_ANNOTATIONS_DROPPED, k->address.name,
                   "some annotations of an outcome from %s are left out: expected at most %d, with %d bytes",
@@ -243,10 +243,9 @@ static pn_delivery_t *send_small(struct consumer *k, mr_message *m) {
 }
 
 static void await_outcome(struct consumer *k, mr_message *m, pn_delivery_t *d) {
-    struct server *s = k->engine->connection->server;
     struct outgoing *o = xmalloc(sizeof *o);
-    *o = (struct outgoing){.server = s, .message = m, .delivery = d, .bytes = GATE_DELIVERY_BYTES};
-    s->unacked_bytes += o->bytes;
+    *o = (struct outgoing){.account = &k->engine->connection->memory[USE_UNACKED], .message = m, .delivery = d, .bytes = GATE_DELIVERY_BYTES};
+    account_charge(o->account, o->bytes);
     k->kept_bytes += o->bytes;
     pn_delivery_set_context(d, o);
 }
@@ -264,6 +263,7 @@ static bool send_message(struct consumer *k, mr_message *m) {
         mr_message_free(m);
         return false;
     }
+    connection_delivers(k->engine->connection, size);
     k->tag++;
     if (k->settled)
         mr_ack(m);
@@ -348,7 +348,8 @@ static uint32_t credit_of(const struct consumer *k) {
     int64_t unsettled = pn_link_unsettled(link), credit = pn_link_credit(link) + unsettled;
     credit -= pn_link_current(link) != NULL; /* a message that is being sent counts in both */
     int64_t most = (unsettled / STEP + 2) * STEP;
-    credit = k->reads ? most + READING_WINDOW : credit < most ? credit : most;
+    bool ahead = k->reads && connection_fetches_ahead(k->engine->connection);
+    credit = ahead ? most + READING_WINDOW : credit < most ? credit : most;
     return credit < 0 ? 0 : credit < MR_CREDIT_MAX ? (uint32_t)credit : MR_CREDIT_MAX;
 }
 
@@ -384,6 +385,7 @@ void consumer_turn(struct consumer *k) {
         bell_stop(&k->bell);
         return;
     }
+    bell_recount(k->bell);
     drain(k);
     uint32_t credit = credit_of(k);
     bool fetch_uses_credit = k->fetch && pn_link_get_drain(k->link) && !k->reads;
@@ -447,9 +449,7 @@ static void on_joined(struct loop_event *event) {
         check_reader(k, r);
     if (k && !r->error.code) {
         k->consumer = r->consumer;
-        if (r->connection->withheld)
-            proxy_withhold(k->consumer, true);
-        k->bell = bell_new(r->connection->server->loop, k->consumer, on_ready, k);
+        k->bell = bell_new(r->connection, k->consumer, on_ready, k);
         consumer_wake(k);
         r->connection->consumers++;
         if (k->reads) /* each filter is applied, or the link would have been refused */

@@ -366,7 +366,8 @@ static bool is_paused(const struct engine *e) {
     for (const struct publisher *p = e->due_publishers; p; p = p->next_due)
         if (p->stuck)
             return true;
-    return connection_lacks_memory(e->connection, e->incomplete);
+    connection_incomplete(e->connection, e->incomplete);
+    return !connection_may_receive(e->connection, 0);
 }
 
 static bool ignores_input(struct engine *e) {
@@ -506,11 +507,7 @@ static void review_withheld(struct engine *e) {
     bool behind = false;
     for (const struct consumer *k = e->due_consumers; k && !behind; k = k->next_due)
         behind = consumer_can_send(k);
-    if (!connection_review_withheld(e->connection, e->congested, behind))
-        return;
-    for (const struct consumer *k = e->consumers; k; k = k->next)
-        if (k->consumer)
-            proxy_withhold(k->consumer, e->connection->withheld);
+    connection_review_supply(e->connection, 0, e->congested, behind);
 }
 
 static void engine_turn(struct connection *c) {

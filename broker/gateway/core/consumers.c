@@ -501,6 +501,8 @@ static uint32_t expected_bytes(const struct part *p) {
 static uint64_t accepted(const struct part *p) {
     const struct consumer *c = p->consumer;
     uint64_t by_credit = credit_free(c), used = c->delivered_bytes + c->lent_bytes;
+    if (c->message_bytes_max && expected_bytes(p) > c->message_bytes_max)
+        return 0;
     if (!c->bytes_until)
         return by_credit;
     uint64_t by_bytes = used < c->bytes_until ? (c->bytes_until - used - 1) / expected_bytes(p) + 1 : 0;

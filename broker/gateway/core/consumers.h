@@ -182,6 +182,7 @@ struct consumer {
     bool eager;      /* lend ahead */
     uint64_t lent;
     uint64_t lent_bytes, delivered_bytes, bytes_until;
+    uint32_t message_bytes_max; /* see Credit */
     uint64_t *session_lent_bytes; /* of all consumers of its session */
     uint32_t message_bytes;       /* mean size of recent messages */
     bool paused;                  /* its session has too much to send */

@@ -38,7 +38,7 @@ static char *peak(void) {
 
 static void tick(void) {
     for (int i = 0; i < MEMORY_TICKS_A_LOOK; i++)
-        memory_tick();
+        memory_tick(false);
 }
 
 Test(memory, memory_of_a_peak_is_returned_to_the_system, OWN_ALLOCATOR) {

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The life of the accounts of connections and hosts, and the measuring of their root. */
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "amqp/server.h"
+#include "base/counters.h"
+#include "base/log.h"
+#include "base/xalloc.h"
+#include "model/route.h"
+#include "supervisor/footprint.h"
+
+enum {
+    TLS_BYTES = 24 << 10,
+    NEGLIGIBLE_PART = 8 /* of a host's least room: below this, all accounts are ample on any node */
+};
+
+void memory_look(struct server *s) {
+    usec_t now = loop_now(s->loop);
+    size_t counted = s->hosts.root.account.used;
+    counters_set(COUNTER_memory_counted_bytes, counted);
+    bool negligible = (int64_t)counted < s->hosts.root.least_room / NEGLIGIBLE_PART;
+    if (!s->child || now - s->measured_at < FOOTPRINT_USEC)
+        return;
+    if (negligible && s->measured_at && !s->over_since)
+        return;
+    s->measured_at = now;
+    counters_set(COUNTER_memory_overshoot_bytes, backstop_overshoot(s));
+    struct footprint node = footprint_for_accounts(s->child, counted, now);
+    hosts_set_spare(&s->hosts, node.spare, node.assured);
+    backstop_check(s, &node);
+}
+
+void memory_open(struct connection *c) {
+    for (enum use use = 0; use < USES; use++)
+        c->memory[use].parent = &c->server->hosts.root.account;
+    account_charge(&c->memory[USE_OBJECTS], sizeof *c + (c->stream.tls ? TLS_BYTES : 0));
+}
+
+void memory_enter(struct connection *c, const char *prefix) {
+    if (c->host) /* the first opening was refused, and the connection is being closed */
+        return;
+    c->host = hosts_acquire(&c->server->hosts, prefix);
+    if (!c->host->context) {
+        struct tenant *t = xmalloc(sizeof *t);
+        *t = (struct tenant){.server = c->server, .host = c->host};
+        c->host->context = t;
+    }
+    c->tenant = c->host->context;
+    DL_APPEND2(c->tenant->connections, c, prev_in_host, next_in_host);
+    c->tenant->connections_count++;
+    c->supply.level = c->tenant->supply;
+    for (enum use use = 0; use < USES; use++)
+        account_move(&c->memory[use], &c->host->uses[use]);
+}
+
+void memory_leave(struct connection *c) {
+    account_release(&c->memory[USE_OBJECTS], sizeof *c + (c->stream.tls ? TLS_BYTES : 0));
+    if (!c->tenant)
+        return;
+    intake_review(c);
+    supply_end(c);
+    DL_DELETE2(c->tenant->connections, c, prev_in_host, next_in_host);
+    c->tenant->connections_count--;
+}
+
+void memory_free(struct connection *c) {
+    struct server *s = c->server;
+    for (enum use use = 0; use < USES; use++)
+        account_set(&c->memory[use], 0);
+    if (!c->host)
+        return;
+    if (c->host->refs == 1) {
+        loop_timer_stop(s->loop, &c->tenant->supply_timer);
+        free(c->tenant);
+    }
+    hosts_release(&s->hosts, c->host);
+}
+
+bool connection_has_room(const struct connection *c, enum use use, size_t bytes) {
+    const struct account *a = &c->memory[use];
+    return a->used + bytes <= MEMORY_ASSURED_BYTES || account_room(a) >= (int64_t)bytes;
+}
+
+void tenant_report_short(struct tenant *t) {
+    char name[ROUTE_NAME_BYTES], holdings[HOST_TEXT_BYTES];
+    usec_t now = loop_now(t->server->loop);
+    if (t->short_at && now - t->short_at < USEC_S)
+        return;
+    t->short_at = now;
+    route_vhost(t->host->prefix, name);
+    log_event(LOG_WARN, EVENT_MEMORY_SHORT, name,
+              "the AMQP clients of virtual host '%s' have used up their share of limits.memory, with %s",
+              name, host_holdings(t->host, holdings));
+}
+
+const char *connection_refusal_for_memory(struct connection *c, const char *what,
+                                          char text[ERR_DETAIL_BYTES]) {
+    char holdings[HOST_TEXT_BYTES] = "nothing";
+    if (c->tenant) {
+        tenant_report_short(c->tenant);
+        host_holdings(c->host, holdings);
+    }
+    snprintf(text, ERR_DETAIL_BYTES, "vhost '%.48s' has no room in limits.memory for %.30s: it holds %.120s",
+             c->vhost[0] ? c->vhost : "/", what, holdings);
+    return text;
+}

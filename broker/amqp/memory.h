@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The memory of connections. Each has an account for each use, below those of its virtual host
+ * (front/hosts.h). ../README.md has the rules.
+ */
+#ifndef MAILROOM_AMQP_MEMORY_H
+#define MAILROOM_AMQP_MEMORY_H
+
+#include "base/err.h"
+#include "client/lib/proxy.h"
+#include "front/hosts.h"
+#include "wire/loop.h"
+
+#define MEMORY_ASSURED_BYTES  (128 * KIB)     /* one frame: a connection needs no room for so much */
+#define MEMORY_CONSUMER_BYTES (2 * KIB)       /* the library's part of a consumer */
+#define MEMORY_LOOK_USEC      (250 * USEC_MS) /* a connection without room asks again */
+#define MEMORY_STALL_USEC     (30 * USEC_S)   /* a client that keeps its host waiting for so long is closed */
+
+struct connection;
+struct server;
+
+/* A host's right to finish one message without room: intake.c */
+struct overdraft {
+    struct connection *line;   /* waiting for the right, oldest first */
+    struct connection *holder; /* it is receiving the message; NULL: none is */
+    bool completed;            /* one of the holder's messages has stopped arriving */
+    struct transit *message;   /* afterwards; NULL: none */
+    usec_t moved_at;           /* when a holder last passed a frame */
+};
+
+/* How freely a host's consumers get messages: supply.c */
+enum supply_level { SUPPLY_AMPLE, SUPPLY_TIGHT, SUPPLY_SMALL_ONLY };
+
+/* A virtual host's connections in this process: the context of its struct host. */
+struct tenant {
+    struct server *server;
+    struct host *host;
+    struct connection *connections; /* the open ones */
+    size_t connections_count;
+    struct overdraft overdraft;
+    enum supply_level supply;
+    size_t stuck_bytes;             /* the sum of its connections' supply.stuck_bytes */
+    struct loop_timer supply_timer; /* runs unless the supply is ample */
+    usec_t short_at;                /* when the lack of room last stopped a client; 0: never */
+};
+
+/* The deliveries that wait for one connection. */
+struct supply {
+    struct bell *bells; /* of its consumers */
+    enum supply_level level;
+    bool withheld;       /* its consumers get nothing until the client has caught up */
+    bool awaits_fetch;   /* see connection_may_fetch */
+    bool has_large;      /* a large message was begun since nothing waited */
+    size_t output_bytes; /* as charged */
+    size_t stuck_bytes;  /* of large messages that wait until the client reads */
+    uint64_t sent_bytes; /* of the stream, */
+    usec_t sent_at;      /* and since when; without stuck bytes, the time of the last turn */
+};
+
+/* memory.c */
+/* Measures the node if that is due. */
+void memory_look(struct server *s);
+void memory_open(struct connection *c);
+/* Moves the connection's accounts to its virtual host. */
+void memory_enter(struct connection *c, const char *prefix);
+/* The connection has ended. Its accounts last until memory_free, because its messages outlive it. */
+void memory_leave(struct connection *c);
+void memory_free(struct connection *c);
+bool connection_has_room(const struct connection *c, enum use use, size_t bytes);
+/* Tells the operator that the lack of room has stopped a client of the host. */
+void tenant_report_short(struct tenant *t);
+/* The same, and returns the text for a client that cannot have `what`, such as "another link". */
+const char *connection_refusal_for_memory(struct connection *c, const char *what,
+                                          char text[ERR_DETAIL_BYTES]);
+
+/* backstop.c */
+struct footprint;
+/* The bytes that the hosts now hold within the overshoot that the manual allows. */
+size_t backstop_overshoot(const struct server *s);
+void backstop_check(struct server *s, const struct footprint *node);
+
+/* intake.c */
+/* Ask before each frame with so many bytes of a message. False: leave the frame for a later turn. */
+bool connection_may_receive(struct connection *c, size_t bytes);
+/* True: the client has gone, and the messages in its socket are read although they will be held. */
+bool intake_takes_the_rest(const struct connection *c);
+/* True: the connection waits for its host's overdraft, which does not move. */
+bool intake_is_stuck(const struct connection *c);
+void intake_published(struct transit *t);
+void intake_decided(const struct transit *t);
+/* After each turn of the connection, and at its end. */
+void intake_review(struct connection *c);
+
+/* supply.c */
+/* Call it at the end of each turn. output_bytes: the memory of the protocol's unwritten frames and messages.
+ * `full`: the client takes no more. `behind`: messages wait for their turn to be written. */
+void connection_review_supply(struct connection *c, size_t output_bytes, bool full, bool behind);
+/* The protocol begins to write a message with a payload of this size. */
+void connection_delivers(struct connection *c, size_t size);
+/* Is there memory for another delivery to a consumer that holds so many? */
+bool connection_may_deliver(struct connection *c, size_t unacked);
+/* False: consumers get only the credit that their client has given, and little output is prepared. */
+bool connection_fetches_ahead(const struct connection *c);
+/* False: a fetch has to wait, because it could bring a large message. */
+bool connection_may_fetch(struct connection *c);
+/* For each of the connection's consumers. */
+struct proxy_supply supply_limits(const struct connection *c);
+/* The host's deliveries have grown. */
+void supply_check(struct tenant *t);
+void supply_end(struct connection *c);
+
+#endif

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "supervisor/footprint.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/counters.h"
+#include "config/memory.h"
+#include "model/password.h"
+
+#define TRIM_USEC (1 * USEC_S) /* between two returns of freed memory, while the node is within its limit */
+
+enum {
+    ASSURED_PART = 16,   /* of the limit */
+    CHECKPOINT_PART = 3, /* writing a checkpoint needs this part of the backlog again */
+    RETAINED_PART = 8    /* of the spare memory: so much freed memory may stay */
+};
+
+/* A sanitizer takes several times the program's memory, so only the counted bytes mean something. */
+extern size_t sanitizer_heap_bytes(void) __asm__("__sanitizer_get_heap_size") __attribute__((weak));
+
+struct sums {
+    struct footprint all;
+    int64_t excused, backlog, amqp_processes;
+};
+
+uint64_t footprint_of(int pid) {
+    char text[128], *at = text;
+    snprintf(text, sizeof text, "/proc/%d/statm", pid);
+    FILE *f = fopen(text, "re");
+    bool read = f && fgets(text, sizeof text, f);
+    if (f)
+        fclose(f);
+    if (!read)
+        return 0;
+    enum { SIZE, RESIDENT, SHARED, FIELDS };
+    uint64_t pages[FIELDS];
+    for (int i = 0; i < FIELDS; i++)
+        pages[i] = strtoull(at, &at, 10);
+    return (pages[RESIDENT] - pages[SHARED]) * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+/* Returns the bytes of the process. */
+static int64_t add_process(struct sums *s, const struct child *child, const char *role, unsigned index,
+                           int pid) {
+    const void *rows = child_counters_of(child, role, index);
+    int64_t counted = (int64_t)counters_find(rows, "memory_counted_bytes");
+    int64_t bytes = sanitizer_heap_bytes ? counted : (int64_t)footprint_of(pid);
+    if (child_is_amqp(role) || strcmp(role, "admin") == 0) {
+        if (counters_find(rows, "login_checks"))
+            bytes -= PASSWORD_MEMORY_BYTES;
+        if (bytes < counted) /* an account also has bytes that are about to be used */
+            bytes = counted;
+        s->excused += (int64_t)counters_find(rows, "memory_overshoot_bytes");
+    }
+    if (strcmp(role, "shard") == 0)
+        s->backlog += (int64_t)counters_find(rows, "backlog_memory_bytes");
+    s->amqp_processes += child_is_amqp(role);
+    s->all.bytes += bytes;
+    if (bytes > s->all.largest_bytes) {
+        child_name(role, index, s->all.largest);
+        s->all.largest_bytes = bytes;
+        s->all.largest_counted = counted;
+    }
+    return bytes;
+}
+
+struct footprint footprint_measure(const struct child *child) {
+    struct sums s = {0};
+    unsigned position = 0;
+    int own_pid = getpid();
+    s.all.own = add_process(&s, child, child_role(child), child_index(child), own_pid);
+    for (const struct child_peer *p; (p = child_next_peer(child, &position));)
+        if (p->pid != own_pid)
+            add_process(&s, child, p->role, p->index, p->pid);
+    int64_t limit = (int64_t)child_config(child)->memory_bytes_max;
+    int64_t sharers = child_is_amqp(child_role(child)) && s.amqp_processes ? s.amqp_processes : 1;
+    s.all.excess = s.all.bytes - limit - s.excused;
+    s.all.spare = (limit - s.all.bytes - s.backlog / CHECKPOINT_PART) / sharers;
+    s.all.assured = limit / ASSURED_PART / sharers;
+    return s.all;
+}
+
+struct footprint footprint_for_accounts(const struct child *child, size_t counted, usec_t now) {
+    static usec_t trimmed_at;
+    static int64_t least_uncounted; /* since then */
+    counters_set(COUNTER_memory_counted_bytes, counted);
+    struct footprint f = footprint_measure(child);
+    int64_t uncounted = f.own - (int64_t)counted;
+    if (uncounted < least_uncounted)
+        least_uncounted = uncounted;
+    int64_t retained_max = (f.spare > f.assured ? f.spare : f.assured) / RETAINED_PART;
+    bool is_due = f.excess > 0 || now - trimmed_at >= TRIM_USEC;
+    if (!is_due || uncounted - least_uncounted <= retained_max)
+        return f;
+    memory_trim();
+    f = footprint_measure(child);
+    trimmed_at = now;
+    least_uncounted = f.own - (int64_t)counted;
+    return f;
+}
+
+bool footprint_is_over(const struct child *child) {
+    return counters_find(child_counters_of(child, "controller", 0), "memory_excess_bytes") > 0;
+}
