@@ -24,6 +24,8 @@
 #include "base/certificate.h"
 #include "base/counters.h"
 #include "base/log.h"
+#include "config/memory.h"
+#include "supervisor/footprint.h"
 #include "model/users.h"
 #include "client/json/json.h"
 #include "client/lib/proxy.h"
@@ -297,6 +299,7 @@ static void on_latency(struct loop_timer *timer) {
 static void on_beat(struct loop_timer *timer) {
     struct admin *a = ADMIN_OF(timer, beat_timer);
     child_beat(a->child);
+    memory_tick(footprint_is_over(a->child));
     loop_timer_start(a->loop, timer, loop_now(a->loop) + child_beat_interval(a->child));
 }
 

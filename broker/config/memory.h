@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+enum { MEMORY_REPLICA_BYTES = 13 << 10 }; /* of an empty partition, in each shard that has a replica */
+
 enum { MEMORY_TICKS_A_LOOK = 20 }; /* of log_tick's period: every 10 s */
 
 /* Retain about that many freed bytes. Call it once, before other threads are started. */

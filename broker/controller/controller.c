@@ -228,6 +228,7 @@ static void on_beat(struct loop_timer *timer) {
     struct controller_process *p = PROCESS_OF(timer, beat_timer);
     memory_tick(footprint_is_over(p->child));
     loop_count(p->loop);
+    counters_set(COUNTER_memory_counted_bytes, metadata_exchanges(p->controller.metadata)->memory);
     counters_set(COUNTER_links, loop_stats(p->loop)->links);
     loop_timer_start_lazy(p->loop, timer, child_beat_interval(p->child));
 }

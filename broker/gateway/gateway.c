@@ -100,6 +100,11 @@ void gateway_mailbox_removed(struct gateway *g, struct map_mailbox *box) {
 
 /* ---- time ---- */
 
+static size_t counted_bytes(const struct gateway *g) {
+    size_t publishes = g->inflight.bytes + g->inflight.count * sizeof(struct publish) + g->parked_bytes;
+    return publishes + g->queued + g->partial + g->exchanges.memory + consumers_memory(&g->consumers);
+}
+
 static void on_tick(struct loop_timer *timer) {
     struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, tick_timer));
     usec_t now = loop_now(g->loop);
@@ -123,6 +128,7 @@ static void on_tick(struct loop_timer *timer) {
         controller_scan(g);
         loop_count(g->loop);
         counters_set(COUNTER_buffered_bytes, g->inflight.bytes + g->parked_bytes);
+        counters_set(COUNTER_memory_counted_bytes, counted_bytes(g));
         counters_set(COUNTER_buffered_limit_bytes, g->publish_bytes);
         counters_set(COUNTER_sessions_limit, sessions_limit(g));
     }

@@ -283,6 +283,7 @@ struct gateway {
     size_t queue_bytes;   /* frames to be sent to clients */
     size_t partial_bytes; /* incomplete frames */
     size_t queued;        /* sum over all sessions */
+    size_t partial;       /* likewise, at the last sessions_scan */
     bool pacing;          /* incomplete frames are above their limit */
     size_t parked_bytes;
 

@@ -305,6 +305,7 @@ void sessions_scan(struct gateway *g) {
         if (link_is_open(s->link))
             partial += link_partial_bytes(s->link);
     }
+    g->partial = partial;
     limit_partial(g, partial);
     pace_partial(g, partial, now);
 }

@@ -14,6 +14,7 @@
 #include "mailbox/stream_cap.h"
 #include "mailbox/hold.h"
 #include "mailbox/failing.h"
+#include "mailbox/readers.h"
 
 enum { CHANGES_KEPT_MAX = 64 /* a larger array is freed after use */ };
 enum { STEP_BATCHES = 32768, ENTRIES_PER_SWEEP_STEP = 512 };
@@ -314,6 +315,10 @@ size_t mailbox_memory(const struct mailbox *m) {
         sum += l->stored_bytes + l->schedule.stored_bytes +
                (b->count - b->dead + l->schedule.count - l->schedule.dead) * BODY_OVERHEAD_BYTES;
     return sum + (m->dispatcher ? dispatcher_memory(m->dispatcher) : 0);
+}
+
+size_t mailbox_consumer_memory(const struct mailbox *m) {
+    return mailbox_consumers(m) * (sizeof(struct consumer) + ALLOCATION_BYTES) + readers_memory(m);
 }
 
 size_t mailbox_work_bytes(const struct mailbox *m) {

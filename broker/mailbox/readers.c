@@ -430,6 +430,10 @@ bool readers_exist(const struct mailbox *m) {
     return m->dispatcher && m->dispatcher->readers && m->dispatcher->readers->all;
 }
 
+size_t readers_memory(const struct mailbox *m) {
+    return readers_exist(m) ? HASH_COUNT(m->dispatcher->readers->all) * sizeof(struct mailbox_reader) : 0;
+}
+
 size_t readers_count(const struct mailbox *m) {
     return readers_exist(m) ? HASH_COUNT(m->dispatcher->readers->all) - m->dispatcher->readers->passive : 0;
 }

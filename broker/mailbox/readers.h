@@ -55,6 +55,7 @@ void readers_turn(struct mailbox *m, const struct readers_log *log, usec_t now, 
 
 bool readers_unconfirmed(const struct mailbox *m); /* a start waits for readers_log.led_at */
 bool readers_exist(const struct mailbox *m);
+size_t readers_memory(const struct mailbox *m);
 size_t readers_count(const struct mailbox *m); /* without the passive ones */
 /* Statistics of the next reader after *at (NULL: the first), which becomes *at. False: there is none. */
 bool readers_stats(const struct mailbox *m, const struct mailbox_reader **at, struct consumer_stats *out);

@@ -292,3 +292,18 @@ bool replica_peer_status(const struct replica *r, member_t peer, struct replica_
                                             .lacks_bytes = p->wait.lacks_bytes};
     return p;
 }
+
+static size_t size_of(const struct body *body) {
+    return body ? body->size : 0;
+}
+
+size_t replica_transfer_bytes(const struct replica *r) {
+    const struct snapshot_receive *in = &r->snapshot_receive;
+    size_t sum = size_of(r->parts.body) + in->state.capacity + size_of(in->checkpoint);
+    for (size_t i = 0; i < r->peers_count; i++) {
+        const struct snapshot_send *out = &r->peers[i].snapshot_send;
+        sum += size_of(out->state) + size_of(out->list) + size_of(out->fetched);
+        sum += out->live_count * sizeof *out->live;
+    }
+    return sum;
+}

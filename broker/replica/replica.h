@@ -549,6 +549,8 @@ bool replica_feeds_from_log(const struct replica *r, uint64_t base);
 bool replica_awaits_return(const struct replica *r, uint64_t base);
 /* The entry's body if it is in the cache, else NULL. Takes no reference. */
 struct body *replica_cached(const struct replica *r, uint64_t index);
+/* Memory of snapshots that are being sent or received, and of an entry that is arriving in parts. */
+size_t replica_transfer_bytes(const struct replica *r);
 /* Memory of the cache, and the part of it that is not committed. */
 size_t replica_cache_bytes(const struct replica *r);
 size_t replica_uncommitted_bytes(const struct replica *r);

@@ -134,10 +134,21 @@ static void on_turn(void *ctx, struct loop *loop) {
 #define PROCESS_OF(timer, field)                                                                             \
     ((struct shard_process *)((char *)(timer)-offsetof(struct shard_process, field)))
 
+/* The sum of this shard's budgets. Bytes that wait for the disk are mostly in the log's cache too. */
+static uint64_t counted_bytes(const struct shard *s) {
+    uint64_t entries = s->budget.cache_bytes + s->budget.uncommitted_bytes;
+    uint64_t unwritten = journal_unwritten(s->journal);
+    uint64_t replayed = s->replay.in_use.bytes + s->replay.passed.bytes + s->replay.reading.bytes;
+    uint64_t bodies = (entries > unwritten ? entries : unwritten) + s->reads_bytes + replayed;
+    uint64_t definitions = s->exchanges.memory + (uint64_t)HASH_COUNT(s->logs.open) * MEMORY_REPLICA_BYTES;
+    return s->budget.backlog_bytes + s->budget.other_bytes + s->backups.held_bytes + bodies + definitions;
+}
+
 static void on_beat(struct loop_timer *timer) {
     struct shard_process *p = PROCESS_OF(timer, beat_timer);
     memory_tick(footprint_is_over(p->child));
     loop_count(p->loop);
+    counters_set(COUNTER_memory_counted_bytes, counted_bytes(&p->shard));
     counters_set(COUNTER_partitions_held, HASH_COUNT(p->shard.logs.open));
     if (loop_now(p->loop) - p->counted_at >= PROCESS_COUNT_US) { /* slow: visits every partition */
         counters_set(COUNTER_replication_lag_entries, peers_lag(&p->shard));

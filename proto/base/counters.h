@@ -36,6 +36,7 @@
 
 /* name, type, roles ("": all), help. Processes of other roles do not show the counter. */
 #define COUNTERS(X)                                                                                          \
+    X(memory_heap_bytes, GAUGE, "tests", "allocated memory that is not freed yet")                           \
     X(logged_errors, COUNTER, "", "errors logged")                                                           \
     X(sandboxed, GAUGE, "", "1 if the process is in its sandbox")                                            \
     X(longest_turn_seconds, GAUGE, "", "processor time of the longest turn of the event loop so far")        \

@@ -247,6 +247,7 @@ void consumers_remove(struct consumers *t, struct consumer *c) {
     for (uint32_t i = 0; i < g->partitions; i++) {
         set_lent(t, &c->parts[i], 0);
         line_leave(&c->parts[i]);
+        t->ranges -= c->parts[i].unacked.capacity;
         unacked_free(&c->parts[i].unacked);
     }
     HASH_DELETE(hh, t->by_key, c);
@@ -278,9 +279,24 @@ void consumers_free(struct consumers *t) {
     }
 }
 
+size_t consumers_memory(const struct consumers *t) {
+    return HASH_COUNT(t->by_key) * sizeof(struct consumer) + t->parts * sizeof(struct part) +
+           t->ranges * sizeof(struct unacked_range);
+}
+
+/* Applies unacked_add or unacked_remove, and counts the memory that this takes. */
+static uint64_t change_unacked(struct consumers *t, struct part *p,
+                               uint64_t (*change)(struct unacked *, const struct unacked_range *),
+                               const struct unacked_range *range) {
+    t->ranges -= p->unacked.capacity;
+    uint64_t messages = change(&p->unacked, range);
+    t->ranges += p->unacked.capacity;
+    return messages;
+}
+
 void consumer_present(struct consumers *t, struct consumer *c, uint32_t partition,
                       const struct unacked_range *range) {
-    c->held += unacked_add(&part_of(c, partition)->unacked, range);
+    c->held += change_unacked(t, part_of(c, partition), unacked_add, range);
     c->workload.pending = c->held;
 }
 
@@ -421,7 +437,7 @@ bool consumer_delivered(struct consumers *t, struct consumer *c, uint32_t partit
     p->declines = false;
     p->next_message_bytes /= 2; /* those after it may be large, too */
     set_lent(t, p, p->lent > run->count ? p->lent - run->count : 0);
-    c->held += unacked_add(&p->unacked, run);
+    c->held += change_unacked(t, p, unacked_add, run);
     p->used = p->last_want > 0;
     struct line *l = line_of(p);
     bool others_wait = l->in_use && l->first;
@@ -459,7 +475,7 @@ void consumer_credit_back(struct consumers *t, struct consumer *c, uint32_t part
 
 uint64_t consumer_settled(struct consumers *t, struct consumer *c, uint32_t partition,
                           const struct unacked_range *range) {
-    uint64_t freed = unacked_remove(&part_of(c, partition)->unacked, range);
+    uint64_t freed = change_unacked(t, part_of(c, partition), unacked_remove, range);
     CHECK(freed <= c->held);
     c->held -= freed;
     pending_add(t, c);

@@ -216,12 +216,14 @@ struct consumers {
     struct consumer *unfinished; /* may have to be attached, answered, or to repeat something */
     uint64_t last_number;
     size_t parts;
+    size_t ranges;           /* the capacity of all parts for unacked ranges */
     uint64_t lent_bytes;     /* for all lent credit */
     uint64_t lent_bytes_max; /* limit of lent_bytes */
 };
 
 void consumers_init(struct consumers *t, uint64_t lent_bytes_max);
 void consumers_free(struct consumers *t);
+size_t consumers_memory(const struct consumers *t);
 
 struct group *consumers_group(const struct consumers *t, uint64_t mailbox, const char *subscription);
 /* First group of a mailbox; the others follow by next_of_mailbox. */

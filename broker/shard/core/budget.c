@@ -59,7 +59,9 @@ void budget_count(struct hosted_partition *h) {
         now.history_bytes = mailbox_is_history(h->partition->mailbox) ? now.backlog_bytes : 0;
         now.uncommitted_bytes = replica_uncommitted_bytes(r);
         now.cache_bytes = replica_cache_bytes(r) - now.uncommitted_bytes;
+        now.other_bytes = mailbox_consumer_memory(h->partition->mailbox) + replica_transfer_bytes(r);
     }
+    b->other_bytes = b->other_bytes - h->memory.other_bytes + now.other_bytes;
     b->backlog_bytes = b->backlog_bytes - h->memory.backlog_bytes + now.backlog_bytes;
     b->uncommitted_bytes = b->uncommitted_bytes - h->memory.uncommitted_bytes + now.uncommitted_bytes;
     b->cache_bytes = b->cache_bytes - h->memory.cache_bytes + now.cache_bytes;

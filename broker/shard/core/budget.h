@@ -41,6 +41,7 @@ struct resources {
 
 /* A partition's part of the sums in struct budget. */
 struct partition_memory {
+    size_t other_bytes; /* consumers and transfers, which are counted but have no part of their own */
     size_t backlog_bytes, uncommitted_bytes, cache_bytes;
     size_t history_bytes; /* backlog_bytes if mailbox_is_history */
 };
@@ -51,7 +52,7 @@ struct budget {
     uint64_t cache_limit;                  /* of this shard */
     unsigned shards;
 
-    uint64_t backlog_bytes, uncommitted_bytes, cache_bytes, history_bytes;
+    uint64_t backlog_bytes, uncommitted_bytes, cache_bytes, history_bytes, other_bytes;
     uint64_t siblings_backlog_bytes, siblings_transit_bytes; /* of the node's other shards */
     uint64_t exchanges_bytes; /* of the backlog's part, what the node's copies of that table take */
     bool full;                /* the node's backlog is at its limit */
