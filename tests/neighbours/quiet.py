@@ -2,10 +2,13 @@
 """The quiet client. It has a process of its own, so that the tenant's threads do not add to its waits."""
 
 import concurrent.futures
+import contextlib
 import itertools
 import multiprocessing
+import os
 import time
 
+import frames10
 import harness
 import lean
 import polls
@@ -13,6 +16,8 @@ from pika import spec
 
 VHOST = 'quiet'
 PAUSE = 0.1  # seconds between the steps of one kind on one node
+START_PATIENCE = 20  # seconds; less than a node waits before it closes a stalled neighbour
+PROPERTIES_BYTES = 256  # count for the size of a message
 
 
 def connect(node, user):
@@ -49,6 +54,46 @@ def declaration(node, user):
 
 def request(node, user):
     return lambda: polls.get(node, f'/api/queues/{VHOST}/{node.name}', user)
+
+
+def start_application(node, user, largest):
+    """Declares, attaches, and sends a message of the largest size from each version of AMQP to the other."""
+    name, body = os.urandom(8).hex(), os.urandom(largest - PROPERTIES_BYTES)
+    login = (node.address, node.amqp_port), user, node.cluster.ssl_context(), VHOST, START_PATIENCE
+
+    @contextlib.contextmanager
+    def step(what):
+        try:
+            yield
+        except (harness.Failed, OSError) as error:
+            raise harness.Failed(f'the quiet client cannot {what}: {error!r}') from None
+
+    with contextlib.ExitStack() as cleanup:
+        with step('declare'):
+            cleanup.callback((old := lean.Connection(*login)).drop)
+            old.call(spec.Exchange.Declare(exchange=name, type='fanout', auto_delete=True))
+            old.call(spec.Queue.Declare(queue=name, durable=True))
+            old.call(spec.Queue.Bind(queue=name, exchange=name))
+        with step('attach'):
+            cleanup.callback((new := frames10.Connection(*login)).drop)
+            senders, receiver = [new.sender(name) for _ in range(20)], new.receiver(name)
+        with step('publish with AMQP 0-9-1'):
+            old.call(spec.Confirm.Select())
+            old.publish(name, '', body=body)
+            old.await_confirms()
+        with step('consume with AMQP 1.0'):
+            new.grant(receiver, 1)
+            number, encoded = new.receive()
+            new.accept(number, number)
+            new.detach(receiver)
+        with step('publish with AMQP 1.0'):
+            new.publish(senders[0], body)
+            new.await_outcomes()
+        with step('consume with AMQP 0-9-1'):
+            old.call(spec.Basic.Consume(queue=name, no_ack=True))
+            if old.reply().body != body or not encoded.endswith(body):
+                raise harness.Failed('a message has changed')
+            old.call(spec.Queue.Delete(queue=name))
 
 
 KINDS = message, declaration, request

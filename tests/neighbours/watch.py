@@ -5,7 +5,8 @@ import contextlib
 import re
 import threading
 
-MEMORY_MIB = 512
+MEMORY_MIB, MESSAGE_MIB = 512, 17
+HOSTS, FRAME_MIB = 2, 1 / 8
 TURN_MS = 100
 ROLES = 'controller', 'gateway', 'shard', 'admin', 'amqp'
 # The metric of failovers does not count these seals.
@@ -14,7 +15,8 @@ INTERRUPTED_MOVE = 'a replica has promised a newer epoch'  # by a change of the 
 
 
 class Watch:
-    def __init__(self, cluster):
+    def __init__(self, cluster, memory_mib, message_mib):
+        self.memory_mib, self.message_mib, self.connections = memory_mib, message_mib, 0
         self.cluster, self.stop = cluster, threading.Event()
         self.peak_mib, self.at_peak, self.turn = 0, '', (0, 'not exported')
         self.pids, self.counts = self._pids(), self._counts()
@@ -39,13 +41,19 @@ class Watch:
     def faults(self):
         self.stop.set()
         yield from (f'{name} has died' for name, pids in self._pids().items() if pids != self.pids[name])
-        if self.peak_mib > MEMORY_MIB:
-            yield f'a node took {self.peak_mib} MiB of {MEMORY_MIB}: {self.at_peak}'
+        overshoot = 2 * HOSTS * self.message_mib + self.connections * FRAME_MIB
+        if self.peak_mib > self.memory_mib + overshoot:
+            yield f'a node took {self.peak_mib} MiB of {self.memory_mib}: {self.at_peak}'
+        for node in self.cluster.nodes:
+            if count := node.metric('mailroom_memory_backstops_total'):
+                yield f'the backstop of {node.name} fired {count:.0f} times; MiB at the peak: {self.at_peak}'
         for what, count in self._counts().items():
             if count > self.counts[what]:
                 reasons = [line for node in self.cluster.nodes
                            for line in re.findall(r'.* controller warn .*', node.log())[:5]]
                 yield '\n    '.join([f'{count - self.counts[what]:.0f} {what}', *reasons])
+
+    def delays(self):
         for node in self.cluster.nodes:
             series = re.findall(r'^mailroom_longest_turn_seconds{role="(\w+)".* (\S+)$', node.http('/metrics')[1], re.M)
             self.turn = max([self.turn, *((1000 * float(seconds), role) for role, seconds in series)])
