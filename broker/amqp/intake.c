@@ -37,16 +37,25 @@ static void return_overdraft(struct overdraft *o) {
     wake_line(o);
 }
 
+/* The holder has stalled. Clients that have stalled with it hold the memory that made the line necessary. */
+static void close_stalled(const struct tenant *t, usec_t now) {
+    for (struct connection *c = t->connections; c; c = c->next_in_host) {
+        const struct holding *h = &c->holding;
+        bool is_awaited = h->incomplete > CONNECTION_FRAME_BYTES && !h->unread_since && !c->prev_in_line;
+        if (c != t->overdraft.holder && !(is_awaited && now - h->arrived_at >= MEMORY_STALL_USEC))
+            continue;
+        c->planned = true;
+        connection_shut(c, "a message has stopped arriving for 30 s, while others wait for its memory");
+    }
+}
+
 /* For the first connection in the line. A held message keeps the overdraft until the host has room for it. */
 static bool overdraft_is_free(struct tenant *t, usec_t now) {
     struct overdraft *o = &t->overdraft;
     if (o->message && o->message->held && account_room(&t->host->account) > 0)
         o->message = NULL;
-    if (o->holder && now - o->moved_at >= MEMORY_STALL_USEC) {
-        o->holder->planned = true;
-        connection_shut(o->holder,
-                        "a message has stopped arriving for 30 s, while others wait for its memory");
-    }
+    if (o->holder && now - o->moved_at >= MEMORY_STALL_USEC)
+        close_stalled(t, now);
     return !o->holder && !o->message;
 }
 

@@ -228,6 +228,7 @@ static void on_beat(struct loop_timer *timer) {
     if (is_over)
         a->server.measured_at = 0;
     memory_look(&a->server);
+    shortages_show(&a->server);
     cut_off_look(&a->server); /* saves a wake-up of its own */
     loop_timer_start(a->server.loop, timer, loop_now(a->server.loop) + child_beat_interval(a->child));
 }

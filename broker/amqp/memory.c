@@ -6,9 +6,7 @@
 
 #include "amqp/server.h"
 #include "base/counters.h"
-#include "base/log.h"
 #include "base/xalloc.h"
-#include "model/route.h"
 #include "supervisor/footprint.h"
 
 enum {
@@ -81,28 +79,4 @@ void memory_free(struct connection *c) {
 bool connection_has_room(const struct connection *c, enum use use, size_t bytes) {
     const struct account *a = &c->memory[use];
     return a->used + bytes <= MEMORY_ASSURED_BYTES || account_room(a) >= (int64_t)bytes;
-}
-
-void tenant_report_short(struct tenant *t) {
-    char name[ROUTE_NAME_BYTES], holdings[HOST_TEXT_BYTES];
-    usec_t now = loop_now(t->server->loop);
-    if (t->short_at && now - t->short_at < USEC_S)
-        return;
-    t->short_at = now;
-    route_vhost(t->host->prefix, name);
-    log_event(LOG_WARN, EVENT_MEMORY_SHORT, name,
-              "the AMQP clients of virtual host '%s' have used up their share of limits.memory, with %s",
-              name, host_holdings(t->host, holdings));
-}
-
-const char *connection_refusal_for_memory(struct connection *c, const char *what,
-                                          char text[ERR_DETAIL_BYTES]) {
-    char holdings[HOST_TEXT_BYTES] = "nothing";
-    if (c->tenant) {
-        tenant_report_short(c->tenant);
-        host_holdings(c->host, holdings);
-    }
-    snprintf(text, ERR_DETAIL_BYTES, "vhost '%.48s' has no room in limits.memory for %.30s: it holds %.120s",
-             c->vhost[0] ? c->vhost : "/", what, holdings);
-    return text;
 }

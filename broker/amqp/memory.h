@@ -41,7 +41,7 @@ struct tenant {
     enum supply_level supply;
     size_t stuck_bytes;             /* the sum of its connections' supply.stuck_bytes */
     struct loop_timer supply_timer; /* runs unless the supply is ample */
-    usec_t short_at;                /* when the lack of room last stopped a client; 0: never */
+    usec_t short_at;                /* when the lack of room last stopped a client; 0: it has recovered */
 };
 
 /* The deliveries that wait for one connection. */
@@ -67,6 +67,10 @@ void memory_enter(struct connection *c, const char *prefix);
 void memory_leave(struct connection *c);
 void memory_free(struct connection *c);
 bool connection_has_room(const struct connection *c, enum use use, size_t bytes);
+
+/* shortages.c */
+/* Updates the list of the hosts that have been short, and still hold much. */
+void shortages_show(struct server *s);
 /* Tells the operator that the lack of room has stopped a client of the host. */
 void tenant_report_short(struct tenant *t);
 /* The same, and returns the text for a client that cannot have `what`, such as "another link". */

@@ -74,6 +74,7 @@ struct holding {
     size_t unstored, held;        /* bytes without a receipt; of these, the held ones */
     size_t counted;               /* `unstored` with all copies */
     size_t incomplete;            /* bytes of the messages that are arriving */
+    usec_t arrived_at;            /* when these last changed */
     bool lined_up;                /* it has asked for its host's overdraft in this turn */
     bool parked;                  /* connection_must_wait has returned true in this turn */
     struct loop_timer timer;      /* runs while it has messages without a receipt */

@@ -22,9 +22,10 @@
 #include "base/xalloc.h"
 #include "controller/process.h"
 #include "journal/store.h"
-#include "supervisor/node.h"
-#include "supervisor/trial_file.h"
 #include "supervisor/footprint.h"
+#include "supervisor/node.h"
+#include "supervisor/process_block.h"
+#include "supervisor/trial_file.h"
 #include "wire/turn_meter.h"
 
 #define PROCESS_OF(timer, field)                                                                             \
@@ -115,6 +116,21 @@ static uint32_t processors(void) {
     return sched_getaffinity(0, sizeof set, &set) == 0 ? (uint32_t)CPU_COUNT(&set) : 0;
 }
 
+/* segment: of an amqp process. */
+static void add_shortages(struct controller *c, const void *segment, Mr__Heartbeat *m) {
+    enum { SHORTAGES_MAX = 2 * CHILD_SHORTAGES_MAX };
+    const struct child_shortage *shown = process_block_of((void *)(uintptr_t)segment)->shortages;
+    for (int i = 0; i < CHILD_SHORTAGES_MAX && shown[i].holdings[0] && m->n_shortages < SHORTAGES_MAX; i++) {
+        struct child_shortage *copy = controller_part(c, sizeof *copy);
+        *copy = shown[i];
+        copy->prefix[CHILD_PREFIX_BYTES - 1] = copy->holdings[CHILD_HOLDINGS_BYTES - 1] = 0;
+        if (!m->shortages)
+            m->shortages = controller_part(c, SHORTAGES_MAX * sizeof *m->shortages);
+        m->shortages[m->n_shortages++] =
+            PART(c, client_shortage, .prefix = copy->prefix, .holdings = copy->holdings);
+    }
+}
+
 static void add_usage(struct controller_process *p, const struct board_view *board, Mr__Heartbeat *m) {
     usec_t now = loop_wall(p->loop), oldest = now;
     if (loop_now(p->loop) >= p->memory_due)
@@ -148,6 +164,8 @@ static void processes(void *host, Mr__Heartbeat *m) {
     for (uint32_t i = 0; i < board.processes_count; i++) {
         const struct board_process *b = &board.processes[i];
         const void *amqp = child_is_amqp(b->role) ? child_counters_of(p->child, b->role, b->index) : NULL;
+        if (amqp)
+            add_shortages(&p->controller, amqp, m);
         m->processes[m->n_processes++] =
             PART(&p->controller, process_state, .role = (char *)b->role, .index = b->index, .pid = b->pid,
                  .state = (char *)b->state, .restarts = b->restarts, .instance = b->instance,

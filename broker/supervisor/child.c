@@ -357,6 +357,10 @@ void child_readiness(struct child *child, enum node_readiness readiness, const c
     __atomic_store_n(&child->block->readiness, readiness, __ATOMIC_RELAXED);
 }
 
+void child_shortages(struct child *child, const struct child_shortage hosts[CHILD_SHORTAGES_MAX]) {
+    memcpy(child->block->shortages, hosts, sizeof child->block->shortages);
+}
+
 void child_released(struct child *child) {
     struct control_message m = {0};
     send_to_supervisor(&m, CONTROL_RELEASED, 0);

@@ -144,6 +144,13 @@ enum node_readiness {
 enum { PROCESS_REASON_BYTES = 384 };
 /* Controller: whether the node is ready, and what it waits for. */
 void child_readiness(struct child *child, enum node_readiness readiness, const char *reason);
+enum { CHILD_SHORTAGES_MAX = 4, CHILD_PREFIX_BYTES = 80, CHILD_HOLDINGS_BYTES = 200 };
+struct child_shortage {
+    char prefix[CHILD_PREFIX_BYTES];
+    char holdings[CHILD_HOLDINGS_BYTES]; /* "": unused */
+};
+/* amqp: the virtual hosts whose clients lack memory. */
+void child_shortages(struct child *child, const struct child_shortage hosts[CHILD_SHORTAGES_MAX]);
 /* After CHILD_EVENT_STOP: the ports are free, but the remaining work takes a while. A successor may
  * start beside this process. */
 void child_released(struct child *child);

@@ -27,6 +27,7 @@ struct process_block {
     uint32_t seat;                        /* child_seat; written by the supervisor */
     uint64_t generation;                  /* likewise: the operation that has made it an old process */
     uint32_t gateways;                    /* likewise: their number when it started */
+    struct child_shortage shortages[CHILD_SHORTAGES_MAX]; /* child_shortages; may be half written */
 };
 
 _Static_assert(sizeof(struct process_block) <= COUNTERS_BLOCK_BYTES, "the block fits its place");

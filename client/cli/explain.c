@@ -10,7 +10,12 @@ static const char *summary(const mr_explanation *e) {
         return "this node cannot tell";
     if (!e->moving)
         return "messages are stuck";
-    return e->verdict->level == MR_LEVEL_ATTENTION ? "publishes are refused" : "nothing is stuck";
+    if (e->verdict->level == MR_LEVEL_ATTENTION)
+        return "publishes are refused";
+    for (size_t i = 0; i < e->count; i++)
+        if (strcmp(e->findings[i]->code, "memory-short") == 0)
+            return "its virtual host is short of memory";
+    return "nothing is stuck";
 }
 
 void explanation_print(FILE *to, const mr_explanation *e, struct declared_names *names) {

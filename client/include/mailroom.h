@@ -1440,7 +1440,7 @@ typedef struct mr_waiting_info {
 
 typedef struct mr_warning {
     const char *kind;    /* "cut-off", "removed", "other-cluster", "clock", "rebuilding", "zone", ... */
-    const char *subject; /* a node, zone or partition; "": the cluster */
+    const char *subject; /* a node, zone, partition or virtual host; "": the cluster */
     const char *text;    /* for people */
 } mr_warning;
 

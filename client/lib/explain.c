@@ -17,6 +17,7 @@
 #include "client/lib/show_private.h"
 #include "client/lib/verdict.h"
 #include "model/queue_arguments.h"
+#include "model/queue_names.h"
 #include "wire/shown_times.h"
 
 enum { LOOK_MS = 1000, LOOK_EVERY_MS = 100, HOLDERS_NAMED = 3 };
@@ -360,6 +361,19 @@ static void explain_ignored(struct explain *x, const struct sum *where) {
 
 /* ---- the cluster ---- */
 
+static void explain_client_memory(struct explain *x, const struct sum *where) {
+    char vhost[ROUTE_NAME_BYTES];
+    route_vhost(x->mailbox->name, vhost);
+    for (size_t i = 0; x->cluster && i < x->cluster->warnings_count; i++) {
+        const mr_warning *w = x->cluster->warnings[i];
+        if (is(w->kind, "memory-short") && is(w->subject, vhost))
+            add_finding(x, "memory-short", info_text(x->info, w->text),
+                        "Only this host's clients wait or are refused. Find them with 'mailroom connection list', "
+                        "or raise limits.memory",
+                        where);
+    }
+}
+
 /* True: there is a warning of this kind. */
 static bool explain_warning(struct explain *x, const char *kind, const char *advice,
                             const struct sum *where) {
@@ -456,6 +470,7 @@ static const mr_explanation *explain(struct explain *x, const Mr__MailboxStats *
     }
     explain_scheduled(x);
     explain_replicas(x);
+    explain_client_memory(x, &everywhere);
     explain_ignored(x, &everywhere);
     explain_warning(x, "clock", "Synchronise the clocks of the nodes", &everywhere);
     explain_warning(x, "other-cluster", "", &everywhere);

@@ -95,6 +95,9 @@ void child_settled(struct child *c) {
 void child_readiness(struct child *c, enum node_readiness readiness, const char *reason) {
 }
 
+void child_shortages(struct child *c, const struct child_shortage hosts[CHILD_SHORTAGES_MAX]) {
+}
+
 void child_released(struct child *c) {
 }
 

@@ -607,7 +607,7 @@ bool leases_follow(struct controller *c, const struct request *r);
 /* ---- warnings.c ---- */
 void warnings_foreign(struct controller *c, const char *node); /* it has the id of another cluster */
 /* for the files of this folder */
-void warnings_add(struct controller *c, Mr__ClusterStatus *status);
+void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__ClusterStatus *status);
 void warnings_tick(struct controller *c); /* the same conditions as metrics and events */
 
 /* ---- audit.c; for the files of this folder ---- */

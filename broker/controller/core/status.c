@@ -323,7 +323,7 @@ void status_cluster(struct controller_link *l, const Mr__Request *m) {
     status->node = (char *)c->config->node;
     status->balancing_paused = metadata_balancing_paused(c->metadata);
     status->sites = sites_status(c);
-    warnings_add(c, status);
+    warnings_add(c, own, status);
     trial_add(c, status);
     RESPOND(l, m->request, CLUSTER_STATUS, .cluster_status = status);
 }

@@ -223,7 +223,19 @@ static void add_streams(struct controller *c, Mr__ClusterStatus *status) {
              s.count);
 }
 
-void warnings_add(struct controller *c, Mr__ClusterStatus *status) {
+static void add_shortages(struct controller *c, Mr__ClusterStatus *status, const char *node,
+                          const Mr__Heartbeat *m) {
+    for (size_t i = 0; m && i < m->n_shortages; i++) {
+        char *vhost = controller_part(c, ROUTE_NAME_BYTES);
+        route_vhost(m->shortages[i]->prefix, vhost);
+        warn(c, status, "memory-short", vhost,
+             "the AMQP clients of virtual host '%s' have used up their share of the memory of node %s, with "
+             "%s",
+             vhost, node, m->shortages[i]->holdings);
+    }
+}
+
+void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__ClusterStatus *status) {
     const char *own = c->config->node;
     status->warnings = controller_part(c, WARNINGS_MAX * sizeof *status->warnings);
     status->cut_off = is_cut_off(c);
@@ -258,6 +270,12 @@ void warnings_add(struct controller *c, Mr__ClusterStatus *status) {
         add_founder(c, status, n);
     }
     add_streams(c, status);
+    add_shortages(c, status, own, own_heartbeat);
+    PEERS_EACH(c, p) {
+        const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
+        if (n && detector_usable(detector_node(c->detector, n->id)))
+            add_shortages(c, status, p->name, p->heartbeat);
+    }
 }
 
 /* ---- metrics and events ---- */

@@ -1,0 +1,166 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The AMQP clients of a virtual host stay within its share of the memory, and leave the other hosts alone."""
+
+import contextlib
+import os
+import socket
+import threading
+
+import harness
+import lean
+from harness import until
+from holding_test import blocked, frames
+from pika import spec
+
+MIB = 1 << 20
+LIMIT, LARGEST = 96 * MIB, 4 * MIB
+SMALL = {'shards': 1, 'processes': {'amqp': 1, 'gateway': 1}, 'limits': {'memory': '96MiB', 'message': '4MiB'}}
+LARGE = LARGEST - 1000
+
+
+def in_background(call, *arguments):
+    def run():
+        with contextlib.suppress(OSError):
+            call(*arguments)
+    threading.Thread(target=run, daemon=True).start()
+
+
+class Hosts(harness.Case):
+    def setUp(self):
+        super().setUp()
+        self.node = self.start(config=SMALL)['n1']
+
+    def connect(self, vhost, *methods):
+        connection = lean.Connection((self.node.address, self.node.amqp_port), vhost=vhost)
+        self.addCleanup(connection.drop)
+        for method in methods:
+            connection.call(method)
+        return connection
+
+    def store(self, vhost, queue, count, size, **arguments):
+        declare = spec.Queue.Declare(queue=queue, durable=True, arguments=arguments)
+        connection = self.connect(vhost, declare, spec.Confirm.Select())
+        for _ in range(count):
+            connection.publish('', queue, body=os.urandom(size))
+        connection.await_confirms()
+        return connection
+
+    def expect_service(self, vhost, size=LARGE):
+        queue = os.urandom(8).hex()
+        connection = self.store(vhost, queue, 2, size)
+        connection.call(spec.Basic.Consume(queue=queue, no_ack=True))
+        self.assertEqual([len(connection.reply().body) for _ in range(2)], [size, size])
+        connection.drop()
+
+    def explained(self, mailbox='vh.a.q'):
+        return self.node.cli('explain', mailbox, check=False).stdout
+
+    def expect_shortage(self, holding):
+        """Host a is short, and host b does not notice."""
+        until(lambda: f'MiB of {holding}' in self.explained(), holding)
+        self.assertIn("virtual host 'a' have used up", self.explained())
+        self.expect_service('b')
+        self.assertLess(self.node.memory('amqp'), LIMIT * 0.7)
+        self.assertNotIn('exceeds limits.memory', self.node.log())
+
+    def fill_host(self):
+        self.node.cli('vhost create a --max-messages 0')
+        self.store('a', 'q', 0, 0).drop()
+
+    def stored(self):
+        return sum(p['messages'] for p in self.node.json('mailbox show vh.a.q')['partitions'])
+
+    def freeze_consumers(self, count):
+        self.store('a', 'q', 2 * count, LARGE)
+        frozen = [self.connect('a') for _ in range(count)]
+        for connection in frozen:
+            connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
+            connection.call(spec.Basic.Consume(queue='q'))
+        return frozen
+
+    def send_halves(self, count):
+        """Each connection stops shortly before the end of a message."""
+        self.store('a', 'q', 0, 0).drop()
+        for _ in range(count):
+            in_background(self.connect('a').socket.sendall, frames('q', bytes(LARGE))[:-100])
+
+
+class Publishers(Hosts):
+    def test_a_full_host_with_large_messages_waits_alone_and_loses_none(self):
+        self.fill_host()
+        for connection in [self.connect('a') for _ in range(25)]:
+            in_background(connection.publish, '', 'q', 1, bytes(LARGE))
+        until(lambda: len(blocked(self.node)) == 25, 'blocked connections')
+        self.expect_shortage('held messages')
+        self.store('b', 'q', 0, 0)
+        self.assertNotIn("'a'", self.explained('vh.b.q'))
+        self.node.cli('vhost update a --max-messages none')
+        until(lambda: self.stored() == 25, 'all messages')
+        until(lambda: 'used up' not in self.explained(), 'the end of the shortage')
+
+    def test_each_message_of_a_client_that_has_gone_is_stored_or_counted(self):
+        self.fill_host()
+        for _ in range(400):
+            connection = self.connect('a')
+            connection.publish('', 'q', 2, bytes(50000))
+            connection.drop()
+        until(lambda: not self.node.metric('mailroom_amqp_connections'), 'the end of the connections')
+        dropped = self.node.metric('mailroom_amqp_dropped_total')
+        self.assertGreater(dropped, 0)
+        self.assertIn('message-dropped', self.node.cli('events').stdout)
+        self.node.cli('vhost update a --max-messages none')
+        until(lambda: self.stored() == 800 - dropped, 'the other messages')
+
+    def test_open_transactions(self):
+        self.store('a', 'q', 0, 0).drop()
+        accepted = []
+        with self.assertRaisesRegex(harness.Failed, "406.*vhost 'a' has no room.*commit more often"):
+            for _ in range(LIMIT // (3 * MIB)):
+                connection = self.connect('a', spec.Tx.Select())
+                connection.publish('', 'q', 30, bytes(100000))
+                connection.call(spec.Basic.Qos())
+                accepted.append(connection)
+        self.expect_shortage('open transactions')
+        other = self.connect('b', spec.Tx.Select())
+        other.publish('', 'nowhere', body=bytes(LARGE))
+        for connection in [other, *accepted]:
+            self.assertIsInstance(connection.call(spec.Tx.Commit()), spec.Tx.CommitOk)
+        self.assertEqual(self.stored(), 30 * len(accepted))
+
+    def test_half_sent_messages_stop_no_small_message(self):
+        self.send_halves(25)
+        self.expect_shortage('arriving messages')
+        self.expect_service('a', 1000)
+
+
+class Consumers(Hosts):
+    def test_readers_at_different_offsets_of_large_messages(self):
+        self.store('a', 's', 100, MIB, **{'x-queue-type': 'stream'})
+        readers = [self.connect('a', spec.Basic.Qos(prefetch_count=1)) for _ in range(98)]
+        for offset, reader in enumerate(readers):
+            reader.call(spec.Basic.Consume(queue='s', arguments={'x-stream-offset': offset}))
+            reader.reply()
+        self.assertLess(self.node.memory('amqp'), LIMIT / 2)
+        for reader in readers:
+            self.assertEqual(reader.call(spec.Basic.Ack(1)).delivery_tag, 2)
+
+    def test_clients_that_do_not_read_large_messages(self):
+        frozen = self.freeze_consumers(25)
+        self.expect_shortage('unsent deliveries')
+        self.expect_service('a', 1000)
+        for connection in frozen:
+            connection.drop()
+        self.expect_service('a')
+
+    def test_leaked_channels(self):
+        self.store('a', 'q', 0, 0).drop()
+        with self.assertRaisesRegex(harness.Failed, "506.*vhost 'a' has no room.*another channel"):
+            for _ in range(40):
+                connection = self.connect('a')
+                for number in range(2, 1000):
+                    connection.call(spec.Channel.Open(), number)
+        self.expect_shortage('connections, channels')
+
+
+if __name__ == '__main__':
+    harness.main()

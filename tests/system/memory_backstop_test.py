@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Connections that are closed for memory: above the node's limit, and after they have stalled their host."""
+
+import client_memory_test
+import harness
+from client_memory_test import LARGE, MIB, in_background
+from harness import until
+from holding_test import blocked, frames
+from pika import spec
+
+
+class Closes(client_memory_test.Hosts):
+    def limit(self, memory):
+        self.node.configure({'limits': {'memory': memory}})
+        self.node.cli('node reload n1')
+
+    def test_above_the_limit_the_largest_host_loses_its_largest_connections(self):
+        self.limit('1GiB')
+        small = self.store('a', 'q', 1, 10)
+        other = self.connect('b', spec.Tx.Select())
+        other.publish('', 'nowhere', 14, bytes(MIB))
+        for _ in range(15):
+            connection = self.connect('a', spec.Tx.Select())
+            connection.publish('', 'q', 12, bytes(MIB))
+            connection.call(spec.Basic.Qos())
+        self.limit('96MiB')
+        until(lambda: "virtual host 'a' holds the most" in self.node.cli('events').stdout, 'the event')
+        until(lambda: self.node.memory() < 120 * MIB, 'less memory')
+        self.assertGreater(self.node.metric('mailroom_memory_backstops_total'), 0)
+        self.assertIsInstance(other.call(spec.Tx.Commit()), spec.Tx.CommitOk)
+        self.assertEqual(small.call(spec.Queue.Declare(queue='q', passive=True)).message_count, 1)
+
+    def test_held_messages_above_the_limit_are_reported_and_stay(self):
+        self.limit('2GiB')
+        self.fill_host()
+        publishers = [self.connect('a') for _ in range(12)]
+        for connection in publishers:
+            connection.publish('', 'q', 12, bytes(MIB))
+            connection.call(spec.Basic.Qos())
+        self.limit('96MiB')
+        until(lambda: 'its largest process is amqp' in self.node.cli('events').stdout, 'the event')
+        self.expect_service('b')
+        self.node.cli('vhost update a --max-messages none')
+        until(lambda: self.stored() == 144, 'all messages')
+        for connection in publishers:
+            connection.call(spec.Basic.Qos())
+
+    def test_a_publisher_that_stalls_in_a_message(self):
+        self.send_halves(10)
+        until(lambda: blocked(self.node), 'a blocked connection')
+        in_background(self.connect('a').socket.sendall, frames('q', bytes(LARGE)))
+        until(self.stored, 'the complete message', timeout=120 + harness.PATIENCE)
+        self.assertIn('has stopped arriving', self.node.log())
+
+    def test_consumers_that_stall_in_a_message(self):
+        self.freeze_consumers(12)
+        until(lambda: 'unsent deliveries' in self.explained(), 'the shortage')
+        self.expect_service('a')
+        self.assertIn('has read nothing', self.node.log())
+
+
+if __name__ == '__main__':
+    harness.main()
