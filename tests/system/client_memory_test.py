@@ -107,7 +107,7 @@ class Publishers(Hosts):
         until(lambda: not self.node.metric('mailroom_amqp_connections'), 'the end of the connections')
         dropped = self.node.metric('mailroom_amqp_dropped_total')
         self.assertGreater(dropped, 0)
-        self.assertIn('message-dropped', self.node.cli('events').stdout)
+        until(lambda: 'message-dropped' in self.node.cli('events --json').stdout, 'the event')
         self.node.cli('vhost update a --max-messages none')
         until(lambda: self.stored() == 800 - dropped, 'the other messages')
 

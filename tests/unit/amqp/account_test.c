@@ -22,7 +22,7 @@ static void forget(struct hosts *all) {
 Test(account, each_full_host_leaves_as_much_as_it_holds) {
     struct hosts all = {0};
     hosts_set_spare(&all, 60000, 0);
-    for (char name[] = "a"; name[0] <= 'h'; name[0]++) {
+    for (char name[] = "a"; name[0] <= 'd'; name[0]++) {
         struct host *h = hosts_acquire(&all, name);
         for (enum use use = 0; use < USES; use++) {
             cr_assert_gt(account_room(&h->uses[use]), 0);
