@@ -149,6 +149,14 @@ WRAP(size_t, proxy_waiting_bytes, mr_consumer *k) {
     return payload_size;
 }
 
+WRAP(struct body *, proxy_payload, const mr_message *m) {
+    return NULL;
+}
+
+WRAP(size_t, proxy_payload_bytes, const struct body *payload) {
+    return payload_size;
+}
+
 WRAP(void, proxy_limit_supply, mr_consumer *k, struct proxy_supply supply) {
 }
 

@@ -198,11 +198,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     if (!server.loop) {
         log_open("n1", "amqp", (struct log_settings){.level = LOG_ERROR});
         server.loop = loop_new(NULL);
-        hosts_set_spare(&server.hosts, (int64_t)server.config->memory_bytes_max, 0);
     }
+    bool lacks_memory = size % 4 == 0;
+    hosts_set_spare(&server.hosts, lacks_memory ? 0 : (int64_t)config.memory_bytes_max, 0);
     EXPECT(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends) == 0);
     struct client c = {.in = {data, size}, .socket = ends[0]};
     connection_accept(&server, ends[1], false);
+    if (lacks_memory) /* leaves room for a few links */
+        account_charge(&server.connections->memory[USE_OBJECTS], MEMORY_ASSURED_BYTES * 5 / 8);
     encode_raw(&c.out, login, sizeof login - 1);
     for (int i = 0; i < STEPS_MAX && c.in.size && server.connections; i++)
         take_step(&c);

@@ -3,13 +3,17 @@
 
 import contextlib
 import os
+import socket
 import struct
+import threading
 
-from proton import ubyte, uint
+from proton import Message, ubyte, uint
 
 import harness
-from bad_frames_test import (ACCEPTED, ATTACH, BEGIN, DETACH, DISPOSITION, END, FLOW, HEADER, MANY, MIB, OPEN, OPENING,
-                             SOURCE, TRANSFER, ZERO, Peer, attach, begin, credit, described, frame, transfer)
+from bad_frames_test import (ACCEPTED, ATTACH, BEGIN, CLOSE, DETACH, DISPOSITION, END, FLOW, HEADER, MANY, MIB, OPEN,
+                             OPENING, SOURCE, TRANSFER, ZERO, Peer, attach, begin, credit, described, flags, frame,
+                             transfer)
+from holding_test import blocked, stored
 from protocol_errors_test import Case
 
 SETTLED, MORE = 4, 5  # fields of a transfer
@@ -32,6 +36,12 @@ def accept(first, last):
     return frame(DISPOSITION, True, uint(first), uint(last), True, described(ACCEPTED))
 
 
+def presettled_transfers(number, size, to=None):
+    message, piece = Message(bytes(size), address=to).encode(), 60000
+    return b''.join(frame(TRANSFER, ZERO, uint(number), b'tag', ZERO, True, at + piece < len(message),
+                          payload=message[at:at + piece]) for at in range(0, len(message), piece))
+
+
 class WithQueue(Case):
     def setUp(self):
         super().setUp()
@@ -44,6 +54,9 @@ class WithQueue(Case):
         peer = self.enterContext(contextlib.closing(Peer(self.node)))
         self.assertTrue(peer.ask(BEGIN, opening))
         return peer
+
+    def tenant(self, host):
+        return self.peer(HEADER + frame(OPEN, 'test', f'vhost:{host}') + begin())
 
     def fill(self, *sizes):
         bodies = [os.urandom(size) for size in sizes]
@@ -120,6 +133,128 @@ class Payloads(WithQueue):
         outcome = peer.ask(DISPOSITION, *parts[4094:], transfer(1, payload=b''))
         self.assertEqual((outcome[1], outcome[4].descriptor), (1, ACCEPTED))
         self.assertEqual(self.other.basic_get(self.name)[2], body)
+
+
+class Accounts(WithQueue):
+    shared = dict(count=1, config={'limits': {'memory': '64MiB'}})
+
+    def await_counted(self, least, most):
+        harness.until(lambda: least <= self.node.metric('mailroom_memory_counted_bytes') < most, 'the counted bytes')
+
+    def leak_links(self, peer):
+        """Returns the handle of the first link that is refused."""
+        return next(n for n in range(200) if peer.ask(ATTACH, attach(handle=n, properties=flags(1000)))[6] is None)
+
+    def test_a_host_without_room_loses_only_its_new_link(self):
+        greedy = self.tenant('leaky')
+        refused = self.leak_links(greedy)
+        self.assertGreater(refused, 5)
+        self.assertRegex(str(greedy.ask(DETACH)), "resource-limit-exceeded.*vhost 'leaky'")
+        neighbour = self.peer()
+        self.assertTrue(all(neighbour.ask(ATTACH, attach(self.name, handle=n))[6] for n in range(100)))
+        detaches = (frame(DETACH, uint(n), True) for n in range(refused + 1))
+        self.assertTrue(greedy.ask(ATTACH, *detaches, attach(properties=flags(1000)))[6])
+
+    def test_a_host_without_room_loses_only_its_new_session(self):
+        greedy = self.tenant('leaky')
+        self.leak_links(greedy)
+        self.assertRegex(str(greedy.ask(END, *map(begin, range(1, 64)))), "vhost 'leaky'.*another session")
+        self.assertIsNone(greedy.ask(CLOSE, frame(CLOSE))[0])
+
+    def test_refused_links_that_stay_attached_are_bounded(self):
+        links = (attach(handle=n, properties=flags(1000)) for n in range(200))
+        self.assertIn('refused links', str(self.tenant('leaky').ask(CLOSE, *links, frame(CLOSE))))
+
+    def test_pooled_deliveries_are_charged_once_and_until_the_end(self):
+        count, peer = 1000, self.peer()
+        for first in range(0, 4 * count, count):
+            self.cluster.cli('publish --lines', self.name, input='x\n' * count)
+            peer.ask(ATTACH, receiver(self.name), credit(count))
+            for _ in range(count):
+                peer.message()
+            peer.ask(DETACH, accept(first, first + count - 1), frame(DETACH, ZERO, True))
+        self.await_counted(MIB, 2 * MIB)
+        peer.close()
+        self.await_counted(0, MIB / 2)
+
+    def test_presettled_messages_need_few_deliveries(self):
+        count, peer = 2000, self.peer()
+        peer.ask(FLOW, attach(self.name))
+        peer.ask(ATTACH, *(presettled_transfers(n, n % 1000) for n in range(count)),
+                 receiver(self.name, True, 1), credit(count, 1))
+        for _ in range(count):
+            peer.message()
+        self.await_counted(0, MIB / 2)
+
+    def test_a_message_behind_a_closed_window_is_charged(self):
+        peer = self.peer()
+        self.fill(2 * MIB)
+        peer.ask(TRANSFER, receiver(self.name, True), window(0, 1, 0, 0, 1))
+        self.await_counted(2 * MIB, 3 * MIB)
+        peer.ask(TRANSFER, window(1, 100))
+        peer.message()
+        self.await_counted(0, MIB / 2)
+
+
+class FullHost(WithQueue):
+    """The virtual host is at its storage limit, with one message in the queue `job`."""
+
+    def setUp(self):
+        super().setUp()
+        self.host = os.urandom(4).hex()
+        self.node.cli('vhost create --max-messages 1', self.host)
+        for queue in 'q', 'job':
+            self.node.cli(f'mailbox create vh.{self.host}.{queue}')
+        self.node.cli(f'publish vh.{self.host}.job x')
+        harness.until(lambda: 'vhost-full' in str(self.node.json(f'explain vh.{self.host}.q', check=False)), 'a limit')
+
+    def publisher(self, address='/queues/q'):
+        peer = self.tenant(self.host)
+        peer.ask(FLOW, attach(address))
+        return peer
+
+    def await_blocked(self, count):
+        harness.until(lambda: len(blocked(self.node)) == count, 'blocked connections')
+
+    def lift_limit_and_expect(self, count):
+        self.node.cli('vhost update --max-messages none', self.host)
+        harness.until(lambda: stored(self.node, f'vh.{self.host}.q') == count, f'{count} messages')
+
+
+class HeldPublishers(FullHost):
+    shared = Accounts.shared
+
+    def test_large_messages_wait_between_their_frames(self):
+        message = presettled_transfers(0, 3 * MIB, '/queues/q')
+        for address in ['/queues/q', None] * 12:
+            threading.Thread(target=self.publisher(address).socket.sendall, args=[message], daemon=True).start()
+        self.await_blocked(24)
+        self.assertLess(self.node.metric('mailroom_memory_counted_bytes'), 40 * MIB)
+        self.fill(3 * MIB)
+        self.lift_limit_and_expect(24)
+
+    def test_each_message_of_a_client_that_has_gone_is_stored_or_counted(self):
+        messages = b''.join(presettled_transfers(n, 20000) for n in range(4))
+        for _ in range(400):
+            peer = self.publisher()
+            peer.socket.sendall(messages)
+            peer.socket.shutdown(socket.SHUT_WR)
+        harness.until(lambda: self.node.metric('mailroom_amqp_connections') == 1, 'the end of the connections')
+        dropped = self.node.metric('mailroom_amqp_dropped_total')
+        self.assertGreater(dropped, 0)
+        self.lift_limit_and_expect(1600 - dropped)
+
+
+class HeldWorker(FullHost):
+    shared = dict(count=1, config={'limits': {'memory': '1GiB', 'message': '20MiB'}})
+
+    def test_an_outcome_is_read_while_no_further_message_would_be(self):
+        worker = self.publisher()
+        worker.ask(TRANSFER, receiver('/queues/job', handle=1), credit(1, 1))
+        worker.socket.sendall(presettled_transfers(0, 17 * MIB))  # more than a connection may have without a receipt
+        self.await_blocked(1)
+        worker.socket.sendall(accept(0, 0))
+        harness.until(lambda: stored(self.node, f'vh.{self.host}.q') == 1, 'the room that the outcome has made')
 
 
 if __name__ == '__main__':

@@ -133,20 +133,6 @@ class Amqp10(Case):
         self.expect('too many values', attach(properties=flags(2000)))
         self.expect('too deeply', attach(properties={symbol('lists'): nested}))
 
-    def test_links_have_a_part_of_the_memory(self):
-        greedy, fitting = self.peer(), 0
-        greedy.ask(BEGIN, OPENING)
-        while fitting < 200 and greedy.ask(ATTACH, attach(handle=fitting, properties=flags(1000))):
-            fitting += 1
-        self.assertIn(fitting, range(50, 200))
-        links = (attach(handle=n, properties=flags(1000)) for n in range(fitting - 1))
-        holder = self.peer()
-        holder.ask(BEGIN, OPENING)
-        self.assertTrue(holder.ask(BEGIN, *links, begin(1)))
-        self.expect('their part of limits.memory', *(attach(handle=n, properties=flags(1000)) for n in range(2)))
-        for _ in range(50):
-            self.assertTrue(self.peer().ask(ATTACH, OPENING, attach()))
-
     def test_a_foreign_message_format_is_rejected(self):
         peer = self.peer()
         peer.ask(FLOW, OPENING, attach(self.name))

@@ -12,7 +12,7 @@
  *                                                   consumers reaches max-deliveries
  *
  * The cluster sends the consumer no more messages than the link has credit for. A reader of a stream takes
- * nothing from others, so its messages are fetched ahead.
+ * nothing from others, so its messages are fetched ahead while memory is ample.
  */
 #include <proton/disposition.h>
 #include <proton/session.h>
@@ -36,6 +36,7 @@
 
 enum { LEAVING_MS = 2000, LEAVING_CHECK_MS = 2 }; /* see struct leaver */
 enum { FETCH_MESSAGES = 1024, BATCH_MESSAGES = 32 /* of a link, that wait in libqpid-proton */ };
+enum { OUTGOING_BYTES = 256 }; /* struct outgoing, and the client library's record of the message */
 
 /* A message that the client has not settled: the context of its delivery. */
 struct outgoing {
@@ -106,7 +107,7 @@ static void on_confirmed(struct loop_event *event) {
         }
         consumer_wake(pn_link_get_context(pn_delivery_link(d)));
         pn_delivery_set_context(d, NULL);
-        pn_delivery_settle(d);
+        engine_settle(r->connection->state, d);
     }
     outgoing_free(o);
     reply_free(r);
@@ -138,7 +139,6 @@ void consumer_settle(struct consumer *k, pn_delivery_t *d) {
     if (!o || d == k->unfinished || o->decided || !pn_delivery_updated(d) || !final)
         return;
     consumer_wake(k);
-    k->kept_bytes -= o->bytes;
     o->decided = true;
     o->kind = kind_of(&k->engine->gate, d, loop_wall(k->engine->connection->server->loop), &o->delay);
     if (state == PN_MODIFIED)
@@ -152,7 +152,7 @@ void consumer_settle(struct consumer *k, pn_delivery_t *d) {
         return;
     o->delivery = NULL;
     pn_delivery_set_context(d, NULL);
-    pn_delivery_settle(d);
+    engine_settle(k->engine, d);
 }
 
 /* Call it after the credit was reduced; otherwise each settlement would bring another message. */
@@ -243,11 +243,24 @@ static pn_delivery_t *send_small(struct consumer *k, mr_message *m) {
 }
 
 static void await_outcome(struct consumer *k, mr_message *m, pn_delivery_t *d) {
+    struct account *unacked = &k->engine->connection->memory[USE_UNACKED];
     struct outgoing *o = xmalloc(sizeof *o);
-    *o = (struct outgoing){.account = &k->engine->connection->memory[USE_UNACKED], .message = m, .delivery = d, .bytes = GATE_DELIVERY_BYTES};
-    account_charge(o->account, o->bytes);
-    k->kept_bytes += o->bytes;
+    *o = (struct outgoing){.account = unacked, .message = m, .delivery = d, .bytes = OUTGOING_BYTES};
+    account_charge(unacked, o->bytes);
     pn_delivery_set_context(d, o);
+}
+
+/* Returns how many of the pool's deliveries the link has. A presettled one is free after its last frame. */
+static size_t deliveries_of(const struct consumer *k) {
+    return (size_t)pn_link_unsettled(k->link) + (k->settled ? (size_t)pn_link_queued(k->link) : 0);
+}
+
+static void reclaim_presettled(struct consumer *k) {
+    if (!k->settled)
+        return;
+    size_t left = deliveries_of(k);
+    k->engine->pool.out.used -= k->presettled - left;
+    k->presettled = left;
 }
 
 /* False: the client does not accept its size. The message is released. */
@@ -264,6 +277,8 @@ static bool send_message(struct consumer *k, mr_message *m) {
         return false;
     }
     connection_delivers(k->engine->connection, size);
+    pool_take(&k->engine->pool, &k->engine->pool.out);
+    k->presettled += k->settled;
     k->tag++;
     if (k->settled)
         mr_ack(m);
@@ -273,13 +288,33 @@ static bool send_message(struct consumer *k, mr_message *m) {
     send_pieces(k);
     if (pn_link_queued(k->link) >= BATCH_MESSAGES)
         engine_send(k->engine);
+    reclaim_presettled(k);
     return true;
+}
+
+/* libqpid-proton subtracts a queued message from the credit before it is sent. */
+static bool has_credit_for_queued(const struct consumer *k) {
+    return (int64_t)pn_link_credit(k->link) + pn_link_queued(k->link) > 0;
+}
+
+bool consumer_awaits_window(const struct consumer *k) {
+    bool waits = pn_link_queued(k->link) || (k->sending && k->large.offered);
+    return waits && has_credit_for_queued(k);
+}
+
+size_t consumer_unsent_bytes(const struct consumer *k) {
+    if (!k->sending)
+        return 0;
+    struct body *payload = proxy_payload(k->sending);
+    size_t bytes = k->large.head.capacity + proxy_payload_bytes(payload);
+    body_drop(payload);
+    return bytes;
 }
 
 /* A link whose credit was taken back in the middle of a message does not stop the others. */
 static bool session_is_taken(const struct consumer *k) {
     const struct consumer *other = pn_session_get_context(pn_link_session(k->link));
-    return other && pn_link_credit(other->link) + pn_link_queued(other->link) > 0;
+    return other && has_credit_for_queued(other);
 }
 
 static bool has_room(const struct consumer *k) {
@@ -287,7 +322,8 @@ static bool has_room(const struct consumer *k) {
         return false;
     if (session_is_taken(k) || !engine_can_send(k->engine))
         return false;
-    return connection_may_deliver(k->engine->connection, k->kept_bytes / GATE_DELIVERY_BYTES);
+    bool needs_room = !pool_has_spare(&k->engine->pool.out);
+    return connection_may_deliver(k->engine->connection, needs_room ? deliveries_of(k) : 0);
 }
 
 bool consumer_can_send(const struct consumer *k) {
@@ -330,7 +366,7 @@ static void drain(struct consumer *k) {
     } else if (k->drained_at && k->tag == k->tag_at_fetch && !k->behind) {
         pn_link_drained(k->link);
         k->drained_at = 0;
-    } else {
+    } else if (connection_may_fetch(c)) {
         k->drained_at = 0;
         k->tag_at_fetch = k->tag;
         k->fetch = reply_new(c, k, on_fetched);
@@ -385,6 +421,7 @@ void consumer_turn(struct consumer *k) {
         bell_stop(&k->bell);
         return;
     }
+    reclaim_presettled(k);
     bell_recount(k->bell);
     drain(k);
     uint32_t credit = credit_of(k);
@@ -402,13 +439,15 @@ void consumer_wait(struct consumer *k) {
     /* no event tells the link that there is room again, or that a drain can go on */
     bool waits = k->bell && pn_link_credit(k->link) > 0 && (!has_room(k) || pn_link_get_drain(k->link));
     bool goes_on = consumer_can_send(k);
-    if (!waits && !goes_on && !k->woken)
+    bool has_unsent = k->sending || pn_link_queued(k->link); /* charges_review looks only at due links */
+    if (!waits && !has_unsent && !goes_on && !k->woken)
         DUE_REMOVE(k->engine->due_consumers, k, due);
     if (!k->bell)
         return;
-    if (goes_on || (has_room(k) && pn_link_get_drain(k->link) && !k->fetch &&
-                    k->drained_at <= loop_now(k->engine->connection->server->loop)))
-        connection_dirty(k->engine->connection);
+    struct connection *c = k->engine->connection;
+    bool drains = pn_link_get_drain(k->link) && has_room(k) && !k->fetch;
+    if (goes_on || (drains && k->drained_at <= loop_now(c->server->loop) && connection_may_fetch(c)))
+        connection_dirty(c);
 }
 
 /* ---- the link ---- */
@@ -613,6 +652,8 @@ void consumer_close(struct consumer *k, bool clean) {
     bool awaited = clean && (k->tag || k->credit);
     if (k->sending) /* see outlet_cancel */
         outlet_collect(&k->engine->outlet);
+    reclaim_presettled(k);
+    k->engine->pool.out.settled += deliveries_of(k);
     if (awaited)
         mr_consumer_cancel(k->consumer);
     if (!clean)

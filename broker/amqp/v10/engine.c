@@ -26,12 +26,11 @@
 
 enum {
     OWED_BYTES_MAX = 16 << 20, /* see gate.owed: a client that reads no replies is not read either */
-    LINKS_MEMORY_PART = 4,     /* of limits.memory */
     WRITE_BYTES = 48 << 10,    /* so much output is written without waiting for the end of the turn */
+    WRITE_BYTES_TIGHT = 8 << 10, /* the same while memory is short */
     TURN_BATCHES = 64,         /* each leaves two events, whose memory libqpid-proton keeps */
     TURN_WRITE_BATCHES = 4,    /* a write counts as so many */
-    SCRATCH_BYTES_KEPT = 2048,
-    IDLE_MS = 120000 /* the client receives half of this value */
+    IDLE_MS = 120000           /* the client receives half of this value */
 };
 
 const char *engine_condition(int code) {
@@ -113,6 +112,24 @@ void engine_refuse(pn_link_t *link, const char *condition, const char *text) {
     pn_link_close(link);
 }
 
+void engine_settle(struct engine *e, pn_delivery_t *d) {
+    struct pool_side *side = pn_link_is_sender(pn_delivery_link(d)) ? &e->pool.out : &e->pool.in;
+    side->settled++;
+    pn_delivery_settle(d);
+}
+
+/* Takes libqpid-proton's output. Only then does that library use settled deliveries again. */
+static void collect(struct engine *e) {
+    if (e->gate.waits && e->pool.in.settled)
+        connection_dirty(e->connection);
+    pool_reclaim(&e->pool);
+    outlet_collect(&e->outlet);
+}
+
+static bool is_open(const struct engine *e) {
+    return !e->broken && !(pn_connection_state(e->driver.connection) & PN_LOCAL_CLOSED);
+}
+
 static void close_connection(struct engine *e) {
     admission_end(e->connection);
     pn_connection_close(e->driver.connection);
@@ -183,10 +200,17 @@ static void on_admitted(struct connection *own, const char *refusal) {
 static void on_session_admitted(struct connection *own, const char *refusal) {
     struct engine *e = own->state;
     pn_session_set_incoming_capacity(e->beginning, ENGINE_SESSION_BYTES);
-    if (refusal)
+    if (refusal) {
         fail(e, "amqp:resource-limit-exceeded", refusal);
-    else
-        pn_session_open(e->beginning);
+        return;
+    }
+    pn_session_open(e->beginning);
+    if (charges_object_fits(e))
+        return;
+    char text[ERR_DETAIL_BYTES];
+    connection_refusal_for_memory(own, "another session", text);
+    engine_explain(pn_session_condition(e->beginning), "amqp:resource-limit-exceeded", text);
+    pn_session_close(e->beginning);
 }
 
 /* RabbitMQ only ends the socket. Its client for Python answers a close frame by dialling again, for ever. */
@@ -227,10 +251,25 @@ static void on_open(struct engine *e) {
     admit_connection(own, e->prefix, on_admitted);
 }
 
-static void on_attach(struct engine *e, pn_link_t *link) {
-    if (pn_session_state(pn_link_session(link)) & PN_LOCAL_UNINIT) /* the session was refused */
+static void refuse_for_memory(struct engine *e, pn_link_t *link) {
+    char text[ERR_DETAIL_BYTES];
+    if (!charges_refusals_fit(e)) {
+        connection_refusal_for_memory(e->connection, "more undetached, refused links", text);
+        fail(e, "amqp:resource-limit-exceeded", text);
+        e->gate.phase = GATE_CLOSED; /* further frames would take more memory */
         return;
-    if (pn_link_is_sender(link))
+    }
+    gate_mark_refused(&e->gate);
+    connection_refusal_for_memory(e->connection, "another link", text);
+    engine_refuse(link, "amqp:resource-limit-exceeded", text);
+}
+
+static void on_attach(struct engine *e, pn_link_t *link) {
+    if (!charges_object_fits(e))
+        refuse_for_memory(e, link);
+    else if (!(pn_session_state(pn_link_session(link)) & PN_LOCAL_ACTIVE)) /* the session was refused */
+        return;
+    else if (pn_link_is_sender(link))
         consumer_open(e, link);
     else
         publisher_open(e, link);
@@ -246,6 +285,8 @@ static void on_detach(struct engine *e, pn_link_t *link, bool closed) {
     else
         pn_link_detach(link);
     owned_release(e, link);
+    if (pn_link_is_receiver(link))
+        e->pool.in.settled += (size_t)pn_link_unsettled(link);
     pn_link_free(link);
 }
 
@@ -274,7 +315,7 @@ static void confirm_leaving(struct engine *e) {
         on_detach(e, e->leaving.link, type == PN_LINK_REMOTE_CLOSE);
     else
         on_session_end(e, e->leaving.session);
-    outlet_collect(&e->outlet); /* see outlet_cancel */
+    collect(e); /* see outlet_cancel */
 }
 
 /* The client ends a link, a session or the connection. No frame is read until that is confirmed. */
@@ -293,13 +334,13 @@ static void on_leaving(struct engine *e, pn_event_t *event) {
 }
 
 /* Messages on a link that was refused. */
-static void discard(pn_link_t *link) {
+static void discard(struct engine *e, pn_link_t *link) {
     pn_delivery_t *d;
     while ((d = pn_link_current(link)) && !pn_delivery_partial(d))
-        pn_delivery_settle(d);
+        engine_settle(e, d);
 }
 
-static void on_delivery(pn_delivery_t *d) {
+static void on_delivery(struct engine *e, pn_delivery_t *d) {
     pn_link_t *link = pn_delivery_link(d);
     void *context = pn_link_get_context(link);
     if (context && pn_link_is_sender(link))
@@ -307,7 +348,7 @@ static void on_delivery(pn_delivery_t *d) {
     else if (context && !(pn_link_state(link) & PN_LOCAL_CLOSED))
         publisher_read(context);
     else if (pn_link_is_receiver(link))
-        discard(link);
+        discard(e, link);
 }
 
 static void on_flow(pn_link_t *link) {
@@ -347,7 +388,7 @@ static void handle_events(struct engine *e) {
             on_flow(pn_event_link(event));
             break;
         case PN_DELIVERY:
-            on_delivery(pn_event_delivery(event));
+            on_delivery(e, pn_event_delivery(event));
             break;
         default:
             break;
@@ -360,14 +401,13 @@ static void handle_events(struct engine *e) {
 /* Limits the memory for messages without a receipt, and for replies that the client does not read. */
 static bool is_paused(const struct engine *e) {
     bool ahead_of_login = e->checking && e->passed < e->in.size;
-    bool waits = e->leaving.type != PN_EVENT_NONE || admission_waits(e->connection);
+    bool waits = e->gate.waits || e->leaving.type != PN_EVENT_NONE || admission_waits(e->connection);
     if (waits || ahead_of_login || e->gate.owed > OWED_BYTES_MAX)
         return true;
     for (const struct publisher *p = e->due_publishers; p; p = p->next_due)
         if (p->stuck)
             return true;
-    connection_incomplete(e->connection, e->incomplete);
-    return !connection_may_receive(e->connection, 0);
+    return false;
 }
 
 static bool ignores_input(struct engine *e) {
@@ -375,7 +415,7 @@ static bool ignores_input(struct engine *e) {
     return denied || e->gate.phase == GATE_CLOSED || pn_connection_driver_read_closed(&e->driver);
 }
 
-/* False: there is no complete frame. */
+/* False: the next frame is incomplete. */
 static bool pass_frame(struct engine *e) {
     if (ignores_input(e))
         e->passed = e->in.size;
@@ -388,27 +428,32 @@ static bool pass_frame(struct engine *e) {
         pn_connection_driver_read_close(&e->driver);
     } else if (size) {
         size_t pushed = size - e->gate.payload_size;
+        if (pushed > e->largest_push)
+            e->largest_push = pushed;
+        charges_count_objects(e);
         pn_connection_driver_read_buffer_sized(&e->driver, pushed);
         pn_transport_push(e->driver.transport, (const char *)e->in.data + e->passed, pushed);
         e->passed += size;
     }
     handle_events(e);
     e->gate.payload_size = 0;
-    return size > 0;
+    if (e->pool.in.settled >= ENGINE_SETTLED_MAX && is_open(e))
+        collect(e);
+    return size > 0 || e->gate.waits || e->gate.refusal;
 }
 
-/* False: nothing has arrived. */
+/* Fills the input, whose first frame is incomplete, up to the size of the largest frame. False: nothing has
+ * arrived. */
 static bool read_more(struct engine *e) {
     size_t most = e->opened ? CONNECTION_FRAME_BYTES : GATE_FRAME_BYTES_AT_FIRST;
     e->in.size -= e->passed;
     if (e->passed)
         memmove(e->in.data, e->in.data + e->passed, e->in.size);
     e->passed = 0;
+    most -= e->in.size;
     encoder_reserve(&e->in, most);
     size_t n = stream_read(&e->connection->stream, e->in.data + e->in.size, most);
     e->in.size += n;
-    if (e->in.size == 0)
-        encoder_free(&e->in);
     return n > 0;
 }
 
@@ -416,6 +461,7 @@ static bool read_more(struct engine *e) {
 static bool read_all(struct engine *e) {
     handle_events(e);
     confirm_leaving(e);
+    e->gate.waits = false;
     while (!is_paused(e)) {
         if (connection_yields(e->connection))
             return false;
@@ -430,10 +476,6 @@ static bool read_all(struct engine *e) {
     return true;
 }
 
-static bool is_open(const struct engine *e) {
-    return !e->broken && !(pn_connection_state(e->driver.connection) & PN_LOCAL_CLOSED);
-}
-
 bool engine_can_send(const struct engine *e) {
     return !e->congested && !e->connection->stream.failed && is_open(e);
 }
@@ -443,9 +485,9 @@ bool engine_turn_lasts(const struct engine *e) {
 }
 
 void engine_send(struct engine *e) {
-    outlet_collect(&e->outlet);
+    collect(e);
     e->batches++;
-    if (e->outlet.frames.size < WRITE_BYTES)
+    if (e->outlet.frames.size < (connection_fetches_ahead(e->connection) ? WRITE_BYTES : WRITE_BYTES_TIGHT))
         return;
     e->congested = outlet_write(&e->outlet, &e->connection->stream);
     e->batches += TURN_WRITE_BATCHES;
@@ -457,7 +499,7 @@ static bool write_all(struct engine *e) {
     handle_events(e);
     if (e->congested && outlet_write(&e->outlet, s))
         return true;
-    outlet_collect(&e->outlet);
+    collect(e);
     if (is_open(e))
         echo_answer(&e->gate.echo, &e->outlet.frames);
     bool congested = outlet_write(&e->outlet, s);
@@ -471,6 +513,8 @@ static bool write_all(struct engine *e) {
 static void serve_consumers(struct engine *e) {
     struct consumer *last = NULL;
     e->batches = 0;
+    if (e->pool.out.settled && is_open(e))
+        collect(e);
     for (struct consumer *k = e->due_consumers; k; k = k->next_due) {
         unsigned before = e->batches;
         consumer_turn(k);
@@ -483,16 +527,6 @@ static void serve_consumers(struct engine *e) {
     DUE_ADD(e->due_consumers, last, due);
 }
 
-/* An idle connection keeps no large buffer. */
-static void free_buffers(struct engine *e) {
-    if (!e->outlet.frames.size)
-        encoder_free(&e->outlet.frames);
-    if (e->head.capacity > SCRATCH_BYTES_KEPT)
-        encoder_free(&e->head);
-    if (e->incoming.head.capacity + e->incoming.texts.capacity > SCRATCH_BYTES_KEPT)
-        incoming_free(&e->incoming);
-}
-
 static void serve_unread(struct engine *e) {
     struct unread duties = connection_unread(e->connection, is_paused(e) && !e->connection->yielded);
     static const char empty_frame[GATE_HEADER_BYTES] = {0, 0, 0, GATE_HEADER_BYTES, 2};
@@ -501,13 +535,6 @@ static void serve_unread(struct engine *e) {
     for (const struct consumer *k = e->consumers; k && duties.extend; k = k->next)
         if (k->consumer)
             proxy_extend(k->consumer);
-}
-
-static void review_withheld(struct engine *e) {
-    bool behind = false;
-    for (const struct consumer *k = e->due_consumers; k && !behind; k = k->next_due)
-        behind = consumer_can_send(k);
-    connection_review_supply(e->connection, 0, e->congested, behind);
 }
 
 static void engine_turn(struct connection *c) {
@@ -529,11 +556,10 @@ static void engine_turn(struct connection *c) {
     bool blocked = e->congested = write_all(e);
     if (!blocked)
         e->gate.owed = 0;
-    free_buffers(e);
     struct consumer *k, *next_consumer;
     DL_FOREACH_SAFE2(e->due_consumers, k, next_consumer, next_due)
     consumer_wait(k);
-    review_withheld(e);
+    charges_review(e);
     /* TLS may hold input that the socket no longer shows */
     if (paused && !is_paused(e))
         connection_dirty(c);
@@ -554,10 +580,10 @@ static void on_log(intptr_t ctx, pn_log_subsystem_t subsystem, pn_log_level_t le
 }
 
 static void *engine_open(struct connection *c) {
-    static struct gate_memory memory;
     struct engine *e = xcalloc(1, sizeof *e);
-    memory.most = c->server->config->memory_bytes_max / LINKS_MEMORY_PART;
-    e->gate.memory = &memory;
+    e->pool.account = &c->memory[USE_UNACKED];
+    e->gate.admits = charges_admit_transfer;
+    e->gate.context = e;
     e->gate.phase = c->protocol == &protocol_1_sasl ? GATE_SASL : GATE_OPEN;
     e->gate.frame_bytes_max = CONNECTION_FRAME_BYTES;
     e->connection = c;
@@ -578,15 +604,45 @@ static void *engine_open(struct connection *c) {
     return e;
 }
 
+static bool count_presettled(void *count, const struct gate_transfer *transfer) {
+    *(size_t *)count += transfer->presettles;
+    return true;
+}
+
+/* Counts the presettled messages that are lost with a connection that was not read. Only the gate sees the
+ * remaining frames: an outcome must not count if a message before it is dropped. */
+static void report_unread(struct engine *e) {
+    struct connection *c = e->connection;
+    size_t messages = 0;
+    for (const struct publisher *p = e->publishers; p; p = p->next)
+        messages += p->size && pn_link_current(p->link) && pn_delivery_settled(pn_link_current(p->link));
+    e->gate.admits = count_presettled;
+    e->gate.context = &messages;
+    size_t read = 0;
+    while (read < CONNECTION_UNSTORED_BYTES && e->gate.phase == GATE_OPENED) {
+        size_t left = e->in.size - e->passed;
+        size_t size = left ? gate_pass(&e->gate, e->in.data + e->passed, left) : 0;
+        if (e->gate.refusal || (!size && !read_more(e)))
+            break;
+        e->passed += size;
+        read += size;
+    }
+    e->gate.context = NULL;
+    connection_report_unread(c, messages);
+}
+
 static void engine_close(struct connection *c) {
     struct engine *e = c->state;
     bool clean = pn_connection_state(e->driver.connection) & PN_REMOTE_CLOSED;
+    if (c->blocked)
+        report_unread(e);
     while (e->publishers)
         publisher_close(e->publishers);
     while (e->consumers)
         consumer_close(e->consumers, clean);
     owned_release(e, NULL);
     pn_connection_driver_destroy(&e->driver);
+    charges_end(e);
     gate_free(&e->gate);
     encoder_free(&e->in);
     encoder_free(&e->head);

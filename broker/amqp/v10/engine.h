@@ -15,11 +15,13 @@
 #include "amqp/server.h"
 #include "amqp/v10/gate.h"
 #include "amqp/v10/outlet.h"
+#include "amqp/v10/pool.h"
 #include "amqp/v10/terminus.h"
 
 enum {
     ENGINE_INCOMPLETE_MESSAGES = 8, /* limit of engine.incomplete, in messages of the largest size */
     ENGINE_WINDOW = 4096,           /* messages that a publisher may send before it gets an outcome */
+    ENGINE_SETTLED_MAX = 16, /* presettled messages that are read before their deliveries are reused */
     /* Flow control of a session. It does not limit memory, because frames are read as they arrive. */
     ENGINE_SESSION_BYTES = ENGINE_WINDOW * CONNECTION_FRAME_BYTES
 };
@@ -64,7 +66,7 @@ struct consumer {
     mr_message *sending; /* the message in `large`; NULL: none */
     struct large_message large;
     pn_delivery_t *unfinished; /* the delivery of `sending`, unless that is presettled */
-    size_t kept_bytes;         /* of its unsettled deliveries */
+    size_t presettled;         /* its presettled deliveries that engine.pool counts as used */
     bool of_stream;            /* it consumes a stream */
     bool reads;                /* it has joined as a reader, or tries to */
     bool behind;               /* the reader's last fetch has left messages in the stream */
@@ -98,6 +100,10 @@ struct engine {
     bool managing;     /* a request to /management is in progress */
     bool warned_of_annotations;
     struct outlet outlet;
+    struct pool pool;
+    size_t publications; /* the sum of its publishers' `waiting` */
+    size_t largest_push; /* the largest frame that libqpid-proton has got */
+    size_t charged_objects, charged_buffers;
     unsigned batches; /* calls of engine_send in this turn */
     struct {          /* the client's detach, end or close, which is confirmed when its messages are back */
         pn_event_type_t type; /* PN_EVENT_NONE: none */
@@ -124,6 +130,8 @@ void engine_refuse(pn_link_t *link, const char *condition, const char *text);
 void engine_explain(pn_condition_t *c, const char *condition, const char *text);
 /* Open the link with the termini that the client has asked for; `node` gives a dynamic one its address. */
 void engine_grant(struct engine *e, pn_link_t *link, const struct terminus *node);
+/* Settles a delivery that engine.pool counts. */
+void engine_settle(struct engine *e, pn_delivery_t *d);
 /* Takes a batch of transfers from libqpid-proton, and writes when enough bytes have gathered. */
 void engine_send(struct engine *e);
 /* False: the connection has sent its share for this turn. */
@@ -132,6 +140,16 @@ bool engine_turn_lasts(const struct engine *e);
 bool engine_can_send(const struct engine *e);
 /* A map of the engine as a value, valid until the next call; null if there is none. */
 struct amqp_value engine_map(pn_data_t *data);
+
+/* charges.c */
+void charges_count_objects(struct engine *e); /* after a frame has passed the gate */
+/* False: there is no room for the session or link that was just counted. */
+bool charges_object_fits(const struct engine *e);
+/* False: the client has left too many refused links attached. */
+bool charges_refusals_fit(const struct engine *e);
+bool charges_admit_transfer(void *engine, const struct gate_transfer *transfer); /* for gate.admits */
+void charges_review(struct engine *e);                                           /* at the end of each turn */
+void charges_end(struct engine *e);
 
 /* describe.c */
 void engine_keep_properties(struct connection *c, const struct amqp_value *map);
@@ -165,6 +183,10 @@ void consumer_wake(struct consumer *k);                     /* visit it in the n
 void consumer_turn(struct consumer *k);                     /* messages and credit */
 void consumer_wait(struct consumer *k);                     /* after writing, which may have made room */
 bool consumer_can_send(const struct consumer *k);
+/* True: a frame waits until the client opens its session's window. */
+bool consumer_awaits_window(const struct consumer *k);
+/* Returns the memory of the large message that is being sent, or 0. */
+size_t consumer_unsent_bytes(const struct consumer *k);
 /* clean: the client has detached; otherwise the connection was lost. */
 void consumer_close(struct consumer *k, bool clean);
 

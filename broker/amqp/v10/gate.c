@@ -8,6 +8,7 @@
 
 #include "amqp/message.h"
 #include "amqp/v10/performative.h"
+#include "amqp/v10/pool.h"
 #include "base/body.h"
 #include "base/xalloc.h"
 
@@ -22,12 +23,13 @@ enum {
     IDLE_MS_MIN = 100,   /* the client gets two empty frames in this time */
     TAG_BYTES_MAX = 256, /* the standard allows 32 */
     STATE_FIELDS_MAX = 4,
-    /* Estimates of memory. A link has its termini twice, in buffers that grow by doubling. */
-    SESSION_BYTES = 4096,
-    LINK_BYTES = 4096,
-    LINK_BYTES_PER_VALUE = 288,
-    LINK_BYTES_PER_BYTE = 4,
-    ASSURED_BYTES = 128 << 10 /* for each connection, whatever the others have taken */
+    /* Memory, measured with libqpid-proton 0.37. A link has its termini twice and its filters three times, in
+     * buffers that grow by doubling. */
+    SESSION_BYTES = 4608,
+    PUBLISHER_BYTES = 4096,
+    CONSUMER_BYTES = 5632,
+    BYTES_PER_VALUE = 288, /* in a map or an array */
+    BYTES_PER_BYTE = 6
 };
 
 struct gate_link {
@@ -36,6 +38,8 @@ struct gate_link {
     size_t bytes;
     bool sends;    /* the client is the sender */
     bool arriving; /* the last delivery is not complete */
+    bool settled;  /* the last delivery is presettled */
+    bool refused;
     uint32_t delivery_id, message_format;
 };
 
@@ -53,22 +57,25 @@ static bool refuse(struct gate *g, const char *condition, const char *text) {
 
 /* ---- memory ---- */
 
-static bool reserve(struct gate *g, size_t bytes) {
-    if (g->kept + bytes > ASSURED_BYTES && g->memory->used + bytes > g->memory->most)
-        return refuse(g, LIMIT_EXCEEDED, "sessions and links have used up their part of limits.memory");
-    g->kept += bytes;
-    g->owed += bytes;
-    g->memory->used += bytes;
-    return true;
+/* Returns the memory for a decoded frame. `plain` of the values within its fields need none. */
+static size_t decoded_bytes(const struct performative *p, size_t plain) {
+    return (p->values - p->list.count - plain) * BYTES_PER_VALUE + p->list.size * BYTES_PER_BYTE;
 }
 
-static void release(struct gate *g, size_t bytes) {
-    g->kept -= bytes;
-    g->memory->used -= bytes;
+static void keep(struct gate *g, size_t bytes) {
+    g->kept += bytes;
+    g->owed += bytes;
+}
+
+void gate_mark_refused(struct gate *g) {
+    g->newest_link->refused = true;
+    g->refused_bytes += g->newest_link->bytes;
 }
 
 static void remove_link(struct gate *g, struct gate_session *s, struct gate_link *l) {
-    release(g, l->bytes);
+    g->kept -= l->bytes;
+    if (l->refused)
+        g->refused_bytes -= l->bytes;
     HASH_DEL(s->links, l);
     free(l);
 }
@@ -79,7 +86,7 @@ static void remove_session(struct gate *g, unsigned channel) {
     HASH_ITER(hh, s->links, l, next) {
         remove_link(g, s, l);
     }
-    release(g, SESSION_BYTES);
+    g->kept -= SESSION_BYTES;
     free(s);
     g->sessions[channel] = NULL;
 }
@@ -92,7 +99,7 @@ void gate_free(struct gate *g) {
             remove_session(g, channel);
 }
 
-/* ---- performatives. False: refused. ---- */
+/* ---- performatives. False: the frame is refused, or waits. ---- */
 
 static bool on_sasl(struct gate *g, const struct performative *p) {
     enum { MECHANISM = 0 };
@@ -116,6 +123,7 @@ static bool on_open(struct gate *g, const struct performative *p) {
         return refuse(g, INVALID_FIELD, "the hostname has a zero byte");
     if (performative_uint(p, IDLE_TIME_OUT, &idle_ms) && idle_ms && idle_ms < IDLE_MS_MIN)
         return refuse(g, INVALID_FIELD, "idle-time-out is too short, expected at least 100 milliseconds");
+    keep(g, decoded_bytes(p, 0));
     g->phase = GATE_OPENED;
     return true;
 }
@@ -126,39 +134,44 @@ static bool on_begin(struct gate *g, unsigned channel, const struct performative
         return refuse(g, ILLEGAL_STATE, "begin on a channel that has a session");
     if (p->fields[REMOTE_CHANNEL].code != AMQP_NULL)
         return refuse(g, INVALID_FIELD, "begin has a remote-channel, but the broker begins no sessions");
-    if (!reserve(g, SESSION_BYTES))
-        return false;
+    keep(g, SESSION_BYTES);
     g->sessions[channel] = xcalloc(1, sizeof(struct gate_session));
     return true;
 }
 
-static bool address_has_nul(const struct amqp_value *described) {
+/* Returns the number of values that are the terminus's descriptor and fields. */
+static size_t read_terminus(const struct amqp_value *described, struct amqp_value *address) {
+    enum { DESCRIPTOR_VALUES = 2 };
     struct performative terminus;
-    return described->code == AMQP_DESCRIBED &&
-           !performative_read(described->data - 1, described->size + 1, &terminus) &&
-           has_nul(&terminus.fields[0]);
+    *address = (struct amqp_value){.code = AMQP_NULL, .data = described->data};
+    if (described->code != AMQP_DESCRIBED ||
+        performative_read(described->data - 1, described->size + 1, &terminus))
+        return 0;
+    *address = terminus.fields[0];
+    return DESCRIPTOR_VALUES + terminus.list.count;
 }
 
 static bool on_attach(struct gate *g, struct gate_session *s, const struct performative *p) {
     enum { NAME = 0, HANDLE = 1, IS_RECEIVER = 2, SOURCE = 5, TARGET = 6 };
-    size_t bytes = LINK_BYTES + p->values * LINK_BYTES_PER_VALUE + p->list.size * LINK_BYTES_PER_BYTE;
+    struct amqp_value source, target;
+    size_t plain = read_terminus(&p->fields[SOURCE], &source) + read_terminus(&p->fields[TARGET], &target);
+    bool sends = !amqp_is_true(&p->fields[IS_RECEIVER]);
+    size_t bytes = (sends ? PUBLISHER_BYTES : CONSUMER_BYTES) + decoded_bytes(p, plain);
     struct gate_link *l;
     uint32_t handle;
     if (!performative_uint(p, HANDLE, &handle) || handle > INT32_MAX)
         return refuse(g, INVALID_FIELD, "attach needs a handle below 2147483648");
-    if (has_nul(&p->fields[NAME]) || address_has_nul(&p->fields[SOURCE]) ||
-        address_has_nul(&p->fields[TARGET]))
+    if (has_nul(&p->fields[NAME]) || has_nul(&source) || has_nul(&target))
         return refuse(g, INVALID_FIELD, "the name or address of a link has a zero byte");
     HASH_FIND(hh, s->links, &handle, sizeof handle, l);
     if (l)
         return refuse(g, "amqp:session:handle-in-use", "attach with a handle that is in use");
     if (HASH_COUNT(s->links) == LINKS_MAX)
         return refuse(g, LIMIT_EXCEEDED, "too many links, at most 256 per session");
-    if (!reserve(g, bytes))
-        return false;
+    keep(g, bytes);
     l = xmalloc(sizeof *l);
-    *l =
-        (struct gate_link){.handle = handle, .bytes = bytes, .sends = !amqp_is_true(&p->fields[IS_RECEIVER])};
+    *l = (struct gate_link){.handle = handle, .bytes = bytes, .sends = sends};
+    g->newest_link = l;
     HASH_ADD(hh, s->links, handle, sizeof handle, l);
     return true;
 }
@@ -224,7 +237,7 @@ static bool on_state(struct gate *g, const struct amqp_value *described) {
 }
 
 static bool on_transfer(struct gate *g, struct gate_session *s, const struct performative *p) {
-    enum { DELIVERY_ID = 1, TAG = 2, MESSAGE_FORMAT = 3, MORE = 5, STATE = 7, ABORTED = 9 };
+    enum { DELIVERY_ID = 1, TAG = 2, MESSAGE_FORMAT = 3, SETTLED = 4, MORE = 5, STATE = 7, ABORTED = 9 };
     struct gate_link *l = link_of(g, s, p);
     uint32_t id;
     bool has_id = performative_uint(p, DELIVERY_ID, &id);
@@ -236,6 +249,12 @@ static bool on_transfer(struct gate *g, struct gate_session *s, const struct per
         return refuse(g, INVALID_FIELD, "delivery-tag is too long, expected at most 256 bytes");
     if (l->arriving && has_id && id != l->delivery_id)
         return refuse(g, INVALID_FIELD, "another delivery-id before the end of the link's last message");
+    bool was_settled = l->arriving && l->settled, settled = amqp_is_true(&p->fields[SETTLED]);
+    struct gate_transfer transfer = {p->payload_size, !l->arriving, settled && !was_settled};
+    g->waits = !g->admits(g->context, &transfer);
+    if (g->waits)
+        return false;
+    l->settled = was_settled || settled;
     if (!l->arriving) {
         if (!has_id || (s->numbered && id != s->next_delivery_id))
             return refuse(g, INVALID_FIELD,
@@ -244,7 +263,7 @@ static bool on_transfer(struct gate *g, struct gate_session *s, const struct per
         s->next_delivery_id = id + 1;
         l->delivery_id = id;
         performative_uint(p, MESSAGE_FORMAT, &l->message_format);
-        g->owed += GATE_DELIVERY_BYTES;
+        g->owed += POOL_DELIVERY_BYTES;
     }
     l->arriving = amqp_is_true(&p->fields[MORE]) && !amqp_is_true(&p->fields[ABORTED]);
     g->message_format = l->message_format;
@@ -269,7 +288,7 @@ static bool on_channel(struct gate *g, unsigned channel, const struct performati
     if (!s)
         return refuse(g, ILLEGAL_STATE, "expected begin on a channel without a session");
     if (p->code == PERFORMATIVE_DETACH || p->code == PERFORMATIVE_END) /* their errors are decoded */
-        g->owed += p->values * LINK_BYTES_PER_VALUE + p->list.size * LINK_BYTES_PER_BYTE;
+        g->owed += decoded_bytes(p, 0);
     switch (p->code) {
     case PERFORMATIVE_ATTACH:
         return on_attach(g, s, p);
@@ -294,8 +313,8 @@ static bool on_channel(struct gate *g, unsigned channel, const struct performati
 
 /* libqpid-proton would keep a buffer of the payload's size until the connection ends. */
 static void split_payload(struct gate *g, uint8_t *frame, size_t size, const struct performative *p) {
-    g->payload = p->list.data + p->list.size;
-    g->payload_size = (size_t)(frame + size - g->payload);
+    g->payload = frame + size - p->payload_size;
+    g->payload_size = p->payload_size;
     put_u32(frame, __builtin_bswap32((uint32_t)(size - g->payload_size)));
 }
 
@@ -321,7 +340,7 @@ static bool on_frame(struct gate *g, uint8_t *frame, size_t size) {
         g->phase = GATE_CLOSED;
     else if (on_channel(g, channel, &p))
         echo_received(&g->echo, channel, &p);
-    if (g->refusal)
+    if (g->refusal || g->waits)
         return false;
     if (p.code == PERFORMATIVE_TRANSFER)
         split_payload(g, frame, size, &p);
@@ -336,6 +355,7 @@ static bool on_header(struct gate *g, const uint8_t *header) {
 }
 
 size_t gate_pass(struct gate *g, uint8_t *data, size_t size) {
+    g->waits = false;
     if (size < GATE_HEADER_BYTES)
         return 0;
     if (g->phase == GATE_HEADER)

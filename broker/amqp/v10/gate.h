@@ -16,21 +16,25 @@
 enum {
     GATE_HEADER_BYTES = 8,            /* of a frame, and of the protocol */
     GATE_FRAME_BYTES_AT_FIRST = 4096, /* until the connection is open */
-    GATE_SESSIONS_MAX = ECHO_CHANNELS,
-    GATE_DELIVERY_BYTES = 2048 /* what is kept about a delivery, mostly by libqpid-proton */
+    GATE_SESSIONS_MAX = ECHO_CHANNELS
 };
 
-/* The memory of the sessions and links of all connections. */
-struct gate_memory {
-    size_t used, most;
+struct gate_transfer {
+    size_t payload_size;
+    bool first;      /* it begins a message */
+    bool presettles; /* it is the first frame of its message that says "settled" */
 };
 
-/* Start with zeros, and set the first three fields. */
+/* Start with zeros, and set the first four fields. */
 struct gate {
     enum { GATE_SASL, GATE_HEADER, GATE_OPEN, GATE_OPENED, GATE_CLOSED } phase;
     size_t frame_bytes_max;
-    struct gate_memory *memory;
-    size_t kept; /* this connection's part of the memory */
+    bool (*admits)(void *context, const struct gate_transfer *transfer); /* false: the frame has to wait */
+    void *context;
+    bool waits;           /* `admits` has returned false for the next frame */
+    size_t kept;          /* the memory of the client's properties, sessions and links */
+    size_t refused_bytes; /* the part of `kept` for links that gate_mark_refused has marked */
+    struct gate_link *newest_link;
     size_t owed; /* memory that is kept until the replies are written; the caller then resets it */
     struct gate_session *sessions[GATE_SESSIONS_MAX];
     struct echo echo;
@@ -45,8 +49,10 @@ struct gate {
 };
 
 /* Returns the size of the next frame with its payload. The frame has passed, and may have been changed. 0:
- * the frame is incomplete, or `refusal` is set. */
+ * the frame is incomplete, or `waits` or `refusal` is set. */
 size_t gate_pass(struct gate *g, uint8_t *data, size_t size);
+/* Marks the link whose attach has just passed. Its memory stays until the client detaches it. */
+void gate_mark_refused(struct gate *g);
 void gate_free(struct gate *g);
 
 #endif

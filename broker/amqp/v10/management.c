@@ -56,6 +56,7 @@ static void respond(struct engine *e, const struct management *m) {
     encode_raw(&head, m->id.data, m->id.size); /* correlation-id */
     amqp_end(&head, list, 6);
     amqp_write_descriptor(&head, VALUE);
+    pool_add_response(&e->pool, head.size + m->request.result.size, (size_t)unread_responses(e));
     e->responses++;
     pn_delivery_t *d = pn_delivery(link, pn_dtag((const char *)&e->responses, sizeof e->responses));
     pn_link_send(link, (const char *)head.data, head.size);

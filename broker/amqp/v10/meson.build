@@ -1,4 +1,5 @@
 v10_sources = files(
+  'charges.c',
   'consumer.c',
   'describe.c',
   'echo.c',
@@ -8,6 +9,7 @@ v10_sources = files(
   'nodes.c',
   'outlet.c',
   'performative.c',
+  'pool.c',
   'publisher.c',
   'sasl.c',
   'terminus.c',

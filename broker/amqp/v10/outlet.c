@@ -5,6 +5,7 @@
 #include <proton/link.h>
 #include <proton/transport.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -17,10 +18,6 @@ enum {
     LARGE_TAG_BYTES = sizeof(uint64_t) + 1 /* this size marks the frames with a placeholder */
 };
 enum { FIELD_TAG = 2, FIELD_SETTLED = 4 };
-
-static size_t smaller(size_t a, size_t b) {
-    return a < b ? a : b;
-}
 
 static size_t size_of(const struct large_message *m) {
     return m->head.size + m->payload_size;
@@ -35,15 +32,14 @@ pn_delivery_t *outlet_begin(struct outlet *o, struct large_message *m, pn_link_t
     m->delivery = pn_delivery(link, pn_dtag(tag, sizeof tag));
     m->sent = m->offered = 0;
     DL_PREPEND(o->large, m);
-    o->large_bytes += size_of(m);
     return m->delivery;
 }
 
 void outlet_offer(struct outlet *o, struct large_message *m) {
     pn_link_t *link = pn_delivery_link(m->delivery);
     size_t allowed = pn_transport_get_remote_max_frame(o->driver->transport); /* 0, or at least 512 */
-    size_t frame = allowed ? smaller(allowed, FRAME_BYTES_MAX) : FRAME_BYTES_MAX;
-    m->offered = smaller(size_of(m) - m->sent, frame - TRANSFER_BYTES_MAX);
+    size_t frame = allowed ? MIN(allowed, FRAME_BYTES_MAX) : FRAME_BYTES_MAX;
+    m->offered = MIN(size_of(m) - m->sent, frame - TRANSFER_BYTES_MAX);
     pn_link_send(link, "", 1);
     if (m->sent + m->offered < size_of(m))
         return;
@@ -53,15 +49,10 @@ void outlet_offer(struct outlet *o, struct large_message *m) {
     m->delivery = NULL;
 }
 
-static void forget(struct outlet *o, struct large_message *m) {
-    DL_DELETE(o->large, m);
-    o->large_bytes -= size_of(m);
-}
-
 void outlet_cancel(struct outlet *o, struct large_message *m) {
     if (m->delivery) /* otherwise the client would take the part for the whole message */
         pn_delivery_abort(m->delivery);
-    forget(o, m);
+    DL_DELETE(o->large, m);
 }
 
 /* Returns the message for which the frame has a placeholder, or NULL. */
@@ -78,7 +69,7 @@ static struct large_message *message_of(const struct outlet *o, const struct per
 static void append_piece(struct outlet *o, struct large_message *m) {
     size_t end = m->sent + m->offered;
     if (m->sent < m->head.size) {
-        size_t size = smaller(end, m->head.size) - m->sent;
+        size_t size = MIN(end, m->head.size) - m->sent;
         encode_raw(&o->frames, m->head.data + m->sent, size);
         m->sent += size;
     }
@@ -88,7 +79,7 @@ static void append_piece(struct outlet *o, struct large_message *m) {
     m->offered = 0;
     if (end < size_of(m))
         return;
-    forget(o, m);
+    DL_DELETE(o->large, m);
     m->done(m);
 }
 

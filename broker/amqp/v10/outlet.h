@@ -39,7 +39,6 @@ struct outlet {
     size_t written;        /* bytes of `frames` that the stream has accepted */
     struct large_message *large;
     uint64_t last_number;
-    size_t large_bytes;   /* the sum of the sizes in `large` */
     size_t largest_batch; /* the most bytes that libqpid-proton has buffered at once */
 };
 

@@ -89,6 +89,7 @@ const char *performative_read(const uint8_t *data, size_t size, struct performat
     for (uint32_t i = out->list.count; i < PERFORMATIVE_FIELDS; i++)
         out->fields[i] = (struct amqp_value){.code = AMQP_NULL, .data = c.at};
     bool valid = walk_elements(&w, &out->list, out->fields);
+    out->payload_size = (size_t)(c.end - c.at);
     out->values = w.values;
     if (w.values > VALUES_MAX)
         return "too many values in a frame, expected at most 1024";

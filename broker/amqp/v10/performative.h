@@ -26,9 +26,10 @@ struct performative {
     struct amqp_value list;
     struct amqp_value fields[PERFORMATIVE_FIELDS]; /* missing ones are null */
     size_t values;                                 /* in the list, at any depth */
+    size_t payload_size;                           /* bytes behind the list */
 };
 
-/* Returns NULL, or what is wrong. Bytes behind the list are ignored. */
+/* Returns NULL, or what is wrong. */
 const char *performative_read(const uint8_t *data, size_t size, struct performative *out);
 /* False: the field is no uint. */
 bool performative_uint(const struct performative *p, int field, uint32_t *out);

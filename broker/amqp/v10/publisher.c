@@ -65,7 +65,7 @@ static void send_outcome(struct publisher *p, const struct publication *m) {
         pn_delivery_update(d, PN_REJECTED);
     }
     pn_delivery_set_context(d, NULL);
-    pn_delivery_settle(d);
+    engine_settle(p->engine, d);
     if (ends_link)
         engine_refuse(p->link, engine_condition(e->code), e->text);
 }
@@ -187,12 +187,20 @@ static bool publish(struct publisher *p, pn_delivery_t *d) {
     }
     DL_APPEND(p->first, m);
     p->waiting++;
+    p->engine->publications++;
     return true;
+}
+
+/* A message of one frame is charged as incomplete only if it has to wait. */
+static void charge_incomplete(struct engine *e) {
+    if (e->incomplete != e->connection->holding.incomplete)
+        connection_incomplete(e->connection, e->incomplete);
 }
 
 /* A connection has many links, so none keeps a large buffer. */
 static void forget_message(struct publisher *p) {
     p->engine->incomplete -= p->size;
+    charge_incomplete(p->engine);
     p->size = 0;
     if (p->capacity > KIB) {
         free(p->message);
@@ -233,7 +241,7 @@ static bool publish_complete(struct publisher *p, pn_delivery_t *d) {
     forget_message(p);
     pn_link_advance(p->link);
     if (pn_delivery_settled(d))
-        pn_delivery_settle(d);
+        engine_settle(p->engine, d);
     return true;
 }
 
@@ -270,15 +278,16 @@ void publisher_read(struct publisher *p) {
                           "more messages than the credit allows");
         } else if (pn_delivery_aborted(d)) {
             forget_message(p);
-            pn_delivery_settle(d);
+            engine_settle(p->engine, d);
         } else if (!receive(p)) {
-            return;
+            break;
         } else if (must_wait(p, pn_delivery_partial(d))) {
             p->stuck = true;
         } else if (pn_delivery_partial(d) || !publish_complete(p, d)) {
-            return;
+            break;
         }
     }
+    charge_incomplete(p->engine);
 }
 
 /* ---- the link ---- */
@@ -298,6 +307,7 @@ void publisher_turn(struct publisher *p) {
         DL_DELETE(p->first, m);
         p->decided--;
         p->waiting--;
+        p->engine->publications--;
         send_outcome(p, m);
         publication_free(m);
     }
@@ -377,6 +387,7 @@ void publisher_close(struct publisher *p) {
         if (m->done)
             publication_free(m);
     }
+    p->engine->publications -= p->waiting;
     if (p->lookup)
         p->lookup->owner = NULL;
     DL_DELETE(p->engine->publishers, p);
