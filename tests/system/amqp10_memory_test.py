@@ -16,7 +16,7 @@ from bad_frames_test import (ACCEPTED, ATTACH, BEGIN, CLOSE, DETACH, DISPOSITION
 from holding_test import blocked, stored
 from protocol_errors_test import Case
 
-SETTLED, MORE = 4, 5  # fields of a transfer
+SETTLED, MORE, ABORTED = 4, 5, 9  # fields of a transfer
 
 
 def section(body):
@@ -122,6 +122,15 @@ class Payloads(WithQueue):
             peer.ask(TRANSFER, receiver(self.name, True), window(0, 1, 0, 0, 1))
             peer.ask(ATTACH, frame(DETACH, ZERO, True), receiver(self.name, True, 1), credit(1, 1))
             self.assertTrue(peer.message().endswith(body))
+
+    def test_a_part_never_looks_like_a_whole_message(self):
+        peer = self.peer()
+        self.fill(4 * MIB)
+        peer.ask(TRANSFER, receiver(self.name), window(0, 1, 0, 0, 1))
+        size, fields = len(peer.payload), peer.ask(TRANSFER, window(1, 1000), frame(DETACH, ZERO, True))
+        while fields[MORE]:
+            size, fields = size + len(peer.payload), peer.ask(TRANSFER)
+        self.assertEqual(bool(fields[ABORTED]), size + len(peer.payload) < 4 * MIB)
 
     def test_an_aborted_message_leaves_nothing(self):
         peer, body = self.peer(), os.urandom(6000)
@@ -246,15 +255,16 @@ class HeldPublishers(FullHost):
 
 
 class HeldWorker(FullHost):
-    shared = dict(count=1, config={'limits': {'memory': '1GiB', 'message': '20MiB'}})
+    shared = dict(count=1, config={'limits': {'memory': '1GiB', 'message': '8MiB'}})
 
     def test_an_outcome_is_read_while_no_further_message_would_be(self):
         worker = self.publisher()
         worker.ask(TRANSFER, receiver('/queues/job', handle=1), credit(1, 1))
-        worker.socket.sendall(presettled_transfers(0, 17 * MIB))  # more than a connection may have without a receipt
+        for number, size in enumerate((8 * MIB - 10000, 8 * MIB - 10000, 40000)):  # the last one passes 16 MiB
+            worker.socket.sendall(presettled_transfers(number, size))
         self.await_blocked(1)
         worker.socket.sendall(accept(0, 0))
-        harness.until(lambda: stored(self.node, f'vh.{self.host}.q') == 1, 'the room that the outcome has made')
+        harness.until(lambda: stored(self.node, f'vh.{self.host}.job') == 0, 'the ack')
 
 
 if __name__ == '__main__':

@@ -650,8 +650,6 @@ static void leave_after_settlements(struct consumer *k) {
 void consumer_close(struct consumer *k, bool clean) {
     bool failed = !clean && !k->engine->connection->planned;
     bool awaited = clean && (k->tag || k->credit);
-    if (k->sending) /* see outlet_cancel */
-        outlet_collect(&k->engine->outlet);
     reclaim_presettled(k);
     k->engine->pool.out.settled += deliveries_of(k);
     if (awaited)

@@ -25,12 +25,12 @@
 #include "base/xalloc.h"
 
 enum {
-    OWED_BYTES_MAX = 16 << 20, /* see gate.owed: a client that reads no replies is not read either */
-    WRITE_BYTES = 48 << 10,    /* so much output is written without waiting for the end of the turn */
+    OWED_BYTES_MAX = 16 << 20,   /* see gate.owed: a client that reads no replies is not read either */
+    WRITE_BYTES = 48 << 10,      /* so much output is written without waiting for the end of the turn */
     WRITE_BYTES_TIGHT = 8 << 10, /* the same while memory is short */
-    TURN_BATCHES = 64,         /* each leaves two events, whose memory libqpid-proton keeps */
-    TURN_WRITE_BATCHES = 4,    /* a write counts as so many */
-    IDLE_MS = 120000           /* the client receives half of this value */
+    TURN_BATCHES = 64,           /* each leaves two events, whose memory libqpid-proton keeps */
+    TURN_WRITE_BATCHES = 4,      /* a write counts as so many */
+    IDLE_MS = 120000             /* the client receives half of this value */
 };
 
 const char *engine_condition(int code) {
@@ -315,7 +315,7 @@ static void confirm_leaving(struct engine *e) {
         on_detach(e, e->leaving.link, type == PN_LINK_REMOTE_CLOSE);
     else
         on_session_end(e, e->leaving.session);
-    collect(e); /* see outlet_cancel */
+    collect(e); /* frees what is no longer charged */
 }
 
 /* The client ends a link, a session or the connection. No frame is read until that is confirmed. */

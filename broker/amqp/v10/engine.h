@@ -21,7 +21,7 @@
 enum {
     ENGINE_INCOMPLETE_MESSAGES = 8, /* limit of engine.incomplete, in messages of the largest size */
     ENGINE_WINDOW = 4096,           /* messages that a publisher may send before it gets an outcome */
-    ENGINE_SETTLED_MAX = 16, /* presettled messages that are read before their deliveries are reused */
+    ENGINE_SETTLED_MAX = 16,        /* presettled messages that are read before their deliveries are reused */
     /* Flow control of a session. It does not limit memory, because frames are read as they arrive. */
     ENGINE_SESSION_BYTES = ENGINE_WINDOW * CONNECTION_FRAME_BYTES
 };

@@ -17,7 +17,7 @@ enum {
     FRAME_BYTES_MAX = 60 << 10,
     LARGE_TAG_BYTES = sizeof(uint64_t) + 1 /* this size marks the frames with a placeholder */
 };
-enum { FIELD_TAG = 2, FIELD_SETTLED = 4 };
+enum { FIELD_TAG = 2, FIELD_SETTLED = 4, FIELD_MORE = 5, FIELD_ABORTED = 9 };
 
 static size_t size_of(const struct large_message *m) {
     return m->head.size + m->payload_size;
@@ -50,16 +50,11 @@ void outlet_offer(struct outlet *o, struct large_message *m) {
 }
 
 void outlet_cancel(struct outlet *o, struct large_message *m) {
-    if (m->delivery) /* otherwise the client would take the part for the whole message */
-        pn_delivery_abort(m->delivery);
     DL_DELETE(o->large, m);
 }
 
-/* Returns the message for which the frame has a placeholder, or NULL. */
-static struct large_message *message_of(const struct outlet *o, const struct performative *p) {
-    const struct amqp_value *tag = &p->fields[FIELD_TAG];
-    if (p->code != PERFORMATIVE_TRANSFER || tag->size != LARGE_TAG_BYTES)
-        return NULL;
+/* Returns NULL if the message was cancelled. */
+static struct large_message *message_of(const struct outlet *o, const struct amqp_value *tag) {
     struct large_message *m = o->large;
     while (m && memcmp(&m->number, tag->data, sizeof m->number) != 0)
         m = m->next;
@@ -85,16 +80,39 @@ static void append_piece(struct outlet *o, struct large_message *m) {
 
 /* ---- frames ---- */
 
+/* Rewrites a transfer of a cancelled message, so that the client does not take a part for the whole.
+ * pn_delivery_abort cannot be used: behind a closed window, it lets the end of the session free a link twice.
+ */
+static void append_cancelled(struct encoder *out, const uint8_t *header, const struct performative *p) {
+    const struct amqp_value *tag = &p->fields[FIELD_TAG];
+    bool more = amqp_is_true(&p->fields[FIELD_MORE]);
+    size_t start = out->size;
+    encode_raw(out, header, HEADER_BYTES);
+    amqp_write_descriptor(out, PERFORMATIVE_TRANSFER);
+    size_t list = amqp_begin(out, AMQP_LIST32);
+    encode_raw(out, p->list.data, (size_t)(tag->data + tag->size - p->list.data));
+    amqp_write_uint(out, 0); /* message-format */
+    amqp_write_null(out);    /* settled */
+    amqp_write_bool(out, more);
+    for (int field = FIELD_MORE + 1; field < FIELD_ABORTED; field++)
+        amqp_write_null(out);
+    amqp_write_bool(out, !more);
+    amqp_end(out, list, FIELD_ABORTED + 1);
+    put_u32(out->data + start, __builtin_bswap32((uint32_t)(out->size - start)));
+}
+
 static void append_frame(struct outlet *o, uint8_t *frame, size_t size) {
     struct performative p;
-    struct large_message *m = NULL;
     const char *unreadable = performative_read(frame + HEADER_BYTES, size - HEADER_BYTES, &p);
-    if (!unreadable) {
+    if (!unreadable)
         echo_sent(o->echo, (unsigned)frame[6] << 8 | frame[7], &p);
-        m = message_of(o, &p);
-    }
-    if (!m) {
+    if (unreadable || p.code != PERFORMATIVE_TRANSFER || p.fields[FIELD_TAG].size != LARGE_TAG_BYTES) {
         encode_raw(&o->frames, frame, size);
+        return;
+    }
+    struct large_message *m = message_of(o, &p.fields[FIELD_TAG]);
+    if (!m) {
+        append_cancelled(&o->frames, frame, &p);
         return;
     }
     /* Clients look for "settled" in the first frame, where libqpid-proton has written a null. */

@@ -46,8 +46,7 @@ struct outlet {
 pn_delivery_t *outlet_begin(struct outlet *o, struct large_message *m, pn_link_t *link);
 /* Offers the next frame, which comes out when the client's window and credit allow. `offered` must be 0. */
 void outlet_offer(struct outlet *o, struct large_message *m);
-/* Gives up a message whose link ends. Collect before this, and again before the client's next frame is read,
- * so that no placeholder comes out later. */
+/* Gives up a message whose link ends. If its last frame still comes out, that says "aborted". */
 void outlet_cancel(struct outlet *o, struct large_message *m);
 /* Appends all of libqpid-proton's output to `frames`. */
 void outlet_collect(struct outlet *o);
