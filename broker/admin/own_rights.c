@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "admin/api.h"
+#include "base/xalloc.h"
 #include "client/json/json.h"
 #include "client/lib/proxy.h"
 #include "front/access.h"
@@ -51,10 +52,35 @@ static void limit_binding(mr_client *client, const char *stored, json_t *may) {
         json_object_set_new(may, "bind_to", json_false());
 }
 
-json_t *own_rights(const struct call *c, mr_error *error) {
+static json_t *rights_on_object(mr_client *client, struct user_object object) {
     static const char *const words[USER_ACTIONS] = {
         [MAY_PUBLISH] = "publish", [MAY_CONSUME] = "consume", [MAY_MANAGE] = "manage",
         [MAY_DRAIN] = "drain",     [MAY_FEED] = "bind_to",    [MAY_BIND_FROM] = "bind_from"};
+    json_t *may = json_object();
+    for (enum user_action action = 0; action < USER_ACTIONS; action++)
+        if (words[action])
+            json_object_set_new(may, words[action],
+                                json_boolean(access_on(client, action, object) == ANSWER_YES));
+    limit_binding(client, object.stored, may);
+    if (object.kind == OBJECT_MAILBOX)
+        add_moves(client, object, may);
+    return may;
+}
+
+/* Commas separate the names. Invalid names are left out. */
+static json_t *rights_on_subscriptions(mr_client *client, struct user_object mailbox, const char *names) {
+    json_t *all = json_object();
+    char *copy = xstrdup(names), *rest = copy;
+    for (int i = 0; rest && i < MAILBOX_SUBSCRIPTIONS_MAX; i++) {
+        mailbox.subscription = strsep(&rest, ",");
+        if (name_valid(mailbox.subscription))
+            json_object_set_new(all, mailbox.subscription, rights_on_object(client, mailbox));
+    }
+    free(copy);
+    return all;
+}
+
+json_t *own_rights(const struct call *c, mr_error *error) {
     struct user_object object = {OBJECT_MAILBOX, http_argument(c->request, "mailbox"),
                                  http_argument(c->request, "queue")};
     char exchange[NAME_BYTES_MAX + 1];
@@ -64,14 +90,10 @@ json_t *own_rights(const struct call *c, mr_error *error) {
         return hosts_to_create_in(c, error);
     if (!name_valid(object.stored) || (object.declared && strlen(object.declared) >= ROUTE_NAME_BYTES))
         return call_invalid(error, "mailbox, queue or exchange", "its name");
-    json_t *json = json_object();
-    for (enum user_action action = 0; action < USER_ACTIONS; action++)
-        if (words[action])
-            json_object_set_new(json, words[action],
-                                json_boolean(access_on(c->client, action, object) == ANSWER_YES));
-    limit_binding(c->client, object.stored, json);
-    if (object.kind == OBJECT_MAILBOX)
-        add_moves(c->client, object, json);
+    json_t *json = rights_on_object(c->client, object);
+    const char *names = http_argument(c->request, "subscriptions");
+    if (names && object.kind == OBJECT_MAILBOX)
+        json_object_set_new(json, "subscriptions", rights_on_subscriptions(c->client, object, names));
     return json;
 }
 

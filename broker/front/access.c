@@ -16,6 +16,10 @@ struct access access_of(mr_client *client) {
     return a;
 }
 
+void access_tag_name(mr_client *client, const char *user, char *name, size_t size) {
+    route_name_tag(name, size, access_of(client).of_node ? ROUTE_USER_OF_NODE : user);
+}
+
 enum user_answer access_on(mr_client *client, enum user_action action, struct user_object object) {
     bool logs_in;
     const struct user *u = proxy_user_lock(client, &logs_in);

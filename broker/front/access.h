@@ -20,6 +20,8 @@ struct access {
 };
 
 struct access access_of(mr_client *client);
+/* route_name_tag for the login of this client, which has the name `user`. */
+void access_tag_name(mr_client *client, const char *user, char *name, size_t size);
 /* An action on the cluster, or on the virtual host with this prefix. */
 bool access_allows(mr_client *client, enum user_action action, const char *prefix);
 bool access_sees(mr_client *client, const char *mailbox);

@@ -228,11 +228,37 @@ static void warn_of_unknown_strategy(const struct declarer *d, const struct queu
                   d->user, r->queue.name);
 }
 
-/* As a queue of its own, STREAM/NAME never gets the messages of a stream that is declared later. */
-static void warn_of_missing_stream(const struct declarer *d, const struct queue_request *r) {
+/* Whether the part of a queue's name before this slash names a stream that the user may know of. */
+static bool follows_stream(const struct declarer *d, const char *name, const char *slash) {
+    char stream[ROUTE_NAME_BYTES], address[ROUTE_ADDRESS_BYTES];
+    struct queue_names names;
+    const mr_resolved *found;
+    snprintf(stream, sizeof stream, "%.*s", (int)(slash - name), name);
+    route_address(d->prefix, stream, address);
+    if (!route_candidates(address, &names))
+        return false;
+    struct user_object object = {OBJECT_MAILBOX, names.escaped[0] ? names.escaped : names.hashed, stream};
+    if (access_on(d->client, MAY_RESOLVE, object) != ANSWER_YES)
+        return false;
+    if (mr_mailbox_resolve(d->client, address, NOTE_MS, &found, NULL) != MR_OK)
+        return false;
+    bool is_stream = found->settings && found->settings->no_default == MR_STREAM;
+    mr_info_free(found);
+    return is_stream;
+}
+
+/* As a queue of its own, STREAM/NAME never gets the messages of the stream. */
+static void warn_of_missed_subscription(const struct declarer *d, const struct queue_request *r) {
+    const char *name = r->queue.name, *first = strchr(name, '/'), *last = strrchr(name, '/');
     struct argument unused;
-    if (strchr(r->queue.name, '/') && r->settings.no_default != MR_STREAM &&
-        arguments_find(r->declaration.arguments, STREAM_OFFSET, &unused))
+    if (!first || r->settings.no_default == MR_STREAM)
+        return;
+    if (follows_stream(d, name, first) || (last != first && follows_stream(d, name, last)))
+        log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, r->queue.mailbox,
+                  "user '%s' declared queue '%s', which gets nothing from the stream: for a subscription, "
+                  "both names need 1 to %d letters, digits, '.', '_' or '-'",
+                  d->user, name, NAME_BYTES_MAX);
+    else if (arguments_find(r->declaration.arguments, STREAM_OFFSET, &unused))
         log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, r->queue.mailbox,
                   "user '%s' declared queue '%s' with " STREAM_OFFSET ", but there is no such stream: "
                   "delete the queue, and declare the stream first",
@@ -305,7 +331,7 @@ bool queue_create(struct declarer *d, struct queue_request *r) {
     r->created = code == MR_OK;
     if (r->created) {
         warn_of_unknown_strategy(d, r);
-        warn_of_missing_stream(d, r);
+        warn_of_missed_subscription(d, r);
     }
     if (r->created && (r->exclusive || s.auto_delete))
         unbound_queue_created(d->unbound);

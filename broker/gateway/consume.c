@@ -300,7 +300,9 @@ void consume_check_rights(struct session *s) {
     HASH_ITER(hh_handle, s->consumers, c, tmp) {
         const struct map_mailbox *box = map_find_id(&g->map, c->group->mailbox);
         rights_begin(s);
-        bool lacks = box && !(c->mute && owner_is_mute(s, box)) && !rights_on_mailbox(s, MAY_CONSUME, box->name, text);
+        const char *subscription = is_readers_group(c->group->subscription) ? NULL : c->group->subscription;
+        bool lacks = box && !(c->mute && owner_is_mute(s, box)) &&
+                     !rights_on_subscription(s, MAY_CONSUME, box->name, subscription, text);
         if (rights_pending(s)) {
             rights_check_later(s);
             return;
@@ -433,7 +435,10 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
     }
     char text[ERR_DETAIL_BYTES];
     bool mute = is_owner(m) && owner_is_mute(s, box);
-    if (!mute && !rights_on_address(s, MAY_CONSUME, m->mailbox, &name, text)) {
+    struct map_resolved wanted = name;
+    if (!m->n_starts) /* a reader has no subscription */
+        snprintf(wanted.subscription, sizeof wanted.subscription, "%s", subscription);
+    if (!mute && !rights_on_address(s, MAY_CONSUME, m->mailbox, &wanted, text)) {
         frame_send_failure(link, m->request, rights_refusal(s), text);
         return;
     }

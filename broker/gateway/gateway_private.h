@@ -475,7 +475,9 @@ bool rights_on(const struct session *s, enum user_action action, struct user_obj
 struct user_object rights_mailbox(const struct session *s, const char *name, const char *declared);
 bool rights_on_mailbox(const struct session *s, enum user_action action, const char *name,
                        char text[ERR_DETAIL_BYTES]);
-/* For the mailbox that an address has led to. */
+bool rights_on_subscription(const struct session *s, enum user_action action, const char *mailbox,
+                            const char *subscription, char text[ERR_DETAIL_BYTES]);
+/* For the mailbox or subscription that an address has led to. */
 bool rights_on_address(const struct session *s, enum user_action action, const char *address,
                        const struct map_resolved *name, char text[ERR_DETAIL_BYTES]);
 bool rights_on_exchange(const struct session *s, enum user_action action, const char *name,

@@ -385,9 +385,11 @@ static void merge(const struct gateway *g, const struct map_partition *p, const 
     add_copies(g, p, reply, out);
 }
 
-/* For a user who may only count the consumers. */
-static void hide_consumers(Mr__PartitionShow *show) {
-    for (size_t i = 0; i < show->n_subscriptions; i++)
+/* For a user who may only count the consumers, except those of its own subscriptions. */
+static void hide_consumers(const struct session *s, const char *mailbox, Mr__PartitionShow *show) {
+    for (size_t i = 0; i < show->n_subscriptions; i++) {
+        if (rights_on_subscription(s, MAY_SEE, mailbox, show->subscriptions[i]->name, NULL))
+            continue;
         for (size_t k = 0; k < show->subscriptions[i]->n_consumers; k++) {
             Mr__ConsumerShow *c = show->subscriptions[i]->consumers[k];
             char *texts[] = {c->client, c->host, c->user};
@@ -395,6 +397,7 @@ static void hide_consumers(Mr__PartitionShow *show) {
                 if (texts[t][0]) /* an empty one may be a constant */
                     texts[t][0] = 0;
         }
+    }
 }
 
 static void reply_show(struct gateway *g, struct partition_query *q, const struct map_mailbox *box) {
@@ -421,7 +424,7 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
         merge(g, box->partitions[i], &q->parts[i], &parts[i]);
         parts[i].wall = loop_wall(g->loop);
         if (s && !rights_on_mailbox(s, MAY_SEE, box->name, NULL))
-            hide_consumers(&parts[i]);
+            hide_consumers(s, box->name, &parts[i]);
         if (s && response_split(s, &m, &bytes, mr__partition_show__get_packed_size(&parts[i])))
             show.n_partitions = 0;
         show.partitions[show.n_partitions++] = &parts[i];

@@ -13,6 +13,34 @@ static bool may_change(const struct session *s, enum user_action action, const c
     return rights_on_mailbox(s, action, mailbox, text) && owner_lets_change(s, mailbox, text);
 }
 
+/* ---- subscriptions ---- */
+
+static bool may_change_subscription(const struct session *s, enum user_action action, const char *mailbox,
+                                    const char *subscription, char *text) {
+    return rights_on_subscription(s, action, mailbox, subscription, text) &&
+           owner_lets_change(s, mailbox, text);
+}
+
+static bool may_change_all_subscriptions(const struct session *s, enum user_action action,
+                                         const char *mailbox, char *text) {
+    const struct map_mailbox *box = map_find(&s->gateway->map, mailbox);
+    if (!may_change(s, action, mailbox, text))
+        return false;
+    for (size_t i = 0; box && i < box->subscription_count; i++)
+        if (!rights_on_subscription(s, action, mailbox, box->subscriptions[i].name, text))
+            return false;
+    return true;
+}
+
+/* Retained messages belong to the mailbox. Scheduled ones also belong to each subscription that exists. */
+static bool may_peek(const struct session *s, enum user_action action, const Mr__MailboxPeek *m, char *text) {
+    const struct map_mailbox *box = map_find(&s->gateway->map, m->name);
+    bool exists = box && map_has_subscription(box, m->subscription);
+    if (m->stored || (m->scheduled && !exists))
+        return rights_on_mailbox(s, action, m->name, text);
+    return rights_on_subscription(s, action, m->name, m->subscription, text);
+}
+
 /* ---- settings ---- */
 
 /* The default virtual host also reaches "vh.HOST.NAME" if that has no declared name (core/resolve.c). */
@@ -124,19 +152,19 @@ static bool sees_whole_user(const struct session *s, const Mr__UserChange *m, ch
 
 /* ---- all requests ---- */
 
-/* The request's first field, if that is a text. */
-static const char *name_in(const Mr__Request *m) {
+/* The request's field with this number, or "" if that is no text. */
+static const char *text_in(const Mr__Request *m, unsigned number) {
     const ProtobufCMessage *what = &m->mailbox_show->base; /* all members of the union are messages */
-    const ProtobufCFieldDescriptor *first = protobuf_c_message_descriptor_get_field(what->descriptor, 1);
+    const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field(what->descriptor, number);
     const char *name = "";
-    if (first && first->type == PROTOBUF_C_TYPE_STRING && first->label != PROTOBUF_C_LABEL_REPEATED)
-        memcpy(&name, (const char *)what + first->offset, sizeof name);
+    if (field && field->type == PROTOBUF_C_TYPE_STRING && field->label != PROTOBUF_C_LABEL_REPEATED)
+        memcpy(&name, (const char *)what + field->offset, sizeof name);
     return name;
 }
 
 static bool may_request(const struct session *s, const Mr__Request *m, char *text) {
     const struct request_row *row = request_row(m->what_case);
-    const char *name = name_in(m);
+    const char *name = text_in(m, 1);
     bool reads = row->kind == REQUEST_READS;
     struct map_resolved resolved;
     switch (row->object) {
@@ -157,6 +185,15 @@ static bool may_request(const struct session *s, const Mr__Request *m, char *tex
         map_resolve(&s->gateway->map, name, &resolved);
         return rights_on_address(s, row->action, name, &resolved, text) &&
                (reads || owner_lets_change(s, resolved.mailbox, text));
+    case ON_SUBSCRIPTION:
+        return may_change_subscription(s, row->action, name, text_in(m, 2), text);
+    case ON_NEW_SUBSCRIPTION:
+        return may_change_subscription(s, row->action, name, text_in(m, 2), text) &&
+               rights_on_mailbox(s, MAY_BIND_FROM, name, text);
+    case ON_ALL_SUBSCRIPTIONS:
+        return may_change_all_subscriptions(s, row->action, name, text);
+    case ON_MESSAGES:
+        return may_peek(s, row->action, m->mailbox_peek, text);
     case ON_NEW_MAILBOX:
         return may_create(s, row->action, m->mailbox_create, text);
     case ON_SETTINGS:
@@ -172,7 +209,7 @@ static bool may_request(const struct session *s, const Mr__Request *m, char *tex
 /* "mailbox delete orders" */
 static void describe(const Mr__Request *m, char *out, size_t size) {
     static const char *const changes[] = {"create", "delete", "bind", "unbind"};
-    const char *object = name_in(m);
+    const char *object = text_in(m, 1);
     struct exchange_change change;
     snprintf(out, size, "%s%s%s",
              protobuf_c_message_descriptor_get_field(m->base.descriptor, m->what_case)->name,

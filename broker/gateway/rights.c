@@ -61,6 +61,9 @@ bool rights_on(const struct session *s, enum user_action action, struct user_obj
         return rights_deny(s, text, "send this request");
     if (o.kind == OBJECT_NONE)
         return rights_deny(s, text, "do this: the right '%s' is required", words);
+    bool has_permissions = s->rights.user && s->rights.user->permissions_count;
+    if (has_permissions && answer != ANSWER_FOREIGN && user_object_is_subscription(o))
+        return rights_deny(s, text, "%s subscription '%.128s/%.128s'", words, o.stored, o.subscription);
     return rights_deny(s, text, "%s %s '%.128s'%s", words, o.kind == OBJECT_MAILBOX ? "mailbox" : "exchange",
                        o.stored, answer == ANSWER_FOREIGN ? ": the name was generated for another user" : "");
 }
@@ -78,10 +81,19 @@ bool rights_on_mailbox(const struct session *s, enum user_action action, const c
     return rights_on(s, action, rights_mailbox(s, name, NULL), text);
 }
 
+bool rights_on_subscription(const struct session *s, enum user_action action, const char *mailbox,
+                            const char *subscription, char text[ERR_DETAIL_BYTES]) {
+    struct user_object o = rights_mailbox(s, mailbox, NULL);
+    o.subscription = subscription;
+    return rights_on(s, action, o, text);
+}
+
 bool rights_on_address(const struct session *s, enum user_action action, const char *address,
                        const struct map_resolved *name, char text[ERR_DETAIL_BYTES]) {
     const char *declared = route_is_address(address) ? address + route_prefix_size(address) + 1 : NULL;
-    return rights_on(s, action, rights_mailbox(s, name->mailbox, declared), text);
+    struct user_object o = rights_mailbox(s, name->mailbox, declared);
+    o.subscription = name->subscription;
+    return rights_on(s, action, o, text);
 }
 
 bool rights_on_exchange(const struct session *s, enum user_action action, const char *name,

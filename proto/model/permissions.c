@@ -26,7 +26,7 @@ bool permission_is_for_all(const char *expression) {
 enum expression_result permission_match(const struct user_permission *p, unsigned permits,
                                         const char *declared) {
     enum expression_result result = EXPRESSION_NO;
-    char generated[ROUTE_NAME_BYTES];
+    char generated[PERMISSION_NAME_BYTES];
     if (declared && strncmp(declared, GENERATED, strlen(GENERATED)) == 0) { /* as RabbitMQ would name it */
         snprintf(generated, sizeof generated, "amq.gen-%s", declared + strlen(GENERATED));
         declared = generated;

@@ -13,6 +13,9 @@
 #define PERMISSION_TEXT_LIMIT       "a permission reaches the match limit: " /* first, because texts are cut */
 #define PERMISSION_TEXT_PENDING     "a slow expression of the user's permissions is still being matched"
 
+/* The size of the longest name that is matched: MAILBOX/SUBSCRIPTION. */
+enum { PERMISSION_NAME_BYTES = ROUTE_NAME_BYTES + 1 + NAME_BYTES_MAX };
+
 /* For the virtual host of a mailbox, an exchange or a prefix; NULL: the user has none. */
 const struct user_permission *permission_find(const struct user *u, const char *stored_name);
 /* Whether one of these expressions (enum permission_kind) matches. declared NULL: the name is not known, so

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "model/rights.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "model/exchanges.h"
@@ -97,15 +98,28 @@ const char *user_plain_name(const char *mailbox) {
     return route_default_target(mailbox, queue, target) && !route_is_address(target) ? queue : NULL;
 }
 
+bool user_object_is_subscription(struct user_object object) {
+    return object.subscription && object.subscription[0] && strcmp(object.subscription, "default") != 0;
+}
+
+static const char *queue_name_of(struct user_object o, char scratch[PERMISSION_NAME_BYTES]) {
+    const char *mailbox = o.declared ? o.declared : user_plain_name(o.stored);
+    if (!mailbox || !user_object_is_subscription(o))
+        return mailbox;
+    snprintf(scratch, PERMISSION_NAME_BYTES, "%s/%s", mailbox, o.subscription);
+    return scratch;
+}
+
 /* The name that the expressions are matched against; NULL: it is not known. */
-static const char *subject_of(enum user_action action, struct user_object o, char room[ROUTE_NAME_BYTES]) {
+static const char *subject_of(enum user_action action, struct user_object o,
+                              char room[PERMISSION_NAME_BYTES]) {
     char prefix[ROUTE_PREFIX_BYTES] = "", again[NAME_BYTES_MAX + 1];
     if (o.kind == OBJECT_MAILBOX && action == MAY_PUBLISH)
         return PERMISSION_DEFAULT_EXCHANGE;
+    if (o.kind == OBJECT_MAILBOX)
+        return queue_name_of(o, room);
     if (o.declared || o.kind == OBJECT_DECLARED)
         return o.declared;
-    if (o.kind == OBJECT_MAILBOX)
-        return user_plain_name(o.stored);
     memcpy(prefix, o.stored, route_prefix_size(o.stored));
     route_exchange_declared(o.stored, room);
     route_exchange_name(prefix, room, again);
@@ -121,7 +135,7 @@ static enum user_answer by_permission(const struct user *u, enum user_action act
                                                [EXPRESSION_PENDING] = ANSWER_PENDING};
     const struct action *a = &actions[action];
     const struct user_permission *p = permission_find(u, o.stored);
-    char room[ROUTE_NAME_BYTES];
+    char room[PERMISSION_NAME_BYTES];
     if (!p || (o.kind == OBJECT_EXCHANGE && !name_valid(o.stored)))
         return ANSWER_NO;
     if (roles_of(u) & a->host_roles)

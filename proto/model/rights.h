@@ -4,7 +4,8 @@
  * it about what only they see. Pure, but for the time that a slow expression takes (base/matcher.h).
  *
  * An action on a mailbox or exchange is granted by a rule on its stored name, or by a permission on its
- * declared name (model/users.h). The table in rights.c says by which.
+ * declared name (model/users.h). The table in rights.c says by which. For a subscription, a rule must match
+ * its mailbox, and a permission must match MAILBOX/SUBSCRIPTION.
  */
 #ifndef MAILROOM_MODEL_RIGHTS_H
 #define MAILROOM_MODEL_RIGHTS_H
@@ -38,7 +39,7 @@ enum user_action {
     MAY_NAME_FREELY, /* create it with a declared name that does not lead to it */
     MAY_DRAIN,       /* purge it, or lead its messages elsewhere */
     MAY_FEED,        /* make it the target of a binding, or an alternate */
-    MAY_BIND_FROM,   /* bind a mailbox to this exchange */
+    MAY_BIND_FROM,   /* bind a mailbox to this exchange, or add a subscription to this mailbox */
     USER_ACTIONS
 };
 
@@ -55,6 +56,8 @@ struct user_object {
     const char *stored;   /* the stored name, which begins with its host's prefix; or that prefix alone */
     const char *declared; /* NULL: it follows from the stored name, if that is no escape of another */
     bool lasting;         /* a mailbox that is known not to be temporary */
+    /* Of a mailbox. NULL, "" and "default" stand for the mailbox itself. */
+    const char *subscription;
 };
 
 enum user_answer {
@@ -77,6 +80,7 @@ bool user_may_somewhere(const struct user *u, enum user_action action, const cha
 const char *user_action_text(const struct user *u, enum user_action action, enum object_kind kind);
 /* "configure", "write" or "read". */
 const char *user_action_permission(enum user_action action);
+bool user_object_is_subscription(struct user_object object);
 /* A mailbox's name without its prefix. NULL: it may be the escape of another name. */
 const char *user_plain_name(const char *mailbox);
 

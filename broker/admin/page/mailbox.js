@@ -148,14 +148,20 @@ const settingsOf = mailbox => Object.entries(mailbox)
 
 // Without logins, everybody may read messages, and nobody may change anything.
 const rightsOf = ({ user, rights }) => (user.value?.name === null ? { consume: true } : rights?.value ?? {});
+const rightsOn = (subscription, may) => may.subscriptions?.[subscription] ?? may;
+const mayReadAny = may => [may, ...Object.values(may.subscriptions ?? {})].some(rights => rights.consume);
+
+// A request's head has a limit, so the page offers for further subscriptions what it offers for their mailbox.
+const RIGHTS_ASKED_MAX = 64;
+const subscriptionNames = mailbox => subscriptionsOf(mailbox).slice(0, RIGHTS_ASKED_MAX).map(s => s.name).filter(name => name !== 'default').join();
 
 function feedsOf(place, feeds) {
     const { mailbox } = place, own = api`v1/mailboxes/${mailbox}`, known = feeds.mailbox?.path === own ? feeds.mailbox.value : null;
     return {
         mailbox: [own],
-        rights: known && [`api/v1/rights?${query({ mailbox, queue: known.queue })}`, 4000],
+        rights: known && [`api/v1/rights?${query({ mailbox, queue: known.queue, subscriptions: subscriptionNames(known) })}`, 4000],
         chart: [`${own}/history`, 5000],
-        messages: known && rightsOf(feeds).consume && [pagePath(place, shownSubscription(place, known)), 4000, place.from],
+        messages: known && mayReadAny(rightsOf(feeds)) && [pagePath(place, shownSubscription(place, known)), 4000, place.from],
         bindings: [exchangesPath({ mailbox }), 15000],
         explain: [`${own}/explain`, 4000],
     };
@@ -166,15 +172,17 @@ function Mailbox({ feeds, place }) {
     const subscriptions = feed.value ? subscriptionsOf(feed.value) : [];
     return html`<${Subject} kind="mailbox" name=${queue} vhost=${vhost} feed=${feed} remark=${queue !== place.mailbox && `(mailbox ${printable(place.mailbox)})`}>
         <${Section} title="Delivery" feed=${feeds.explain}
-            body=${() => html`<${Explanation} explanation=${feeds.explain.value} mailbox=${place.mailbox} may=${may} />`} />
+            body=${() => html`<${Explanation} explanation=${feeds.explain.value} mailbox=${place.mailbox}
+                may=${rightsOn(feeds.explain.value.verdict.subscription, may)} />`} />
         <${Section} title="Last 15 minutes" feed=${feeds.chart}
             body=${() => html`<${Charts} charts=${charts} history=${feeds.chart.value} />`} />
         ${retains(feed.value) && html`<${Section} title=${feed.value.stream ? 'Stream' : 'History'} feed=${feed}
             body=${() => html`<${Table} caption="History" columns=${historyColumns} rows=${feed.value.partitions.filter(p => !p.no_reply)} />`} />`}
         <${Section} title="Subscriptions" feed=${feed} body=${() => subscriptions.length === 0
             ? html`<p class="empty">There is no subscription, or no leader that could list them.</p>`
-            : subscriptions.map(s => html`<${Subscription} key=${s.name} subscription=${s} path=${may.manage && feed.path} />`)} />
-        ${feeds.messages && html`<${Messages} feed=${feeds.messages} place=${place} subscriptions=${subscriptions} may=${may}
+            : subscriptions.map(s => html`<${Subscription} key=${s.name} subscription=${s} path=${rightsOn(s.name, may).manage && feed.path} />`)} />
+        ${feeds.messages && html`<${Messages} feed=${feeds.messages} place=${place} subscriptions=${subscriptions}
+            may=${rightsOn(shownSubscription(place, feed.value), may)}
             stream=${feed.value?.stream} subscription=${shownSubscription(place, feed.value)} />`}
         <${Section} title="Bindings" feed=${feeds.bindings} body=${() => html`
             ${may.bind_to && html`<${NewBinding} vhost=${vhost} type="q" destination=${queue}><${Field} label="From exchange" name="source" required /><//>`}

@@ -20,7 +20,7 @@ void queue_random_name(const char *prefix, char out[CHANNEL_TEXT_BYTES]) {
 
 void queue_generate_name(const struct channel *ch, const char *prefix, char out[CHANNEL_TEXT_BYTES]) {
     queue_random_name(prefix, out);
-    route_name_tag(out, CHANNEL_TEXT_BYTES, ch->all->connection->user);
+    access_tag_name(ch->all->connection->client, ch->all->connection->user, out, CHANNEL_TEXT_BYTES);
 }
 
 /* ---- owned queues ---- */

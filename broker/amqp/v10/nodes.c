@@ -12,6 +12,7 @@
 #include "amqp/v10/engine.h"
 #include "base/check.h"
 #include "base/xalloc.h"
+#include "front/access.h"
 
 struct errand {
     struct job job;
@@ -92,7 +93,7 @@ void node_create(struct reply *r, pn_link_t *link, struct terminus *out) {
     CHECK(getrandom(random, sizeof random, 0) == sizeof random);
     snprintf(o->mailbox, sizeof o->mailbox, "%s%s%016" PRIx64 "%016" PRIx64, e->prefix,
              wants_direct_reply_to(link) ? QUEUE_REPLY_TO : "reply.", random[0], random[1]);
-    route_name_tag(o->mailbox, sizeof o->mailbox, r->connection->user);
+    access_tag_name(r->connection->client, r->connection->user, o->mailbox, sizeof o->mailbox);
     o->link = link;
     *out = (struct terminus){.kind = TERMINUS_MAILBOX};
     name_copy(out->name, o->mailbox);
