@@ -490,6 +490,8 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
             r->settings.dispatch = MR_DISPATCH_ROUND_ROBIN;
         queue_create(d, r);
     }
+    if (found->lacks_subscription && !r->passive) /* a leader may still count one that was just deleted */
+        r->counts = (struct queue_counts){0};
     mr_info_free(found);
     if (d->error.code || !q->subscription[0] || r->counts.subscribed)
         return;
@@ -499,6 +501,8 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
                                MR_TIMEOUT_DEFAULT, &d->error);
     else if (!r->counts.incomplete)
         declare_not_found(d, "queue", q->name);
+    if (d->error.code == MR_EEXISTS) /* its leader did not know the subscription yet */
+        d->error.code = MR_OK;
 }
 
 bool declare_queue(struct declarer *d, struct queue_request *r) {

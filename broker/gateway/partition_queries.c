@@ -172,6 +172,7 @@ static void reply_resolved(const struct session *s, uint64_t request, const stru
     if (box) {
         rewrite_settings(box, &settings);
         resolved.id = box->id;
+        resolved.lacks_subscription = subscription[0] && !map_has_subscription(box, subscription);
         resolved.settings = &settings;
         resolved.declaration = (ProtobufCBinaryData){box->declaration_size, box->declaration};
     }

@@ -1266,6 +1266,7 @@ typedef struct mr_resolved {
     int default_quorum;          /* 1: the default queue type of its virtual host is quorum */
     int keeps_arguments;         /* 1: all nodes have release 0.4, so mr_declared_complete can be 1 */
     int switches_dispatch;       /* 1: the upgrade to release 0.5 is finished, so MR_UPDATE_DISPATCH works */
+    int lacks_subscription;      /* 1: `subscription` does not exist. Nodes before release 0.5 give 0 */
 } mr_resolved;
 
 /* Find the mailbox for a queue address. */

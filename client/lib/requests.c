@@ -228,7 +228,8 @@ static const mr_resolved *resolved_new(const Mr__Resolved *m) {
                          public ? declared_read(info, m->declaration, public) : NULL,
                          m->default_quorum,
                          m->keeps_arguments,
-                         m->switches_dispatch};
+                         m->switches_dispatch,
+                         m->lacks_subscription};
     return out;
 }
 
