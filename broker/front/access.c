@@ -16,8 +16,9 @@ struct access access_of(mr_client *client) {
     return a;
 }
 
+/* A node's administrator may have the name of a user, so it gets the tag of a name that is not valid. */
 void access_tag_name(mr_client *client, const char *user, char *name, size_t size) {
-    route_name_tag(name, size, access_of(client).of_node ? ROUTE_USER_OF_NODE : user);
+    route_name_tag(name, size, access_of(client).of_node ? "(node)" : user);
 }
 
 enum user_answer access_on(mr_client *client, enum user_action action, struct user_object object) {

@@ -230,10 +230,6 @@ void credentials_end(mr_client *c) {
     }
 }
 
-const char *credentials_identity(const struct credentials *k) {
-    return k->told_of_node ? ROUTE_USER_OF_NODE : k->user;
-}
-
 void credentials_free(struct credentials *k) {
     set_password(k, NULL);
     user_free(&k->told);

@@ -145,7 +145,7 @@ static int replies_create(mr_client *c, mr_error *error) {
     if (temporary_draw(all->owner_id, &all->settings, all->mailbox, error) != MR_OK ||
         consumer_draw_id(all->consumer_id, error) != MR_OK)
         return MR_EIO;
-    route_name_tag(all->mailbox, sizeof all->mailbox, credentials_identity(&c->credentials));
+    route_name_tag(all->mailbox, sizeof all->mailbox, c->credentials.user);
     request_mailbox(c);
     return MR_OK;
 }

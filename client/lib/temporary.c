@@ -82,7 +82,7 @@ static int creation_prepare(mr_client *c, const char *name, const mr_settings *s
     if (settings_check_values(&out->settings, &detail) != ERR_OK)
         return error_set(error, MR_EINVALID, "%s", detail.text);
     client_lock(c);
-    route_name_tag(out->name, sizeof out->name, credentials_identity(&c->credentials));
+    route_name_tag(out->name, sizeof out->name, c->credentials.user);
     client_unlock(c);
     if (name)
         name_copy(out->name, name);

@@ -62,11 +62,7 @@ bool route_queue_of_path(const char *path, char out[ROUTE_NAME_BYTES]);
  * A generated name ends with 32 random hexadecimal digits and a tag of its user. Users share the rights on
  * such names, but only that user may create the mailbox. Otherwise another one could create it again after
  * its end, and get the late replies. The user "" is the anonymous one.
- *
- * A node's administrator may have the name of a user of the cluster, so its names get the tag of
- * ROUTE_USER_OF_NODE, which is no valid name of a user.
  */
-#define ROUTE_USER_OF_NODE "(node)"
 void route_name_tag(char *name, size_t size, const char *user);
 bool route_name_is_foreign(const char *name, const char *user);
 

@@ -193,13 +193,10 @@ class Rights(harness.Case):
                          input=definitions([hashed('admin', tags='management')], [('admin', '/', *ALL)]))
         namesake = self.enterContext(self.node.pika(login('admin')))
         receiver = self.enterContext(contextlib.closing(self.node.proton())).create_receiver(None, dynamic=True)
-        self.do('mailbox create calls')
-        self.cluster.background('request calls hello')
-        of_library = self.cluster.consume('calls', 1)[0]['headers']['reply-to']
         server_named = self.admin.queue_declare('').method.queue
         with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, '403'):
             namesake.channel().basic_get(server_named)
-        for name in server_named, receiver.remote_source.address.split('/')[-1], of_library:
+        for name in server_named, receiver.remote_source.address.split('/')[-1]:
             self.assertIn('for another user', self.node.http(f'/api/v1/mailboxes/{name}', login('admin'))[1])
         channel = namesake.channel()
         channel.basic_get(channel.queue_declare('').method.queue)
