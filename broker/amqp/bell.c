@@ -52,6 +52,7 @@ struct bell *bell_new(struct connection *c, mr_consumer *consumer, void (*ring)(
                        .ring = ring,
                        .owner = owner};
     DL_APPEND(c->supply.bells, b);
+    c->tenant->consumers_count++;
     proxy_limit_supply(consumer, supply_limits(c));
     proxy_watch(consumer, post, b);
     return b;
@@ -65,6 +66,7 @@ void bell_stop(struct bell **bell) {
     proxy_watch(b->consumer, NULL, NULL);
     account_release(&b->connection->memory[USE_DELIVERIES], b->charged);
     DL_DELETE(b->connection->supply.bells, b);
+    b->connection->tenant->consumers_count--;
     b->owner = NULL;
     if (!atomic_load(&b->posted))
         free(b);

@@ -36,7 +36,7 @@ struct tenant {
     struct server *server;
     struct host *host;
     struct connection *connections; /* the open ones */
-    size_t connections_count;
+    size_t connections_count, consumers_count;
     struct overdraft overdraft;
     enum supply_level supply;
     size_t stuck_bytes;             /* the sum of its connections' supply.stuck_bytes */

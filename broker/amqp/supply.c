@@ -4,7 +4,7 @@
  * whether a client reads, so credit is not charged. The limits follow the host's account of deliveries:
  *
  *   AMPLE        consumers have buffers, and readers fetch ahead of their clients' credit
- *   TIGHT        buffers are small, nothing is fetched ahead, and a connection that is behind gets nothing
+ *   TIGHT        buffers fit the room, readers do not fetch ahead, and lagging connections get nothing
  *   SMALL_ONLY   unread large messages have overdrawn the account, so further large ones wait in the cluster
  *
  * The level rises at once, and falls only at a timer, because each change is sent for every consumer.
@@ -15,9 +15,9 @@
 
 enum {
     BUFFERS_PART = 64, /* of the process's part of the limit, for the buffers of a few busy consumers */
+    TIGHT_PART = 8,    /* of the room, for all buffers of a host while its supply is tight */
     BUFFER_SHARERS_MAX = 16,
     BUFFER_BYTES_MIN = 16 << 10,
-    BUFFER_BYTES_TIGHT = 32 << 10,
     BUFFER_BYTES_MAX = 4 << 20
 };
 
@@ -47,16 +47,22 @@ bool connection_may_fetch(struct connection *c) {
     return !c->supply.awaits_fetch;
 }
 
+static size_t tight_buffer_bytes(const struct tenant *t) {
+    int64_t room = account_room(&t->host->uses[USE_DELIVERIES]);
+    size_t bytes = room > 0 ? (size_t)room / TIGHT_PART / (1 + t->consumers_count) : 0;
+    return bytes < BUFFER_BYTES_MAX ? bytes : BUFFER_BYTES_MAX;
+}
+
 /* A small buffer slows a fast consumer, and large ones let a few slow consumers end the ample supply. */
 static size_t buffer_bytes(const struct connection *c) {
     size_t sharers = c->tenant->connections_count;
     if (sharers > BUFFER_SHARERS_MAX)
         sharers = BUFFER_SHARERS_MAX;
     size_t bytes = c->server->config->memory_bytes_max / BUFFERS_PART / (1 + sharers + c->consumers);
-    size_t most = connection_fetches_ahead(c) ? BUFFER_BYTES_MAX : BUFFER_BYTES_TIGHT;
-    if (bytes < BUFFER_BYTES_MIN)
-        return BUFFER_BYTES_MIN;
-    return bytes < most ? bytes : most;
+    size_t most = connection_fetches_ahead(c) ? BUFFER_BYTES_MAX : tight_buffer_bytes(c->tenant);
+    if (bytes > most)
+        bytes = most;
+    return bytes > BUFFER_BYTES_MIN ? bytes : BUFFER_BYTES_MIN;
 }
 
 struct proxy_supply supply_limits(const struct connection *c) {

@@ -81,8 +81,10 @@ class Hosts(harness.Case):
     def send_halves(self, count):
         """Each connection stops shortly before the end of a message."""
         self.store('a', 'q', 0, 0).drop()
-        for _ in range(count):
-            in_background(self.connect('a').socket.sendall, frames('q', bytes(LARGE))[:-100])
+        connections = [self.connect('a') for _ in range(count)]
+        for connection in connections:
+            in_background(connection.socket.sendall, frames('q', bytes(LARGE))[:-100])
+        return connections
 
 
 class Publishers(Hosts):

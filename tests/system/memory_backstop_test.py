@@ -46,11 +46,13 @@ class Closes(client_memory_test.Hosts):
             connection.call(spec.Basic.Qos())
 
     def test_a_publisher_that_stalls_in_a_message(self):
-        self.send_halves(10)
+        stalled = self.send_halves(10)
         until(lambda: blocked(self.node), 'a blocked connection')
         in_background(self.connect('a').socket.sendall, frames('q', bytes(LARGE)))
-        until(self.stored, 'the complete message', timeout=120 + harness.PATIENCE)
-        self.assertIn('has stopped arriving', self.node.log())
+        until(lambda: 'has stopped arriving' in self.node.log(), 'the close', timeout=30 + harness.PATIENCE)
+        for connection in stalled:
+            connection.drop()
+        until(self.stored, 'the complete message')
 
     def test_consumers_that_stall_in_a_message(self):
         self.freeze_consumers(12)
