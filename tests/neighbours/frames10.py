@@ -89,7 +89,7 @@ class Connection:
             self.window_until = (fields[0] or 0) + fields[1]
             if fields[4] is not None:
                 self.credit_until[self.handles[fields[4]]] = (fields[5] or 0) + fields[6]
-        elif code == DISPOSITION:
+        elif code == DISPOSITION and fields[0]:  # from the receiving side
             if fields[4].descriptor != ACCEPTED:
                 raise harness.Failed(str(fields[4]))
             self.accepted += 1 + (fields[2] or fields[1]) - fields[1]
