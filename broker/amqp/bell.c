@@ -15,14 +15,15 @@ struct bell {
     struct connection *connection;
     struct bell *prev, *next; /* in supply.bells */
     mr_consumer *consumer;
-    size_t charged;
+    struct proxy_memory charged;
     void (*ring)(void *owner);
     void *owner; /* NULL: stopped while it was posted, so the event frees it */
 };
 
 void bell_recount(struct bell *b) {
-    size_t bytes = proxy_waiting_bytes(b->consumer);
-    account_recharge(&b->connection->memory[USE_DELIVERIES], &b->charged, bytes);
+    struct proxy_memory bytes = proxy_memory_of(b->consumer);
+    account_recharge(&b->connection->memory[USE_DELIVERIES], &b->charged.waiting, bytes.waiting);
+    account_recharge(&b->connection->memory[USE_UNACKED], &b->charged.taken, bytes.taken);
 }
 
 static void on_event(struct loop_event *event) {
@@ -64,7 +65,8 @@ void bell_stop(struct bell **bell) {
         return;
     *bell = NULL;
     proxy_watch(b->consumer, NULL, NULL);
-    account_release(&b->connection->memory[USE_DELIVERIES], b->charged);
+    account_release(&b->connection->memory[USE_DELIVERIES], b->charged.waiting);
+    account_release(&b->connection->memory[USE_UNACKED], b->charged.taken);
     DL_DELETE(b->connection->supply.bells, b);
     b->connection->tenant->consumers_count--;
     b->owner = NULL;

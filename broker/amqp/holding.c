@@ -267,8 +267,7 @@ bool connection_must_wait(struct connection *c, struct destination to, size_t by
 void connection_incomplete(struct connection *c, size_t bytes) {
     if (bytes < c->holding.incomplete && c->tenant->overdraft.holder == c)
         c->tenant->overdraft.completed = true;
-    if (bytes != c->holding.incomplete)
-        c->holding.arrived_at = loop_now(c->server->loop);
+    c->holding.arrived_at = loop_now(c->server->loop);
     c->holding.incomplete = bytes;
     recount(c);
 }

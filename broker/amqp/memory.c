@@ -10,7 +10,6 @@
 #include "supervisor/footprint.h"
 
 enum {
-    TLS_BYTES = 24 << 10,
     NEGLIGIBLE_PART = 8 /* of a host's least room: below this, all accounts are ample on any node */
 };
 
@@ -33,7 +32,13 @@ void memory_look(struct server *s) {
 void memory_open(struct connection *c) {
     for (enum use use = 0; use < USES; use++)
         c->memory[use].parent = &c->server->hosts.root.account;
-    account_charge(&c->memory[USE_OBJECTS], sizeof *c + (c->stream.tls ? TLS_BYTES : 0));
+    memory_review(c);
+}
+
+void memory_review(struct connection *c) {
+    size_t bytes = c->closing ? 0 : sizeof *c + c->properties.len + stream_memory(&c->stream);
+    account_recharge(&c->memory[USE_OBJECTS], &c->charged, bytes);
+    intake_review(c);
 }
 
 void memory_enter(struct connection *c, const char *prefix) {
@@ -54,10 +59,9 @@ void memory_enter(struct connection *c, const char *prefix) {
 }
 
 void memory_leave(struct connection *c) {
-    account_release(&c->memory[USE_OBJECTS], sizeof *c + (c->stream.tls ? TLS_BYTES : 0));
+    memory_review(c);
     if (!c->tenant)
         return;
-    intake_review(c);
     supply_end(c);
     DL_DELETE2(c->tenant->connections, c, prev_in_host, next_in_host);
     c->tenant->connections_count--;

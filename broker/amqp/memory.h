@@ -61,6 +61,7 @@ struct supply {
 /* Measures the node if that is due. */
 void memory_look(struct server *s);
 void memory_open(struct connection *c);
+void memory_review(struct connection *c); /* after each turn */
 /* Moves the connection's accounts to its virtual host. */
 void memory_enter(struct connection *c, const char *prefix);
 /* The connection has ended. Its accounts last until memory_free, because its messages outlive it. */

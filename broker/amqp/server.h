@@ -74,7 +74,7 @@ struct holding {
     size_t unstored, held;        /* bytes without a receipt; of these, the held ones */
     size_t counted;               /* `unstored` with all copies */
     size_t incomplete;            /* bytes of the messages that are arriving */
-    usec_t arrived_at;            /* when these last changed */
+    usec_t arrived_at;            /* when a part of these last arrived */
     bool lined_up;                /* it has asked for its host's overdraft in this turn */
     bool parked;                  /* connection_must_wait has returned true in this turn */
     struct loop_timer timer;      /* runs while it has messages without a receipt */
@@ -190,6 +190,7 @@ struct connection {
     struct holding holding;
     struct supply supply;
     struct account memory[USES];
+    size_t charged;                                 /* for this struct and the stream */
     struct host *host;                              /* NULL: it has entered none yet */
     struct tenant *tenant;                          /* of that host */
     struct connection *prev_in_host, *next_in_host; /* in tenant.connections */
@@ -260,7 +261,7 @@ bool connection_published(const struct connection *c);
 bool connection_must_wait(struct connection *c, struct destination to, size_t bytes);
 /* True: what the client has sent has waited unread for amqp.publish_timeout. */
 bool connection_is_overdue(const struct connection *c);
-/* Call it whenever the bytes of its arriving messages change. */
+/* Call it when a part of a message has arrived, or a message ends. bytes: the memory of the arriving ones. */
 void connection_incomplete(struct connection *c, size_t bytes);
 /* The connection ends while it is not read, and so many of its messages without confirms are lost. */
 void connection_report_unread(const struct connection *c, size_t messages);

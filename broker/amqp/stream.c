@@ -169,8 +169,28 @@ size_t stream_write(struct stream *s, const void *from, size_t size) {
     return size;
 }
 
+static void free_bytes(struct tls_bytes *b) {
+    free(b->data);
+    *b = (struct tls_bytes){0};
+}
+
+/* An idle connection keeps no buffer. */
+static void free_empty_buffers(struct stream *s) {
+    if (tls_unread(s->tls) == 0)
+        free_bytes(&s->in);
+    if (tls_out(s->tls)->size == 0)
+        free_bytes(tls_out(s->tls));
+}
+
+size_t stream_memory(const struct stream *s) {
+    enum { SESSION_BYTES = 12 << 10 };
+    return s->tls ? SESSION_BYTES + s->in.capacity + tls_out(s->tls)->capacity : 0;
+}
+
 void stream_wait(struct stream *s, bool reads, bool writes) {
     bool sending = s->tls && !flush(s);
+    if (s->tls)
+        free_empty_buffers(s);
     loop_watch_change(s->loop, &s->watch,
                       (reads && !s->ended ? EPOLLIN : 0) | (writes || sending ? EPOLLOUT : 0) |
                           (s->left ? 0 : EPOLLRDHUP));

@@ -44,5 +44,6 @@ size_t stream_write(struct stream *s, const void *from, size_t size);
 /* Call this at the end of each turn. reads: the owner wants more bytes; writes: stream_write accepted
  * less than it was given. */
 void stream_wait(struct stream *s, bool reads, bool writes);
+size_t stream_memory(const struct stream *s);
 
 #endif

@@ -39,7 +39,7 @@ static usec_t serve(struct turns *t, struct connection **list, usec_t began) {
     turn_doing(c->server->loop, "the AMQP connection", c->stream.peer);
     if (!c->closing)
         connection_turn(c);
-    intake_review(c);
+    memory_review(c);
     retire_connection(c);
     usec_t ended = clock_now();
     c->heavy = ended - began >= LIGHT_USEC || (c->heavy && c->holding.unread_since);

@@ -479,7 +479,7 @@ mr_message *run_pop(mr_consumer *k, usec_t now); /* NULL: none */
  * the lock. */
 bool run_unuse(struct run *r);
 bool message_settled(mr_message *m);
-size_t runs_queued_bytes(const mr_consumer *k); /* see proxy_waiting_bytes */
+size_t runs_queued_bytes(const mr_consumer *k); /* see struct proxy_memory */
 /* Release the messages that wait to be handed out, except the oldest `keep`. */
 void runs_release(mr_consumer *k, uint32_t keep);
 void run_release(struct run *r); /* its waiting messages */

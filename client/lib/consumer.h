@@ -148,25 +148,25 @@ struct mr_consumer {
     usec_t retry_at;
     usec_t backoff;
     struct err_detail refusal;
-    usec_t lease;               /* the mailbox's ack timeout; 0: unknown */
-    usec_t lease_at;            /* leases_tick has work then */
-    usec_t renew;               /* for how long a lease is renewed; 0: not at all */
-    usec_t active_at;           /* when the program last took or settled a message */
-    bool returning;             /* waiting messages were released whose order matters; not confirmed yet */
-    bool renewals;              /* `pending` has renewals */
-    bool free_nacks;            /* MR_CONSUMER_FREE_NACKS */
-    usec_t extend_at;           /* leases_extend does nothing before */
-    struct run *runs;           /* those with messages that are not both settled and freed */
-    struct run *queue;          /* those with messages to hand out */
-    uint32_t held;              /* messages queued or handed out; without those being settled */
-    uint32_t queued;            /* of these: not handed out */
-    size_t queued_runs;         /* the length of `queue` */
-    size_t queued_bytes;        /* of the runs in `queue` */
-    size_t buffer_bytes;        /* their limit; 0: none */
-    uint64_t received_bytes;    /* since the last Subscribe */
-    uint64_t bytes_until_sent;  /* see consumer_bytes_until */
-    uint32_t unsettled;         /* held or being settled; limited by the credit */
-    struct settlement *pending; /* not sent yet */
+    usec_t lease;      /* the mailbox's ack timeout; 0: unknown */
+    usec_t lease_at;   /* leases_tick has work then */
+    usec_t renew;      /* for how long a lease is renewed; 0: not at all */
+    usec_t active_at;  /* when the program last took or settled a message */
+    bool returning;    /* waiting messages were released whose order matters; not confirmed yet */
+    bool renewals;     /* `pending` has renewals */
+    bool free_nacks;   /* MR_CONSUMER_FREE_NACKS */
+    usec_t extend_at;  /* leases_extend does nothing before */
+    struct run *runs;  /* those with messages that are not both settled and freed */
+    struct run *queue; /* those with messages to hand out */
+    uint32_t held;     /* messages queued or handed out; without those being settled */
+    uint32_t queued;   /* of these: not handed out */
+    size_t record_bytes, queue_record_bytes; /* of the structs in `runs` and `queue` */
+    size_t queued_bytes;                     /* of the runs in `queue` */
+    size_t buffer_bytes;                     /* their limit; 0: none */
+    uint64_t received_bytes;                 /* since the last Subscribe */
+    uint64_t bytes_until_sent;               /* see consumer_bytes_until */
+    uint32_t unsettled;                      /* held or being settled; limited by the credit */
+    struct settlement *pending;              /* not sent yet */
     size_t pending_count, pending_capacity;
     size_t unconfirmed;        /* items in `pending` and `frames`, without renewals */
     uint32_t pending_messages; /* that the program has settled since the last frame */

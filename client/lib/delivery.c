@@ -55,6 +55,10 @@ static struct run *run_new(mr_consumer *k, const Mr__Delivery *m, struct body *b
     return NULL;
 }
 
+static size_t record_bytes(const struct run *r) {
+    return sizeof *r + r->count * sizeof r->messages[0];
+}
+
 void run_free(struct run *r) {
     for (uint32_t i = 0; i < r->count; i++)
         if (r->messages[i].details)
@@ -97,11 +101,12 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
     leases_set_timeout(k, m->ack_timeout_us);
     lease_delivered(r);
     DL_APPEND(k->runs, r);
+    k->record_bytes += record_bytes(r);
     DL_APPEND2(k->queue, r, queue_prev, queue_next);
     k->held += r->count;
     k->queued += r->count;
     k->queued_bytes += r->bytes;
-    k->queued_runs++;
+    k->queue_record_bytes += record_bytes(r);
     k->received_bytes += r->bytes;
     k->unsettled += r->count;
     credit_delivered(k, r->count, body->size);
@@ -120,12 +125,11 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
 
 size_t runs_queued_bytes(const mr_consumer *k) {
     enum { RUNS_VISITED = 16 }; /* a buffer has few bodies that are large enough to be shared */
-    size_t records = k->queued_runs * (sizeof(struct run) + sizeof(struct body)) + k->queued * sizeof(mr_message);
     size_t bodies = k->queued_bytes;
     const struct run *r = k->queue;
     for (int i = 0; r && i < RUNS_VISITED; i++, r = r->queue_next)
         bodies -= r->bytes - equal_body_share(r->body);
-    return records + bodies;
+    return k->queue_record_bytes + bodies;
 }
 
 uint64_t consumer_bytes_until(const mr_consumer *k) {
@@ -140,7 +144,7 @@ bool consumer_bytes_due(const mr_consumer *k) {
 static void run_dequeue(mr_consumer *k, struct run *r) {
     DL_DELETE2(k->queue, r, queue_prev, queue_next);
     k->queued_bytes -= r->bytes;
-    k->queued_runs--;
+    k->queue_record_bytes -= record_bytes(r);
     if (!consumer_bytes_due(k))
         return;
     consumer_dirty(k);
@@ -207,6 +211,7 @@ bool run_unuse(struct run *r) {
     if (--r->busy)
         return false;
     DL_DELETE(r->consumer->runs, r);
+    r->consumer->record_bytes -= record_bytes(r);
     return true;
 }
 
@@ -251,7 +256,7 @@ void runs_detach(mr_consumer *k) {
     DL_FOREACH_SAFE(k->runs, r, next)
     run_detach(r);
     k->held = k->queued = k->unsettled = 0;
-    k->queued_runs = 0;
+    k->queue_record_bytes = 0;
     k->queued_bytes = 0;
 }
 

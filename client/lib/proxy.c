@@ -179,9 +179,11 @@ int proxy_settle(mr_message *m, int kind, int64_t delay_ms, struct body *annotat
     return code;
 }
 
-size_t proxy_waiting_bytes(mr_consumer *consumer) {
+struct proxy_memory proxy_memory_of(mr_consumer *consumer) {
     client_lock(consumer->client);
-    size_t bytes = runs_queued_bytes(consumer);
+    struct proxy_memory bytes = {.waiting = runs_queued_bytes(consumer)};
+    if (consumer->held > consumer->queued) /* otherwise they only wait for the settlements' confirmation */
+        bytes.taken = consumer->record_bytes - consumer->queue_record_bytes;
     client_unlock(consumer->client);
     return bytes;
 }

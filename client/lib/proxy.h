@@ -119,9 +119,11 @@ MR_API bool proxy_has_returned(mr_consumer *consumer);
 /* True if the mailbox of this open consumer is a stream. */
 MR_API bool proxy_consumes_stream(mr_consumer *consumer);
 
-/* The memory of the messages that wait for mr_consumer_next. Consumers that share a body each count a part.
- */
-MR_API size_t proxy_waiting_bytes(mr_consumer *consumer);
+struct proxy_memory {
+    size_t waiting; /* messages before mr_consumer_next. Consumers that share a body each count a part */
+    size_t taken;   /* the records of the others, which last until their whole delivery is settled */
+};
+MR_API struct proxy_memory proxy_memory_of(mr_consumer *consumer);
 
 /* Limits the further deliveries to a consumer. Messages that wait or are on their way stay. */
 struct proxy_supply {
@@ -143,7 +145,7 @@ MR_API int proxy_settle(mr_message *message, int kind, int64_t delay_ms, struct 
 
 /* The payload of a message that is not trimmed, as a body (base/body.h) that may outlive the message. */
 MR_API struct body *proxy_payload(const mr_message *message);
-/* The memory that such a payload keeps, counted as in proxy_waiting_bytes. */
+/* The memory that such a payload keeps, counted as in struct proxy_memory. */
 MR_API size_t proxy_payload_bytes(const struct body *payload);
 
 /* Stores the settings of a declaration that had no effect, as mr_declared.ignored. NULL, or the mailbox's own

@@ -145,8 +145,8 @@ WRAP(void, mr_consumer_close_async, mr_consumer *k) {
 WRAP(void, proxy_extend, mr_consumer *k) {
 }
 
-WRAP(size_t, proxy_waiting_bytes, mr_consumer *k) {
-    return payload_size;
+WRAP(struct proxy_memory, proxy_memory_of, mr_consumer *k) {
+    return (struct proxy_memory){payload_size, 1};
 }
 
 WRAP(struct body *, proxy_payload, const mr_message *m) {

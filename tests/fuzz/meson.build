@@ -20,7 +20,7 @@ if get_option('fuzz')
       'proxy_publish', 'jobs_add', 'mr_consumer_next', 'mr_message_free', 'proxy_watch',
       'mr_consumer_close_async', 'proxy_extend', 'server_anonymous', 'access_allows',
       'mr_client_blocked', 'proxy_is_stalled', 'server_census', 'child_seat', 'listing_dial',
-      'retire_check', 'proxy_consumes_stream', 'proxy_waiting_bytes', 'proxy_limit_supply',
+      'retire_check', 'proxy_consumes_stream', 'proxy_memory_of', 'proxy_limit_supply',
       'proxy_payload', 'proxy_payload_bytes']
     fuzz_wrapped += '-Wl,--wrap=' + name
   endforeach

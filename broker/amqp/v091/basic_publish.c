@@ -253,7 +253,8 @@ static void publish(struct publication *m, const struct arrived *arrival) {
 static void end_arrival(struct channel *ch) {
     struct connection *c = ch->all->connection;
     if (ch->arriving == ARRIVING_BODY)
-        connection_incomplete(c, c->holding.incomplete - ch->arrival.properties.size - ch->arrival.body.size);
+        connection_incomplete(c, c->holding.incomplete - ch->arrival.charged);
+    ch->arrival.charged = 0;
     ch->arriving = ARRIVING_NONE;
 }
 
@@ -406,10 +407,24 @@ static void complete(struct channel *ch) {
         encoder_free(&ch->arrival.body);
 }
 
-static void add_arrived(struct channel *ch, struct encoder *part, const uint8_t *bytes, size_t size) {
+static void charge_arrival(struct channel *ch) {
+    struct arrival *in = &ch->arrival;
     struct connection *c = ch->all->connection;
-    encode_raw(part, bytes, size);
-    connection_incomplete(c, c->holding.incomplete + size);
+    size_t others = c->holding.incomplete - in->charged;
+    in->charged = in->properties.size + in->body.capacity;
+    connection_incomplete(c, others + in->charged);
+}
+
+/* The announced size alone takes no memory, because the client may never send that much. */
+static void grow_body(struct channel *ch, size_t more) {
+    struct encoder *body = &ch->arrival.body;
+    size_t needed = body->size + more;
+    if (needed <= body->capacity)
+        return;
+    bool ample = account_is_ample(&ch->all->connection->host->uses[USE_FLOWING]);
+    size_t wanted = ample ? needed * RESERVING_PART : needed + body->size / 2;
+    body->capacity = wanted < ch->body_size ? wanted : ch->body_size;
+    body->data = xrealloc(body->data, body->capacity);
 }
 
 void basic_header(struct channel *ch, const struct framed *f) {
@@ -427,8 +442,8 @@ void basic_header(struct channel *ch, const struct framed *f) {
         return;
     }
     ch->arrival.properties.size = ch->arrival.body.size = 0;
-    add_arrived(ch, &ch->arrival.properties, f->payload + FRAMING_CONTENT_BYTES,
-                f->size - FRAMING_CONTENT_BYTES);
+    encode_raw(&ch->arrival.properties, f->payload + FRAMING_CONTENT_BYTES, f->size - FRAMING_CONTENT_BYTES);
+    charge_arrival(ch);
     ch->arriving = ARRIVING_BODY;
     if (!ch->body_size)
         complete(ch);
@@ -440,10 +455,9 @@ void basic_body(struct channel *ch, const struct framed *f) {
         return;
     }
     const struct connection *c = ch->all->connection;
-    bool is_credible = ch->arrival.body.size + f->size >= ch->body_size / RESERVING_PART;
-    if (is_credible && account_is_ample(&c->host->uses[USE_FLOWING]))
-        encoder_reserve(&ch->arrival.body, ch->body_size - ch->arrival.body.size);
-    add_arrived(ch, &ch->arrival.body, f->payload, f->size);
+    grow_body(ch, f->size);
+    encode_raw(&ch->arrival.body, f->payload, f->size);
+    charge_arrival(ch);
     if (ch->arrival.body.size == ch->body_size)
         complete(ch);
     else if (c->holding.incomplete > ARRIVING_MESSAGES_MAX * c->server->config->message_bytes_max)

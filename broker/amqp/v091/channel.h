@@ -81,6 +81,7 @@ struct arrival {
     char exchange[CHANNEL_TEXT_BYTES], key[CHANNEL_TEXT_BYTES];
     bool mandatory;
     struct encoder properties, body;
+    size_t charged;             /* in holding.incomplete */
     enum user_answer permitted; /* from basic_content_waits */
 };
 

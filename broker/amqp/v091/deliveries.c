@@ -19,7 +19,7 @@
 #include "base/xalloc.h"
 #include "wire/turn_meter.h"
 
-enum { DELIVERY_BYTES = 256 };             /* with the library's part */
+enum { DELIVERY_BYTES = 128 };             /* with its part of the hash table */
 enum { SLICE_MIN = 16, SLICE_MAX = 4096 }; /* settlements; the minimum is for a turn that is long already */
 
 void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {

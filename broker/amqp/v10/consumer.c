@@ -36,7 +36,7 @@
 
 enum { LEAVING_MS = 2000, LEAVING_CHECK_MS = 2 }; /* see struct leaver */
 enum { FETCH_MESSAGES = 1024, BATCH_MESSAGES = 32 /* of a link, that wait in libqpid-proton */ };
-enum { OUTGOING_BYTES = 256 }; /* struct outgoing, and the client library's record of the message */
+enum { OUTGOING_BYTES = 96 }; /* struct outgoing on the heap */
 
 /* A message that the client has not settled: the context of its delivery. */
 struct outgoing {
@@ -422,7 +422,6 @@ void consumer_turn(struct consumer *k) {
         return;
     }
     reclaim_presettled(k);
-    bell_recount(k->bell);
     drain(k);
     uint32_t credit = credit_of(k);
     bool fetch_uses_credit = k->fetch && pn_link_get_drain(k->link) && !k->reads;
@@ -433,6 +432,7 @@ void consumer_turn(struct consumer *k) {
         mr_consumer_credit(k->consumer, credit ? credit : MR_CREDIT_NONE, NULL);
     }
     settle_decided(k);
+    bell_recount(k->bell);
 }
 
 void consumer_wait(struct consumer *k) {
