@@ -62,6 +62,7 @@ static bool connections_take_too_much(const struct server *s) {
 void backstop_check(struct server *s, const struct footprint *node) {
     char holdings[HOST_TEXT_BYTES];
     usec_t now = loop_now(s->loop);
+    counters_set(COUNTER_memory_excess_bytes, node->excess > 0 ? (uint64_t)node->excess : 0);
     if (node->excess <= 0) {
         s->over_since = 0;
         return;

@@ -9,9 +9,24 @@
 #include "base/xalloc.h"
 #include "supervisor/footprint.h"
 
+#define IDLE_LOOK_USEC (500 * USEC_MS)
+
 enum {
     NEGLIGIBLE_PART = 8 /* of a host's least room: below this, all accounts are ample on any node */
 };
+
+static void on_look(struct loop_timer *timer) {
+    memory_look((struct server *)((char *)timer - offsetof(struct server, memory_timer)));
+}
+
+/* Other processes may grow while this one holds much and has nothing to do. */
+static void plan_look(struct server *s, usec_t now) {
+    s->memory_timer.fire = on_look;
+    if (s->over_since)
+        loop_timer_start(s->loop, &s->memory_timer, now + FOOTPRINT_USEC);
+    else if ((int64_t)s->hosts.root.account.used > s->hosts.assured)
+        loop_timer_start(s->loop, &s->memory_timer, now + IDLE_LOOK_USEC);
+}
 
 void memory_look(struct server *s) {
     usec_t now = loop_now(s->loop);
@@ -27,6 +42,7 @@ void memory_look(struct server *s) {
     struct footprint node = footprint_for_accounts(s->child, counted, now);
     hosts_set_spare(&s->hosts, node.spare, node.assured);
     backstop_check(s, &node);
+    plan_look(s, now);
 }
 
 void memory_open(struct connection *c) {

@@ -153,6 +153,7 @@ struct server {
     size_t unstored;         /* bytes of all connections */
     size_t held_unconfirmed; /* held messages whose clients expect no confirm */
     struct hosts hosts;
+    struct loop_timer memory_timer;
     usec_t measured_at; /* 0: the next memory_look measures in any case */
     usec_t over_since;  /* backstop.c; 0: the node is within its limit */
 };

@@ -101,5 +101,11 @@ struct footprint footprint_for_accounts(const struct child *child, size_t counte
 }
 
 bool footprint_is_over(const struct child *child) {
-    return counters_find(child_counters_of(child, "controller", 0), "memory_excess_bytes") > 0;
+    unsigned position = 0;
+    for (const struct child_peer *p; (p = child_next_peer(child, &position));) {
+        bool measures = child_is_amqp(p->role) || strcmp(p->role, "controller") == 0;
+        if (measures && counters_find(child_counters_of(child, p->role, p->index), "memory_excess_bytes"))
+            return true;
+    }
+    return counters_get(COUNTER_memory_excess_bytes) > 0;
 }

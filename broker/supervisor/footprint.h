@@ -26,7 +26,8 @@ struct footprint footprint_measure(const struct child *child);
  * bytes much, the process first returns it to the kernel. */
 struct footprint footprint_for_accounts(const struct child *child, size_t counted, usec_t now);
 
-/* Was the node above its limit when the controller last measured it? Needs no access to /proc. */
+/* Was the node above its limit at the last measurement of the controller or an amqp process? Needs no access
+ * to /proc. */
 bool footprint_is_over(const struct child *child);
 
 #endif

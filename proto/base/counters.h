@@ -79,7 +79,7 @@
     X(memory_full, GAUGE, "shard", "1 while publishes are refused because of limits.memory")                 \
     X(memory_counted_bytes, GAUGE, "", "memory that the process has in its accounts")                        \
     X(memory_overshoot_bytes, GAUGE, "amqp", "memory that connections may hold beyond limits.memory")        \
-    X(memory_excess_bytes, GAUGE, "controller", "memory of the node beyond limits.memory")                   \
+    X(memory_excess_bytes, GAUGE, "controller amqp", "memory of the node beyond limits.memory")              \
     X(memory_backstops, COUNTER, "controller amqp", "reports and closes for exceeding limits.memory")        \
     X(login_checks, GAUGE, "amqp admin", "logins that are being checked")                                    \
     X(backlog_memory_bytes, GAUGE, "shard", "memory for stored messages and their indexes")                  \
