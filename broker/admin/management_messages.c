@@ -141,7 +141,7 @@ static bool store(struct inquiry *q, const struct content_source *source, const 
         return inquiry_invalid(q, "cannot publish to internal exchange '%s' in vhost '%s'", source->exchange,
                                q->vhost);
     if (error.code && error.code != MR_ENOROUTE) {
-        bool is_at_limit = error_status(&error) >= 500 && proxy_is_at_limit(q->by.client);
+        bool is_at_limit = error_status(&error) >= 500 && proxy_is_at_limit(q->by.client, q->prefix);
         bool is_partial = error.advice == MR_MAYBE && error.code != MR_EUNKNOWN;
         error_of(&q->by.error, error.code == MR_EFULL ? MR_EINVALID : error.code, "%s%s%s",
                  is_partial ? "some queues may have the message: " : "", error.text,

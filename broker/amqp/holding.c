@@ -53,7 +53,7 @@ static void set_blocked(struct connection *c) {
         c->blocked = intake_is_stuck(c) ? "low on memory" : NULL;
     else if (cause != MR_OK)
         c->blocked = cause == MR_ENOMEMORY ? "low on memory" : "low on disk";
-    else if (proxy_is_at_limit(c->client))
+    else if (proxy_is_at_limit(c->client, c->host->prefix))
         c->blocked = "at a storage limit";
     else if (!before)
         c->blocked = "waiting for the cluster";
@@ -63,7 +63,7 @@ static void set_blocked(struct connection *c) {
 
 /* The age at which a message counts as held. A failover or a busy cluster should block nobody. */
 static usec_t patience(const struct connection *c) {
-    if (mr_client_blocked(c->client) != MR_OK || proxy_is_at_limit(c->client))
+    if (mr_client_blocked(c->client) != MR_OK || proxy_is_at_limit(c->client, c->host->prefix))
         return USEC_S;
     return c->holding.account.unrouted || proxy_is_stalled(c->client) ? 2 * USEC_S : 10 * USEC_S;
 }

@@ -65,7 +65,6 @@ void metadata_clear(struct metadata *m) {
     policies_free(&m->policies);
     metadata_requests_clear(m);
     *m = (struct metadata){.level = LEVEL_FIRST, .next_node = 1, .next_mailbox = 1, .next_partition = 1};
-    metadata_contents_follow_bindings(m);
 }
 
 void metadata_free(struct metadata *m) {

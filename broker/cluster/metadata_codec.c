@@ -231,7 +231,6 @@ static bool restore_policies(struct metadata *m, uint8_t format, struct decoder 
 }
 
 static bool restore_vhosts(struct metadata *m, uint8_t format, struct decoder *d) {
-    metadata_contents_follow_bindings(m);
     if (format > 9 && !vhosts_decode(d, &m->vhosts))
         return false;
     VHOSTS_EACH(&m->vhosts, v) {

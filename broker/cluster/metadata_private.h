@@ -116,8 +116,6 @@ bool sites_decode(struct decoder *d, struct metadata_sites *out);
 bool metadata_is_queue(const char *mailbox, const struct mailbox_settings *s);
 void metadata_contents_add(struct metadata *m, struct mailbox_slot *slot);
 void metadata_contents_remove(struct metadata *m, struct mailbox_slot *slot);
-/* Counts the bindings of a new table of exchanges, and from then on follows its changes. */
-void metadata_contents_follow_bindings(struct metadata *m);
 void metadata_contents_clear(struct metadata *m);
 /* Gives a host a record if it has none. name NULL: only stored_name is known. True: the table has changed. */
 bool metadata_vhost_mention(const struct metadata *m, struct vhosts *all, const char *stored_name, const char *name);

@@ -4,14 +4,15 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "cluster/metadata_private.h"
 
-/* Exists while the host has a mailbox or a binding. */
+/* Exists while the host has a mailbox. */
 struct vhost_contents {
     char prefix[ROUTE_PREFIX_BYTES];
     struct avl mailboxes; /* by id */
-    uint64_t queues, bindings;
+    uint64_t queues;
     UT_hash_handle hh;
 };
 
@@ -33,7 +34,7 @@ static struct vhost_contents *contents_get(struct metadata *m, const char *store
 }
 
 static void contents_drop_if_empty(struct metadata *m, struct vhost_contents *c) {
-    if (c->mailboxes.root || c->bindings)
+    if (c->mailboxes.root)
         return;
     HASH_DEL(m->contents, c);
     free(c);
@@ -85,25 +86,26 @@ uint64_t metadata_vhost_queues(const struct metadata *m, const char *stored_name
     return c ? c->queues : 0;
 }
 
-/* ---- bindings belong to the host of their exchange ---- */
-
-static void count_bindings(void *metadata, const char *exchange, int by) {
-    struct vhost_contents *c = contents_get(metadata, exchange);
-    c->bindings += (uint64_t)by;
-    contents_drop_if_empty(metadata, c);
-}
-
-void metadata_contents_follow_bindings(struct metadata *m) {
-    EXCHANGES_EACH(&m->exchanges, e) {
-        count_bindings(m, e->name, (int)e->count);
-    }
-    m->exchanges.count_bindings = count_bindings;
-    m->exchanges.counter = m;
-}
-
 uint64_t metadata_vhost_bindings(const struct metadata *m, const char *stored_name) {
-    const struct vhost_contents *c = contents_find(m, stored_name);
-    return c ? c->bindings : 0;
+    return exchanges_usage_of(&m->exchanges, stored_name).bindings;
+}
+
+/* ---- shares ---- */
+
+bool metadata_has_shares(const struct metadata *m) {
+    size_t hosts = m->vhosts.count;
+    bool default_is_empty = !contents_find(m, "") && !exchanges_usage_of(&m->exchanges, "").exchanges;
+    if (default_is_empty && metadata_vhost(m, ""))
+        hosts--;
+    return hosts > 1 && m->level >= LEVEL_RESILIENCE;
+}
+
+bool metadata_vhost_has_share(const struct metadata *m, const char *stored_name) {
+    const struct vhost *v = metadata_vhost(m, stored_name);
+    for (int i = 0; v && i < VHOST_LIMITS; i++)
+        if (v->limits[i] != VHOST_UNLIMITED)
+            return metadata_has_shares(m);
+    return false;
 }
 
 /* ---- which hosts are in use ---- */

@@ -426,6 +426,8 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
         parts[i].wall = loop_wall(g->loop);
         if (s && !rights_on_mailbox(s, MAY_SEE, box->name, NULL))
             hide_consumers(s, box->name, &parts[i]);
+        if (show.no_observe && parts[i].shortage && !vhost_contains(parts[i].shortage->prefix, box->name))
+            parts[i].shortage = NULL; /* a tenant does not learn the names of the others */
         if (s && response_split(s, &m, &bytes, mr__partition_show__get_packed_size(&parts[i])))
             show.n_partitions = 0;
         show.partitions[show.n_partitions++] = &parts[i];

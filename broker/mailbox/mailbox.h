@@ -367,6 +367,11 @@ struct mailbox_seek mailbox_seek(const struct mailbox *m, int64_t stamp);
 size_t mailbox_consumer_memory(const struct mailbox *m);
 /* Bytes of memory that grow with its messages, producers and ids. Quick enough for every turn. */
 size_t mailbox_memory(const struct mailbox *m);
+struct id_memory {
+    size_t bytes;        /* part of mailbox_memory */
+    size_t growth_bytes; /* rises as the table of ids fills, up to what its next doubling takes */
+};
+struct id_memory mailbox_id_memory(const struct mailbox *m);
 /* Most of its messages are only retained, so consumers cannot free their memory. */
 bool mailbox_is_history(const struct mailbox *m);
 /* Bytes of scheduled messages and dead letters that the leader is reading, moving or sending. */

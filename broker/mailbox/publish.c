@@ -211,7 +211,7 @@ static enum err publish_check(struct dispatcher *d, const struct publisher *p, c
         return ERR_FORGOTTEN;
     if (p && h->after > p->last && !MUTATED(gaps_taken))
         return ERR_OUT_OF_ORDER;
-    if (!p && refusal && refusal->code == ERR_NO_MEMORY)
+    if (!p && refusal && (refusal->code == ERR_NO_MEMORY || refusal->reason == REASON_VHOST_FULL))
         drop_ended(d, d->now - USEC_S);
     /* Dead letters only change their place, and consumers would otherwise not free any memory. */
     if (refusal && refusal->code != ERR_OK &&

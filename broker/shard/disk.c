@@ -7,7 +7,9 @@
 #include "base/check.h"
 #include "base/counters.h"
 #include "base/log.h"
+#include "model/queue_names.h"
 #include "shard/process.h"
+#include "wire/vhost_memory.h"
 
 enum { SEGMENT_MEMORY_PART = 16 };
 
@@ -121,20 +123,35 @@ static void report_stall(struct shard_process *p) {
                   p->config->data);
 }
 
-static void report_memory(struct shard_process *p) {
+static void report_share(void *process, const Mr__VhostMemory *m) {
+    const struct shard_process *p = process;
+    char vhost[ROUTE_NAME_BYTES], holds[VHOST_MEMORY_TEXT_BYTES];
+    route_vhost(m->prefix, vhost);
+    log_event(LOG_WARN, EVENT_MEMORY_SHORT, vhost, "publishers%s wait for memory: %s. %s", m->state == SHARE_HISTORIES_FULL ? " of histories" : "",
+              vhost_memory_text(m, p->config->node, holds), vhost_memory_advice(m));
+}
+
+static void report_full_backlog(const struct shard_process *p) {
     const struct budget *b = &p->shard.budget;
-    char part[32], limit[32];
-    if (child_index(p->child) != 0 || p->memory_full == b->full)
-        return;
-    p->memory_full = b->full;
+    const Mr__VhostMemory *largest = shares_largest(&p->shard.shares.report.shortages);
+    char part[32], limit[32], holds[VHOST_MEMORY_TEXT_BYTES] = "no virtual host holds much";
     size_format((b->backlog_limit - b->exchanges_bytes) / MIB * MIB, part);
     size_format(b->limit, limit);
-    if (b->full)
-        log_event(
-            LOG_ERROR, EVENT_MEMORY_FULL, "",
-            "stored messages use %s, their part of limits.memory (%s); publishes are refused until some "
-            "are consumed or purged",
-            part, limit);
+    if (largest)
+        vhost_memory_text(largest, p->config->node, holds);
+    log_event(LOG_ERROR, EVENT_MEMORY_FULL, "", "stored messages use %s, their part of limits.memory (%s); publishes are refused: %s. %s",
+              part, limit, holds, largest ? vhost_memory_advice(largest) : "Raise limits.memory");
+}
+
+static void report_memory(struct shard_process *p) {
+    if (child_index(p->child) != 0)
+        return;
+    shares_each_new_shortage(&p->shard, report_share, p);
+    if (p->memory_full == p->shard.budget.full)
+        return;
+    p->memory_full = p->shard.budget.full;
+    if (p->memory_full)
+        report_full_backlog(p);
     else
         log_event(LOG_INFO, EVENT_MEMORY_FREE, "", "there is memory again; publishes are accepted");
 }

@@ -311,6 +311,7 @@ struct shard_process *shard_process_open(struct child *child, int *exit_code) {
     p->shard.crashes_max = CHILD_CRASHES_QUARANTINE;
     p->shard.next_request = 1;
     budget_set(&p->shard.budget, p->config->memory_bytes_max, p->config->shards);
+    p->shard.shares.message_bytes_max = p->config->message_bytes_max;
     if (security_load(&p->security, p->config, "cluster", child_keys(child), &detail) != ERR_OK ||
         !disk_open(p, &detail) || !links_open(p, &detail)) {
         log_error("shard cannot start: %s", detail.text);

@@ -89,6 +89,7 @@ void client_drop(mr_client *c) {
         mailbox_free(m);
     }
     heap_free(&c->timers);
+    at_limit_free(c);
     router_free(c);
     equal_bodies_free(c);
     free(c->replies);

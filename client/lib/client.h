@@ -263,9 +263,11 @@ struct mr_client {
     int blocked;             /* for mr_client_blocked, */
     usec_t blocked_until;    /* until then */
     usec_t probe_at;         /* the next time that is free for a batch of a stalled partition */
-    usec_t at_limit_until;   /* for proxy_is_at_limit */
     usec_t stalled_until;    /* for proxy_is_stalled */
     bool joined_stalled;     /* set when a message is accepted for a stalled partition */
+
+    struct limit_mark *limit_marks; /* by the prefix of a virtual host */
+    size_t at_limit_bytes;          /* the part of `unreceipted` that was sent to partitions at a limit */
 };
 
 /* client.c */
@@ -500,6 +502,9 @@ struct body *equal_body(mr_client *c, struct body *body, uint32_t crc);
 size_t equal_body_share(const struct body *body);
 void equal_bodies_tick(mr_client *c, usec_t now);
 void equal_bodies_free(mr_client *c);
+
+/* at_limit.c */
+void at_limit_free(mr_client *c);
 
 /* settle.c */
 int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *ctx, mr_error *error);

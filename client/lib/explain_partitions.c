@@ -8,6 +8,7 @@
 #include "client/lib/explain.h"
 #include "client/lib/holders.h"
 #include "client/lib/show_private.h"
+#include "wire/vhost_memory.h"
 
 static bool all_nodes_alive(const struct explain *x, const mr_partition_info *p) {
     size_t alive = 0;
@@ -109,14 +110,39 @@ static const char *with_holders(struct explain *x, const char *code, const char 
     return holders ? fmt(x, "%s. Of what you may see, %s", text, holders) : text;
 }
 
+static void name_partitions(const mr_partition_info *first, uint32_t count, char out[64]) {
+    snprintf(out, 64, count > 1 ? "partition %u and %u more" : "partition %u", first->partition, count - 1);
+}
+
+/* Names the host whose memory causes the finding. False: memory is not the cause, or the reply names no host.
+ */
+static bool explain_backlog(struct explain *x, const char *code, const mr_partition_info *p, uint32_t count) {
+    const Mr__MailboxShow *reply = info_response(x->mailbox)->mailbox_show;
+    const char *node = p->leader;
+    char which[64], holds[VHOST_MEMORY_TEXT_BYTES];
+    if (strcmp(code, "vhost-full") != 0 && strcmp(code, "memory-full") != 0)
+        return false;
+    if (p->partition >= reply->n_partitions || !reply->partitions[p->partition]->shortage)
+        return false;
+    const Mr__PartitionShow *shown = reply->partitions[p->partition];
+    for (size_t i = 0; i < shown->n_copies; i++)
+        if (shown->copies[i]->member == shown->shortage->member)
+            node = shown->copies[i]->node;
+    name_partitions(p, count, which);
+    const char *text = fmt(x, "%s: %s: %s", which, verdict_of_partitions(code).summary,
+                           vhost_memory_text(shown->shortage, node, holds));
+    add_finding(x, code, with_holders(x, "memory-full", text), vhost_memory_advice(shown->shortage),
+                &(struct sum){.name = "", .partition = p->partition, .partitions = count});
+    return true;
+}
+
 static void explain_partitions(struct explain *x, const char *code, const mr_partition_info *p,
                                uint32_t count) {
     const mr_settings *s = x->mailbox->settings;
     const char *name = x->mailbox->name, *text, *advice;
     const char *node = p->leader[0] ? p->leader : p->copies_count ? p->copies[0]->node : "NODE";
     char lost[TEXT_BYTES] = "", nodes[TEXT_BYTES] = "", which[64];
-    snprintf(which, sizeof which, count > 1 ? "partition %u and %u more" : "partition %u", p->partition,
-             count - 1);
+    name_partitions(p, count, which);
     const mr_verdict plain = verdict_of_partitions(code);
     advice = plain.advice;
     if (state_is(code, STATE_QUARANTINED)) {
@@ -190,7 +216,7 @@ void explain_all_partitions(struct explain *x) {
             first = first ? first : p;
             count++;
         }
-        if (first)
+        if (first && !explain_backlog(x, codes[c], first, count))
             explain_partitions(x, codes[c], first, count);
     }
 }

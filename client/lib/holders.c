@@ -42,13 +42,6 @@ static struct holding largest_vhost(struct holding *all, size_t count) {
     return largest;
 }
 
-static const char *size_about(uint64_t bytes, char out[32]) {
-    uint64_t unit = KIB;
-    while (bytes / unit >= 10 * KIB)
-        unit *= KIB;
-    return size_format((bytes + unit - 1) / unit * unit, out);
-}
-
 static uint64_t bytes_of(const Mr__MailboxStats *m, enum shortage shortage) {
     bool in_memory = shortage == SHORT_OF_MEMORY || (shortage == SHORT_IN_VHOST && !m->disk_bytes &&
                                                      m->messages + m->scheduled + m->retained);

@@ -4,7 +4,7 @@ mailroom_sources = files(
   'admin.c', 'client.c', 'connect.c', 'consumer.c', 'credentials.c', 'credit.c', 'surplus.c',
   'delivery.c', 'error.c', 'find.c', 'traffic.c',
   'exchanges.c', 'explain.c', 'explain_partitions.c', 'holders.c', 'peek.c', 'policies.c', 'price.c', 'vhosts.c', 'publish.c', 'requests.c', 'restore.c',
-  'readable.c', 'reader.c', 'reroute.c', 'route.c', 'router_table.c', 'sender.c', 'session.c', 'settle.c', 'show.c', 'sites.c', 'snapshot.c', 'stalled.c', 'users.c', 'verdict.c', 'waiter.c', 'worker.c')
+  'readable.c', 'reader.c', 'reroute.c', 'route.c', 'router_table.c', 'sender.c', 'session.c', 'settle.c', 'show.c', 'sites.c', 'snapshot.c', 'stalled.c', 'at_limit.c', 'users.c', 'verdict.c', 'waiter.c', 'worker.c')
 
 # Everything is compiled hidden but what mailroom.h marks MR_API; the map hides what the linker adds.
 libmailroom = shared_library('mailroom', mailroom_sources,

@@ -265,9 +265,9 @@ bool proxy_is_internal(mr_client *client, const char *exchange) {
     return internal;
 }
 
-bool proxy_is_at_limit(mr_client *client) {
+bool proxy_is_at_limit(mr_client *client, const char *prefix) {
     client_lock(client);
-    bool at_limit = clock_now() < client->at_limit_until;
+    bool at_limit = at_limit_in(client, prefix);
     client_unlock(client);
     return at_limit;
 }

@@ -102,10 +102,11 @@ MR_API size_t proxy_trace(mr_client *client, const char *exchange, const char *k
 /* By the table with which the client has last routed. */
 MR_API bool proxy_is_internal(mr_client *client, const char *exchange);
 
-/* True while the client has no gateway, or has just found that some mailbox does not take its messages. */
+/* True while the client has no gateway, or has just found that some mailbox does not take its messages
+ * for another reason than a limit. */
 MR_API bool proxy_is_stalled(mr_client *client);
-/* True: a limit of a virtual host or mailbox has just kept a message of the client waiting. */
-MR_API bool proxy_is_at_limit(mr_client *client);
+/* True: a limit of this virtual host or of one of its mailboxes has just kept a message waiting. */
+MR_API bool proxy_is_at_limit(mr_client *client, const char *prefix);
 
 /* Instead of mr_consumer_fd: calls `readable` whenever that descriptor would become readable, and at each
  * further delivery. It runs on any thread, with the client locked. NULL: no further call. Messages for which

@@ -128,6 +128,12 @@ void pacing_note_receipt(const struct batch *b);
 void pacing_leave(struct batch *b);
 void pacing_pump(mr_client *c, usec_t now);
 
+/* at_limit.c */
+void at_limit_note(struct partition *p); /* a limit has refused its batch */
+bool at_limit_in(const mr_client *c, const char *prefix);
+usec_t *at_limit_probe_time(const struct mailbox *m); /* replaces client.probe_at for the mailbox's host */
+bool at_limit_lets_retry(const struct batch *b);
+
 /* stalled.c */
 bool batch_is_patient(const struct batch *b);
 /* Publish.return_after_ms */

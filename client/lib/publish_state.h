@@ -55,6 +55,7 @@ struct batch {
     struct lane *home;           /* the lane that it was sent from */
     enum batch_state state;
     bool fresh;      /* sent less than SENDER_FRESH_USEC ago, no reply yet */
+    bool at_limit;   /* while in flight, it counts in client.at_limit_bytes */
     bool part;       /* one half of a batch that was refused as too large */
     bool asked;      /* all its messages were accepted before the mailbox's last LOOKUP was sent */
     bool in_doubt;   /* an attempt got no answer from a leader: it may be stored, now or later */

@@ -150,6 +150,8 @@ static void batch_leave_flight(struct batch *b) {
         return;
     b->mailbox->client->unreceipted -= b->built.size;
     b->mailbox->unreceipted -= b->built.size;
+    if (b->at_limit)
+        b->mailbox->client->at_limit_bytes -= b->built.size;
     if (b->fresh)
         batch_unmark_fresh(b);
     else
@@ -230,6 +232,9 @@ static void batch_send(struct batch *b, usec_t now) {
     b->mailbox->fresh_count++;
     c->unreceipted += b->built.size;
     b->mailbox->unreceipted += b->built.size;
+    b->at_limit = b->partition->at_limit;
+    if (b->at_limit)
+        c->at_limit_bytes += b->built.size;
 }
 
 /* Patient messages come from many connections, so one mailbox gets only half of the window. The last eighth is
@@ -434,7 +439,7 @@ static bool partition_resend(struct partition *p, usec_t now) {
             partition_requeue(p, b);
             return true;
         }
-        if (!window_has_room(b))
+        if (!window_has_room(b) || !at_limit_lets_retry(b))
             return false;
         batch_send(b, now);
     }
@@ -634,10 +639,8 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
     if (r->code == ERR_UNKNOWN)
         batch_mark_in_doubt(b);
     reroute_note_refusal(b, r);
-    if (r->reason == REASON_VHOST_FULL || r->reason == REASON_MUCH_WAITING) {
-        p->at_limit = true;
-        c->at_limit_until = loop_now(c->loop) + SENDER_BLOCKED_USEC;
-    }
+    if (r->reason == REASON_VHOST_FULL || r->reason == REASON_MUCH_WAITING)
+        at_limit_note(p);
     bool full = is_full(c, b, r->code);
     if (full) { /* the leader works */
         p->backoff = 0;

@@ -53,11 +53,14 @@ bool partition_stalls(struct batch *b) {
     if (p->stalled && (p->retry_at || b != p->queue))
         return true;
     partition_set_stalled(p, true);
-    usec_t at = c->probe_at > now ? c->probe_at : now;
-    c->probe_at = at + (usec_t)(p->queue->built.size * STALLED_WINDOW_USEC / c->session->window);
+    bool at_limit = p->at_limit && p->queue->refusal.code == ERR_BUSY;
+    usec_t *probe_at = at_limit ? at_limit_probe_time(p->mailbox) : &c->probe_at;
+    usec_t at = *probe_at > now ? *probe_at : now;
+    *probe_at = at + (usec_t)(p->queue->built.size * STALLED_WINDOW_USEC / c->session->window);
     /* rounded, so that many partitions share a tick */
     p->retry_at = (at / STALLED_PAUSE_USEC + 2) * STALLED_PAUSE_USEC;
     mailbox_wake(p->mailbox, p->retry_at);
-    c->stalled_until = p->retry_at + STALLED_USEC;
+    if (!at_limit)
+        c->stalled_until = p->retry_at + STALLED_USEC;
     return true;
 }

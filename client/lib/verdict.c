@@ -96,7 +96,8 @@ mr_verdict verdict_of_partitions(const char *state) {
          true},
         {"mailbox-full", "publishes are refused because the mailbox has reached its limit",
          "Raise the limit, or let the consumers catch up", true},
-        {"vhost-full", "publishers wait because the virtual host stores as much as its limit allows",
+        {"vhost-full",
+         "publishers wait because the virtual host stores as much as its limit or its share of memory allows",
          "Let the consumers catch up, retain less, or raise the limit. 'mailroom vhost list' shows it", true},
         {"waiting-full",
          "publishers wait because waiting dead letters and scheduled messages take twice the mailbox's "

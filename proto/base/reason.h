@@ -10,7 +10,7 @@ enum reason {
     REASON_NONE,
     REASON_MANY_IDS,       /* FULL: the partition remembers as many ids as it can */
     REASON_MANY_PRODUCERS, /* BUSY */
-    REASON_VHOST_FULL,     /* BUSY: the virtual host stores as much as its limit allows */
+    REASON_VHOST_FULL,     /* BUSY: the virtual host stores as much as its limit or its share allows */
     REASON_MUCH_WAITING,   /* BUSY: too many dead letters, scheduled messages or unsettled ones of a stream */
     REASON_SECOND_CLUSTER, /* DENIED: the peer belongs to another cluster with the same name */
     REASON_PARTITION_DOWN  /* UNAVAILABLE: the gateway has not forwarded the batch; see Publish.may_move */

@@ -265,3 +265,10 @@ char *instant_format(usec_t at, char out[32]) {
     strftime(out, 32, "%Y-%m-%dT%H:%M:%SZ", &utc);
     return out;
 }
+
+const char *size_about(uint64_t bytes, char out[32]) {
+    uint64_t unit = KIB;
+    while (bytes / unit >= 10 * KIB)
+        unit *= KIB;
+    return size_format((bytes + unit - 1) / unit * unit, out);
+}

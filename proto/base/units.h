@@ -54,5 +54,6 @@ char *duration_format(usec_t t, char out[32]);
 char *duration_about(usec_t t, char out[32]);
 char *instant_format(usec_t at, char out[32]); /* "2026-01-31T12:00:00Z" */
 char *size_format(uint64_t bytes, char out[32]);
+const char *size_about(uint64_t bytes, char out[32]); /* rounded up to a few digits */
 
 #endif

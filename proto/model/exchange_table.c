@@ -8,10 +8,12 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <uthash.h>
 #include <utlist.h>
 
 #include "base/xalloc.h"
 #include "model/exchange_news.h"
+#include "model/queue_names.h"
 
 enum { FEW_BINDINGS = 64 };
 
@@ -74,6 +76,65 @@ static size_t binding_memory(const struct binding *b) {
 
 static size_t target_memory(const struct target *t) {
     return allocated(sizeof *t + strlen(t->name) + 1);
+}
+
+/* ---- usage ---- */
+
+/* Exists while the host has an exchange. */
+struct vhost_usage {
+    char prefix[ROUTE_PREFIX_BYTES];
+    struct exchanges_usage usage;
+    UT_hash_handle hh;
+};
+
+static struct vhost_usage *usage_find(const struct exchanges *x, const char *stored_name) {
+    struct vhost_usage *v;
+    size_t size = route_prefix_size(stored_name);
+    HASH_FIND(hh, x->vhosts, stored_name, size, v);
+    return v;
+}
+
+struct exchanges_usage exchanges_usage_of(const struct exchanges *x, const char *stored_name) {
+    const struct vhost_usage *v = usage_find(x, stored_name);
+    return v ? v->usage : (struct exchanges_usage){0};
+}
+
+/* Adds to the sums of the table, and to those of the exchange's host. */
+static void charge(struct exchanges *x, const struct exchange *e, struct exchanges_usage amount) {
+    struct vhost_usage *v = usage_find(x, e->name);
+    if (!v) {
+        v = xcalloc(1, sizeof *v);
+        memcpy(v->prefix, e->name, route_prefix_size(e->name));
+        HASH_ADD_STR(x->vhosts, prefix, v);
+    }
+    x->count += amount.exchanges;
+    x->bindings_count += amount.bindings;
+    x->bytes += amount.bytes;
+    x->memory += amount.memory;
+    v->usage.exchanges += amount.exchanges;
+    v->usage.bindings += amount.bindings;
+    v->usage.bytes += amount.bytes;
+    v->usage.memory += amount.memory;
+    if (!v->usage.exchanges) {
+        HASH_DEL(x->vhosts, v);
+        free(v);
+    }
+}
+
+static void release(struct exchanges *x, const struct exchange *e, struct exchanges_usage amount) {
+    charge(x, e,
+           (struct exchanges_usage){-amount.exchanges, -amount.bindings, -amount.bytes, -amount.memory});
+}
+
+static struct exchanges_usage exchange_usage(const struct exchange *e) {
+    return (struct exchanges_usage){.exchanges = 1,
+                                    .bytes = exchange_bytes(e),
+                                    .memory = allocated(sizeof(struct stored_exchange)) +
+                                              declared_bytes(&e->declared)};
+}
+
+static struct exchanges_usage binding_usage(const struct binding *b) {
+    return (struct exchanges_usage){.bindings = 1, .bytes = binding_bytes(b), .memory = binding_memory(b)};
 }
 
 /* ---- orders ---- */
@@ -232,7 +293,6 @@ static void set_declared(struct exchanges *x, struct stored_exchange *e, struct 
     e->declared = kept;
     e->exchange.declared = declared;
     x->declared_bytes = x->declared_bytes - before + declared_bytes(&declared);
-    x->memory = x->memory - before + declared_bytes(&declared);
 }
 
 static void index_alternate(struct exchanges *x, struct stored_exchange *e) {
@@ -244,13 +304,14 @@ static void index_alternate(struct exchanges *x, struct stored_exchange *e) {
 void exchanges_amend(struct exchanges *x, const struct exchange *e, const struct exchange *like) {
     struct stored_exchange *s = stored(e);
     struct exchange_change edit;
+    const struct exchanges_usage before = exchange_usage(e);
     set_declared(x, s, like->declared);
     if (e->alternate[0])
         avl_remove(&x->by_alternate, &s->by_alternate);
-    x->bytes -= exchange_bytes(e);
     name_copy(s->exchange.alternate, like->alternate);
     s->exchange.alternate_by_policy = like->alternate_by_policy;
-    x->bytes += exchange_bytes(e);
+    charge(x, e, exchange_usage(e));
+    release(x, e, before);
     index_alternate(x, s);
     exchange_edit_of(e, NULL, true, &edit);
     edit.amends = true;
@@ -270,9 +331,7 @@ struct exchange *exchanges_put(struct exchanges *x, const struct exchange *e) {
     added->exchange.bindings.root = NULL;
     avl_insert(&x->by_name, &added->by_name, next);
     index_alternate(x, added);
-    x->count++;
-    x->bytes += exchange_bytes(e);
-    x->memory += allocated(sizeof *added);
+    charge(x, e, exchange_usage(e));
     note_edit(x, e, NULL, true);
     return &added->exchange;
 }
@@ -287,7 +346,7 @@ static struct target *target_put(struct exchanges *x, const struct exchange *e, 
     *t = (struct target){.source = stored(e), .is_exchange = b->to_exchange};
     memcpy(t->name, b->mailbox, size);
     avl_insert(&x->targets, &t->node, next);
-    x->memory += target_memory(t);
+    charge(x, e, (struct exchanges_usage){.memory = target_memory(t)});
     return t;
 }
 
@@ -311,11 +370,7 @@ static const struct binding *binding_insert(struct exchanges *x, struct exchange
     t->count++;
     avl_insert(&e->bindings, &added->node, next);
     e->count++;
-    x->bindings_count++;
-    if (x->count_bindings)
-        x->count_bindings(x->counter, e->name, 1);
-    x->bytes += binding_bytes(b);
-    x->memory += binding_memory(b);
+    charge(x, e, binding_usage(b));
     note_edit(x, e, b, true);
     return &added->binding;
 }
@@ -336,19 +391,15 @@ const struct binding *exchanges_append_binding(struct exchanges *x, struct excha
 /* The binding has left the tree of its exchange. */
 static void binding_release(struct exchanges *x, struct stored_binding *b) {
     struct target *t = target_of(&b->binding);
-    x->bytes -= binding_bytes(&b->binding);
-    x->memory -= binding_memory(&b->binding);
+    release(x, &t->source->exchange, binding_usage(&b->binding));
     x->declared_bytes -= b->binding.arguments_size;
-    x->bindings_count--;
-    if (x->count_bindings)
-        x->count_bindings(x->counter, t->source->exchange.name, -1);
     t->source->exchange.count--;
     DL_DELETE(t->bindings, b);
     t->count--;
     free(b);
     if (!t->bindings) {
         avl_remove(&x->targets, &t->node);
-        x->memory -= target_memory(t);
+        release(x, &t->source->exchange, (struct exchanges_usage){.memory = target_memory(t)});
         free(t);
     }
 }
@@ -418,10 +469,8 @@ static void exchange_remove(struct exchanges *x, struct stored_exchange *e) {
     avl_remove(&x->by_name, &e->by_name);
     if (e->exchange.alternate[0])
         avl_remove(&x->by_alternate, &e->by_alternate);
+    release(x, &e->exchange, exchange_usage(&e->exchange));
     set_declared(x, e, (struct as_declared){0});
-    x->count--;
-    x->bytes -= exchange_bytes(&e->exchange);
-    x->memory -= allocated(sizeof *e);
     free(e);
 }
 
@@ -507,6 +556,12 @@ static void exchange_free(struct avl_node *node) {
 }
 
 void exchanges_free(struct exchanges *x) {
+    struct vhost_usage *v = x->vhosts;
+    HASH_CLEAR(hh, x->vhosts);
+    for (struct vhost_usage *next; v; v = next) {
+        next = v->hh.next;
+        free(v);
+    }
     avl_clear(&x->by_name, exchange_free);
     avl_clear(&x->targets, target_free);
     *x = (struct exchanges){0};

@@ -386,16 +386,14 @@ static bool supplies(const struct exchanges *x, const struct exchange_change *c,
     return c->declared.recorded && !recorded && arguments_fit(x, c);
 }
 
-bool exchanges_outgrow_small(const struct exchanges *x, const struct exchange_change *c) {
-    if (has_room(x, c, EXCHANGES_SMALL_BYTES_MAX))
-        return false;
+bool exchanges_would_grow(const struct exchanges *x, const struct exchange_change *c) {
     if (c->action == EXCHANGE_CREATE)
         return !exchanges_find(x, c->exchange) && !exchange_is_built_in(c->exchange);
     return c->action == EXCHANGE_BIND && !exchanges_bound(x, c);
 }
 
-uint64_t exchanges_node_memory(const struct exchanges *x, unsigned shards) {
-    return (uint64_t)x->memory * (shards + 3);
+bool exchanges_outgrow_small(const struct exchanges *x, const struct exchange_change *c) {
+    return !has_room(x, c, EXCHANGES_SMALL_BYTES_MAX) && exchanges_would_grow(x, c);
 }
 
 /* For a change that adds something. */

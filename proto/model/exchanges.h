@@ -90,10 +90,15 @@ struct exchanges {
     size_t count, bindings_count;
     struct avl by_name, by_alternate, targets;
     struct encoder *edits; /* if set, each edit is appended to it (model/exchange_news.h) */
-    void (*count_bindings)(void *counter, const char *exchange,
-                           int by); /* if set, called when their number changes */
-    void *counter;
+    struct vhost_usage *vhosts; /* by prefix */
 };
+
+/* The part of a table that belongs to one virtual host. A binding belongs to the host of its exchange. */
+struct exchanges_usage {
+    size_t exchanges, bindings, bytes, memory;
+};
+/* stored_name: of any mailbox or exchange in the host, or its prefix. */
+struct exchanges_usage exchanges_usage_of(const struct exchanges *x, const char *stored_name);
 
 void exchanges_free(struct exchanges *x);
 /* Leaves out what that release level cannot express. */
@@ -187,10 +192,14 @@ enum err exchanges_change(struct exchanges *x, const struct exchange_change *c, 
 /* The same with the limits of a cluster at that release level. */
 enum err exchanges_change_at(struct exchanges *x, const struct exchange_change *c, unsigned level,
                              struct err_detail *detail);
+/* True: the change adds an exchange or a binding. */
+bool exchanges_would_grow(const struct exchanges *x, const struct exchange_change *c);
 /* True: the change adds something that only fits into a table from LEVEL_SAFETY on. */
 bool exchanges_outgrow_small(const struct exchanges *x, const struct exchange_change *c);
-/* Memory of a node's copies: one for each shard, the controller, the gateway and the amqp process. */
-uint64_t exchanges_node_memory(const struct exchanges *x, unsigned shards);
+/* A node has a copy of the table in each shard, the controller, the gateway and the amqp process. */
+static inline uint64_t exchanges_node_copies(unsigned shards) {
+    return shards + 3;
+}
 /* Adds or removes what the edit names, without checks and without further effects. CREATE replaces the
  * exchange by an empty one. binding.foreign is kept; with CREATE, it describes the exchange. The version
  * stays. */

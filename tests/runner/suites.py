@@ -25,7 +25,7 @@ TAKE_LONG = ('system:installed', 'cluster:packages',  # these two compile or ins
              'cluster:sizes', 'cluster:small_disk', 'cluster:tls', 'cluster:upgrade', 'cluster:year',
              'system:balance', 'system:broadcast', 'system:containers', 'system:generations', 'system:holding',
              'system:hung_workers', 'system:keyless', 'system:memory_backstop', 'system:pacing',
-             'system:http_crowd', 'system:readiness', 'system:saving', 'system:storage')
+             'system:http_crowd', 'system:readiness', 'system:saving', 'system:shares', 'system:storage')
 RECENT_RELEASES = '0.3.0 0.4.0'  # their nodes can run beside those of this release
 NEW_SEED = os.environ.get('TEST_SEED') or str(random.randrange(10 ** 4, 10 ** 9))
 TAKE_A_SEED = ('torture', 'mixed', 'library_threads', 'neighbours')

@@ -59,14 +59,28 @@ void partial_slow_path(struct sim *s) {
     }
 }
 
+/* The clients' mailboxes are in the host "/". */
+static void set_share(struct shard *shard, bool has_share) {
+    Mr__VhostStored *host = NEW(vhost_stored, .prefix = (char *)"", .has_share = has_share);
+    shares_take_limits(shard, NEW(stored_sums, .vhosts = &host, .n_vhosts = 1));
+}
+
 static void on_memory_free(struct sim *s, struct event *e) {
     struct budget *b = &e->process->shard->shard.budget;
     budget_set(b, b->limit, b->shards);
+    set_share(&e->process->shard->shard, false);
     process_schedule_turn(e->process);
 }
 
 void partial_memory_full(struct sim *s) {
-    partial_fill_memory(sim_shard(s, some_node(s), 0));
+    enum { SHARE_SEEDS = 3, SPARE_BYTES = 256 }; /* in every third seed, only the host's share is full */
+    struct process *p = sim_shard(s, some_node(s), 0);
+    partial_fill_memory(p);
+    if (!p->up || s->seed % SHARE_SEEDS != 1 || s->level < LEVEL_RESILIENCE)
+        return;
+    struct shard *shard = &p->shard->shard;
+    shard->budget.backlog_limit = budget_node_backlog(&shard->budget) + SPARE_BYTES;
+    set_share(shard, true);
 }
 
 void partial_fill_memory(struct process *p) {
@@ -81,7 +95,9 @@ void partial_fill_memory(struct process *p) {
 
 void partial_written(struct process *p, struct partition *at, const struct entry *e) {
     struct batch_header h;
-    if (e->type != ENTRY_BATCH || !replica_leading(at->replica) || !peers_memory_full(at->user))
+    if (e->type != ENTRY_BATCH || !replica_leading(at->replica))
+        return;
+    if (!peers_memory_full(at->user) && shares_state(at->user) < SHARE_FULL)
         return;
     batch_read_header(e->body->data, &h);
     if (h.count && h.version != BATCH_VERSION_MERGED &&

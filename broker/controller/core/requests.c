@@ -16,6 +16,7 @@
 
 #include "base/body.h"
 #include "base/xalloc.h"
+#include "controller/core/capacity.h"
 #include "controller/core/core.h"
 #include "controller/core/vhosts.h"
 #include "testing/mutation.h"
@@ -122,67 +123,6 @@ static uint32_t origin_of(struct controller *c, const struct request *r) {
     return n ? n->id : 0;
 }
 
-/* 0: not known. */
-static uint64_t memory_limit_of(struct controller *c, const struct metadata_node *n) {
-    const struct peer *p = controllers_named(c, n->info.name);
-    if (n->info.controller == c->self)
-        return c->config->memory_bytes_max;
-    return p && p->heartbeat ? p->heartbeat->memory_limit_bytes : 0;
-}
-
-static uint32_t further_gateways(struct controller *c, const struct metadata_node *n) {
-    const struct peer *p = controllers_named(c, n->info.name);
-    uint32_t count = n->info.controller == c->self ? c->config->gateways
-                     : p && p->heartbeat           ? p->heartbeat->gateways
-                                                   : 0;
-    return count > 1 && count <= CONFIG_FRONTS_MAX ? count - 1 : 0;
-}
-
-/* Each node has copies of the table. They may have 3/8 of its memory, or the size of a small table. */
-static enum err check_table_memory(struct controller *c, const struct exchange_change *change,
-                                   struct err_detail *detail) {
-    const struct exchanges *x = metadata_exchanges(c->metadata);
-    if (!exchanges_outgrow_small(x, change))
-        return ERR_OK;
-    for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
-        const struct metadata_node *n = metadata_node_at(c->metadata, i);
-        uint64_t limit =
-            n->state == NODE_LEFT || metadata_stands_by(c->metadata, n) ? 0 : memory_limit_of(c, n);
-        if (limit && exchanges_node_memory(x, n->info.shards_count + further_gateways(c, n)) >= limit / 8 * 3)
-            return err_set(detail, ERR_FULL,
-                           "too many exchanges and bindings: node %s has no memory for more than %zu; delete "
-                           "some, or raise limits.memory",
-                           n->info.name, x->count + x->bindings_count);
-    }
-    return ERR_OK;
-}
-
-/* Partitions take memory even while they are empty. They may have half of it. */
-static enum err check_memory(struct controller *c, const struct command *create, struct err_detail *detail) {
-    enum { REPLICA_BYTES = 13 << 10 };
-    uint32_t *added = xcalloc(metadata_nodes_count(c->metadata) + 1, sizeof *added); /* by node id */
-    enum err err = ERR_OK;
-    for (uint32_t i = 0; !err && i < create->mailbox_create.count; i++) {
-        const struct replica_set *set = &create->mailbox_create.placing[i].set;
-        for (uint32_t k = 0; k < set->count; k++) {
-            const struct metadata_node *n = metadata_node_of(c->metadata, set->members[k], NULL);
-            uint64_t limit = memory_limit_of(c, n);
-            uint32_t replicas = ++added[n->id], leaders, there;
-            for (uint32_t s = 0; s < n->info.shards_count; s++) {
-                metadata_member_load(c->metadata, n->info.shards[s], &leaders, &there);
-                replicas += there;
-            }
-            if (limit && replicas > limit / 2 / REPLICA_BYTES)
-                err = err_set(detail, ERR_FULL,
-                              "node %s has memory for %u partitions: delete mailboxes, add nodes, or raise "
-                              "limits.memory",
-                              n->info.name, (unsigned)(limit / 2 / REPLICA_BYTES));
-        }
-    }
-    free(added);
-    return err;
-}
-
 /* A change of a user names the version of the whole table. Several deletions of many bindings would make one
  * long turn in each process that has the exchanges. */
 static bool is_serial(const struct controller *c, const struct command *command) {
@@ -269,11 +209,8 @@ static void propose_here(struct controller *c, struct request *r) {
     err = complete(c, r, &command, &detail);
     if (err == ERR_OK)
         err = control_prepare(c->control, &command, &detail);
-    if (err == ERR_OK && command.type == COMMAND_MAILBOX_CREATE &&
-        !metadata_mailbox_named(c->metadata, command.mailbox_create.name))
-        err = check_memory(c, &command, &detail);
-    if (err == ERR_OK && command.type == COMMAND_EXCHANGE)
-        err = check_table_memory(c, &command.exchange, &detail);
+    if (err == ERR_OK)
+        err = capacity_check(c, &command, &detail);
     if (err == ERR_OK && command.type == COMMAND_SITE_SWITCH)
         err = sites_check_switch(c, command.site.name, &wait, &detail);
     command.id = metadata_level(c->metadata) >= LEVEL_SAFETY ? r->terms.id : 0;

@@ -18,7 +18,7 @@ struct stored_vhost {
     char prefix[ROUTE_PREFIX_BYTES];
     struct stored_sum sum, limit;
     size_t partitions;
-    bool is_changed, was_limited;
+    bool is_changed, was_limited, has_share;
     struct stored_vhost *next_changed;
     UT_hash_handle hh;
 };
@@ -139,7 +139,7 @@ static int64_t limit_of(const struct vhost *record, enum vhost_limit which) {
 }
 
 static bool is_limited(const struct stored_vhost *v) {
-    return v->limit.messages < INT64_MAX || v->limit.bytes < INT64_MAX;
+    return v->has_share || v->limit.messages < INT64_MAX || v->limit.bytes < INT64_MAX;
 }
 
 static bool gets_sums(const struct shard_peer *s) {
@@ -156,7 +156,7 @@ static void send_sums(const struct stored_sums *all, struct shard_peer *s) {
         list[m->n_vhosts] = &items[m->n_vhosts];
         items[m->n_vhosts++] =
             *NEW(vhost_stored, .prefix = v->prefix, .messages = v->sum.messages, .bytes = v->sum.bytes,
-                 .messages_max = v->limit.messages, .bytes_max = v->limit.bytes);
+                 .messages_max = v->limit.messages, .bytes_max = v->limit.bytes, .has_share = v->has_share);
         if (m->n_vhosts == SUMS_PER_FRAME) {
             frame_send_stored_sums(s->link.link, m, NULL, 0);
             m->n_vhosts = 0;
@@ -201,6 +201,10 @@ void stored_sums_turn(struct controller *c) {
         all->complete = true;
         resend_all(c);
     }
+    if (all->has_shares != metadata_has_shares(c->metadata)) {
+        all->has_shares = !all->has_shares;
+        resend_all(c);
+    }
     SHARDS_EACH(c, s) {
         all_wanted |= gets_sums(s) && !s->has_sums;
     }
@@ -212,6 +216,7 @@ void stored_sums_turn(struct controller *c) {
     for (struct stored_vhost *v = all->changed; v; v = v->next_changed) {
         const struct vhost *record = metadata_vhost(c->metadata, v->prefix);
         v->limit = (struct stored_sum){limit_of(record, VHOST_MESSAGES), limit_of(record, VHOST_BYTES)};
+        v->has_share = metadata_vhost_has_share(c->metadata, v->prefix);
     }
     SHARDS_EACH(c, s) {
         if (gets_sums(s))

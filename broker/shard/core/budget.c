@@ -16,7 +16,6 @@ enum {
     LINK_QUEUE_BYTES_MAX = 64 << 20,
     DISK_BUSY_PART = 4, /* of the transit limit */
     DISK_BUSY_BYTES_MAX = 32 << 20,
-    RESUME_PERCENT = 95,    /* a full backlog accepts batches again below this */
     REPORT_STEPS = 64,      /* siblings know the use to this part of the limit */
     DEAD_BATCH_BYTES = 256, /* if memory is short: a checkpoint is worth so many bytes for each dead batch */
     COPY_REPORT_PART = 16,  /* siblings know the room of copies to this part */
@@ -34,7 +33,7 @@ void budget_set(struct budget *b, uint64_t limit, unsigned shards) {
 
 /* ---- counting ---- */
 
-static uint64_t node_backlog(const struct budget *b) {
+uint64_t budget_node_backlog(const struct budget *b) {
     return b->backlog_bytes + b->siblings_backlog_bytes + b->exchanges_bytes;
 }
 
@@ -57,6 +56,7 @@ void budget_count(struct hosted_partition *h) {
             replica_shrink_cache(r, b->cache_limit / (s->active_count + 1));
         now.backlog_bytes = mailbox_memory(h->partition->mailbox) + journal_memory(s->journal, h->id);
         now.history_bytes = mailbox_is_history(h->partition->mailbox) ? now.backlog_bytes : 0;
+        now.ids = mailbox_id_memory(h->partition->mailbox);
         now.uncommitted_bytes = replica_uncommitted_bytes(r);
         now.cache_bytes = replica_cache_bytes(r) - now.uncommitted_bytes;
         now.other_bytes = mailbox_consumer_memory(h->partition->mailbox) + replica_transfer_bytes(r);
@@ -66,6 +66,7 @@ void budget_count(struct hosted_partition *h) {
     b->uncommitted_bytes = b->uncommitted_bytes - h->memory.uncommitted_bytes + now.uncommitted_bytes;
     b->cache_bytes = b->cache_bytes - h->memory.cache_bytes + now.cache_bytes;
     b->history_bytes = b->history_bytes - h->memory.history_bytes + now.history_bytes;
+    shares_count(h, &now);
     h->memory = now;
 }
 
@@ -73,7 +74,7 @@ void budget_count(struct hosted_partition *h) {
 void budget_relieve(struct shard *s) {
     struct budget *b = &s->budget;
     bool caches = b->cache_bytes > b->cache_limit / 4 * 3,
-         backlog = node_backlog(b) > b->backlog_limit / 4 * 3;
+         backlog = budget_node_backlog(b) > b->backlog_limit / 4 * 3 || s->shares.report.shortages.count;
     s->logs.kept_memory_max = backlog ? b->backlog_limit / KEPT_PART / b->shards : 0;
     if (!b->limit || !(caches || backlog) || shard_now(s) < b->relieve_at)
         return;
@@ -113,19 +114,23 @@ bool peers_memory_full(const struct hosted_partition *h) {
     return h->shard->budget.full || followers_memory_full(h);
 }
 
-/* Large histories leave the last quarter to the other mailboxes. */
-static bool histories_are_full(const struct budget *b) {
+/* Large histories leave a quarter to the other mailboxes. Hosts with a share follow this rule within their
+ * shares, so here it concerns only the memory that they leave. */
+static bool histories_are_full(const struct shard *s) {
+    const struct budget *b = &s->budget;
     uint64_t quarter = b->backlog_limit / 4;
-    return b->limit && b->history_bytes > quarter / b->shards && node_backlog(b) > 3 * quarter &&
-           !MUTATED(memory_not_limited);
+    if (!b->limit || MUTATED(memory_not_limited))
+        return false;
+    return b->history_bytes > quarter / b->shards + s->shares.limited_history_bytes &&
+           budget_node_backlog(b) > 3 * quarter + s->shares.limited_bytes / 4;
 }
 
 bool budget_history_full(const struct hosted_partition *h) {
-    return h->memory.history_bytes && (histories_are_full(&h->shard->budget) || of_followers(h).history_full);
+    return h->memory.history_bytes && (histories_are_full(h->shard) || of_followers(h).history_full);
 }
 
 bool budget_is_ample(const struct budget *b) {
-    return b->limit && node_backlog(b) < b->backlog_limit / AMPLE_PART;
+    return b->limit && budget_node_backlog(b) < b->backlog_limit / AMPLE_PART;
 }
 
 bool budget_crowded(const struct shard *s) {
@@ -217,6 +222,10 @@ void budget_send(struct shard *s, struct peer *p, bool receiving) {
     m.promised_bytes = p->sibling ? r->copies.promised_bytes : 0;
     m.waiting_bytes = p->sibling ? r->copies.waiting_bytes : 0;
     m.outdated_bytes = p->sibling ? r->copies.outdated_bytes : 0;
+    m.holdings = s->shares.report.holdings.items;
+    m.n_holdings = p->sibling ? s->shares.report.holdings.count : 0;
+    m.shortages = s->shares.report.shortages.items;
+    m.n_shortages = s->shares.report.shortages.count;
     if (p->link)
         frame_send_disk_state(shard_out(p->link), &m, NULL, 0);
 }
@@ -245,6 +254,7 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
         journal_measure(s->journal);
     }
     p->resources = now;
+    shares_received(s, p, m);
     if (m && before.disk_full && !now.disk_full)
         full_disks_wake(s, p);
     wake_leaders(s, &before, &now);
@@ -252,10 +262,13 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
 
 static void check_backlog(struct shard *s) {
     struct budget *b = &s->budget;
-    uint64_t most = b->full ? b->backlog_limit / 100 * RESUME_PERCENT : b->backlog_limit;
-    uint64_t copies = exchanges_node_memory(&s->exchanges, b->shards), room = b->backlog_limit / 3 * 2;
+    uint64_t most = b->full ? b->backlog_limit / 100 * BUDGET_RESUME_PERCENT : b->backlog_limit;
+    uint64_t copies = s->exchanges.memory * exchanges_node_copies(b->shards), room = b->backlog_limit / 3 * 2;
     b->exchanges_bytes = copies < room ? copies : room; /* consuming must be able to end a full backlog */
-    b->full = b->limit && node_backlog(b) > most && !MUTATED(memory_not_limited);
+    shares_review(s);
+    b->full =
+        b->limit && budget_node_backlog(b) > most + s->shares.overshoot_bytes && !MUTATED(memory_not_limited);
+    shares_review(s); /* the report of a full node names its largest host */
 }
 
 static bool differs(uint64_t a, uint64_t b, uint64_t by) {
@@ -288,7 +301,7 @@ void budget_turn(struct shard *s) {
     struct resources now = {.disk_full = journal_full(s->journal),
                             .clear_room = full_disks_has_clear_room(s),
                             .memory_full = b->full,
-                            .history_full = histories_are_full(b),
+                            .history_full = histories_are_full(s),
                             .behind = unwritten > transit_room(b) / (before.behind ? 2 : 1),
                             .copies = room_to_report(s),
                             .disk_busy = disk_is_busy(b, unwritten),
@@ -304,6 +317,9 @@ void budget_turn(struct shard *s) {
         (differs(now.backlog_bytes, before.backlog_bytes, b->backlog_limit / REPORT_STEPS / b->shards) ||
          differs(now.transit_bytes, before.transit_bytes, b->transit_limit / 2 / b->shards));
     to_siblings |= copies_differ(&now.copies, &before.copies);
+    to_all |= s->shares.tell_all;
+    to_siblings |= s->shares.tell_siblings;
+    s->shares.tell_all = s->shares.tell_siblings = false;
     if (to_all || to_siblings)
         b->sent = now;
     wake_leaders(s, &before, &now);

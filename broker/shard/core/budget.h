@@ -10,7 +10,7 @@
  *
  * The shards of a node share the first two, so that one partition can use all of them: each reports its use
  * to the others. A follower reports a full backlog to all shards, and the leaders refuse. It reports a full
- * disk too: see full_disks.h.
+ * disk too: see full_disks.h. A virtual host with limits gets only a part of the backlog: see shares.h.
  */
 #ifndef MAILROOM_SHARD_BUDGET_H
 #define MAILROOM_SHARD_BUDGET_H
@@ -21,12 +21,15 @@
 
 #include "base/err.h"
 #include "base/units.h"
+#include "mailbox/mailbox.h"
 #include "rlog/rlog.h"
 #include "wire/frames.h"
 
 struct hosted_partition;
 struct peer;
 struct shard;
+
+enum { BUDGET_RESUME_PERCENT = 95 }; /* a full backlog or share accepts batches again below this */
 
 /* A shard's report to the others (DISK_STATE). */
 struct resources {
@@ -44,6 +47,7 @@ struct partition_memory {
     size_t other_bytes; /* consumers and transfers, which are counted but have no part of their own */
     size_t backlog_bytes, uncommitted_bytes, cache_bytes;
     size_t history_bytes; /* backlog_bytes if mailbox_is_history */
+    struct id_memory ids;
 };
 
 struct budget {
@@ -62,6 +66,7 @@ struct budget {
 };
 
 void budget_set(struct budget *b, uint64_t limit, unsigned shards);
+uint64_t budget_node_backlog(const struct budget *b);
 void budget_count(struct hosted_partition *h); /* after each pump, and when the partition is closed */
 void budget_turn(struct shard *s);             /* reports what has changed */
 void budget_relieve(struct shard *s);          /* periodically: frees memory if it is short */

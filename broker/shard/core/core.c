@@ -521,6 +521,7 @@ void shard_turn(struct shard *s) {
         s->calls->timer(s->host, h, partition_deadline(h->partition));
     }
     s->pumped_count = 0;
+    shares_review(s); /* before the next turn's publishes */
     free_forgotten(s);
     own_reads_turn(s);
     leases_send(s);
@@ -561,6 +562,7 @@ void shard_free(struct shard *s) {
     free(s->forgotten);
     free(s->awaited.ids);
     free(s->progress.watched);
+    shares_free(s);
     stored_free(&s->stored);
     shard_work_free(&s->work);
     exchanges_free(&s->exchanges);

@@ -33,6 +33,7 @@
 #include "shard/core/partition.h"
 #include "shard/core/progress.h"
 #include "shard/core/replay.h"
+#include "shard/core/shares.h"
 #include "shard/core/stored.h"
 #include "shard/core/sweep.h"
 #include "shard/core/windows.h"
@@ -128,6 +129,7 @@ struct peer {
     usec_t extended_until;   /* see peers_extension */
     struct peer_lease lease;
     struct resources resources;
+    struct share_report share_report;
     struct peer_progress progress;
     struct peer_clock clock;
     struct window window;
@@ -227,6 +229,7 @@ struct hosted_partition {
     struct partition_lease lease;
     struct partition_work work;
     struct partition_memory memory;
+    struct vhost_account *account; /* that includes `memory`; may be NULL */
     struct partition_progress progress;
     size_t held_bytes; /* its part of shard_backups.held_bytes */
     struct partition_stored stored;
@@ -270,6 +273,7 @@ struct shard {
     struct shard_leases leases;
     struct sweep sweep;
     struct budget budget;
+    struct shares shares;
     struct own_reads own_reads;
     struct shard_replay replay;
     struct progress progress;

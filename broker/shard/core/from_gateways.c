@@ -45,8 +45,9 @@ void gateways_prepare(struct hosted_partition *h) {
         return;
     deliver_waiting(h);
     p->pressure.disk_full = peers_disk_full(h);
-    p->pressure.memory_full = peers_memory_full(h);
-    p->pressure.history_full = budget_history_full(h);
+    enum share_state share = shares_state(h);
+    p->pressure.memory_full = peers_memory_full(h) || share >= SHARE_FULL;
+    p->pressure.history_full = budget_history_full(h) || share == SHARE_HISTORIES_FULL;
     p->pressure.memory_ample = budget_is_ample(&h->shard->budget);
     bool leased = shard_now(h->shard) < h->shard->contact.until;
     p->exchanges = h->shard->exchanges_known && leased ? &h->shard->exchanges : NULL;

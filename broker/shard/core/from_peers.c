@@ -352,6 +352,7 @@ void peers_note_shared(const struct hosted_partition *h) {
 void peers_remove(struct shard *s, struct peer *p) {
     HASH_DEL(s->peers, p);
     window_free(&p->window);
+    shares_forget_peer(s, p);
     s->leases.outdated = true;
     fences_clear(p);
 }

@@ -32,6 +32,7 @@ static void free_show(Mr__PartitionShow *show) {
         free(show->copies[i]);
     free(show->copies);
     free(show->standby);
+    free(show->shortage);
 }
 
 static Mr__ConsumerShow *show_consumer(const struct mailbox *m, const struct consumer_stats *consumer) {
@@ -194,6 +195,8 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
         show->subscriptions[show->n_subscriptions++] = sub;
     show->reader_count = (uint32_t)readers_count(m);
     if (details) {
+        if (!obstacle || peers_memory_full(h))
+            show->shortage = shares_show(h);
         show_readers(m, show);
         show_copies(h, &h->record.current, state_word(STATE_FOLLOWER), show);
         show_copies(h, &h->record.learners, state_word(STATE_LEARNER), show);

@@ -178,6 +178,8 @@ bool stored_turn(struct shard *s) {
 static void take_sum(struct shard *s, const Mr__StoredSums *m, const Mr__VhostStored *in) {
     struct limited_vhost *v = vhost_of(&s->stored, in->prefix);
     size_t seen = 0;
+    if (!v && in->messages_max == INT64_MAX && in->bytes_max == INT64_MAX)
+        return;
     if (!v) {
         v = xcalloc(1, sizeof *v);
         memcpy(v->prefix, in->prefix, route_prefix_size(in->prefix));
@@ -202,6 +204,7 @@ void on_stored_sums(struct shard_link *l, struct hosted_partition *h, const void
     struct limited_vhost *v, *next;
     if (!l->own_node)
         return;
+    shares_take_limits(l->shard, m);
     for (v = m->all ? l->shard->stored.vhosts : NULL; v; v = v->hh.next)
         v->limit = (struct stored_amount){INT64_MAX, INT64_MAX};
     for (size_t i = 0; i < m->n_vhosts; i++)
@@ -237,15 +240,9 @@ static bool is_empty_retry_queue(const struct hosted_partition *h) {
     return !h->stored.amount.messages && (h->settings.dead_letter[0] || h->settings.dead_letter_exchange[0]);
 }
 
-/* Consumers must go on at the limit, so a dead letter or a direct reply always reaches one that waits. Other
- * dead letters get only twice the room, because an exchange can multiply them. Only administrators restore.
- */
-struct mailbox_refusal stored_refusal(const struct hosted_partition *h, uint8_t batch_flags) {
+static struct mailbox_refusal limit_refusal(const struct hosted_partition *h, bool dead_letters) {
     const struct limited_vhost *v = vhost_of(&h->shard->stored, h->name);
-    bool dead_letters = batch_flags & BATCH_FLAG_DEAD_LETTER;
-    if (!v || batch_flags & BATCH_FLAG_RESTORED)
-        return (struct mailbox_refusal){0};
-    if ((dead_letters || (h->settings.owner[0] && route_is_for_replies(h->name))) && has_idle_consumer(h))
+    if (!v)
         return (struct mailbox_refusal){0};
     struct stored_amount used = v->sum;
     add(&used, 1, v->unreported);
@@ -263,4 +260,27 @@ struct mailbox_refusal stored_refusal(const struct hosted_partition *h, uint8_t 
     if (!v->sum_complete)
         return (struct mailbox_refusal){ERR_BUSY, "the node is still counting what the virtual host stores"};
     return (struct mailbox_refusal){0};
+}
+
+static bool share_has_room(const struct hosted_partition *h, bool dead_letters) {
+    enum share_state state = shares_state(h);
+    if (dead_letters)
+        return state < SHARE_EXCEEDED || is_empty_retry_queue(h);
+    return state == SHARE_FREE;
+}
+
+/* Consumers must go on at the limit, so a dead letter or a direct reply always reaches one that waits. Other
+ * dead letters get only some more room, because an exchange can multiply them. Only administrators restore.
+ */
+struct mailbox_refusal stored_refusal(const struct hosted_partition *h, uint8_t batch_flags) {
+    bool dead_letters = batch_flags & BATCH_FLAG_DEAD_LETTER;
+    if (batch_flags & BATCH_FLAG_RESTORED)
+        return (struct mailbox_refusal){0};
+    if ((dead_letters || (h->settings.owner[0] && route_is_for_replies(h->name))) && has_idle_consumer(h))
+        return (struct mailbox_refusal){0};
+    if (!share_has_room(h, dead_letters))
+        return (struct mailbox_refusal){
+            ERR_BUSY, "the virtual host has used its share of a node's limits.memory; see 'mailroom explain'",
+            REASON_VHOST_FULL};
+    return limit_refusal(h, dead_letters);
 }

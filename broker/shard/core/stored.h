@@ -42,7 +42,8 @@ void on_stored_sums(struct shard_link *l, struct hosted_partition *h, const void
 
 /* target: the name or address of a mailbox. */
 bool stored_in_same_vhost(const struct hosted_partition *h, const char *target);
-/* Why the partition's virtual host has no room for a batch with these flags; code ERR_OK: it has. */
+/* Why the limits or the share (shares.h) of the partition's virtual host leave no room for a batch with these
+ * flags; code ERR_OK: there is room. */
 struct mailbox_refusal stored_refusal(const struct hosted_partition *h, uint8_t batch_flags);
 
 #endif

@@ -62,7 +62,7 @@ Test(exchanges, bindings_can_be_added_and_removed) {
     cr_expect_eq(change(&x, EXCHANGE_UNBIND, "news", "a", "two"), ERR_OK);
     cr_expect_eq(x.count, 1);
     cr_expect_eq(change(&x, EXCHANGE_DELETE, "news", NULL, NULL), ERR_OK);
-    cr_expect(x.count == 0 && x.bytes == 0 && x.memory == 0);
+    cr_expect(x.count == 0 && x.bytes == 0 && x.memory == 0 && !x.vhosts);
     exchanges_free(&x);
 }
 
