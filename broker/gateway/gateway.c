@@ -101,8 +101,11 @@ void gateway_mailbox_removed(struct gateway *g, struct map_mailbox *box) {
 /* ---- time ---- */
 
 static size_t counted_bytes(const struct gateway *g) {
+    enum { SESSION_BYTES = 9 << 10, TLS_SESSION_BYTES = 20 << 10 }; /* measured, with an idle link */
+    size_t each_session = g->config->tls_folder[0] ? TLS_SESSION_BYTES : SESSION_BYTES;
+    size_t sessions = HASH_COUNT(g->sessions) * each_session + g->queued + g->partial;
     size_t publishes = g->inflight.bytes + g->inflight.count * sizeof(struct publish) + g->parked_bytes;
-    return publishes + g->queued + g->partial + g->exchanges.memory + consumers_memory(&g->consumers);
+    return sessions + publishes + g->exchanges.memory + consumers_memory(&g->consumers);
 }
 
 static void on_tick(struct loop_timer *timer) {

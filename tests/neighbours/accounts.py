@@ -24,6 +24,7 @@ EXPORT_PERIOD = 1.2  # seconds
 SETTLING = 15  # seconds; a difference that ends within this time is no fault
 UNCOUNTED_BYTES = 4 * MIB  # and a tenth of what is counted
 LEFT_BYTES = 64 << 10  # counted after the load has gone
+GATEWAY_LEFT_BYTES = 256 << 10  # amqp and admin keep a user's session for a while
 SERIES = re.compile(r'^mailroom_memory_(heap|counted)_bytes{role="(\w+)".* (\S+)$', re.M)
 
 
@@ -79,7 +80,8 @@ class Round:
             grown = use.uncounted - max(start.uncounted, smaller.uncounted)
             if grown > UNCOUNTED_BYTES + use.counted / 10:
                 yield f'{state}: {name} has {grown / MIB:.1f} MiB more uncounted than at a quarter of the load'
-            if state == 'disconnected' and use.counted > start.counted + LEFT_BYTES:
+            may_stay = GATEWAY_LEFT_BYTES if name.endswith('gateway') else LEFT_BYTES
+            if state == 'disconnected' and use.counted > start.counted + may_stay:
                 yield f'{state}: {name} counts {use.counted - start.counted:,.0f} bytes more than at the start'
 
     def faults(self, cluster, watch, user):

@@ -24,12 +24,14 @@ class Load:
     shared: bool = False  # all programs use one queue
     arguments: dict = None  # of the queues
     max_bytes: str = ''  # of the virtual host, until the programs drain
+    partitions: int = 1
     needs_logins: bool = False
 
 
 def load(count, **options):
     def register(run):
         LOADS[run.__name__.replace('_', '-')] = Load(run, count, **options)
+        return run
     return register
 
 
@@ -138,6 +140,11 @@ def consumers(program, queue):
     program.stall()
     for tag in program.each(tags):
         connection.call(spec.Basic.Cancel(tag))
+
+
+@load(1, shared=True, partitions=64)
+def partitions(program, queue):
+    consumers(program, queue)
 
 
 # ---- AMQP 1.0 ----

@@ -112,7 +112,10 @@ class Crowd:
     def stalled(self):
         self.declarer = self.owner.connect()
         for queue in self.queues:
-            self.declarer.call(spec.Queue.Declare(queue=queue, durable=True, arguments=self.load.arguments))
+            if self.load.partitions > 1:
+                self.node.cli(f'mailbox create vh.{tenant.VHOST}.{queue} --partitions {self.load.partitions}')
+            else:
+                self.declarer.call(spec.Queue.Declare(queue=queue, durable=True, arguments=self.load.arguments))
             if self.load.stored:
                 self.owner.fill(queue, *self.load.stored)
         self._limit(self.load.max_bytes)
