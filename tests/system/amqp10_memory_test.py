@@ -27,6 +27,12 @@ def receiver(address, presettled=False, handle=0):
     return frame(ATTACH, f'link{handle}', uint(handle), True, ubyte(presettled), None, described(SOURCE, address))
 
 
+def attach_sender(peer, address):
+    peer.ask(ATTACH, attach(address))
+    while peer.ask(FLOW)[6] is None:  # version 0.40 first sends a flow of the session
+        pass
+
+
 def window(received, size, *link):
     """link: handle, delivery count and credit."""
     return frame(FLOW, uint(received), uint(size), ZERO, MANY, *map(uint, link))
@@ -72,7 +78,7 @@ class Payloads(WithQueue):
         count, message, sizes = 200, section(bytes(50000)), []
         for _ in range(8):
             peer = self.peer()
-            peer.ask(FLOW, attach(self.name))
+            attach_sender(peer, self.name)
             peer.ask(ATTACH, *(transfer(n, payload=message) for n in range(count)),
                      receiver(self.name, handle=1), credit(count, 1))
             self.assertTrue(all(peer.message().endswith(message) for _ in range(count)))
@@ -134,7 +140,7 @@ class Payloads(WithQueue):
 
     def test_an_aborted_message_leaves_nothing(self):
         peer, body = self.peer(), os.urandom(6000)
-        peer.ask(FLOW, attach(self.name))
+        attach_sender(peer, self.name)
         aborted = frame(TRANSFER, ZERO, *[None] * 8, True, payload=b'rest')
         parts = [transfer(1, True, payload=bytes([byte])) for byte in section(body)]
         renewal = peer.ask(FLOW, transfer(0, True, payload=bytes(9000)), aborted, *parts[:4094])  # a whole window
@@ -188,7 +194,7 @@ class Accounts(WithQueue):
 
     def test_presettled_messages_need_few_deliveries(self):
         count, peer = 2000, self.peer()
-        peer.ask(FLOW, attach(self.name))
+        attach_sender(peer, self.name)
         peer.ask(ATTACH, *(presettled_transfers(n, n % 1000) for n in range(count)),
                  receiver(self.name, True, 1), credit(count, 1))
         for _ in range(count):
@@ -219,7 +225,7 @@ class FullHost(WithQueue):
 
     def publisher(self, address='/queues/q'):
         peer = self.tenant(self.host)
-        peer.ask(FLOW, attach(address))
+        attach_sender(peer, address)
         return peer
 
     def await_blocked(self, count):

@@ -95,9 +95,10 @@ struct engine {
     bool broken;                     /* the client has violated the protocol */
     char prefix[ROUTE_PREFIX_BYTES]; /* of its virtual host */
     struct owned *owned;
-    size_t incomplete; /* bytes of the messages that are arriving */
-    bool congested;    /* the stream accepts no more; libqpid-proton would buffer without a limit */
-    bool managing;     /* a request to /management is in progress */
+    size_t incomplete;          /* bytes of the messages that are arriving */
+    size_t incomplete_capacity; /* of their buffers */
+    bool congested;             /* the stream accepts no more; libqpid-proton would buffer without a limit */
+    bool managing;              /* a request to /management is in progress */
     bool warned_of_annotations;
     struct outlet outlet;
     struct pool pool;

@@ -191,14 +191,20 @@ static bool publish(struct publisher *p, pn_delivery_t *d) {
     return true;
 }
 
+/* The small buffer of an idle link is charged with the link. */
+static size_t capacity_in_use(const struct publisher *p) {
+    return p->size ? p->capacity : 0;
+}
+
 /* A message of one frame is charged as incomplete only if it has to wait. */
 static void charge_incomplete(struct engine *e) {
-    if (e->incomplete != e->connection->holding.incomplete)
-        connection_incomplete(e->connection, e->incomplete);
+    if (e->incomplete_capacity != e->connection->holding.incomplete)
+        connection_incomplete(e->connection, e->incomplete_capacity);
 }
 
 /* A connection has many links, so none keeps a large buffer. */
 static void forget_message(struct publisher *p) {
+    p->engine->incomplete_capacity -= capacity_in_use(p);
     p->engine->incomplete -= p->size;
     charge_incomplete(p->engine);
     p->size = 0;
@@ -224,12 +230,14 @@ static bool receive(struct publisher *p) {
                       "the incomplete messages of this connection are too large together");
         return false;
     }
+    p->engine->incomplete_capacity -= capacity_in_use(p);
     xgrow(&p->message, &p->capacity, p->size + pending + 1, 1);
     if (pending)
         memcpy(p->message + p->size, g->payload, pending);
     g->payload_size = 0;
     p->size += pending;
     p->engine->incomplete += pending;
+    p->engine->incomplete_capacity += capacity_in_use(p);
     return true;
 }
 
