@@ -124,10 +124,20 @@ class Payloads(WithQueue):
 
     def test_a_presettled_receiver_leaves_in_the_middle_of_a_message(self):
         for size in 100000, 300000:
-            peer, (_, body) = self.peer(), self.fill(size, size)
+            peer, (body,) = self.peer(), self.fill(size)
             peer.ask(TRANSFER, receiver(self.name, True), window(0, 1, 0, 0, 1))
             peer.ask(ATTACH, frame(DETACH, ZERO, True), receiver(self.name, True, 1), credit(1, 1))
             self.assertTrue(peer.message().endswith(body))
+
+    def test_a_presettled_message_keeps_its_lease_while_the_window_is_closed(self):
+        slow, clock = self.name + '-slow', self.name + '-clock'
+        for queue, timeout in (slow, '2s'), (clock, '3s'):
+            self.node.cli('mailbox create --ack-timeout', timeout, queue)
+            self.other.basic_publish('', queue, bytes(100000))
+        self.peer().ask(TRANSFER, receiver(slow, True), window(0, 1, 0, 0, 1))
+        self.peer().ask(TRANSFER, receiver(clock), credit(1))
+        harness.until(lambda: self.other.basic_get(clock)[0], 'the end of a longer lease')
+        self.assertIsNone(self.other.basic_get(slow)[0])
 
     def test_a_part_never_looks_like_a_whole_message(self):
         peer = self.peer()

@@ -29,7 +29,8 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 
-#define DRAIN_USEC (50 * USEC_MS) /* after a fetch has failed, messages may still arrive */
+#define EXTEND_USEC (250 * USEC_MS)
+#define DRAIN_USEC  (50 * USEC_MS) /* after a fetch has failed, messages may still arrive */
 
 #define ONLY_STREAMS                                                                                         \
     "only a stream has filters, and not its subscriptions: bind a mailbox to an exchange instead"
@@ -176,11 +177,14 @@ static void settle_decided(struct consumer *k) {
 
 /* ---- sending ---- */
 
-static void drop_content(const struct consumer *k, mr_message *m) {
-    if (k->settled)
-        mr_message_free(m);
-    else
+/* The message's last byte is on its way. A presettled message whose link ends earlier is released. */
+static void finish_message(const struct consumer *k, mr_message *m) {
+    if (!k->settled) {
         mr_message_trim(m);
+        return;
+    }
+    mr_ack(m);
+    mr_message_free(m);
 }
 
 static void end_large(struct consumer *k) {
@@ -196,7 +200,7 @@ static void end_large(struct consumer *k) {
 static void on_large_sent(struct large_message *large) {
     struct consumer *k = (struct consumer *)((char *)large - offsetof(struct consumer, large));
     pn_delivery_t *d = k->unfinished;
-    drop_content(k, k->sending);
+    finish_message(k, k->sending);
     end_large(k);
     if (d) /* the outcome may have come early */
         consumer_settle(k, d);
@@ -238,7 +242,7 @@ static pn_delivery_t *send_small(struct consumer *k, mr_message *m) {
     pn_link_advance(k->link);
     if (k->settled)
         pn_delivery_settle(d);
-    drop_content(k, m);
+    finish_message(k, m);
     return d;
 }
 
@@ -280,8 +284,6 @@ static bool send_message(struct consumer *k, mr_message *m) {
     pool_take(&k->engine->pool, &k->engine->pool.out);
     k->presettled += k->settled;
     k->tag++;
-    if (k->settled)
-        mr_ack(m);
     pn_delivery_t *d = head->size + size > OUTLET_SMALL_BYTES ? begin_large(k, m) : send_small(k, m);
     if (!k->settled)
         await_outcome(k, m, d);
@@ -445,6 +447,10 @@ void consumer_wait(struct consumer *k) {
     if (!k->bell)
         return;
     struct connection *c = k->engine->connection;
+    if (k->settled && k->sending) { /* at the end of its lease, the message would be delivered twice */
+        proxy_extend(k->consumer);
+        connection_wake(c, loop_now(c->server->loop) + EXTEND_USEC);
+    }
     bool drains = pn_link_get_drain(k->link) && has_room(k) && !k->fetch;
     if (goes_on || (drains && k->drained_at <= loop_now(c->server->loop) && connection_may_fetch(c)))
         connection_dirty(c);
