@@ -63,8 +63,8 @@ def settled(cluster, judge=lambda _: ()):
 
 class Round:
     def __init__(self, name, seed):
-        self.name, self.seed, self.rng = name, seed, random.Random(seed)
-        self.logins = self.rng.random() >= 0.5 or loads.LOADS[name].needs_logins
+        self.name, self.load, self.seed, self.rng = name, loads.LOADS[name], seed, random.Random(seed)
+        self.logins = self.rng.random() >= 0.5 or self.load.needs_logins
         self.nodes = 1 if self.rng.random() >= 0.5 else 3
         self.start, self.smaller = {}, {}  # the measurements before the load, and in each state of the smaller size
 
@@ -78,6 +78,8 @@ class Round:
         for name, use in now.items():
             start, smaller = self.start[name], self.smaller.get(state, now)[name]
             grown = use.uncounted - max(start.uncounted, smaller.uncounted)
+            if name.endswith('gateway') and state == 'stalled':
+                grown -= 3 * self.load.count * self.load.frame_bytes
             if grown > UNCOUNTED_BYTES + use.counted / 10:
                 yield f'{state}: {name} has {grown / MIB:.1f} MiB more uncounted than at a quarter of the load'
             may_stay = GATEWAY_LEFT_BYTES if name.endswith('gateway') else LEFT_BYTES
@@ -86,7 +88,7 @@ class Round:
 
     def faults(self, cluster, watch, user):
         """`user` creates the user of a virtual host."""
-        node, load = cluster.nodes[0], loads.LOADS[self.name]
+        node, load = cluster.nodes[0], self.load
         cluster.cli(f'vhost create {tenant.VHOST}')
         loud_user, quiet_user = user(tenant.VHOST), user(quiet.VHOST)
         quiet.start_application(node, quiet_user, MESSAGE_MIB * MIB)

@@ -24,6 +24,7 @@ class Load:
     shared: bool = False  # all programs use one queue
     arguments: dict = None  # of the queues
     max_bytes: str = ''  # of the virtual host, until the programs drain
+    frame_bytes: int = 0  # a gateway keeps each program's half-sent frame whole, and counts only the unsent part
     partitions: int = 1
     needs_logins: bool = False
 
@@ -213,7 +214,7 @@ def links10(program, queue):
 
 # ---- the native protocol, and HTTP ----
 
-@load(6)
+@load(6, frame_bytes=MB // 2)
 def native(program, queue):
     """A consumer freezes before its messages are published."""
     def state():
