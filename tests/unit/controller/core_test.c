@@ -746,7 +746,7 @@ Test(controller_core, a_clock_that_differs_is_reported) {
     Mr__ClusterStatus status = MR__CLUSTER_STATUS__INIT;
     w->hosts[2].clock_ahead = 90 * USEC_S;
     world_form(w);
-    warnings_add(&w->hosts[0].core, &status);
+    warnings_add(&w->hosts[0].core, NULL, &status);
     cr_assert_eq(status.n_warnings, 1);
     cr_expect(strstr(status.warnings[0]->text, "n3 is 90.0 s ahead"), "%s", status.warnings[0]->text);
     controller_sent(&w->hosts[0].core);
