@@ -211,6 +211,13 @@ struct api_terms api_terms_of(struct http_request *request) {
     return r ? r->terms : (struct api_terms){MAY_OBSERVE};
 }
 
+size_t api_reserve_of(struct http_request *request) {
+    const struct path *r = route_of(&(struct call){.request = request});
+    if (r && r->get == get_messages)
+        return API_PEEK_BYTES;
+    return r && r->terms.work == WORK_LIST ? list_budget_bytes() : 0;
+}
+
 /* ---- replies ---- */
 
 static bool is_not_dry_run(void *ctx, const char *name, const char *value) {
@@ -266,11 +273,11 @@ char *api_answer(struct api *a, struct http_request *request, const struct calle
         error = (mr_error){0};
         c->client = r->terms.action == MAY_ASK ? caller->client : a->client;
         if (r->terms.work == WORK_LIST)
-            list_budget_take();
+            list_budget_take(http_charge(request));
         json = r->post ? post(a, r, c, &error) : r->get(a, c, &error);
         if (r->terms.work == WORK_LIST) {
             api_drop_snapshots(a);
-            list_budget_return();
+            list_budget_return(http_charge(request));
         }
     }
     *since_ms = c->since_ms ? c->since_ms : now_ms();

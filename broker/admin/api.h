@@ -20,7 +20,7 @@ enum {
     API_REDRIVERS = 6,           /* threads */
     API_MANAGERS = 6,            /* threads for admin/management.h, */
     API_LISTERS = 4,             /* and for those of its routes that read all queues or exchanges */
-    API_UNSENT_SHARE = 16,       /* of limits.memory, for the replies of a lane that are being sent */
+    API_CACHED_BYTES = 2 << 20,  /* of the cached replies of a thread */
     API_CACHED_MS = 1000,        /* how long a reply is cached */
     API_SNAPSHOTS = 4,           /* cached statistics, of users who see different mailboxes */
     API_RATE_MS_MIN = 2000,      /* rates over a shorter time would jump */
@@ -34,6 +34,7 @@ enum {
     API_MESSAGES_DEFAULT = 10,
     API_MESSAGES_MAX = 100,
     API_MESSAGE_BYTES = 1024,
+    API_PEEK_BYTES = 16 << 20, /* for building the reply with 1 MiB of messages, if all bytes need escapes */
 };
 
 struct snapshot {
@@ -64,6 +65,8 @@ struct api_terms {
 struct api *api_open(const struct config *config, const char *server, const char *credentials,
                      struct logins *logins, struct err_detail *detail);
 struct api_terms api_terms_of(struct http_request *request);
+/* See struct need. */
+size_t api_reserve_of(struct http_request *request);
 /* The reply's text, to be freed. *since_ms: the time of its data. */
 char *api_answer(struct api *a, struct http_request *request, const struct caller *caller, unsigned *status,
                  int64_t *since_ms);

@@ -51,6 +51,7 @@ static void write_metrics(struct collector *c, const mr_stats *stats) {
         add_users(counts, &t);
     if (proxy_vhosts_known(c->client, NULL, API_CALL_MS, &vhosts, NULL) == MR_OK) {
         mr_vhosts_add_counts(vhosts, counts);
+        list_budget_count_bindings(vhosts);
         vhost_metrics_add(vhosts, &t);
     }
     if (mr_exchange_traffic(c->client, NULL, COUNT_MS, &traffic, NULL) == MR_OK)

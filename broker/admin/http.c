@@ -17,6 +17,7 @@
 #include "admin/http_door.h"
 #include "admin/http_head.h"
 #include "admin/http_tls.h"
+#include "admin/late_escapes.h"
 #include "config/address.h"
 #include "base/check.h"
 #include "base/xalloc.h"
@@ -31,13 +32,13 @@ enum { IDLE_TURNS_MAX = 16, PIECE_BYTES = 32768 };
 struct reply {
     struct http_answer answer;
     unsigned holders;
+    struct charge *charge; /* NULL: a page or a short refusal, which need no room */
 };
 
 struct http {
     struct MHD_Daemon *daemon;
     struct room room;
     struct door door;
-    size_t uploads_bytes;
     unsigned idle_turns; /* in a row, without a request to read or answer */
     struct reply *page; /* the last large page of this turn, for further requests; NULL: none */
     char *page_path, *page_user, *page_password; /* of its request */
@@ -59,6 +60,8 @@ struct http_request {
     struct reply *reply;   /* NULL: none yet */
     struct http_request *joined; /* the next one that shares the reply */
     usec_t arrived;
+    struct charge *charge; /* NULL: it has passed to the reply */
+    struct late_cursor sent;
     struct text upload;
     size_t upload_max;
     bool head_is_read, listed, keeps_login, admitted, post, too_large, no_room;
@@ -90,10 +93,9 @@ static struct reply *reply_keep(struct reply *reply) {
 static void reply_drop(struct reply *reply) {
     if (!reply || --reply->holders)
         return;
-    if (reply->answer.sent)
-        reply->answer.sent(reply->answer.sent_ctx, reply->answer.body.size);
     text_free(&reply->answer.body);
     text_free(&reply->answer.location);
+    charge_free(reply->charge);
     free(reply);
 }
 
@@ -104,18 +106,27 @@ static ssize_t read_piece(void *text, uint64_t at, char *out, size_t room) {
     return (ssize_t)size;
 }
 
+/* Each request has its own response, so libmicrohttpd reads the pieces once and in order. */
+static ssize_t read_escaped(void *request, uint64_t at, char *out, size_t capacity) {
+    struct http_request *r = request;
+    return (ssize_t)late_escapes_read(&r->reply->answer.body, &r->sent, out, capacity);
+}
+
 /* A connection sends one piece in a turn. Otherwise each of a crowd would fill its socket's buffer at once. */
-static struct MHD_Response *response_of(const struct text *body) {
+static struct MHD_Response *response_of(struct http_request *r, const struct http_answer *a) {
+    const struct text *body = &a->body;
+    if (a->late_bytes)
+        return MHD_create_response_from_callback(body->size + a->late_bytes, PIECE_BYTES, read_escaped, r, NULL);
     if (body->size <= PIECE_BYTES)
         return MHD_create_response_from_buffer(body->size, body->data, MHD_RESPMEM_PERSISTENT);
     return MHD_create_response_from_callback(body->size, PIECE_BYTES, read_piece, (void *)(uintptr_t)body, NULL);
 }
 
 /* The body must stay until the request is completed. */
-static enum MHD_Result answer_with(const struct http_request *r, const struct http_answer *a) {
+static enum MHD_Result answer_with(struct http_request *r, const struct http_answer *a) {
     const char *known = http_header(r, MHD_HTTP_HEADER_IF_NONE_MATCH);
     bool browser_has_it = a->etag && known && strstr(known, a->etag);
-    struct MHD_Response *response = response_of(browser_has_it ? &(struct text){0} : &a->body);
+    struct MHD_Response *response = response_of(r, browser_has_it ? &(struct http_answer){0} : a);
     if (!response)
         return MHD_NO;
     if (a->body.size) /* clients choose their parser by the type */
@@ -151,7 +162,11 @@ static void resume(struct http_request *r) {
 }
 
 void http_reply(struct http_request *r, const struct http_answer *answer) {
+    text_free(&r->upload);
+    charge_finish(r->charge, answer->body.size);
     r->reply = reply_new(answer);
+    r->reply->charge = r->charge;
+    r->charge = NULL;
     for (struct http_request *other = r->joined; other; other = other->joined)
         other->reply = reply_keep(r->reply);
     for (struct http_request *next; r; r = next) {
@@ -238,6 +253,14 @@ bool http_arguments(const struct http_request *r, http_visit *visit, void *ctx) 
 
 const struct text *http_posted(const struct http_request *r) {
     return r->post ? &r->upload : NULL;
+}
+
+bool http_lacks_room(const struct http_request *r) {
+    return r->no_room;
+}
+
+struct charge *http_charge(const struct http_request *r) {
+    return r->charge;
 }
 
 const char *http_user(const struct http_request *r) {
@@ -420,7 +443,7 @@ static struct reply *answer(struct http *h, struct http_request *r) {
     if (!is_deferred(h, r->path)) {
         a.status = MHD_HTTP_NOT_FOUND;
         text_add(&a.body, "page not found\n");
-    } else if (r->no_room || !suspend(h, r, GUEST_SERVED)) {
+    } else if (!suspend(h, r, GUEST_SERVED)) {
         http_busy(&a);
     } else {
         h->async_handler(h->async_ctx, r);
@@ -438,7 +461,8 @@ static bool announces_more(const struct http_request *r, uint64_t most) {
 /* Before the body is read. A large one needs a login first, which may raise the limit. False: the request is suspended,
  * and comes here again. */
 static bool on_head(struct http *h, struct http_request *r) {
-    bool may_be_large = announces_more(r, r->upload_max) || http_header(r, MHD_HTTP_HEADER_TRANSFER_ENCODING);
+    size_t small = r->post ? HTTP_SMALL_BYTES : r->upload_max;
+    bool may_be_large = announces_more(r, small) || http_header(r, MHD_HTTP_HEADER_TRANSFER_ENCODING);
     if (may_be_large && needs_guard(r)) {
         struct reply *refused = ask_guard(h, r);
         if (!refused)
@@ -458,13 +482,17 @@ static const char *without_host(const char *target) {
     return path ? path : "/";
 }
 
-static void take_upload(struct http *h, struct http_request *r, const char *piece, size_t size) {
+static void take_upload(struct http_request *r, const char *piece, size_t size) {
     r->too_large |= r->upload.size + size > r->upload_max;
-    r->no_room |= r->upload.size + size > HTTP_SMALL_BYTES && h->uploads_bytes > HTTP_UPLOADS_BYTES_MAX;
-    if (r->post && !r->reply && !r->too_large && !r->no_room) {
+    if (!r->post || r->reply || r->too_large || r->no_room)
+        return;
+    if (charge_body(r->charge, r->upload.size + size)) {
         text_add_bytes(&r->upload, piece, size);
-        h->uploads_bytes += size;
+        return;
     }
+    r->no_room = true;
+    text_free(&r->upload);
+    charge_finish(r->charge, 0);
 }
 
 /* The result is the request's state. Only here the target still has its escapes. */
@@ -472,6 +500,7 @@ static void *on_target(void *ctx, const char *target, struct MHD_Connection *con
     struct http_request *r = xcalloc(1, sizeof *r);
     r->connection = connection;
     r->http = ctx;
+    r->charge = charge_new();
     r->arrived = clock_now();
     r->target = xstrdup(without_host(target ? target : ""));
     r->upload_max = HTTP_UPLOAD_BYTES_MAX;
@@ -502,7 +531,7 @@ static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, c
             return MHD_YES;
     }
     if (*upload_size > 0) {
-        take_upload(h, r, upload, *upload_size);
+        take_upload(r, upload, *upload_size);
         *upload_size = 0;
         return MHD_YES;
     }
@@ -522,8 +551,8 @@ static void on_completed(void *ctx, struct MHD_Connection *connection, void **st
     if (!r)
         return;
     room_move(&r->http->room, guest_of(connection), GUEST_SILENT);
-    r->http->uploads_bytes -= r->upload.size;
     text_free(&r->upload);
+    charge_free(r->charge);
     reply_drop(r->reply);
     if (r->password)
         explicit_bzero(r->password, strlen(r->password));

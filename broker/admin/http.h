@@ -14,6 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "admin/charge.h"
 #include "config/config.h"
 #include "base/err.h"
 #include "base/units.h"
@@ -29,8 +30,7 @@ struct http;
 enum {
     HTTP_CONNECTION_BYTES_MAX = 32768, /* for request line and headers */
     HTTP_UPLOAD_BYTES_MAX = 262144,    /* the body of a request, unless the guard allows more */
-    HTTP_SMALL_BYTES = 16384,          /* a body up to this size always has room */
-    HTTP_UPLOADS_BYTES_MAX = 64 << 20, /* the bodies of all requests */
+    HTTP_SMALL_BYTES = 16384,          /* a larger body needs a login before it is read */
     HTTP_IDLE_S = 5                    /* an idle connection is closed after this time */
 };
 
@@ -40,9 +40,7 @@ struct http_answer {
     const char *etag; /* in quotes: the browser caches the body until it changes; NULL: no caching */
     struct text body;
     struct text location; /* of what a POST has created; empty: none */
-    /* Called with the body's size when the server no longer holds the body; may be NULL. */
-    void (*sent)(void *ctx, size_t bytes);
-    void *sent_ctx;
+    size_t late_bytes;    /* that admin/late_escapes.h adds to the body */
 };
 
 /* Makes an empty answer the refusal for too many requests. */
@@ -99,6 +97,10 @@ bool http_unescape(const char *text, size_t size, char *out, size_t capacity);
 const char *http_method(const struct http_request *request);
 /* The body of a POST, PUT or DELETE; NULL: another method. */
 const struct text *http_posted(const struct http_request *request);
+/* The body had no room, and was dropped. The async handler must refuse the request. */
+bool http_lacks_room(const struct http_request *request);
+/* Valid until http_reply. */
+struct charge *http_charge(const struct http_request *request);
 /* User and password of the request (HTTP Basic); NULL: none. */
 const char *http_user(const struct http_request *request);
 const char *http_password(const struct http_request *request);

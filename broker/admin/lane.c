@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/lane.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,27 +8,32 @@
 #include <xxhash.h>
 
 #include "admin/http_room.h"
+#include "admin/router.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "config/address.h"
+#include "config/memory.h"
 #include "wire/loop.h"
 
 enum {
-    SHARES = 2048,     /* parties, and paths, with the same hash take their turns as one */
-    SPARE_THREADS = 2, /* for parties that have none */
-    PARTY_DIVISOR = 4  /* of lane_options.unsent_bytes, for one party */
+    SHARES = 2048,        /* parties, and paths, with the same hash take their turns as one */
+    SPARE_THREADS = 2,    /* for parties that have none */
+    TRIM_BYTES = 4 << 20, /* larger work returns its freed memory to the kernel */
+    ROOM_WAIT_MS = 20000,
+    ROOM_LOOK_MS = 20 /* room also comes from other lanes and processes, which send no signal */
 };
 
 /* What a party, or one of its paths, has of the lane. */
 struct share {
-    struct lane *lane;
     uint64_t last_turn;
     unsigned waiting, running;
-    size_t unsent_bytes;
 };
 
 struct job {
     struct http_request *request;
     struct share *party, *path;
+    struct need need;
+    int64_t short_since_ms; /* 0: it had room at the last look */
     struct job *prev, *next;
 };
 
@@ -40,7 +44,6 @@ struct lane {
     struct job *queue; /* oldest first */
     uint64_t turns;
     unsigned running;
-    size_t unsent_bytes;
     usec_t swept_at;
     struct share parties[SHARES], paths[SHARES];
 };
@@ -90,13 +93,12 @@ static uint64_t party_of(const struct http_request *request) {
     return XXH64("", 0, address_network(peer));
 }
 
-void lane_add(struct lane *l, struct http_request *request) {
+void lane_add(struct lane *l, struct http_request *request, struct need need) {
     uint64_t party = party_of(request), path = XXH64(http_path(request), strlen(http_path(request)), party);
     struct job *j = xmalloc(sizeof *j);
-    *j = (struct job){request, &l->parties[party % SHARES], &l->paths[path % SHARES]};
+    *j = (struct job){request, &l->parties[party % SHARES], &l->paths[path % SHARES], need};
     pthread_mutex_lock(&l->lock);
     drop_abandoned(l);
-    j->party->lane = l;
     DL_APPEND(l->queue, j);
     if (++j->party->waiting > room_size()) {
         refuse(request);
@@ -106,11 +108,26 @@ void lane_add(struct lane *l, struct http_request *request) {
     pthread_mutex_unlock(&l->lock);
 }
 
+/* Notes which requests have no room, and refuses those that have waited too long for it. */
+static void look_for_room(struct lane *l) {
+    struct job *j, *next;
+    int64_t now = now_ms();
+    DL_FOREACH_SAFE(l->queue, j, next) {
+        if (charge_may_begin(http_charge(j->request), j->need)) {
+            j->short_since_ms = 0;
+        } else if (!j->short_since_ms) {
+            j->short_since_ms = now;
+        } else if (now - j->short_since_ms > ROOM_WAIT_MS) {
+            struct http_answer refusal = router_no_room(j->request);
+            http_reply(j->request, &refusal);
+            dequeue(l, j);
+        }
+    }
+}
+
 static bool may_begin(const struct lane *l, const struct job *j) {
     bool has_thread = !j->party->running || l->running + SPARE_THREADS < l->o.threads;
-    bool has_memory =
-        l->unsent_bytes <= l->o.unsent_bytes && j->party->unsent_bytes <= l->o.unsent_bytes / PARTY_DIVISOR;
-    return has_thread && has_memory && !(l->o.costly && j->path->running);
+    return has_thread && !j->short_since_ms && !(l->o.costly && j->path->running);
 }
 
 /* Changes keep their order. */
@@ -124,11 +141,12 @@ static bool overtakes(const struct job *later, const struct job *earlier) {
 static bool take(struct lane *l, struct job *taken) {
     struct job *best = NULL, *j, *next;
     drop_abandoned(l);
+    look_for_room(l);
     DL_FOREACH(l->queue, j) {
         if (may_begin(l, j) && (!best || overtakes(j, best)))
             best = j;
     }
-    if (!best)
+    if (!best || !charge_begin(http_charge(best->request), best->need))
         return false;
     *taken = *best;
     DL_FOREACH_SAFE(l->queue, j, next) {
@@ -139,35 +157,33 @@ static bool take(struct lane *l, struct job *taken) {
     taken->party->running++;
     taken->path->running++;
     l->running++;
+    if (l->queue) /* another thread takes over the waiting */
+        pthread_cond_signal(&l->changed);
     return true;
 }
 
-static void on_sent(void *ctx, size_t bytes) {
-    struct share *party = ctx;
-    struct lane *l = party->lane;
-    pthread_mutex_lock(&l->lock);
-    party->unsent_bytes -= bytes;
-    l->unsent_bytes -= bytes;
-    if (l->queue)
-        pthread_cond_broadcast(&l->changed);
-    pthread_mutex_unlock(&l->lock);
+/* Returns false at until_ms. */
+static bool await_change(struct lane *l, int64_t until_ms) {
+    int64_t wake_ms = now_ms() + ROOM_LOOK_MS;
+    if (!l->queue || wake_ms > until_ms)
+        wake_ms = until_ms;
+    pthread_cond_timedwait(&l->changed, &l->lock,
+                           &(struct timespec){wake_ms / 1000, wake_ms % 1000 * 1000000});
+    return now_ms() < until_ms;
 }
 
 void lane_serve(struct lane *l, int64_t until_ms) {
-    struct timespec until = {until_ms / 1000, until_ms % 1000 * 1000000};
     struct job j = {0};
     pthread_mutex_lock(&l->lock);
-    while (!take(l, &j) && pthread_cond_timedwait(&l->changed, &l->lock, &until) != ETIMEDOUT)
+    while (!take(l, &j) && await_change(l, until_ms))
         ;
     pthread_mutex_unlock(&l->lock);
     if (!j.request)
         return;
     struct http_answer answer = l->o.answer(l->o.ctx, j.request);
-    answer.sent = on_sent;
-    answer.sent_ctx = j.party;
+    if (j.need.input + answer.body.size >= TRIM_BYTES) /* before the next request gets this room */
+        memory_trim();
     pthread_mutex_lock(&l->lock);
-    j.party->unsent_bytes += answer.body.size;
-    l->unsent_bytes += answer.body.size;
     j.party->running--;
     j.path->running--;
     l->running--;

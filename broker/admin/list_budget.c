@@ -11,20 +11,18 @@ enum {
     MS_PER_MAILBOX = 1,
     QUEUES_MARGIN_MS = 4000,
     BYTES_PER_MAILBOX = 4096, /* while its settings and statistics are decoded */
-    MEMORY_SHARE = 8,         /* of limits.memory */
-    MAPPED_BYTES = 1 << 20    /* a larger block returns to the system when it is freed */
+    BYTES_PER_BINDING = 512,
+    MAPPED_BYTES = 1 << 20 /* a larger block returns to the system when it is freed */
 };
 
 static _Atomic int64_t deadline_ms = API_CALL_MS;
-static _Atomic uint64_t list_bytes;
-static uint64_t bytes_max;
+static _Atomic uint64_t mailboxes, bindings;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
 static uint64_t asked, returned;
 
-void list_budget_start(uint64_t memory) {
-    bytes_max = memory / MEMORY_SHARE;
+void list_budget_start(void) {
     mallopt(M_ARENA_MAX, 1); /* otherwise each thread keeps the memory of its largest list */
     mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES);
 }
@@ -33,7 +31,18 @@ void list_budget_adapt(const mr_stats *stats) {
     int64_t ms = stats ? API_CALL_MS + MS_PER_MAILBOX * (int64_t)stats->count : 2 * deadline_ms;
     deadline_ms = ms < MS_MAX ? ms : MS_MAX;
     if (stats)
-        list_bytes = stats->count * BYTES_PER_MAILBOX;
+        mailboxes = stats->count;
+}
+
+void list_budget_count_bindings(const mr_vhost_list *all) {
+    uint64_t sum = 0;
+    for (size_t i = 0; i < all->count; i++)
+        sum += all->vhosts[i]->usage[VHOST_BINDINGS];
+    bindings = sum;
+}
+
+size_t list_budget_bytes(void) {
+    return mailboxes * BYTES_PER_MAILBOX + bindings * BYTES_PER_BINDING;
 }
 
 int64_t list_budget_ms(void) {
@@ -45,20 +54,24 @@ int64_t list_budget_queues_ms(void) {
 }
 
 bool list_budget_is_tight(void) {
-    return 2 * list_bytes > bytes_max;
+    return (int64_t)list_budget_bytes() * (API_SNAPSHOTS + API_LISTERS) > charges_now().spare;
 }
 
-void list_budget_take(void) {
+void list_budget_take(const struct charge *c) {
+    if (!charge_overdraws(c))
+        return;
     pthread_mutex_lock(&lock);
     uint64_t place = ++asked;
-    while (place > returned + 1 && (place - returned) * list_bytes > bytes_max)
+    while (place > returned + 1)
         pthread_cond_wait(&changed, &lock);
     pthread_mutex_unlock(&lock);
 }
 
-void list_budget_return(void) {
-    if (list_bytes > bytes_max / API_LISTERS)
+void list_budget_return(const struct charge *c) {
+    if (list_budget_is_tight())
         malloc_trim(0);
+    if (!charge_overdraws(c))
+        return;
     pthread_mutex_lock(&lock);
     returned++;
     pthread_cond_broadcast(&changed);

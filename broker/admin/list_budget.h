@@ -6,21 +6,25 @@
 
 #include <stdbool.h>
 
+#include "admin/charge.h"
 #include "client/include/mailroom.h"
 
-/* Before the process has other threads. memory: limits.memory. */
-void list_budget_start(uint64_t memory);
+/* Before the process has other threads. */
+void list_budget_start(void);
 /* stats: of all mailboxes; NULL: a gateway that is there has not sent them in time. */
 void list_budget_adapt(const mr_stats *stats);
+void list_budget_count_bindings(const mr_vhost_list *all);
 /* The deadline of a request to the gateway for a whole list. */
 int64_t list_budget_ms(void);
 /* A longer one for all queues: their number may have grown since list_budget_adapt, and their leaders may be
  * slow. */
 int64_t list_budget_queues_ms(void);
-/* Waits, in the order of the calls, until there is memory for one more list. One list always fits. */
-void list_budget_take(void);
-void list_budget_return(void);
-/* True: only one list fits, so no part of an earlier one should be kept. */
+/* The memory for building one list. */
+size_t list_budget_bytes(void);
+/* Lists without room in their accounts are built one at a time, in the order of the calls. */
+void list_budget_take(const struct charge *c);
+void list_budget_return(const struct charge *c);
+/* True: memory is short, so no part of an earlier list should be kept. */
 bool list_budget_is_tight(void);
 
 #endif

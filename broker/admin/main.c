@@ -25,13 +25,13 @@
 #include "base/counters.h"
 #include "base/log.h"
 #include "config/memory.h"
-#include "supervisor/footprint.h"
 #include "model/users.h"
 #include "client/json/json.h"
 #include "client/lib/proxy.h"
 #include "front/access.h"
 #include "front/keyfile.h"
 #include "supervisor/child.h"
+#include "supervisor/footprint.h"
 #include "supervisor/process_block.h"
 #include "wire/local.h"
 #include "wire/loop.h"
@@ -40,6 +40,7 @@
 enum { ADMIN_USERS_MAX = 256 /* concurrent ones */, ADMIN_CLOCK_NOTE_US = 1000000 };
 
 struct port {
+    struct admin *admin;
     struct http *http; /* NULL: the node does not have this port */
     struct loop *loop;
     struct loop_watch watch;
@@ -57,7 +58,7 @@ struct admin {
     struct keyfile credentials; /* for the api's connection to the gateway */
     struct processes processes;
     struct loop_watch child_watch;
-    struct loop_timer beat_timer, latency_timer;
+    struct loop_timer beat_timer, latency_timer, memory_timer;
     uint64_t receipts[COUNTERS_BUCKETS],
         deliveries[COUNTERS_BUCKETS]; /* the histograms when latency_timer last fired */
 };
@@ -240,7 +241,26 @@ static bool renew_keys(struct admin *a) {
                          keys->node_secret, keys->authorities);
 }
 
+/* Gives the accounts their room. Returns whether there are requests. */
+static bool measure_memory(struct admin *a) {
+    struct charges now = charges_now();
+    counters_set(COUNTER_memory_overshoot_bytes, now.overshoot);
+    struct footprint node = footprint_for_accounts(a->child, now.counted, loop_now(a->loop));
+    charges_set_spare(now.counted, node.spare, node.assured);
+    return now.has_requests;
+}
+
+static void on_memory(struct loop_timer *timer) {
+    struct admin *a = ADMIN_OF(timer, memory_timer);
+    if (measure_memory(a))
+        loop_timer_start(a->loop, timer, loop_now(a->loop) + FOOTPRINT_USEC);
+}
+
 static void serve(struct port *p) {
+    if (!loop_timer_started(&p->admin->memory_timer)) { /* an idle process does not measure */
+        measure_memory(p->admin);
+        loop_timer_start(p->loop, &p->admin->memory_timer, loop_now(p->loop) + FOOTPRINT_USEC);
+    }
     turn_doing(p->loop, "HTTP requests", NULL);
     http_turn(p->http);
     usec_t wait = http_wait(p->http);
@@ -260,6 +280,7 @@ static void on_http_timer(struct loop_timer *timer) {
 
 static void start_port(struct admin *a, struct port *p) {
     http_defer(p->http, MANAGEMENT_PREFIX, workers_handle, a->workers);
+    p->admin = a;
     p->loop = a->loop;
     p->watch = (struct loop_watch){.fd = http_fd(p->http), .events = POLLIN, .fire = on_http};
     p->timer.fire = on_http_timer;
@@ -353,7 +374,7 @@ int admin_main(struct child *child) {
     static struct admin a; /* the board is large */
     struct err_detail detail = {0};
     loop_block_signals();
-    list_budget_start(child_config(child)->memory_bytes_max);
+    list_budget_start();
     proxy_set_token(child_token());
     proxy_set_node(local_node);
     proxy_keep_to_site();
@@ -365,6 +386,7 @@ int admin_main(struct child *child) {
     a.loop = loop_new(NULL);
     a.child_watch = (struct loop_watch){.fd = child_fd(child), .events = POLLIN, .fire = on_child};
     a.beat_timer.fire = on_beat;
+    a.memory_timer.fire = on_memory;
     a.latency_timer.fire = on_latency;
     loop_watch_start(a.loop, &a.child_watch);
     start_port(&a, &a.port);

@@ -147,7 +147,23 @@ static const struct resource *route_of(struct management_path *path) {
     return NULL;
 }
 
+bool management_prefix_of(struct management_path *path, char prefix[ROUTE_PREFIX_BYTES]) {
+    const struct resource *r = route_of(path);
+    if (!r || !strstr(r->path, "/V"))
+        return false;
+    route_prefix(path->parts[1], prefix);
+    return true;
+}
+
 /* ---- for the routes ---- */
+
+bool inquiry_has_room(struct inquiry *q, size_t more) {
+    struct charge *c = http_charge(q->request);
+    if (charge_reply(c, q->list.bytes + q->answer.body.size + more))
+        return true;
+    charge_refusal(c, &q->by.error);
+    return false;
+}
 
 bool inquiry_flag(const struct inquiry *q, const char *argument) {
     const char *value = http_argument(q->request, argument);
@@ -276,10 +292,10 @@ static bool run(struct inquiry *q) {
         q->by.client = q->all->client; /* RabbitMQ's tag monitoring shows the totals of all virtual hosts */
     bool lists = r->reads_all && route == r->get;
     if (lists)
-        list_budget_take();
+        list_budget_take(http_charge(q->request));
     bool done = (route == r->get ? listing_check(q) : may_change(q) && safeguards_read(q, route)) && route(q);
     if (lists)
-        list_budget_return();
+        list_budget_return(http_charge(q->request));
     q->by.client = own;
     return done;
 }
@@ -303,6 +319,7 @@ static void refuse(struct inquiry *q) {
     char *line = json_line(
         json_pack("{s:s, s:o}", "error", word, "reason", json_name(missing ? "Not Found" : d->error.text)));
     q->answer.status = status;
+    q->answer.late_bytes = 0;
     text_free(&q->answer.body);
     text_free(&q->answer.location);
     text_add(&q->answer.body, "%s", line);
@@ -323,6 +340,13 @@ enum management_work management_work_of(const struct http_request *request) {
     if (http_posted(request))
         return r && r->is_slow ? MANAGEMENT_SLOW_CHANGE : MANAGEMENT_QUICK;
     return r && r->reads_all ? MANAGEMENT_READS_ALL : MANAGEMENT_QUICK;
+}
+
+size_t management_reserve_of(const struct management *m, const struct http_request *request) {
+    enum management_work work = management_work_of(request);
+    if (work == MANAGEMENT_GET)
+        return queue_fetch_reserve(m);
+    return work == MANAGEMENT_READS_ALL ? list_budget_bytes() : 0;
 }
 
 struct http_answer management_answer(struct management *m, struct http_request *request, mr_client *client) {

@@ -37,6 +37,10 @@ enum management_work {
 };
 
 enum management_work management_work_of(const struct http_request *request);
+/* See struct need. */
+size_t management_reserve_of(const struct management *m, const struct http_request *request);
+/* Gives the prefix of the path's virtual host. Returns false if the path names none. */
+bool management_prefix_of(struct management_path *path, char prefix[ROUTE_PREFIX_BYTES]);
 struct http_answer management_answer(struct management *m, struct http_request *request, mr_client *client);
 /* The reply to a request that was not admitted. */
 struct http_answer management_refusal(struct http_request *request, const mr_error *error);
@@ -89,6 +93,8 @@ bool listing_write(struct inquiry *q);              /* or the object; frees both
 /* management.c */
 bool inquiry_flag(const struct inquiry *q, const char *argument);
 bool inquiry_not_found(struct inquiry *q);
+/* Charges the list and the reply so far, and `more` bytes. Without room, the request fails. */
+bool inquiry_has_room(struct inquiry *q, size_t more);
 /* Does the stored name belong to the virtual host of the path, if that has one? */
 bool inquiry_covers(const struct inquiry *q, const char *stored);
 json_t *inquiry_vhost(const struct inquiry *q, const char *stored);
@@ -122,6 +128,7 @@ management_route binding_get, binding_post, binding_remove;
 
 /* management_messages.c */
 management_route exchange_publish, queue_fetch;
+size_t queue_fetch_reserve(const struct management *m);
 
 /* management_vhosts.c */
 /* Those that the user may use, as the keys of an object; NULL: error. */

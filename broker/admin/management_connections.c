@@ -22,7 +22,6 @@
 enum {
     NAME_BYTES = 2 * ROUTE_NAME_BYTES,
     CONSUMER_ID_BYTES = 16,
-    LIST_MEMORY_SHARE = 8 /* of limits.memory, for the text of one list */
 };
 
 /* A pass over the connections that a request concerns. */
@@ -73,10 +72,6 @@ static bool on_connection(void *ctx, const Mr__Connection *c) {
     w->channels += c->channel_count;
     if (w->visit)
         w->visit(w, c);
-    if (q->list.bytes > q->all->config->memory_bytes_max / LIST_MEMORY_SHARE)
-        declare_fail(
-            &q->by, AMQP_PRECONDITION_FAILED,
-            "the list is too large for limits.memory: ask for fewer columns, or for one virtual host");
     return listing_goes_on(q);
 }
 

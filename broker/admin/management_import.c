@@ -6,7 +6,10 @@
 #include "admin/provisioning.h"
 #include "base/log.h"
 
-enum { NOTES_LOGGED_MAX = 20 };
+enum {
+    NOTES_LOGGED_MAX = 20,
+    QUEUE_BYTES = 4096 /* for the settings and the planned change of each imported queue */
+};
 
 static void reply_with_price(struct inquiry *q, const struct price *price) {
     char text[PRICE_TEXT_BYTES];
@@ -194,6 +197,8 @@ bool definitions_post(struct inquiry *q) {
     if (document_get(q->input, "mailboxes"))
         return inquiry_invalid(q,
                                "expected RabbitMQ's format; use 'mailroom definitions apply' for this file");
+    if (!inquiry_has_room(q, json_array_size(document_get(q->input, "queues")) * QUEUE_BYTES))
+        return false;
     return has_lists_of_objects(q) && vhost_exists(q) &&
            apply(q, q->vhost ? contents_of_host(q->input) : json_incref(q->input), false);
 }

@@ -107,7 +107,7 @@ bool listing_goes_on(struct inquiry *q) {
         if (http_abandoned(q->request))
             declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "the client has closed its connection");
     }
-    return !q->by.error.code;
+    return !q->by.error.code && inquiry_has_room(q, 0);
 }
 
 bool listing_wants(struct inquiry *q, const char *name) {
@@ -188,7 +188,7 @@ static void write_list(struct inquiry *q) {
             count, to - from, page, (count + size - 1) / size, size, l->total);
     bool reverse = inquiry_flag(q, "sort_reverse");
     text_add(out, "[");
-    for (size_t i = from; i < to; i++)
+    for (size_t i = from; i < to && inquiry_has_room(q, 0); i++)
         text_add(out, "%s%s", i > from ? "," : "", l->items[reverse ? count - 1 - i : i].text);
     text_add(out, page ? "]}" : "]");
 }

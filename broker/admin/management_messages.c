@@ -6,11 +6,13 @@
 #include <string.h>
 
 #include "admin/errors.h"
+#include "admin/late_escapes.h"
 #include "admin/properties.h"
 #include "admin/provisioning.h"
 #include "amqp/v091/content.h"
 #include "base/base64.h"
 #include "base/log.h"
+#include "base/utf8.h"
 #include "client/json/json.h"
 #include "client/lib/proxy.h"
 #include "wire/loop.h"
@@ -19,6 +21,7 @@ enum {
     WAIT_MS = 5000, /* for each step: storing, naming the queues, fetching, settling */
     TRACED_MAX = 100,
     GET_MESSAGES_MAX = 10000,
+    GET_COPIES = 3,         /* a payload, and its text of up to twice that size */
     GET_BYTES_MAX = 8 * MIB /* of a reply; its last message may exceed that */
 };
 
@@ -229,7 +232,7 @@ static bool open_consumer(struct inquiry *q, struct getting *g) {
     return !q->by.error.code;
 }
 
-/* The text of a message for the reply, to be freed. NULL: it cannot be built. */
+/* The JSON of a message without its payload, to be freed. NULL: it cannot be built. */
 static char *describe(const struct inquiry *q, const struct getting *g, const mr_message *m, uint64_t left) {
     struct content_reader reader = {.queue = g->queue.name,
                                     .counts_deliveries = g->queue.settings.quorum,
@@ -240,21 +243,52 @@ static char *describe(const struct inquiry *q, const struct getting *g, const mr
     size_t size;
     init_amqp_pool(&pool, AMQP_FRAME_MIN_SIZE);
     content_of(m, &reader, &pool, &scratch, &c);
-    amqp_bytes_t shown = {.bytes = (void *)mr_message_payload(m, &size)};
-    shown.len = size < g->payload_bytes_max ? size : g->payload_bytes_max;
-    json_t *text =
-        input_is(q, "encoding", "auto") ? json_stringn(shown.len ? shown.bytes : "", shown.len) : NULL;
-    json_t *json = json_pack(
-        "{s:I, s:b, s:o, s:o, s:I, s:o, s:o, s:s}", "payload_bytes", (json_int_t)size, "redelivered",
-        mr_message_redelivered(m), "exchange", json_name(pool_text(&pool, c.exchange)), "routing_key",
-        json_name(pool_text(&pool, c.key)), "message_count", (json_int_t)left, "properties",
-        properties_json((amqp_bytes_t){c.size, (void *)c.properties}, &pool), "payload",
-        text ? text : json_base64("", shown), "payload_encoding", text ? "string" : "base64");
+    mr_message_payload(m, &size);
+    json_t *json =
+        json_pack("{s:I, s:b, s:o, s:o, s:I, s:o}", "payload_bytes", (json_int_t)size, "redelivered",
+                  mr_message_redelivered(m), "exchange", json_name(pool_text(&pool, c.exchange)),
+                  "routing_key", json_name(pool_text(&pool, c.key)), "message_count", (json_int_t)left,
+                  "properties", properties_json((amqp_bytes_t){c.size, (void *)c.properties}, &pool));
     char *line = json_dumps(json, JSON_COMPACT);
     json_decref(json);
     encoder_free(&scratch);
     empty_amqp_pool(&pool);
     return line;
+}
+
+static void add_base64(struct text *out, const uint8_t *bytes, size_t size) {
+    enum { PIECE_BYTES = 3 * 1024 }; /* needs no padding */
+    char piece[PIECE_BYTES / 3 * 4 + 1];
+    for (size_t at = 0; at < size; at += PIECE_BYTES) {
+        size_t count = size - at < PIECE_BYTES ? size - at : PIECE_BYTES;
+        sodium_bin2base64(piece, sizeof piece, bytes + at, count, sodium_base64_VARIANT_ORIGINAL);
+        text_add_bytes(out, piece, strlen(piece));
+    }
+}
+
+/* Adds a message to the reply. The payload bypasses jansson, which would make several copies of it. */
+static void add_message(struct inquiry *q, const struct getting *g, const mr_message *m,
+                        const char *described) {
+    struct text *out = &q->answer.body;
+    size_t size;
+    const void *payload = mr_message_payload(m, &size);
+    if (!inquiry_has_room(q, strlen(described) + GET_COPIES * size))
+        return;
+    if (size > g->payload_bytes_max)
+        size = g->payload_bytes_max;
+    text_add(out, "%s%.*s,\"payload\":\"", g->count ? "," : "", (int)(strlen(described) - strlen("}")),
+             described);
+    bool as_text = input_is(q, "encoding", "auto") && utf8_part(payload, size) == size;
+    if (as_text)
+        q->answer.late_bytes += late_escapes_add(out, payload, size);
+    else
+        add_base64(out, payload, size);
+    text_add(out, "\",\"payload_encoding\":\"%s\"}", as_text ? "string" : "base64");
+}
+
+/* The size of a message is known only when it has arrived. */
+size_t queue_fetch_reserve(const struct management *m) {
+    return GET_BYTES_MAX + GET_COPIES * (m->config->message_bytes_max + FRAMING_FRAME_BYTES_MAX);
 }
 
 /* One at a time, so that no message is taken that the reply has no room for. False: none, or an error. */
@@ -268,7 +302,7 @@ static bool fetch_next(struct inquiry *q, struct getting *g) {
         return false;
     char *line = describe(q, g, m, o.ready);
     if (line)
-        text_add(&q->answer.body, "%s%s", g->count ? "," : "", line);
+        add_message(q, g, m, line);
     else
         error_of(&q->by.error, MR_EUNAVAILABLE, "a message cannot be written as JSON");
     free(line);
@@ -288,7 +322,7 @@ bool queue_fetch(struct inquiry *q) {
     g.messages = (mr_message **)pool_alloc(&q->pool, g.wanted * sizeof(mr_message *));
     text_add(&q->answer.body, "[");
     while (g.count < g.wanted && !http_given_up(q->request) && fetch_next(q, &g))
-        if (q->answer.body.size >= GET_BYTES_MAX || clock_now() >= until)
+        if (q->answer.body.size + q->answer.late_bytes >= GET_BYTES_MAX || clock_now() >= until)
             break;
     text_add(&q->answer.body, "]");
     if (http_given_up(q->request))

@@ -126,7 +126,7 @@ const char *properties_from_json(json_t *object, amqp_pool_t *pool, amqp_bytes_t
 
 /* ---- to JSON ---- */
 
-json_t *json_base64(const char *prefix, amqp_bytes_t bytes) {
+static json_t *json_base64(const char *prefix, amqp_bytes_t bytes) {
     size_t room = sodium_base64_encoded_len(bytes.len, sodium_base64_VARIANT_ORIGINAL);
     char *text = xmalloc(strlen(prefix) + room);
     sodium_bin2base64(stpcpy(text, prefix), room, bytes.bytes, bytes.len, sodium_base64_VARIANT_ORIGINAL);

@@ -12,6 +12,5 @@ amqp_field_value_t field_of_json(json_t *json, amqp_pool_t *pool, int depth);
 /* Encodes them into `pool`, and ignores unknown ones. Returns NULL, or what is wrong. */
 const char *properties_from_json(json_t *object, amqp_pool_t *pool, amqp_bytes_t *encoded);
 json_t *properties_json(amqp_bytes_t encoded, amqp_pool_t *pool); /* NULL: malformed */
-json_t *json_base64(const char *prefix, amqp_bytes_t bytes);
 
 #endif

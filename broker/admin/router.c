@@ -77,7 +77,7 @@ bool router_is_management(const struct http_request *request) {
 
 /* ---- callers ---- */
 
-static struct http_answer refusal_of(struct http_request *request, const mr_error *error) {
+struct http_answer router_refusal(struct http_request *request, const mr_error *error) {
     if (router_is_management(request))
         return management_refusal(request, error);
     struct http_answer answer = {.status = error_status(error), .type = "application/json"};
@@ -85,6 +85,12 @@ static struct http_answer refusal_of(struct http_request *request, const mr_erro
     text_add(&answer.body, "%s", text);
     free(text);
     return answer;
+}
+
+struct http_answer router_no_room(struct http_request *request) {
+    mr_error error;
+    charge_refusal(http_charge(request), &error);
+    return router_refusal(request, &error);
 }
 
 static bool may_request(mr_client *client, struct http_request *request, mr_error *error) {
@@ -123,7 +129,7 @@ bool caller_begin(struct caller *c, struct http_request *request, struct http_an
         logins_acquire(logins, http_user(request), http_password(request), is_remote(request), &error);
     if (!c->client || !may_request(c->client, request, &error)) {
         caller_end(c);
-        *refusal = refusal_of(request, &error);
+        *refusal = router_refusal(request, &error);
         return false;
     }
     struct access access = access_of(c->client);
@@ -138,7 +144,7 @@ void caller_review(const struct caller *c, struct http_request *request, struct 
     if (answer->status < 500 || http_posted(request) || !logins || !proxy_is_expelled(c->client))
         return;
     text_free(&answer->body);
-    *answer = refusal_of(request, &ended);
+    *answer = router_refusal(request, &ended);
 }
 
 void caller_end(struct caller *c) {
@@ -166,6 +172,26 @@ static void allow_upload(struct http_request *request, mr_client *client) {
         http_allow_upload(request, PUBLISH_BYTES_MAX);
 }
 
+/* Returns false if the path names no virtual host. */
+static bool prefix_in_path(const struct http_request *request, char prefix[ROUTE_PREFIX_BYTES]) {
+    struct management_path path;
+    if (!management_path_parse(http_target(request), &path))
+        return false;
+    if (router_is_management(request))
+        return management_prefix_of(&path, prefix);
+    const char *mailbox = path.parts[2];
+    snprintf(prefix, ROUTE_PREFIX_BYTES, "%.*s", (int)route_prefix_size(mailbox), mailbox);
+    return strcmp(path.parts[1], "mailboxes") == 0 && name_valid(mailbox);
+}
+
+void router_choose_account(struct http_request *request, mr_client *client) {
+    char prefix[ROUTE_PREFIX_BYTES];
+    if (prefix_in_path(request, prefix) && access_allows(client, MAY_SEE_HOST, prefix))
+        charge_to_host(http_charge(request), prefix);
+    else if (http_user(request))
+        charge_to_user(http_charge(request), http_user(request));
+}
+
 static void on_login(void *request, const mr_error *error) {
     struct caller caller;
     struct http_answer refusal = {0};
@@ -173,14 +199,15 @@ static void on_login(void *request, const mr_error *error) {
         http_keep_login(request);
     if (!error && caller_begin(&caller, request, &refusal)) {
         allow_upload(request, caller.client);
+        router_choose_account(request, caller.client);
         caller_end(&caller);
         http_admit(request);
         return;
     }
     if (error && http_host_is_listed(request))
-        refusal = refusal_of(request, error);
+        refusal = router_refusal(request, error);
     else if (error && (error->code == MR_ELOGIN || error->code == MR_EDENIED))
-        refusal = refusal_of(request, &unlisted);
+        refusal = router_refusal(request, &unlisted);
     else if (error) /* the login may be valid */
         http_busy(&refusal);
     http_reply(request, &refusal);

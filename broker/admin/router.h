@@ -28,6 +28,13 @@ void router_start(struct logins *logins, mr_client *own, bool open_start_page);
 /* An http_guard. */
 void router_admit(void *ctx, struct http_request *request);
 
+/* Charges a request to the virtual host in its path if the user may see that host, and otherwise to the user.
+ * router_admit does this itself. */
+void router_choose_account(struct http_request *request, mr_client *client);
+/* The refusal in the form of the request's API. */
+struct http_answer router_refusal(struct http_request *request, const mr_error *error);
+struct http_answer router_no_room(struct http_request *request);
+
 /* The sender of an admitted request. */
 struct caller {
     mr_client *client;

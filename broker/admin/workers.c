@@ -4,14 +4,22 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin/errors.h"
 #include "admin/lane.h"
 #include "base/now.h"
 #include "base/xalloc.h"
+#include "client/json/json.h"
+
+enum {
+    VALUE_BYTES = 128, /* jansson's memory for each key or value that json_count finds */
+    TEXT_COPIES = 3    /* of a body's texts: in the parser, in the value, and in the message */
+};
 
 struct cached {
     char *target; /* identity, method, path and arguments */
     unsigned status;
     char *text;
+    size_t size; /* of the text */
     int64_t at_ms;
 };
 
@@ -55,6 +63,13 @@ static struct cached *cached_of(struct worker *w, struct http_request *request, 
     return oldest;
 }
 
+static size_t cached_bytes(const struct worker *w) {
+    size_t sum = 0;
+    for (const struct cached *c = w->cached; c < w->cached + API_CACHED_MAX; c++)
+        sum += c->text ? c->size : 0;
+    return sum;
+}
+
 static struct http_answer reply_of_api(struct worker *w, struct http_request *request,
                                        const struct caller *caller) {
     bool too_large = http_argument(request, "at"); /* a whole message */
@@ -63,8 +78,13 @@ static struct http_answer reply_of_api(struct worker *w, struct http_request *re
     if (!c->text)
         c->text = api_answer(w->api, request, caller, &c->status, &c->at_ms);
     struct http_answer answer = {.status = c->status, .type = "application/json"};
-    text_add_bytes(&answer.body, c->text, strlen(c->text));
-    free(once.text);
+    c->size = strlen(c->text);
+    if (kept && cached_bytes(w) <= API_CACHED_BYTES) {
+        text_add_bytes(&answer.body, c->text, c->size);
+    } else {
+        answer.body = (struct text){c->text, c->size, c->size + 1};
+        c->text = NULL;
+    }
     return answer;
 }
 
@@ -78,8 +98,12 @@ static struct http_answer reply(void *worker, struct http_request *request) {
                                            : reply_of_api(w, request, &caller);
     caller_review(&caller, request, &answer);
     caller_end(&caller);
-    if (http_posted(request))
+    if (http_posted(request)) { /* the change has been made, so its reply is never refused */
         w->api->changed_ms = now_ms();
+    } else if (!charge_reply(http_charge(request), answer.body.size)) {
+        text_free(&answer.body);
+        answer = router_no_room(request);
+    }
     return answer;
 }
 
@@ -128,23 +152,50 @@ static struct worker *worker_for(struct workers *all, struct http_request *reque
     return &all->explainers[sum % API_EXPLAINERS];
 }
 
+static struct need need_of(const struct api *a, struct http_request *request) {
+    const struct text *body = http_posted(request);
+    struct need need = {0};
+    if (body)
+        need.input = json_count(body->data, body->size) * VALUE_BYTES + body->size * TEXT_COPIES;
+    need.reserve = router_is_management(request) ? management_reserve_of(&a->management, request)
+                                                 : api_reserve_of(request);
+    return need;
+}
+
+static struct http_answer refusal_of_size(struct http_request *request, size_t bytes) {
+    mr_error error;
+    error_of(
+        &error, MR_ETOOLARGE,
+        "the body would take %zu MiB as parsed JSON, more than limits.memory: send fewer values at a time",
+        (size_t)(bytes / MIB));
+    return router_refusal(request, &error);
+}
+
 void workers_handle(void *ctx, struct http_request *request) {
     struct workers *all = ctx;
     struct worker *w = worker_for(all, request);
-    if (w) {
-        lane_add(w->lane, request);
+    struct need need = need_of(all->api, request);
+    struct http_answer answer;
+    if (!all->api->logins && !http_posted(request)) /* changes are refused then, and share one account */
+        router_choose_account(request, all->api->client);
+    if (http_lacks_room(request)) {
+        answer = router_no_room(request);
+    } else if (need.input > all->api->management.config->memory_bytes_max) {
+        answer = refusal_of_size(request, need.input);
+    } else if (!w) {
+        answer = reply(&all->main, request);
+    } else {
+        lane_add(w->lane, request, need);
         return;
     }
-    struct http_answer answer = reply(&all->main, request);
     http_reply(request, &answer);
 }
 
 static int start(struct workers *all, struct worker *w, void *(*work)(void *worker), unsigned threads) {
     pthread_t thread;
-    struct api *a = w->api = all->api;
+    w->api = all->api;
     w->lane = lane_new(
         &(struct lane_options){.threads = threads,
-                               .unsent_bytes = a->management.config->memory_bytes_max / API_UNSENT_SHARE,
                                .costly = w == &all->managers[MANAGEMENT_READS_ALL] || w == &all->redriver,
                                .answer = reply,
                                .ctx = w});

@@ -78,7 +78,7 @@
     X(disk_stalled, GAUGE, "shard", "1 while a write has waited for the disk for two failure timeouts")      \
     X(memory_full, GAUGE, "shard", "1 while publishes are refused because of limits.memory")                 \
     X(memory_counted_bytes, GAUGE, "", "memory that the process has in its accounts")                        \
-    X(memory_overshoot_bytes, GAUGE, "amqp", "memory that connections may hold beyond limits.memory")        \
+    X(memory_overshoot_bytes, GAUGE, "amqp admin", "memory that connections may hold beyond limits.memory")  \
     X(memory_excess_bytes, GAUGE, "controller amqp", "memory of the node beyond limits.memory")              \
     X(memory_backstops, COUNTER, "controller amqp", "reports and closes for exceeding limits.memory")        \
     X(login_checks, GAUGE, "amqp admin", "logins that are being checked")                                    \
