@@ -215,6 +215,8 @@ size_t api_reserve_of(struct http_request *request) {
     const struct path *r = route_of(&(struct call){.request = request});
     if (r && r->get == get_messages)
         return API_PEEK_BYTES;
+    if (r && r->post == action_redrive)
+        return API_REDRIVE_BYTES;
     return r && r->terms.work == WORK_LIST ? list_budget_bytes() : 0;
 }
 

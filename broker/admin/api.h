@@ -34,6 +34,7 @@ enum {
     API_MESSAGES_DEFAULT = 10,
     API_MESSAGES_MAX = 100,
     API_MESSAGE_BYTES = 1024,
+    API_REDRIVE_BYTES = 24 << 20, /* one step of a redrive, as it is received and published */
     API_PEEK_BYTES = 16 << 20, /* for building the reply with 1 MiB of messages, if all bytes need escapes */
 };
 
