@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The management API lists 10,000 connections with their channels and consumers, each once."""
 
+import http.client
 import json
 import resource
 import socket
@@ -13,6 +14,7 @@ from pika import frame, spec
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
 import harness  # noqa: E402
+from http_crowd_test import send  # noqa: E402
 
 COUNT, QUEUES, WIDE = 10_000, 20, 2047
 
@@ -49,11 +51,26 @@ class ManyConnections(harness.Case):
         print(*(line for line in node.http('/metrics')[1].splitlines() if 'longest_turn' in line), sep='\n')
 
     def test_a_list_beyond_the_memory_limit_is_refused(self):
-        node = self.start(1, {'limits': {'memory': '64MiB'}})['n1']
+        node = self.start(1, {'limits': {'memory': '128MiB'}})['n1']
         node.cli('mailbox create q')
-        for _ in range(10):
+        for _ in range(7):
             self.enterContext(connect(node, 'q', WIDE))
-        self.assertEqual([node.http('/api/channels' + query)[0] for query in ('', '?columns=name')], [400, 200])
+        unread = []
+        for _ in range(40):
+            link = self.enterContext(send(node, '/api/channels'))
+            response = self.enterContext(http.client.HTTPResponse(link))
+            response.begin()
+            self.assertLess(node.memory(), 128 << 20)
+            if response.status != 200:
+                break
+            unread.append(response)
+            for earlier in unread:  # an idle connection would be closed
+                earlier.read(65536)
+        self.assertEqual((bool(unread), response.status), (True, 503))
+        self.assertIn(b'limits.memory', response.read())
+        for earlier in unread:
+            earlier.read()
+        harness.until(lambda: node.http('/api/channels')[0] == 200, 'room for the list')
 
 
 if __name__ == '__main__':
