@@ -38,6 +38,7 @@
 #include "wire/turn_meter.h"
 
 enum { ADMIN_USERS_MAX = 256 /* concurrent ones */, ADMIN_CLOCK_NOTE_US = 1000000 };
+enum { ADMIN_RETAINED_BYTES = 4 << 20 }; /* of freed memory, after the last request */
 
 struct port {
     struct admin *admin;
@@ -59,6 +60,7 @@ struct admin {
     struct processes processes;
     struct loop_watch child_watch;
     struct loop_timer beat_timer, latency_timer, memory_timer;
+    int64_t trimmed_bytes; /* the least memory of this process since it last returned freed memory */
     uint64_t receipts[COUNTERS_BUCKETS],
         deliveries[COUNTERS_BUCKETS]; /* the histograms when latency_timer last fired */
 };
@@ -247,6 +249,12 @@ static bool measure_memory(struct admin *a) {
     counters_set(COUNTER_memory_overshoot_bytes, now.overshoot);
     struct footprint node = footprint_for_accounts(a->child, now.counted, loop_now(a->loop));
     charges_set_spare(now.counted, node.spare, node.assured);
+    if (node.own < a->trimmed_bytes)
+        a->trimmed_bytes = node.own;
+    if (!now.has_requests && node.own - a->trimmed_bytes > ADMIN_RETAINED_BYTES) { /* no measurement follows */
+        memory_trim();
+        a->trimmed_bytes = footprint_measure(a->child).own;
+    }
     return now.has_requests;
 }
 
