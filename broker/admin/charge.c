@@ -19,12 +19,13 @@ enum direction { INWARD, OUTWARD, DIRECTIONS };
 /* The context of a host. */
 struct payer {
     const struct charge *turns[DIRECTIONS]; /* NULL: free */
-    size_t reserved;
+    size_t bodies, reserved;
 };
 
 struct charge {
     struct host *host;
     size_t input, reply, reserve;
+    size_t body; /* a part of `input` */
     bool overdraws;
 };
 
@@ -40,6 +41,13 @@ static struct payer *payer_of(const struct charge *c) {
 
 static void set_input(struct charge *c, size_t bytes) {
     account_recharge(&c->host->uses[USE_FLOWING], &c->input, bytes);
+}
+
+/* The body becomes the whole input. */
+static void set_body(struct charge *c, size_t bytes) {
+    payer_of(c)->bodies = payer_of(c)->bodies - c->body + bytes;
+    c->body = bytes;
+    set_input(c, bytes);
 }
 
 static void set_reply(struct charge *c, size_t bytes) {
@@ -80,7 +88,7 @@ static size_t bytes_in_turns(const struct payer *p) {
     return inward + (p->turns[OUTWARD] ? p->turns[OUTWARD]->reply : 0);
 }
 
-/* A request with a turn leaves the assured room to the others of its account, so that they can queue. */
+/* A request with a turn leaves the assured room to the others of its account. */
 static bool fits_beside_turns(const struct charge *c, size_t more) {
     size_t others = c->host->account.used - bytes_in_turns(payer_of(c));
     return (int64_t)(others + more) <= hosts.root.least_room;
@@ -119,7 +127,7 @@ static void enter(struct charge *c, const char *key) {
 }
 
 static void leave(struct charge *c) {
-    set_input(c, 0);
+    set_body(c, 0);
     set_reply(c, 0);
     set_reserve(c, 0);
     end_turn(c, INWARD);
@@ -150,10 +158,10 @@ void charge_free(struct charge *c) {
 
 void charge_to_host(struct charge *c, const char *prefix) {
     pthread_mutex_lock(&lock);
-    size_t input = c->input;
+    size_t body = c->body;
     leave(c);
     enter(c, prefix);
-    set_input(c, input);
+    set_body(c, body);
     pthread_mutex_unlock(&lock);
 }
 
@@ -165,9 +173,11 @@ void charge_to_user(struct charge *c, const char *user) {
 
 bool charge_body(struct charge *c, size_t bytes) {
     pthread_mutex_lock(&lock);
-    bool fits = make_room(c, INWARD, bytes);
+    /* a body cannot wait for room, so the work on other requests does not count against the assured room */
+    bool is_assured = (int64_t)(payer_of(c)->bodies - c->body + bytes) <= hosts.root.least_room;
+    bool fits = is_assured || make_room(c, INWARD, bytes);
     if (fits)
-        set_input(c, bytes);
+        set_body(c, bytes);
     pthread_mutex_unlock(&lock);
     return fits;
 }
@@ -209,7 +219,7 @@ bool charge_reply(struct charge *c, size_t bytes) {
 
 void charge_finish(struct charge *c, size_t reply_bytes) {
     pthread_mutex_lock(&lock);
-    set_input(c, 0);
+    set_body(c, 0);
     set_reserve(c, 0);
     set_reply(c, reply_bytes);
     end_turn(c, INWARD);
