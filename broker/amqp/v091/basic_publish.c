@@ -192,6 +192,10 @@ void basic_publish_turn(struct channel *ch) {
     send_ack(ch, last, count);
     end_results(ch);
     counters_add(COUNTER_amqp_visits, 1);
+    if (!ch->publications && !ch->arriving) { /* an idle channel keeps no buffer */
+        encoder_free(&ch->arrival.properties);
+        encoder_free(&ch->arrival.body);
+    }
 }
 
 /* ---- publishing ---- */

@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 
-enum { CHANNEL_BYTES = sizeof(struct channel) + 2 * (size_t)CHANNEL_BUFFER_BYTES };
+enum { CHANNEL_BYTES = sizeof(struct channel) };
 
 void channel_send(struct channel *ch, amqp_method_number_t method, void *fields) {
     framing_method(&ch->all->out, ch->number, method, fields);

@@ -23,7 +23,7 @@ enum {
     CHANNELS_MAX = 2047,          /* per connection */
     CHANNELS_OUT_BYTES = 1 << 20, /* unread output at which the client gets no more messages and replies */
     CHANNEL_CONSUMERS_MAX = 16384,
-    CHANNEL_BUFFER_BYTES = 512, /* that a channel keeps for properties, and again for a body */
+    CHANNEL_BUFFER_BYTES = 512, /* that a busy channel keeps for properties, and again for a body */
     CHANNEL_TEXT_BYTES = 256
 };
 
