@@ -328,7 +328,8 @@ size_t mailbox_memory(const struct mailbox *m) {
 size_t mailbox_consumer_memory(const struct mailbox *m) {
     enum { NAMES_BYTES = 128 }; /* typical for client, host and user together */
     size_t each = sizeof(struct consumer) + ALLOCATION_BYTES + NAMES_BYTES;
-    return mailbox_consumers(m) * each + readers_memory(m);
+    size_t queues = m->dispatcher ? m->dispatcher->queues_count : 0;
+    return mailbox_consumers(m) * each + readers_memory(m) + queues * sizeof(struct queue);
 }
 
 size_t mailbox_work_bytes(const struct mailbox *m) {

@@ -363,7 +363,7 @@ struct mailbox_seek {
 };
 /* The first stored message that is not older than this log time; the next offset if there is none. */
 struct mailbox_seek mailbox_seek(const struct mailbox *m, int64_t stamp);
-/* Bytes of memory for its consumers and readers, without their leases. */
+/* Bytes of memory for its consumers, readers and subscriptions, without their messages. */
 size_t mailbox_consumer_memory(const struct mailbox *m);
 /* Bytes of memory that grow with its messages, producers and ids. Quick enough for every turn. */
 size_t mailbox_memory(const struct mailbox *m);
