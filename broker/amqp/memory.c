@@ -98,5 +98,8 @@ void memory_free(struct connection *c) {
 
 bool connection_has_room(const struct connection *c, enum use use, size_t bytes) {
     const struct account *a = &c->memory[use];
-    return a->used + bytes <= MEMORY_ASSURED_BYTES || account_room(a) >= (int64_t)bytes;
+    if (a->used + bytes <= MEMORY_ASSURED_BYTES || account_room(a) >= (int64_t)bytes)
+        return true;
+    /* A host's waiting publishers must not take all room from the workers that would end the wait. */
+    return (int64_t)(a->parent->used + bytes) <= c->server->hosts.root.least_room / 2;
 }

@@ -466,6 +466,8 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
     }
     if (HASH_CNT(hh_handle, s->consumers) >= SESSION_CONSUMERS_MAX)
         frame_send_failure(link, m->request, ERR_BUSY, "too many consumers in this session");
+    else if (!m->mailbox_id && !consumer_share_has_room(s->gateway, box, text)) /* a reconnection needs none */
+        frame_send_failure(link, m->request, ERR_LIMIT, text);
     else
         subscribe(s, m, box, m->n_starts ? READERS_GROUP : subscription, mute);
 }

@@ -580,6 +580,10 @@ void consume_mailbox_removed(struct gateway *g, const struct map_mailbox *box);
 /* Ends consumers whose subscription was deleted. */
 void consume_check_subscriptions(struct gateway *g, const struct map_mailbox *box);
 
+/* ---- consumer_share.c ---- */
+/* May the mailbox get a new consumer? If not, an event is logged, and `text` has the reason. */
+bool consumer_share_has_room(const struct gateway *g, const struct map_mailbox *box, char text[ERR_DETAIL_BYTES]);
+
 /* ---- lending.c ---- */
 /* Completes the frame and sends it. False: the partition has no leader. */
 bool consume_lend(struct gateway *g, const struct part *part, Mr__Lend *m);

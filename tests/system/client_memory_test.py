@@ -154,6 +154,24 @@ class Consumers(Hosts):
             connection.drop()
         self.expect_service('a')
 
+    def test_a_worker_gets_its_batch_beside_waiting_publishers(self):
+        publisher = self.store('a', 'q', 0, 0)
+        publisher.publish('', 'q', 4000)
+        publisher.await_confirms()
+        self.node.cli('vhost update a --max-messages 0')
+        for connection in [self.connect('a') for _ in range(250)]:
+            in_background(connection.publish, '', 'q', 6, bytes(200000))
+        until(lambda: 'used up' in self.explained(), 'the shortage')
+        worker = self.connect('a', spec.Basic.Qos(prefetch_count=4000), spec.Basic.Consume(queue='q'))
+        self.assertEqual([worker.reply().delivery_tag for _ in range(4000)][-1], 4000)
+
+    def test_leaked_consumers_of_many_partitions(self):
+        self.node.cli('mailbox create vh.a.q --partitions 256')
+        connection = self.connect('a')
+        with self.assertRaisesRegex(harness.Failed, "vhost 'a' has no room.*1 KiB for each partition"):
+            for _ in range(LIMIT // (256 << 10)):
+                connection.call(spec.Basic.Consume(queue='q'))
+
     def test_leaked_channels(self):
         self.store('a', 'q', 0, 0).drop()
         with self.assertRaisesRegex(harness.Failed, "506.*vhost 'a' has no room.*another channel"):

@@ -129,6 +129,7 @@ struct consumer *consumers_add(struct consumers *t, uint64_t mailbox, const char
         c->parts[i].number = i;
     }
     DL_APPEND(g->consumers, c);
+    g->count++;
     HASH_ADD(hh, t->by_key, key, sizeof c->key, c);
     HASH_ADD(hh_number, t->by_number, number, sizeof c->number, c);
     t->parts += partitions;
@@ -253,6 +254,7 @@ void consumers_remove(struct consumers *t, struct consumer *c) {
     HASH_DELETE(hh, t->by_key, c);
     HASH_DELETE(hh_number, t->by_number, c);
     DL_DELETE(g->consumers, c);
+    g->count--;
     consumer_set_automatic(c, false);
     t->parts -= g->partitions;
     free(c->parts);

@@ -118,6 +118,7 @@ struct group {
     char subscription[NAME_BYTES_MAX + 1];
     uint32_t partitions;
     bool by_load;       /* dispatch least-loaded */
+    size_t count;       /* of its consumers */
     size_t automatic;   /* consumers that ack automatically */
     struct line *lines; /* one per partition */
     struct consumer *consumers;
