@@ -125,6 +125,7 @@ struct session {
     bool greeted;
     enum { VISIT_NONE, VISIT_CURRENT, VISIT_OUTDATED, VISIT_ENDING } visit; /* site.h */
     bool held;        /* its large frame waits for memory */
+    bool owes_answer; /* to a ping; its consumers get nothing meanwhile */
     bool internal;    /* of the node's own amqp or admin process */
     bool of_admin;    /* the admin process has opened it for one of its users */
     bool for_remote;  /* see Hello */
@@ -278,6 +279,7 @@ struct gateway {
     size_t message_bytes_max;
     size_t batch_bytes_max;
     size_t window_bytes; /* for each session */
+    usec_t next_roll_call; /* sessions.c */
     /* limits, as parts of the gateway's memory */
     size_t publish_bytes; /* bodies without a receipt, and parked ones */
     size_t queue_bytes;   /* frames to be sent to clients */

@@ -68,6 +68,19 @@ static const char *limit_error(const struct session *s, size_t size, enum err *c
     return NULL;
 }
 
+/* Many publishers of a full host repeat their batches. Large ones must leave memory for the other hosts. */
+static bool must_give_way(const struct gateway *g, const struct map_partition *p, size_t size) {
+    if (size <= GATEWAY_QUEUE_SMALL_BYTES || loop_now(g->loop) >= p->at_limit_until)
+        return false;
+    return g->inflight.bytes + size > g->publish_bytes / 2;
+}
+
+static void note_limit(struct gateway *g, const struct publish *refused) {
+    struct map_partition *p = map_find_partition(&g->map, refused->queue->partition);
+    if (p)
+        p->at_limit_until = loop_now(g->loop) + USEC_S;
+}
+
 /* The leader need no longer remember a producer that has closed. Nothing depends on this frame. */
 static void producer_ended(struct session *s, const Mr__Publish *m, const struct map_partition *p) {
     struct shard_link *l = p ? shards_leader(s->gateway, p) : NULL;
@@ -103,6 +116,11 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
     if (!error && body->size > g->batch_bytes_max) {
         code = ERR_TOO_LARGE;
         error = TEXT_LARGE_BATCH;
+    }
+    if (!error && p && must_give_way(g, p, body->size)) {
+        refuse(s, m->request, body, ERR_BUSY, "the virtual host has reached a limit; see 'mailroom explain'",
+               NEW(refused, .reason = REASON_VHOST_FULL));
+        return;
     }
     if (!error)
         error = limit_error(s, body->size, &code);
@@ -238,6 +256,8 @@ static void handle_refused(struct gateway *g, const Mr__Refused *r) {
         inflight_late_reply(&g->inflight, r->request, NULL);
     if (!p || inflight_outdated(p, r->request))
         return;
+    if (r->reason == REASON_VHOST_FULL)
+        note_limit(g, p);
     bool long_busy = r->code == ERR_BUSY && inflight_age(p, loop_now(g->loop)) >= busy_patience(r->reason);
     if (long_busy || !inflight_refused(&g->inflight, p, (enum err)r->code, loop_now(g->loop))) {
         fail_publish(g, p, (enum err)r->code, r->text, r);

@@ -137,7 +137,33 @@ void session_handle(struct session *s, const struct frame *frame) {
 }
 
 static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
-    session_handle(ctx, frame);
+    struct session *s = ctx;
+    if (s->owes_answer) {
+        s->owes_answer = false;
+        session_queue(s);
+    }
+    session_handle(s, frame);
+}
+
+static void send_ping(struct session *s, usec_t now) {
+    s->pinged = now;
+    SEND(s->link, ping, .sent_at = now);
+}
+
+/* Each frozen client would still get one message of any size. So consumers get nothing until their client has
+ * shown that it reads. */
+static void call_roll(struct gateway *g) {
+    usec_t now = loop_now(g->loop);
+    if (now < g->next_roll_call)
+        return;
+    g->next_roll_call = now + GATEWAY_SCAN_US;
+    for (struct session *s = g->sessions; s; s = s->hh.next) {
+        if (!s->consumers || s->internal || s->owes_answer)
+            continue;
+        s->owes_answer = true;
+        consume_pause(s, true);
+        send_ping(s, now);
+    }
 }
 
 /* Limits the bytes that wait for slow clients: fewer per session while all together have too many. */
@@ -146,8 +172,10 @@ void session_queue(struct session *s) {
     size_t queued = link_queued_bytes(s->link);
     g->queued = g->queued - s->queued + queued;
     s->queued = queued;
+    if (g->queued > g->queue_bytes)
+        call_roll(g);
     size_t limit = g->queued > g->queue_bytes ? GATEWAY_QUEUE_SMALL_BYTES : GATEWAY_QUEUE_PAUSE_BYTES;
-    bool pause = queued > limit || (s->gate.closed && queued > 0);
+    bool pause = s->owes_answer || queued > limit || (s->gate.closed && queued > 0);
     if (pause != s->gate.closed)
         consume_pause(s, pause);
 }
@@ -297,9 +325,7 @@ void sessions_scan(struct gateway *g) {
         } else if (s->greeted && silence > SESSION_SILENCE_US) {
             session_end(s, ERR_TIMEOUT, TEXT_SILENT);
         } else if (s->greeted && silence > SESSION_PING_US && now - s->pinged > SESSION_PING_US) {
-            Mr__Ping ping = MR__PING__INIT;
-            s->pinged = ping.sent_at = now;
-            frame_send_ping(s->link, &ping, NULL, 0);
+            send_ping(s, now);
         }
         rights_scan(s);
         if (link_is_open(s->link))

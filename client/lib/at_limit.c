@@ -75,6 +75,19 @@ bool at_limit_lets_retry(const struct batch *b) {
     return c->at_limit_bytes + b->built.size <= c->session->window / RETRIES_WINDOW_PART;
 }
 
+/* Each retry sends the whole batch again. The pause grows with the wait, so a short wait stays short. Patient
+ * batches have their own pace. */
+usec_t at_limit_pause(const struct partition *p) {
+    enum { RETRY_BYTES_A_USEC = 2 };
+    const struct batch *b = p->queue;
+    struct loop *loop = p->mailbox->client->loop;
+    if (!p->at_limit || !b || batch_is_patient(b))
+        return 0;
+    usec_t by_size = (usec_t)b->built.size / RETRY_BYTES_A_USEC, waited = loop_now(loop) - b->first_sent;
+    usec_t most = by_size < waited ? by_size : waited;
+    return most / 2 + (usec_t)loop_random(loop, (uint64_t)most / 2 + 1);
+}
+
 void at_limit_free(mr_client *c) {
     struct limit_mark *mark = c->limit_marks;
     HASH_CLEAR(hh, c->limit_marks);

@@ -129,7 +129,8 @@ void pacing_leave(struct batch *b);
 void pacing_pump(mr_client *c, usec_t now);
 
 /* at_limit.c */
-void at_limit_note(struct partition *p); /* a limit has refused its batch */
+usec_t at_limit_pause(const struct partition *p); /* the least one before its next retry */
+void at_limit_note(struct partition *p);          /* a limit has refused its batch */
 bool at_limit_in(const mr_client *c, const char *prefix);
 usec_t *at_limit_probe_time(const struct mailbox *m); /* replaces client.probe_at for the mailbox's host */
 bool at_limit_lets_retry(const struct batch *b);

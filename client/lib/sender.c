@@ -525,8 +525,9 @@ static void partition_pause(struct partition *p) {
     mr_client *c = p->mailbox->client;
     if (p->retry_at)
         return;
-    p->retry_at =
-        loop_now(c->loop) + backoff_next(c, &p->backoff, SENDER_PAUSE_MIN_USEC, SENDER_PAUSE_MAX_USEC);
+    usec_t least = at_limit_pause(p);
+    usec_t pause = backoff_next(c, &p->backoff, SENDER_PAUSE_MIN_USEC, SENDER_PAUSE_MAX_USEC);
+    p->retry_at = loop_now(c->loop) + (pause > least ? pause : least);
     mailbox_wake(p->mailbox, p->retry_at);
 }
 

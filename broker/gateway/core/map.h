@@ -53,6 +53,7 @@ struct map_partition {
     uint64_t wait_us;     /* expected wait of a new message, reported by the leader */
     uint64_t measured_us; /* wait for receipts, measured by this gateway; 0 below MAP_SLOW_US */
     bool measured;        /* since the last map_cool */
+    int64_t at_limit_until; /* its leader has just refused a batch, because the virtual host is full */
     struct map_partition *next_slow, *prev_slow;
     UT_hash_handle hh;
 };
