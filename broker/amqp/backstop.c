@@ -16,13 +16,14 @@
 enum { IDLE_HEAP_BYTES = 4 << 20, DIRECTIONS = 2 };
 
 size_t backstop_overshoot(const struct server *s) {
-    size_t sum = 0;
+    size_t sum = s->input_bytes, most_of_all = 0;
     for (const struct host *h = s->hosts.by_prefix; h; h = h->hh.next) {
         const struct tenant *t = h->context;
         size_t most = t->connections_count * MEMORY_ASSURED_BYTES + DIRECTIONS * s->config->message_bytes_max;
         sum += h->account.used < most ? h->account.used : most;
+        most_of_all += most;
     }
-    return sum;
+    return sum < most_of_all ? sum : most_of_all;
 }
 
 static size_t freed_by_closing(const struct connection *c) {

@@ -255,7 +255,7 @@ static bool may_hold(const struct connection *c, size_t bytes) {
     if (c->tenant->overdraft.holder == c || intake_takes_the_rest(c))
         return true;
     bool little = c->memory[USE_HELD].used + bytes < CONNECTION_FRAME_BYTES;
-    return little && account_room(held) > 0;
+    return little && intake_can_hold(c);
 }
 
 bool connection_must_wait(struct connection *c, struct destination to, size_t bytes) {
@@ -267,7 +267,6 @@ bool connection_must_wait(struct connection *c, struct destination to, size_t by
 void connection_incomplete(struct connection *c, size_t bytes) {
     if (bytes < c->holding.incomplete && c->tenant->overdraft.holder == c)
         c->tenant->overdraft.completed = true;
-    c->holding.arrived_at = loop_now(c->server->loop);
     c->holding.incomplete = bytes;
     recount(c);
 }

@@ -5,7 +5,7 @@
  *
  *   ample      connections publish ahead of their receipts
  *   has room   each publishes one message at a time
- *   full       they stand in a line for the host's overdraft, which lets one of them finish a message
+ *   full       large messages stand in a line for the host's overdraft, which lets one of them finish
  *
  * A connection may always have a little on its way.
  */
@@ -13,8 +13,11 @@
 
 #include "amqp/server.h"
 
-#define STUCK_USEC (2 * USEC_S)
+#define STUCK_USEC   (2 * USEC_S)
+#define TEXT_STALLED "a message has stopped arriving for 30 s, while others wait for its memory"
 
+enum { LEVELS = 3 };        /* a charge lowers the room of a use in the root, the host and the use */
+enum { MODEST_PART = 32 };  /* of the host's room */
 enum { UNROUTED_MAX = 32 }; /* the library looks at all that wait in each pass */
 
 static void wake_line(const struct overdraft *o) {
@@ -37,15 +40,20 @@ static void return_overdraft(struct overdraft *o) {
     wake_line(o);
 }
 
-/* The holder has stalled. Clients that have stalled with it hold the memory that made the line necessary. */
+/* Closes the connections whose unfinished messages keep the line waiting. */
 static void close_stalled(const struct tenant *t, usec_t now) {
     for (struct connection *c = t->connections; c; c = c->next_in_host) {
         const struct holding *h = &c->holding;
         bool is_awaited = h->incomplete > CONNECTION_FRAME_BYTES && !h->unread_since && !c->prev_in_line;
-        if (c != t->overdraft.holder && !(is_awaited && now - h->arrived_at >= MEMORY_STALL_USEC))
+        if (c != t->overdraft.holder && !is_awaited)
             continue;
+        if (c->planned || now - h->arrived_at < MEMORY_STALL_USEC)
+            continue;
+        log_event(LOG_WARN, EVENT_LIMIT_REACHED, "memory",
+                  "closed the AMQP connection of %s in virtual host '%s': " TEXT_STALLED, c->stream.peer,
+                  c->vhost);
         c->planned = true;
-        connection_shut(c, "a message has stopped arriving for 30 s, while others wait for its memory");
+        connection_shut(c, TEXT_STALLED);
     }
 }
 
@@ -54,7 +62,7 @@ static bool overdraft_is_free(struct tenant *t, usec_t now) {
     struct overdraft *o = &t->overdraft;
     if (o->message && o->message->held && account_room(&t->host->account) > 0)
         o->message = NULL;
-    if (o->holder && now - o->moved_at >= MEMORY_STALL_USEC)
+    if (now - o->granted_at >= STUCK_USEC)
         close_stalled(t, now);
     return !o->holder && !o->message;
 }
@@ -69,13 +77,17 @@ static bool gets_overdraft(struct connection *c) {
         return false;
     o->holder = c;
     o->completed = false;
-    o->moved_at = now;
+    o->granted_at = now;
     leave_line(c);
     return true;
 }
 
+bool intake_can_hold(const struct connection *c) {
+    return account_room(&c->host->uses[USE_HELD]) > 0 || connection_has_reserve(c, USE_HELD, 0);
+}
+
 bool intake_takes_the_rest(const struct connection *c) {
-    return c->stream.left && c->blocked && account_room(&c->host->uses[USE_HELD]) > 0;
+    return c->stream.left && c->blocked && intake_can_hold(c);
 }
 
 /* Flowing messages become held ones, so this must end when there is no room for those. */
@@ -86,26 +98,30 @@ static bool is_little(const struct connection *c, size_t bytes) {
     return own <= CONNECTION_FRAME_BYTES;
 }
 
+/* Slow uploads can fill the account of flowing messages for minutes. Smaller messages pass them. */
+static bool is_modest(const struct connection *c, size_t bytes) {
+    return (int64_t)(c->memory[USE_FLOWING].used + bytes) <= account_room(&c->host->account) / MODEST_PART;
+}
+
 static bool has_memory(struct connection *c, size_t bytes) {
     const struct account *flowing = &c->host->uses[USE_FLOWING];
-    if (account_is_ample(flowing) || is_little(c, bytes))
+    if (!bytes || account_is_ample(flowing) || is_little(c, bytes))
         return true;
     if (c->holding.flowing)
         return false;
-    return account_room(flowing) >= (int64_t)bytes || gets_overdraft(c);
+    bool fits = account_room(flowing) >= LEVELS * (int64_t)bytes;
+    return fits || is_modest(c, bytes) || gets_overdraft(c);
 }
 
-bool connection_may_receive(struct connection *c, size_t bytes) {
+static bool may_receive(struct connection *c, size_t bytes) {
     const struct holding *h = &c->holding;
     if (!c->tenant || intake_takes_the_rest(c))
         return true;
     struct overdraft *o = &c->tenant->overdraft;
     if (o->holder == c && o->completed)
         return_overdraft(o);
-    if (o->holder == c) {
-        o->moved_at = loop_now(c->server->loop);
+    if (o->holder == c)
         return true;
-    }
     if (h->counted >= CONNECTION_UNSTORED_BYTES)
         return false;
     if (!h->held && h->account.unrouted >= UNROUTED_MAX)
@@ -113,8 +129,15 @@ bool connection_may_receive(struct connection *c, size_t bytes) {
     return has_memory(c, bytes);
 }
 
+bool connection_may_receive(struct connection *c, size_t bytes) {
+    if (!may_receive(c, bytes))
+        return false;
+    c->holding.arrived_at = loop_now(c->server->loop);
+    return true;
+}
+
 bool intake_is_stuck(const struct connection *c) {
-    return c->prev_in_line && loop_now(c->server->loop) - c->tenant->overdraft.moved_at >= STUCK_USEC;
+    return c->prev_in_line && loop_now(c->server->loop) - c->tenant->overdraft.granted_at >= STUCK_USEC;
 }
 
 void intake_published(struct transit *t) {

@@ -12,6 +12,7 @@
 #define IDLE_LOOK_USEC (500 * USEC_MS)
 
 enum {
+    HELD_RESERVES = 3,  /* times a host's least room */
     NEGLIGIBLE_PART = 8 /* of a host's least room: below this, all accounts are ample on any node */
 };
 
@@ -30,7 +31,7 @@ static void plan_look(struct server *s, usec_t now) {
 
 void memory_look(struct server *s) {
     usec_t now = loop_now(s->loop);
-    size_t counted = s->hosts.root.account.used;
+    size_t counted = s->hosts.root.account.used + s->input_bytes;
     counters_set(COUNTER_memory_counted_bytes, counted);
     bool negligible = (int64_t)counted < s->hosts.root.least_room / NEGLIGIBLE_PART;
     if (!s->child || now - s->measured_at < FOOTPRINT_USEC)
@@ -40,7 +41,7 @@ void memory_look(struct server *s) {
     s->measured_at = now;
     counters_set(COUNTER_memory_overshoot_bytes, backstop_overshoot(s));
     struct footprint node = footprint_for_accounts(s->child, counted, now);
-    hosts_set_spare(&s->hosts, node.spare, node.assured);
+    hosts_set_spare(&s->hosts, node.spare + (int64_t)s->input_bytes, node.assured);
     backstop_check(s, &node);
     plan_look(s, now);
 }
@@ -76,6 +77,7 @@ void memory_enter(struct connection *c, const char *prefix) {
 
 void memory_leave(struct connection *c) {
     memory_review(c);
+    connection_count_input(c, 0);
     if (!c->tenant)
         return;
     supply_end(c);
@@ -96,10 +98,22 @@ void memory_free(struct connection *c) {
     hosts_release(&s->hosts, c->host);
 }
 
+/* A full backlog leaves little room. That is just when messages must be held, and when a host's waiting
+ * publishers must not stop the workers that would end the wait. */
+bool connection_has_reserve(const struct connection *c, enum use use, size_t bytes) {
+    const struct server *s = c->server;
+    int64_t reserve = s->hosts.root.least_room * (use == USE_HELD ? HELD_RESERVES : 1);
+    return !s->over_since && (int64_t)(c->memory[use].parent->used + bytes) <= reserve;
+}
+
 bool connection_has_room(const struct connection *c, enum use use, size_t bytes) {
     const struct account *a = &c->memory[use];
-    if (a->used + bytes <= MEMORY_ASSURED_BYTES || account_room(a) >= (int64_t)bytes)
+    if (a->used + bytes <= MEMORY_ASSURED_BYTES)
         return true;
-    /* A host's waiting publishers must not take all room from the workers that would end the wait. */
-    return (int64_t)(a->parent->used + bytes) <= c->server->hosts.root.least_room / 2;
+    return account_room(a) >= (int64_t)bytes || connection_has_reserve(c, use, bytes);
+}
+
+void connection_count_input(struct connection *c, size_t bytes) {
+    c->server->input_bytes = c->server->input_bytes - c->input_bytes + bytes;
+    c->input_bytes = bytes;
 }

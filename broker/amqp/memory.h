@@ -25,7 +25,7 @@ struct overdraft {
     struct connection *holder; /* it is receiving the message; NULL: none is */
     bool completed;            /* one of the holder's messages has stopped arriving */
     struct transit *message;   /* afterwards; NULL: none */
-    usec_t moved_at;           /* when a holder last passed a frame */
+    usec_t granted_at;         /* to the last holder */
 };
 
 /* How freely a host's consumers get messages: supply.c */
@@ -67,6 +67,10 @@ void memory_enter(struct connection *c, const char *prefix);
 /* The connection has ended. Its accounts last until memory_free, because its messages outlive it. */
 void memory_leave(struct connection *c);
 void memory_free(struct connection *c);
+/* The buffer with the connection's next frame is part of the allowed overshoot, and takes nobody's room. */
+void connection_count_input(struct connection *c, size_t bytes);
+/* Do the bytes fit into the part that the host gets for this use while the node is within its limit? */
+bool connection_has_reserve(const struct connection *c, enum use use, size_t bytes);
 bool connection_has_room(const struct connection *c, enum use use, size_t bytes);
 
 /* shortages.c */
@@ -85,8 +89,11 @@ size_t backstop_overshoot(const struct server *s);
 void backstop_check(struct server *s, const struct footprint *node);
 
 /* intake.c */
-/* Ask before each frame with so many bytes of a message. False: leave the frame for a later turn. */
+/* Ask before each frame of a message. bytes: the further memory that the frame needs. False: leave the frame
+ * for a later turn. */
 bool connection_may_receive(struct connection *c, size_t bytes);
+/* Has the host any memory left for held messages? */
+bool intake_can_hold(const struct connection *c);
 /* True: the client has gone, and the messages in its socket are read although they will be held. */
 bool intake_takes_the_rest(const struct connection *c);
 /* True: the connection waits for its host's overdraft, which does not move. */

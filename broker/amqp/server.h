@@ -153,6 +153,7 @@ struct server {
     size_t unstored;         /* bytes of all connections */
     size_t held_unconfirmed; /* held messages whose clients expect no confirm */
     struct hosts hosts;
+    size_t input_bytes; /* of all connections */
     struct loop_timer memory_timer;
     usec_t measured_at; /* 0: the next memory_look measures in any case */
     usec_t over_since;  /* backstop.c; 0: the node is within its limit */
@@ -192,6 +193,7 @@ struct connection {
     struct supply supply;
     struct account memory[USES];
     size_t charged;                                 /* for this struct and the stream */
+    size_t input_bytes;                             /* see connection_count_input */
     struct host *host;                              /* NULL: it has entered none yet */
     struct tenant *tenant;                          /* of that host */
     struct connection *prev_in_host, *next_in_host; /* in tenant.connections */
@@ -262,7 +264,7 @@ bool connection_published(const struct connection *c);
 bool connection_must_wait(struct connection *c, struct destination to, size_t bytes);
 /* True: what the client has sent has waited unread for amqp.publish_timeout. */
 bool connection_is_overdue(const struct connection *c);
-/* Call it when a part of a message has arrived, or a message ends. bytes: the memory of the arriving ones. */
+/* Call it whenever the memory of its arriving messages changes. */
 void connection_incomplete(struct connection *c, size_t bytes);
 /* The connection ends while it is not read, and so many of its messages without confirms are lost. */
 void connection_report_unread(const struct connection *c, size_t messages);

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The AMQP clients of a virtual host stay within its share of the memory, and leave the other hosts alone."""
+"""The clients of a virtual host stay within its share of the memory, and leave the other hosts alone."""
 
 import contextlib
 import os
+import signal
 import socket
 import threading
 
@@ -102,7 +103,7 @@ class Publishers(Hosts):
 
     def test_each_message_of_a_client_that_has_gone_is_stored_or_counted(self):
         self.fill_host()
-        for _ in range(400):
+        for _ in range(500):
             connection = self.connect('a')
             connection.publish('', 'q', 2, bytes(50000))
             connection.drop()
@@ -111,7 +112,7 @@ class Publishers(Hosts):
         self.assertGreater(dropped, 0)
         until(lambda: 'message-dropped' in self.node.cli('events --json').stdout, 'the event')
         self.node.cli('vhost update a --max-messages none')
-        until(lambda: self.stored() == 800 - dropped, 'the other messages')
+        until(lambda: self.stored() == 1000 - dropped, 'the other messages')
 
     def test_open_transactions(self):
         self.store('a', 'q', 0, 0).drop()
@@ -129,10 +130,12 @@ class Publishers(Hosts):
             self.assertIsInstance(connection.call(spec.Tx.Commit()), spec.Tx.CommitOk)
         self.assertEqual(self.stored(), 30 * len(accepted))
 
-    def test_half_sent_messages_stop_no_small_message(self):
+    def test_half_sent_messages_stop_no_smaller_message(self):
         self.send_halves(25)
+        until(lambda: blocked(self.node), 'a blocked connection')
+        self.expect_service('a', 200000)
+        self.assertNotIn('has stopped arriving', self.node.log())
         self.expect_shortage('arriving messages')
-        self.expect_service('a', 1000)
 
 
 class Consumers(Hosts):
@@ -162,7 +165,10 @@ class Consumers(Hosts):
         for connection in [self.connect('a') for _ in range(250)]:
             in_background(connection.publish, '', 'q', 6, bytes(200000))
         until(lambda: 'used up' in self.explained(), 'the shortage')
-        worker = self.connect('a', spec.Basic.Qos(prefetch_count=4000), spec.Basic.Consume(queue='q'))
+        worker = self.connect('a', spec.Basic.Qos(prefetch_count=4000))
+        for number in range(2, 300):
+            worker.call(spec.Channel.Open(), number)
+        worker.call(spec.Basic.Consume(queue='q'))
         self.assertEqual([worker.reply().delivery_tag for _ in range(4000)][-1], 4000)
 
     def test_leaked_consumers_of_many_partitions(self):
@@ -180,6 +186,25 @@ class Consumers(Hosts):
                 for number in range(2, 1000):
                     connection.call(spec.Channel.Open(), number)
         self.expect_shortage('connections, channels')
+
+
+class NativeClients(Hosts):
+    def test_frozen_consumers_get_no_large_messages(self):
+        self.store('a', 'q', 0, 0)
+        workers = [self.node.background('consume vh.a.q --credit 3') for _ in range(25)]
+        until(lambda: self.node.metric('mailroom_consumers') == 25, 'the consumers')
+        for worker in workers:
+            worker.send_signal(signal.SIGSTOP)
+        self.store('a', 'q', 75, LARGE)
+        self.expect_service('b')
+        self.assertLess(self.node.memory('gateway'), LIMIT * 0.7)
+
+    def test_publishers_of_a_full_host_repeat_large_batches_slowly(self):
+        self.fill_host()
+        body = self.node.data.parent / 'body'
+        body.write_bytes(bytes(LARGE))
+        self.assertNotEqual(self.node.cli('--timeout 3s publish vh.a.q --file', body, check=False).returncode, 0)
+        self.assertLess(self.node.metric('mailroom_refused_messages_total'), 20)
 
 
 if __name__ == '__main__':

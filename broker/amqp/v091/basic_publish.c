@@ -25,7 +25,6 @@
 
 #define UNCOMMITTED_BYTES_MAX (16 * MIB) /* per connection; the last message may exceed it */
 enum { ARRIVING_MESSAGES_MAX = 32 /* bounds the bytes of incomplete messages, in units of limits.message */ };
-enum { RESERVING_PART = 8 /* when this part of a body has arrived, the body gets all its memory */ };
 enum { OVERHEAD_BYTES = 128 /* of a message, so that empty ones count against the limits too */ };
 
 /* A complete message. It points into the channel's arrival, or into the memory that follows it. */
@@ -399,7 +398,10 @@ bool basic_content_waits(struct channel *ch, const struct framed *f) {
         if (connection_must_wait(c, to, bytes))
             return true;
     }
-    return !connection_may_receive(c, f->size);
+    if (is_header)
+        return !connection_may_receive(c, f->size);
+    /* A body gets all its memory with its first frame, so that it can finish beside the others. */
+    return !connection_may_receive(c, ch->arrival.body.size ? 0 : ch->body_size);
 }
 
 /* A connection has many channels, so none keeps a large buffer. */
@@ -417,18 +419,6 @@ static void charge_arrival(struct channel *ch) {
     size_t others = c->holding.incomplete - in->charged;
     in->charged = in->properties.size + in->body.capacity;
     connection_incomplete(c, others + in->charged);
-}
-
-/* The announced size alone takes no memory, because the client may never send that much. */
-static void grow_body(struct channel *ch, size_t more) {
-    struct encoder *body = &ch->arrival.body;
-    size_t needed = body->size + more;
-    if (needed <= body->capacity)
-        return;
-    bool ample = account_is_ample(&ch->all->connection->host->uses[USE_FLOWING]);
-    size_t wanted = ample ? needed * RESERVING_PART : needed + body->size / 2;
-    body->capacity = wanted < ch->body_size ? wanted : ch->body_size;
-    body->data = xrealloc(body->data, body->capacity);
 }
 
 void basic_header(struct channel *ch, const struct framed *f) {
@@ -459,7 +449,7 @@ void basic_body(struct channel *ch, const struct framed *f) {
         return;
     }
     const struct connection *c = ch->all->connection;
-    grow_body(ch, f->size);
+    encoder_reserve(&ch->arrival.body, ch->body_size - ch->arrival.body.size);
     encode_raw(&ch->arrival.body, f->payload, f->size);
     charge_arrival(ch);
     if (ch->arrival.body.size == ch->body_size)

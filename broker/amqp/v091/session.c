@@ -142,7 +142,10 @@ static size_t bytes_to_read(struct channels *a) {
 /* False: nothing has arrived. */
 static bool read_some(struct channels *a) {
     size_t wanted = bytes_to_read(a);
-    encoder_reserve(&a->in, wanted);
+    if (a->in.capacity < a->in.size + wanted) { /* without doubling: a waiting connection keeps this buffer */
+        a->in.capacity = a->in.size + wanted;
+        a->in.data = xrealloc(a->in.data, a->in.capacity);
+    }
     size_t n = stream_read(&a->connection->stream, a->in.data + a->in.size, wanted);
     a->in.size += n;
     if (n)
@@ -234,8 +237,8 @@ static void confirm_all(struct channels *a) {
 }
 
 static void charge_buffers(struct channels *a) {
-    size_t buffers =
-        a->in.capacity + a->scratch.capacity + a->incoming.head.capacity + a->incoming.texts.capacity;
+    size_t buffers = a->scratch.capacity + a->incoming.head.capacity + a->incoming.texts.capacity;
+    connection_count_input(a->connection, a->in.capacity);
     size_t pool = (size_t)a->pool.pages.num_blocks * POOL_BYTES;
     account_recharge(&a->connection->memory[USE_OBJECTS], &a->charged, sizeof *a + buffers + pool);
 }

@@ -77,7 +77,8 @@ static void review_supply(struct engine *e) {
 
 void charges_review(struct engine *e) {
     free_buffers(e);
-    size_t own = sizeof *e + e->in.capacity + scratch_bytes(e);
+    connection_count_input(e->connection, e->in.capacity);
+    size_t own = sizeof *e + scratch_bytes(e);
     size_t proton =
         PROTON_BYTES + e->largest_push + 2 * e->outlet.largest_batch; /* its buffers never shrink */
     account_recharge(&e->connection->memory[USE_OBJECTS], &e->charged_buffers, own + proton);
