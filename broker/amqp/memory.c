@@ -102,8 +102,15 @@ void memory_free(struct connection *c) {
  * publishers must not stop the workers that would end the wait. */
 bool connection_has_reserve(const struct connection *c, enum use use, size_t bytes) {
     const struct server *s = c->server;
-    int64_t reserve = s->hosts.root.least_room * (use == USE_HELD ? HELD_RESERVES : 1);
-    return !s->over_since && (int64_t)(c->memory[use].parent->used + bytes) <= reserve;
+    if (s->over_since)
+        return false;
+    int64_t reserves = use == USE_HELD ? HELD_RESERVES : 1;
+    if ((int64_t)(c->memory[use].parent->used + bytes) <= reserves * s->hosts.root.least_room)
+        return true;
+    size_t of_all_hosts = bytes; /* a host may use the parts that the others leave */
+    for (const struct host *h = s->hosts.by_prefix; h; h = h->hh.next)
+        of_all_hosts += h->uses[use].used;
+    return (int64_t)of_all_hosts <= reserves * s->hosts.assured;
 }
 
 bool connection_has_room(const struct connection *c, enum use use, size_t bytes) {

@@ -368,8 +368,8 @@ static void explain_client_memory(struct explain *x, const struct sum *where) {
         const mr_warning *w = x->cluster->warnings[i];
         if (is(w->kind, "memory-short") && is(w->subject, vhost))
             add_finding(x, "memory-short", info_text(x->info, w->text),
-                        "Only this host's clients wait or are refused. Find them with 'mailroom connection list', "
-                        "or raise limits.memory",
+                        "The share shrinks as the node's memory fills, also through other hosts. See 'mailroom "
+                        "cluster status' and 'mailroom connection list', or raise limits.memory",
                         where);
     }
 }
