@@ -33,6 +33,7 @@ bool connection_skip(struct connection *c, mr_message *m) {
 /* The turn of a list's first connection. Returns the time of its end. */
 static usec_t serve(struct turns *t, struct connection **list, usec_t began) {
     struct connection *c = *list;
+    struct server *s = c->server;
     DL_DELETE2(*list, c, prev_dirty, next_dirty);
     t->slice_end = began + (c->heavy ? HEAVY_USEC : LIGHT_USEC);
     t->advanced = c->yielded = c->again = false;
@@ -48,6 +49,7 @@ static usec_t serve(struct turns *t, struct connection **list, usec_t began) {
     if (c->again || c->yielded)
         connection_dirty(c);
     connection_drop(c);
+    memory_look(s);
     return ended;
 }
 
@@ -59,7 +61,6 @@ static void on_deferred(struct loop_deferred *deferred) {
         now = serve(t, &t->light, now);
     for (usec_t until = now + SHARE_USEC; t->heavy && now < until;)
         now = serve(t, &t->heavy, now);
-    memory_look(s);
     loop_defer_cancel(s->loop, deferred);
     if (t->light || t->heavy)
         loop_timer_start(s->loop, &t->resume, loop_now(s->loop));
