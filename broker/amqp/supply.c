@@ -72,8 +72,12 @@ struct proxy_supply supply_limits(const struct connection *c) {
                                  .message_bytes = small_only ? CONNECTION_FRAME_BYTES : 0};
 }
 
+/* A stuck connection gets nothing more, so it counts for at most one message and cannot stop its host alone.
+ */
 static void set_stuck(struct connection *c, size_t bytes) {
     struct supply *own = &c->supply;
+    if (bytes > c->server->config->message_bytes_max)
+        bytes = c->server->config->message_bytes_max;
     if (!own->stuck_bytes || own->sent_bytes != c->stream.sent_bytes) {
         own->sent_bytes = c->stream.sent_bytes;
         own->sent_at = loop_now(c->server->loop);
@@ -112,7 +116,7 @@ static enum supply_level level_of(const struct tenant *t) {
     const struct account *unsent = &t->host->uses[USE_DELIVERIES];
     if (account_is_ample(unsent))
         return SUPPLY_AMPLE;
-    bool overdrawn = account_room(unsent) <= 0 && t->stuck_bytes >= t->server->config->message_bytes_max;
+    bool overdrawn = account_room(unsent) <= 0 && t->stuck_bytes > t->server->config->message_bytes_max;
     return overdrawn ? SUPPLY_SMALL_ONLY : SUPPLY_TIGHT;
 }
 
@@ -136,7 +140,7 @@ static void close_stalled(struct tenant *t, usec_t now) {
         wanted |= own->awaits_fetch || (c->consumers && !own->withheld);
         if (!own->stuck_bytes || now - own->sent_at < MEMORY_STALL_USEC)
             continue;
-        if (!largest || own->stuck_bytes > largest->supply.stuck_bytes)
+        if (!largest || c->memory[USE_DELIVERIES].used > largest->memory[USE_DELIVERIES].used)
             largest = c;
     }
     if (!largest || !wanted)
