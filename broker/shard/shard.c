@@ -146,7 +146,9 @@ static uint64_t counted_bytes(const struct shard *s) {
 
 static void on_beat(struct loop_timer *timer) {
     struct shard_process *p = PROCESS_OF(timer, beat_timer);
+    turn_doing(p->loop, "returning freed memory", NULL);
     memory_tick(footprint_is_over(p->child));
+    turn_doing(p->loop, "statistics", NULL);
     loop_count(p->loop);
     counters_set(COUNTER_memory_counted_bytes, counted_bytes(&p->shard));
     counters_set(COUNTER_partitions_held, HASH_COUNT(p->shard.logs.open));
