@@ -145,12 +145,11 @@ static void close_stalled(struct tenant *t, usec_t now) {
     }
     if (!largest || !wanted)
         return;
-    log_event(
-        LOG_WARN, EVENT_LIMIT_REACHED, "memory",
-        "closed the AMQP connection of %s: it has read nothing for 30 s, and other consumers of virtual "
-        "host '%s' wait for its memory; set a prefetch limit",
-        largest->stream.peer, largest->vhost);
-    connection_dismiss(largest, "the client has read nothing for 30 s, while others wait for its memory");
+    log_event(LOG_WARN, EVENT_LIMIT_REACHED, "memory",
+              "closed the AMQP connection of %s: it has read nothing for 30 s, and left no memory for large "
+              "messages to the other consumers of virtual host '%s'; set a prefetch limit",
+              largest->stream.peer, largest->vhost);
+    connection_dismiss(largest, "the client has read nothing for 30 s, and other consumers lack its memory");
 }
 
 /* A connection's part of a shared body grows when the other connections have written it. */

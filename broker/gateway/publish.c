@@ -117,7 +117,8 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         code = ERR_TOO_LARGE;
         error = TEXT_LARGE_BATCH;
     }
-    if (!error && p && must_give_way(g, p, body->size)) {
+    if (!error && p && must_give_way(g, p, body->size) &&
+        rights_publish(s, m->exchange, box->name, NULL) == ERR_OK) {
         refuse(s, m->request, body, ERR_BUSY, "the virtual host has reached a limit; see 'mailroom explain'",
                NEW(refused, .reason = REASON_VHOST_FULL));
         return;
