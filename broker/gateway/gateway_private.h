@@ -477,6 +477,8 @@ bool rights_on(const struct session *s, enum user_action action, struct user_obj
 struct user_object rights_mailbox(const struct session *s, const char *name, const char *declared);
 bool rights_on_mailbox(const struct session *s, enum user_action action, const char *name,
                        char text[ERR_DETAIL_BYTES]);
+/* A permission on a mailbox that is no stream also covers its subscriptions. */
+bool rights_cover_subscriptions(const struct session *s, enum user_action action, struct user_object mailbox);
 bool rights_on_subscription(const struct session *s, enum user_action action, const char *mailbox,
                             const char *subscription, char text[ERR_DETAIL_BYTES]);
 /* For the mailbox or subscription that an address has led to. */

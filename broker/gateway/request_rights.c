@@ -21,15 +21,12 @@ static bool may_change_subscription(const struct session *s, enum user_action ac
            owner_lets_change(s, mailbox, text);
 }
 
-static bool may_change_all_subscriptions(const struct session *s, enum user_action action,
-                                         const char *mailbox, char *text) {
-    const struct map_mailbox *box = map_find(&s->gateway->map, mailbox);
-    if (!may_change(s, action, mailbox, text))
+static bool may_add_subscription(const struct session *s, enum user_action action, const char *mailbox,
+                                 const char *subscription, char *text) {
+    if (!may_change_subscription(s, action, mailbox, subscription, text))
         return false;
-    for (size_t i = 0; box && i < box->subscription_count; i++)
-        if (!rights_on_subscription(s, action, mailbox, box->subscriptions[i].name, text))
-            return false;
-    return true;
+    struct user_object source = rights_mailbox(s, mailbox, NULL);
+    return rights_cover_subscriptions(s, action, source) || rights_on(s, MAY_BIND_FROM, source, text);
 }
 
 /* Retained messages belong to the mailbox. Scheduled ones also belong to each subscription that exists. */
@@ -188,10 +185,7 @@ static bool may_request(const struct session *s, const Mr__Request *m, char *tex
     case ON_SUBSCRIPTION:
         return may_change_subscription(s, row->action, name, text_in(m, 2), text);
     case ON_NEW_SUBSCRIPTION:
-        return may_change_subscription(s, row->action, name, text_in(m, 2), text) &&
-               rights_on_mailbox(s, MAY_BIND_FROM, name, text);
-    case ON_ALL_SUBSCRIPTIONS:
-        return may_change_all_subscriptions(s, row->action, name, text);
+        return may_add_subscription(s, row->action, name, text_in(m, 2), text);
     case ON_MESSAGES:
         return may_peek(s, row->action, m->mailbox_peek, text);
     case ON_NEW_MAILBOX:

@@ -81,19 +81,30 @@ bool rights_on_mailbox(const struct session *s, enum user_action action, const c
     return rights_on(s, action, rights_mailbox(s, name, NULL), text);
 }
 
+bool rights_cover_subscriptions(const struct session *s, enum user_action action, struct user_object mailbox) {
+    const struct map_mailbox *box = map_find(&s->gateway->map, mailbox.stored);
+    bool is_stream = box && box->settings.stream;
+    return !is_stream && rights_on(s, action, mailbox, NULL);
+}
+
+static bool on_subscription(const struct session *s, enum user_action action, struct user_object mailbox,
+                            const char *name, char text[ERR_DETAIL_BYTES]) {
+    struct user_object o = mailbox;
+    o.subscription = name;
+    if (user_object_is_subscription(o) && rights_cover_subscriptions(s, action, mailbox))
+        return true;
+    return rights_on(s, action, o, text);
+}
+
 bool rights_on_subscription(const struct session *s, enum user_action action, const char *mailbox,
                             const char *subscription, char text[ERR_DETAIL_BYTES]) {
-    struct user_object o = rights_mailbox(s, mailbox, NULL);
-    o.subscription = subscription;
-    return rights_on(s, action, o, text);
+    return on_subscription(s, action, rights_mailbox(s, mailbox, NULL), subscription, text);
 }
 
 bool rights_on_address(const struct session *s, enum user_action action, const char *address,
                        const struct map_resolved *name, char text[ERR_DETAIL_BYTES]) {
     const char *declared = route_is_address(address) ? address + route_prefix_size(address) + 1 : NULL;
-    struct user_object o = rights_mailbox(s, name->mailbox, declared);
-    o.subscription = name->subscription;
-    return rights_on(s, action, o, text);
+    return on_subscription(s, action, rights_mailbox(s, name->mailbox, declared), name->subscription, text);
 }
 
 bool rights_on_exchange(const struct session *s, enum user_action action, const char *name,

@@ -5,7 +5,8 @@
  *
  * An action on a mailbox or exchange is granted by a rule on its stored name, or by a permission on its
  * declared name (model/users.h). The table in rights.c says by which. For a subscription, a rule must match
- * its mailbox, and a permission must match MAILBOX/SUBSCRIPTION.
+ * its mailbox, and a permission must match MAILBOX/SUBSCRIPTION. Except for a stream, the gateway also
+ * accepts a permission on the mailbox.
  */
 #ifndef MAILROOM_MODEL_RIGHTS_H
 #define MAILROOM_MODEL_RIGHTS_H

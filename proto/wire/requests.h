@@ -39,7 +39,6 @@ enum request_object {
     ON_ADDRESS,
     ON_SUBSCRIPTION, /* the second field has the subscription's name */
     ON_NEW_SUBSCRIPTION,
-    ON_ALL_SUBSCRIPTIONS,
     ON_NEW_MAILBOX,    /* the message is a MailboxCreate, */
     ON_MESSAGES,       /* a MailboxPeek, */
     ON_SETTINGS,       /* a MailboxUpdate, */

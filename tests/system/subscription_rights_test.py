@@ -169,16 +169,15 @@ class Rights(harness.Case):
         self.cluster.cli('user permit leaver ^$ ^$ ^audit$')
         self.assertRaisesRegex(LinkDetached, "subscription 'audit/billing'", receiver.receive)
 
-    def test_read_on_a_mailbox_removes_nothing_from_its_other_subscriptions(self):
+    def test_a_permission_on_an_ordinary_mailbox_covers_its_subscriptions(self):
         user = self.cluster.user('clerk')
-        self.do('mailbox create orders', 'subscription create orders copy', 'publish orders a b',
-                'user permit clerk .* .* ^orders$')
-        for line in ('mailbox purge orders', 'mailbox set-aside orders --offset 0 --subscription copy',
-                     'consume orders --subscription copy --count 1'):
-            self.assertIn("subscription 'orders/copy'", self.cluster.cli(line, user=user, check=False).stderr)
-        self.cluster.consume('orders', 1, user=user)
-        self.do('user permit clerk .* .* ^orders')
-        self.do('mailbox purge orders', user=user)
+        self.do('mailbox create orders', 'user permit clerk ^orders$ ^$ ^$')
+        self.do('subscription create orders copy', user=user)
+        self.do('publish orders a b')
+        consume = 'consume orders --subscription copy --count 1'
+        self.assertIn('may not', self.cluster.cli(consume, user=user, check=False).stderr)
+        self.do('user permit clerk ^orders$ ^$ ^orders$')
+        self.do(consume, 'mailbox purge orders', 'subscription delete orders copy', user=user)
 
     def test_a_name_that_cannot_be_a_subscription_is_reported(self):
         self.admin.queue_declare('a:b/c', durable=True, arguments={'x-queue-type': 'stream'})

@@ -159,7 +159,7 @@ function feedsOf(place, feeds) {
     const { mailbox } = place, own = api`v1/mailboxes/${mailbox}`, known = feeds.mailbox?.path === own ? feeds.mailbox.value : null;
     return {
         mailbox: [own],
-        rights: known && [`api/v1/rights?${query({ mailbox, queue: known.queue, subscriptions: subscriptionNames(known) })}`, 4000],
+        rights: known && [`api/v1/rights?${query({ mailbox, queue: known.queue, subscriptions: known.stream ? subscriptionNames(known) : '' })}`, 4000],
         chart: [`${own}/history`, 5000],
         messages: known && mayReadAny(rightsOf(feeds)) && [pagePath(place, shownSubscription(place, known)), 4000, place.from],
         bindings: [exchangesPath({ mailbox }), 15000],

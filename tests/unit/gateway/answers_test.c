@@ -3,7 +3,6 @@
  * Asks the gateway and the front processes what each kind of user may do, and compares the answers with
  * those that the code of release 0.3.0 gave (answers-0.3.0.txt). A line is an action and an object, and
  * has one column for each user. Without an argument, the program prints the table.
- * One rule has changed since: subscription_create also needs the permission to read the mailbox.
  */
 #include <stdio.h>
 #include <stdlib.h>
