@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/shared.h"
 #include "base/xalloc.h"
 
 /* The bytes follow the struct in the same allocation. */
@@ -32,6 +33,17 @@ struct body *body_copy(const void *data, size_t size) {
 
 struct body *body_slice(struct body *parent, size_t offset, size_t size) {
     CHECK(offset <= parent->size && size <= parent->size - offset);
+    if (parent->form == BODY_JOINED && offset < BODY_HEAD_BYTES) {
+        struct body *copy = body_new(size);
+        body_read(parent, offset, size, copy->data);
+        return copy;
+    }
+    if (parent->form == BODY_JOINED) {
+        parent = parent->owner;
+        offset -= BODY_HEAD_BYTES;
+    }
+    if (parent->form == BODY_SHARED && size == parent->size)
+        return body_keep(parent);
     struct body *b = xmalloc(sizeof *b);
     *b = (struct body){.data = parent->data + offset,
                        .size = size,

@@ -12,12 +12,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
+enum body_form { BODY_PLAIN, BODY_SHARED, BODY_JOINED }; /* see shared.h */
+
 struct body {
-    uint8_t *data;
+    uint8_t *data;                  /* NULL in a joined body, which only a batch can be */
     size_t size;                    /* bytes */
     void (*release)(struct body *); /* called once, by the last body_drop */
     void *owner;                    /* for use by `release`; of a body_slice: its parent */
     int refs;                       /* only body_keep and body_drop use it */
+    enum body_form form;
 };
 
 /* A new body of `size` uninitialised bytes; the caller has the only reference. Never NULL: if memory
@@ -25,7 +28,8 @@ struct body {
 struct body *body_new(size_t size);
 /* The same with a copy of size bytes at data. */
 struct body *body_copy(const void *data, size_t size);
-/* A part of parent, which stays allocated as long as the part does. offset + size must be within parent. */
+/* A part of parent, which stays allocated as long as the part does. offset + size must be within parent.
+ * The part is contiguous: a range that begins in the head of a joined body is copied. */
 struct body *body_slice(struct body *parent, size_t offset, size_t size);
 
 /* Add a reference; returns b. NULL is allowed. */

@@ -30,7 +30,7 @@ struct body *encoder_body(struct encoder *e) {
     if (e->size > COPIED_BYTES_MAX) {
         struct body *taken = xmalloc(sizeof *taken);
         uint8_t *data = xrealloc(e->data, e->size);
-        *taken = (struct body){data, e->size, release_taken, data, 1};
+        *taken = (struct body){data, e->size, release_taken, data, 1, BODY_PLAIN};
         *e = (struct encoder){0};
         return taken;
     }

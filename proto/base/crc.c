@@ -23,9 +23,20 @@ static uint32_t multiply(uint32_t a, uint32_t b) {
     return product;
 }
 
-uint32_t crc32c_join(uint32_t crc, uint32_t of_bytes, size_t size) {
+/* The factor that moves a checksum past `size` bytes. The copies of a fan-out ask for the same size in a row. */
+static uint32_t shift_by(size_t size) {
+    static _Thread_local size_t last_size;
+    static _Thread_local uint32_t shift = ONE;
+    if (size == last_size)
+        return shift;
+    last_size = size;
+    shift = ONE;
     for (uint32_t power = ONE >> CHAR_BIT; size; size >>= 1, power = multiply(power, power))
         if (size & 1)
-            crc = multiply(crc, power);
-    return crc ^ of_bytes;
+            shift = multiply(shift, power);
+    return shift;
+}
+
+uint32_t crc32c_join(uint32_t crc, uint32_t of_bytes, size_t size) {
+    return crc ? multiply(shift_by(size), crc) ^ of_bytes : of_bytes;
 }

@@ -13,6 +13,7 @@ base = declare_dependency(
     'large.c', 'level.c',
     'log.c',
     'name.c',
+    'shared.c',
     'units.c',
     'xalloc.c',
     model_sources,

@@ -6,6 +6,7 @@ foreach name, uses : {
   'err': [base],
   'certificate': [certificate],
   'body': [base],
+  'shared': [base],
   'memory': [config],
   'counters': [base],
   'config': [config],

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "base/shared.h"
+
+#include <criterion/criterion.h>
+#include <string.h>
+
+#include "base/crc.h"
+
+Test(shared, a_joined_body_reads_like_its_bytes) {
+    uint8_t bytes[BODY_HEAD_BYTES + 40];
+    for (size_t i = 0; i < sizeof bytes; i++)
+        bytes[i] = (uint8_t)(i * 7);
+    for (size_t size = BODY_HEAD_BYTES + 1; size <= sizeof bytes; size += 13) {
+        struct body *tail = body_share(body_copy(bytes + BODY_HEAD_BYTES, size - BODY_HEAD_BYTES));
+        struct body *joined = body_join(bytes, tail);
+        body_drop(tail);
+        cr_assert_eq(joined->size, size);
+        for (size_t at = 0; at <= BODY_HEAD_BYTES; at++)
+            cr_assert_eq(body_crc(5, joined, at), crc32c(5, bytes + at, size - at));
+        for (size_t at = 0; at <= size; at++)
+            for (size_t count = 0; at + count <= size; count++) {
+                struct body *part = body_slice(joined, at, count);
+                cr_assert(part->size == count && memcmp(part->data, bytes + at, count) == 0);
+                cr_assert_eq(part == tail, at == BODY_HEAD_BYTES && at + count == size);
+                body_drop(part);
+            }
+        body_drop(joined);
+    }
+}
