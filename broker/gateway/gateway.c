@@ -191,6 +191,7 @@ struct gateway *gateway_new(const struct gateway_options *options, struct err_de
 }
 
 void gateway_free(struct gateway *g) {
+    loop_timer_stop(g->loop, &g->turn_timer);
     loop_timer_stop(g->loop, &g->tick_timer);
     loop_timer_stop(g->loop, &g->retry_timer);
     loop_timer_stop(g->loop, &g->stop_timer);

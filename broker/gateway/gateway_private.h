@@ -335,6 +335,7 @@ struct gateway {
     struct partition_query *queries;
     struct stats_request *stats;
 
+    struct loop_timer turn_timer; /* causes a turn for the consumers of a session that has drained */
     struct loop_timer tick_timer, retry_timer, stop_timer;
     usec_t next_retry, next_scan;
     usec_t next_redirect; /* earliest time to send clients to other nodes again */

@@ -180,8 +180,19 @@ void session_queue(struct session *s) {
         consume_pause(s, pause);
 }
 
+static void on_turn_timer(struct loop_timer *timer) {
+    (void)timer; /* each turn of the loop calls gateway_turn */
+}
+
 static void on_drained(void *ctx, struct link *link) {
-    session_queue(ctx);
+    struct session *s = ctx;
+    struct gateway *g = s->gateway;
+    bool was_paused = s->gate.closed;
+    session_queue(s);
+    if (!was_paused)
+        return;
+    g->turn_timer.fire = on_turn_timer;
+    loop_timer_start(g->loop, &g->turn_timer, loop_now(g->loop));
 }
 
 /* ---- start and end ---- */

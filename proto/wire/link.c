@@ -70,7 +70,8 @@ int link_directly(struct link *link, void (*operation)(nng_stream *, nng_aio *),
     nng_aio_abort(aio, NNG_EAGAIN);
     nng_aio_wait(aio);
     *count = nng_aio_count(aio);
-    /* The count decides: nng 1.12 overwrites the result of an operation that had finished before the abort. */
+    /* The count decides: nng 1.12 overwrites the result of an operation that had finished before the abort.
+     */
     return *count ? 0 : nng_aio_result(aio);
 }
 
@@ -100,7 +101,6 @@ static struct link *link_make(struct loop *loop, const struct link_options *opti
     link->received.fire = on_link_received;
     link->rx.watch = (struct loop_watch){.fd = -1, .events = POLLIN, .fire = on_link_readable};
     link->sent.fire = on_link_sent;
-    link->emptied.fire = on_link_emptied;
     link->job = (struct worker_job){.run = link_tls_run, .loop = loop, .done.fire = on_link_stepped};
     link->deferred.fire = on_deferred;
     link->deadline.fire = on_deadline;

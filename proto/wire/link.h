@@ -90,7 +90,7 @@ struct link_handlers {
     void (*opened)(void *ctx, struct link *link);
     void (*frame)(void *ctx, struct link *link, const struct frame *frame);
     void (*closed)(void *ctx, struct link *link, const struct link_end *end);
-    /* Everything that was queued has been written to the kernel. */
+    /* Everything that was queued has been written to the kernel. The loop's `turn` may be over already. */
     void (*drained)(void *ctx, struct link *link);
     /* The peer violated the frame format, and the link is about to end. You can send a last frame with
      * the reason. */

@@ -47,7 +47,7 @@ struct link_rx {
     size_t body_have;
     usec_t body_since;
     bool held, parked; /* see link_hold; nothing is being received for that reason */
-    size_t posted; /* space offered to the current receive */
+    size_t posted;     /* space offered to the current receive */
     nng_iov iov[2];
     unsigned iovs;
     usec_t heard;
@@ -56,7 +56,7 @@ struct link_rx {
     bool in_flight;          /* `received` is posted, or nng will post it */
     bool unfinished;         /* the buffer may hold whole frames, for the next turn */
     bool readable;           /* the watch has posted it: the bytes are still to be received */
-    bool ending; /* the peer is gone, the rest is being read */
+    bool ending;             /* the peer is gone, the rest is being read */
 };
 
 struct tx_buffer {
@@ -106,13 +106,12 @@ struct link {
     nng_aio *send_aio;
     struct loop_event received;
     struct loop_event sent;
-    struct loop_event emptied; /* everything was sent directly, and `drained` has to be called */
     struct loop_deferred deferred;
     usec_t dial_until;
     int descriptor_guess;
     struct loop_timer deadline; /* of the dial, the close, the linger time, or reading the rest */
-    bool local;              /* the stream is a local socket */
-    struct repeats *repeats; /* see link_repeats */
+    bool local;                 /* the stream is a local socket */
+    struct repeats *repeats;    /* see link_repeats */
     struct silence silence;
     struct link_rx rx;
     struct link_tx tx;
@@ -147,8 +146,8 @@ void link_linger(struct link *link, enum link_cause cause, enum err code, const 
 int link_directly(struct link *link, void (*operation)(nng_stream *, nng_aio *), unsigned iovs,
                   const nng_iov *iov, size_t *count);
 
-/* link_directly makes the system calls itself. nng would take few buffers for each call, and would involve its
- * poller whenever the socket is not ready. */
+/* link_directly makes the system calls itself. nng would take few buffers for each call, and would involve
+ * its poller whenever the socket is not ready. */
 static inline bool link_calls_kernel(const struct link *link) {
     return link->local && link->rx.watch.fd >= 0;
 }
@@ -185,7 +184,6 @@ void link_tx_drop(struct link *link);
 /* Free the queue and all buffers. The link can send again afterwards. */
 void link_tx_free(struct link *link);
 void on_link_sent(struct loop_event *event);
-void on_link_emptied(struct loop_event *event);
 
 /* nng_error.c: converts nng's error numbers. */
 enum link_cause wire_cause(int nng_error);

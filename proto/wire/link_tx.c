@@ -23,7 +23,8 @@
 #include "base/xalloc.h"
 #include "wire/link_private.h"
 
-static_assert(REPEAT_BYTES_MIN / 2 > LINK_COALESCE_BYTES_MAX, "the queue holds the bodies that may be repeated");
+static_assert(REPEAT_BYTES_MIN / 2 > LINK_COALESCE_BYTES_MAX,
+              "the queue holds the bodies that may be repeated");
 
 /* --- the queue ------------------------------------------------------------ */
 
@@ -146,7 +147,8 @@ static enum err push_frame(struct link *link, uint16_t type, size_t header_size,
     put_u16(p + 6, 0);
     put_u32(p + 8, (uint32_t)header_size);
     struct repeats *repeats = count ? link_repeats(link) : NULL;
-    size_t left_out = repeats ? repeats_shorten(repeats, type, content - header_size, bodies[count - 1], p + 6) : 0;
+    size_t left_out =
+        repeats ? repeats_shorten(repeats, type, content - header_size, bodies[count - 1], p + 6) : 0;
     put_u32(p, (uint32_t)(FRAME_REST_BYTES + content - left_out));
     *header = p + FRAME_PREFIX_BYTES;
     for (size_t i = 0; i < count; i++) {
@@ -297,14 +299,8 @@ void link_tx_flush(struct link *link) {
         return;
     }
     if (send_directly(link)) {
-        if (tx->failed || link->state == LINK_DEAD)
-            return;
-        if (!link->options.handlers->drained) {
+        if (!tx->failed && link->state != LINK_DEAD)
             written(link);
-            return;
-        }
-        tx->in_flight = true;
-        loop_post_here(link->loop, &link->emptied); /* handlers must run in a turn */
         return;
     }
     nng_iov iov[TX_VECTOR_MAX];
@@ -321,15 +317,6 @@ static void send_over(struct link *link) {
         loop_defer(link->loop, &link->deferred);
     else
         written(link);
-}
-
-void on_link_emptied(struct loop_event *event) {
-    struct link *link = container_of(event, struct link, emptied);
-    link->tx.in_flight = false;
-    if (link->state == LINK_DEAD)
-        link_free_if_ended(link);
-    else
-        send_over(link);
 }
 
 void on_link_sent(struct loop_event *event) {

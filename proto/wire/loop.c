@@ -281,7 +281,7 @@ static int wait_for_event(struct loop *loop, usec_t wait, struct epoll_event rea
     usec_t next = loop_due(loop);
     if (atomic_load(&loop->stopped)) {
         wait = 0;
-    } else if (next != USEC_NEVER) {
+    } else if (wait && next != USEC_NEVER) {
         usec_t left = next - clock_now();
         if (left < wait)
             wait = left > 0 ? left : 0;
@@ -300,10 +300,18 @@ static int wait_for_event(struct loop *loop, usec_t wait, struct epoll_event rea
     return count;
 }
 
+/* A guest's host watches its descriptors. But a timer must not find a peer silent whose bytes have arrived.
+ */
+static bool needs_poll(const struct loop *loop) {
+    if (!loop->guest || !loop->guest->only_posted)
+        return true;
+    return timers_next(loop) <= clock_now();
+}
+
 void loop_turn(struct loop *loop, usec_t wait) {
     struct loop_stats *stats = loop->stats;
     struct epoll_event ready[READY_MAX];
-    int count = wait_for_event(loop, wait, ready);
+    int count = needs_poll(loop) ? wait_for_event(loop, wait, ready) : 0;
     usec_t next = timers_next(loop);
     clocks_read(loop);
     loop->late = next < loop->now ? loop->now - next : 0;

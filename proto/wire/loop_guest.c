@@ -19,7 +19,10 @@ static void on_timer(struct loop_timer *timer) {
 }
 
 static void on_posted(struct loop_deferred *posted) {
-    turn(container_of(posted, struct loop_guest, posted));
+    struct loop_guest *guest = container_of(posted, struct loop_guest, posted);
+    guest->only_posted = true;
+    turn(guest);
+    guest->only_posted = false;
 }
 
 void loop_guest_start(struct loop_guest *guest, struct loop *host, struct loop *loop) {

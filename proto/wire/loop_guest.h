@@ -15,6 +15,7 @@ struct loop_guest {
     struct loop_watch watch;
     struct loop_timer timer;
     struct loop_deferred posted;
+    bool only_posted; /* the current turn is for an event of the host's thread */
 };
 
 /* On the host's thread. No other thread may run `loop` until loop_guest_stop. */
