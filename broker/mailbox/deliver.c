@@ -81,6 +81,15 @@ bool next_ready(struct queue *q, uint64_t at, struct range *r, const struct stor
     return true;
 }
 
+/* Whether the next messages can do without one more consumer's credit. Only plain round-robin does not care
+ * which consumer is free, or when it acks. */
+static bool has_spare_consumers(const struct queue *q) {
+    enum { POOL_MIN = 32, SPARE_MIN = 4 };
+    if (q->ranked || q->dispatcher->ledger->settings.dispatch != DISPATCH_ROUND_ROBIN)
+        return false;
+    return !q->counts[MESSAGE_READY] && HASH_COUNT(q->consumers) >= POOL_MIN && q->eligible.count > SPARE_MIN;
+}
+
 void deliver(struct consumer *c, const struct stored_batch *b, const struct range *r,
              const struct returned *history) {
     struct queue *q = c->queue;
@@ -106,6 +115,7 @@ void deliver(struct consumer *c, const struct stored_batch *b, const struct rang
     if (!e->deliver.body && d->new_batch && d->new_batch->index == b->index)
         e->deliver.body = body_keep(d->new_batch->body);
     messages_lease(c, r, d->epoch, history->number);
+    e->deliver.ack_may_wait = has_spare_consumers(q);
     q->delivered += count;
     q->redelivered += history->attempts ? count : 0;
     q->delivered_at = d->now;

@@ -211,6 +211,7 @@ struct mailbox_effect {
             uint32_t attempt;  /* from 1; released deliveries do not count */
             bool redelivered;  /* a consumer may have seen them before */
             bool to_reader;    /* the consumer takes the parts of a merged batch in one frame */
+            bool ack_may_wait; /* see Delivery in client.proto */
             bool overtaken;    /* this and the next: see Delivery in client.proto */
             uint64_t skipped;
             int64_t stamp;     /* of the batch */

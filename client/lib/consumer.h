@@ -174,6 +174,7 @@ struct mr_consumer {
     usec_t settle_backoff;
     bool settle_urgent;          /* something pending is no plain ack, or the program waits for it */
     bool settle_gathering;       /* acks wait for client.acks_at; the consumer stays dirty meanwhile */
+    bool ack_may_wait;           /* as in its last Delivery */
     bool lazy_acks;              /* see proxy_ack_lazily */
     struct backlog backlog;      /* of settlements */
     struct settle_frame *frames; /* in flight, oldest first */

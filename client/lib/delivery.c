@@ -98,6 +98,9 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
     }
     if (k->reader)
         reader_advance(r, m);
+    if (k->ack_may_wait && !m->ack_may_wait) /* the pool needs the credit of its gathered acks */
+        s->client->acks_at = 0;
+    k->ack_may_wait = m->ack_may_wait;
     leases_set_timeout(k, m->ack_timeout_us);
     lease_delivered(r);
     DL_APPEND(k->runs, r);

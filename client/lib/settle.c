@@ -54,7 +54,8 @@ static bool settle_ready(const mr_consumer *k) {
 
 /* Neither the program, nor a request, nor the next delivery depends on the pending settlements. */
 static bool settle_may_gather(const mr_consumer *k) {
-    return !k->settle_urgent && (k->any_order || k->reader) && k->unsettled <= k->credit / 2 && !k->leaving &&
+    bool needs_credit = k->unsettled > k->credit / 2 && !k->ack_may_wait;
+    return !k->settle_urgent && (k->any_order || k->reader) && !needs_credit && !k->leaving &&
            !k->fetch && !k->client->calls;
 }
 

@@ -71,6 +71,7 @@ static void send_frame(struct hosted_partition *h, struct shard_link *l, const s
     d.unverified = part->unverified;
     d.parts = (ProtobufCBinaryData){parts->size, parts->data};
     d.skipped = e->deliver.skipped;
+    d.ack_may_wait = e->deliver.ack_may_wait;
     d.overtaken = e->deliver.overtaken;
     d.crc = crc32c(0, run->data, run->size);
     frame_send_shard_delivery(shard_out(l), &m, &run, 1);

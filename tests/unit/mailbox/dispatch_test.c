@@ -175,6 +175,27 @@ STORY(dispatch, deliveries_are_limited_in_messages_and_bytes, WORLD()) {
     EXPECT(w, "receipt p/2 at 2500\nA gets 2500-2501\nA gets 2502-2503\nA gets 2504\n");
 }
 
+/* Of 40 single jobs for 40 workers with a credit of 1. */
+static unsigned acks_that_may_wait(struct world *w) {
+    unsigned count = 0;
+    for (int i = 0; i < 40; i++)
+        world_attach(w, (char)('A' + i), 1);
+    for (int i = 0; i < 40; i++) {
+        world_publish_next(w, 1);
+        count += w->ack_may_wait;
+    }
+    return count;
+}
+
+STORY(dispatch, acks_may_wait_until_few_workers_are_spare, WORLD()) {
+    cr_expect(eq(uint, acks_that_may_wait(w), 36));
+    cr_expect(not(w->ack_may_wait));
+}
+
+STORY(dispatch, least_loaded_needs_each_ack_at_once, WORLD(.settings = {.dispatch = DISPATCH_LEAST_LOADED})) {
+    cr_expect(eq(uint, acks_that_may_wait(w), 0));
+}
+
 STORY(dispatch, unused_credit_is_returned_and_ready_is_announced_again, WORLD()) {
     world_attach(w, 'A', 5);
     world_publish(w, 'p', 1, 0, 2);

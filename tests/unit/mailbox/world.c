@@ -26,6 +26,7 @@ static const char *const result_names[] = {[SETTLE_DONE] = "done",
                                            [SETTLE_UNKNOWN] = "unknown"};
 
 static void trace_deliver(struct world *w, const struct mailbox_effect *e) {
+    w->ack_may_wait = e->deliver.ack_may_wait;
     trace(w, "%c gets %llu", e->deliver.consumer.bytes[0], (unsigned long long)e->deliver.first_offset);
     if (e->deliver.count > 1)
         trace(w, "-%llu", (unsigned long long)(e->deliver.first_offset + e->deliver.count - 1));

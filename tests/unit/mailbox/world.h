@@ -26,6 +26,7 @@ struct world {
     bool keys;            /* messages get the keys k0, k1, k2, k0 .. */
     size_t payload;       /* bytes of each message */
     uint32_t ready_bytes; /* message_bytes of the last READY */
+    bool ack_may_wait;    /* of the last delivery */
     bool flags;           /* the trace shows the flag `redelivered` instead of the delivery number */
     bool disk_full;
     uint32_t level; /* of the cluster. If it is set, the trace has no log indexes */
