@@ -239,10 +239,22 @@ struct batch_cursor batch_run(const void *run, size_t size) {
     return (struct batch_cursor){p, p + size};
 }
 
+/* Each size leads to the next message, so a walk would wait for one cache miss after the other. Messages of a
+ * batch tend to be alike, which predicts where later ones start. */
+static void advance(struct batch_cursor *cursor, size_t bytes) {
+    enum { MESSAGES_AHEAD = 8, CACHE_LINE_BYTES = 64 };
+    size_t ahead = MESSAGES_AHEAD * bytes;
+    if (ahead + CACHE_LINE_BYTES < (size_t)(cursor->end - cursor->at)) {
+        __builtin_prefetch(cursor->at + ahead);
+        __builtin_prefetch(cursor->at + ahead + CACHE_LINE_BYTES);
+    }
+    cursor->at += bytes;
+}
+
 bool batch_next(struct batch_cursor *cursor, struct batch_message *out) {
     if (cursor->at == cursor->end || !read_message(cursor->at, (size_t)(cursor->end - cursor->at), out))
         return false;
-    cursor->at += out->bytes;
+    advance(cursor, out->bytes);
     return true;
 }
 
@@ -258,7 +270,7 @@ bool batch_skip(struct batch_cursor *cursor, uint32_t count) {
         size_t left = (size_t)(cursor->end - cursor->at);
         if (left < MESSAGE_FIXED_BYTES || get_u32(cursor->at) > left - 4)
             return false;
-        cursor->at += 4 + (size_t)get_u32(cursor->at);
+        advance(cursor, 4 + (size_t)get_u32(cursor->at));
     }
     return true;
 }

@@ -582,9 +582,9 @@ int mr_consumer_next(mr_consumer *k, int64_t timeout_ms, mr_message **message, m
     if (!k)
         return argument_check(k, "consumer", error);
     mr_client *c = k->client;
-    usec_t deadline;
+    usec_t deadline = 0;
     int code = timeout_ms == 0 ? client_check(c, error) : client_check_wait(c, error);
-    if (code == MR_OK)
+    if (code == MR_OK && timeout_ms != 0)
         code = deadline_of(c, timeout_ms, &deadline, error);
     if (code != MR_OK)
         return code;

@@ -152,7 +152,12 @@ void proxy_prefer_gateway(mr_client *client, unsigned number) {
 }
 
 struct loop *proxy_borrow_loop(mr_client *client) {
+    static _Thread_local bool holds_cancellation;
     int fd;
+    if (!holds_cancellation) /* nobody cancels the host's thread, so its locks need not switch that off and on
+                              */
+        cancel_hold();
+    holds_cancellation = true;
     return mr_client_borrow_loop(client, &fd, NULL) == MR_OK ? client->loop : NULL;
 }
 

@@ -3,8 +3,11 @@
 
 #include <string.h>
 
+/* Not by strspn, which builds a table in each call. */
 bool name_valid(const char *name) {
-    size_t n = strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-");
+    size_t n = 0;
+    while (name_allows(name[n]))
+        n++;
     return n > 0 && n <= NAME_BYTES_MAX && name[n] == 0;
 }
 

@@ -7,6 +7,11 @@
 
 enum { NAME_BYTES_MAX = 128 };
 
+static inline bool name_allows(int c) {
+    bool is_letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+    return is_letter || (c >= '0' && c <= '9') || c == '.' || c == '_' || c == '-';
+}
+
 bool name_valid(const char *name);
 /* Copies a name, cut to NAME_BYTES_MAX. */
 void name_copy(char out[NAME_BYTES_MAX + 1], const char *name);

@@ -23,10 +23,6 @@ enum {
     ESCAPED_BYTES = ROUTE_PREFIX_BYTES + 5 * ROUTE_NAME_BYTES
 };
 
-static bool is_allowed(int c) {
-    return name_valid((char[]){(char)c, 0});
-}
-
 static int hex_digit(char c) {
     int lower = c | 0x20;
     return c >= '0' && c <= '9' ? c - '0' : lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
@@ -40,7 +36,9 @@ static int hex_byte(const char *text) {
 
 static void append(char out[ESCAPED_BYTES], const char *text) {
     size_t used = strlen(out);
-    snprintf(out + used, ESCAPED_BYTES - used, "%s", text);
+    size_t size = strnlen(text, ESCAPED_BYTES - used - 1);
+    memcpy(out + used, text, size);
+    out[used + size] = 0;
 }
 
 static void append_byte(char out[ESCAPED_BYTES], const char *lead, unsigned char c) {
@@ -64,13 +62,13 @@ static void append_hash(char out[ESCAPED_BYTES], size_t most, const char *name) 
 
 static bool is_escape(const char *text) {
     int c = *text == '_' ? hex_byte(text + 1) : -1;
-    return c >= ' ' && c <= WIDE && (c == '.' || c == '_' || !is_allowed(c));
+    return c >= ' ' && c <= WIDE && (c == '.' || c == '_' || !name_allows(c));
 }
 
 static void append_reversible(char out[ESCAPED_BYTES], const char *name, bool dots) {
     for (; *name; name++) {
         unsigned char c = (unsigned char)*name;
-        bool plain = is_allowed(c) && !is_escape(name) && !(dots && c == '.');
+        bool plain = name_allows(c) && !is_escape(name) && !(dots && c == '.');
         append_byte(out, plain ? NULL : c < ' ' || c >= WIDE ? "_7f" : "_", c);
     }
 }
@@ -128,7 +126,9 @@ static bool is_marked(const char *name) {
 void route_exchange_name(const char *prefix, const char *name, char out[NAME_BYTES_MAX + 1]) {
     char text[ESCAPED_BYTES];
     bool other_host = !prefix[0] && route_prefix_size(name);
-    snprintf(text, sizeof text, "%s%s", prefix, name[0] ? name : DEFAULT_EXCHANGE);
+    text[0] = 0;
+    append(text, prefix);
+    append(text, name[0] ? name : DEFAULT_EXCHANGE);
     if (!name_valid(text) || is_marked(text) || other_host) {
         text[strlen(prefix)] = 0;
         append_reversible(text, name, other_host);
@@ -174,7 +174,7 @@ const char *route_queue_note(const char *mailbox, const char *declared_name, cha
 bool route_is_address(const char *text) {
     size_t prefix = route_prefix_size(text);
     for (size_t i = 0; i < prefix; i++)
-        if (!is_allowed(text[i]))
+        if (!name_allows(text[i]))
             return false;
     return text[prefix] == ':' && text[prefix + 1] && strlen(text + prefix + 1) < ROUTE_NAME_BYTES;
 }
@@ -182,7 +182,7 @@ bool route_is_address(const char *text) {
 /* True: some other name may have been escaped to this one. */
 static bool may_be_escaped(const char *name) {
     for (const char *at = strchr(name, '_'); at; at = strchr(at + 1, '_'))
-        if (hex_byte(at + 1) > 0 && !is_allowed(hex_byte(at + 1)))
+        if (hex_byte(at + 1) > 0 && !name_allows(hex_byte(at + 1)))
             return true;
     return false;
 }
@@ -284,7 +284,7 @@ bool route_candidates(const char *address, struct queue_names *out) {
     memcpy(text, address, prefix);
     memcpy(out->older, address, prefix);
     for (const char *at = out->declared; *at; at++)
-        append_byte(text, is_allowed(*at) ? NULL : "_", (unsigned char)*at);
+        append_byte(text, name_allows(*at) ? NULL : "_", (unsigned char)*at);
     if (strlen(text) <= NAME_BYTES_MAX)
         name_copy(out->escaped, text);
     if (!read_older(out->declared, out)) {

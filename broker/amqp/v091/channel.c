@@ -20,8 +20,9 @@ void channel_ok(struct channel *ch, amqp_method_number_t method) {
 }
 
 struct channel *channel_find(const struct channels *a, uint16_t number) {
-    struct channel *ch;
-    HASH_FIND(hh, a->channels, &number, sizeof number, ch);
+    struct channel *ch = a->channels;
+    if (ch && ch->number != number) /* most connections use only their first channel */
+        HASH_FIND(hh, a->channels, &number, sizeof number, ch);
     return ch;
 }
 
