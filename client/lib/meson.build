@@ -16,7 +16,12 @@ mailroom = declare_dependency(link_with: libmailroom, include_directories: [root
 
 # The static library is one object whose hidden symbols are made local, so that
 # names like loop_new do not meet those of the program it is linked into.
-one_object = [find_program('one-object'), ' '.join(cc.cmd_array()), '@OUTPUT@', '@PRIVATE_DIR@', '@INPUT@',
+one_object_flags = ['-fno-lto']
+if get_option('b_lto')
+  one_object_flags = cc.get_id() == 'gcc' ? ['-flto=auto', '-flinker-output=nolto-rel'] : ['-flto']
+endif
+one_object = [find_program('one-object'), ' '.join(cc.cmd_array() + one_object_flags),
+  '@OUTPUT@', '@PRIVATE_DIR@', '@INPUT@',
   meson.project_build_root() / 'proto/wire/libwire.a', meson.project_build_root() / 'proto/libprotocol.a',
   meson.project_build_root() / 'proto/libbatch.a', meson.project_build_root() / 'proto/base/liblogin.a',
   meson.project_build_root() / 'proto/base/libcertificate.a',
