@@ -5,7 +5,9 @@ import argparse
 import concurrent.futures
 import contextlib
 import copy
+import functools
 import itertools
+import os
 import re
 import resource
 import secrets
@@ -27,7 +29,9 @@ from pika import spec
 
 Steps = dict[str, Callable[[], object]]
 AT_ONCE = 50  # connections that set something up together
-FAN_OUTS = [('1 MB', 1_000_000, 1500), ('16 MiB', 16 << 20, 100), ('100 B', 100, 10_000)]  # bytes, queues
+# title, bytes, queues, and the messages of a run
+FAN_OUTS = [('1 MB', 1_000_000, 1500, 1), ('100 kB', 100_000, 200, 20), ('16 KiB', 16 << 10, 100, 100),
+            ('16 MiB', 16 << 20, 100, 1), ('100 B', 100, 10_000, 1)]
 FLOOD = 'a confirm, while another connection floods'
 STUCK = 'a confirm, while another connection floods a queue without a leader'
 LOGINS = 'logins with passwords at once'
@@ -108,14 +112,14 @@ def channels(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
         yield {'a message': step}
 
 
-def workers(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
+def workers(broker: brokers.Broker, sizes: list[int], in_memory: bool = True) -> Iterator[Steps]:
     def job() -> None:
         one.publish('', 'jobs')
         worker = waiting.select(harness.PATIENCE)[0][0].data
         worker.send(spec.Basic.Ack(worker.reply().delivery_tag))
 
     one = Amqp(broker)
-    if isinstance(broker, brokers.Mailroom):
+    if in_memory and isinstance(broker, brokers.Mailroom):
         broker.cluster.cli('mailbox create jobs --partitions 4 --durability none')
     else:
         one.call(durable('jobs'))
@@ -125,7 +129,7 @@ def workers(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
                 worker.call(spec.Basic.Qos(prefetch_count=1))
                 worker.call(spec.Basic.Consume(queue='jobs'))
                 waiting.register(worker.socket, selectors.EVENT_READ, worker)
-            yield {'a job': job}
+            yield {'a job' if in_memory else 'a transient job': job}
 
 
 def users(broker: brokers.Mailroom, sizes: list[int]) -> Iterator[Steps]:
@@ -163,6 +167,7 @@ POPULATIONS: list[tuple[str, Callable[..., Iterator[Steps]], int, int, bool]] = 
     ('waiting consumers, each on its own queue', waiting_consumers, 0, 10_000, True),
     ('channels', channels, 200, 2000, True),
     ('workers', workers, 100, 1000, True),
+    ('workers of a durable classic queue', functools.partial(workers, in_memory=False), 100, 1000, True),
     ('users, with TLS', users, 100, 1000, False),
     ('bindings', bindings, 1000, 250_000, True),
 ]
@@ -224,19 +229,25 @@ class Scale:
                 self.note('Scale', f'{title} beside {sizes[0]:,} and {sizes[1]:,} {what}', name, few=first, many=last,
                           growth=last / first, score=1 / last)
 
-    def broadcast(self, title: str, name: str, broker: brokers.Broker, one: Amqp, body: bytes) -> None:
-        before, began, memory = broker.cpu_seconds(), time.monotonic(), []
-        one.publish('amq.fanout', '', body=body, delivery_mode=2)
+    def broadcast(self, title: str, name: str, broker: brokers.Broker, one: Amqp, bodies: list[bytes]) -> None:
+        def publish() -> float:
+            began = time.monotonic()
+            for body in bodies:
+                one.publish('amq.fanout', '', body=body, delivery_mode=2)
+                one.await_confirms()
+            return (time.monotonic() - began) / len(bodies)
+
+        before, memory = broker.cpu_seconds(), []
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            confirm = pool.submit(one.await_confirms)
-            while concurrent.futures.wait([confirm], 0.02).not_done:
+            publishing = pool.submit(publish)
+            while concurrent.futures.wait([publishing], 0.02).not_done:
                 memory.append(broker.megabytes('status', 'RssAnon'))
-            confirm.result()
-        seconds = time.monotonic() - began
-        self.note('Wide fan-out', title, name, ms=1000 * seconds, cpu=1000 * (broker.cpu_seconds() - before),
+        seconds, cpu = publishing.result(), (broker.cpu_seconds() - before) / len(bodies)
+        os.sync()  # the next broker must not wait for this one's writes
+        self.note('Wide fan-out', title, name, ms=1000 * seconds, cpu=1000 * cpu,
                   memory=max([*memory, broker.megabytes('status', 'RssAnon')]), score=1 / seconds)
 
-    def fan_out(self, cleanup: contextlib.ExitStack, what: str, size: int, count: int) -> None:
+    def fan_out(self, cleanup: contextlib.ExitStack, what: str, size: int, count: int, messages: int) -> None:
         running = {name: self.one_node(name, cleanup) for name in self.names}
         several = {name: [Amqp(broker) for _ in range(AT_ONCE)] for name, broker in running.items()}
         queues = [f'q{i}' for i in range(self.size(count))]
@@ -246,7 +257,7 @@ class Scale:
             several[name][0].call(spec.Confirm.Select())
         for _, (name, broker) in itertools.product(range(self.options.rounds), running.items()):
             self.broadcast(f'{what} to {len(queues):,} queues', name, broker, several[name][0],
-                           secrets.token_bytes(size))
+                           [secrets.token_bytes(size) for _ in range(messages)])
 
     def lost_node(self, cleanup: contextlib.ExitStack) -> None:
         """The second figure includes the failover."""

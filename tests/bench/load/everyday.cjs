@@ -103,7 +103,7 @@ const workloads = {
             await ch.bindQueue(q, x, '');
             await ch.consume(q, () => ++copies % 100 || delivered(), { noAck: true });
         }
-        return rate(1, () => new Promise(ok => { delivered = ok; ch.publish(x, '', large); }));
+        return rate(1, () => new Promise(ok => { delivered = ok; large.writeUInt32BE(copies); ch.publish(x, '', large); }));
     },
 };
 
