@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/crc.h"
+#include "base/level.h"
 #include "base/xalloc.h"
 
 static const char segment_magic[8] = "MRJOURNL";
@@ -20,7 +21,7 @@ uint32_t segment_seed(uint64_t identity, uint32_t number) {
 void segment_header_encode(uint8_t out[SEGMENT_HEADER_BYTES], const struct segment_header *h) {
     memset(out, 0, SEGMENT_HEADER_BYTES);
     memcpy(out, segment_magic, sizeof segment_magic);
-    put_u32(out + 8, FORMAT_VERSION);
+    put_u32(out + 8, h->shares ? FORMAT_VERSION : FORMAT_VERSION_PLAIN);
     put_u32(out + 12, h->number);
     put_u32(out + 16, h->data_bytes);
     put_u32(out + 20, h->previous);
@@ -35,7 +36,8 @@ enum header_verdict segment_header_decode(const uint8_t in[SEGMENT_HEADER_BYTES]
                                           struct segment_header *out) {
     if (memcmp(in, segment_magic, sizeof segment_magic) != 0 || get_u32(in + 60) != crc32c(0, in, 60))
         return HEADER_BAD;
-    if (get_u32(in + 8) != FORMAT_VERSION)
+    bool shares = get_u32(in + 8) == FORMAT_VERSION && mailroom_level >= LEVEL_RESILIENCE;
+    if (!shares && get_u32(in + 8) != FORMAT_VERSION_PLAIN)
         return HEADER_NEWER;
     *out = (struct segment_header){.number = get_u32(in + 12),
                                    .data_bytes = get_u32(in + 16),
@@ -43,7 +45,8 @@ enum header_verdict segment_header_decode(const uint8_t in[SEGMENT_HEADER_BYTES]
                                    .identity = get_u64(in + 24),
                                    .start = get_u64(in + 32),
                                    .origin = in[40],
-                                   .suspect = get_u64(in + 44)};
+                                   .suspect = get_u64(in + 44),
+                                   .shares = shares};
     return HEADER_OK;
 }
 
@@ -198,6 +201,8 @@ void seal_add(struct encoder *index, const struct record *r) {
     encode_varint(index, r->epoch);
     encode_varint(index, r->index);
     encode_varint(index, r->bytes);
+    if (record_is_joined(r))
+        encode_varint(index, r->tail_offset);
 }
 
 static uint32_t seal_crc(const uint8_t header[SEAL_HEADER_BYTES], uint32_t seed, const void *index,
@@ -235,5 +240,7 @@ bool seal_next(struct decoder *d, struct record *out) {
     out->index = decode_varint(d);
     uint64_t bytes = decode_varint(d);
     out->bytes = (uint32_t)bytes;
+    if (record_is_joined(out))
+        out->tail_offset = (uint32_t)decode_varint(d);
     return !d->failed && bytes <= RECORD_BODY_BYTES_MAX;
 }

@@ -13,7 +13,7 @@
  *
  *   at  size  field
  *    0    8   magic "MRJOURNL"
- *    8    4   version        FORMAT_VERSION
+ *    8    4   version        1; from the journal's first SHARED record on, 2
  *   12    4   number         as in the file's name
  *   16    4   data_bytes     position of the seal
  *   20    4   previous       the segment before it, 0: none
@@ -53,6 +53,11 @@
  *   MOVED       id          its epoch   its index       like the copied record
  *   DAMAGE      id          0           from            - (flag: the promise may be lost)
  *   REMOVED     0           0           segment         -
+ *   SHARED      first user  0           0               the tail that several batches end with
+ *
+ * Version 2 (from LEVEL_RESILIENCE on) adds SHARED, and RECORD_FLAG_JOINED for ENTRY, STAGED and MOVED. The
+ * body of such a joined record is: u32 offset of an earlier SHARED record in the same segment, u32 CRC-32C of
+ * that record's body, the first 80 bytes of the batch. Offset 0: recovery has found the SHARED record damaged.
  *
  * Each write starts with a FLUSH record. It has a number (1 more than the previous one), the proven
  * position (up to which everything is known to be synced), and a summary of the partitions in the
@@ -78,8 +83,8 @@
  *
  * Seal: u32 SEAL_MAGIC, u32 count, u32 end, u32 bytes, u32 crc over these 16 bytes and the index,
  * seeded. The index follows: per record kind, type, flags, and the varints partition, epoch, index,
- * bytes. Offsets follow from the sizes. The seal only saves time: if it is bad, the segment is
- * scanned.
+ * bytes; for a joined record, also the offset of its SHARED record. The records' own offsets follow from
+ * the sizes. The seal only saves time: if it is bad, the segment is scanned.
  *
  * To change any of this: bump FORMAT_VERSION, keep the old reader, add a fixture to
  * tests/unit/journal. A file with a higher version is refused and left unchanged.
@@ -94,7 +99,8 @@
 #include "base/codec.h"
 
 enum {
-    FORMAT_VERSION = 1,
+    FORMAT_VERSION_PLAIN = 1,
+    FORMAT_VERSION = 2,
     SEGMENT_HEADER_BYTES = 64,
     RECORD_HEADER_BYTES = 40,
     RECORD_ALIGN_BYTES = 8,
@@ -102,7 +108,11 @@ enum {
     SEAL_HEADER_BYTES = 20,
     SEAL_MAGIC = 0x4c41454a,
     DAMAGE_FLAG_PROMISE_LOST = 1,
-    PROMISE_FLAG_CANDIDATE = 1
+    PROMISE_FLAG_CANDIDATE = 1,
+    RECORD_FLAG_JOINED = 2,
+    JOINED_CRC_AT = 4,
+    JOINED_HEAD_AT = 8,
+    JOINED_BYTES = 88
 };
 
 /* A larger size is considered invalid; no caller needs it. */
@@ -120,7 +130,8 @@ enum {
     X(STAGED, 8)                                                                                             \
     X(MOVED, 9)                                                                                              \
     X(DAMAGE, 10)                                                                                            \
-    X(REMOVED, 11)
+    X(REMOVED, 11)                                                                                           \
+    X(SHARED, 12)
 
 enum record_kind {
     RECORD_NONE = 0,
@@ -156,12 +167,14 @@ struct segment_header {
     uint64_t start;
     uint8_t origin;
     uint64_t suspect;
+    bool shares; /* version 2 */
 };
 
 struct record {
     uint8_t kind;
     uint8_t type;
     uint8_t flags;
+    uint32_t tail_offset; /* of a joined record: from its body or the seal; 0: unknown */
     uint64_t partition;
     uint64_t epoch;
     uint64_t index;
@@ -189,6 +202,9 @@ static inline uint64_t record_space(uint64_t body_bytes) {
 bool record_states(uint8_t kind);
 /* Whether records of this kind contain the body of an entry. */
 bool record_has_entry(uint8_t kind);
+static inline bool record_is_joined(const struct record *r) {
+    return (r->flags & RECORD_FLAG_JOINED) && r->bytes == JOINED_BYTES && record_has_entry(r->kind);
+}
 /* A partition's bit in a summary of 64 bits. */
 uint64_t summary_bit(uint64_t partition);
 

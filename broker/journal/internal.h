@@ -5,16 +5,23 @@
 
 #include "journal/commit_thread.h"
 #include "journal/recover.h"
+#include "journal/sharing.h"
 
 struct leaving { /* its REMOVED record is in the turn with this ticket */
     struct segment *segment;
     uint64_t ticket;
 };
 
+struct victim_tail { /* read once, and kept until its last joined record is copied */
+    struct body *body;
+    enum err error;
+};
+
 struct journal {
     struct store store;
     struct state state;
     struct writer writer;
+    struct sharing sharing;
     struct job_hooks hooks;
     void (*execute)(void *executor, struct journal_job *job);
     void *executor;
@@ -34,10 +41,14 @@ struct journal {
     unsigned futile_reclaims; /* in a row, on a full disk */
     bool compacting;
     bool reserve_wanted;
+    uint64_t shared_by_others; /* see journal_set_shared_by_others */
+    bool was_full;             /* at the last journal_flush */
 
     uint32_t victim;    /* the segment that is being reclaimed; 0: none */
     struct scan copies; /* its next records */
     struct seal_reader seal; /* the others */
+    struct victim_tail *victim_tails; /* one for each of its tails */
+    size_t victim_tails_count, victim_tails_bytes;
     bool copies_loaded;
     bool victim_is_cold; /* a prefetch has needed the disk */
     unsigned cold_since; /* `reclaims` when reclaiming began to wait for a prefetch; 0: it does not wait */
@@ -53,6 +64,7 @@ struct journal {
 /* Write a record about p that exists nowhere else. */
 struct position journal_put(struct journal *j, struct partition *p, struct record *r, const void *prefix,
                             size_t prefix_size, struct body *body);
+void reclaim_forget_tails(struct journal *j);
 /* Whether to put a read off until a later call. cached: the result of store_prefetch. */
 bool reclaim_awaits_disk(struct journal *j, bool cached);
 /* Sets at->in_flight. ERR_DAMAGED: the bytes are lost. */

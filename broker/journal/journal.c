@@ -38,6 +38,7 @@ static void set_up(struct journal *j, const struct journal_options *o) {
     j->writer = (struct writer){.store = &j->store, .state = &j->state, .hooks = &j->hooks, .flush = 0};
     j->store.segment_bytes = bytes;
     j->store.frees_in_steps = !o->execute;
+    sharing_open(&j->sharing);
     j->in_flight_end = &j->in_flight;
     j->reserve_wanted = o->execute; /* the journal's own thread starts with it */
 }
@@ -55,6 +56,8 @@ static void journal_free(struct journal *j) {
     free(j->leaving);
     scan_free(&j->copies);
     seal_close(&j->seal);
+    reclaim_forget_tails(j);
+    sharing_close(&j->sharing);
     carry_end(j);
     encoder_free(&j->writer.index);
     state_free(&j->state);
@@ -105,6 +108,7 @@ uint64_t journal_flush(struct journal *j) {
     if (j->prove_wanted && unrecorded)
         writer_touch(&j->writer);
     j->prove_wanted = false;
+    j->was_full = journal_full(j);
     if (turn_empty(j->writer.turn))
         return j->state.ticket - 1;
     uint64_t ticket = j->state.ticket;
@@ -299,7 +303,7 @@ bool journal_describe(const struct journal *j, uint64_t partition, uint64_t inde
     uint64_t epoch = 0;
     const struct slot *slot = p ? partition_slot(p, index, &epoch) : NULL;
     if (slot)
-        *out = slot_location(partition, index, epoch, slot);
+        *out = slot_location(&j->state, partition, index, epoch, slot);
     return slot;
 }
 
@@ -337,22 +341,17 @@ enum err journal_read_at(struct store *s, uint64_t identity, struct position at,
 }
 
 enum err journal_read(struct journal *j, const struct journal_location *location, struct body **out) {
-    struct record header;
+    struct body *tail = NULL;
     if (location->in_flight) {
         *out = location->in_flight;
         return ERR_OK;
     }
     *out = NULL;
-    struct position at = {location->segment, location->offset};
-    enum err e = journal_read_at(&j->store, j->writer.identity, at, location->bytes, &header, out);
-    if (e != ERR_OK)
-        return e;
-    if (record_has_entry(header.kind) && header.partition == location->partition &&
-        header.index == location->index && header.epoch == location->epoch)
-        return ERR_OK;
-    body_drop(*out);
-    *out = NULL;
-    return ERR_DAMAGED;
+    enum err e = location->tail_offset ? sharing_read_cached_tail(j, location, &tail) : ERR_OK;
+    if (e == ERR_OK)
+        e = sharing_read_entry(j, location, tail, out);
+    body_drop(tail);
+    return e;
 }
 
 enum err journal_read_checkpoint(struct journal *j, uint64_t partition, struct body **out) {
@@ -382,13 +381,30 @@ enum err journal_read_checkpoint(struct journal *j, uint64_t partition, struct b
 
 /* ---- space and statistics ---- */
 
-uint64_t journal_space(const struct journal *j) {
+uint64_t journal_shared(const struct journal *j) {
+    return j->state.shared_bytes;
+}
+
+void journal_set_shared_by_others(struct journal *j, uint64_t bytes) {
+    j->shared_by_others = bytes;
+}
+
+uint64_t journal_shared_on_disk(const struct journal *j) {
+    return j->state.shared_bytes + j->shared_by_others;
+}
+
+uint64_t journal_measured_space(const struct journal *j) {
     return atomic_load(&j->store.free_bytes);
+}
+
+uint64_t journal_space(const struct journal *j) {
+    uint64_t measured = journal_measured_space(j), shared = journal_shared_on_disk(j);
+    return measured > shared ? measured - shared : 0;
 }
 
 uint64_t journal_writable(const struct journal *j) {
     const struct segment *head = segment_head(&j->state);
-    uint64_t bytes = journal_space(j) + head->bytes - head->end, unwritten = journal_unwritten(j);
+    uint64_t bytes = journal_measured_space(j) + head->bytes - head->end, unwritten = journal_unwritten(j);
     if (atomic_load(&j->store.has_spare))
         bytes += atomic_load(&j->store.next_bytes);
     return bytes > unwritten ? bytes - unwritten : 0;
@@ -407,12 +423,18 @@ size_t journal_memory(const struct journal *j, uint64_t partition) {
 }
 
 bool journal_full(const struct journal *j) {
-    return atomic_load(&j->store.full);
+    if (atomic_load(&j->store.full))
+        return true;
+    if (!journal_shared_on_disk(j))
+        return false;
+    uint64_t reserve = journal_reserve(j);
+    return journal_space(j) < reserve + (j->was_full ? reserve / 4 : 0);
 }
 
 void journal_statistics(const struct journal *j, struct journal_statistics *out) {
     *out = j->statistics;
     out->total_bytes = j->store.trash.bytes;
+    out->live_bytes = j->state.shared_bytes;
     out->segments = j->state.segments_count;
     for (size_t i = 0; i < j->state.segments_count; i++) {
         out->total_bytes += j->state.segments[i]->bytes;

@@ -166,6 +166,7 @@ struct journal_location {
     uint32_t bytes; /* of the body */
     uint32_t segment;
     uint32_t offset;
+    uint32_t tail_offset;   /* of the SHARED record with the end of the body; 0: none */
     struct body *in_flight; /* set while the entry is not synced: holds a reference. journal_read returns it;
                                if you do not read, drop it */
 };
@@ -178,13 +179,17 @@ enum err journal_locate(const struct journal *j, uint64_t partition, uint64_t in
 bool journal_describe(const struct journal *j, uint64_t partition, uint64_t index, struct journal_location *out);
 /* Read its body; the caller gets a reference. Any thread; blocks on the disk. ERR_STALE: it was moved
  * or reclaimed since journal_locate: locate it again. ERR_DAMAGED: a CRC is wrong; the owner's thread
- * must then call journal_write_damage. ERR_IO: the disk failed. */
+ * must then call journal_write_damage. ERR_IO: the disk failed. A body that was written as a joined one
+ * (base/shared.h) may be returned as such. */
 enum err journal_read(struct journal *j, const struct journal_location *location, struct body **out);
 /* Read the owner's bytes of the latest checkpoint. ERR_NOT_FOUND, ERR_DAMAGED, ERR_IO. */
 enum err journal_read_checkpoint(struct journal *j, uint64_t partition, struct body **out);
 
 /* ---- writing: adds to the current turn ---- */
 
+/* From now on, the tail of joined bodies is written once in each segment. After the first such write, releases
+ * below LEVEL_RESILIENCE refuse the journal, and later starts share without this call. */
+void journal_allow_sharing(struct journal *j);
 /* Append the entry last_index + 1 (checked). body NULL: empty. */
 void journal_write_entry(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index, uint8_t type,
                          struct body *body);
@@ -274,8 +279,8 @@ bool journal_pruning(const struct journal *j, uint64_t partition);
 /* ---- space ---- */
 
 /* All messages of the batch are settled: it can be deleted after the next checkpoint. No effect for
- * unknown entries. Repeat the calls after a restart. */
-void journal_mark_dead(struct journal *j, uint64_t partition, uint64_t index);
+ * unknown entries. Repeat the calls after a restart. Returns the batch's size if its tail is shared, or 0. */
+uint32_t journal_mark_dead(struct journal *j, uint64_t partition, uint64_t index);
 /* The partition is not in the metadata: keep its data, and copy it forward without asking for checkpoints. */
 void journal_set_aside(struct journal *j, uint64_t partition, bool aside);
 
@@ -301,8 +306,16 @@ size_t journal_needs_checkpoint(struct journal *j, void (*each)(void *ctx, uint6
  * That may happen later, or only when journal_needs_checkpoint asks again. */
 void journal_carry(struct journal *j, uint64_t partition);
 
-/* journal_space: free bytes on the disk, as measured when a segment was created or removed, or in one
- * of the last ten journal_reclaim calls (if the disk is full: in the last one). journal_reserve: the
+/* The further bytes that the live batches would take if each had its own tail. A replica that copies the batches
+ * may need these bytes, so they count as used. */
+uint64_t journal_shared(const struct journal *j);
+void journal_set_shared_by_others(struct journal *j, uint64_t bytes); /* of the other journals on the disk */
+uint64_t journal_shared_on_disk(const struct journal *j);             /* the sum of both */
+/* Free bytes on the disk, as measured when a segment was created or removed, or in one of the last ten
+ * journal_reclaim calls (if the disk is full: in the last one). */
+uint64_t journal_measured_space(const struct journal *j);
+
+/* journal_space: the measured space minus journal_shared_on_disk. journal_reserve: the
  * reserved bytes. journal_full: free space is below the reserve, and has not exceeded it by a quarter
  * since. Then refuse publishes, but continue with settlements. */
 uint64_t journal_space(const struct journal *j);
@@ -310,21 +323,25 @@ void journal_measure(struct journal *j); /* again soon, for an owner that calls 
 bool journal_measuring(const struct journal *j); /* that measurement is not done yet */
 uint64_t journal_reserve(const struct journal *j);
 bool journal_full(const struct journal *j);
-/* About how many further bytes fit, in the free space and in the space that the journal has reserved. A write
+/* About how many further bytes fit, in the measured space and in the space that the journal has reserved. A write
  * beyond that waits, and holds up the records that would free space. */
 uint64_t journal_writable(const struct journal *j);
 
 /* Memory for the positions of the partition's entries. */
 size_t journal_memory(const struct journal *j, uint64_t partition);
 
+/* Memory for tails that were read, and are kept for their other copies. */
+size_t journal_cached(const struct journal *j);
+
 struct journal_statistics {
     uint64_t segments;
     uint64_t total_bytes; /* of all segment files */
-    uint64_t live_bytes;  /* bodies that are still needed */
+    uint64_t live_bytes;  /* bodies that are still needed, with every copy of a tail */
     uint64_t flushes;
     uint64_t written_bytes;
     uint64_t moved_bytes; /* copied forward */
     uint64_t reclaimed;   /* deleted segments */
+    uint64_t shared_writes, shared_moves; /* new and copied batches whose tail was in the segment already */
 };
 void journal_statistics(const struct journal *j, struct journal_statistics *out);
 

@@ -12,13 +12,18 @@
 
 enum {
     SLOT_DEAD = 1,
-    SLOT_CHECKED = 2 /* staged: written or read since the start */
+    SLOT_CHECKED = 2, /* staged: written or read since the start */
+    SLOT_JOINED = 4,
+    SLOT_LENT = 8 /* joined: a staged slot has the same record, and counts as the tail's user */
 };
 
 struct slot {
     uint32_t segment; /* 0: the bytes are lost */
     uint32_t offset;
-    uint32_t bytes;
+    union { /* see slot_bytes */
+        uint32_t bytes;
+        uint32_t tail; /* with SLOT_JOINED: an index into its segment's tails */
+    };
     uint8_t type;
     uint8_t flags;
     uint16_t above; /* in a live_list: its index minus that of its span */

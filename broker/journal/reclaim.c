@@ -32,14 +32,15 @@ enum {
     RECLAIM_ROUND_PERCENT = 50    /* if more is still referenced, copying is not worthwhile */
 };
 
-void journal_mark_dead(struct journal *j, uint64_t partition, uint64_t index) {
+uint32_t journal_mark_dead(struct journal *j, uint64_t partition, uint64_t index) {
     struct partition *p = partition_find(&j->state, partition);
     struct slot *slot = p ? partition_slot(p, index, NULL) : NULL;
     if (!slot || !state_keeps(&j->state, slot->type))
-        return;
+        return 0;
     slot_kill(&j->state, slot);
     if (slot->segment)
         segment_note_death(&j->state, slot->segment, p);
+    return slot->flags & SLOT_JOINED ? slot_bytes(&j->state, slot) : 0;
 }
 
 void journal_set_aside(struct journal *j, uint64_t partition, bool aside) {
@@ -112,7 +113,21 @@ static bool is_worth_compacting(const struct journal *j, const struct segment *g
     return j->compacting && g->refs && is_below_percent(used, g->end, RECLAIM_COMPACT_PERCENT) && copies_fit(j, used);
 }
 
+static void forget_tail(struct journal *j, struct victim_tail *t) {
+    j->victim_tails_bytes -= t->body ? t->body->size : 0;
+    body_drop(t->body);
+    t->body = NULL;
+}
+
+void reclaim_forget_tails(struct journal *j) {
+    while (j->victim_tails_count)
+        forget_tail(j, &j->victim_tails[--j->victim_tails_count]);
+    free(j->victim_tails);
+    j->victim_tails = NULL;
+}
+
 static void victim_clear(struct journal *j) {
+    reclaim_forget_tails(j);
     scan_free(&j->copies);
     seal_close(&j->seal);
     j->copies_loaded = j->victim_is_cold = false;
@@ -198,12 +213,12 @@ static struct slot *reference_to(struct journal *j, const struct segment *g, con
 
 /* Moves all slots of a record. Segment 0: its bytes are lost. */
 static void move_slots(struct journal *j, struct partition *p, uint64_t index, struct position from,
-                       struct position to) {
+                       struct slot to) {
     for (enum holder holder = 0; holder < HOLDERS; holder++) {
         struct slot *slot = slot_in(p, holder, index, from);
         if (!slot)
             continue;
-        slot_move(&j->state, slot, to.segment, to.offset);
+        slot_move(&j->state, slot, to);
         if (to.segment && slot->flags & SLOT_DEAD)
             segment_note_death(&j->state, to.segment, p);
         if (!to.segment && holder == HOLDER_LOG)
@@ -213,35 +228,58 @@ static void move_slots(struct journal *j, struct partition *p, uint64_t index, s
     }
 }
 
+static bool is_unread(const struct victim_tail *t) {
+    return !t->body && t->error == ERR_OK;
+}
+
+static enum err read_victim_entry(struct journal *j, const struct record *r,
+                                  const struct slot *slot, struct body **out) {
+    struct journal_location at = slot_location(&j->state, r->partition, r->index, r->epoch, slot);
+    if (!at.tail_offset)
+        return sharing_read_entry(j, &at, NULL, out);
+    struct victim_tail *t = &j->victim_tails[slot->tail];
+    if (is_unread(t)) {
+        t->error = sharing_read_tail(j, &at, &t->body);
+        j->victim_tails_bytes += t->body ? t->body->size : 0;
+    }
+    return t->body ? sharing_read_entry(j, &at, t->body, out) : t->error;
+}
+
 /* Returns the number of copied bytes. */
 static size_t copy_record(struct journal *j, const struct segment *g, const struct scan_item *item) {
     struct position from = {g->number, item->offset};
     struct slot *slot = reference_to(j, g, item);
     struct body *body = NULL;
-    struct record r;
     if (!slot)
         return 0;
     struct partition *p = partition_find(&j->state, item->record.partition);
-    enum err e = journal_read_at(&j->store, j->writer.identity, from, slot->bytes, &r, &body);
+    const struct slot old = *slot;
+    uint64_t bytes_before = j->writer.turn->bytes;
+    enum err e = read_victim_entry(j, &item->record, slot, &body);
     if (e != ERR_OK) {
         store_fail(&j->store, e == ERR_IO ? EIO : 0, "read", "segment");
-        move_slots(j, p, item->record.index, from, (struct position){0});
+        move_slots(j, p, item->record.index, from, (struct slot){0});
         return 0;
     }
     bool is_in_log = slot_in(p, HOLDER_LOG, item->record.index, from);
     struct record copy = {.kind = is_in_log ? RECORD_MOVED : RECORD_STAGED,
                           .type = slot->type,
-                          .epoch = r.epoch,
+                          .epoch = item->record.epoch,
                           .index = item->record.index};
-    move_slots(j, p, copy.index, from, journal_put(j, p, &copy, NULL, 0, body->size ? body : NULL));
+    struct position to = journal_put(j, p, &copy, NULL, 0, body->size ? body : NULL);
+    move_slots(j, p, copy.index, from, slot_of(&j->state, to, &copy));
     body_drop(body);
-    return copy.bytes + RECORD_HEADER_BYTES;
+    if (!(old.flags & SLOT_JOINED))
+        return copy.bytes + RECORD_HEADER_BYTES;
+    if (!g->tails[old.tail].refs)
+        forget_tail(j, &j->victim_tails[old.tail]);
+    return j->writer.turn->bytes - bytes_before;
 }
 
 static void mark_lost(struct journal *j, struct partition *p, uint64_t index, const struct slot *slot,
                       uint32_t segment) {
     if (slot->segment == segment)
-        move_slots(j, p, index, (struct position){segment, slot->offset}, (struct position){0});
+        move_slots(j, p, index, (struct position){segment, slot->offset}, (struct slot){0});
 }
 
 /* All records were copied, but a referenced one was not found: its header has become unreadable since
@@ -271,6 +309,25 @@ static bool load_copies(struct journal *j, const struct segment *g) {
     return scan_segment(&j->store, identity, g->number, g->end, &j->copies) == ERR_OK;
 }
 
+static uint64_t copy_order(const struct scan_item *item) {
+    uint32_t group = item->record.tail_offset ? item->record.tail_offset : item->offset;
+    return (uint64_t)group << 32 | item->offset;
+}
+
+static int by_copy_order(const void *a, const void *b) {
+    return (copy_order(a) > copy_order(b)) - (copy_order(a) < copy_order(b));
+}
+
+/* The copies of one tail move together. In their old order, each new segment might need all tails again. */
+static void group_by_tail(struct journal *j, const struct segment *g) {
+    if (!g->tails_count || !j->copies.count)
+        return;
+    qsort(j->copies.items, j->copies.count, sizeof *j->copies.items, by_copy_order);
+    if (!j->victim_tails)
+        j->victim_tails = xcalloc(g->tails_count, sizeof *j->victim_tails);
+    j->victim_tails_count = g->tails_count;
+}
+
 bool reclaim_awaits_disk(struct journal *j, bool cached) {
     if (cached || !j->cold_since)
         j->cold_since = cached ? 0 : j->reclaims;
@@ -282,13 +339,21 @@ bool reclaim_awaits_disk(struct journal *j, bool cached) {
 static bool prefetch_step(struct journal *j, const struct segment *g, size_t *end) {
     size_t bytes = 0, copies = 0;
     bool cached = true;
+    const struct tail *counted = NULL;
     for (*end = j->copied; *end < j->copies.count && bytes < RECLAIM_STEP_BYTES &&
                            copies < RECLAIM_STEP_COPIES && *end - j->copied < RECLAIM_STEP_CHECKS;) {
         const struct slot *slot = reference_to(j, g, &j->copies.items[(*end)++]);
         if (!slot)
             continue;
-        cached &= store_prefetch(&j->store, g->number, slot->offset, RECORD_HEADER_BYTES + (size_t)slot->bytes);
-        bytes += RECORD_HEADER_BYTES + (size_t)slot->bytes;
+        const struct tail *tail = slot_tail(&j->state, slot);
+        if (tail && tail != counted && is_unread(&j->victim_tails[slot->tail])) {
+            cached &= store_prefetch(&j->store, g->number, tail->offset, RECORD_HEADER_BYTES + (size_t)tail->bytes);
+            bytes += tail->bytes;
+            counted = tail;
+        }
+        size_t size = RECORD_HEADER_BYTES + (size_t)(tail ? JOINED_BYTES : slot->bytes);
+        cached &= store_prefetch(&j->store, g->number, slot->offset, size);
+        bytes += size;
         copies++;
     }
     return cached;
@@ -299,8 +364,10 @@ static bool copy_step(struct journal *j, const struct segment *g) {
     size_t end;
     if (!j->copies_loaded && reclaim_awaits_disk(j, store_prefetch(&j->store, g->number, g->bytes, g->bytes)))
         return false;
-    if (!j->copies_loaded || (j->copied == j->copies.count && j->seal.left))
+    if (!j->copies_loaded || (j->copied == j->copies.count && j->seal.left)) {
         j->copies_loaded = load_copies(j, g);
+        group_by_tail(j, g);
+    }
     if (!j->copies_loaded) {
         store_fail(&j->store, EIO, "read", "segment");
         return false;
@@ -413,6 +480,7 @@ enum journal_progress journal_reclaim(struct journal *j) {
     if (due)
         journal_measure(j);
 
+    sharing_expire(&j->sharing);
     bool worked = remove_left(j);
     struct segment *g = store_failed(&j->store) ? NULL : victim(j);
     relieve_full_disk(j, g);

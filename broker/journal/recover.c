@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/crc.h"
 #include "base/xalloc.h"
+#include "testing/mutation.h"
 
 /* ---- replaying ---- */
 
@@ -82,7 +83,8 @@ static enum err find_checkpoints(struct recover *r) {
 
 typedef void (*with_item)(struct recover *r, const struct recover_file *f, const struct scan_item *item);
 
-/* The records after the proven position that the new segment repeats. */
+/* The records after the proven position that the new segment repeats. A SHARED record comes with
+ * the first of them that names it, also from before that position. */
 static void each_rewritten(struct recover *r, with_item each) {
     for (size_t i = 0; i < r->count; i++) {
         const struct recover_file *f = r->files[i];
@@ -93,7 +95,7 @@ static void each_rewritten(struct recover *r, with_item each) {
             const struct scan_item *item = &f->scan.items[n];
             uint8_t kind = item->record.kind;
             bool own = kind == RECORD_FLUSH || kind == RECORD_SEGMENTS || kind == RECORD_REMOVED;
-            if (item->offset >= from && item->end <= to && !own)
+            if (item->offset >= from && item->end <= to && !own && kind != RECORD_SHARED)
                 each(r, f, item);
         }
     }
@@ -101,13 +103,20 @@ static void each_rewritten(struct recover *r, with_item each) {
 
 static void count_bytes(struct recover *r, const struct recover_file *f, const struct scan_item *item) {
     r->out->rewritten_bytes += item->end - item->offset;
+    struct scan_item *tail = scan_tail_of(&f->scan, item);
+    if (tail && !tail->counted) {
+        r->out->rewritten_bytes += tail->end - tail->offset;
+        tail->counted = true;
+    }
 }
 
-static void rewrite(struct recover *r, const struct recover_file *f, const struct scan_item *item) {
-    struct position from = {f->number, item->offset};
+/* Returns the offset of the copy. tail_offset: where the tail of a joined record is now. */
+static uint32_t copy_item(struct recover *r, const struct recover_file *f, const struct scan_item *item,
+                          uint32_t tail_offset) {
+    struct position from = {f->number, item->offset}, now = {0};
     size_t got = 0;
     if (store_failed(r->store))
-        return;
+        return 0;
     struct body *body = item->record.bytes ? body_new(item->record.bytes) : NULL;
     enum err e = ERR_OK;
     if (body)
@@ -117,13 +126,35 @@ static void rewrite(struct recover *r, const struct recover_file *f, const struc
                   crc32c(segment_seed(r->identity, f->number), body->data, got) == item->record.body_crc);
     if (right) {
         struct record record = item->record;
-        struct position now = writer_add(r->writer, &record, NULL, 0, body);
+        if (body && record_is_joined(&record) && !MUTATED(shared_left_behind)) {
+            record.tail_offset = tail_offset;
+            put_u32(body->data, tail_offset);
+        }
+        now = writer_add(r->writer, &record, NULL, 0, body);
         replay_record(&r->replay, &record, SCAN_RECORD, from, now);
     } else {
         /* it could be read before: the disk is unreliable */
         store_fail(r->store, EIO, "read", "tail");
     }
     body_drop(body);
+    return now.offset;
+}
+
+static void rewrite(struct recover *r, const struct recover_file *f, const struct scan_item *item) {
+    struct scan_item *tail = scan_tail_of(&f->scan, item);
+    if (tail && !tail->copied_to)
+        tail->copied_to = copy_item(r, f, tail, 0);
+    copy_item(r, f, item, tail ? tail->copied_to : 0);
+}
+
+/* The records count too, because the header of their segment may be bad. */
+static bool has_shared(const struct recover_file *f) {
+    if (f->state == FILE_FOREIGN)
+        return false;
+    for (size_t i = 0; i < f->scan.count; i++)
+        if (record_is_joined(&f->scan.items[i].record))
+            return true;
+    return f->header_right && f->header.shares;
 }
 
 static void write_damage(struct recover *r) {
@@ -185,6 +216,8 @@ static enum err write_fresh(struct recover *r) {
     w->flush = r->flush;
     w->proven = r->proven;
     w->suspect = r->replay.suspect;
+    for (size_t i = 0; i < r->count && !w->shares; i++)
+        w->shares = has_shared(r->files[i]);
     w->turn = turn_new(0);
     writer_begin(w, number, (uint32_t)(need > least ? need : least), ORIGIN_RECOVERY);
     each_rewritten(r, rewrite);

@@ -23,12 +23,21 @@ static uint32_t unproven_from(const struct recover_file *f) {
     return f->place == PLACE_HEAD ? f->end : 0;
 }
 
+/* A copy of the unproven records needs their tails, which may be earlier. */
+static uint32_t copied_from(const struct recover_file *f) {
+    uint32_t from = unproven_from(f);
+    for (size_t i = f->scan.count; i-- > 0 && f->scan.items[i].offset >= unproven_from(f);)
+        if (f->scan.items[i].record.tail_offset)
+            from = MIN(from, f->scan.items[i].record.tail_offset);
+    return from;
+}
+
 static bool is_short_of_space(const struct recover *r) {
     uint64_t wanted = r->store->reserve;
     for (size_t i = 0; i < r->count; i++) {
         const struct recover_file *f = r->files[i];
         if (is_unproven(f) && f->scan.end > unproven_from(f))
-            wanted += f->scan.end - unproven_from(f);
+            wanted += f->scan.end - copied_from(f);
     }
     return r->store->free_bytes < wanted;
 }

@@ -106,7 +106,7 @@ bool replay_checkpoints(struct replay *r, enum err *error) {
 /* ---- second pass ---- */
 
 /* Note where the bytes of a listed entry are. The newest copy wins. */
-static void found(struct partition *p, const struct record *record, struct position now) {
+static void found(struct partition *p, const struct record *record, struct slot now) {
     uint64_t epoch = 0;
     struct slot *slot = partition_slot(p, record->index, &epoch);
     if (!slot || (epoch && epoch != record->epoch)) /* epoch 0: its own record is missing */
@@ -117,9 +117,7 @@ static void found(struct partition *p, const struct record *record, struct posit
         live_put(&p->live, record->index, record->epoch, *slot);
         slot = live_find(&p->live, record->index, NULL);
     }
-    slot->segment = now.segment;
-    slot->offset = now.offset;
-    slot->bytes = record->bytes;
+    slot_place(slot, now);
     slot->type = record->type;
 }
 
@@ -128,7 +126,7 @@ static void append_slot(struct partition *p, uint64_t epoch) {
     p->entries[p->count++] = (struct entry_slot){.epoch = epoch};
 }
 
-static void on_entry(struct partition *p, const struct record *record, struct position now) {
+static void on_entry(struct partition *p, const struct record *record, struct slot now) {
     uint64_t last = partition_last(p);
     if (record->index <= p->base_index) { /* the checkpoint before it was lost */
         partition_damage(p, 0, true);
@@ -156,7 +154,7 @@ static void on_entry(struct partition *p, const struct record *record, struct po
 }
 
 /* After the latest checkpoint. */
-static void apply(struct partition *p, const struct record *record, struct position now) {
+static void apply(struct partition *p, const struct record *record, struct slot now) {
     switch (record->kind) {
     case RECORD_ENTRY:
         on_entry(p, record, now);
@@ -202,7 +200,7 @@ static void restore_copied(struct partition *p, uint64_t index) {
 }
 
 static void on_bad_body(struct replay *r, struct partition *p, const struct record *record,
-                        struct position now) {
+                        struct slot now) {
     enum bytes_found bad = FOUND_BAD_COPY;
     if (record->kind == RECORD_ENTRY)
         bad = FOUND_BAD_ENTRY;
@@ -222,22 +220,24 @@ static void on_bad_body(struct replay *r, struct partition *p, const struct reco
 
 /* No record lists the staged batches. They are those above the base that a snapshot has brought, and those of
  * a log that the latest checkpoint has emptied. One too many does no harm: the next snapshot releases it. */
-static void note_stray(struct replay *r, struct partition *p, const struct record *record, struct position now) {
+static void note_stray(struct replay *r, struct partition *p, const struct record *record, struct slot now) {
     bool was_emptied = !p->reached && p->checkpoint.segment && partition_last(p) == 0;
     if (record->kind != RECORD_STAGED && !was_emptied)
         return;
     if (record->index <= p->base_index || !state_keeps(r->state, record->type))
         return;
     xgrow(&p->strays, &p->strays_capacity, p->strays_count + 1, sizeof *p->strays);
-    p->strays[p->strays_count++] = (struct stray){
-        .index = record->index,
-        .epoch = record->epoch,
-        .slot = {.segment = now.segment, .offset = now.offset, .bytes = record->bytes, .type = record->type}};
+    p->strays[p->strays_count++] = (struct stray){.index = record->index, .epoch = record->epoch, .slot = now};
 }
 
 void replay_record(struct replay *r, const struct record *record, uint8_t what, struct position from,
                    struct position now) {
     uint8_t kind = record->kind;
+    if (kind == RECORD_SHARED && what == SCAN_RECORD)
+        segment_add_tail(segment_find(r->state, now.segment), now.offset, record->bytes);
+    struct slot slot = slot_of(r->state, now, record);
+    if (record_is_joined(record) && !(slot.flags & SLOT_JOINED))
+        what = SCAN_BAD_BODY; /* its tail is bad */
     struct partition *p = partition_find(r->state, record->partition);
     if (!p && kind == RECORD_MOVED && r->damaged) /* the header of its only checkpoint may be bad */
         p = partition_get(r->state, record->partition);
@@ -254,7 +254,7 @@ void replay_record(struct replay *r, const struct record *record, uint8_t what, 
     if (kind == RECORD_DROP)
         p->strays_count = 0;
     if (record_has_entry(kind) && what == SCAN_RECORD)
-        note_stray(r, p, record, now);
+        note_stray(r, p, record, slot);
     if (!p->reached && position_value(from) == position_value(p->reset)) {
         p->reached = true;
         p->reset = now;
@@ -270,11 +270,11 @@ void replay_record(struct replay *r, const struct record *record, uint8_t what, 
         !partition_slot(p, record->index, NULL))
         restore_copied(p, record->index);
     if (what == SCAN_BAD_BODY || (p->reached && kind == RECORD_CHECKPOINT))
-        on_bad_body(r, p, record, now);
+        on_bad_body(r, p, record, slot);
     else if (p->reached)
-        apply(p, record, now);
+        apply(p, record, slot);
     else if (record_has_entry(kind))
-        found(p, record, now);
+        found(p, record, slot);
 }
 
 void replay_lost(struct replay *r, uint64_t summary) {

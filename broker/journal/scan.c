@@ -63,7 +63,10 @@ static void scan_window(struct window *w, uint32_t seed, uint32_t from, struct s
     for (size_t at = from; next_header(w, seed, &at, &r); at = out->end) {
         if (at > out->end)
             add(out, &(struct record){0}, out->end, (uint32_t)at, SCAN_GAP);
+        const uint8_t *joined = record_is_joined(&r) ? window_at(w, at + RECORD_HEADER_BYTES, JOINED_BYTES) : NULL;
         bool right = body_is_right(w, seed, at + RECORD_HEADER_BYTES, &r);
+        if (joined && right)
+            r.tail_offset = get_u32(joined);
         size_t end = at + record_space(r.bytes);
         add(out, &r, (uint32_t)at, (uint32_t)(end < w->size ? end : w->size),
             right ? SCAN_RECORD : SCAN_BAD_BODY);
@@ -128,6 +131,19 @@ bool scan_seal(struct store *s, uint64_t identity, uint32_t number, uint32_t dat
     if (!good)
         scan_free(out);
     return good;
+}
+
+static int by_offset(const void *key, const void *item) {
+    uint32_t wanted = *(const uint32_t *)key, offset = ((const struct scan_item *)item)->offset;
+    return (wanted > offset) - (wanted < offset);
+}
+
+struct scan_item *scan_tail_of(const struct scan *s, const struct scan_item *item) {
+    if (!item->record.tail_offset)
+        return NULL;
+    size_t earlier = (size_t)(item - s->items);
+    struct scan_item *tail = bsearch(&item->record.tail_offset, s->items, earlier, sizeof *s->items, by_offset);
+    return tail && tail->what == SCAN_RECORD && tail->record.kind == RECORD_SHARED ? tail : NULL;
 }
 
 void scan_free(struct scan *s) {

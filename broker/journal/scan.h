@@ -22,6 +22,8 @@ struct scan_item {
     uint32_t offset;
     uint32_t end; /* where the next one starts */
     uint8_t what;
+    bool counted;       /* recovery, for a SHARED record: the new segment has room for a copy */
+    uint32_t copied_to; /* the offset of that copy; 0: none yet */
 };
 
 struct scan {
@@ -39,6 +41,8 @@ enum err scan_segment(struct store *s, uint64_t identity, uint32_t number, uint3
  * False: there is no valid seal. */
 bool scan_seal(struct store *s, uint64_t identity, uint32_t number, uint32_t data_bytes, uint32_t end,
                struct scan *out);
+/* The valid SHARED record that an item of this scan names, or NULL. */
+struct scan_item *scan_tail_of(const struct scan *s, const struct scan_item *item);
 void scan_free(struct scan *s);
 
 /* The same as scan_seal, in parts. Always close the reader. */

@@ -13,12 +13,13 @@ void journal_stage_begin(struct journal *j, uint64_t partition) {
     p->staging = (struct staging){.open = true, .earlier = p->staging.batches};
 }
 
-static bool is_batch(const struct slot *slot, uint64_t epoch, const struct journal_location *batch) {
+static bool is_batch(const struct state *s, const struct slot *slot, uint64_t epoch,
+                     const struct journal_location *batch) {
     if (!slot || !slot->segment || MUTATED(nothing_reused))
         return false;
     if (MUTATED(reuse_ignores_epoch))
         return true;
-    return epoch == batch->epoch && slot->type == batch->type && slot->bytes == batch->bytes;
+    return epoch == batch->epoch && slot->type == batch->type && slot_bytes(s, slot) == batch->bytes;
 }
 
 /* Releases the earlier batches up to this one, and returns its slot if it is among them. */
@@ -26,9 +27,9 @@ static struct slot pass_earlier(struct state *s, struct staging *g, const struct
     struct slot found = {0};
     for (struct live_cursor c = live_from(&g->earlier, g->listed_to + 1); c.slot && c.index <= batch->index;
          live_next(&g->earlier, &c)) {
-        if (c.index == batch->index && is_batch(c.slot, c.epoch, batch))
+        if (c.index == batch->index && is_batch(s, c.slot, c.epoch, batch))
             found = *c.slot;
-        slot_move(s, c.slot, 0, 0);
+        slot_move(s, c.slot, (struct slot){0});
     }
     g->listed_to = batch->index;
     return found;
@@ -39,14 +40,16 @@ enum staged_source journal_stage(struct journal *j, const struct journal_locatio
     struct staging *g = &p->staging;
     CHECK(g->open && batch->index > g->listed_to);
     uint64_t epoch = 0;
-    const struct slot *own = partition_slot(p, batch->index, &epoch);
+    struct slot *own = partition_slot(p, batch->index, &epoch);
     struct slot slot = pass_earlier(&j->state, g, batch);
     enum staged_source source = slot.segment ? STAGED_EARLIER : STAGED_NOWHERE;
-    if (source == STAGED_NOWHERE && is_batch(own, epoch, batch)) {
+    if (source == STAGED_NOWHERE && is_batch(&j->state, own, epoch, batch)) {
         source = STAGED_FROM_LOG;
-        slot = (struct slot){.segment = own->segment, .offset = own->offset};
+        slot_place(&slot, *own);
+        slot_lend(&j->state, own, true);
     }
-    slot.bytes = batch->bytes;
+    if (!(slot.flags & SLOT_JOINED))
+        slot.bytes = batch->bytes;
     slot.type = batch->type;
     slot_hold(&j->state, &slot);
     live_append(&g->batches, batch->index, batch->epoch, slot);
@@ -66,25 +69,30 @@ void journal_write_staged(struct journal *j, const struct journal_location *batc
         .kind = RECORD_STAGED, .type = batch->type, .epoch = batch->epoch, .index = batch->index};
     struct position at = journal_put(j, p, &r, NULL, 0, body);
     slot->flags = SLOT_CHECKED;
-    slot_move(&j->state, slot, at.segment, at.offset);
+    slot_move(&j->state, slot, slot_of(&j->state, at, &r));
     p->staging.missing--;
 }
 
 /* ---- between snapshots ---- */
 
-/* `own` moves through the live batches, so the calls must ascend. */
-static bool log_has_record(const struct partition *p, struct live_cursor *own, const struct live_cursor *c) {
+/* The log's slot of the same record, or NULL. `own` moves through the live batches, so the calls must ascend.
+ */
+static struct slot *slot_in_log(const struct partition *p, struct live_cursor *own,
+                                const struct live_cursor *c) {
     while (own->slot && own->index < c->index)
         live_next(&p->live, own);
-    const struct slot *slot = c->index > p->base_index ? partition_slot(p, c->index, NULL) : own->slot;
-    return slot && slot->segment == c->slot->segment && slot->offset == c->slot->offset;
+    struct slot *slot = c->index > p->base_index ? partition_slot(p, c->index, NULL) : own->slot;
+    return slot && slot->segment == c->slot->segment && slot->offset == c->slot->offset ? slot : NULL;
 }
 
 /* A record with two slots counts twice in its segment, which would keep that from being reclaimed. */
 static void keep_records(struct state *s, struct partition *p, struct live_list *list) {
     struct live_cursor own = live_from(&p->live, 0);
     for (struct live_cursor c = live_from(list, 0); c.slot; live_next(list, &c)) {
-        if (c.slot->segment && !log_has_record(p, &own, &c))
+        struct slot *in_log = slot_in_log(p, &own, &c);
+        if (in_log)
+            slot_lend(s, in_log, false);
+        if (c.slot->segment && !in_log)
             live_append(&p->staging.batches, c.index, c.epoch, *c.slot);
         else
             slot_release(s, c.slot);
@@ -113,7 +121,7 @@ static void merge(struct state *s, struct partition *p, const struct live_list *
     }
     if (!is_wanted)
         return;
-    own.slot.flags = 0;
+    own.slot.flags &= SLOT_JOINED;
     slot_hold(s, &own.slot);
     live_append(&p->staging.batches, index, own.epoch, own.slot);
 }
@@ -146,7 +154,7 @@ void staging_give_way(struct state *s, uint64_t bytes) {
         while (!p->staging.open && p->staging.batches.count && released < bytes) {
             struct slot slot = live_pop(&p->staging.batches);
             slot_release(s, &slot);
-            released += record_space(slot.bytes);
+            released += record_space(slot_bytes(s, &slot));
         }
     }
 }
@@ -159,7 +167,7 @@ enum staged_state journal_staged_from(const struct journal *j, uint64_t partitio
     struct live_cursor c = live_from(&p->staging.batches, index);
     if (!c.slot)
         return STAGED_END;
-    *out = slot_location(partition, c.index, c.epoch, c.slot);
+    *out = slot_location(&j->state, partition, c.index, c.epoch, c.slot);
     if (!c.slot->segment)
         return STAGED_MISSING;
     bool is_trusted = !p->damaged || (c.slot->flags & SLOT_CHECKED) || MUTATED(damaged_bytes_reused);
@@ -181,7 +189,8 @@ void journal_staged_checked(struct journal *j, const struct journal_location *at
     if (readable) {
         slot->flags |= SLOT_CHECKED;
     } else {
-        slot_move(&j->state, slot, 0, 0);
+        slot_move(&j->state, slot, (struct slot){0});
+        sharing_distrust(&j->sharing);
         g->missing++;
     }
 }
@@ -192,10 +201,10 @@ bool journal_can_reuse(const struct journal *j, const struct journal_location *b
     if (!p)
         return false;
     const struct slot *slot = partition_slot(p, batch->index, &epoch);
-    if (is_batch(slot, epoch, batch))
+    if (is_batch(&j->state, slot, epoch, batch))
         return true;
     slot = live_find(p->staging.open ? &p->staging.earlier : &p->staging.batches, batch->index, &epoch);
-    return is_batch(slot, epoch, batch);
+    return is_batch(&j->state, slot, epoch, batch);
 }
 
 bool journal_has_staged(const struct journal *j, uint64_t partition) {
@@ -208,13 +217,21 @@ bool journal_misses_staged(const struct journal *j, uint64_t partition) {
     return p && p->staging.open && p->staging.missing;
 }
 
+/* A dead copy has no part in journal_shared, and its tail is freed only with all other copies. */
+static uint64_t space_of(const struct state *s, const struct slot *slot) {
+    bool is_dead_copy = slot->flags & SLOT_JOINED && slot->flags & SLOT_DEAD;
+    if (is_dead_copy && slot_tail(s, slot)->users)
+        return record_space(JOINED_BYTES);
+    return record_space(slot_bytes(s, slot) / (is_dead_copy ? slot_tail(s, slot)->refs : 1));
+}
+
 uint64_t journal_log_space(struct journal *j, uint64_t partition) {
     struct partition *p = partition_get(&j->state, partition);
     uint64_t bytes = p->checkpoint.bytes;
     prune_finish(&j->state, p);
     for (size_t i = 0; i < p->live.count; i++)
-        bytes += record_space(p->live.items[i].bytes);
+        bytes += space_of(&j->state, &p->live.items[i]);
     for (size_t i = 0; i < p->count; i++)
-        bytes += record_space(p->entries[i].slot.bytes);
+        bytes += space_of(&j->state, &p->entries[i].slot);
     return bytes;
 }

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/large.h"
+#include "base/shared.h"
 #include "base/xalloc.h"
 #include "testing/mutation.h"
 
@@ -68,7 +69,13 @@ struct segment *segment_take(struct state *s, uint32_t number) {
 
 void segment_free(struct segment *g) {
     free(g->partitions);
+    free(g->tails);
     free(g);
+}
+
+void segment_add_tail(struct segment *g, uint32_t offset, uint32_t bytes) {
+    xgrow(&g->tails, &g->tails_capacity, g->tails_count + 1, sizeof *g->tails);
+    g->tails[g->tails_count++] = (struct tail){.offset = offset, .bytes = bytes};
 }
 
 static void add_holder(struct segment *g, struct partition *p) {
@@ -102,51 +109,134 @@ static bool counts_as_live(const struct state *s, const struct slot *slot) {
     return state_keeps(s, slot->type) && !(slot->flags & SLOT_DEAD);
 }
 
+static int by_offset(const void *key, const void *item) {
+    uint32_t wanted = *(const uint32_t *)key, offset = ((const struct tail *)item)->offset;
+    return (wanted > offset) - (wanted < offset);
+}
+
+struct slot slot_of(struct state *s, struct position at, const struct record *r) {
+    struct slot slot = {.segment = at.segment, .offset = at.offset, .bytes = r->bytes, .type = r->type};
+    const struct segment *g = r->tail_offset ? segment_find(s, at.segment) : NULL;
+    if (!g || !g->tails_count)
+        return slot;
+    const struct tail *t = bsearch(&r->tail_offset, g->tails, g->tails_count, sizeof *g->tails, by_offset);
+    if (t) {
+        slot.flags = SLOT_JOINED;
+        slot.tail = (uint32_t)(t - g->tails);
+    }
+    return slot;
+}
+
+const struct tail *slot_tail(const struct state *s, const struct slot *slot) {
+    return slot->flags & SLOT_JOINED ? &s->segments[segment_place(s, slot->segment)]->tails[slot->tail] : NULL;
+}
+
+uint32_t slot_bytes(const struct state *s, const struct slot *slot) {
+    const struct tail *t = slot_tail(s, slot);
+    return t ? BODY_HEAD_BYTES + t->bytes : slot->bytes;
+}
+
+void slot_place(struct slot *slot, struct slot place) {
+    slot->segment = place.segment;
+    slot->offset = place.offset;
+    slot->bytes = place.bytes;
+    slot->flags = (uint8_t)((slot->flags & ~SLOT_JOINED) | (place.flags & SLOT_JOINED));
+}
+
+static uint32_t own_bytes(const struct slot *slot) {
+    return slot->flags & SLOT_JOINED ? JOINED_BYTES : slot->bytes;
+}
+
+static bool uses_tail(const struct slot *slot) {
+    return (slot->flags & (SLOT_JOINED | SLOT_LENT)) == SLOT_JOINED;
+}
+
+static void add_live(struct state *s, struct segment *g, const struct slot *slot) {
+    if (!counts_as_live(s, slot))
+        return;
+    g->live += own_bytes(slot);
+    if (!uses_tail(slot))
+        return;
+    struct tail *t = &g->tails[slot->tail];
+    if (t->users++)
+        s->shared_bytes += t->bytes;
+    else
+        g->live += t->bytes;
+}
+
+static void remove_live(struct state *s, struct segment *g, const struct slot *slot) {
+    if (!counts_as_live(s, slot))
+        return;
+    g->live -= own_bytes(slot);
+    if (!uses_tail(slot))
+        return;
+    struct tail *t = &g->tails[slot->tail];
+    CHECK(t->users > 0);
+    if (--t->users)
+        s->shared_bytes -= t->bytes;
+    else
+        g->live -= t->bytes;
+}
+
 void slot_hold(struct state *s, const struct slot *slot) {
     if (!slot->segment)
         return;
     struct segment *g = segment_find(s, slot->segment);
     CHECK(g);
     g->refs++;
-    g->held += slot->bytes;
-    if (counts_as_live(s, slot))
-        g->live += slot->bytes;
+    g->held += own_bytes(slot);
+    if (slot->flags & SLOT_JOINED && g->tails[slot->tail].refs++ == 0)
+        g->held += g->tails[slot->tail].bytes;
+    add_live(s, g, slot);
 }
 
 void slot_release(struct state *s, const struct slot *slot) {
     if (!slot->segment)
         return;
     struct segment *g = segment_find(s, slot->segment);
-    CHECK(g && g->refs > 0 && g->held >= slot->bytes);
+    CHECK(g && g->refs > 0 && g->held >= own_bytes(slot));
     g->refs--;
-    g->held -= slot->bytes;
+    g->held -= own_bytes(slot);
+    if (slot->flags & SLOT_JOINED && --g->tails[slot->tail].refs == 0)
+        g->held -= g->tails[slot->tail].bytes;
     g->release = s->ticket;
-    if (counts_as_live(s, slot))
-        g->live -= slot->bytes;
+    remove_live(s, g, slot);
 }
 
-void slot_move(struct state *s, struct slot *slot, uint32_t segment, uint32_t offset) {
+void slot_move(struct state *s, struct slot *slot, struct slot place) {
+    if (!place.segment)
+        place.bytes = slot_bytes(s, slot);
     slot_release(s, slot);
-    slot->segment = segment;
-    slot->offset = offset;
+    slot_place(slot, place);
     slot_hold(s, slot);
 }
 
+void slot_lend(struct state *s, struct slot *slot, bool lent) {
+    if (!(slot->flags & SLOT_JOINED))
+        return;
+    struct segment *g = segment_find(s, slot->segment);
+    remove_live(s, g, slot);
+    slot->flags = (uint8_t)(lent ? slot->flags | SLOT_LENT : slot->flags & ~SLOT_LENT);
+    add_live(s, g, slot);
+}
+
 void slot_kill(struct state *s, struct slot *slot) {
-    if (slot->segment && counts_as_live(s, slot))
-        segment_find(s, slot->segment)->live -= slot->bytes;
+    if (slot->segment)
+        remove_live(s, segment_find(s, slot->segment), slot);
     slot->flags |= SLOT_DEAD;
 }
 
-struct journal_location slot_location(uint64_t partition, uint64_t index, uint64_t epoch,
+struct journal_location slot_location(const struct state *s, uint64_t partition, uint64_t index, uint64_t epoch,
                                       const struct slot *slot) {
+    const struct tail *t = slot_tail(s, slot);
     return (struct journal_location){.partition = partition,
                                      .index = index,
                                      .epoch = epoch,
                                      .type = slot->type,
-                                     .bytes = slot->bytes,
+                                     .bytes = slot_bytes(s, slot),
                                      .segment = slot->segment,
-                                     .offset = slot->offset};
+                                     .offset = slot->offset,
+                                     .tail_offset = t ? t->offset : 0};
 }
 
 void checkpoint_count(struct state *s, const struct partition *p, int by) {

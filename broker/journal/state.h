@@ -3,7 +3,8 @@
  * The journal's state in memory: where each entry of each partition is, and what each segment
  * contains. Pure: no file, no lock. Owner's thread.
  *
- * A slot references a segment. The segment's `refs`, `live` and `held` are the sums over its slots.
+ * A slot references a segment. The segment's `refs`, `live` and `held` are the sums over its slots,
+ * in which a tail that several slots share counts once.
  * Two tickets concern durability: a segment's `release` (the turn in which its last reference ended)
  * and a partition's `ticket` (the turn of its latest checkpoint or drop).
  */
@@ -66,6 +67,12 @@ struct partition {
     UT_hash_handle hh;
 };
 
+struct tail { /* a SHARED record */
+    uint32_t offset, bytes;
+    uint32_t refs;  /* slots */
+    uint32_t users; /* those that are neither dead nor lent */
+};
+
 struct segment {
     uint32_t number;
     uint32_t bytes;       /* data_bytes of its header */
@@ -80,6 +87,8 @@ struct segment {
     bool has_copies;             /* MOVED or STAGED records */
     uint64_t *partitions;        /* those with a record that exists nowhere else, or with a dead copy */
     size_t partitions_count, partitions_capacity;
+    struct tail *tails; /* ascending by offset */
+    size_t tails_count, tails_capacity;
 };
 
 struct state {
@@ -90,6 +99,7 @@ struct state {
     uint64_t ticket;        /* of the current turn */
     size_t step;            /* see journal_set_step */
     struct pruning *prunings;
+    uint64_t shared_bytes; /* see journal_shared */
     uint8_t batch_type, saved_type;
 };
 
@@ -107,6 +117,7 @@ struct segment *segment_head(const struct state *s);
 /* Remove it from the list; it must be empty. Free it with segment_free. */
 struct segment *segment_take(struct state *s, uint32_t number);
 void segment_free(struct segment *g);
+void segment_add_tail(struct segment *g, uint32_t offset, uint32_t bytes);
 void segment_note(struct segment *g, struct partition *p);
 /* A batch in this segment has died. Only a checkpoint releases the batch, so reclaiming must ask the partition for
  * one, even if the segment has nothing but copies of the partition's batches. */
@@ -125,12 +136,22 @@ uint64_t partition_last_epoch(const struct partition *p);
 /* After the base, or live up to it; NULL: none. epoch may be NULL. */
 struct slot *partition_slot(const struct partition *p, uint64_t index, uint64_t *epoch);
 
+/* The slot for a record at this position. If the tail of a joined record is unknown, the slot lacks SLOT_JOINED, and
+ * a read finds damage. */
+struct slot slot_of(struct state *s, struct position at, const struct record *r);
+const struct tail *slot_tail(const struct state *s, const struct slot *slot); /* NULL: not joined */
+/* The size of the whole entry, with its tail. */
+uint32_t slot_bytes(const struct state *s, const struct slot *slot);
+/* Sets a slot's record without counting. */
+void slot_place(struct slot *slot, struct slot place);
+
 /* Count a reference, change its position, mark it as dead. */
 void slot_hold(struct state *s, const struct slot *slot);
 void slot_release(struct state *s, const struct slot *slot);
-void slot_move(struct state *s, struct slot *slot, uint32_t segment, uint32_t offset);
+void slot_move(struct state *s, struct slot *slot, struct slot place); /* segment 0: the bytes are lost */
+void slot_lend(struct state *s, struct slot *slot, bool lent);
 void slot_kill(struct state *s, struct slot *slot);
-struct journal_location slot_location(uint64_t partition, uint64_t index, uint64_t epoch,
+struct journal_location slot_location(const struct state *s, uint64_t partition, uint64_t index, uint64_t epoch,
                                       const struct slot *slot);
 
 /* Count the partition's checkpoint in its segment (by = 1), or no longer (-1). */

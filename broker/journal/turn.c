@@ -109,7 +109,8 @@ void writer_begin(struct writer *w, uint32_t number, uint32_t bytes, uint8_t ori
                                .identity = w->identity,
                                .start = w->start,
                                .origin = origin,
-                               .suspect = w->suspect};
+                               .suspect = w->suspect,
+                               .shares = w->shares};
     CHECK(number > h.previous);
     segment_add(w->state, number, bytes, SEGMENT_HEADER_BYTES);
     w->seed = segment_seed(w->identity, number);
@@ -164,15 +165,17 @@ void writer_list(struct writer *w) {
 
 /* ---- segments ---- */
 
-/* Open a chunk with room for a record of this size, in a new segment if necessary. */
-static void make_room(struct writer *w, uint64_t space) {
+static bool head_has_space(const struct writer *w, uint64_t space, bool open) {
     const struct segment *head = segment_head(w->state);
-    bool open = has_open_chunk(w);
-    if (head->end + space + (open ? 0 : RECORD_HEADER_BYTES) <= head->bytes) {
-        if (!open)
-            begin_chunk(w, 0, NULL);
-        return;
-    }
+    return head->end + space + (open ? 0 : RECORD_HEADER_BYTES) <= head->bytes;
+}
+
+bool writer_fits(const struct writer *w, uint64_t space) {
+    return head_has_space(w, space, has_open_chunk(w));
+}
+
+static void rotate(struct writer *w, uint64_t space) {
+    const struct segment *head = segment_head(w->state);
     /* a new segment has room for its list and the record, whatever their size */
     uint64_t list = record_space(8 * w->state->segments_count);
     uint64_t need = SEGMENT_HEADER_BYTES + RECORD_HEADER_BYTES + list + space;
@@ -190,6 +193,22 @@ static void make_room(struct writer *w, uint64_t space) {
     writer_begin(w, head->number + 1, (uint32_t)bytes, ORIGIN_ROTATION);
     writer_list(w);
     w->turn->chores = journal_job_link(w->turn->chores, job_chore(w->store, JOB_RESERVE, 0));
+}
+
+/* Open a chunk with room for a record of this size, in a new segment if necessary. */
+static void make_room(struct writer *w, uint64_t space) {
+    bool open = has_open_chunk(w);
+    if (!head_has_space(w, space, open))
+        rotate(w, space);
+    else if (!open)
+        begin_chunk(w, 0, NULL);
+}
+
+void writer_prepare_sharing(struct writer *w, uint64_t space) {
+    if (w->shares && writer_fits(w, space))
+        return;
+    w->shares = true;
+    rotate(w, space);
 }
 
 struct position writer_add(struct writer *w, struct record *r, const void *prefix, size_t prefix_size,

@@ -65,6 +65,7 @@ struct writer {
     uint64_t identity;
     uint64_t start;
     uint64_t suspect;               /* copied to the headers of new segments */
+    bool shares;                    /* the head and all later segments have version 2 */
     uint64_t flush;                 /* number of the last flush */
     struct position proven;         /* known to be synced */
     struct position proven_written; /* highest position that a flush has recorded as proven */
@@ -96,6 +97,10 @@ struct record_part {
 /* The same for any parts. turn_find returns the body of the last one. */
 struct position writer_add_parts(struct writer *w, struct record *r, const struct record_part *parts,
                                  size_t count);
+/* Whether records of this record_space fit into the head. */
+bool writer_fits(const struct writer *w, uint64_t space);
+/* Starts a new segment, unless the head has this space and may contain SHARED records. */
+void writer_prepare_sharing(struct writer *w, uint64_t space);
 /* If the turn is empty, add a chunk with only a FLUSH record. */
 void writer_touch(struct writer *w);
 /* Number the flushes and prepare the job. The caller owns the turn; w->turn is NULL afterwards. */

@@ -3,22 +3,20 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/shared.h"
 #include "base/xalloc.h"
 #include "journal/internal.h"
 
 struct position journal_put(struct journal *j, struct partition *p, struct record *r, const void *prefix,
                             size_t prefix_size, struct body *body) {
     r->partition = p->id;
-    struct position at = writer_add(&j->writer, r, prefix, prefix_size, body);
+    struct position at =
+        body_tail(body) ? sharing_write(j, r, body) : writer_add(&j->writer, r, prefix, prefix_size, body);
     if (record_states(r->kind))
         segment_note(segment_head(&j->state), p);
     else
         segment_head(&j->state)->has_copies = true;
     return at;
-}
-
-static struct slot slot_at(struct position at, const struct record *r) {
-    return (struct slot){.segment = at.segment, .offset = at.offset, .bytes = r->bytes, .type = r->type};
 }
 
 void journal_write_entry(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index, uint8_t type,
@@ -27,7 +25,7 @@ void journal_write_entry(struct journal *j, uint64_t partition, uint64_t epoch, 
     CHECK(index == partition_last(p) + 1 && epoch >= partition_last_epoch(p));
     struct record r = {.kind = RECORD_ENTRY, .type = type, .epoch = epoch, .index = index};
     struct position at = journal_put(j, p, &r, NULL, 0, body);
-    partition_append(&j->state, p, epoch, slot_at(at, &r));
+    partition_append(&j->state, p, epoch, slot_of(&j->state, at, &r));
     p->dropped = false;
 }
 
@@ -95,6 +93,7 @@ void journal_write_drop(struct journal *j, uint64_t partition, uint64_t promise)
 
 void journal_write_damage(struct journal *j, uint64_t partition, uint64_t from_index) {
     struct partition *p = partition_get(&j->state, partition);
+    sharing_distrust(&j->sharing);
     partition_damage(p, from_index, false);
     write_damage(j, p);
 }
@@ -165,7 +164,7 @@ enum err journal_put_checkpoint(struct journal *j, struct partition *p, const st
     body_drop(list);
     partition_promise(p, c->base_epoch, 0);
     checkpoint_count(&j->state, p, -1);
-    p->checkpoint = slot_at(at, &r);
+    p->checkpoint = slot_of(&j->state, at, &r);
     checkpoint_count(&j->state, p, 1);
     p->reset = at;
     p->listed = runs->since.segment ? runs->since : at;

@@ -144,7 +144,7 @@ bool rlog_checkpoint(struct rlog *l) {
         end(l);
     if (base <= l->checkpoint_base || !replica_counts(l->replica))
         return false;
-    l->dead = 0;
+    l->dead = l->dead_shared_bytes = 0;
     begin(l, 0, base);
     l->draft->urgent = urgent;
     checkpoint_step(l, l->draft);

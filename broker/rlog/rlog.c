@@ -24,6 +24,7 @@ static_assert(REPLICA_STATE_BYTES_MAX + (16 << 20) <= RECORD_BODY_BYTES_MAX,
               "a checkpoint fits into a record");
 
 enum { DEAD_BATCH_WORTH_BYTES = 32 }; /* of a checkpoint that frees the batch */
+enum { DEAD_SHARED_BYTES_MIN = 256 << 10, DEAD_SHARED_CHECKPOINTS = 64 };
 
 /* The writes of all logs in one turn, with the mark of each replica. */
 struct rlog_flush {
@@ -152,6 +153,14 @@ bool rlog_run(struct rlog *l, usec_t now) {
     return any;
 }
 
+/* Shared batches hardly fill segments, so reclaiming asks late for their checkpoint. But a restart, and a follower
+ * that returns, would handle every dead copy. So all logs together keep about one segment of such copies. */
+static bool has_many_dead_copies(const struct rlog *l) {
+    if (l->dead_shared_bytes < DEAD_SHARED_BYTES_MIN + DEAD_SHARED_CHECKPOINTS * (uint64_t)l->checkpoint_bytes)
+        return false;
+    return l->dead_shared_bytes * HASH_COUNT(l->logs->open) > JOURNAL_SEGMENT_BYTES_DEFAULT;
+}
+
 void rlog_pump(struct rlog *l, usec_t now) {
     if (replica_dirty(l->replica))
         replica_pump(l->replica, now, l->effects);
@@ -169,6 +178,7 @@ void rlog_pump(struct rlog *l, usec_t now) {
     uint64_t entries = l->checkpoint_entries + l->checkpoint_bytes / RLOG_CHECKPOINT_BYTES_PER_ENTRY;
     /* A purge needs few entries, and dead batches take memory until the next checkpoint. */
     bool many_died = l->dead > entries && l->dead * DEAD_BATCH_WORTH_BYTES > l->checkpoint_bytes;
+    many_died |= has_many_dead_copies(l);
     bool due = l->kept.prev || many_died || l->applied >= l->checkpoint_base + entries ||
                (l->checkpoint_due && l->applied >= l->checkpoint_due);
     if (due && !rlog_busy(l) && !keep_log(l)) {
@@ -282,7 +292,7 @@ void rlogs_free(struct rlogs *s) {
 /* ---- space ---- */
 
 void rlog_batch_dead(struct rlog *l, uint64_t index) {
-    journal_mark_dead(l->logs->journal, l->id, index);
+    l->dead_shared_bytes += journal_mark_dead(l->logs->journal, l->id, index);
     l->dead++;
 }
 

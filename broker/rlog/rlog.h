@@ -115,6 +115,7 @@ struct rlog {
     uint64_t checkpoint_entries;
     size_t checkpoint_bytes;       /* of the last one */
     uint64_t dead;                 /* batches that have died since */
+    uint64_t dead_shared_bytes;    /* of those with a shared tail */
     uint64_t checkpoint_due;       /* write one when this entry is applied; 0: none */
     uint64_t checkpoint_unflushed; /* base of a checkpoint written in this turn; 0: none */
     bool unflushed;                /* it wrote something in this turn */

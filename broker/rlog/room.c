@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Disk space for copies. A copy leaves a quarter more than the reserve, so that it never makes the disk full.
- * Only a replica that its majority needs may use half of the reserve: without it, no ack could commit and
- * free space.
+ * Only a replica that its majority needs may use half of the reserve, and the space that sharing has saved:
+ * without it, no ack could commit and free space.
  */
 #include "journal/staging.h"
 #include "rlog/rlog.h"
@@ -10,10 +10,13 @@
 
 uint64_t rlogs_lack(const struct rlogs *s, uint64_t bytes, bool needed) {
     uint64_t reserve = journal_reserve(s->journal);
-    uint64_t space = journal_space(s->journal);
+    uint64_t space = journal_measured_space(s->journal);
     uint64_t wanted = bytes + journal_unwritten(s->journal) + (needed ? reserve / 2 : reserve + reserve / 4);
-    if (journal_full(s->journal) && space >= reserve + reserve / 4) /* a quota refuses writes */
+    if (journal_full(s->journal) &&
+        journal_space(s->journal) >= reserve + reserve / 4) /* a quota refuses writes */
         space = reserve;
+    else if (!needed)
+        wanted += journal_shared_on_disk(s->journal);
     return wanted > space && !MUTATED(copy_not_admitted) ? wanted - space : 0;
 }
 

@@ -162,16 +162,21 @@ void disk_statistics(struct shard_process *p) {
     journal_statistics(j, &stats);
     /* All shards of a node use one disk: the first one reports it. */
     if (child_index(p->child) == 0 && journal_full(j) != p->disk_full) {
-        char free_bytes[32], reserve[32];
+        char free_bytes[32], reserve[32], note[80] = "";
         p->disk_full = !p->disk_full;
         size_format(journal_space(j) / MIB * MIB, free_bytes);
         size_format(journal_reserve(j) / MIB * MIB, reserve);
+        if (journal_shared_on_disk(j) >= MIB) {
+            char shared[32];
+            size_format(journal_shared_on_disk(j) / MIB * MIB, shared);
+            snprintf(note, sizeof note, " (copies of shared bodies count as %s)", shared);
+        }
         if (p->disk_full)
             log_event(
                 LOG_ERROR, EVENT_DISK_FULL, "",
-                "the disk is nearly full: %s free, %s are reserved for consumers; publishes are refused "
+                "the disk is nearly full: %s free%s, %s are reserved for consumers; publishes are refused "
                 "until there is more space, except where a majority of the replicas has room",
-                free_bytes, reserve);
+                free_bytes, note, reserve);
         else
             log_event(LOG_INFO, EVENT_DISK_FREE, "",
                       "the disk has space again: %s free; publishes are accepted", free_bytes);

@@ -140,6 +140,7 @@ static uint64_t counted_bytes(const struct shard *s) {
     uint64_t unwritten = journal_unwritten(s->journal);
     uint64_t replayed = s->replay.in_use.bytes + s->replay.passed.bytes + s->replay.reading.bytes;
     uint64_t bodies = (entries > unwritten ? entries : unwritten) + s->reads_bytes + replayed;
+    bodies += journal_cached(s->journal);
     uint64_t definitions = s->exchanges.memory + (uint64_t)HASH_COUNT(s->logs.open) * MEMORY_REPLICA_BYTES;
     return s->budget.backlog_bytes + s->budget.other_bytes + s->backups.held_bytes + bodies + definitions;
 }

@@ -3,8 +3,8 @@
  * Rules of the protocol that the simulator can break, to prove that it would notice.
  *
  * MUTATED(name) is the constant 0 in all installed and tested programs; the compiler removes it. Only
- * tests/sim builds the pure folders, the journal and the gateway once more with MAILROOM_MUTATIONS, as sim_mutated.
- * There, `--mutation NAME` breaks one rule from the start. tests/sim/mutate runs them all.
+ * tests/sim builds the pure folders, the journal and the gateway once more with MAILROOM_MUTATIONS, as
+ * sim_mutated. There, `--mutation NAME` breaks one rule from the start. tests/sim/mutate runs them all.
  *
  * Each line has a name, the rule, and after the colon what happens without it.
  */
@@ -132,6 +132,9 @@
     X(emptied_with_base, "a replica empties its log only if a majority has all commits without it: a commit loses its majority") \
     X(nothing_reused, "a snapshot sends only the batches that the replica lacks: a short absence copies the whole history") \
     X(copy_not_admitted, "a copy that does not fit waits: it fills the disk") \
+    X(shared_across_segments, "a joined record is in the segment of its tail: the batch cannot be read") \
+    X(shared_left_behind, "recovery copies a joined record with its tail: a restart loses the batch") \
+    X(shared_before_level, "a journal shares only at the cluster's level: the earlier release cannot start again") \
     X(reclaimed_unsaid, "a segment is deleted after newer records repeat what it says: promises and truncations are lost") \
     X(reclaimed_unsynced, "a segment is deleted after those records are synced: a power failure loses replicas")
 /* clang-format on */

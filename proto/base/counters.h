@@ -70,7 +70,7 @@
     X(journal_written_bytes, COUNTER, "shard", "bytes written to the journal")                               \
     X(journal_copied_bytes, COUNTER, "shard", "bytes copied to free journal segments")                       \
     X(journal_bytes, GAUGE, "shard", "size of the journal")                                                  \
-    X(disk_free_bytes, GAUGE, "shard", "free space in the data folder")                                      \
+    X(disk_free_bytes, GAUGE, "shard", "free space in the data folder, if no body were shared")              \
     X(disk_reserved_bytes, GAUGE, "shard", "with less free space than this, publishes are refused")          \
     X(disk_full, GAUGE, "shard", "1 while the disk is nearly full, and takes no new messages")               \
     X(copies_waiting, GAUGE, "shard", "replicas that wait for disk space or memory")                         \

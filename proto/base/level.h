@@ -28,7 +28,7 @@
  *      entry of a partition      ledger->level, where mailbox/ proposes it; new types: base/entry.h
  *      effect of an old entry    l->level, where mailbox/ledger.c applies it: all replicas must agree
  *      checkpoint of a partition format_of(), mailbox/ledger_checkpoint.c
- *      record in a journal       shard->cluster_level, where rlog/rlog.c writes it
+ *      record in a journal       shard->cluster_level, where rlog/rlog.c writes it, or in shard_use_level()
  *      frame, value in a frame   link_level() of the connection, where the frame is sent. Fields
  *                                that older releases may ignore need no level
  *
@@ -37,7 +37,8 @@
  *    tests/system/trial_features_test.py.
  *
  * LEVEL_SAFETY has examples: the entry CLOCK and its field in checkpoints (mailbox/), and the news of
- * exchanges (controller/core/exchanges.c). In a cluster of two releases, refuse a new feature; never imitate it.
+ * exchanges (controller/core/exchanges.c). In a cluster of two releases, refuse a new feature; never imitate
+ * it.
  */
 #ifndef MAILROOM_BASE_LEVEL_H
 #define MAILROOM_BASE_LEVEL_H
@@ -47,8 +48,9 @@ enum {
     LEVEL_REMOVAL = 2,    /* node drain, resume and remove, mailbox update --replicas; operations */
     LEVEL_PARTITIONS = 3, /* partitions have a level; statistics of all partitions led; users; exchanges;
                              new nodes replace removed ones */
-    LEVEL_JOBS = 4,       /* release 0.2.0: attributes of messages, the schedule, lifetimes, pushed exchanges */
-    LEVEL_SAFETY = 5,     /* release 0.3.0: ids of requests, leases on exchanges, log time, origins of dead letters */
+    LEVEL_JOBS = 4, /* release 0.2.0: attributes of messages, the schedule, lifetimes, pushed exchanges */
+    LEVEL_SAFETY =
+        5, /* release 0.3.0: ids of requests, leases on exchanges, log time, origins of dead letters */
     LEVEL_TENANTS = 6,    /* release 0.4.0 */
     LEVEL_RESILIENCE = 7, /* release 0.5.0 */
     RELEASE_LEVEL = LEVEL_RESILIENCE,
@@ -60,7 +62,8 @@ enum {
 #define TEXT_FINISH_COMMAND "'mailroom cluster finish-upgrade'"
 /* For every refusal of a feature that needs a higher level. */
 #define TEXT_UNFINISHED "the upgrade is not finished: when all nodes are upgraded, run " TEXT_FINISH_COMMAND
-#define TEXT_OLDEST_ADVICE "upgrade all nodes to 0.3.0 first, or stop all nodes and start them with this release"
+#define TEXT_OLDEST_ADVICE                                                                                   \
+    "upgrade all nodes to 0.3.0 first, or stop all nodes and start them with this release"
 
 /* The level of this process: RELEASE_LEVEL, unless a test simulates an earlier release. */
 extern unsigned mailroom_level;

@@ -30,13 +30,20 @@ static void checkpoint(struct rig *r, uint64_t partition, uint64_t base, uint64_
     body_drop(c.body);
 }
 
+static size_t entry_bytes(uint64_t partition, uint64_t index) {
+    bool is_shared = index > 12 && index % 6 < 2;
+    return is_shared ? RIG_JOINED_BYTES : 20 * partition;
+}
+
 static struct mem_disk *make_image(void) {
     struct rig r;
     rig_new(&r);
+    r.shares = true;
+    rig_join_bodies(true);
     EXPECT(rig_open(&r) == ERR_OK);
     for (uint64_t i = 1; i <= 30; i++) {
         for (uint64_t p = 1; p <= PARTITIONS; p++)
-            rig_entry(&r, p, i / 10 + 1, i, 20 * p);
+            rig_entry(&r, p, i / 10 + 1, i, entry_bytes(p, i));
         if (i % 3 == 0)
             rig_sync(&r);
         if (i == 15)
@@ -47,7 +54,9 @@ static struct mem_disk *make_image(void) {
     journal_write_truncate(r.journal, 2, 28);
     journal_write_promise(r.journal, 3, 9, 0);
     journal_write_drop(r.journal, 4, 12);
+    rig_entry(&r, 1, 4, 31, entry_bytes(1, 31)); /* recovery copies it */
     rig_sync(&r);
+    EXPECT(journal_shared(r.journal) > 0);
     rig_close(&r);
     struct mem_disk *disk = r.disk;
     mem_disk_settle(disk);
@@ -112,8 +121,12 @@ static void read_entry(struct rig *r, uint64_t partition, uint64_t index) {
     struct body *body;
     if (journal_locate(r->journal, partition, index, &at) != ERR_OK)
         return;
-    if (journal_read(r->journal, &at, &body) == ERR_OK)
-        body_drop(body);
+    if (journal_read(r->journal, &at, &body) != ERR_OK)
+        return;
+    EXPECT(body->size == at.bytes);
+    if (!forged && partition <= PARTITIONS)
+        EXPECT(rig_matches(body, partition, at.epoch, index, entry_bytes(partition, index)));
+    body_drop(body);
 }
 
 static void read_partition(void *ctx, const struct journal_partition *p) {
@@ -134,6 +147,18 @@ static void read_partition(void *ctx, const struct journal_partition *p) {
 static size_t read_all(struct rig *r) {
     journal_each(r->journal, read_partition, r);
     return r->recovered.partitions;
+}
+
+static void carry(void *journal, uint64_t partition) {
+    journal_carry(journal, partition);
+}
+
+static void reclaim_a_while(struct rig *r) {
+    for (int i = 0; i < 30; i++) {
+        if (journal_reclaim(r->journal) == JOURNAL_WAITS)
+            journal_needs_checkpoint(r->journal, carry, r->journal);
+        rig_sync(r);
+    }
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
@@ -157,6 +182,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         EXPECT(rig_has(&r, 77, 5, 1, 30));
         size_t again = read_all(&r);
         EXPECT(forged || again == known + 1);
+        if (!forged) {
+            r.options.space_target = 16384;
+            rig_reopen(&r);
+            reclaim_a_while(&r);
+            read_all(&r);
+        }
     }
     rig_free(&r);
     return 0;

@@ -219,6 +219,7 @@ void budget_send(struct shard *s, struct peer *p, bool receiving) {
     m.receiving = receiving;
     m.backlog_bytes = p->sibling ? r->backlog_bytes : 0;
     m.transit_bytes = p->sibling ? r->transit_bytes : 0;
+    m.shared_bytes = p->sibling ? r->shared_bytes : 0;
     m.promised_bytes = p->sibling ? r->copies.promised_bytes : 0;
     m.waiting_bytes = p->sibling ? r->copies.waiting_bytes : 0;
     m.outdated_bytes = p->sibling ? r->copies.outdated_bytes : 0;
@@ -241,11 +242,13 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
                                  .behind = m->behind,
                                  .copies = {m->promised_bytes, m->outdated_bytes, m->waiting_bytes},
                                  .disk_busy = m->disk_busy,
+                                 .shared_bytes = m->shared_bytes,
                                  .backlog_bytes = m->backlog_bytes,
                                  .transit_bytes = m->transit_bytes};
     b->full_peers = b->full_peers - is_full(&before) + is_full(&now);
     b->siblings_backlog_bytes = b->siblings_backlog_bytes - before.backlog_bytes + now.backlog_bytes;
     b->siblings_transit_bytes = b->siblings_transit_bytes - before.transit_bytes + now.transit_bytes;
+    b->siblings_shared_bytes += now.shared_bytes - before.shared_bytes;
     s->logs.siblings_room.promised_bytes += now.copies.promised_bytes - before.copies.promised_bytes;
     s->logs.siblings_room.waiting_bytes += now.copies.waiting_bytes - before.copies.waiting_bytes;
     s->logs.siblings_room.outdated_bytes += now.copies.outdated_bytes - before.copies.outdated_bytes;
@@ -281,6 +284,13 @@ static bool copies_differ(const struct copy_room *a, const struct copy_room *b) 
            differs(a->outdated_bytes, b->outdated_bytes, a->outdated_bytes / COPY_REPORT_PART);
 }
 
+/* All shards together are off by at most an eighth of the reserve. */
+static bool shared_bytes_differ(const struct shard *s, uint64_t now, uint64_t sent) {
+    if (now == sent || s->budget.shards < 2)
+        return false;
+    return !now || differs(now, sent, journal_reserve(s->journal) / 8 / s->budget.shards);
+}
+
 /* To the other shards, space stays promised until the disk shows that it is taken. */
 static struct copy_room room_to_report(const struct shard *s) {
     struct copy_room room = s->logs.room;
@@ -295,6 +305,7 @@ void budget_turn(struct shard *s) {
     struct budget *b = &s->budget;
     const struct resources before = b->sent;
     uint64_t unwritten = journal_unwritten(s->journal);
+    journal_set_shared_by_others(s->journal, b->siblings_shared_bytes);
     check_backlog(s);
     if (!journal_measuring(s->journal))
         s->logs.unmeasured_bytes = 0;
@@ -304,6 +315,7 @@ void budget_turn(struct shard *s) {
                             .history_full = histories_are_full(s),
                             .behind = unwritten > transit_room(b) / (before.behind ? 2 : 1),
                             .copies = room_to_report(s),
+                            .shared_bytes = journal_shared(s->journal),
                             .disk_busy = disk_is_busy(b, unwritten),
                             .backlog_bytes = b->backlog_bytes,
                             .transit_bytes =
@@ -317,6 +329,7 @@ void budget_turn(struct shard *s) {
         (differs(now.backlog_bytes, before.backlog_bytes, b->backlog_limit / REPORT_STEPS / b->shards) ||
          differs(now.transit_bytes, before.transit_bytes, b->transit_limit / 2 / b->shards));
     to_siblings |= copies_differ(&now.copies, &before.copies);
+    to_siblings |= shared_bytes_differ(s, now.shared_bytes, before.shared_bytes);
     to_all |= s->shares.tell_all;
     to_siblings |= s->shares.tell_siblings;
     s->shares.tell_all = s->shares.tell_siblings = false;

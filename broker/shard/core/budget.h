@@ -39,6 +39,7 @@ struct resources {
     bool behind;       /* too many bytes wait for its disk */
     bool disk_busy;    /* fewer do: only copies slow down */
     uint64_t backlog_bytes, transit_bytes;
+    uint64_t shared_bytes; /* see journal_shared */
     struct copy_room copies;
 };
 
@@ -51,6 +52,7 @@ struct partition_memory {
 };
 
 struct budget {
+    uint64_t siblings_shared_bytes;        /* on the disk: see journal_shared */
     uint64_t limit;                        /* limits.memory; 0: nothing is limited */
     uint64_t backlog_limit, transit_limit; /* of the node */
     uint64_t cache_limit;                  /* of this shard */

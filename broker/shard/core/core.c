@@ -347,6 +347,7 @@ void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_
                              .takes_lists = on_takes_lists,
                              .read = on_read};
     rlogs_set_step(&s->logs, RLOG_STEP_BATCHES);
+    shard_use_level(s, s->cluster_level); /* for the journal */
     usec_t lease = s->failure_timeout / 3 < SHARD_LEASE_US_MAX ? s->failure_timeout / 3 : SHARD_LEASE_US_MAX;
     s->opened_at = shard_now(s);
     s->lease_extension = lease > REPLICA_LEASE_US ? lease - REPLICA_LEASE_US : 0;

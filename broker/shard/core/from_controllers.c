@@ -458,6 +458,9 @@ static void on_lead(struct shard_link *l, struct hosted_partition *none, const v
 void shard_use_level(struct shard *s, uint32_t level) {
     if (level > s->cluster_level)
         s->cluster_level = level < s->level ? level : s->level;
+    uint32_t readable = MUTATED(shared_before_level) ? s->level : s->cluster_level;
+    if (s->journal && readable >= LEVEL_RESILIENCE)
+        journal_allow_sharing(s->journal);
 }
 
 bool shard_admits(const struct shard *s, const Mr__Identity *who, bool has_site) {

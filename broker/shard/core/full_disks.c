@@ -150,7 +150,8 @@ enum err full_disks_refusal(struct hosted_partition *h, size_t bytes, const char
         return ERR_BUSY;
     }
     /* A burst or a large batch could take the whole reserve before the disk counts as full. */
-    if (h->settings.durability == DURABILITY_NONE || bytes + journal_reserve(j) / 2 <= journal_writable(j)) {
+    uint64_t wanted = bytes + journal_shared_on_disk(j) + journal_reserve(j) / 2;
+    if (h->settings.durability == DURABILITY_NONE || wanted <= journal_writable(j)) {
         h->hand_over_by = 0;
         return ERR_OK;
     }

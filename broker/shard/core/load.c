@@ -126,7 +126,8 @@ static void report_work(struct shard *s, usec_t now) {
     journal_statistics(s->journal, &journal);
     Mr__ShardLoad *m =
         NEW(shard_load, .member = s->self, .period_us = period, .free_disk_bytes = space,
-            .reserved_disk_bytes = journal_reserve(s->journal), .journal_bytes = journal.total_bytes);
+            .reserved_disk_bytes = journal_reserve(s->journal),
+            .journal_bytes = journal.total_bytes + journal_shared(s->journal));
     m->disk_full = full;
     Mr__CopyWait *waits = add_waits(s, m);
     bool tight = space / 4 < m->reserved_disk_bytes + m->journal_bytes;

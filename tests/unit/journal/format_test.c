@@ -8,6 +8,7 @@
 
 #include "base/crc.h"
 #include "fixture_v1.h"
+#include "fixture_v2.h"
 #include "journal/format.h"
 #include "journal/scan.h"
 #include "rig.h"
@@ -55,7 +56,7 @@ Test(format, a_record_is_valid_only_at_its_position) {
 
 Test(format, segment_headers_have_the_documented_bytes) {
     uint8_t bytes[SEGMENT_HEADER_BYTES];
-    struct segment_header h = {9, 65536, 8, 0xabcdef, 12, ORIGIN_RECOVERY, 0xff00}, out;
+    struct segment_header h = {9, 65536, 8, 0xabcdef, 12, ORIGIN_RECOVERY, 0xff00, false}, out;
     segment_header_encode(bytes, &h);
     cr_assert_arr_eq(bytes, "MRJOURNL\x01\0\0\0\x09\0\0\0\0\0\x01\0\x08\0\0\0", 24);
     cr_assert_eq(segment_header_decode(bytes, &out), HEADER_OK);
@@ -199,4 +200,26 @@ STORY(format, new_journals_have_version_1, rig_start()) {
         cr_assert_eq(size, sizeof fixture_v1_segment);
         cr_assert_arr_eq(segment, fixture_v1_segment, size);
     }
+}
+
+STORY(format, version_2_is_written_and_read_as_in_its_fixture, rig_start()) {
+    size_t size;
+    rig_join_bodies(true);
+    journal_allow_sharing(r->journal);
+    rig_entry(r, 5, 1, 1, RIG_JOINED_BYTES);
+    rig_entry(r, 6, 1, 1, RIG_JOINED_BYTES);
+    rig_sync(r);
+    journal_prove(r->journal);
+    rig_reopen(r); /* writes the seal */
+    const uint8_t *segment = mem_disk_bytes(r->disk, "00000002.seg", &size);
+    if (getenv("JOURNAL_FIXTURE")) {
+        print("fixture_v2_records", segment, get_u32(segment + 4096 + 8));
+        print("fixture_v2_seal", segment + 4096, size - 4096);
+        return;
+    }
+    cr_assert_eq(size, 4096 + sizeof fixture_v2_seal);
+    cr_assert_arr_eq(segment, fixture_v2_records, sizeof fixture_v2_records);
+    cr_assert_arr_eq(segment + 4096, fixture_v2_seal, sizeof fixture_v2_seal);
+    rig_reopen(r);
+    cr_assert(rig_has(r, 5, 1, 1, RIG_JOINED_BYTES) && rig_has(r, 6, 1, 1, RIG_JOINED_BYTES));
 }

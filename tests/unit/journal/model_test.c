@@ -14,7 +14,7 @@
 #include "base/xalloc.h"
 #include "rig.h"
 
-enum { PARTITIONS = 5, LOG_MAX = 400, STEPS = 220, SEEDS = 300, SPOILT_BYTES_MAX = 600 };
+enum { PARTITIONS = 5, LOG_MAX = 400, STEPS = 220, SEEDS = 400, SPOILT_BYTES_MAX = 600 };
 
 struct model_entry {
     uint64_t epoch;
@@ -56,6 +56,19 @@ struct story {
     uint64_t tag;
 };
 
+static bool sharing; /* in this seed */
+static struct {
+    uint64_t writes, moves, damaged;
+} shared; /* copies, in all seeds */
+
+/* In every second seed, half of the batches end with one of three tails. */
+static void draw_sharing(struct story *s, uint64_t seed) {
+    sharing = s->rig.shares = seed % 2;
+    rig_join_bodies(sharing);
+    if (seed % 4 == 1)
+        s->rig.options.segment_bytes = 16384;
+}
+
 static uint64_t partition_id(int i) {
     return (uint64_t)(i + 1) * 0x100000001;
 }
@@ -65,6 +78,8 @@ static uint64_t partition_id(int i) {
 static struct model_entry entry_of(int partition, uint64_t index, uint64_t epoch) {
     struct rng rng = {.state = (uint64_t)partition * 7919 + index * 104729 + epoch};
     uint8_t type = rng_below(&rng, 3) ? TYPE_BATCH : TYPE_SETTLEMENT;
+    if (sharing && type == TYPE_BATCH && rng_below(&rng, 2))
+        return (struct model_entry){epoch, RIG_JOINED_BYTES + (uint32_t)rng_below(&rng, 3), type, true};
     return (struct model_entry){epoch, (uint32_t)rng_below(&rng, type == TYPE_BATCH ? 1500 : 40), type, true};
 }
 
@@ -389,6 +404,10 @@ static void crash(struct story *s, bool power) {
     uint64_t synced = journal_synced(s->rig.journal);
     while (least < s->count && s->op_ticket[least] && s->op_ticket[least] <= synced)
         least++;
+    struct journal_statistics statistics;
+    journal_statistics(s->rig.journal, &statistics);
+    shared.writes += statistics.shared_writes;
+    shared.moves += statistics.shared_moves;
     rig_abandon(&s->rig);
     if (power) {
         mem_disk_crash(s->rig.disk, &s->rng);
@@ -451,6 +470,7 @@ static void play(uint64_t seed) {
     struct story *s = xcalloc(1, sizeof *s);
     s->rng.state = seed;
     rig_new(&s->rig);
+    draw_sharing(s, seed);
     s->rig.options.space_target = rng_below(&s->rng, 2) * 65536;
     cr_assert_eq(rig_open(&s->rig), ERR_OK);
     for (int i = 0; i < STEPS; i++)
@@ -493,6 +513,7 @@ static void check_reported(struct rig *r, int i, const struct model_partition *m
             cr_assert(rig_has(r, id, at.epoch, index, entry_of(i, index, at.epoch).size), "seed %d",
                       (int)seed);
         }
+        shared.damaged += e == ERR_DAMAGED && at.tail_offset;
         if (!trusted || p.promise_lost || e == ERR_DAMAGED)
             continue;
         bool right =
@@ -516,6 +537,7 @@ static void play_damage(uint64_t seed) {
     struct story *s = xcalloc(1, sizeof *s);
     s->rng.state = seed * 77777;
     rig_new(&s->rig);
+    draw_sharing(s, seed);
     cr_assert_eq(rig_open(&s->rig), ERR_OK);
     for (int i = 0; i < STEPS / 2; i++)
         step(s);
@@ -549,6 +571,7 @@ Test(model, random_damage_is_harmless_or_reported) {
     uint64_t seeds = more ? strtoull(more, NULL, 10) : SEEDS;
     for (uint64_t seed = 1; seed <= seeds; seed++)
         play_damage(seed);
+    cr_assert_geq(shared.damaged, seeds / 40);
 }
 
 Test(model, random_operations_and_crashes_leave_a_valid_state) {
@@ -561,4 +584,6 @@ Test(model, random_operations_and_crashes_leave_a_valid_state) {
     uint64_t seeds = more ? strtoull(more, NULL, 10) : SEEDS;
     for (uint64_t seed = 1; seed <= seeds; seed++)
         play(seed);
+    cr_assert_geq(shared.writes, seeds);
+    cr_assert_geq(shared.moves, seeds / 40);
 }

@@ -338,7 +338,7 @@ STORY(recovery, a_journal_of_a_newer_release_is_refused_and_not_changed, rig_sta
 
     put_u32(bytes + 60, crc32c(0, bytes, 60));
     cr_assert_eq(rig_open(r), ERR_VERSION);
-    bytes[8] = FORMAT_VERSION;
+    bytes[8] = FORMAT_VERSION_PLAIN;
     put_u32(bytes + 60, crc32c(0, bytes, 60));
     cr_assert_eq(rig_open(r), ERR_OK);
     cr_assert(rig_has(r, 1, 1, 1, 900), "the refused journal must not change");

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/shared.h"
 #include "base/xalloc.h"
 #include "journal/runs.h"
 
@@ -46,7 +47,10 @@ enum err rig_open(struct rig *r) {
     struct err_detail detail;
     r->done = 0;
     r->failures = 0;
-    return journal_open(&r->options, &r->journal, &r->recovered, &detail);
+    enum err e = journal_open(&r->options, &r->journal, &r->recovered, &detail);
+    if (e == ERR_OK && r->shares)
+        journal_allow_sharing(r->journal);
+    return e;
 }
 
 void rig_run(struct rig *r) {
@@ -125,12 +129,33 @@ int rig_reclaim(struct rig *r, void (*each)(void *ctx, uint64_t partition), void
     }
 }
 
-struct body *rig_body(uint64_t partition, uint64_t epoch, uint64_t index, size_t size) {
+static struct body *plain_body(uint64_t partition, uint64_t epoch, uint64_t index, size_t size) {
     struct rng rng = {.state = partition * 1000003 + epoch * 10007 + index * 31 + size};
     struct body *b = body_new(size);
     for (size_t i = 0; i < size; i++)
         b->data[i] = (uint8_t)rng_next(&rng);
     return b;
+}
+
+static bool joins;
+
+void rig_join_bodies(bool on) {
+    joins = on;
+}
+
+struct body *rig_body(uint64_t partition, uint64_t epoch, uint64_t index, size_t size) {
+    static struct body *tails[64];
+    if (!joins || size < RIG_JOINED_BYTES)
+        return plain_body(partition, epoch, index, size);
+    struct body **tail = &tails[size % 64];
+    if (!*tail || (*tail)->size != size - BODY_HEAD_BYTES) {
+        body_drop(*tail);
+        *tail = body_share(plain_body(0, 0, 0, size - BODY_HEAD_BYTES));
+    }
+    struct body *head = plain_body(partition, epoch, index, BODY_HEAD_BYTES);
+    struct body *joined = body_join(head->data, *tail);
+    body_drop(head);
+    return joined;
 }
 
 void rig_write(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index, size_t size) {
@@ -145,7 +170,11 @@ void rig_entry(struct rig *r, uint64_t partition, uint64_t epoch, uint64_t index
 
 bool rig_matches(const struct body *got, uint64_t partition, uint64_t epoch, uint64_t index, size_t size) {
     struct body *want = rig_body(partition, epoch, index, size);
-    bool same = got->size == size && memcmp(got->data, want->data, size) == 0;
+    uint8_t *bytes = xmalloc(size + got->size + 1);
+    body_read(want, 0, size, bytes);
+    body_read(got, 0, got->size, bytes + size);
+    bool same = got->size == size && memcmp(bytes, bytes + size, size) == 0;
+    free(bytes);
     body_drop(want);
     return same;
 }

@@ -14,6 +14,7 @@ struct rig {
     struct journal *journal;
     struct journal_job *jobs; /* submitted, but not run */
     uint64_t done;            /* highest ticket that the jobs have completed */
+    bool shares;              /* rig_open allows sharing */
     int failures;             /* number of calls of the fatal hook */
     struct journal_recovered recovered;
     struct journal_options options;
@@ -41,6 +42,9 @@ int rig_reclaim(struct rig *r, void (*each)(void *ctx, uint64_t partition), void
 
 /* The bytes are computed from the arguments, so that any body can be checked. */
 struct body *rig_body(uint64_t partition, uint64_t epoch, uint64_t index, size_t size);
+/* While this is on, bodies from RIG_JOINED_BYTES on are joined, and those of one size share their tail. */
+enum { RIG_JOINED_BYTES = 1200 };
+void rig_join_bodies(bool on);
 bool rig_matches(const struct body *got, uint64_t partition, uint64_t epoch, uint64_t index, size_t size);
 void rig_write(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index, size_t size);
 void rig_entry(struct rig *r, uint64_t partition, uint64_t epoch, uint64_t index, size_t size);
