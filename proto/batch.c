@@ -9,7 +9,7 @@
 #include "base/crc.h"
 #include "base/xalloc.h"
 #include "proto/attributes.h"
-#include "proto/batch_parts.h"
+#include "proto/batch_body.h"
 
 #define ATTRIBUTES_HEADER "mailroom"
 
@@ -112,8 +112,7 @@ static enum err check_attributes(const struct batch_header *h, const struct batc
     return attributes_check(&a, detail);
 }
 
-static enum err check_messages(const void *data, const struct batch_header *h, struct err_detail *detail) {
-    struct batch_cursor cursor = batch_messages(data, h->size);
+static enum err check_messages(struct batch_cursor cursor, const struct batch_header *h, struct err_detail *detail) {
     struct batch_message m;
     uint32_t seen = 0;
     while (batch_next(&cursor, &m)) {
@@ -158,8 +157,20 @@ static bool restored_is_valid(const void *data, const struct batch_header *h) {
     return list.at == list.end;
 }
 
+bool batch_may_join(const void *header) {
+    const uint8_t *p = header;
+    if (p[AT_VERSION] != BATCH_VERSION && p[AT_VERSION] != BATCH_VERSION_ATTRIBUTES)
+        return false;
+    return !(p[AT_FLAGS] & ~BATCH_FLAG_ANY_ID);
+}
+
 enum err batch_check(const void *data, size_t size, struct err_detail *detail) {
-    const uint8_t *p = data;
+    return batch_body_check(&(struct body){.data = (uint8_t *)(uintptr_t)data, .size = size}, detail);
+}
+
+enum err batch_body_check(const struct body *batch, struct err_detail *detail) {
+    const uint8_t *p = body_head(batch);
+    size_t size = batch->size;
     if (size < BATCH_HEADER_BYTES)
         return err_set(detail, ERR_INVALID, "batch: %zu bytes, expected at least %d", size,
                        BATCH_HEADER_BYTES);
@@ -170,10 +181,12 @@ enum err batch_check(const void *data, size_t size, struct err_detail *detail) {
     if (p[AT_VERSION] != BATCH_VERSION && p[AT_VERSION] != BATCH_VERSION_ATTRIBUTES && !placed)
         return err_set(detail, ERR_INVALID, "batch: version %u, expected 1, 2 or 4", p[AT_VERSION]);
     struct batch_header h;
-    batch_read_header(data, &h);
+    batch_read_header(p, &h);
+    if (body_tail(batch) && !batch_may_join(p))
+        return err_set(detail, ERR_INVALID, "batch: only an ordinary publish can share its messages");
     if (h.size != size)
         return err_set(detail, ERR_INVALID, "batch: %zu bytes, header says %u", size, h.size);
-    if (h.crc != crc32c(0, p + BATCH_LEADER_BYTES, size - BATCH_LEADER_BYTES))
+    if (h.crc != body_crc(0, batch, BATCH_LEADER_BYTES))
         return err_set(detail, ERR_INVALID, "batch: checksum does not match its bytes");
     if ((h.count == 0 && !placed) || h.count > BATCH_MESSAGES_MAX)
         return err_set(detail, ERR_INVALID, "batch: %u messages, expected 1 to %d", h.count,
@@ -185,11 +198,11 @@ enum err batch_check(const void *data, size_t size, struct err_detail *detail) {
     unsigned allowed = BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_SCHEDULED | BATCH_FLAG_ANY_ID | BATCH_FLAG_RESTORED;
     if (h.flags & ~(allowed | origin))
         return err_set(detail, ERR_INVALID, "batch: flags %02x are not allowed in a publish", h.flags);
-    if (placed && !placed_is_valid(data, &h))
+    if (placed && !placed_is_valid(p, &h))
         return err_set(detail, ERR_INVALID, "batch: the offsets or times of restored messages are malformed");
-    if (h.flags & BATCH_FLAG_RESTORED && !restored_is_valid(data, &h))
+    if (h.flags & BATCH_FLAG_RESTORED && !restored_is_valid(p, &h))
         return err_set(detail, ERR_INVALID, "batch: the numbers of restored messages are malformed");
-    return check_messages(data, &h, detail);
+    return check_messages(batch_body_messages(batch), &h, detail);
 }
 
 void batch_stamp(void *data, uint64_t base_offset, uint64_t epoch, int64_t stamp) {
@@ -405,10 +418,9 @@ void batch_append_settled(struct batch_builder *b, const void *list, size_t size
     b->size += size + LIST_SIZE_BYTES;
 }
 
-void batch_finish(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,
-                  uint64_t after, int64_t published, uint8_t flags) {
-    reserve(b, 0);
-    uint8_t *p = b->data;
+/* Writes all fields except the checksum. */
+static void put_header(uint8_t *p, const struct batch_builder *b, const struct producer_id *producer,
+                       uint64_t sequence, uint64_t after, int64_t published, uint8_t flags) {
     memset(p, 0, BATCH_HEADER_BYTES);
     put_u32(p + AT_SIZE, (uint32_t)b->size);
     put_u16(p + AT_MAGIC, BATCH_MAGIC);
@@ -420,7 +432,24 @@ void batch_finish(struct batch_builder *b, const struct producer_id *producer, u
     put_u64(p + AT_SEQUENCE, sequence);
     put_u64(p + AT_AFTER, after);
     put_u64(p + AT_PUBLISHED, (uint64_t)published);
+}
+
+void batch_finish(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,
+                  uint64_t after, int64_t published, uint8_t flags) {
+    reserve(b, 0);
+    uint8_t *p = b->data;
+    put_header(p, b, producer, sequence, after, published, flags);
     put_u32(p + AT_CRC, crc32c(0, p + BATCH_LEADER_BYTES, b->size - BATCH_LEADER_BYTES));
+}
+
+struct body *batch_finish_joined(const struct batch_builder *b, struct body *messages,
+                                 const struct producer_id *producer, uint64_t sequence, uint64_t after,
+                                 int64_t published, uint8_t flags) {
+    uint8_t header[BATCH_HEADER_BYTES];
+    put_header(header, b, producer, sequence, after, published, flags);
+    struct body *batch = body_join(header, messages);
+    put_u32(body_head(batch) + AT_CRC, body_crc(0, batch, BATCH_LEADER_BYTES));
+    return batch;
 }
 
 static void set_version(struct batch_builder *b, uint8_t version) {

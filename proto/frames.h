@@ -4,7 +4,7 @@
  *
  *   u32 length of what follows (little-endian, as all)
  *   u16 type
- *   u16 reserved, 0 (within a node, see wire/repeats.h)
+ *   u16 mark: 0, or the slot of shared messages (wire/shares.h)
  *   u32 header length
  *   header: protobuf, message of the type's row (package mr)
  *   body: the rest, raw; what it holds is said at the message
@@ -72,6 +72,7 @@ enum { SUBSCRIBE_AUTOMATIC = 1 << 20 };  /* the same, for a proxy */
     X(PONG, 6, Pong, pong)                                                                                   \
     X(LOGIN_ASK, 7, LoginAsk, login_ask)                                                                     \
     X(LOGIN_TERMS, 8, LoginTerms, login_terms)                                                               \
+    X(SHARE, 9, Share, share)                                                                                \
     FRAMES_FROM_CLIENT(X)                                                                                    \
     /* gateway -> client */                                                                                  \
     X(MAILBOX_INFO, 11, MailboxInfo, mailbox_info)                                                           \

@@ -17,6 +17,7 @@
 #include "base/crc.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/shared.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 #include "gateway/readers.h"
@@ -549,6 +550,8 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
     d->ack_timeout_us = p->mailbox->settings.ack_timeout;
     if (d->crc == 0)
         d->crc = crc32c(0, body->data, body->size);
+    if (HASH_CNT(hh_handle, s->consumers) == 1) /* its client would keep the bytes for nobody */
+        body = body_unshared(body);
     enum err e = frame_send_delivery(s->link, d, &body, 1);
     counters_add(COUNTER_delivered_messages, e == ERR_OK ? d->count : 0);
     if (e == ERR_TOO_LARGE)

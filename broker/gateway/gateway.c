@@ -104,8 +104,9 @@ static size_t counted_bytes(const struct gateway *g) {
     enum { SESSION_BYTES = 9 << 10, TLS_SESSION_BYTES = 20 << 10 }; /* measured, with an idle link */
     size_t each_session = g->config->tls_folder[0] ? TLS_SESSION_BYTES : SESSION_BYTES;
     size_t sessions = HASH_COUNT(g->sessions) * each_session + g->queued + g->partial;
+    size_t shared = g->client_shares.bytes + g->shard_shares.bytes;
     size_t publishes = g->inflight.bytes + g->inflight.count * sizeof(struct publish) + g->parked_bytes;
-    return sessions + publishes + g->exchanges.memory + consumers_memory(&g->consumers);
+    return sessions + shared + publishes + g->exchanges.memory + consumers_memory(&g->consumers);
 }
 
 static void on_tick(struct loop_timer *timer) {
@@ -163,7 +164,7 @@ struct gateway *gateway_new(const struct gateway_options *options, struct err_de
     g->config = c;
     g->count = c->gateways ? c->gateways : 1;
     g->options.security = options->security ? options->security : &g->no_security;
-    /* half of the gateway's memory is for publishes, the rest for deliveries and incomplete frames */
+    /* half of the gateway's memory is for publishes, the rest for deliveries, incomplete frames and shared messages */
     size_t memory = c->memory_bytes_max / GATEWAY_MEMORY_SHARE / g->count;
     g->message_bytes_max = c->message_bytes_max;
     g->map.consumer_timeout = c->consumer_timeout;
@@ -173,6 +174,7 @@ struct gateway *gateway_new(const struct gateway_options *options, struct err_de
     g->window_bytes = at_least(g->publish_bytes / GATEWAY_WINDOW_SHARE, g->batch_bytes_max);
     g->queue_bytes = at_least(memory / 4, g->batch_bytes_max);
     g->partial_bytes = at_least(memory / 8, 2 * g->batch_bytes_max);
+    g->client_shares.limit = memory / 8;
     consumers_init(&g->consumers, memory / 8 < GATEWAY_LENT_BYTES_MAX ? memory / 8 : GATEWAY_LENT_BYTES_MAX);
     if (options->client_url)
         snprintf(url, sizeof url, "%s", options->client_url);

@@ -30,6 +30,7 @@
 #include "wire/loop.h"
 #include "wire/requests.h"
 #include "wire/settings_message.h"
+#include "wire/shares.h"
 #include "wire/traffic.h"
 
 enum {
@@ -286,6 +287,7 @@ struct gateway {
     size_t partial_bytes; /* incomplete frames */
     size_t queued;        /* sum over all sessions */
     size_t partial;       /* likewise, at the last sessions_scan */
+    struct share_room client_shares, shard_shares; /* the shared messages that links keep */
     bool pacing;          /* incomplete frames are above their limit */
     size_t parked_bytes;
 

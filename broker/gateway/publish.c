@@ -16,6 +16,7 @@
 #include "base/reason.h"
 #include "gateway/gateway_private.h"
 #include "proto/batch.h"
+#include "proto/batch_body.h"
 
 static_assert(CONFIG_MESSAGE_BYTES_MAX + (1 << 20) <= FRAME_BYTES_DEFAULT, "a message fits into a frame");
 
@@ -27,7 +28,7 @@ enum { BATCH_SIZE_AT = 24, BATCH_MAGIC_AT = 32, BATCH_VERSION_AT = 34, BATCH_FLA
 
 /* The number of messages, from the batch's header. Only the shard verifies it. */
 static uint64_t messages_in(const struct body *batch) {
-    uint32_t count = batch && batch->size >= BATCH_HEADER_BYTES ? get_u32(batch->data + BATCH_COUNT_AT) : 1;
+    uint32_t count = batch && batch->size >= BATCH_HEADER_BYTES ? get_u32(body_head(batch) + BATCH_COUNT_AT) : 1;
     return count < BATCH_MESSAGES_MAX ? count : BATCH_MESSAGES_MAX;
 }
 
@@ -45,9 +46,9 @@ static void refuse(struct session *s, uint64_t request, const struct body *batch
 static const char *batch_error(const struct body *body) {
     if (!body || body->size < BATCH_HEADER_BYTES)
         return "PUBLISH: the batch is incomplete";
-    if (get_u16(body->data + BATCH_MAGIC_AT) != BATCH_MAGIC)
+    if (get_u16(body_head(body) + BATCH_MAGIC_AT) != BATCH_MAGIC)
         return "PUBLISH: the body is not a batch";
-    if (get_u32(body->data + BATCH_SIZE_AT) != body->size)
+    if (get_u32(body_head(body) + BATCH_SIZE_AT) != body->size)
         return "PUBLISH: the size of the batch differs from its header";
     return NULL;
 }
@@ -102,14 +103,18 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         producer_ended(s, m, p);
         return;
     }
+    if (s->frame && s->frame->evicted) {
+        refuse(s, m->request, body, ERR_BUSY, "this gateway had no room to keep the bytes of a broadcast", NULL);
+        return;
+    }
     enum err code = ERR_INVALID;
     const char *error = batch_error(body);
     /* leaders never forget the producer of a dead letter, so clients must not create such producers */
-    if (!error && body->data[BATCH_FLAGS_AT] & BATCH_FLAG_DEAD_LETTER)
+    if (!error && body_head(body)[BATCH_FLAGS_AT] & BATCH_FLAG_DEAD_LETTER)
         error = "PUBLISH: only brokers may publish dead letters";
     /* a restore is not held to the limits of a mailbox, and so not to a user's quota */
-    if (!error && body->data[BATCH_VERSION_AT] != BATCH_VERSION && body->data[BATCH_FLAGS_AT] & BATCH_FLAG_RESTORED &&
-        !rights_allow(s, MAY_ADMINISTER, "")) {
+    if (!error && body_head(body)[BATCH_VERSION_AT] != BATCH_VERSION &&
+        body_head(body)[BATCH_FLAGS_AT] & BATCH_FLAG_RESTORED && !rights_allow(s, MAY_ADMINISTER, "")) {
         code = ERR_DENIED;
         error = "only an administrator may restore messages";
     }
@@ -124,7 +129,7 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         return;
     }
     if (!error)
-        error = limit_error(s, body->size, &code);
+        error = limit_error(s, inflight_price(&g->inflight, s->number, body), &code);
     if (error) {
         refuse(s, m->request, body, code, error, NULL);
         return;

@@ -342,6 +342,7 @@ void sessions_scan(struct gateway *g) {
         if (link_is_open(s->link))
             partial += link_partial_bytes(s->link);
     }
+    share_room_age(&g->client_shares, now);
     g->partial = partial;
     limit_partial(g, partial);
     pace_partial(g, partial, now);
@@ -385,6 +386,7 @@ bool sessions_open(struct gateway *g, const char *url, struct err_detail *detail
                                                 .frame_bytes = HELLO_BYTES_MAX,
                                                 .header_bytes = SESSION_HEADER_BYTES_MAX}};
     options.link.shows_progress = true;
+    options.link.share_room = &g->client_shares;
     g->listener = listener_open(g->loop, url, &options, detail);
     if (!g->listener)
         return false;

@@ -258,7 +258,8 @@ static void connect_to(struct shard_link *l, const char *url) {
                  .silent = link_silent_for(l->gateway->config->timeout),
                  .frame_bytes = FRAME_BYTES_DEFAULT,
                  .header_bytes = FRAME_HEADER_BYTES_MAX,
-                 .queued_bytes = l->gateway->publish_bytes + LINK_QUEUED_BYTES_DEFAULT}};
+                 .share_room = &l->gateway->shard_shares,
+                 .queued_bytes = TALLY_COPY_PART * l->gateway->publish_bytes + LINK_QUEUED_BYTES_DEFAULT}};
     l->dialer = dialer_new(l->gateway->loop, url, &options, &detail);
     if (!l->dialer)
         log_error("node %s, shard/%u: %s", l->node, l->index, detail.text);

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "mailbox/dispatcher.h"
-#include "proto/batch_parts.h"
+#include "proto/batch_body.h"
 
 enum { IDS_LINGER_US = 10000000 /* an idle partition frees expired ids at most this often */ };
 
@@ -20,14 +20,14 @@ void message_repack(struct batch_builder *b, const struct batch_message *m,
 
 static void replace(struct admitted *a, struct batch_builder *b, uint8_t flags) {
     const struct batch_header *h = &a->header;
-    struct batch_cursor settled = batch_settled_list(a->body->data, a->body->size);
+    struct batch_cursor settled = batch_body_settled(a->body);
     if (h->flags & BATCH_FLAG_RESTORED)
         batch_append_settled(b, settled.at, (size_t)(settled.end - settled.at));
     batch_finish(b, &h->producer, h->sequence, h->after, h->published,
                  flags | (h->flags & ~BATCH_FLAG_SCHEDULED));
     body_drop(a->body);
     a->body = body_copy(b->data, b->size);
-    batch_read_header(a->body->data, &a->header);
+    batch_read_header(body_head(a->body), &a->header);
     batch_builder_free(b);
 }
 
@@ -36,7 +36,7 @@ static void replace(struct admitted *a, struct batch_builder *b, uint8_t flags) 
 /* Times of delivery mean the wall clock. A batch that has only such times follows that clock. In any other,
  * they are converted to log time now. */
 static enum err admit_times(struct dispatcher *d, struct admitted *a, struct mailbox_refusal *why) {
-    struct batch_cursor all = batch_messages(a->body->data, a->body->size), cursor = all;
+    struct batch_cursor all = batch_body_messages(a->body), cursor = all;
     struct batch_builder b = {0};
     struct batch_attributes attributes;
     struct batch_message m;
@@ -79,7 +79,7 @@ uint64_t ids_remembered(const struct dispatcher *d) {
 }
 
 static enum err admit_ids(struct dispatcher *d, struct admitted *a, struct mailbox_refusal *why) {
-    struct batch_cursor cursor = batch_messages(a->body->data, a->body->size);
+    struct batch_cursor cursor = batch_body_messages(a->body);
     const uint8_t *start = cursor.at;
     struct batch_builder b = {0};
     struct batch_message m;
@@ -125,7 +125,7 @@ void ids_arm(struct dispatcher *d) {
 
 /* The messages are numbered up to the batch's sequence; `last` is the number of the last one stored. */
 static void admit_dead_letters(struct dispatcher *d, struct admitted *a, uint64_t last) {
-    struct batch_cursor cursor = batch_messages(a->body->data, a->body->size);
+    struct batch_cursor cursor = batch_body_messages(a->body);
     struct batch_builder b = {0};
     struct batch_message m;
     uint64_t missing = a->header.sequence - last, bytes = BATCH_HEADER_BYTES;
@@ -149,7 +149,7 @@ static void admit_dead_letters(struct dispatcher *d, struct admitted *a, uint64_
 
 /* Then none of them is stored: the source gives them new numbers, so that the others can pass. */
 static bool some_too_large(const struct dispatcher *d, const struct admitted *a, uint64_t last) {
-    struct batch_cursor cursor = batch_messages(a->body->data, a->body->size);
+    struct batch_cursor cursor = batch_body_messages(a->body);
     struct batch_message m;
     if (!d->latest_settings.max_bytes || !has_level(d, LEVEL_SAFETY))
         return false;

@@ -17,6 +17,7 @@
 #include "mailbox/dead_letters.h"
 #include "model/exchanges.h"
 #include "mailbox/failing.h"
+#include "proto/batch_body.h"
 
 enum {
     PAUSE_FIRST_US = 100000,
@@ -134,7 +135,7 @@ bool dying_gather(struct dispatcher *d, const struct subscription *s, const stru
             b = batches_of(&d->ledger->batches, offset);
             const struct body *body = fetch(d, b);
             all &= body != NULL;
-            cursor = body ? batch_messages(body->data, body->size) : cursor;
+            cursor = body ? batch_body_messages(body) : cursor;
             at = b->base;
         }
         returned_run(s, offset, offset + 1, &history);

@@ -12,7 +12,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
-#include "proto/batch_parts.h"
+#include "proto/batch_body.h"
 
 enum {
     BATCHES_SWEEP_MIN = 64,
@@ -341,7 +341,7 @@ static void skip_to_place(struct ledger *l, const struct batch_header *h, struct
 /* Subscriptions had settled these messages when the backup was made. */
 static void settle_restored(struct ledger *l, const struct batch_header *h, const struct body *body,
                             struct ledger_changes *changes) {
-    struct batch_cursor list = batch_settled_list(body->data, body->size);
+    struct batch_cursor list = batch_body_settled(body);
     char name[NAME_BYTES_MAX + 1];
     for (struct batch_settled item; batch_settled_next(&list, &item);) {
         uint64_t lowest = h->sequence - h->count + 1, shift = h->base_offset - lowest;
@@ -359,7 +359,7 @@ static void settle_restored(struct ledger *l, const struct batch_header *h, cons
 void batches_store(struct ledger *l, const struct entry *entry, struct ledger_changes *changes) {
     struct batch_header h;
     CHECK(entry->body && entry->body->size >= BATCH_HEADER_BYTES);
-    batch_read_header(entry->body->data, &h);
+    batch_read_header(body_head(entry->body), &h);
     if (h.version == BATCH_VERSION_MERGED) {
         batches_merge(l, entry, changes);
         return;

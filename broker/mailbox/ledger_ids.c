@@ -9,6 +9,7 @@
 #include "base/body.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
+#include "proto/batch_body.h"
 
 enum { IDS_MIN = 16 };
 
@@ -94,7 +95,7 @@ void ids_store(struct ledger *l, const struct batch_header *h, const struct body
     ids_forget(&l->ids, ids_until(&l->ids, h->stamp - l->settings.dedup_window));
     if (h->version == BATCH_VERSION || h->flags & BATCH_FLAG_MOVED)
         return;
-    struct batch_cursor cursor = batch_messages(body->data, body->size);
+    struct batch_cursor cursor = batch_body_messages(body);
     struct id_hash hash;
     bool unlimited = h->flags & BATCH_FLAG_ANY_ID; /* the leader has not checked that its ids have room */
     for (struct batch_message m; batch_next(&cursor, &m);)

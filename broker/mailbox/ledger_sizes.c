@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
+#include "proto/batch_body.h"
 
 union size_list {
     uint32_t *sizes;
@@ -59,7 +60,7 @@ static void note(struct batches *all, const struct stored_batch *b, uint32_t mes
 }
 
 void sizes_note(struct batches *all, const struct stored_batch *b, const struct body *body, bool saved) {
-    struct batch_cursor cursor = batch_messages(body->data, body->size);
+    struct batch_cursor cursor = batch_body_messages(body);
     struct batch_message m;
     for (uint32_t i = 0; i < b->count; i++) {
         CHECK(batch_next(&cursor, &m));

@@ -10,7 +10,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
-#include "proto/batch_parts.h"
+#include "proto/batch_body.h"
 
 /* The words of the traits below this one. */
 static size_t words_before(const struct batch_extra *x, uint32_t count, unsigned trait) {
@@ -107,8 +107,8 @@ void traits_store(struct ledger *l, const struct stored_batch *b, const struct b
                   const struct body *body) {
     if (l->settings.stream || (h->version == BATCH_VERSION && !ledger_by_key(l)))
         return;
-    struct batch_cursor cursor = batch_messages(body->data, body->size);
-    struct batch_parts parts = batch_parts(body->data, body->size);
+    struct batch_cursor cursor = batch_body_messages(body);
+    struct batch_parts parts = batch_body_parts(body);
     struct batch_message message;
     uint32_t(*values)[TRAITS] = xcalloc(h->count, sizeof *values);
     unsigned present = 0, each = 0;

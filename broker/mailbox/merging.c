@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "mailbox/dispatcher.h"
-#include "proto/batch_parts.h"
+#include "proto/batch_body.h"
 
 enum {
     SMALL_BYTES = 32 << 10, /* a batch is worth writing again if it stays below these two */
@@ -178,12 +178,12 @@ static void propose_merge(struct dispatcher *d) {
     struct batch_builder merged = {0};
     struct encoder list = {0};
     struct batch_header first;
-    batch_read_header(m->sources[0].body->data, &first);
+    batch_read_header(body_head(m->sources[0].body), &first);
     int64_t stamp = first.stamp;
     for (size_t i = 0; i < m->count; i++) {
         const struct body *source = m->sources[i].body;
-        struct batch_cursor messages = batch_messages(source->data, source->size);
-        struct batch_parts p = batch_parts(source->data, source->size);
+        struct batch_cursor messages = batch_body_messages(source);
+        struct batch_parts p = batch_body_parts(source);
         for (; batch_parts_next(&p); stamp = p.part.stamp)
             batch_part_encode(&list, &p.part, stamp);
         batch_append(&merged, messages.at, (size_t)(messages.end - messages.at), p.part.first + p.part.count);
@@ -221,7 +221,7 @@ static int by_base(const void *base, const void *source) {
 static struct merge_source *source_of(const struct merging *m, uint64_t index, const struct body *body) {
     struct batch_header h;
     if (body) {
-        batch_read_header(body->data, &h);
+        batch_read_header(body_head(body), &h);
         struct merge_source *s = bsearch(&h.base_offset, m->sources, m->count, sizeof *s, by_base);
         return s && s->index == index ? s : NULL;
     }
@@ -258,7 +258,7 @@ bool merging_find_start(struct dispatcher *d, struct entry_subscribe *s) {
     if (at.index) {
         struct body *body = m->sought.body;
         bool is_read = m->sought.index == at.index;
-        at.offset += is_read ? batch_position_since(body->data, body->size, (int64_t)s->value) : 0;
+        at.offset += is_read ? batch_position_since(body_head(body), body_head_size(body), (int64_t)s->value) : 0;
         body_drop(body);
         m->sought.body = NULL;
         m->sought.index = is_read ? 0 : at.index;

@@ -11,6 +11,7 @@
 #include "base/backup_id.h"
 #include "mailbox/dispatcher.h"
 #include "mailbox/stream_cap.h"
+#include "proto/batch_body.h"
 
 enum {
     PRODUCERS_DROP_MAX = 1024,   /* in one entry */
@@ -233,16 +234,16 @@ static enum err publish_check(struct dispatcher *d, const struct publisher *p, c
 
 uint64_t propose_batch(struct dispatcher *d, struct proposal p, struct body *body) {
     struct batch_header h;
-    batch_read_header(body->data, &h);
+    batch_read_header(body_head(body), &h);
     p.type = ENTRY_BATCH;
     if (h.version == BATCH_VERSION_PLACED)
         d->proposed_offset = h.sequence - h.count;
     if (h.flags & BATCH_FLAG_SCHEDULED) {
-        batch_stamp(body->data, d->proposed_number + 1, d->epoch, stamp_next(d));
+        batch_stamp(body_head(body), d->proposed_number + 1, d->epoch, stamp_next(d));
         p.base = UINT64_MAX;
         p.source = scheduler_proposed(d, body);
     } else {
-        batch_stamp(body->data, d->proposed_offset, d->epoch, stamp_next(d));
+        batch_stamp(body_head(body), d->proposed_offset, d->epoch, stamp_next(d));
         p.base = d->proposed_offset;
         d->proposed_offset += h.count;
     }
@@ -258,7 +259,7 @@ uint64_t propose_batch(struct dispatcher *d, struct proposal p, struct body *bod
 static uint64_t weight(const struct dispatcher *d, const struct body *body) {
     if (!ledger_counts_bodies(&d->latest_settings))
         return body->size;
-    struct batch_cursor cursor = batch_messages(body->data, body->size);
+    struct batch_cursor cursor = batch_body_messages(body);
     uint64_t sum = 0;
     for (struct batch_message m; batch_next(&cursor, &m);)
         sum += m.payload.size;
@@ -336,7 +337,7 @@ void mailbox_publish(struct mailbox *m, struct mailbox_origin origin, struct bod
     struct dispatcher *d = dispatcher_at(m, now, fx);
     struct batch_header h;
     struct mailbox_refusal why = {0};
-    batch_read_header(body->data, &h);
+    batch_read_header(body_head(body), &h);
     struct publisher *p = d ? publisher_find(d, &h.producer) : NULL;
     enum err code = ERR_NOT_LEADER;
     if (p && p->dropping) {

@@ -15,7 +15,7 @@
 #include <utlist.h>
 
 #include "mailbox/dispatcher.h"
-#include "proto/batch_parts.h"
+#include "proto/batch_body.h"
 
 enum {
     TURN_BYTES = 1 << 20, /* for the readers near the end, and as much for the others */
@@ -233,7 +233,7 @@ static bool resolve(struct dispatcher *d, struct mailbox_reader *r, const struct
         if (at.index && !merged)
             return false;
         bool within = merged && !MUTATED(merged_times_ignored);
-        r->position = at.offset + (within ? batch_position_since(merged->data, merged->size, stamp) : 0);
+        r->position = at.offset + (within ? batch_position_since(body_head(merged), body_head_size(merged), stamp) : 0);
     }
     return true;
 }

@@ -25,7 +25,8 @@ bool mailbox_save_batches(const struct mailbox *m, uint64_t *after, size_t bytes
         if (e->size > before && e->size + b->size > bytes)
             return false;
         encode_varint(e, index);
-        encode_bytes(e, b->data, b->size);
+        encode_varint(e, b->size);
+        encode_body(e, b);
     }
     return true;
 }

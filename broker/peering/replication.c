@@ -6,6 +6,7 @@
 #include "base/body.h"
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "proto/batch_body.h"
 
 Mr__Append *replication_append(uint64_t partition, const struct replica_append *a) {
     struct {
@@ -78,6 +79,19 @@ bool replication_read_append(const Mr__Append *m, struct body *frame, size_t *at
         *at += head->size;
     }
     return true;
+}
+
+bool replication_join_entry(struct entry *entry, struct body *shared) {
+    struct body *head = entry->body;
+    if (!shared || !head || head->size != BATCH_HEADER_BYTES)
+        return false;
+    if (entry->type != ENTRY_BATCH || !batch_may_join(head->data))
+        return false;
+    struct batch_header h;
+    batch_read_header(head->data, &h);
+    entry->body = body_join(head->data, shared);
+    body_drop(head);
+    return h.size == entry->body->size && h.crc == body_crc(0, entry->body, BATCH_LEADER_BYTES);
 }
 
 void replication_entries_free(struct replica_append *a) {

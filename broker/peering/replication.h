@@ -18,6 +18,8 @@ Mr__Append *replication_append(uint64_t partition, const struct replica_append *
  * which advances. False: the sizes do not match the body. Free them with replication_entries_free in
  * both cases. */
 bool replication_read_append(const Mr__Append *m, struct body *frame, size_t *at, struct replica_append *out);
+/* Completes a received entry whose head names a slot. shared: the slot's body, or NULL. False: they make no batch. */
+bool replication_join_entry(struct entry *entry, struct body *shared);
 void replication_entries_free(struct replica_append *a);
 
 void replication_append_reply(uint64_t partition, const struct replica_append_reply *a, Mr__AppendReply *out);

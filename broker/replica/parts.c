@@ -3,8 +3,7 @@
  * Puts together a large entry that arrives in parts. Each part counts as an empty append, except the one that
  * completes the entry. If a part is lost, the entry is missing like any other, and the leader sends it again.
  */
-#include <string.h>
-
+#include "base/shared.h"
 #include "replica/core.h"
 
 void parts_free(struct parts *parts) {
@@ -28,7 +27,7 @@ static struct body *add_part(struct parts *parts, const struct replica_append *m
     }
     if (!is_next(parts, m))
         return NULL;
-    memcpy(parts->body->data + parts->filled, part->data, part->size);
+    body_read(part, 0, part->size, parts->body->data + parts->filled);
     parts->filled += part->size;
     if (parts->filled < m->whole_bytes)
         return NULL;

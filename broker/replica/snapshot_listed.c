@@ -96,7 +96,7 @@ void listed_fetched(struct snapshot_send *g, const struct entry *entries, size_t
         if (entries[i].index != place.batch.index)
             continue;
         CHECK(entries[i].body->size == place.batch.bytes);
-        encode_raw(&bytes, entries[i].body->data, entries[i].body->size);
+        encode_body(&bytes, entries[i].body);
         if (!place_next(&place))
             break;
     }

@@ -19,11 +19,12 @@
 
 enum { IPC_MODE = 0600 };
 
-struct link_options links_options(const struct shard_process *p) {
+struct link_options links_options(struct shard_process *p) {
     return (struct link_options){.security = security_of_nodes(&p->security),
                                  .frame_bytes = HELLO_BYTES_MAX,
                                  .header_bytes = FRAME_HEADER_BYTES_MAX,
                                  .queued_bytes = PROCESS_LINK_QUEUED_BYTES,
+                                 .share_room = &p->link_shares,
                                  .silent = link_silent_for(p->config->timeout)};
 }
 

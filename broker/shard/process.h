@@ -13,6 +13,7 @@
 #include "wire/listener.h"
 #include "wire/loop.h"
 #include "peering/security.h"
+#include "wire/shares.h"
 
 enum {
     PROCESS_LINK_QUEUED_BYTES = 268435456,
@@ -54,6 +55,7 @@ struct shard_process {
     const struct config *config;
     struct loop *loop;
     struct security security;
+    struct share_room link_shares; /* the shared messages that links keep */
     bool settled;   /* reported to the supervisor */
     bool disk_full; /* the full disk was logged */
     bool disk_stalled, memory_full; /* the same */
@@ -101,7 +103,7 @@ void reader_give(void *host, struct rlog_read *job); /* shard_calls.read */
 bool links_open(struct shard_process *p, struct err_detail *detail);
 void links_close(struct shard_process *p);
 /* for peer_links.c */
-struct link_options links_options(const struct shard_process *p);
+struct link_options links_options(struct shard_process *p);
 struct hello links_hello(void);
 void links_identity(struct shard_process *p, Mr__Identity *out);
 struct process_link *links_add(struct shard_process *p, struct link *link);

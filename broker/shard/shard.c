@@ -151,7 +151,7 @@ static void on_beat(struct loop_timer *timer) {
     memory_tick(footprint_is_over(p->child));
     turn_doing(p->loop, "statistics", NULL);
     loop_count(p->loop);
-    counters_set(COUNTER_memory_counted_bytes, counted_bytes(&p->shard));
+    counters_set(COUNTER_memory_counted_bytes, counted_bytes(&p->shard) + p->link_shares.bytes);
     counters_set(COUNTER_partitions_held, HASH_COUNT(p->shard.logs.open));
     if (loop_now(p->loop) - p->counted_at >= PROCESS_COUNT_US) { /* slow: visits every partition */
         counters_set(COUNTER_replication_lag_entries, peers_lag(&p->shard));

@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/shared.h"
 #include "base/xalloc.h"
 #include "client/lib/router.h"
 
 #define AT_ONCE_BYTES_MAX (1 * MIB) /* of all copies of a message that is no broadcast */
-#define SHARED_BYTES_MIN  (8 * KIB) /* smaller copies are worth packing into batches with others */
 #define ROOM_BYTES        (8 * MIB) /* for the copies of all broadcasts of a client */
 #define STUCK_USEC        (1 * USEC_S)
 
@@ -48,8 +48,15 @@ struct broadcast {
     struct shared_message plain, delayed;
 };
 
+/* Whether links and journals share the bytes. Smaller copies are worth packing into batches with others. */
+static bool is_worth_sharing(const struct router *r, const struct outgoing *o) {
+    return r->routes.count >= SHARED_COPIES_MIN && outgoing_bytes(o) >= SHARED_BYTES_MIN;
+}
+
 bool broadcast_needed(const mr_client *c, const struct outgoing *o) {
     size_t count = c->router->routes.count;
+    if (is_worth_sharing(c->router, o))
+        return true;
     return count > 1 && (count > AT_ONCE_COPIES_MAX || count * outgoing_bytes(o) > AT_ONCE_BYTES_MAX ||
                          c->batches_count >= CROWDED_BATCHES);
 }
@@ -227,6 +234,8 @@ void broadcast_start(mr_client *c, const char *exchange, struct outgoing *o) {
         o->attributes.delay = 0;
     }
     shared_encode(o, large, &b->plain);
+    if (is_worth_sharing(r, o) && !b->plain.built.timed)
+        b->plain.body = body_share(b->plain.body);
     p->spreading = b;
     p->naming = naming_of(c, exchange, NULL);
     p->progress_at = clock_now();

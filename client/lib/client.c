@@ -91,7 +91,6 @@ void client_drop(mr_client *c) {
     heap_free(&c->timers);
     at_limit_free(c);
     router_free(c);
-    equal_bodies_free(c);
     free(c->replies);
     free(c->completions.items);
     connector_free(&c->connector);
@@ -178,7 +177,6 @@ static void client_tick(mr_client *c, usec_t now) {
     batch_sweep(c, now);
     router_tick(c, now);
     replies_tick(c, now);
-    equal_bodies_tick(c, now);
     timers_run(c, now);
     calls_tick(c, now);
     flushes_check(c, now);

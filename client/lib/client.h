@@ -235,7 +235,7 @@ struct mr_client {
     struct batch *requests; /* those sent, by request */
     struct batch *done;     /* completed, callbacks not yet called */
     size_t buffered;        /* sent in this session, no receipt yet */
-    size_t unreceipted;     /* bytes in flight in this session */
+    struct tally unreceipted; /* the batches in flight in this session */
     uint32_t completing;    /* batches in done, or whose callbacks are running */
     bool ended;             /* the loop is ending: turns do nothing */
 
@@ -244,7 +244,6 @@ struct mr_client {
     mr_consumer *consumers_asking; /* those that are subscribing or unsubscribing, by request */
     uint32_t consumers_live;       /* those that have not ended */
     uint32_t fetches;              /* in progress */
-    struct equal_bodies *equal_bodies; /* may be NULL */
     struct settle_frame *settles;
     usec_t acks_at; /* acks that are not urgent gather until then */
     usec_t lazy_acks_at; /* the same for consumers with `lazy_acks` */
@@ -267,7 +266,7 @@ struct mr_client {
     bool joined_stalled;     /* set when a message is accepted for a stalled partition */
 
     struct limit_mark *limit_marks; /* by the prefix of a virtual host */
-    size_t at_limit_bytes;          /* the part of `unreceipted` that was sent to partitions at a limit */
+    size_t at_limit_bytes;          /* of the batches in flight that were sent to partitions at a limit */
 };
 
 /* client.c */
@@ -494,14 +493,8 @@ void runs_detach(mr_consumer *k); /* the consumer has ended, so nothing can be s
 /* The unsettled messages, for Subscribe; the oldest ones if there are too many ranges. Free the result with
  * one free(). */
 Mr__Held **runs_held(mr_consumer *k, size_t *count);
-
-/* equal_bodies.c */
-/* This body of a delivery, or an equal one that is in use. The caller gets no reference. */
-struct body *equal_body(mr_client *c, struct body *body, uint32_t crc);
 /* The bytes of a delivered body, divided by the number of its users. */
-size_t equal_body_share(const struct body *body);
-void equal_bodies_tick(mr_client *c, usec_t now);
-void equal_bodies_free(mr_client *c);
+size_t delivered_share(const struct body *body);
 
 /* at_limit.c */
 void at_limit_free(mr_client *c);

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/crc.h"
+#include "base/shared.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
 #include "client/lib/reader.h"
@@ -24,11 +24,25 @@ enum {
     HELD_RANGES_MAX = 1048576 / HELD_BYTES_MAX
 };
 
+/* After a broadcast, each of a proxy's consumers takes the same message, however small its buffer is. The bytes can
+ * arrive unshared, as from an earlier release. */
+static struct body *keep_once(const mr_consumer *k, struct body *body, uint32_t crc) {
+    bool may_repeat = k->buffer_bytes && k->client->consumers_live > 1 && body->size >= SHARED_BYTES_MIN;
+    body_keep(body);
+    return may_repeat && body->form == BODY_PLAIN ? body_unite(body, crc) : body;
+}
+
+size_t delivered_share(const struct body *body) {
+    enum { OF_LINK = 2 }; /* its table, and the frame that is being handled */
+    int users = __atomic_load_n(&body->refs, __ATOMIC_RELAXED) - OF_LINK;
+    return users > 1 ? body->size / (size_t)users : body->size;
+}
+
 /* NULL: the messages do not add up to the bytes. */
 static struct run *run_new(mr_consumer *k, const Mr__Delivery *m, struct body *body) {
     struct run *r = xcalloc(1, sizeof *r + m->count * sizeof r->messages[0]);
     r->consumer = k;
-    r->body = body_keep(body);
+    r->body = keep_once(k, body, m->crc);
     r->bytes = (uint32_t)body->size;
     r->partition = m->partition;
     r->count = r->end = r->busy = m->count;
@@ -41,7 +55,7 @@ static struct run *run_new(mr_consumer *k, const Mr__Delivery *m, struct body *b
     r->unverified = m->unverified;
     r->received = loop_now(k->client->loop);
     atomic_fetch_add(&k->refs, 1);
-    struct batch_cursor cursor = batch_run(body->data, body->size);
+    struct batch_cursor cursor = batch_run(r->body->data, r->body->size);
     bool valid = true;
     for (uint32_t i = 0; i < r->count && valid; i++) {
         mr_message *message = &r->messages[i];
@@ -75,7 +89,7 @@ static const char *delivery_error(const mr_consumer *k, const Mr__Delivery *m, c
     if (!k->fetch_sent && !k->passive_sent &&
         (uint64_t)k->held + m->count > 2 * (uint64_t)credit_max(k) + DELIVERY_SLACK_MESSAGES)
         return "more than the credit allows";
-    if (m->crc != crc32c(0, body->data, body->size))
+    if (m->crc != body_crc(0, body, 0))
         return "wrong checksum";
     return k->reader ? reader_delivery_error(k->reader, m) : NULL;
 }
@@ -90,7 +104,7 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
         session_refuse(s, "DELIVERY of %u messages: %s", m->count, wrong);
         return;
     }
-    struct run *r = run_new(k, m, k->buffer_bytes ? equal_body(s->client, body, m->crc) : body);
+    struct run *r = run_new(k, m, body);
     if (!r) {
         session_refuse(s, "DELIVERY of %u messages: they do not add up to its %zu bytes", m->count,
                        body->size);
@@ -131,7 +145,7 @@ size_t runs_queued_bytes(const mr_consumer *k) {
     size_t bodies = k->queued_bytes;
     const struct run *r = k->queue;
     for (int i = 0; r && i < RUNS_VISITED; i++, r = r->queue_next)
-        bodies -= r->bytes - equal_body_share(r->body);
+        bodies -= r->bytes - delivered_share(r->body);
     return k->queue_record_bytes + bodies;
 }
 

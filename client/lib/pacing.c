@@ -30,7 +30,7 @@ void pacing_leave(struct batch *b) {
     } else if (b->admitted_bytes) {
         DL_DELETE2(all->admitted, b, paced_prev, paced_next);
         all->count--;
-        all->bytes -= b->admitted_bytes;
+        tally_remove(&all->bodies, b->admitted_bytes, b->admitted_tail);
         b->admitted_bytes = 0;
     }
 }
@@ -55,7 +55,8 @@ static void admit_one(struct batch *b) {
     b->admitted_at = clock_now();
     b->admitted_bytes = b->built.size;
     all->count++;
-    all->bytes += b->admitted_bytes;
+    b->admitted_tail = batch_counted_tail(b);
+    tally_add(&all->bodies, b->admitted_bytes, b->admitted_tail);
 }
 
 void pacing_admit(struct batch *b) {
@@ -63,16 +64,26 @@ void pacing_admit(struct batch *b) {
         admit_one(b);
 }
 
+/* Further copies of an admitted message belong to the same turn, while the links have its bytes. */
+static bool may_follow(const struct pacing *all, const struct batch *b, size_t most) {
+    if (!b || all->count >= PACING_BATCHES_MAX)
+        return false;
+    size_t size = b->built.size, price = tally_price(&all->bodies, size, batch_counted_tail(b));
+    return price < size && all->bodies.bytes + price <= most + (size < most ? size : most);
+}
+
 void pacing_pump(mr_client *c, usec_t now) {
     struct pacing *all = &c->pacing;
     size_t most = c->session->window / 4 < PACING_BYTES_MAX ? c->session->window / 4 : PACING_BYTES_MAX;
     while (all->admitted && oldest_stuck_at(all) <= now)
         pacing_leave(all->admitted);
-    while (all->lines && all->count < PACING_BATCHES_MAX && all->bytes <= most) {
+    while (all->lines && all->count < PACING_BATCHES_MAX && all->bodies.bytes <= most) {
         struct pacing_line *line = all->lines;
         DL_DELETE(all->lines, line);
         DL_APPEND(all->lines, line);
-        pacing_admit(line->batches);
+        do
+            pacing_admit(line->batches);
+        while (may_follow(all, line->batches, most));
     }
     if (all->lines && all->admitted)
         client_wake(c, oldest_stuck_at(all));

@@ -194,7 +194,7 @@ struct proxy_memory proxy_memory_of(mr_consumer *consumer) {
 }
 
 size_t proxy_payload_bytes(const struct body *payload) {
-    return equal_body_share(payload->owner);
+    return delivered_share(payload->owner);
 }
 
 void proxy_limit_supply(mr_consumer *consumer, struct proxy_supply supply) {

@@ -116,6 +116,8 @@ bool lane_ready(const struct mailbox *m, const struct lane *lane);
 /* Set the timer that keeps messages from waiting long behind batches without a reply. */
 void mailbox_watch_fresh(struct mailbox *m);
 void mailbox_dirty(struct mailbox *m);
+/* The shared body that windows count once for all its batches (base/tally.h), or NULL. */
+const struct body *batch_counted_tail(const struct batch *b);
 void partition_remove(struct batch *b); /* from its queue and the requests */
 /* Replace a batch by two at the front of the lane: its first `most` messages, and the others. Abandoned
  * messages are dropped. */

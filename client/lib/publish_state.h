@@ -10,6 +10,7 @@
 #include "base/heap.h"
 #include "base/patience.h"
 #include "base/rng.h"
+#include "base/tally.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
 #include "proto/batch.h"
@@ -70,7 +71,8 @@ struct batch {
     size_t buffered;     /* bytes counted in client.buffered */
     usec_t earliest;     /* first deadline of these */
     struct body *body;   /* set when it is sent; never changes afterwards */
-    struct body *shared; /* not NULL: `built` is that of a shared_message, and `body` has only the header */
+    struct body *shared; /* not NULL: `built` is that of a shared_message; `body` is joined, or only the header */
+    const struct body *sent_tail, *admitted_tail; /* as counted in client.unreceipted and pacing.bodies */
     struct pacing_line *line;              /* not NULL: it may not be sent yet */
     struct batch *paced_prev, *paced_next; /* in that line, or in pacing.admitted */
     size_t admitted_bytes;                 /* 0: not in pacing.admitted */
@@ -100,7 +102,8 @@ struct pacing_line { /* the batches of one publisher's broadcasts that wait to b
 struct pacing {
     struct pacing_line *lines; /* those with batches, in the order of their turns */
     struct batch *admitted;    /* oldest first */
-    size_t count, bytes;       /* of these */
+    size_t count;              /* of these */
+    struct tally bodies;       /* likewise */
     struct patience patience;
 };
 
@@ -198,7 +201,7 @@ struct mailbox {
     bool may_follow;        /* small batches have waited long enough for the receipts of the fresh ones */
     uint32_t resend;        /* batches to be resent */
     uint32_t stalled;       /* partitions */
-    size_t unreceipted;     /* its part of client.unreceipted */
+    size_t unreceipted;     /* bytes of its batches in flight */
     struct callback *finds; /* of mr_mailbox_find_async */
 };
 

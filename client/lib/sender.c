@@ -22,6 +22,7 @@
 #include "base/xalloc.h"
 #include "client/lib/publish.h"
 #include "model/settings.h"
+#include "proto/batch_body.h"
 
 #define SENDER_STEP_BYTES (16 * KIB)
 #define SENDER_GOOD_BYTES (64 * KIB)
@@ -113,12 +114,26 @@ static void body_release(struct body *body) {
     free(body);
 }
 
+static bool is_joined(const struct batch *b) {
+    return b->shared && b->shared->form == BODY_SHARED;
+}
+
+/* Until the upgrade is finished, each copy may cross a link and be written in full. */
+const struct body *batch_counted_tail(const struct batch *b) {
+    return is_joined(b) && b->mailbox->level >= LEVEL_RESILIENCE ? b->shared : NULL;
+}
+
 /* Freeze the batch: the builder's bytes become its body. */
 static void batch_seal(struct batch *b) {
     bool any_id = b->mailbox->client->any_id && b->built.attributes && b->mailbox->level >= LEVEL_SAFETY;
+    uint8_t flags = any_id ? BATCH_FLAG_ANY_ID : 0;
+    const struct producer_id *producer = &b->mailbox->producer;
+    if (is_joined(b)) {
+        b->body = batch_finish_joined(&b->built, b->shared, producer, b->sequence, b->after, b->published, flags);
+        return;
+    }
     if (!b->restored)
-        batch_finish(&b->built, &b->mailbox->producer, b->sequence, b->after, b->published,
-                     any_id ? BATCH_FLAG_ANY_ID : 0);
+        batch_finish(&b->built, producer, b->sequence, b->after, b->published, flags);
     if (b->shared) {
         b->body = body_copy(b->built.data, BATCH_HEADER_BYTES);
         return;
@@ -148,7 +163,7 @@ static void batch_unmark_fresh(struct batch *b) {
 static void batch_leave_flight(struct batch *b) {
     if (b->state != BATCH_IN_FLIGHT)
         return;
-    b->mailbox->client->unreceipted -= b->built.size;
+    tally_remove(&b->mailbox->client->unreceipted, b->built.size, b->sent_tail);
     b->mailbox->unreceipted -= b->built.size;
     if (b->at_limit)
         b->mailbox->client->at_limit_bytes -= b->built.size;
@@ -217,7 +232,7 @@ static void batch_send(struct batch *b, usec_t now) {
     m.exchange = b->mailbox->exchange;
     m.return_after_ms = batch_return_after_ms(b);
     m.may_move = !b->first_sent && !b->partition->down_since && reroute_is_allowed(b);
-    enum err e = frame_send_publish(c->session->link, &m, (struct body *[]){b->body, b->shared}, 2);
+    enum err e = frame_send_publish(c->session->link, &m, (struct body *[]){b->body, b->shared}, is_joined(b) ? 1 : 2);
     if (e == ERR_TOO_LARGE) {
         batch_refuse(b, MR_ETOOLARGE, TEXT_LARGE_BATCH);
         return;
@@ -230,7 +245,8 @@ static void batch_send(struct batch *b, usec_t now) {
     b->fresh = true;
     DL_APPEND2(b->mailbox->fresh, b, fresh_prev, fresh_next);
     b->mailbox->fresh_count++;
-    c->unreceipted += b->built.size;
+    b->sent_tail = batch_counted_tail(b);
+    tally_add(&c->unreceipted, b->built.size, b->sent_tail);
     b->mailbox->unreceipted += b->built.size;
     b->at_limit = b->partition->at_limit;
     if (b->at_limit)
@@ -247,7 +263,11 @@ static bool window_has_room(const struct batch *b) {
         return false;
     if (batch_is_patient(b) && (m->unreceipted || b->built.size > c->session->batch_bytes))
         window -= window / 8;
-    return c->unreceipted == 0 || c->unreceipted + b->built.size <= window;
+    if (c->unreceipted.bytes == 0)
+        return true;
+    if (is_joined(b) && link_queued_bytes(c->session->link) > window) /* the link's table was too small */
+        return false;
+    return c->unreceipted.bytes + tally_price(&c->unreceipted, b->built.size, batch_counted_tail(b)) <= window;
 }
 
 static void batch_place(struct batch *b, struct partition *p, usec_t now) {

@@ -19,7 +19,7 @@ struct body {
     size_t size;                    /* bytes */
     void (*release)(struct body *); /* called once, by the last body_drop */
     void *owner;                    /* for use by `release`; of a body_slice: its parent */
-    int refs;                       /* only body_keep and body_drop use it */
+    int refs;                       /* changed atomically */
     enum body_form form;
 };
 

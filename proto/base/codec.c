@@ -6,6 +6,7 @@
 
 #include "base/body.h"
 #include "base/large.h"
+#include "base/shared.h"
 #include "base/xalloc.h"
 
 enum { VARINT_BYTES_MAX = 10 };
@@ -72,6 +73,13 @@ void encode_varint(struct encoder *e, uint64_t v) {
 void encode_raw(struct encoder *e, const void *data, size_t size) {
     if (size)
         memcpy(claim(e, size), data, size);
+}
+
+void encode_body(struct encoder *e, const struct body *b) {
+    const struct body *tail = body_tail(b);
+    encode_raw(e, body_head(b), body_head_size(b));
+    if (tail)
+        encode_raw(e, tail->data, tail->size);
 }
 
 void encode_bytes(struct encoder *e, const void *data, size_t size) {

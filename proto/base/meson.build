@@ -14,11 +14,12 @@ base = declare_dependency(
     'log.c',
     'name.c',
     'shared.c',
+    'tally.c',
     'units.c',
     'xalloc.c',
     model_sources,
-    include_directories: root, dependencies: [dep_isal], pic: true),
-  include_directories: root, dependencies: [dep_isal])
+    include_directories: root, dependencies: [dep_isal, dep_threads], pic: true),
+  include_directories: root, dependencies: [dep_isal, dep_threads])
 
 certificate = declare_dependency(
   link_with: static_library('certificate', 'certificate.c',

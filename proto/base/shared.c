@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "base/shared.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,7 +13,14 @@ struct shared {
     struct body body; /* its owner has the bytes */
     uint64_t id;
     uint32_t crc;
+    bool was_listed; /* in `united` */
 };
+
+enum { UNITED_PLACES = 4096 };
+
+/* The results of body_unite, by their checksums. The table holds no references: a released body leaves it. */
+static struct shared *united[UNITED_PLACES];
+static pthread_mutex_t united_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static struct shared *as_shared(const struct body *b) {
     CHECK(b->form == BODY_SHARED);
@@ -24,6 +32,17 @@ static void release_with_owner(struct body *b) {
     free(b);
 }
 
+static void release_shared(struct body *b) {
+    struct shared *s = as_shared(b);
+    if (s->was_listed) {
+        pthread_mutex_lock(&united_lock);
+        if (united[s->crc % UNITED_PLACES] == s)
+            united[s->crc % UNITED_PLACES] = NULL;
+        pthread_mutex_unlock(&united_lock);
+    }
+    release_with_owner(b);
+}
+
 struct body *body_share_summed(struct body *bytes, uint32_t crc) {
     static uint64_t last_id;
     if (bytes->form == BODY_SHARED)
@@ -32,7 +51,7 @@ struct body *body_share_summed(struct body *bytes, uint32_t crc) {
     struct shared *s = xmalloc(sizeof *s);
     *s = (struct shared){.body = {.data = bytes->data,
                                   .size = bytes->size,
-                                  .release = release_with_owner,
+                                  .release = release_shared,
                                   .owner = bytes,
                                   .refs = 1,
                                   .form = BODY_SHARED},
@@ -43,6 +62,50 @@ struct body *body_share_summed(struct body *bytes, uint32_t crc) {
 
 struct body *body_share(struct body *bytes) {
     return body_share_summed(bytes, body_crc(0, bytes, 0));
+}
+
+/* Another thread of the parent process may have held the lock. */
+static void reset_after_fork(void) {
+    pthread_mutex_init(&united_lock, NULL);
+}
+
+static void watch_forks(void) {
+    pthread_atfork(NULL, NULL, reset_after_fork);
+}
+
+/* False: another thread has dropped the last reference, and waits for the lock. */
+static bool keep_if_alive(struct body *b) {
+    int refs = __atomic_load_n(&b->refs, __ATOMIC_RELAXED);
+    while (refs > 0)
+        if (__atomic_compare_exchange_n(&b->refs, &refs, refs + 1, false, __ATOMIC_ACQUIRE, __ATOMIC_RELAXED))
+            return true;
+    return false;
+}
+
+/* Returns a reference, or NULL. */
+static struct body *find_similar(uint32_t crc, size_t size) {
+    pthread_mutex_lock(&united_lock);
+    struct shared *s = united[crc % UNITED_PLACES];
+    bool found = s && s->crc == crc && s->body.size == size && keep_if_alive(&s->body);
+    pthread_mutex_unlock(&united_lock);
+    return found ? &s->body : NULL;
+}
+
+struct body *body_unite(struct body *bytes, uint32_t crc) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, watch_forks);
+    struct body *similar = find_similar(crc, bytes->size);
+    if (similar && (similar->data == bytes->data || memcmp(similar->data, bytes->data, bytes->size) == 0)) {
+        body_drop(bytes);
+        return similar;
+    }
+    body_drop(similar);
+    struct shared *s = as_shared(body_share_summed(bytes, crc));
+    pthread_mutex_lock(&united_lock);
+    s->was_listed = true;
+    united[s->crc % UNITED_PLACES] = s;
+    pthread_mutex_unlock(&united_lock);
+    return &s->body;
 }
 
 uint64_t shared_id(const struct body *shared) {

@@ -25,6 +25,13 @@ enum {
 struct body *body_share(struct body *bytes);
 /* The same, if crc32c(0, data, size) has just been computed. */
 struct body *body_share_summed(struct body *bytes, uint32_t crc);
+/* Like body_share_summed, but returns an earlier result with equal bytes if that is still in use in this process.
+ * The search can miss one. */
+struct body *body_unite(struct body *bytes, uint32_t crc);
+/* The plain body with the bytes of a shared one, or else b; without a new reference. Links send it in full. */
+static inline struct body *body_unshared(struct body *b) {
+    return b->form == BODY_SHARED ? b->owner : b;
+}
 /* Of a shared body. Ids are never 0, and a process uses none twice. */
 uint64_t shared_id(const struct body *shared);
 

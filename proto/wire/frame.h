@@ -5,7 +5,7 @@
  *   at  size  field
  *    0    4   length    bytes after this field: 8 + header + body
  *    4    2   type      not 0; proto/frames.h has the list
- *    6    2   reserved  0, except on local sockets: see repeats.h
+ *    6    2   reserved  0, or a mark for shared messages: see shares.h and repeats.h
  *    8    4   header    size of the header, at most length - 8
  *   12        header    a protobuf message; the type determines which
  *             body      the rest: raw bytes
@@ -16,6 +16,7 @@
 #ifndef MAILROOM_WIRE_FRAME_H
 #define MAILROOM_WIRE_FRAME_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -38,6 +39,7 @@ struct frame {
     const uint8_t *header; /* encoded; frame_decode reads it */
     size_t header_size;
     struct body *body; /* NULL: empty */
+    bool evicted;      /* the body lacks its shared messages: see link_options.share_room */
 };
 
 /* Decode the header as the message `descriptor`; NULL: malformed. The result is in the loop's arena

@@ -362,6 +362,7 @@ void link_die(struct link *link, enum link_cause cause, enum err code, const cha
         return;
     set_end(link, cause, code, text);
     link->state = LINK_DEAD;
+    kept_shares_free(&link->kept_shares); /* their room may end before the link is freed */
     loop_watch_stop(link->loop, &link->rx.watch);
     loop_timer_stop(link->loop, &link->deadline);
     if (link->stream)
@@ -395,7 +396,7 @@ void link_free_if_ended(struct link *link) {
         nng_stream_free(link->stream);
     link_rx_free(link);
     link_tx_free(link);
-    repeats_free(link->repeats);
+    link_shares_free(link);
     tls_free(link->tls);
     loop->attached--;
     loop->stats->links--;

@@ -27,6 +27,7 @@
 struct identity;
 struct link;
 struct loop;
+struct share_room;
 struct tls_expect;
 struct tls_keys;
 struct worker;
@@ -115,6 +116,9 @@ struct link_options {
      * USEC_NEVER: no network lies between the two, and their supervisor ends a process that hangs. */
     usec_t silent;
     bool reads_pongs; /* the owner of such a dialled link sends PING itself, and `frame` gets each PONG */
+    /* Counts the shared messages that the link keeps (shares.h); may be NULL. If the room has a limit, frames can
+     * arrive as `evicted`. The peer sends the bytes again when it repeats such a frame. */
+    struct share_room *share_room;
 };
 
 /* ERR_INVALID: url is malformed, see *detail. */
@@ -157,6 +161,14 @@ enum err link_send(struct link *link, uint16_t type, const struct ProtobufCMessa
 /* The same with an encoded header, for frames that are forwarded. */
 enum err link_send_raw(struct link *link, uint16_t type, const void *header, size_t header_size,
                        struct body *const *bodies, size_t count);
+
+/* Shared messages (shares.h). link_send shares the only body of a publish or delivery by itself. For APPENDS,
+ * link_share puts a shared body into the peer's table. The returned slot is valid until the next APPENDS has been
+ * queued, which must be in this turn. 0: the table has no room, or the peer has none. */
+uint32_t link_share(struct link *link, struct body *shared);
+/* The body in a slot that the peer has named, without a new reference. NULL: there is none. */
+struct body *link_shared(struct link *link, uint32_t slot);
+
 /* Bytes in the send queue. */
 size_t link_queued_bytes(const struct link *link);
 /* Bytes received of incomplete frames. */

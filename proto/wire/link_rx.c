@@ -200,7 +200,7 @@ static bool head_is_refused(struct link *link, const struct head *h) {
     size_t content = (size_t)h->length - FRAME_REST_BYTES;
     if (h->length < FRAME_REST_BYTES || h->header_size > content)
         snprintf(text, sizeof text, "malformed frame: length %u, header %u", h->length, h->header_size);
-    else if (h->type == 0 || (h->reserved != 0 && !link_repeats(link)))
+    else if (h->type == 0 || (h->reserved != 0 && !link_takes_marks(link)))
         snprintf(text, sizeof text, "malformed frame: type %u, reserved %u", h->type, h->reserved);
     else if (content > o->frame_bytes && (code = ERR_TOO_LARGE))
         snprintf(text, sizeof text, "frame of %zu bytes, expected at most %zu", content, o->frame_bytes);
@@ -216,24 +216,24 @@ static bool head_is_refused(struct link *link, const struct head *h) {
 
 /* Pass the frame at start to its handler; then drop its body. */
 static void deliver(struct link *link, const struct head *h, struct body *body) {
-    if (h->reserved && !repeats_restore(link->repeats, h->type, h->reserved, &body)) {
-        link->loop->stats->refused_frames++;
-        link_refuse(link, ERR_PROTOCOL, "malformed frame: type %u, reserved %u", h->type, h->reserved);
-        body_drop(body);
-        return;
-    }
     struct frame frame = {.type = h->type,
                           .header = link->rx.data + link->rx.start + FRAME_PREFIX_BYTES,
                           .header_size = h->header_size,
                           .body = body};
-    link->loop->stats->frames_in++;
     loop_charge(link->loop, body ? body->size : 0);
+    if (h->reserved && !link_shares_restore(link, h->reserved, &frame)) {
+        link->loop->stats->refused_frames++;
+        link_refuse(link, ERR_PROTOCOL, "malformed frame: type %u, reserved %u", h->type, h->reserved);
+        body_drop(frame.body);
+        return;
+    }
+    link->loop->stats->frames_in++;
     turn_doing(link->loop, frame_name(h->type), link->peer);
-    bool is_for_owner = !silence_takes_frame(&link->silence, &frame);
+    bool is_for_owner = !silence_takes_frame(&link->silence, &frame) && !link_shares_take_frame(link, &frame);
     if (is_for_owner && link->options.handlers->frame)
         link->options.handlers->frame(link->options.ctx, link, &frame);
     arena_reset(&link->loop->arena);
-    body_drop(body);
+    body_drop(frame.body);
 }
 
 /* Handle one frame in the buffer; false: it is incomplete. */

@@ -11,7 +11,6 @@
  * A failed send does not end the link at once, because the peer's last frames (such as the reason) are
  * still to be read: see link_rx.c.
  */
-#include <assert.h>
 #include <protobuf-c/protobuf-c.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,12 +18,9 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/codec.h"
-#include "base/level.h"
+#include "base/shared.h"
 #include "base/xalloc.h"
 #include "wire/link_private.h"
-
-static_assert(REPEAT_BYTES_MIN / 2 > LINK_COALESCE_BYTES_MAX,
-              "the queue holds the bodies that may be repeated");
 
 /* --- the queue ------------------------------------------------------------ */
 
@@ -49,20 +45,8 @@ static void chunk_push(struct link *link, struct tx_chunk chunk) {
     tx->queued += chunk.size;
 }
 
-/* The first `size` bytes of the body. */
-static void body_push(struct link *link, struct body *body, size_t size) {
-    chunk_push(link, (struct tx_chunk){.data = body->data, .size = size, .body = body_keep(body)});
-}
-
-struct repeats *link_repeats(struct link *link) {
-    if (!link->repeats && link->local && link->level >= LEVEL_TENANTS)
-        link->repeats = xcalloc(1, sizeof *link->repeats);
-    return link->repeats;
-}
-
-static void forget_sources(struct link *link) {
-    if (link->repeats)
-        link->repeats->count = 0;
+static void body_push(struct link *link, struct body *body) {
+    chunk_push(link, (struct tx_chunk){.data = body->data, .size = body->size, .body = body_keep(body)});
 }
 
 /* Reserve `size` bytes at the end of the queue; the caller fills them. */
@@ -71,7 +55,7 @@ static uint8_t *room_push(struct link *link, size_t size) {
     size_t capacity = link->loop->send_pool.size - sizeof(struct tx_buffer);
     if (size > capacity) {
         struct body *body = body_new(size);
-        body_push(link, body, size);
+        body_push(link, body);
         body_drop(body);
         return body->data;
     }
@@ -96,7 +80,6 @@ static uint8_t *room_push(struct link *link, size_t size) {
 
 void link_tx_free(struct link *link) {
     struct link_tx *tx = &link->tx;
-    forget_sources(link);
     for (size_t i = 0; i < tx->count; i++)
         chunk_drop(link, &tx->chunks[tx->first + i]);
     buffer_drop(link, tx->open);
@@ -111,7 +94,6 @@ void link_tx_free(struct link *link) {
 
 void link_tx_drop(struct link *link) {
     struct link_tx *tx = &link->tx;
-    forget_sources(link);
     while (tx->count > 0) {
         chunk_drop(link, &tx->chunks[tx->first++]);
         tx->count--;
@@ -124,6 +106,13 @@ size_t link_queued_bytes(const struct link *link) {
 }
 
 /* --- link_send ------------------------------------------------------------ */
+
+static void bytes_push(struct link *link, struct body *body) {
+    if (body->size > LINK_COALESCE_BYTES_MAX)
+        body_push(link, body);
+    else if (body->size)
+        memcpy(room_push(link, body->size), body->data, body->size);
+}
 
 /* Queue a frame. The caller writes its header to *header. */
 static enum err push_frame(struct link *link, uint16_t type, size_t header_size, struct body *const *bodies,
@@ -138,26 +127,30 @@ static enum err push_frame(struct link *link, uint16_t type, size_t header_size,
     if (content > link->send_bytes || content > UINT32_MAX - FRAME_REST_BYTES ||
         header_size > LINK_HEADER_BYTES_DEFAULT)
         return ERR_TOO_LARGE;
+    uint16_t mark = count == 1 && bodies[0]->form != BODY_PLAIN ? link_shares_mark(link, type, bodies[0]) : 0;
+    if (link->state == LINK_DEAD) /* the shared bytes have filled the queue */
+        return ERR_FULL;
+    if (mark)
+        content = header_size + (body_tail(bodies[0]) ? BODY_HEAD_BYTES : 0);
     if (link->tx.queued + FRAME_PREFIX_BYTES + content > link->options.queued_bytes) {
         link_die(link, LINK_END_OVERFLOW, ERR_FULL, "the send queue is full: the peer does not read");
         return ERR_FULL;
     }
     uint8_t *p = room_push(link, FRAME_PREFIX_BYTES + header_size);
     put_u16(p + 4, type);
-    put_u16(p + 6, 0);
+    put_u16(p + 6, mark);
     put_u32(p + 8, (uint32_t)header_size);
-    struct repeats *repeats = count ? link_repeats(link) : NULL;
-    size_t left_out =
-        repeats ? repeats_shorten(repeats, type, content - header_size, bodies[count - 1], p + 6) : 0;
-    put_u32(p, (uint32_t)(FRAME_REST_BYTES + content - left_out));
+    put_u32(p, (uint32_t)(FRAME_REST_BYTES + content));
     *header = p + FRAME_PREFIX_BYTES;
     for (size_t i = 0; i < count; i++) {
-        size_t size = bodies[i] ? bodies[i]->size - (i + 1 == count ? left_out : 0) : 0;
-        if (size > LINK_COALESCE_BYTES_MAX)
-            body_push(link, bodies[i], size);
-        else if (size)
-            memcpy(room_push(link, size), bodies[i]->data, size);
+        struct body *tail = body_tail(bodies[i]);
+        if (tail)
+            memcpy(room_push(link, BODY_HEAD_BYTES), body_head(bodies[i]), BODY_HEAD_BYTES);
+        if (bodies[i] && !mark)
+            bytes_push(link, tail ? tail : bodies[i]);
     }
+    if (type == FRAME_APPENDS)
+        sent_shares_unpin(&link->sent_shares);
     link->loop->stats->frames_out++;
     link->rx.unanswered = 0;
     silence_note_sent(&link->silence);
@@ -198,7 +191,6 @@ static bool can_send(const struct link *link) {
 static unsigned gather(struct link *link, nng_iov *iov, unsigned most) {
     struct link_tx *tx = &link->tx;
     unsigned n = 0;
-    forget_sources(link);
     if (!link->tls) {
         for (; n < most && n < tx->count; n++) {
             const struct tx_chunk *chunk = &tx->chunks[tx->first + n];

@@ -16,6 +16,7 @@
 #include "copies.h"
 #include "kept.h"
 #include "mailbox/entries.h"
+#include "proto/batch_body.h"
 
 static void *slot_at(void *items_pointer, size_t *capacity, uint64_t index, size_t each) {
     size_t before = *capacity;
@@ -40,7 +41,7 @@ static struct slot *slot_of(struct log *l, uint64_t index) {
 static uint32_t crc_of(const struct entry *e) {
     uint8_t type = e->type;
     uint32_t crc = crc32c(0, &type, 1);
-    return e->body ? crc32c(crc, e->body->data, e->body->size) : crc;
+    return e->body ? body_crc(crc, e->body, 0) : crc;
 }
 
 /* ---- voters of the metadata group ---- */
@@ -133,8 +134,8 @@ void check_lost(struct log *l, const struct entry *e) {
     struct batch_header h;
     struct batch_message m;
     struct stamp stamp;
-    batch_read_header(e->body->data, &h);
-    struct batch_cursor cursor = batch_messages(e->body->data, e->body->size);
+    batch_read_header(body_head(e->body), &h);
+    struct batch_cursor cursor = batch_body_messages(e->body);
     if (batch_next(&cursor, &m) && payload_check((const uint8_t *)m.payload.data, m.payload.size, &stamp))
         record_offset(sequences_of(l, stamp.publisher, stamp.generation), &h);
 }
@@ -174,7 +175,7 @@ static void commit_batch(struct sim *s, struct log *l, uint64_t partition, const
     struct batch_header h;
     struct batch_message m;
     struct stamp stamp = {0};
-    batch_read_header(e->body->data, &h);
+    batch_read_header(body_head(e->body), &h);
     if (h.version == BATCH_VERSION_MERGED) /* deliveries show whether it is right */
         return;
     bool has_offsets = !(h.flags & BATCH_FLAG_SCHEDULED);
@@ -182,7 +183,7 @@ static void commit_batch(struct sim *s, struct log *l, uint64_t partition, const
         sim_violation(s, "agreement", "p%d index %llu begins at offset %llu, expected %llu", (int)partition,
                       (unsigned long long)e->index, (unsigned long long)h.base_offset,
                       (unsigned long long)l->next_offset);
-    struct batch_cursor cursor = batch_messages(e->body->data, e->body->size);
+    struct batch_cursor cursor = batch_body_messages(e->body);
     bool is_dead_letter = h.flags & BATCH_FLAG_DEAD_LETTER;
     for (uint32_t i = 0; i < h.count && batch_next(&cursor, &m); i++) {
         if (!payload_check((const uint8_t *)m.payload.data, m.payload.size, &stamp))

@@ -14,6 +14,7 @@
 #include "check.h"
 #include "copies.h"
 #include "kept.h"
+#include "proto/batch_body.h"
 #include "sites.h"
 
 struct log_position {
@@ -158,7 +159,7 @@ static void count_batch(struct sim *s, const struct entry *e) {
     struct batch_header header;
     if (e->type != ENTRY_BATCH)
         return;
-    batch_read_header(e->body->data, &header);
+    batch_read_header(body_head(e->body), &header);
     if (header.version == BATCH_VERSION_MERGED)
         sim_count(s, RARE_copied_merged);
     else if (header.flags & BATCH_FLAG_SCHEDULED)

@@ -10,7 +10,7 @@
 #include "base/xalloc.h"
 #include "check.h"
 #include "mailbox/ledger.h"
-#include "proto/batch_parts.h"
+#include "proto/batch_body.h"
 #include "readers.h"
 
 struct stored_message {
@@ -53,10 +53,10 @@ void read_check_applies(struct sim *s, const struct partition *at, const struct 
     struct batch_message in;
     if (!s->readers || e->type != ENTRY_BATCH || !e->index)
         return;
-    batch_read_header(e->body->data, &h);
+    batch_read_header(body_head(e->body), &h);
     if (h.version == BATCH_VERSION_MERGED || h.flags & BATCH_FLAG_SCHEDULED)
         return;
-    struct batch_cursor cursor = batch_messages(e->body->data, e->body->size);
+    struct batch_cursor cursor = batch_body_messages(e->body);
     for (uint32_t i = 0; i < h.count && batch_next(&cursor, &in); i++) {
         struct stored_key key = {at->id, h.base_offset + i, 0};
         struct stored_message *m;

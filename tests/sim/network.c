@@ -19,6 +19,7 @@
 
 #include <utlist.h>
 
+#include "base/shared.h"
 #include "base/xalloc.h"
 #include "wire/frames.h"
 
@@ -262,7 +263,7 @@ struct packet *packet_new(uint16_t type, size_t header_size, struct body *const 
     for (size_t i = 0; i < count; i++) {
         if (!bodies[i])
             continue;
-        memcpy(p->body->data + at, bodies[i]->data, bodies[i]->size);
+        body_read(bodies[i], 0, bodies[i]->size, p->body->data + at);
         at += bodies[i]->size;
     }
     return p;

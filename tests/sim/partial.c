@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Faults after which a node still answers: a stalled disk, a slow or narrow path, full memory. */
+#include "proto/batch_body.h"
 #include "shard/process.h"
 #include "sim.h"
 
@@ -99,7 +100,7 @@ void partial_written(struct process *p, struct partition *at, const struct entry
         return;
     if (!peers_memory_full(at->user) && shares_state(at->user) < SHARE_FULL)
         return;
-    batch_read_header(e->body->data, &h);
+    batch_read_header(body_head(e->body), &h);
     if (h.count && h.version != BATCH_VERSION_MERGED &&
         !(h.flags & (BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_MOVED)))
         sim_violation(p->sim, "bounded", "p%d: %s accepts a batch although a replica has no memory",

@@ -13,6 +13,8 @@
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/level.h"
+#include "base/shared.h"
 #include "base/xalloc.h"
 #include "loops.h"
 #include "network.h"
@@ -42,6 +44,8 @@ struct link {
     size_t partial;
     struct packet *out, *out_last;
     size_t queued;
+    struct body **shared; /* by slot. Appends can arrive twice or late here, so no slot is used again */
+    size_t shared_count, shared_capacity;
     struct loop_deferred deferred;
     enum link_cause cause;
     struct err_detail end;
@@ -98,6 +102,9 @@ static void link_free(struct link *link) {
     loop_defer_cancel(&link->loop->loop, &link->deferred);
     link_unbind(link);
     packets_free(link->out);
+    for (size_t i = 0; i < link->shared_count; i++)
+        body_drop(link->shared[i]);
+    free(link->shared);
     DL_DELETE(link->loop->links, link);
     free(link);
 }
@@ -244,6 +251,28 @@ static int other_process(const struct link *link) {
     return link->stream ? link->stream->process[!link->side] : NOBODY;
 }
 
+uint32_t link_share(struct link *link, struct body *shared) {
+    struct link *peer = link->stream ? link->stream->end[!link->side] : NULL;
+    if (!peer || link->level < LEVEL_RESILIENCE)
+        return 0;
+    xgrow(&peer->shared, &peer->shared_capacity, peer->shared_count + 1, sizeof *peer->shared);
+    peer->shared[peer->shared_count++] = body_keep(shared);
+    return (uint32_t)peer->shared_count;
+}
+
+struct body *link_shared(struct link *link, uint32_t slot) {
+    return slot && slot <= link->shared_count ? link->shared[slot - 1] : NULL;
+}
+
+/* A publish stays joined, as on a real link. */
+static void keep_form(const struct link *link, struct packet *p, const struct body *sent) {
+    bool is_publish = p->type == FRAME_PUBLISH || p->type == FRAME_SHARD_PUBLISH;
+    if (!is_publish || !body_tail(sent) || link->level < LEVEL_RESILIENCE)
+        return;
+    body_drop(p->body);
+    p->body = body_join(body_head(sent), body_tail(sent));
+}
+
 enum err link_send(struct link *link, uint16_t type, const ProtobufCMessage *header,
                    struct body *const *bodies, size_t count) {
     /* before packing: a script may change the message */
@@ -253,6 +282,8 @@ enum err link_send(struct link *link, uint16_t type, const ProtobufCMessage *hea
     struct packet *p = packet_new(type, size, bodies, count);
     if (header)
         protobuf_c_message_pack(header, p->header);
+    if (count == 1)
+        keep_form(link, p, bodies[0]);
     p->lost = lost;
     return queue(link, p);
 }

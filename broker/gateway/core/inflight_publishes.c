@@ -7,6 +7,7 @@
 #include <utlist.h>
 
 #include "base/check.h"
+#include "proto/batch_body.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "proto/batch.h"
@@ -71,10 +72,9 @@ struct publish *inflight_add(struct inflight_publishes *t, uint64_t owner, uint6
     DL_APPEND2(q->first, p, prev, next);
     q->count++;
     DL_APPEND2(o->first, p, prev_owned, next_owned);
-    o->bytes += body->size;
     DL_APPEND2(t->oldest, p, prev_aged, next_aged);
     t->count++;
-    t->bytes += body->size;
+    t->bytes += tally_add(&o->bodies, body->size, body_tail(body));
     queue_hold(q, p);
     /* otherwise, the next retry sends it too */
     if (q->retry_at == 0)
@@ -117,17 +117,16 @@ static struct publish *next_held(struct publish *p) {
 void inflight_remove(struct inflight_publishes *t, struct publish *p) {
     struct publish_queue *q = p->queue;
     struct publish_owner *o = owner_find(t, p->owner);
-    CHECK(o && o->bytes >= p->body->size && t->count > 0);
+    CHECK(o && t->count > 0);
     if (q->first_held == p)
         q->first_held = next_held(p->next);
     HASH_DEL(t->by_number, p);
     DL_DELETE2(q->first, p, prev, next);
     q->count--;
     DL_DELETE2(o->first, p, prev_owned, next_owned);
-    o->bytes -= p->body->size;
     DL_DELETE2(t->oldest, p, prev_aged, next_aged);
     t->count--;
-    t->bytes -= p->body->size;
+    t->bytes -= tally_remove(&o->bodies, p->body->size, body_tail(p->body));
     if (!o->first) {
         HASH_DEL(t->owners, o);
         free(o);
@@ -150,7 +149,12 @@ void inflight_forget(struct inflight_publishes *t, uint64_t owner) {
 
 size_t inflight_owner_bytes(const struct inflight_publishes *t, uint64_t owner) {
     const struct publish_owner *o = owner_find(t, owner);
-    return o ? o->bytes : 0;
+    return o ? o->bodies.bytes : 0;
+}
+
+size_t inflight_price(const struct inflight_publishes *t, uint64_t owner, const struct body *body) {
+    const struct publish_owner *o = body_tail(body) ? owner_find(t, owner) : NULL;
+    return o ? tally_price(&o->bodies, body->size, body_tail(body)) : body->size;
 }
 
 struct publish_queue *inflight_next_pending(struct inflight_publishes *t) {
@@ -181,9 +185,9 @@ void inflight_send(struct inflight_publishes *t, struct publish_queue *q,
  * caused the gap in the sequences, not the client. */
 static bool has_earlier_batch(const struct publish *p) {
     struct batch_header batch, earlier;
-    batch_read_header(p->body->data, &batch);
+    batch_read_header(body_head(p->body), &batch);
     for (const struct publish *at = p->queue->first; at != p && !MUTATED(gap_reported); at = at->next) {
-        batch_read_header(at->body->data, &earlier);
+        batch_read_header(body_head(at->body), &earlier);
         if (memcmp(&earlier.producer, &batch.producer, sizeof batch.producer) == 0)
             return true;
     }
@@ -210,7 +214,7 @@ static void identify(const struct publish *p, struct publish_identity *identity)
     identity->owner = p->owner;
     identity->request = p->request;
     identity->partition = p->queue->partition;
-    memcpy(identity->header, p->body->data, sizeof identity->header);
+    memcpy(identity->header, body_head(p->body), sizeof identity->header);
 }
 
 static void attempt_forget(struct inflight_publishes *t, struct returned_attempt *a) {

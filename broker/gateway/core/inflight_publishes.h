@@ -26,6 +26,7 @@
 
 #include "base/body.h"
 #include "base/err.h"
+#include "base/tally.h"
 #include "base/units.h"
 #include "proto/batch.h"
 
@@ -99,7 +100,7 @@ struct publish_queue {
 struct publish_owner {
     uint64_t number;
     struct publish *first;
-    size_t bytes; /* of bodies without a receipt */
+    struct tally bodies; /* without a receipt */
     UT_hash_handle hh;
 };
 
@@ -136,6 +137,8 @@ void inflight_remove(struct inflight_publishes *t, struct publish *p);
 /* Removes all publishes of an owner that has ended. */
 void inflight_forget(struct inflight_publishes *t, uint64_t owner);
 size_t inflight_owner_bytes(const struct inflight_publishes *t, uint64_t owner);
+/* The bytes that this batch would add, for its owner and in all. */
+size_t inflight_price(const struct inflight_publishes *t, uint64_t owner, const struct body *body);
 
 /* The next queue that may have something to send; NULL: no more. */
 struct publish_queue *inflight_next_pending(struct inflight_publishes *t);

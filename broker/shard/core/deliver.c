@@ -12,12 +12,11 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/counters.h"
-#include "base/crc.h"
 #include "base/xalloc.h"
-#include "proto/batch_parts.h"
+#include "proto/batch_body.h"
 #include "shard/core/core.h"
 
-enum { READ_AHEAD_RUNS = 128, READ_AHEAD_BYTES = 2 << 20 };
+enum { READ_AHEAD_RUNS = 128, READ_AHEAD_BYTES = 2 << 20, REPEATED_BYTES_MIN = 2048 };
 
 static void on_last_read(struct rlog_read *job, usec_t now);
 
@@ -49,6 +48,17 @@ static void cache_read(struct hosted_partition *h, uint64_t index, struct body *
     s->reads_bytes += body->size;
 }
 
+/* Takes the run, and returns a shared body if the same bytes seem to have been delivered recently. So links also share
+ * the runs of several subscriptions, and of copies that were published or read one by one. */
+static struct body *share_if_repeated(struct shard *s, struct body *run, uint32_t crc) {
+    if (run->size < REPEATED_BYTES_MIN)
+        return run;
+    uint32_t *recent = &s->recent_runs[crc % SHARD_RECENT_RUNS];
+    bool is_repeated = *recent == crc || run->form == BODY_SHARED;
+    *recent = crc;
+    return is_repeated ? body_unite(run, crc) : run;
+}
+
 /* Takes the run. */
 static void send_frame(struct hosted_partition *h, struct shard_link *l, const struct mailbox_effect *e,
                        const struct batch_part *part, struct body *run, const struct encoder *parts) {
@@ -73,7 +83,8 @@ static void send_frame(struct hosted_partition *h, struct shard_link *l, const s
     d.skipped = e->deliver.skipped;
     d.ack_may_wait = e->deliver.ack_may_wait;
     d.overtaken = e->deliver.overtaken;
-    d.crc = crc32c(0, run->data, run->size);
+    d.crc = body_crc(0, run, 0);
+    run = share_if_repeated(h->shard, run, d.crc);
     frame_send_shard_delivery(shard_out(l), &m, &run, 1);
     body_drop(run);
     if (e->deliver.attempt > 1)
@@ -101,8 +112,8 @@ static bool next_part(struct batch_parts *all, const struct mailbox_effect *e, s
 /* A frame has one time for all its messages, unless it is for a reader. */
 static void send_run(struct hosted_partition *h, const struct mailbox_effect *e, struct body *batch) {
     struct shard_link *l = gateways_find(h->shard, e->deliver.gateway);
-    struct batch_parts all = batch_parts(batch->data, batch->size);
-    struct batch_cursor messages = batch_messages(batch->data, batch->size);
+    struct batch_parts all = batch_body_parts(batch);
+    struct batch_cursor messages = batch_body_messages(batch);
     if (!l)
         return; /* mailbox_gateway_lost() handles this delivery */
     CHECK(batch_skip(&messages, (uint32_t)(e->deliver.first_offset - e->deliver.base_offset)));
@@ -116,8 +127,7 @@ static void send_run(struct hosted_partition *h, const struct mailbox_effect *e,
         }
         const uint8_t *start = messages.at;
         CHECK(batch_skip(&messages, part.count));
-        send_frame(h, l, e, &part,
-                   body_slice(batch, (size_t)(start - batch->data), (size_t)(messages.at - start)), &list);
+        send_frame(h, l, e, &part, batch_body_run(batch, start, messages.at), &list);
         encoder_free(&list);
     }
 }

@@ -12,6 +12,7 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/counters.h"
+#include "proto/batch_body.h"
 #include "testing/fault.h"
 #include "base/level.h"
 #include "testing/mutation.h"
@@ -109,7 +110,7 @@ static void on_publish(struct shard_link *l, struct hosted_partition *h, const v
         refuse(l, m->request, (struct mailbox_refusal){.code = code}, 0);
         return;
     }
-    if (batch_check(body->data, body->size, &detail) != ERR_OK) {
+    if (batch_body_check(body, &detail) != ERR_OK) {
         refuse(l, m->request, (struct mailbox_refusal){.code = detail.code, .text = detail.text}, 0);
         return;
     }
@@ -118,7 +119,7 @@ static void on_publish(struct shard_link *l, struct hosted_partition *h, const v
     partition_time(h->partition, now, s->calls->wall(s->host));
     catch_up(h);
     struct batch_header header;
-    batch_read_header(body->data, &header);
+    batch_read_header(body_head(body), &header);
     stored_count(h); /* it may have begun to lead in this turn */
     h->partition->refusal = m->only_moves ? (struct mailbox_refusal){0} : stored_refusal(h, header.flags);
     if (h->partition->refusal.code == ERR_OK)

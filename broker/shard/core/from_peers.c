@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/level.h"
+#include "base/shared.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
@@ -25,15 +26,31 @@ struct peer *peers_find(struct shard *s, member_t member) {
 
 /* ---- messages of replicas ---- */
 
+/* Returns a reference to the bytes that the frame needs for this entry. */
+static struct body *share_entry(struct shard_link *l, struct body *body, Mr__EntryHead *head, bool is_first) {
+    struct body *tail = body_tail(body);
+    head->shared = tail ? link_share(l->link, tail) : 0;
+    if (tail && !head->shared && is_first) { /* the collected appends may hold all slots */
+        outbox_send(&l->appends);
+        head->shared = link_share(l->link, tail);
+    }
+    if (!head->shared)
+        return body_keep(body);
+    head->size = BODY_HEAD_BYTES;
+    return body_slice(body, 0, BODY_HEAD_BYTES);
+}
+
 static void send_append(struct shard_link *l, uint64_t partition, const struct replica_append *a) {
     Mr__Append *append = replication_append(partition, a);
     Mr__Appends m = MR__APPENDS__INIT;
     struct body *few[16], **bodies = a->count <= 16 ? few : xcalloc(a->count, sizeof *bodies);
     for (size_t i = 0; i < a->count; i++)
-        bodies[i] = a->entries[i].body;
+        bodies[i] = share_entry(l, a->entries[i].body, append->entries[i], i == 0);
     m.appends = &append;
     m.n_appends = 1;
     outbox_add(&l->appends, FRAME_APPENDS, &m.base, bodies, a->count);
+    for (size_t i = 0; i < a->count; i++)
+        body_drop(bodies[i]);
     if (bodies != few)
         free(bodies);
     free(append);
@@ -101,6 +118,15 @@ static bool in_sets(const struct hosted_partition *h, member_t m) {
     return replica_set_has(&h->record.current, m) || replica_set_has(&h->record.previous, m);
 }
 
+static bool join_entries(struct shard_link *l, const Mr__Append *m, struct replica_append *a) {
+    for (size_t i = 0; i < a->count; i++) {
+        uint32_t slot = m->entries[i]->shared;
+        if (slot && !replication_join_entry(&a->entries[i], link_shared(l->link, slot)))
+            return false;
+    }
+    return true;
+}
+
 static void on_appends(struct shard_link *l, struct hosted_partition *none, const void *message,
                        struct body *body) {
     const Mr__Appends *m = message;
@@ -110,7 +136,7 @@ static void on_appends(struct shard_link *l, struct hosted_partition *none, cons
     for (size_t i = 0; good && i < m->n_appends; i++) {
         struct replica_append a;
         struct hosted_partition *h = receiver(s, m->appends[i]->partition, m->appends[i]->to);
-        good = replication_read_append(m->appends[i], body, &at, &a);
+        good = replication_read_append(m->appends[i], body, &at, &a) && join_entries(l, m->appends[i], &a);
         if (good && h)
             good = replica_join_part(h->partition->replica, &a);
         if (good && h)

@@ -9,6 +9,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "mailbox/hold.h"
+#include "proto/batch_body.h"
 #include "testing/fault.h"
 #include "testing/mutation.h"
 
@@ -40,7 +41,7 @@ static struct replica_clocks steady_clocks(struct partition *p, struct replica_c
 static void refuse(struct partition *p, struct mailbox_origin origin, const struct body *body, enum err code,
                    const char *text) {
     struct batch_header h;
-    batch_read_header(body->data, &h);
+    batch_read_header(body_head(body), &h);
     struct mailbox_effect e = {
         .type = MAILBOX_REFUSED,
         .refused = {

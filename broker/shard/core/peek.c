@@ -16,7 +16,7 @@
 
 #include "base/body.h"
 #include "base/xalloc.h"
-#include "proto/batch_parts.h"
+#include "proto/batch_body.h"
 #include "shard/core/core.h"
 
 enum {
@@ -153,12 +153,12 @@ static void add(struct peek *p, const struct mailbox *box, const struct batch_me
 }
 
 static void collect(const struct hosted_partition *hosted, struct peek *p, const struct body *batch) {
-    struct batch_cursor cursor = batch_messages(batch->data, batch->size);
+    struct batch_cursor cursor = batch_body_messages(batch);
     struct batch_header h;
     struct batch_message m;
     uint64_t end = p->run.first - p->run.base + p->run.count;
-    batch_read_header(batch->data, &h);
-    struct batch_parts parts = batch_parts(batch->data, batch->size);
+    batch_read_header(body_head(batch), &h);
+    struct batch_parts parts = batch_body_parts(batch);
     for (uint32_t i = 0; i < end && batch_next(&cursor, &m); i++) {
         if (i == parts.part.first + parts.part.count)
             batch_parts_next(&parts);
