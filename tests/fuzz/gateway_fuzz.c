@@ -86,6 +86,8 @@ static void seed_publish(void) {
     encode_u8(&e, 0);
     PUT(&e, lookup, .request = 1, .mailbox = "orders");
     fuzz_put(&e, &NEW(publish, .request = 2, .mailbox_id = WORLD_MAILBOX)->base, batch->data, batch->size);
+    fuzz_put(&e, &NEW(share, .slot = 1)->base, batch->data, batch->size);
+    PUT(&e, share, .forget = (uint32_t[]){1}, .n_forget = 1, .evicted = 1);
     body_drop(batch);
     fuzz_finish(&e);
 }

@@ -33,6 +33,7 @@ if get_option('fuzz')
     'batch_list': [replica],
     'origins': [base],
     'repeats': [wire],
+    'shares': [wire, replication],
     'routing': [base],
     'config': [config],
     'management': [amqp],

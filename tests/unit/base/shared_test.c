@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/crc.h"
+#include "base/tally.h"
 
 Test(shared, a_joined_body_reads_like_its_bytes) {
     uint8_t bytes[BODY_HEAD_BYTES + 40];
@@ -26,4 +27,31 @@ Test(shared, a_joined_body_reads_like_its_bytes) {
             }
         body_drop(joined);
     }
+}
+
+Test(shared, only_equal_bytes_in_use_are_united) {
+    enum { CRC = 7 }; /* as if the checksums collided */
+    struct body *first = body_unite(body_copy("same", 4), CRC), *equal = body_unite(body_copy("same", 4), CRC);
+    struct body *other = body_unite(body_copy("else", 4), CRC);
+    uint64_t id = shared_id(other);
+    cr_assert_eq(first, equal);
+    cr_assert_arr_eq(other->data, "else", 4);
+    body_drop(first);
+    body_drop(equal);
+    body_drop(other);
+    other = body_unite(body_copy("else", 4), CRC);
+    cr_assert_neq(shared_id(other), id);
+    body_drop(other);
+}
+
+Test(shared, a_window_counts_the_bytes_until_the_last_copy_leaves) {
+    enum { SIZE = SHARED_BYTES_MIN, PART = SIZE / TALLY_COPY_PART };
+    struct tally t = {0};
+    struct body tail = {0};
+    cr_assert_eq(tally_add(&t, SIZE, &tail), SIZE);
+    cr_assert_eq(tally_price(&t, SIZE, NULL), SIZE);
+    cr_assert_eq(tally_add(&t, SIZE, &tail), PART);
+    cr_assert_eq(tally_remove(&t, SIZE, &tail), PART);
+    cr_assert_eq(tally_remove(&t, SIZE, &tail), SIZE);
+    cr_assert(!t.bytes && !t.tails);
 }

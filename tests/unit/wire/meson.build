@@ -1,5 +1,5 @@
 pair = files('pair.c', 'tunnel.c')
-foreach name : ['loop', 'link', 'link_end', 'dialer', 'frames']
+foreach name : ['loop', 'link', 'link_end', 'dialer', 'frames', 'shares']
   program = executable('wire_' + name + '_test', name + '_test.c', pair,
     include_directories: root, dependencies: [wire, dep_criterion])
   test('wire_' + name, program, suite: 'unit', timeout: 60)

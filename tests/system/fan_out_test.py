@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The copies of a fan-out share their bytes on the way, and each is a whole message for whatever reads it."""
+
+import os
+
+import pika
+
+import earlier
+import harness
+from harness import until
+
+SIZE = 50000
+CONFIG = {'failure': {'timeout': '3s'}}
+
+
+def confirming(node):
+    channel = node.pika().channel()
+    channel.confirm_delivery()
+    return channel
+
+
+def bind(channel, queue, arguments=None):
+    channel.queue_declare(queue, durable=True, arguments=arguments)
+    channel.queue_bind(queue, 'amq.fanout')
+    return queue
+
+
+def publish(channel, count=1, **properties):
+    bodies = [os.urandom(SIZE // 2).hex().encode() for _ in range(count)]
+    for body in bodies:
+        channel.basic_publish('amq.fanout', '', body, pika.BasicProperties(delivery_mode=2, **properties))
+    return bodies
+
+
+class FanOut(harness.Case):
+    def expect(self, node, queues, bodies, arguments=None):
+        """Leaves the messages in their queues."""
+        got = {queue: [] for queue in queues}
+        with node.pika() as connection:
+            channel = connection.channel()
+            channel.basic_qos(prefetch_count=100)
+            for queue in queues:
+                channel.basic_consume(queue, lambda _, how, __, body: got[how.consumer_tag].append(body),
+                                      consumer_tag=queue, arguments=arguments)
+            until(lambda: connection.sleep(0.05) or min(map(len, got.values())) >= len(bodies), 'all deliveries')
+        self.assertEqual([queue for queue in queues if got[queue] != bodies], [])
+
+    def test_a_body_crosses_each_link_once_and_survives(self):
+        cluster = self.start(3, CONFIG)
+        channel = confirming(cluster['n1'])
+        queues = [bind(channel, f'q{n}') for n in range(30)]
+
+        def received():
+            return [node.metric('mailroom_received_bytes_total', role='shard') or 0 for node in cluster.nodes]
+
+        bodies = publish(channel, 10)
+        once = len(bodies) * SIZE
+        until(lambda: min(received()) >= 3 * once, 'the bytes from the gateway and from two leaders')
+        self.assertLess(max(received()), 8 * once)
+        cluster['n3'].kill()
+        bodies += publish(channel, 2)
+        cluster.kill()
+        cluster.start()
+        cluster['n1'].stop()
+        self.expect(cluster['n3'], queues, bodies)
+
+    def test_all_kinds_of_mailboxes(self):
+        node = self.start()['n1']
+        channel = confirming(node)
+        channel.queue_declare('dead', durable=True)
+        bind(channel, 'expiring', {'x-message-ttl': 0, 'x-dead-letter-exchange': '',
+                                   'x-dead-letter-routing-key': 'dead'})
+        bind(channel, 'stream', {'x-queue-type': 'stream'})
+        bind(channel, 'limited', {'x-max-length-bytes': SIZE})
+        queues = ['dead', bind(channel, 'urgent', {'x-max-priority': 5})]
+        for name, settings in ('memory', '--durability none'), ('once', '--dedup-window 1h'):
+            node.cli(f'mailbox create {name} --partitions 1 {settings}')
+            node.cli(f'exchange bind amq.fanout {name}')
+        bodies = publish(channel, 2, priority=3, message_id='same')
+        self.assertIn(bodies[0][:20].decode(), node.cli('mailbox peek urgent').stdout)
+        for restarts in False, True:
+            if restarts:
+                node.restart()
+            self.expect(node, [*queues, 'memory'], bodies)
+            self.expect(node, ['once'], bodies[:1])
+            self.expect(node, ['limited'], bodies[1:])
+            self.expect(node, ['stream'], bodies, {'x-stream-offset': 'first'})
+
+    def test_beside_the_previous_release_and_back(self):
+        earlier.V0_4.build()
+        cluster = self.start(3, CONFIG, program=earlier.V0_4.mailroomd)
+
+        def run_two_as(program):
+            for node in cluster.nodes[:2]:
+                node.program = program
+                node.restart()
+            cluster.wait()
+
+        run_two_as(harness.MAILROOMD)
+        new, old = confirming(cluster['n1']), confirming(cluster['n3'])
+        queues = [bind(new, f'q{n}') for n in range(9)]
+        bodies = publish(new, 2) + publish(old, 2)
+        for node, program in (cluster['n3'], harness.MAILROOM), (cluster['n1'], earlier.V0_4.mailroom):
+            bodies.append(node.name.encode() * 5000)
+            node.cli('publish any --exchange amq.fanout', bodies[-1].decode(), program=program)
+        self.expect(cluster['n1'], queues, bodies)
+        self.expect(cluster['n3'], queues, bodies)
+        run_two_as(earlier.V0_4.mailroomd)
+        self.expect(cluster['n1'], queues, bodies)
+
+
+if __name__ == '__main__':
+    harness.main()
