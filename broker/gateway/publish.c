@@ -53,6 +53,28 @@ static const char *batch_error(const struct body *body) {
     return NULL;
 }
 
+/* NULL: this client may publish such a batch. */
+static const char *client_batch_error(struct session *s, const struct body *body, enum err *code) {
+    *code = ERR_BUSY;
+    if (s->frame && s->frame->evicted)
+        return "this gateway had no room to keep the bytes of a broadcast";
+    *code = ERR_INVALID;
+    const char *error = batch_error(body);
+    if (error)
+        return error;
+    const uint8_t *head = body_head(body);
+    /* leaders never forget the producer of a dead letter, so clients must not create such producers */
+    if (head[BATCH_FLAGS_AT] & BATCH_FLAG_DEAD_LETTER)
+        return "PUBLISH: only brokers may publish dead letters";
+    /* a restore is not held to the limits of a mailbox, and so not to a user's quota */
+    bool is_restored = head[BATCH_VERSION_AT] != BATCH_VERSION && head[BATCH_FLAGS_AT] & BATCH_FLAG_RESTORED;
+    *code = ERR_DENIED;
+    if (is_restored && !rights_allow(s, MAY_ADMINISTER, ""))
+        return "only an administrator may restore messages";
+    *code = ERR_TOO_LARGE;
+    return body->size > s->gateway->batch_bytes_max ? TEXT_LARGE_BATCH : NULL;
+}
+
 /* NULL: within the limits. */
 static const char *limit_error(const struct session *s, size_t size, enum err *code) {
     const struct gateway *g = s->gateway;
@@ -103,25 +125,8 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         producer_ended(s, m, p);
         return;
     }
-    if (s->frame && s->frame->evicted) {
-        refuse(s, m->request, body, ERR_BUSY, "this gateway had no room to keep the bytes of a broadcast", NULL);
-        return;
-    }
-    enum err code = ERR_INVALID;
-    const char *error = batch_error(body);
-    /* leaders never forget the producer of a dead letter, so clients must not create such producers */
-    if (!error && body_head(body)[BATCH_FLAGS_AT] & BATCH_FLAG_DEAD_LETTER)
-        error = "PUBLISH: only brokers may publish dead letters";
-    /* a restore is not held to the limits of a mailbox, and so not to a user's quota */
-    if (!error && body_head(body)[BATCH_VERSION_AT] != BATCH_VERSION &&
-        body_head(body)[BATCH_FLAGS_AT] & BATCH_FLAG_RESTORED && !rights_allow(s, MAY_ADMINISTER, "")) {
-        code = ERR_DENIED;
-        error = "only an administrator may restore messages";
-    }
-    if (!error && body->size > g->batch_bytes_max) {
-        code = ERR_TOO_LARGE;
-        error = TEXT_LARGE_BATCH;
-    }
+    enum err code;
+    const char *error = client_batch_error(s, body, &code);
     if (!error && p && must_give_way(g, p, body->size) &&
         rights_publish(s, m->exchange, box->name, NULL) == ERR_OK) {
         refuse(s, m->request, body, ERR_BUSY, "the virtual host has reached a limit; see 'mailroom explain'",

@@ -1,5 +1,5 @@
 mailroom_sources = files(
-  'abi.c', 'broadcast.c', 'pacing.c', 'drain.c', 'flush.c', 'notices.c', 'connections.c', 'fork.c', 'host.c',
+  'abi.c', 'broadcast.c', 'seal.c', 'pacing.c', 'drain.c', 'flush.c', 'notices.c', 'connections.c', 'fork.c', 'host.c',
   'attributes.c', 'fetch.c', 'lease.c', 'mailboxes.c', 'origins.c', 'redrive.c', 'target_room.c', 'mailbox_room.c', 'set_aside.c', 'reply.c', 'router.c', 'temporary.c', 'turns.c',
   'admin.c', 'client.c', 'connect.c', 'consumer.c', 'credentials.c', 'credit.c', 'surplus.c',
   'delivery.c', 'error.c', 'find.c', 'traffic.c',

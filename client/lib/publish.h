@@ -109,6 +109,13 @@ void finds_done(struct mailbox *m, const mr_error *error); /* the reply to LOOKU
 void finds_fail_all(mr_client *c, int code, const char *text);
 void finds_tick(struct mailbox *m, usec_t now);
 
+/* seal.c */
+void batch_seal(struct batch *b); /* freezes the batch: the builder's bytes become its body */
+void batch_seal_again(struct batch *b, uint64_t after);
+bool batch_is_joined(const struct batch *b); /* its body, once sealed: see base/shared.h */
+/* The shared body that windows count once for all its batches (base/tally.h), or NULL. */
+const struct body *batch_counted_tail(const struct batch *b);
+
 /* sender.c */
 void lane_push(struct mailbox *m, struct lane *lane, struct batch *b, bool first);
 void lane_remove(struct batch *b);
@@ -116,8 +123,6 @@ bool lane_ready(const struct mailbox *m, const struct lane *lane);
 /* Set the timer that keeps messages from waiting long behind batches without a reply. */
 void mailbox_watch_fresh(struct mailbox *m);
 void mailbox_dirty(struct mailbox *m);
-/* The shared body that windows count once for all its batches (base/tally.h), or NULL. */
-const struct body *batch_counted_tail(const struct batch *b);
 void partition_remove(struct batch *b); /* from its queue and the requests */
 /* Replace a batch by two at the front of the lane: its first `most` messages, and the others. Abandoned
  * messages are dropped. */

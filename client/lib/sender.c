@@ -22,7 +22,6 @@
 #include "base/xalloc.h"
 #include "client/lib/publish.h"
 #include "model/settings.h"
-#include "proto/batch_body.h"
 
 #define SENDER_STEP_BYTES (16 * KIB)
 #define SENDER_GOOD_BYTES (64 * KIB)
@@ -109,51 +108,6 @@ void mailbox_dirty(struct mailbox *m) {
 
 /* --- batches in flight ---------------------------------------------------------- */
 
-static void body_release(struct body *body) {
-    free(body->data);
-    free(body);
-}
-
-static bool is_joined(const struct batch *b) {
-    return b->shared && b->shared->form == BODY_SHARED;
-}
-
-/* Until the upgrade is finished, each copy may cross a link and be written in full. */
-const struct body *batch_counted_tail(const struct batch *b) {
-    return is_joined(b) && b->mailbox->level >= LEVEL_RESILIENCE ? b->shared : NULL;
-}
-
-/* Freeze the batch: the builder's bytes become its body. */
-static void batch_seal(struct batch *b) {
-    bool any_id = b->mailbox->client->any_id && b->built.attributes && b->mailbox->level >= LEVEL_SAFETY;
-    uint8_t flags = any_id ? BATCH_FLAG_ANY_ID : 0;
-    const struct producer_id *producer = &b->mailbox->producer;
-    if (is_joined(b)) {
-        b->body = batch_finish_joined(&b->built, b->shared, producer, b->sequence, b->after, b->published, flags);
-        return;
-    }
-    if (!b->restored)
-        batch_finish(&b->built, producer, b->sequence, b->after, b->published, flags);
-    if (b->shared) {
-        b->body = body_copy(b->built.data, BATCH_HEADER_BYTES);
-        return;
-    }
-    b->body = xmalloc(sizeof *b->body);
-    *b->body =
-        (struct body){.data = b->built.data, .size = b->built.size, .release = body_release, .refs = 1};
-}
-
-/* Changes a copy, because the link may still use the old bytes. */
-static void batch_seal_again(struct batch *b, uint64_t after) {
-    if (!b->shared) {
-        b->built.data = memcpy(xmalloc(b->built.size), b->built.data, b->built.size);
-        b->built.capacity = b->built.size;
-    }
-    body_drop(b->body);
-    b->after = after;
-    batch_seal(b);
-}
-
 static void batch_unmark_fresh(struct batch *b) {
     DL_DELETE2(b->mailbox->fresh, b, fresh_prev, fresh_next);
     b->mailbox->fresh_count--;
@@ -232,7 +186,7 @@ static void batch_send(struct batch *b, usec_t now) {
     m.exchange = b->mailbox->exchange;
     m.return_after_ms = batch_return_after_ms(b);
     m.may_move = !b->first_sent && !b->partition->down_since && reroute_is_allowed(b);
-    enum err e = frame_send_publish(c->session->link, &m, (struct body *[]){b->body, b->shared}, is_joined(b) ? 1 : 2);
+    enum err e = frame_send_publish(c->session->link, &m, (struct body *[]){b->body, b->shared}, batch_is_joined(b) ? 1 : 2);
     if (e == ERR_TOO_LARGE) {
         batch_refuse(b, MR_ETOOLARGE, TEXT_LARGE_BATCH);
         return;
@@ -265,7 +219,7 @@ static bool window_has_room(const struct batch *b) {
         window -= window / 8;
     if (c->unreceipted.bytes == 0)
         return true;
-    if (is_joined(b) && link_queued_bytes(c->session->link) > window) /* the link's table was too small */
+    if (batch_is_joined(b) && link_queued_bytes(c->session->link) > window) /* the link's table was too small */
         return false;
     return c->unreceipted.bytes + tally_price(&c->unreceipted, b->built.size, batch_counted_tail(b)) <= window;
 }

@@ -76,7 +76,7 @@ class FanOut(harness.Case):
         for name, settings in ('memory', '--durability none'), ('once', '--dedup-window 1h'):
             node.cli(f'mailbox create {name} --partitions 1 {settings}')
             node.cli(f'exchange bind amq.fanout {name}')
-        bodies = publish(channel, 2, priority=3, message_id='same')
+        bodies = publish(channel, 2, priority=3, headers={'x-deduplication-header': 'same'})
         self.assertIn(bodies[0][:20].decode(), node.cli('mailbox peek urgent').stdout)
         for restarts in False, True:
             if restarts:
