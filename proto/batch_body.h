@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Reads a batch from a body of any form (base/shared.h). Only an ordinary publish may be joined. Code that handles
- * only scheduled, moved, merged or restored batches, or dead letters, can therefore use the body's `data`.
+ * Reads a batch from a body of any form (base/shared.h). Only an ordinary publish may be joined. Code that
+ * handles only scheduled, moved, merged or restored batches, or dead letters, can therefore use the body's
+ * `data`.
  */
 #ifndef MAILROOM_PROTO_BATCH_BODY_H
 #define MAILROOM_PROTO_BATCH_BODY_H
@@ -9,14 +10,15 @@
 #include "base/shared.h"
 #include "proto/batch_parts.h"
 
-_Static_assert((int)BODY_HEAD_BYTES == (int)BATCH_HEADER_BYTES, "the head of a joined body is the batch's header");
+_Static_assert((int)BODY_HEAD_BYTES == (int)BATCH_HEADER_BYTES,
+               "the head of a joined body is the batch's header");
 
 /* Whether a batch with this header may be joined. Whoever joins received bytes checks this. */
 bool batch_may_join(const void *header);
 /* Like batch_check. */
 enum err batch_body_check(const struct body *batch, struct err_detail *detail);
-/* Like batch_finish, but returns a joined body. `messages` is a shared body with the builder's messages, none of
- * which is delayed. */
+/* Like batch_finish, but returns a joined body. `messages` is a shared body with the builder's messages, none
+ * of which is delayed. */
 struct body *batch_finish_joined(const struct batch_builder *b, struct body *messages,
                                  const struct producer_id *producer, uint64_t sequence, uint64_t after,
                                  int64_t published, uint8_t flags);

@@ -258,7 +258,8 @@ bool merging_find_start(struct dispatcher *d, struct entry_subscribe *s) {
     if (at.index) {
         struct body *body = m->sought.body;
         bool is_read = m->sought.index == at.index;
-        at.offset += is_read ? batch_position_since(body_head(body), body_head_size(body), (int64_t)s->value) : 0;
+        at.offset +=
+            is_read ? batch_position_since(body_head(body), body_head_size(body), (int64_t)s->value) : 0;
         body_drop(body);
         m->sought.body = NULL;
         m->sought.index = is_read ? 0 : at.index;

@@ -233,7 +233,8 @@ static bool resolve(struct dispatcher *d, struct mailbox_reader *r, const struct
         if (at.index && !merged)
             return false;
         bool within = merged && !MUTATED(merged_times_ignored);
-        r->position = at.offset + (within ? batch_position_since(body_head(merged), body_head_size(merged), stamp) : 0);
+        r->position =
+            at.offset + (within ? batch_position_since(body_head(merged), body_head_size(merged), stamp) : 0);
     }
     return true;
 }

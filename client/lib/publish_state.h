@@ -67,15 +67,16 @@ struct batch {
     struct batch_builder built;
     struct entry *entries;
     size_t entries_capacity;
-    uint32_t open;       /* messages that are not completed */
-    size_t buffered;     /* bytes counted in client.buffered */
-    usec_t earliest;     /* first deadline of these */
-    struct body *body;   /* set when it is sent; never changes afterwards */
-    struct body *shared; /* not NULL: `built` is that of a shared_message; `body` is joined, or only the header */
+    uint32_t open;     /* messages that are not completed */
+    size_t buffered;   /* bytes counted in client.buffered */
+    usec_t earliest;   /* first deadline of these */
+    struct body *body; /* set when it is sent; never changes afterwards */
+    struct body
+        *shared; /* not NULL: `built` is that of a shared_message; `body` is joined, or only the header */
     const struct body *sent_tail, *admitted_tail; /* as counted in client.unreceipted and pacing.bodies */
-    struct pacing_line *line;              /* not NULL: it may not be sent yet */
-    struct batch *paced_prev, *paced_next; /* in that line, or in pacing.admitted */
-    size_t admitted_bytes;                 /* 0: not in pacing.admitted */
+    struct pacing_line *line;                     /* not NULL: it may not be sent yet */
+    struct batch *paced_prev, *paced_next;        /* in that line, or in pacing.admitted */
+    size_t admitted_bytes;                        /* 0: not in pacing.admitted */
     usec_t admitted_at;
     uint64_t request;
     uint64_t sequence;

@@ -26,7 +26,8 @@ void batch_seal(struct batch *b) {
     uint8_t flags = any_id ? BATCH_FLAG_ANY_ID : 0;
     const struct producer_id *producer = &b->mailbox->producer;
     if (batch_is_joined(b)) {
-        b->body = batch_finish_joined(&b->built, b->shared, producer, b->sequence, b->after, b->published, flags);
+        b->body =
+            batch_finish_joined(&b->built, b->shared, producer, b->sequence, b->after, b->published, flags);
         return;
     }
     if (!b->restored)

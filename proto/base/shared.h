@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The copies of a fan-out differ only in the header of their batch. Two forms of bodies let them share the rest:
+ * The copies of a fan-out differ only in the header of their batch. Two forms of bodies let them share the
+ * rest:
  *
  *   shared   the messages: contiguous bytes like those of a plain body, with a checksum and an id
  *   joined   a batch: a head of its own, followed by a shared body, the tail
  *
- * The `size` of a joined body includes the tail, so limits count every copy. Its `data` is NULL, so code that takes
- * the bytes for contiguous ones stops at once. All functions here and in body.h take every form, unless noted.
+ * The `size` of a joined body includes the tail, so limits count every copy. Its `data` is NULL, so code that
+ * takes the bytes for contiguous ones stops at once. All functions here and in body.h take every form, unless
+ * noted.
  */
 #ifndef MAILROOM_BASE_SHARED_H
 #define MAILROOM_BASE_SHARED_H
@@ -25,10 +27,11 @@ enum {
 struct body *body_share(struct body *bytes);
 /* The same, if crc32c(0, data, size) has just been computed. */
 struct body *body_share_summed(struct body *bytes, uint32_t crc);
-/* Like body_share_summed, but returns an earlier result with equal bytes if that is still in use in this process.
- * The search can miss one. */
+/* Like body_share_summed, but returns an earlier result with equal bytes if that is still in use in this
+ * process. The search can miss one. */
 struct body *body_unite(struct body *bytes, uint32_t crc);
-/* The plain body with the bytes of a shared one, or else b; without a new reference. Links send it in full. */
+/* The plain body with the bytes of a shared one, or else b; without a new reference. Links send it in full.
+ */
 static inline struct body *body_unshared(struct body *b) {
     return b->form == BODY_SHARED ? b->owner : b;
 }
@@ -38,7 +41,8 @@ uint64_t shared_id(const struct body *shared);
 /* Copies BODY_HEAD_BYTES at `head`, and adds a reference to the shared body. */
 struct body *body_join(const void *head, struct body *shared);
 
-/* The shared body that a joined body ends with, without a new reference. NULL for other forms, and for NULL. */
+/* The shared body that a joined body ends with, without a new reference. NULL for other forms, and for NULL.
+ */
 static inline struct body *body_tail(const struct body *b) {
     return b && b->form == BODY_JOINED ? b->owner : NULL;
 }

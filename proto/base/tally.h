@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Counts the bytes of the batches in a window. Of those that end with the same shared body (shared.h), one counts in
- * full, and each further one with a part of its size. Copies are not free because each may take another way, and
- * every link on that way receives the bytes.
+ * Counts the bytes of the batches in a window. Of those that end with the same shared body (shared.h), one
+ * counts in full, and each further one with a part of its size. Copies are not free because each may take
+ * another way, and every link on that way receives the bytes.
  */
 #ifndef MAILROOM_BASE_TALLY_H
 #define MAILROOM_BASE_TALLY_H
@@ -19,8 +19,8 @@ struct tally {
     struct tally_tail *tails;
 };
 
-/* Each function returns by how much the batch changes `bytes`. size: of the whole batch. tail: NULL, or the batch's
- * shared body, which the caller keeps until it removes the batch. */
+/* Each function returns by how much the batch changes `bytes`. size: of the whole batch. tail: NULL, or the
+ * batch's shared body, which the caller keeps until it removes the batch. */
 size_t tally_price(const struct tally *t, size_t size, const struct body *tail);
 size_t tally_add(struct tally *t, size_t size, const struct body *tail);
 size_t tally_remove(struct tally *t, size_t size, const struct body *tail);

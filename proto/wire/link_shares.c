@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The frames and marks by which the two ends of a link keep their tables of shared messages alike: see shares.h. */
+/* The frames and marks by which the two ends of a link keep their tables of shared messages alike: see
+ * shares.h. */
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "proto/batch_body.h"

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Reads the marks of release 0.4.0, which sends equal messages over a local socket only once in each turn. On such a
- * link of LEVEL_TENANTS, the field `reserved` of a publish or delivery names two slots, each from 1, or 0 for none:
+ * Reads the marks of release 0.4.0, which sends equal messages over a local socket only once in each turn. On
+ * such a link of LEVEL_TENANTS, the field `reserved` of a publish or delivery names two slots, each from 1,
+ * or 0 for none:
  *
  *   low byte    the receiver keeps this frame's body in the slot
  *   high byte   the frame lacks its messages: the receiver takes them out of the slot

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The shared messages of a fan-out (base/shared.h) cross a link once. From LEVEL_RESILIENCE on, each direction of a
- * link has a table. A SHARE frame puts messages into a slot, or empties slots. Later frames name the slot instead of
- * carrying the messages: a publish or delivery in its field `reserved`, an append in EntryHead.shared.
+ * The shared messages of a fan-out (base/shared.h) cross a link once. From LEVEL_RESILIENCE on, each
+ * direction of a link has a table. A SHARE frame puts messages into a slot, or empties slots. Later frames
+ * name the slot instead of carrying the messages: a publish or delivery in its field `reserved`, an append in
+ * EntryHead.shared.
  *
- * The sender manages the table, and empties the slots that it no longer uses. The receiver ends a link whose table
- * exceeds the bounds below. This file has the two sides' records; link_shares.c sends and reads the frames.
+ * The sender manages the table, and empties the slots that it no longer uses. The receiver ends a link whose
+ * table exceeds the bounds below. This file has the two sides' records; link_shares.c sends and reads the
+ * frames.
  */
 #ifndef MAILROOM_WIRE_SHARES_H
 #define MAILROOM_WIRE_SHARES_H
@@ -58,8 +60,8 @@ void sent_shares_free(struct sent_shares *t);
 
 /* ---- the receiver. Initially zeroed ---- */
 
-/* The bodies in the tables of several links. Above its limit, a room evicts those that were used least recently, except
- * the newest. An evicted body's slot stays taken until the sender empties it. */
+/* The bodies in the tables of several links. Above its limit, a room evicts those that were used least
+ * recently, except the newest. An evicted body's slot stays taken until the sender empties it. */
 struct share_room {
     size_t bytes, limit; /* limit 0: none */
     struct kept_share *oldest;
@@ -82,7 +84,7 @@ struct kept_shares {
 
 /* Keeps the bytes, or equal ones from another link. room may be NULL. False: the sender has broken a rule. */
 bool kept_shares_add(struct kept_shares *t, uint32_t slot, struct body *bytes, struct share_room *room);
-bool kept_shares_forget(struct kept_shares *t, uint32_t slot); /* false: no such slot is taken */
+bool kept_shares_forget(struct kept_shares *t, uint32_t slot);            /* false: no such slot is taken */
 struct kept_share *kept_shares_use(struct kept_shares *t, uint32_t slot); /* NULL: likewise */
 void kept_shares_free(struct kept_shares *t);
 /* Evicts abandoned bodies. The owner of a room with a limit calls it regularly. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Any changes to a link's table, and any marks: the table keeps its bounds, and a joined batch reads like a flat one. */
+/* Any changes to a link's table, and any marks: the table keeps its bounds, and a joined batch reads like a
+ * flat one. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -31,7 +31,8 @@ Test(shared, a_joined_body_reads_like_its_bytes) {
 
 Test(shared, only_equal_bytes_in_use_are_united) {
     enum { CRC = 7 }; /* as if the checksums collided */
-    struct body *first = body_unite(body_copy("same", 4), CRC), *equal = body_unite(body_copy("same", 4), CRC);
+    struct body *first = body_unite(body_copy("same", 4), CRC),
+                *equal = body_unite(body_copy("same", 4), CRC);
     struct body *other = body_unite(body_copy("else", 4), CRC);
     uint64_t id = shared_id(other);
     cr_assert_eq(first, equal);

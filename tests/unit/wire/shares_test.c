@@ -122,7 +122,8 @@ static void send_share(struct pair *p, uint32_t slot, size_t size) {
 }
 
 Test(shares, wrong_changes_end_the_link) {
-    static const uint32_t wrong[][2] = {{0, 9}, {1, 9}, {2, 0}, {SHARE_SLOTS + 1, 9}, {2, SHARE_BYTES_MAX + 1}};
+    static const uint32_t wrong[][2] = {
+        {0, 9}, {1, 9}, {2, 0}, {SHARE_SLOTS + 1, 9}, {2, SHARE_BYTES_MAX + 1}};
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
         struct pair *p = pair_at(LEVEL_RESILIENCE);
         send_share(p, 1, wrong[i][1] + 1);
@@ -135,7 +136,8 @@ Test(shares, wrong_changes_end_the_link) {
 }
 
 STORY(shares, wrong_marks_are_refused, pair_at(LEVEL_RESILIENCE)) {
-    uint8_t scheduled[BODY_HEAD_BYTES] = {[AT_VERSION] = BATCH_VERSION_ATTRIBUTES, [AT_FLAGS] = BATCH_FLAG_SCHEDULED};
+    uint8_t scheduled[BODY_HEAD_BYTES] = {
+        [AT_VERSION] = BATCH_VERSION_ATTRIBUTES, [AT_FLAGS] = BATCH_FLAG_SCHEDULED};
     struct body *head = body_copy(scheduled, sizeof scheduled);
     struct link *link = p->server.link;
     send_share(p, 1, BYTES);
