@@ -58,10 +58,13 @@ static const mr_stats *stats_of(struct api *a, struct call *c, mr_error *error) 
 
 static json_t *get_mailboxes(struct api *a, struct call *c, mr_error *error) {
     const mr_stats *stats = stats_of(a, c, error);
-    const struct collected *last = a->collector.collected;
-    const struct collected *before = &last[c->since_ms - last[0].at_ms < API_RATE_MS_MIN && last[1].marks];
-    return stats ? lists_mailboxes(c, stats, before->marks, (double)(c->since_ms - before->at_ms) / 1000, error)
-                 : NULL;
+    if (!stats)
+        return NULL;
+    double seconds;
+    struct tally_marks *before = collector_marks(&a->collector, stats, c->since_ms, &seconds);
+    json_t *json = lists_mailboxes(c, stats, before, seconds, error);
+    free(before);
+    return json;
 }
 
 static json_t *get_vhosts(struct api *a, struct call *c, mr_error *error) {
@@ -318,7 +321,7 @@ struct api *api_open(const struct config *config, const char *server, const char
     if (logins) /* only this node knows its own key */
         proxy_stay_home(a->client);
     a->management = (struct management){config, a->client, logins, {.lock = PTHREAD_MUTEX_INITIALIZER}};
-    a->collector = (struct collector){a->client, &a->management.rates, PTHREAD_MUTEX_INITIALIZER};
+    collector_init(&a->collector, a->client, &a->management.rates);
     router_start(logins, a->client, config->open_start_page);
     return a;
 }

@@ -27,11 +27,17 @@ void list_budget_start(void) {
     mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES);
 }
 
-void list_budget_adapt(const mr_stats *stats) {
-    int64_t ms = stats ? API_CALL_MS + MS_PER_MAILBOX * (int64_t)stats->count : 2 * deadline_ms;
+static void set_deadline(int64_t ms) {
     deadline_ms = ms < MS_MAX ? ms : MS_MAX;
-    if (stats)
-        mailboxes = stats->count;
+}
+
+void list_budget_adapt(size_t count) {
+    set_deadline(API_CALL_MS + MS_PER_MAILBOX * (int64_t)count);
+    mailboxes = count;
+}
+
+void list_budget_extend(void) {
+    set_deadline(2 * deadline_ms);
 }
 
 void list_budget_count_bindings(const mr_vhost_list *all) {

@@ -11,8 +11,10 @@
 
 /* Before the process has other threads. */
 void list_budget_start(void);
-/* stats: of all mailboxes; NULL: a gateway that is there has not sent them in time. */
-void list_budget_adapt(const mr_stats *stats);
+/* count: of all mailboxes. */
+void list_budget_adapt(size_t count);
+/* A gateway that is there has not sent the statistics in time. */
+void list_budget_extend(void);
 void list_budget_count_bindings(const mr_vhost_list *all);
 /* The deadline of a request to the gateway for a whole list. */
 int64_t list_budget_ms(void);

@@ -13,14 +13,18 @@
 
 enum { MAILBOX_METRICS_MAX = 500 /* subscriptions */ };
 
-/* Exported counters, which never decrease when a partition changes its leader or has none. Zeroed: empty. */
+/* The latest values. Exported counters never decrease when a partition changes its leader or has none.
+ * Zeroed: empty. */
 struct mailbox_metrics {
-    struct subscription_counters *counters; /* by mailbox and subscription */
+    struct metered_mailbox *mailboxes; /* by name */
     unsigned looks;
 };
 
-/* Write the text for these statistics; now_us: since 1970. */
-void mailbox_metrics_add(struct mailbox_metrics *m, const mr_stats *stats, int64_t now_us, struct text *out);
+/* Mailboxes that the statistics lack have not changed. */
+void mailbox_metrics_update(struct mailbox_metrics *m, const mr_stats *stats);
+void mailbox_metrics_forget(struct mailbox_metrics *m, const char *mailbox);
+/* now_us: since 1970. */
+void mailbox_metrics_write(const struct mailbox_metrics *m, int64_t now_us, struct text *out);
 /* Appends name="value", with escapes. */
 void metrics_label(struct text *out, const char *name, const char *value);
 void mailbox_metrics_free(struct mailbox_metrics *m);

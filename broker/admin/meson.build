@@ -22,7 +22,7 @@ admin = declare_dependency(
       'management_connections.c', 'management_health.c', 'management_safeguards.c',
       'management_vhosts.c', 'rates.c', 'vhost_metrics.c', 'http_door.c', 'http_head.c', 'http_room.c', 'lane.c', 'list_budget.c',
       'collector.c', 'own_rights.c', 'router.c', 'workers.c', 'management_messages.c', 'properties.c',
-      'exchange_figures.c', 'exchange_metrics.c', 'charge.c', 'late_escapes.c',
+      'exchange_figures.c', 'exchange_metrics.c', 'charge.c', 'late_escapes.c', 'watched.c',
       'management_export.c', 'management_import.c', 'management_limits.c', 'management_policies.c', 'management_users.c',
       include_directories: root, dependencies: admin_dependencies),
     libmailroom_proxy],

@@ -5,22 +5,53 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <uthash.h>
 
 #include "base/xalloc.h"
 #include "model/settings.h"
 #include "wire/loop.h"
 
-enum { SAMPLES_MAX = 4 }; /* older ones fade */
+enum {
+    SAMPLES_MAX = 4,    /* older ones fade, */
+    FADED_SAMPLES = 128 /* and have no weight after so many more */
+};
 
-static int by_mailbox(const void *mailbox, const void *rate) {
-    return strcmp(mailbox, ((const struct rate *)rate)->mailbox);
+struct mailbox_rate {
+    struct rate rate;
+    uint64_t collection; /* the last one that listed the mailbox */
+    UT_hash_handle hh;
+    char name[];
+};
+
+static struct mailbox_rate *find(const struct rates *r, const char *mailbox) {
+    struct mailbox_rate *m;
+    HASH_FIND_STR(r->items, mailbox, m);
+    return m;
+}
+
+static void sample_credit(struct rate *now, const struct rate *before) {
+    now->samples = before->samples + (before->samples < SAMPLES_MAX);
+    now->starved = before->starved + (now->last.starved - before->starved) / now->samples;
+}
+
+/* Each collection that has not listed the mailbox counts as another sample of the same values. */
+static struct rate current(const struct rates *r, const struct mailbox_rate *m) {
+    if (!m)
+        return (struct rate){.idle_since_us = (int64_t)time(NULL) * USEC_S};
+    if (m->collection >= r->collections)
+        return m->rate;
+    struct rate rate = {.last = m->rate.last,
+                        .samples = m->rate.samples,
+                        .starved = m->rate.starved,
+                        .idle_since_us = m->rate.idle_since_us};
+    for (uint64_t i = 0; rate.samples && i < r->collections - m->collection && i < FADED_SAMPLES; i++)
+        sample_credit(&rate, &rate);
+    return rate;
 }
 
 struct rate rates_get(struct rates *r, const char *mailbox) {
     pthread_mutex_lock(&r->lock);
-    const struct rate *found =
-        r->count ? bsearch(mailbox, r->items, r->count, sizeof *found, by_mailbox) : NULL;
-    struct rate rate = found ? *found : (struct rate){.idle_since_us = (int64_t)time(NULL) * USEC_S};
+    struct rate rate = current(r, find(r, mailbox));
     pthread_mutex_unlock(&r->lock);
     return rate;
 }
@@ -45,11 +76,10 @@ static void sample_queue(struct rate *now, const struct rate *before, const mr_m
     const mr_subscription_stats *s = queue_stats_of(stats);
     if (!s || stats->without_leader)
         return;
-    now->last = (struct queue_sample){true, s->redelivered, s->ready + s->delayed, s->leased};
-    if (s->consumers) {
-        now->samples = before->samples + (before->samples < SAMPLES_MAX);
-        now->starved = before->starved + (waits_for_credit(s->reason) - before->starved) / now->samples;
-    }
+    now->last = (struct queue_sample){true, waits_for_credit(s->reason), s->redelivered,
+                                      s->ready + s->delayed, s->leased};
+    if (s->consumers)
+        sample_credit(now, before);
     if (!before->last.known || seconds <= 0)
         return;
     now->ready = ((double)now->last.ready - (double)before->last.ready) / seconds;
@@ -58,26 +88,51 @@ static void sample_queue(struct rate *now, const struct rate *before, const mr_m
         now->redelivered = (double)(s->redelivered - before->last.redelivered) / seconds;
 }
 
-void rates_set(struct rates *r, const struct tally *t) {
-    size_t count = t ? t->count : 0;
-    usec_t at = clock_now();
-    struct rate *items = xcalloc(count + 1, sizeof *items);
-    for (size_t i = 0; i < count; i++) {
-        const struct tally_mailbox *m = &t->mailboxes[i];
-        struct rate *now = &items[i];
-        struct rate before = rates_get(r, m->stats->name);
-        sample_queue(now, &before, m->stats, (double)(at - r->set_at) / USEC_S);
-        name_copy(now->mailbox, m->stats->name);
-        now->published = known(m->published_per_s);
-        now->delivered = known(m->delivered_per_s);
-        now->acked = known(m->acked_per_s);
-        bool moves = now->published + now->delivered + now->acked > 0;
-        now->idle_since_us = moves ? (int64_t)time(NULL) * USEC_S : before.idle_since_us;
+static void put(struct rates *r, const struct tally_mailbox *m, double seconds) {
+    struct mailbox_rate *item = find(r, m->stats->name);
+    struct rate before = current(r, item);
+    struct rate now = {.published = known(m->published_per_s),
+                       .delivered = known(m->delivered_per_s),
+                       .acked = known(m->acked_per_s)};
+    sample_queue(&now, &before, m->stats, seconds);
+    bool moves = now.published + now.delivered + now.acked > 0;
+    now.idle_since_us = moves ? (int64_t)time(NULL) * USEC_S : before.idle_since_us;
+    if (!item) {
+        size_t size = strlen(m->stats->name);
+        item = xcalloc(1, sizeof *item + size + 1);
+        memcpy(item->name, m->stats->name, size + 1);
+        HASH_ADD_KEYPTR(hh, r->items, item->name, size, item);
     }
+    item->rate = now;
+    item->collection = r->collections + 1;
+}
+
+static void clear(struct rates *r) {
+    struct mailbox_rate *m = r->items;
+    HASH_CLEAR(hh, r->items);
+    for (struct mailbox_rate *next; m; m = next) {
+        next = m->hh.next;
+        free(m);
+    }
+}
+
+void rates_set(struct rates *r, const struct tally *t) {
+    usec_t at = clock_now();
     pthread_mutex_lock(&r->lock);
-    free(r->items);
-    r->items = items;
-    r->count = count;
+    if (!t)
+        clear(r);
+    for (size_t i = 0; t && i < t->count; i++)
+        put(r, &t->mailboxes[i], (double)(at - r->set_at) / USEC_S);
+    r->collections++;
     r->set_at = at;
     pthread_mutex_unlock(&r->lock);
+}
+
+void rates_forget(struct rates *r, const char *mailbox) {
+    pthread_mutex_lock(&r->lock);
+    struct mailbox_rate *m = find(r, mailbox);
+    if (m)
+        HASH_DEL(r->items, m);
+    pthread_mutex_unlock(&r->lock);
+    free(m);
 }

@@ -8,12 +8,11 @@
 #include "client/json/tally.h"
 
 struct queue_sample {
-    bool known;
+    bool known, starved;
     uint64_t redelivered, ready, unacked;
 };
 
 struct rate {
-    char mailbox[MR_NAME_BYTES_MAX + 1];
     double published, delivered, acked; /* per second */
     double redelivered, ready,
         unacked; /* likewise, of the subscription "default"; the last two can be negative */
@@ -25,13 +24,14 @@ struct rate {
 
 struct rates {
     pthread_mutex_t lock;
-    struct rate *items; /* sorted by mailbox */
-    size_t count;
+    struct mailbox_rate *items; /* by mailbox */
+    uint64_t collections;
     int64_t set_at; /* by clock_now */
 };
 
-/* t NULL: they are not known. */
+/* Mailboxes that the tally lacks have not changed. t NULL: no rate is known. */
 void rates_set(struct rates *r, const struct tally *t);
+void rates_forget(struct rates *r, const char *mailbox);
 /* The subscription "default"; NULL: none. */
 const mr_subscription_stats *queue_stats_of(const mr_mailbox_stats *stats);
 /* reason: why a subscription's messages are not delivered. */

@@ -23,6 +23,8 @@ struct role {
     bool forwards; /* its dead letters reach another mailbox */
     bool delays;
     bool fed[2]; /* by other mailboxes, by their `delays` */
+    bool consumed;
+    unsigned before; /* its flags when the review began */
     UT_hash_handle hh;
 };
 
@@ -101,21 +103,30 @@ static struct way *way_of(const struct source *from) {
     return w;
 }
 
-void roles_add(struct roles *all, const struct map *map, const struct exchanges *exchanges,
-               const struct map_mailbox *box, const Mr__MailboxStats *stats) {
+static bool is_source(const struct map_mailbox *box) {
+    return box->settings.dead_letter[0] || box->settings.dead_letter_exchange[0];
+}
+
+static void add_source(struct roles *all, const struct map *map, const struct exchanges *exchanges,
+                       const struct map_mailbox *box, bool consumed) {
     const struct mailbox_settings *s = &box->settings;
-    if (!s->dead_letter[0] && !s->dead_letter_exchange[0])
-        return;
     const struct exchange *e = exchanges_find(exchanges, s->dead_letter_exchange);
     bool by_key = s->dead_letter_key[0] && (!e || e->type == EXCHANGE_DIRECT || e->type == EXCHANGE_TOPIC);
     struct source from = {all, map, exchanges, s, by_key};
     struct way *w = way_of(&from);
     struct role *r = role_of(all, box->id);
     r->forwards = w->targets > 1 || (w->targets && w->last_target != box->id);
-    r->delays = r->forwards && s->dead_letter_on & DEAD_LETTER_ON_EXPIRED && !is_consumed(stats);
+    r->delays = r->forwards && s->dead_letter_on & DEAD_LETTER_ON_EXPIRED && !consumed;
+    r->consumed = consumed;
     from.role = r;
     if (++w->sources[r->delays] <= 2) /* each feeds all targets but itself, so a third adds nothing */
         follow(&from, w);
+}
+
+void roles_add(struct roles *all, const struct map *map, const struct exchanges *exchanges,
+               const struct map_mailbox *box, const Mr__MailboxStats *stats) {
+    if (is_source(box))
+        add_source(all, map, exchanges, box, is_consumed(stats));
 }
 
 /* What only delay queues feed is a work queue, unless it is a dead end that nobody has consumed. */
@@ -127,16 +138,68 @@ void roles_tell(const struct roles *all, const struct map_mailbox *box, Mr__Mail
     stats->collects |= route_is_aside(box->name, box->settings.declared_name);
 }
 
-void roles_clear(struct roles *all) {
+void roles_update(struct roles *all, const struct map_mailbox *box, const Mr__MailboxStats *stats) {
+    if (!is_source(box))
+        return;
+    struct role *r = role_of(all, box->id);
+    all->outdated |= r->consumed != is_consumed(stats);
+    r->consumed = is_consumed(stats);
+}
+
+static void clear_ways(struct roles *all) {
     struct way *w = all->ways;
-    struct role *r = all->by_id;
     HASH_CLEAR(hh, all->ways);
-    HASH_CLEAR(hh, all->by_id);
     for (struct way *next; w; w = next) {
         next = w->hh.next;
         free(w->name);
         free(w);
     }
+}
+
+static unsigned flags_of(const struct role *r) {
+    return (unsigned)(r->forwards | r->delays << 1 | r->fed[false] << 2 | r->fed[true] << 3);
+}
+
+static void begin_review(struct roles *all) {
+    clear_ways(all);
+    for (struct role *r = all->by_id; r; r = r->hh.next) {
+        r->before = flags_of(r);
+        r->forwards = r->delays = r->fed[false] = r->fed[true] = false;
+    }
+    all->outdated = all->comparing = false;
+    all->next = all->by_id;
+}
+
+bool roles_review(struct roles *all, const struct map *map, const struct exchanges *exchanges,
+                  const struct map_mailbox **changed) {
+    *changed = NULL;
+    if (all->outdated && !all->next)
+        begin_review(all);
+    struct role *r = all->next;
+    if (!r)
+        return false;
+    const struct map_mailbox *box = map_find_id(map, r->mailbox);
+    all->next = r->hh.next;
+    if (!box) {
+        HASH_DEL(all->by_id, r);
+        free(r);
+    } else if (!all->comparing && is_source(box)) {
+        add_source(all, map, exchanges, box, r->consumed);
+    } else if (all->comparing && r->before != flags_of(r)) {
+        *changed = box;
+    }
+    if (!all->next && !all->comparing) {
+        all->comparing = true;
+        all->next = all->by_id;
+    }
+    return true;
+}
+
+void roles_clear(struct roles *all) {
+    struct role *r = all->by_id;
+    clear_ways(all);
+    HASH_CLEAR(hh, all->by_id);
+    *all = (struct roles){0};
     for (struct role *next; r; r = next) {
         next = r->hh.next;
         free(r);

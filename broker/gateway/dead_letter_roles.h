@@ -15,6 +15,9 @@
 struct roles {
     struct role *by_id; /* of mailboxes that send or get dead letters */
     struct way *ways;   /* by name */
+    bool outdated;      /* the roles need a review. The caller sets this if mailboxes or bindings change */
+    struct role *next;  /* of a review in progress */
+    bool comparing;     /* the review has followed all ways */
 };
 
 /* Once for each mailbox of the map. */
@@ -22,6 +25,14 @@ void roles_add(struct roles *all, const struct map *map, const struct exchanges 
                const struct map_mailbox *box, const Mr__MailboxStats *stats);
 /* After that: sets `delays` and `collects`. */
 void roles_tell(const struct roles *all, const struct map_mailbox *box, Mr__MailboxStats *stats);
+
+/* Instead of roles_add, for a changed mailbox when the others have their roles already. */
+void roles_update(struct roles *all, const struct map_mailbox *box, const Mr__MailboxStats *stats);
+/* After that, until it returns false: takes one step in reviewing outdated roles. *changed: a mailbox that
+ * has got another role, or NULL. */
+bool roles_review(struct roles *all, const struct map *map, const struct exchanges *exchanges,
+                  const struct map_mailbox **changed);
+
 void roles_clear(struct roles *all);
 
 #endif

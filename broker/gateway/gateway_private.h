@@ -336,6 +336,7 @@ struct gateway {
     struct request *requests;
     struct partition_query *queries;
     struct stats_request *stats;
+    struct stats_watch *watches;
 
     struct loop_timer turn_timer; /* causes a turn for the consumers of a session that has drained */
     struct loop_timer tick_timer, retry_timer, stop_timer;

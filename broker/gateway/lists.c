@@ -45,6 +45,10 @@ bool lists_same_party(const struct session *a, const struct session *b) {
 static enum list_step begin(struct list *l) {
     const struct map *map = &l->session->gateway->map;
     const struct map_mailbox *first = l->kind->without_mailboxes ? NULL : map->by_id;
+    if (l->kind->select)
+        l->ids = l->kind->select(l->ctx, &l->count);
+    if (l->ids)
+        return LIST_GO_ON;
     l->ids = xcalloc(HASH_CNT(hh_id, first) + 1, sizeof *l->ids);
     for (const struct map_mailbox *box = first; box; box = box->hh_id.next) {
         l->youngest = box->id > l->youngest ? box->id : l->youngest;

@@ -27,6 +27,8 @@ struct list_kind {
     bool reports_gaps;
     /* Others are treated as if the map lacked them; may be NULL. */
     bool (*wants)(void *ctx, const struct map_mailbox *box);
+    /* Returns the ids of the only mailboxes to visit, which the list frees, or NULL for all; may be NULL. */
+    uint64_t *(*select)(void *ctx, size_t *count);
 };
 
 /* only: the name of the one mailbox to list, valid until the end; "": all. */

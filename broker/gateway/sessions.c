@@ -212,8 +212,8 @@ static void session_free(struct session *s) {
         lists_forget_session(s);
         controller_forget_session(g, s);
         partition_queries_forget_session(g, s);
-        stats_forget_session(g, s);
     }
+    stats_forget_session(g, s);
     greeting_end(s);
     g->queued -= s->queued;
     HASH_DEL(g->sessions, s);

@@ -2,7 +2,7 @@
 /*
  * Statistics of all mailboxes. Each shard is asked once for all partitions that it leads, and the replies
  * are added up by mailbox. A shard handles one ShowLed at a time. Requests that arrive meanwhile share the
- * next one.
+ * next one. A request for changes (stats_watch.h) first asks the shards which partitions have changed.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,14 +16,19 @@
 #include "gateway/dead_letter_roles.h"
 #include "gateway/gateway_private.h"
 #include "gateway/lists.h"
+#include "gateway/stats_watch.h"
 #include "wire/shown_times.h"
 
 enum {
     STATS_REQUESTS_MAX = 8, /* at once; twice as many for users who have none. Others get ERR_BUSY */
-    STATS_RETRIES_MAX = 3   /* after the first attempt */
+    STATS_RETRIES_MAX = 3,  /* after the first attempt */
+    STATS_SELECTED_MAX = 16384 /* partitions; instead of more, all are surveyed */
 };
 
 #define STATS_RETRY_US (100 * USEC_MS)
+#define STATS_NAMING_US (SHOW_TIMEOUT_US / 2) /* for the shards to name their changes */
+
+enum stats_step { SURVEY_ALL, FIND_CHANGES, SURVEY_CHANGES };
 
 struct sum {
     uint64_t mailbox;
@@ -52,7 +57,14 @@ struct stats_request {
     unsigned retries;
     usec_t retry_at; /* 0: no retry is due */
     struct stats_shard *shards;
-    struct roles roles;
+    enum stats_step step;
+    struct stats_watch *watch; /* may be NULL */
+    usec_t named_by;           /* the deadline of FIND_CHANGES */
+    uint64_t *partitions;      /* of SURVEY_CHANGES */
+    size_t partitions_count;
+    bool widened;  /* further mailboxes were selected, because their roles have changed */
+    bool answered; /* the last piece has been sent */
+    struct roles *roles, own_roles; /* a watch keeps the roles for its next request */
     struct sum *sums; /* by mailbox */
     struct stats_request *prev, *next;
 };
@@ -92,6 +104,10 @@ static void request_free(struct gateway *g, struct stats_request *r) {
         sum_free(r, sum);
     }
     DL_DELETE(g->stats, r);
+    if (r->watch)
+        watch_end(r->watch, r->answered && !r->incomplete);
+    roles_clear(&r->own_roles);
+    free(r->partitions);
     free(r->shards);
     free(r);
 }
@@ -263,25 +279,63 @@ static void look_at(void *ctx, const struct map_mailbox *box, bool listed) {
     struct stats_request *r = ctx;
     Mr__MailboxStats m;
     fill_mailbox(r->gateway, r, box, &m);
-    roles_add(&r->roles, &r->gateway->map, &r->gateway->exchanges, box, &m);
+    if (r->step == SURVEY_CHANGES)
+        roles_update(r->roles, box, &m);
+    else
+        roles_add(r->roles, &r->gateway->map, &r->gateway->exchanges, box, &m);
     if (listed)
         r->incomplete |= m.unanswered > 0;
     else
         forget_sum(r, box);
 }
 
+static uint64_t *select_mailboxes(void *ctx, size_t *count) {
+    const struct stats_request *r = ctx;
+    return r->step == SURVEY_CHANGES ? watch_mailboxes(r->watch, count) : NULL;
+}
+
+/* Selects the mailboxes whose roles have changed through others. False: it needs another call. */
+static bool review_roles(struct stats_request *r, usec_t until) {
+    const struct map_mailbox *changed;
+    while (roles_review(r->roles, &r->gateway->map, &r->gateway->exchanges, &changed)) {
+        if (changed && changed_names_add(&r->watch->selected, changed->name)) {
+            changed_names_add(&r->watch->pending, changed->name); /* in case no attempt is left */
+            r->widened = true;
+        }
+        if (clock_now() >= until)
+            return false;
+    }
+    return true;
+}
+
 /* If a partition moves during the request, both leaders may omit it. Then ask all shards again. */
 static enum list_step prepare(void *ctx, usec_t until) {
     struct stats_request *r = ctx;
     usec_t now = loop_now(r->gateway->loop);
+    if (r->step == SURVEY_CHANGES && !review_roles(r, until))
+        return LIST_GO_ON;
     if (r->left == 0 && now + SHOW_TIMEOUT_US < r->client_deadline) /* the shards were in time */
         r->deadline = now + SHOW_TIMEOUT_US;
-    if (r->incomplete && r->left == 0 && r->retries < STATS_RETRIES_MAX && now < r->deadline) {
+    bool lacks_some = r->incomplete || r->widened;
+    if (lacks_some && r->left == 0 && r->retries < STATS_RETRIES_MAX && now < r->deadline) {
         r->retries++;
-        r->retry_at = now + STATS_RETRY_US;
+        r->retry_at = r->incomplete ? now + STATS_RETRY_US : now;
         return LIST_END;
     }
     return LIST_READY;
+}
+
+/* The caller frees m->deleted. */
+static void add_deleted(const struct stats_request *r, const struct session *s, Mr__Response *m, size_t *bytes) {
+    struct changed_name *first = r->watch->selected.first;
+    m->deleted = xcalloc(HASH_COUNT(first) + 1, sizeof *m->deleted);
+    for (struct changed_name *n = first; n; n = n->hh.next) {
+        if (map_find(&r->gateway->map, n->text))
+            continue;
+        if (response_split(s, m, bytes, NAME_BYTES_MAX))
+            m->n_stats = m->n_deleted = 0;
+        m->deleted[m->n_deleted++] = n->text;
+    }
 }
 
 static enum err send_piece(void *ctx, const struct session *s, Mr__Response *m, const struct map_mailbox **boxes,
@@ -294,7 +348,7 @@ static enum err send_piece(void *ctx, const struct session *s, Mr__Response *m, 
         fill_mailbox(r->gateway, r, boxes[i], &stats[i]);
         if (!stats[i].partitions)
             continue;
-        roles_tell(&r->roles, boxes[i], &stats[i]);
+        roles_tell(r->roles, boxes[i], &stats[i]);
         if (!r->incomplete) { /* these have got their leader since look_at */
             stats[i].without_leader += stats[i].unanswered;
             stats[i].unanswered = 0;
@@ -304,7 +358,12 @@ static enum err send_piece(void *ctx, const struct session *s, Mr__Response *m, 
         m->stats[m->n_stats++] = &stats[i];
     }
     m->incomplete = r->incomplete;
+    m->only_changes = r->step == SURVEY_CHANGES;
+    if (m->only_changes && !m->more)
+        add_deleted(r, s, m, &bytes);
     enum err e = frame_send_response(s->link, m, NULL, 0);
+    r->answered = !e && !m->code && !m->more;
+    free(m->deleted);
     for (size_t i = 0; i < count; i++)
         forget_sum(r, boxes[i]);
     free(m->stats);
@@ -315,16 +374,17 @@ static enum err send_piece(void *ctx, const struct session *s, Mr__Response *m, 
 static void on_list_end(void *ctx) {
     struct stats_request *r = ctx;
     r->listing = false;
-    roles_clear(&r->roles);
     if (!r->retry_at)
         request_free(r->gateway, r);
+    else if (r->step == SURVEY_ALL)
+        roles_clear(r->roles);
 }
 
 static void finish(struct gateway *g, struct stats_request *r) {
-    static const struct list_kind kind = {look_at, prepare, send_piece, on_list_end};
+    static const struct list_kind kind = {look_at, prepare, send_piece, on_list_end, .select = select_mailboxes};
     usec_t least = loop_now(g->loop) + SHOW_TIMEOUT_US; /* an incomplete reply is better than none */
     r->listing = true;
-    r->incomplete = false;
+    r->incomplete = r->widened = false;
     r->retry_at = 0;
     r->count = 0; /* no shard's reply counts any more */
     lists_add(sessions_find(g, r->session), r->client_request, r->client_deadline > least ? r->client_deadline : least,
@@ -340,7 +400,7 @@ static struct stats_shard *find_shard(const struct stats_request *r, const struc
     return NULL;
 }
 
-/* One ShowLed for all requests that wait for this shard. */
+/* One ShowLed for all requests that wait for all partitions of this shard, or for one other request. */
 static void send_show(struct gateway *g, struct shard_link *l) {
     struct stats_request *r;
     Mr__ShowLed m = MR__SHOW_LED__INIT;
@@ -351,9 +411,17 @@ static void send_show(struct gateway *g, struct shard_link *l) {
         struct stats_shard *part = find_shard(r, l);
         if (!part || part->state != QUERY_WAITING)
             continue;
+        if (l->show_request && r->step != SURVEY_ALL)
+            continue;
         part->state = QUERY_SENT;
         l->show_request = m.request;
         l->show_sent_at = loop_now(g->loop);
+        if (r->step == SURVEY_ALL)
+            continue;
+        m.changed_since = r->step == FIND_CHANGES ? watch_mark_of(r->watch, l) : 0;
+        m.partitions = r->partitions;
+        m.n_partitions = r->partitions_count;
+        break;
     }
     if (l->show_request)
         frame_send_show_led(l->link, &m, NULL, 0);
@@ -375,6 +443,46 @@ static void send_shows(struct gateway *g, struct stats_request *r) {
         if (find_shard(r, l))
             send_show(g, l);
     }
+}
+
+static void survey_all(struct gateway *g, struct stats_request *r) {
+    struct sum *sum, *tmp;
+    HASH_ITER(hh, r->sums, sum, tmp) {
+        sum_free(r, sum);
+    }
+    if (r->watch)
+        watch_reset(r->watch);
+    r->step = SURVEY_ALL;
+    r->newest = 0;
+    for (const struct map_mailbox *box = g->map.by_id; box; box = box->hh_id.next)
+        r->newest = box->id > r->newest ? box->id : r->newest;
+    send_shows(g, r);
+}
+
+/* Surveys the selected mailboxes, or all if some changes are unknown. */
+static void survey_changes(struct gateway *g, struct stats_request *r) {
+    free(r->partitions);
+    r->partitions = watch_partitions(r->watch, &r->partitions_count);
+    r->step = SURVEY_CHANGES;
+    r->newest = UINT64_MAX;
+    if (r->left || !watch_knows_changes(r->watch) || r->partitions_count > STATS_SELECTED_MAX)
+        survey_all(g, r);
+    else if (r->partitions_count)
+        send_shows(g, r);
+    else
+        finish(g, r);
+}
+
+/* The shards have replied, or their time is over. */
+static void end_step(struct gateway *g, struct stats_request *r) {
+    if (r->step != FIND_CHANGES) {
+        finish(g, r);
+        return;
+    }
+    usec_t deadline = loop_now(g->loop) + SHOW_TIMEOUT_US;
+    if (r->left == 0) /* a silent shard does not get its time twice */
+        r->deadline = deadline < r->client_deadline ? deadline : r->client_deadline;
+    survey_changes(g, r);
 }
 
 /* ERR_OK, or why the request is refused. */
@@ -409,8 +517,9 @@ void stats_begin(struct session *s, const Mr__Request *m, usec_t deadline) {
         return;
     }
     struct stats_request *r = xcalloc(1, sizeof *r);
-    for (const struct map_mailbox *box = g->map.by_id; box; box = box->hh_id.next)
-        r->newest = box->id > r->newest ? box->id : r->newest;
+    bool only_changes;
+    r->watch = watch_begin(s, m->stats, &only_changes);
+    r->roles = r->watch ? &r->watch->roles : &r->own_roles;
     r->gateway = g;
     r->client_deadline = deadline;
     r->session = s->number;
@@ -420,6 +529,12 @@ void stats_begin(struct session *s, const Mr__Request *m, usec_t deadline) {
     snprintf(r->mailbox, sizeof r->mailbox, "%s", m->stats->mailbox);
     s->requests++;
     DL_APPEND(g->stats, r);
+    if (!only_changes) {
+        survey_all(g, r);
+        return;
+    }
+    r->step = FIND_CHANGES;
+    r->named_by = loop_now(g->loop) + STATS_NAMING_US;
     send_shows(g, r);
 }
 
@@ -430,8 +545,6 @@ void on_show_led_reply(void *ctx, struct link *link, const void *header, struct 
     struct stats_request *r, *tmp;
     if (m->request != l->show_request)
         return;
-    if (m->last)
-        l->show_request = 0;
     /* A request waits on for a shard that is replying, or whose late reply to an earlier request has ended. */
     usec_t took = m->last ? loop_now(g->loop) - l->show_sent_at : 0;
     bool is_slow = took > SHOW_TIMEOUT_US / 2 && took < PATIENCE_USEC_MAX;
@@ -453,11 +566,17 @@ void on_show_led_reply(void *ctx, struct link *link, const void *header, struct 
         if (!m->last)
             continue;
         part->state = QUERY_DONE;
+        /* A repeated survey keeps the counters of the first reply, so the first mark stays too. */
+        bool is_first = r->watch && r->step == SURVEY_ALL && r->retries == 0;
+        if (is_first || r->step == FIND_CHANGES)
+            watch_take_reply(r->watch, l, m);
         if (--r->left == 0)
-            finish(g, r);
+            end_step(g, r);
     }
-    if (m->last)
+    if (m->last) {
+        l->show_request = 0;
         send_show(g, l);
+    }
 }
 
 /* ---- time, end of sessions ---- */
@@ -478,10 +597,14 @@ void stats_tick(struct gateway *g) {
         if (r->listing)
             continue;
         skip_disconnected(g, r);
-        if (r->retry_at && r->retry_at <= now && now < r->deadline)
+        bool retries = r->retry_at && r->retry_at <= now && now < r->deadline;
+        usec_t deadline = r->step == FIND_CHANGES ? r->named_by : r->deadline;
+        if (retries && r->step == SURVEY_CHANGES)
+            survey_changes(g, r);
+        else if (retries)
             send_shows(g, r);
-        else if (r->deadline <= now || (r->left == 0 && !r->retry_at))
-            finish(g, r);
+        else if (deadline <= now || (r->left == 0 && !r->retry_at))
+            end_step(g, r);
     }
 }
 
@@ -491,4 +614,5 @@ void stats_forget_session(struct gateway *g, const struct session *s) {
         if (r->session == s->number)
             request_free(g, r);
     }
+    watch_forget_session(s);
 }

@@ -153,8 +153,8 @@ static void on_beat(struct loop_timer *timer) {
     loop_count(p->loop);
     counters_set(COUNTER_memory_counted_bytes, counted_bytes(&p->shard) + p->link_shares.bytes);
     counters_set(COUNTER_partitions_held, HASH_COUNT(p->shard.logs.open));
-    if (loop_now(p->loop) - p->counted_at >= PROCESS_COUNT_US) { /* slow: visits every partition */
-        counters_set(COUNTER_replication_lag_entries, peers_lag(&p->shard));
+    if (loop_now(p->loop) - p->counted_at >= PROCESS_COUNT_US) {
+        counters_set(COUNTER_replication_lag_entries, changes_largest_lag(&p->shard));
         p->counted_at = loop_now(p->loop);
     }
     loop_timer_start_lazy(p->loop, timer, child_beat_interval(p->child));

@@ -13,12 +13,8 @@
 
 /* ---- counters and rates ---- */
 
-struct sums {
-    uint64_t published, delivered, acked, leased;
-};
-
-static struct sums sums_of(const mr_mailbox_stats *m) {
-    struct sums s = {0};
+struct tally_sums tally_sums_of(const mr_mailbox_stats *m) {
+    struct tally_sums s = {0};
     for (size_t i = 0; i < m->subscriptions_count; i++) {
         const mr_subscription_stats *k = m->subscriptions[i];
         s.published = k->published > s.published
@@ -31,15 +27,6 @@ static struct sums sums_of(const mr_mailbox_stats *m) {
     return s;
 }
 
-struct tally_marks {
-    size_t count;
-    struct mark {
-        char name[MR_NAME_BYTES_MAX + 1];
-        uint32_t without_leader;
-        struct sums sums;
-    } items[];
-};
-
 struct tally_marks *tally_mark(const mr_stats *stats) {
     if (!stats)
         return NULL;
@@ -47,14 +34,14 @@ struct tally_marks *tally_mark(const mr_stats *stats) {
     all->count = stats->count;
     for (size_t i = 0; i < stats->count; i++) {
         const mr_mailbox_stats *m = stats->mailboxes[i];
-        all->items[i] = (struct mark){.without_leader = m->without_leader, .sums = sums_of(m)};
+        all->items[i] = (struct tally_mark){.without_leader = m->without_leader, .sums = tally_sums_of(m)};
         name_copy(all->items[i].name, m->name);
     }
     return all;
 }
 
 static int by_name(const void *name, const void *mark) {
-    return strcmp(name, ((const struct mark *)mark)->name);
+    return strcmp(name, ((const struct tally_mark *)mark)->name);
 }
 
 /* The counter restarted if it decreased: the partition has another leader, or the mailbox was recreated. */
@@ -74,10 +61,10 @@ static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const stru
         if (s->oldest_us && (!m.oldest_us || s->oldest_us < m.oldest_us))
             m.oldest_us = s->oldest_us;
     }
-    const struct mark *found =
+    const struct tally_mark *found =
         before ? bsearch(stats->name, before->items, before->count, sizeof *found, by_name) : NULL;
     if (found && seconds > 0 && found->without_leader == stats->without_leader) {
-        struct sums now = sums_of(stats), then = found->sums;
+        struct tally_sums now = tally_sums_of(stats), then = found->sums;
         m.published_per_s = rate(now.published, then.published, seconds);
         m.delivered_per_s = rate(now.delivered, then.delivered, seconds);
         m.acked_per_s = rate(now.acked, then.acked, seconds);

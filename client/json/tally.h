@@ -21,6 +21,21 @@ struct tally {
     struct tally_mailbox *mailboxes;
 };
 
+struct tally_sums {
+    uint64_t published, delivered, acked, leased;
+};
+
+struct tally_marks {
+    size_t count;
+    struct tally_mark {
+        char name[MR_NAME_BYTES_MAX + 1];
+        uint32_t without_leader;
+        struct tally_sums sums;
+    } items[]; /* sorted by name */
+};
+
+struct tally_sums tally_sums_of(const mr_mailbox_stats *m);
+
 /* The counters from which later rates start. They take a tenth of the memory of whole statistics. Free the result;
  * it is NULL if `stats` is. */
 struct tally_marks *tally_mark(const mr_stats *stats);

@@ -135,6 +135,23 @@ void proxy_user_unlock(mr_client *client) {
     client_unlock(client);
 }
 
+int proxy_stats_watch(mr_client *client, const struct proxy_stats_query *query, int64_t timeout_ms,
+                      struct proxy_stats *out) {
+    Mr__StatsGet *what = NEW(stats_get, .watch = true, .only_changes = query->only_changes,
+                             .also = (char **)query->also, .n_also = query->also_count);
+    Mr__Response *response;
+    *out = (struct proxy_stats){0};
+    int code = call_run(client, MR__REQUEST__WHAT_STATS, what, timeout_ms, &response, NULL);
+    if (code == MR_OK)
+        code = info_read(MR__REQUEST__WHAT_STATS, response, &out->stats, NULL);
+    if (code != MR_OK)
+        return code;
+    out->only_changes = response->only_changes;
+    out->deleted = response->deleted;
+    out->deleted_count = response->n_deleted;
+    return MR_OK;
+}
+
 int proxy_vhosts_known(mr_client *client, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
                        mr_error *error) {
     return vhosts_get(client, MR__REQUEST__WHAT_VHOST_KNOWN, name, timeout_ms, list, error);

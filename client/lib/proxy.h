@@ -158,6 +158,23 @@ MR_API int proxy_note_ignored(mr_client *client, const char *mailbox, const mr_s
  * recently. Call it at least four times per ack timeout. */
 MR_API void proxy_extend(mr_consumer *consumer);
 
+struct proxy_stats_query {
+    bool only_changes; /* the caller has the result of the client's previous call */
+    const char **also; /* mailboxes to list even if they have not changed */
+    size_t also_count;
+};
+
+struct proxy_stats {
+    const mr_stats *stats; /* mr_info_free also frees `deleted` */
+    bool only_changes;     /* mailboxes that are neither listed nor deleted are as before */
+    char **deleted;        /* may include listed and unknown ones */
+    size_t deleted_count;
+};
+
+/* mr_stats_get for one caller that asks regularly. The gateway may always answer with all mailboxes. */
+MR_API int proxy_stats_watch(mr_client *client, const struct proxy_stats_query *query, int64_t timeout_ms,
+                             struct proxy_stats *out);
+
 /* mr_vhosts from what the node knows, so it also answers without a majority. */
 MR_API int proxy_vhosts_known(mr_client *client, const char *name, int64_t timeout_ms,
                               const mr_vhost_list **list, mr_error *error);

@@ -28,6 +28,16 @@ struct shown_subscription {
     bool exceeds_retention;
 };
 
+struct shown_verdict {
+    mr_verdict verdict;
+    int64_t lasts_us;
+};
+
+/* For how long the subscription's state and level hold at least, if nothing happens; INT64_MAX: for ever. */
+static inline int64_t shown_verdict_lasts_us(const mr_subscription_stats *stats) {
+    return ((const struct shown_verdict *)stats->verdict)->lasts_us;
+}
+
 static inline bool shown_is_hung(const mr_consumer_info *info) {
     return ((const struct shown_consumer *)info)->hung;
 }

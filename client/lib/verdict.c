@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/verdict.h"
 #include "base/states.h"
+#include "client/lib/show_private.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -17,6 +18,7 @@ struct hearing {
     const Mr__MailboxStats *mailbox;
     const Mr__SubscriptionShow *subscription;
     int64_t now;
+    int64_t *lasts_us; /* see is_below */
 };
 
 const char *messages_text(uint64_t n, const char *verb, char out[40]) {
@@ -120,6 +122,20 @@ mr_verdict verdict_of_partitions(const char *state) {
 
 /* ---- subscriptions ---- */
 
+/* Compares a value that grows with time. Every such decision goes through here, so that the verdict knows
+ * when it may change without an event. */
+static bool is_below(const struct hearing *h, uint64_t growing, int64_t limit) {
+    if (limit <= 0 || growing >= (uint64_t)limit)
+        return false;
+    if (limit - (int64_t)growing < *h->lasts_us)
+        *h->lasts_us = limit - (int64_t)growing;
+    return true;
+}
+
+static bool is_polled(const struct hearing *h) {
+    return h->subscription->fetched && is_below(h, h->subscription->idle_us, BLOCKED_US);
+}
+
 /* For how long nothing was delivered or settled, although there were messages. 0 if the node does not tell.
  */
 static int64_t idle_of(const struct hearing *h) {
@@ -142,7 +158,7 @@ static mr_verdict of_dead_letters(const struct hearing *h) {
 static mr_verdict of_expiring(const struct hearing *h) {
     const Mr__SubscriptionShow *s = h->subscription;
     const char *waiting = number_of(h, s->ready, " wait");
-    if (s->expires < h->now - EXPIRY_LATE_US)
+    if (!is_below(h, h->now - EXPIRY_LATE_US, s->expires))
         return stuck("expiry-overdue",
                      line(h, "%s, and the oldest should have expired %s ago", waiting,
                           time_of(h, s->expires > 0 ? h->now - s->expires : 0)),
@@ -179,7 +195,8 @@ static mr_verdict of_held(const struct hearing *h) {
     if (s->reason[0])
         summary = line(h, "%s; %s", number_of(h, s->ready, " wait"),
                        s->leased ? summary : "no consumer has credit");
-    if (s->reason[0] ? idle < BLOCKED_US : idle < HELD_US || idle < h->mailbox->ack_timeout_us)
+    int64_t held_us = h->mailbox->ack_timeout_us > HELD_US ? h->mailbox->ack_timeout_us : HELD_US;
+    if (is_below(h, idle, s->reason[0] ? BLOCKED_US : held_us))
         return fine(state, summary);
     return stuck(state, summary,
                  s->reason[0] ? "Check why these programs do not ack, or start more consumers"
@@ -206,7 +223,6 @@ static mr_verdict of_messages(const struct hearing *h) {
     const Mr__SubscriptionShow *s = h->subscription;
     uint64_t unsettled = s->ready + s->leased + s->delayed + s->dying;
     bool unattended = s->ready && !s->consumer_count && s->reason[0];
-    bool polled = s->fetched && s->idle_us < (uint64_t)BLOCKED_US;
     if (s->dying && s->dying_reason[0])
         return stuck("dead-letter",
                      line(h, "%s cannot be moved to the dead-letter target", number_of(h, s->dying, "")),
@@ -223,16 +239,17 @@ static mr_verdict of_messages(const struct hearing *h) {
         return of_paused(h);
     if (!unsettled)
         return fine("empty", "no messages wait");
-    bool given_up = unattended && s->idle_us > (uint64_t)HELD_US; /* a worker that crashes is back sooner */
+    /* a worker that crashes is back sooner */
+    bool given_up = s->failing && unattended && !is_below(h, s->idle_us, HELD_US);
     if (s->failing && !given_up && !state_is(s->reason, STATE_RETRY_LIMIT))
         return of_failing(h);
-    if (state_is(s->reason, STATE_NO_CONSUMER) && !polled)
+    if (state_is(s->reason, STATE_NO_CONSUMER) && !is_polled(h))
         return of_unattended(h);
     if (state_is(s->reason, STATE_RETRY_LIMIT))
         return stuck("retry-limit",
                      line(h, "%s for a retry, so new ones are held back", number_of(h, s->delayed, " wait")),
                      "Find out why the consumers fail");
-    bool moves = idle_of(h) < MOVING_US || (unattended && polled);
+    bool moves = is_below(h, idle_of(h), MOVING_US) || (unattended && is_polled(h));
     bool blocked = s->reason[0] && (s->leased || !state_is(s->reason, STATE_KEY_BLOCKED));
     if (!moves && (blocked || s->leased))
         return of_held(h);
@@ -240,7 +257,7 @@ static mr_verdict of_messages(const struct hearing *h) {
         return fine("delayed",
                     line(h, "%s for a retry; the next is due in %s", number_of(h, s->delayed, " wait"),
                          time_of(h, s->delayed_until > h->now ? s->delayed_until - h->now : 0)));
-    if (s->ready && !moves && idle_of(h) >= BLOCKED_US)
+    if (s->ready && !moves && !is_below(h, idle_of(h), BLOCKED_US))
         return stuck("no-leader",
                      "the leader does not deliver: it has just become the leader, or cannot reach the other "
                      "replicas",
@@ -255,12 +272,15 @@ static mr_verdict *kept(struct info *info, mr_verdict v) {
 
 const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxStats *m,
                                           const Mr__SubscriptionShow *s, int64_t now) {
-    mr_verdict v = of_messages(&(struct hearing){info, m, s, now});
+    struct shown_verdict *shown = info_piece(info, sizeof *shown);
+    shown->lasts_us = INT64_MAX;
+    mr_verdict v = of_messages(&(struct hearing){info, m, s, now, &shown->lasts_us});
     v.subscription = info_text(info, s->name);
     v.failing = s->failing;
     v.failing_partition = s->failing_partition;
     v.failing_offset = s->failing_offset;
-    return kept(info, v);
+    shown->verdict = v;
+    return &shown->verdict;
 }
 
 /* ---- mailboxes ---- */

@@ -44,5 +44,10 @@ foreach name : ['first_steps', 'story', 'spread', 'dispatch', 'settle', 'move', 
     depends: [mailroomd, mailroom_cli, holder, next, broken, intruder, earlier], args: ['--jobs', '1', '--verbose'])
 endforeach
 
+# runs the admin process's collector itself, so that it need not wait for collections
+test('collector',
+  executable('collector_test', 'collector_test.c', link_with: libmailroom_proxy, dependencies: [admin, cluster_harness]),
+  suite: 'cluster', timeout: 300, env: cluster_env, depends: [mailroomd, mailroom_cli], args: ['--jobs', '1', '--verbose'])
+
 # installs, upgrades and removes the Debian packages
 test('packages', find_program('packages'), args: next, suite: 'cluster', timeout: 400)

@@ -77,7 +77,21 @@ enum err map_missing(const struct map *m, const char *mailbox, const char *subsc
     return code;
 }
 
+/* ---- the observer ---- */
+
+static void tell_observer(const struct map *m, const struct map_mailbox *box) {
+    if (m->observer && box)
+        m->observer(m->observer_ctx, box);
+}
+
 /* ---- nodes and shards ---- */
+
+static void shard_remove(struct map *m, struct map_shard *s) {
+    for (const struct map_mailbox *box = s->alive ? m->by_id : NULL; box; box = box->hh_id.next)
+        tell_observer(m, box);
+    HASH_DEL(m->shards, s);
+    free(s);
+}
 
 static void copy_text(char *to, size_t capacity, const char *from) {
     snprintf(to, capacity, "%s", from ? from : "");
@@ -103,8 +117,7 @@ void map_node_put(struct map *m, const char *name, const char *state, const char
     HASH_ITER(hh, m->shards, s, tmp) {
         if (strcmp(s->node, name) != 0)
             continue;
-        HASH_DEL(m->shards, s);
-        free(s);
+        shard_remove(m, s);
     }
 }
 
@@ -117,8 +130,7 @@ void map_shard_put(struct map *m, uint64_t member, const char *node, uint32_t in
     HASH_ITER(hh, m->shards, s, tmp) {
         if (s->member == member || s->index != index || strcmp(s->node, node) != 0)
             continue;
-        HASH_DEL(m->shards, s);
-        free(s);
+        shard_remove(m, s);
     }
     HASH_FIND(hh, m->shards, &member, sizeof member, s);
     if (!s) {
@@ -188,6 +200,7 @@ struct map_partition *map_led(struct map *m, uint64_t partition, uint64_t epoch,
     p->epoch = epoch;
     p->leader = member;
     p->led = true;
+    tell_observer(m, p->mailbox);
     return p;
 }
 
@@ -197,12 +210,14 @@ bool map_not_leading(struct map *m, uint64_t partition, uint64_t member) {
         return false;
     p->leader = 0;
     p->led = true;
+    tell_observer(m, p->mailbox);
     return true;
 }
 
 void map_loads_change(struct map *m, struct map_mailbox *box) {
     if (!box)
         return;
+    tell_observer(m, box);
     box->loads_version++;
     if (box->followers && !box->prev_changed)
         DL_APPEND2(m->changed, box, prev_changed, next_changed);
@@ -310,6 +325,7 @@ void map_subscription_put(struct map_mailbox *box, const char *name) {
 }
 
 void map_remove(struct map *m, struct map_mailbox *box) {
+    tell_observer(m, box);
     for (size_t i = 0; i < box->partition_count; i++)
         if (box->partitions[i])
             partition_free(m, box->partitions[i]);

@@ -113,6 +113,9 @@ struct map {
     struct map_node *nodes;     /* by name */
     struct map_partition *slow; /* those with measured_us > 0 */
     struct map_mailbox *changed; /* those with followers that lack the current loads */
+    /* Learns of each mailbox that is added, changed or removed, or whose partitions change; may be NULL. */
+    void (*observer)(void *ctx, const struct map_mailbox *box);
+    void *observer_ctx;
 };
 
 void map_free(struct map *m);

@@ -116,7 +116,7 @@ bool peers_memory_full(const struct hosted_partition *h) {
 
 /* Large histories leave a quarter to the other mailboxes. Hosts with a share follow this rule within their
  * shares, so here it concerns only the memory that they leave. */
-static bool histories_are_full(const struct shard *s) {
+bool histories_are_full(const struct shard *s) {
     const struct budget *b = &s->budget;
     uint64_t quarter = b->backlog_limit / 4;
     if (!b->limit || MUTATED(memory_not_limited))

@@ -89,6 +89,7 @@ void budget_sent(struct hosted_partition *h, struct peer *p);
 size_t budget_copy_bytes(const struct budget *b, const struct peer *p);
 void budget_send(struct shard *s, struct peer *p, bool receiving);
 void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m); /* NULL: its link has ended */
+bool histories_are_full(const struct shard *s);
 /* Histories have used up their part of the node's memory, and this partition is one of them. */
 bool budget_history_full(const struct hosted_partition *h);
 bool budget_is_ample(const struct budget *b); /* stored messages take little of their memory */

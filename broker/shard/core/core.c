@@ -443,6 +443,7 @@ static void pump_partitions(struct shard *s, usec_t now) {
 }
 
 static void free_hosted(struct hosted_partition *h) {
+    changes_forget(h);
     deliver_forget(h);
     dead_letters_forget(h);
     partition_free(h->partition);
@@ -505,6 +506,7 @@ void shard_turn(struct shard *s) {
     for (size_t i = 0; i < s->pumped_count; i++) {
         struct hosted_partition *h = s->pumped[i];
         shard_activate(h);
+        changes_note(h);
         budget_count(h);
         backups_count(h);
         commits_count(h);
@@ -573,6 +575,7 @@ void shard_free(struct shard *s) {
     free(s->sweep.changes);
     own_reads_free(&s->own_reads);
     heap_free(&s->replay.queued);
+    heap_free(&s->changes.lagging);
     free(s->pumped);
     free(s->active);
     rlogs_free(&s->logs);

@@ -24,6 +24,7 @@
 #include "shard/core/behind.h"
 #include "shard/core/full_disks.h"
 #include "shard/core/budget.h"
+#include "shard/core/changes.h"
 #include "shard/core/clocks.h"
 #include "shard/core/commits.h"
 #include "shard/core/copies.h"
@@ -229,6 +230,7 @@ struct hosted_partition {
     uint64_t load_sent;
     struct partition_lease lease;
     struct partition_work work;
+    struct partition_change change;
     struct partition_memory memory;
     struct vhost_account *account; /* that includes `memory`; may be NULL */
     struct partition_progress progress;
@@ -293,6 +295,7 @@ struct shard {
     size_t reads_bytes;
     uint32_t recent_runs[SHARD_RECENT_RUNS]; /* checksums of deliveries */
     struct shard_work work;
+    struct shard_changes changes;
     struct shard_stored stored;
     struct shard_behind behind;
     struct shard_copies copies;
@@ -358,8 +361,6 @@ void peers_remove(struct shard *s, struct peer *p);
 struct peer *peers_find(struct shard *s, member_t member);
 void peers_up(struct shard_link *l, struct peer *p); /* replaces the previous link, if any */
 void peers_down(struct shard_link *l);
-/* Log entries that the slowest follower of a partition led here has not stored. */
-uint64_t peers_lag(const struct shard *s);
 /* for the files of this folder */
 void peers_effect(struct hosted_partition *h, const struct replica_effect *e);
 void peers_leading(struct hosted_partition *h); /* informs the replica which peers are disconnected */

@@ -438,19 +438,3 @@ void peers_down(struct shard_link *l) {
     budget_received(s, p, NULL);
     sweep_add(s, tell_link_down, p->member);
 }
-
-uint64_t peers_lag(const struct shard *s) {
-    uint64_t most = 0;
-    for (const struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
-        const struct replica_set *set = &h->record.current;
-        if (h->record.leader != s->self || !h->partition || !mailbox_leading(h->partition->mailbox))
-            continue;
-        for (uint32_t i = 0; i < set->count; i++) {
-            uint64_t match =
-                set->members[i] == s->self ? 0 : replica_match(h->partition->replica, set->members[i]);
-            uint64_t lag = match ? replica_last_index(h->partition->replica) - match : 0; /* 0: unknown yet */
-            most = lag > most ? lag : most;
-        }
-    }
-    return most;
-}

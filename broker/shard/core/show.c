@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * `mailbox show`: the state of a partition, or why its expected leader does not lead it. For statistics, a
- * gateway asks for all partitions that this shard leads, without their consumers.
+ * gateway asks for all partitions that this shard leads, without their consumers, or for those that have
+ * changed (changes.h).
  */
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "base/states.h"
 #include "base/xalloc.h"
@@ -154,6 +156,26 @@ static const char *state_of(const struct hosted_partition *h, bool leads) {
     return h->record.activating ? state_word(STATE_ACTIVATING) : state_word(STATE_OK);
 }
 
+static uint64_t add_shortages(uint64_t digest, const struct vhost_list *list) {
+    for (size_t i = 0; i < list->count; i++)
+        digest = XXH64(list->items[i]->prefix, strlen(list->items[i]->prefix), digest + list->items[i]->state);
+    return digest;
+}
+
+/* A digest of everything outside a partition from which `show` derives the reason for refusing publishes. */
+static uint64_t conditions(const struct shard *s) {
+    const bool own[] = {journal_full(s->journal), full_disks_has_clear_room(s), s->budget.full,
+                        histories_are_full(s), s->progress.stalled};
+    uint64_t digest = XXH64(own, sizeof own, stored_full_digest(s));
+    digest = add_shortages(digest, &s->shares.report.shortages);
+    for (const struct peer *p = s->peers; p; p = p->hh.next) {
+        const struct resources *r = &p->resources;
+        const bool theirs[] = {r->disk_full, r->clear_room, r->memory_full, r->history_full};
+        digest = add_shortages(XXH64(theirs, sizeof theirs, digest), &p->share_report.shortages);
+    }
+    return digest;
+}
+
 /* details: with replicas and consumers. */
 static void show(const struct hosted_partition *h, bool leads, bool details, Mr__PartitionShow *show) {
     struct mailbox_stats stats;
@@ -239,8 +261,10 @@ void on_show_partition(struct shard_link *l, struct hosted_partition *h, const v
 
 enum { SURVEY_PARTITIONS_MAX = 200, SURVEY_SUBSCRIPTIONS_MAX = 400 }; /* in one turn and frame */
 
+enum { NAMED_CHANGES_MAX = 16384 };
+
 struct survey {
-    uint64_t request;
+    uint64_t request, mark;
     size_t count, next;
     uint64_t partitions[];
 };
@@ -251,16 +275,20 @@ void show_turn(struct shard_link *l) {
     Mr__PartitionShow details[SURVEY_PARTITIONS_MAX];
     Mr__ShowLedReply m = MR__SHOW_LED_REPLY__INIT;
     m.request = v->request;
+    m.mark = v->mark;
     m.shown = list;
+    changes_note_conditions(l->shard, conditions(l->shard));
     for (size_t subscriptions = 0;
          v->next < v->count && m.n_shown < SURVEY_PARTITIONS_MAX && subscriptions < SURVEY_SUBSCRIPTIONS_MAX;
          v->next++) {
-        const struct hosted_partition *leader = shard_leader(l->shard, v->partitions[v->next]);
+        struct hosted_partition *leader = shard_leader(l->shard, v->partitions[v->next]);
         size_t i = m.n_shown;
         if (!leader)
             continue;
         shard_working_on(l->shard, leader->id);
         show(leader, true, false, &details[i]);
+        if (shard_obstacle(leader)) /* an obstacle can end without an event */
+            changes_note(leader);
         mr__show_partition_reply__init(&shown[i]);
         shown[i].partition = leader->id;
         shown[i].show = &details[i];
@@ -278,6 +306,23 @@ void show_turn(struct shard_link *l) {
         l->shard->calls->timer(l->shard->host, NULL, shard_now(l->shard));
 }
 
+static void name_changes(struct shard_link *l, const Mr__ShowLed *m) {
+    struct shard *s = l->shard;
+    for (size_t i = 0; i < s->progress.watched_count; i++) { /* these get stuck by the lack of events */
+        struct hosted_partition *h = shard_leader(s, s->progress.watched[i]);
+        if (h)
+            changes_note(h);
+    }
+    for (struct hosted_partition *h = s->dirty_first; h; h = h->next_dirty)
+        changes_note(h);
+    uint64_t *ids = xmalloc(NAMED_CHANGES_MAX * sizeof *ids);
+    Mr__ShowLedReply *reply = NEW(show_led_reply, .request = m->request, .last = true, .changed = ids);
+    if (changes_since(s, m->changed_since, ids, NAMED_CHANGES_MAX, &reply->n_changed))
+        reply->mark = changes_mark(s);
+    frame_send_show_led_reply(shard_out(l), reply, NULL, 0);
+    free(ids);
+}
+
 void on_show_led(struct shard_link *l, struct hosted_partition *none, const void *message,
                  struct body *body) {
     const Mr__ShowLed *m = message;
@@ -286,9 +331,18 @@ void on_show_led(struct shard_link *l, struct hosted_partition *none, const void
         link_refuse(l->link, ERR_PROTOCOL, "SHOW_LED: the previous request is still in progress");
         return;
     }
-    struct survey *v = xcalloc(1, sizeof *v + HASH_COUNT(s->partitions) * sizeof *v->partitions);
+    changes_note_conditions(s, conditions(s));
+    if (m->changed_since) {
+        name_changes(l, m);
+        return;
+    }
+    size_t capacity = m->n_partitions ? m->n_partitions : HASH_COUNT(s->partitions);
+    struct survey *v = xcalloc(1, sizeof *v + capacity * sizeof *v->partitions);
     v->request = m->request;
-    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next)
+    v->mark = changes_mark(s);
+    for (size_t i = 0; i < m->n_partitions; i++)
+        v->partitions[v->count++] = m->partitions[i];
+    for (struct hosted_partition *h = m->n_partitions ? NULL : s->partitions; h; h = h->hh.next)
         if (shard_leader(s, h->id))
             v->partitions[v->count++] = h->id;
     l->survey = v;

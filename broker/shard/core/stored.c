@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include <utlist.h>
+#include <xxhash.h>
 
 #include "base/level.h"
 #include "base/xalloc.h"
@@ -240,14 +241,19 @@ static bool is_empty_retry_queue(const struct hosted_partition *h) {
     return !h->stored.amount.messages && (h->settings.dead_letter[0] || h->settings.dead_letter_exchange[0]);
 }
 
-static struct mailbox_refusal limit_refusal(const struct hosted_partition *h, bool dead_letters) {
-    const struct limited_vhost *v = vhost_of(&h->shard->stored, h->name);
-    if (!v)
-        return (struct mailbox_refusal){0};
+static struct stored_amount used_by(const struct limited_vhost *v) {
     struct stored_amount used = v->sum;
     add(&used, 1, v->unreported);
     for (size_t i = 0; i < v->unseen_count; i++)
         add(&used, 1, v->unseen[i].change);
+    return used;
+}
+
+static struct mailbox_refusal limit_refusal(const struct hosted_partition *h, bool dead_letters) {
+    const struct limited_vhost *v = vhost_of(&h->shard->stored, h->name);
+    if (!v)
+        return (struct mailbox_refusal){0};
+    struct stored_amount used = used_by(v);
     if (dead_letters && is_empty_retry_queue(h))
         add(&used, -1, (struct stored_amount){BURST_MESSAGES, BURST_BYTES});
     int room = dead_letters ? 2 : 1;
@@ -283,4 +289,14 @@ struct mailbox_refusal stored_refusal(const struct hosted_partition *h, uint8_t 
             ERR_BUSY, "the virtual host has used its share of a node's limits.memory; see 'mailroom explain'",
             REASON_VHOST_FULL};
     return limit_refusal(h, dead_letters);
+}
+
+uint64_t stored_full_digest(const struct shard *s) {
+    uint64_t digest = 0;
+    for (const struct limited_vhost *v = s->stored.vhosts; v; v = v->hh.next) {
+        struct stored_amount used = used_by(v);
+        if (used.messages >= v->limit.messages || used.bytes >= v->limit.bytes)
+            digest += XXH64(v->prefix, strlen(v->prefix), 0);
+    }
+    return digest;
 }

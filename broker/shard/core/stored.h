@@ -45,5 +45,7 @@ bool stored_in_same_vhost(const struct hosted_partition *h, const char *target);
 /* Why the limits or the share (shares.h) of the partition's virtual host leave no room for a batch with these
  * flags; code ERR_OK: there is room. */
 struct mailbox_refusal stored_refusal(const struct hosted_partition *h, uint8_t batch_flags);
+/* Differs whenever other virtual hosts are at their limits. */
+uint64_t stored_full_digest(const struct shard *s);
 
 #endif

@@ -36,6 +36,8 @@ Test(mailbox_history, follows_changes_gaps_and_the_clock) {
     add(2, "a", 5);
     cr_assert_str_eq(ready_of("a"), "115");
     add(3, "b", 6);
+    cr_assert_str_eq(ready_of("a"), "1155");
+    mailbox_history_forget(&history, "a");
     cr_assert_str_eq(ready_of("a"), "");
     cr_assert_str_eq(ready_of("b"), "6");
 }
@@ -62,4 +64,23 @@ Test(mailbox_history, many_busy_mailboxes_keep_a_shorter_time) {
                             &(struct tally){.count = COUNT, .mailboxes = all});
     }
     cr_assert_str_eq(ready_of("17"), "56789012345678901234");
+}
+
+Test(mailbox_history, listing_only_changes_gives_the_same_charts) {
+    static struct mailbox_history of_all;
+    struct tally_mailbox m = {.stats = &(mr_mailbox_stats){.name = "a"}};
+    unsigned seed = 1;
+    for (int64_t step = 0; step < 4 * HISTORY_STEPS; step += 1 + rand_r(&seed) % 2) {
+        bool changes = step == 0 || (step < 2 * HISTORY_STEPS && rand_r(&seed) % 4 == 0);
+        m.published_per_s = changes ? rand_r(&seed) % 3 : 0;
+        m.ready += changes;
+        int64_t now_s = (1000 + step) * HISTORY_STEP_S;
+        mailbox_history_add(&history, now_s, &(struct tally){.count = changes, .mailboxes = &m});
+        mailbox_history_add(&of_all, now_s, &(struct tally){.count = 1, .mailboxes = &m});
+        json_t *got = mailbox_history_json(&history, "a"), *expected = mailbox_history_json(&of_all, "a");
+        cr_assert(json_equal(got, expected));
+        json_decref(got);
+        json_decref(expected);
+    }
+    cr_assert_eq(history.busy + history.due.count, 0, "a mailbox at rest needs no visits");
 }

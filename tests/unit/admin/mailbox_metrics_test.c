@@ -44,7 +44,8 @@ static double read_value(const mr_stats *stats, const char *metric, const char *
     struct text t = {0};
     char line[256];
     double value = -1;
-    mailbox_metrics_add(&metrics, stats, 100 * 1000000, &t);
+    mailbox_metrics_update(&metrics, stats);
+    mailbox_metrics_write(&metrics, 100 * 1000000, &t);
     int size = snprintf(line, sizeof line, "\nmailroom_mailbox_%s{mailbox=\"%s\"", metric, mailbox);
     const char *at = strstr(t.data, line);
     if (at)
