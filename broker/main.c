@@ -19,6 +19,7 @@
 #include "base/matcher.h"
 #include "base/xalloc.h"
 #include "config/config.h"
+#include "config/machine.h"
 #include "config/memory.h"
 #include "controller/controller.h"
 #include "controller/rescue.h"
@@ -441,6 +442,7 @@ static int run_role(const char *name, unsigned index) {
     memory_keep(c->memory_bytes_max / KEPT_PART / (c->shards + OTHER_ROLES + c->gateways + node_amqp_processes(c)));
     if (strcmp(name, "admin") == 0) /* before any thread starts */
         give_way_to_messages();
+    machine_cores_at_start();
     matcher_start();
     local_node = &node;
     if (strcmp(name, "gateway") == 0) /* for its local socket: the sandbox forbids chmod */

@@ -248,6 +248,7 @@ static bool measure_memory(struct admin *a) {
     struct charges now = charges_now();
     counters_set(COUNTER_memory_overshoot_bytes, now.overshoot);
     struct footprint node = footprint_for_accounts(a->child, now.counted, loop_now(a->loop));
+    logins_set_spare(node.spare);
     charges_set_spare(now.counted, node.spare, node.assured);
     if (node.own < a->trimmed_bytes)
         a->trimmed_bytes = node.own;
@@ -260,7 +261,7 @@ static bool measure_memory(struct admin *a) {
 
 static void on_memory(struct loop_timer *timer) {
     struct admin *a = ADMIN_OF(timer, memory_timer);
-    if (measure_memory(a))
+    if (measure_memory(a) || logins_are_checked(a->logins))
         loop_timer_start(a->loop, timer, loop_now(a->loop) + FOOTPRINT_USEC);
 }
 

@@ -330,6 +330,7 @@ void connection_login(struct connection *c, const char *user, const char *secret
     if (c->timer.fire == on_login_late) /* the check has its own deadline */
         loop_timer_stop(s->loop, &c->timer);
     logins_check(s->logins, user, secret, c->stream.peer, !address_is_local(c->stream.peer), post_checked, l);
+    memory_look_for_logins(s);
 }
 
 bool connection_login_sasl(struct connection *c, const char *mechanism, const char *response, size_t size,

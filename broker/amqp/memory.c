@@ -46,6 +46,21 @@ void memory_look(struct server *s) {
     plan_look(s, now);
 }
 
+static void on_login_look(struct loop_timer *timer) {
+    struct server *s = (struct server *)((char *)timer - offsetof(struct server, login_timer));
+    memory_look_for_logins(s);
+    if (!loop_timer_started(timer)) /* the measurement would be outdated at the next login */
+        logins_set_spare(0);
+}
+
+void memory_look_for_logins(struct server *s) {
+    if (!s->child || loop_timer_started(&s->login_timer) || !logins_are_checked(s->logins))
+        return;
+    logins_set_spare(footprint_measure(s->child).spare);
+    s->login_timer.fire = on_login_look;
+    loop_timer_start(s->loop, &s->login_timer, loop_now(s->loop) + FOOTPRINT_USEC);
+}
+
 void memory_open(struct connection *c) {
     for (enum use use = 0; use < USES; use++)
         c->memory[use].parent = &c->server->hosts.root.account;

@@ -60,6 +60,8 @@ struct supply {
 /* memory.c */
 /* Measures the node if that is due. */
 void memory_look(struct server *s);
+/* Measures the room for password hashes, now and for as long as logins are being checked. */
+void memory_look_for_logins(struct server *s);
 void memory_open(struct connection *c);
 void memory_review(struct connection *c); /* after each turn */
 /* Moves the connection's accounts to its virtual host. */

@@ -154,7 +154,7 @@ struct server {
     size_t held_unconfirmed; /* held messages whose clients expect no confirm */
     struct hosts hosts;
     size_t input_bytes; /* of all connections */
-    struct loop_timer memory_timer;
+    struct loop_timer memory_timer, login_timer;
     usec_t measured_at; /* 0: the next memory_look measures in any case */
     usec_t over_since;  /* backstop.c; 0: the node is within its limit */
 };

@@ -85,3 +85,10 @@ struct machine machine_share(const char *root) {
         fclose(groups);
     return m;
 }
+
+unsigned machine_cores_at_start(void) {
+    static unsigned cores;
+    if (!cores)
+        cores = machine_share("").cores;
+    return cores;
+}

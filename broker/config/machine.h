@@ -12,5 +12,7 @@ struct machine {
 
 /* `root` is put before /proc and /sys: "" except in tests. */
 struct machine machine_share(const char *root);
+/* The cores at the first call, which must come before the sandbox hides the cgroups. */
+unsigned machine_cores_at_start(void);
 
 #endif

@@ -12,6 +12,7 @@
 #include "base/counters.h"
 #include "base/now.h"
 #include "config/address.h"
+#include "config/machine.h"
 #include "base/log.h"
 #include "model/password.h"
 #include "base/xalloc.h"
@@ -23,6 +24,7 @@ enum {
     REFUSALS = 4096,     /* that are remembered, */
     REFUSAL_MS = 120000, /* for this time */
     RESERVED_CHECKS = 2, /* each step of doubt leaves so many more places to others */
+    SPARE_PART = 4,      /* of the spare memory, for further hashes: clients and other processes share it */
     LEFT_SWEEP_MS = 200
 };
 
@@ -294,6 +296,8 @@ static struct check *run_check(struct check *c) {
         code = error.code = MR_ELOGIN;
         snprintf(error.text, sizeof error.text, "%s, user %s", err_text(ERR_LOGIN), c->login->user);
     }
+    if (code == MR_OK)
+        proxy_password_proved(c->login->client);
     if (code == MR_ELOGIN)
         log_refusal(l, c->login->user, c->peer.text);
     pthread_mutex_lock(&l->lock);
@@ -424,6 +428,21 @@ void logins_check(struct logins *l, const char *user, const char *secret, const 
     pthread_mutex_unlock(&l->lock);
     if (!c)
         checked(ctx, good ? NULL : &busy);
+}
+
+bool logins_are_checked(struct logins *l) {
+    if (!l)
+        return false;
+    pthread_mutex_lock(&l->lock);
+    bool any = l->running != NULL;
+    pthread_mutex_unlock(&l->lock);
+    return any;
+}
+
+void logins_set_spare(int64_t bytes) {
+    int64_t by_memory = bytes > 0 ? bytes / SPARE_PART / PASSWORD_MEMORY_BYTES : 0;
+    int64_t by_cores = machine_cores_at_start() - 1;
+    proxy_allow_password_turns((unsigned)(by_memory < by_cores ? by_memory : by_cores));
 }
 
 /* ---- connections ---- */

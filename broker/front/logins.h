@@ -56,6 +56,11 @@ typedef void (*logins_checked)(void *ctx, const mr_error *error);
 void logins_check(struct logins *l, const char *user, const char *secret, const char *peer, bool remote,
                   logins_checked checked, void *ctx);
 
+/* True while checks run. The caller then measures the node's spare memory regularly. l may be NULL. */
+bool logins_are_checked(struct logins *l);
+/* Lets further passwords be stretched beside the first one, as far as these bytes and the cores allow. */
+void logins_set_spare(int64_t bytes);
+
 /* Any thread: the connection of an admitted user. NULL: it is closed, see *error. */
 mr_client *logins_acquire(struct logins *l, const char *user, const char *secret, bool remote, mr_error *error);
 void logins_release(struct logins *l, mr_client *client);

@@ -8,7 +8,7 @@
 #define FOOTPRINT_USEC (100 * USEC_MS) /* between two measurements of a busy process */
 
 struct footprint {
-    int64_t bytes;   /* of all processes, without their password checks */
+    int64_t bytes;   /* of all processes, without one password check in each */
     int64_t own;     /* of this process */
     int64_t excess;  /* beyond the limit and the overshoot that the manual allows; negative: none */
     int64_t spare;   /* further bytes for this process's clients; negative: they hold too much */

@@ -8,6 +8,8 @@
 #include "client/lib/publish.h"
 #include "client/lib/router.h"
 #include "client/lib/vhosts.h"
+#include "model/password.h"
+#include "model/password_turns.h"
 #include "wire/settings_message.h"
 
 #define DEADLINE_STEP_USEC (250 * USEC_MS) /* only patient messages with equal deadlines share a batch */
@@ -77,6 +79,17 @@ void proxy_stay_home(mr_client *client) {
     client_lock(client);
     client->connector.stays_home = true;
     client_unlock(client);
+}
+
+void proxy_allow_password_turns(unsigned further) {
+    password_turns_allow(further);
+}
+
+void proxy_password_proved(mr_client *client) {
+    client_lock(client);
+    uint64_t turn = client->credentials.password ? client->credentials.password->turn : 0;
+    client_unlock(client);
+    password_turn_proved(turn);
 }
 
 void proxy_await_verdict(mr_client *client, int64_t ms) {

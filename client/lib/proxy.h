@@ -65,6 +65,10 @@ MR_API int proxy_peek_one(mr_client *client, const char *mailbox, const char *su
  * logins, it refuses the next ones so late that a client would take it for silent. */
 MR_API void proxy_await_verdict(mr_client *client, int64_t ms);
 
+/* password_turns_allow and password_turn_proved, for the library's own copy of model/password_turns.h. */
+MR_API void proxy_allow_password_turns(unsigned further);
+MR_API void proxy_password_proved(mr_client *client);
+
 /* After mr_client_wait: waits until the gateway has said what the user may do. */
 MR_API int proxy_await_user(mr_client *client, int64_t timeout_ms, mr_error *error);
 /* That user (model/users.h), or NULL. Call nothing else until proxy_user_unlock. */

@@ -23,7 +23,7 @@ model_sources = files(
   'workload.c',
 )
 
-login_sources = files('credentials_file.c', 'login.c', 'password.c', 'password_hash.c')
+login_sources = files('credentials_file.c', 'login.c', 'password.c', 'password_hash.c', 'password_turns.c')
 
 # They need PCRE2, which the client library does not have.
 matching_sources = files('permissions.c', 'rights.c')

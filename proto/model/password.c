@@ -2,11 +2,12 @@
 #include "model/password.h"
 
 #include <assert.h>
-#include <pthread.h>
 #include <sodium.h>
 #include <string.h>
 
 #include "base/check.h"
+#include "base/now.h"
+#include "model/password_turns.h"
 
 enum { PASSES = 3, HEX_AT = sizeof PASSWORD_LABEL, HEX_BYTES = 2 * PASSWORD_SALT_BYTES };
 
@@ -30,37 +31,16 @@ const char *password_fault(const char *text) {
     return login_secret_parse(text, &secret) ? "the password has the form of a secret key" : NULL;
 }
 
-/* Threads take turns in their order of arrival. With a mutex alone, one that hashes many passwords would keep
- * the logins waiting. */
-static struct {
-    pthread_mutex_t lock;
-    pthread_cond_t moved;
-    uint64_t arrived, served;
-} turns = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER};
-
-static void turn_begin(void) {
-    pthread_mutex_lock(&turns.lock);
-    for (uint64_t ticket = turns.arrived++; ticket != turns.served;)
-        pthread_cond_wait(&turns.moved, &turns.lock);
-    pthread_mutex_unlock(&turns.lock);
-}
-
-static void turn_end(void) {
-    pthread_mutex_lock(&turns.lock);
-    turns.served++;
-    pthread_cond_broadcast(&turns.moved);
-    pthread_mutex_unlock(&turns.lock);
-}
-
 bool password_stretch(struct password *p, const uint8_t salt[PASSWORD_SALT_BYTES]) {
     if (p->stretched && memcmp(p->salt, salt, PASSWORD_SALT_BYTES) == 0)
         return true;
     CHECK(sodium_init() >= 0);
     memcpy(p->salt, salt, PASSWORD_SALT_BYTES);
-    turn_begin();
+    p->turn = password_turn_begin();
+    int64_t began_ms = now_ms();
     p->stretched = crypto_pwhash(p->secret.seed, sizeof p->secret.seed, p->text, strlen(p->text), salt,
                                  PASSES, PASSWORD_MEMORY_BYTES, crypto_pwhash_ALG_ARGON2ID13) == 0;
-    turn_end();
+    password_turn_end(p->turn, now_ms() - began_ms);
     return p->stretched;
 }
 

@@ -11,7 +11,7 @@
 
 #define PASSWORD_LABEL "password"
 
-enum { PASSWORD_MEMORY_BYTES = 64 << 20 }; /* for stretching; a process stretches one password at a time */
+enum { PASSWORD_MEMORY_BYTES = 64 << 20 }; /* for stretching one password */
 
 enum {
     PASSWORD_CHARACTERS_MIN = 12,
@@ -25,6 +25,7 @@ struct password {
     bool stretched;                    /* `secret` is the result for `salt` */
     uint8_t salt[PASSWORD_SALT_BYTES];
     struct login_secret secret;
+    uint64_t turn; /* in which it was stretched: password_turns.h */
 };
 
 /* NULL, or why a user should not choose this text as a password. Imported ones may be any that fit. */

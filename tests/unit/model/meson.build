@@ -6,6 +6,7 @@ foreach name, uses : {
   'exchange_table': [base],
   'route': [base],
   'login': [login],
+  'password_turns': [login, dep_threads],
   'credentials': [login],
 }
   test(name, executable(name + '_test', name + '_test.c', include_directories: root,
