@@ -395,6 +395,7 @@ void shard_open_partition(struct hosted_partition *h, bool only_copy) {
                         : "%s: the replica on this node is damaged; repairing it from the others",
                     name);
     windows_attach(h);
+    shard_work_weigh(h);
     journal_set_aside(s->journal, h->id, false);
     partition_time(h->partition, shard_now(s), s->calls->wall(s->host));
     shard_working_on(s, 0);
@@ -507,6 +508,7 @@ void shard_turn(struct shard *s) {
         struct hosted_partition *h = s->pumped[i];
         shard_activate(h);
         changes_note(h);
+        shard_work_weigh(h);
         budget_count(h);
         backups_count(h);
         commits_count(h);

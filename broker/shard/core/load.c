@@ -3,6 +3,7 @@
 #include "shard/core/load.h"
 
 #include <stdlib.h>
+#include <utlist.h>
 
 #include "base/xalloc.h"
 #include "shard/core/core.h"
@@ -51,6 +52,19 @@ void shard_work_add(struct hosted_partition *h, uint64_t work) {
         all->busy[all->busy_count++] = h->id;
     }
     h->work.unreported += work;
+}
+
+void shard_work_weigh(struct hosted_partition *h) {
+    struct shard_work *all = &h->shard->work;
+    bool is_large = h->partition && mailbox_stored_bytes(h->partition->mailbox) >= LARGE_BYTES;
+    if (is_large && !h->work.prev) {
+        DL_APPEND2(all->large, h, work.prev, work.next);
+        all->large_count++;
+    } else if (!is_large && h->work.prev) {
+        DL_DELETE2(all->large, h, work.prev, work.next);
+        h->work.prev = NULL;
+        all->large_count--;
+    }
 }
 
 static void measure_work(struct hosted_partition *h, const struct mailbox_stats *stats) {
@@ -106,7 +120,7 @@ static Mr__CopyWait *add_waits(struct shard *s, Mr__ShardLoad *m) {
 }
 
 /* To all controllers. Idle partitions cost nothing, except while replicas may have to leave this disk: then
- * the controller needs their sizes. */
+ * the controller needs the sizes of the large ones. */
 static void report_work(struct shard *s, usec_t now) {
     struct shard_work *all = &s->work;
     struct journal_statistics journal;
@@ -131,14 +145,14 @@ static void report_work(struct shard *s, usec_t now) {
     m->disk_full = full;
     Mr__CopyWait *waits = add_waits(s, m);
     bool tight = space / 4 < m->reserved_disk_bytes + m->journal_bytes;
-    size_t room = 1 + (tight ? HASH_COUNT(s->partitions) : all->busy_count);
+    size_t room = 1 + all->busy_count + (tight ? all->large_count : 0);
     Mr__PartitionWork *items = xmalloc(room * sizeof *items);
     m->work = xmalloc(room * sizeof *m->work);
-    for (struct hosted_partition *h = tight ? s->partitions : NULL; h; h = h->hh.next)
+    for (struct hosted_partition *h = tight ? all->large : NULL; h; h = h->work.next)
         add_work(m, items, h);
-    for (size_t i = 0; !tight && i < all->busy_count; i++) {
+    for (size_t i = 0; i < all->busy_count; i++) {
         struct hosted_partition *h = shard_find(s, all->busy[i]);
-        if (h)
+        if (h && h->work.unreported)
             add_work(m, items, h);
     }
     all->busy_count = 0;

@@ -12,11 +12,14 @@
 struct partition_work {
     uint64_t epoch, total; /* at the last measurement */
     uint64_t unreported;
+    struct hosted_partition *prev, *next; /* in shard_work.large; prev NULL: not in it */
 };
 
 struct shard_work {
     uint64_t *busy; /* partitions with unreported work */
     size_t busy_count, busy_capacity;
+    struct hosted_partition *large; /* partitions whose size matters when the disk fills */
+    size_t large_count;
     usec_t reported_at;
     uint64_t quiet;                /* periods in a row without news */
     uint64_t space;                /* on the disk, as reported */
@@ -32,6 +35,8 @@ struct shard_work {
 struct hosted_partition;
 
 void shard_work_add(struct hosted_partition *h, uint64_t work);
+/* Call when the partition was opened or pumped. */
+void shard_work_weigh(struct hosted_partition *h);
 void shard_work_free(struct shard_work *w);
 
 #endif
