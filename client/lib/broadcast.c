@@ -5,6 +5,10 @@
  * Its copies enter their lanes in slices, while there is room. Later messages of its publisher wait in the
  * router until the last copy is in its lane. The copies of a large message share their bytes, so a target
  * that is stuck costs little memory. pacing.c decides when each copy is sent.
+ *
+ * A batch for each copy is slow in bulk. So medium messages that follow each other to the same few targets
+ * form a pack: they are copied into batches of their own. These are equal for all targets, and seal.c lets
+ * them share their bytes.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -13,8 +17,9 @@
 #include "base/xalloc.h"
 #include "client/lib/router.h"
 
-#define AT_ONCE_BYTES_MAX (1 * MIB) /* of all copies of a message that is no broadcast */
-#define ROOM_BYTES        (8 * MIB) /* for the copies of all broadcasts of a client */
+#define AT_ONCE_BYTES_MAX (1 * MIB)  /* of all copies of a message that is no broadcast */
+#define PACKED_BYTES_MAX  (64 * KIB) /* of a message */
+#define ROOM_BYTES        (8 * MIB)  /* for the copies of all broadcasts of a client */
 #define STUCK_USEC        (1 * USEC_S)
 
 enum {
@@ -35,6 +40,7 @@ struct publisher {
     struct broadcast *spreading; /* some of its copies are not made yet */
     size_t open;                 /* copies without a result */
     uint64_t naming;             /* of its last broadcast */
+    uint32_t targets_crc;        /* likewise; 0: that one was not fit for a pack */
     usec_t progress_at;
 };
 
@@ -45,6 +51,9 @@ struct broadcast {
     struct body *targets; /* for each, a byte of flags and the name with its NUL */
     size_t at, left;      /* in `targets`; copies to be made */
     size_t reserved;      /* in client.buffered, for each of these */
+    size_t room_bytes;    /* in router.broadcast_bytes, for each copy without a result */
+    uint32_t pack;
+    bool has_twins;
     struct shared_message plain, delayed;
 };
 
@@ -125,7 +134,7 @@ static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error)
         p->account->copied -= b->copies.bytes;
         p->account->progress_at = p->progress_at;
     }
-    c->router->broadcast_bytes -= b->copies.bytes;
+    c->router->broadcast_bytes -= b->room_bytes;
     if (!--p->open)
         c->router->next_pass = 0;
     bool last = !--b->copies.waiting && !b->left;
@@ -140,10 +149,12 @@ static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error)
 static struct entry copy_open(struct broadcast *b) {
     struct entry e = b->copies.entry;
     e.inner = true;
+    e.pack = b->pack;
+    e.has_twins = b->has_twins;
     e.published = on_copy;
     e.ctx = b;
     b->copies.waiting++;
-    b->copies.client->router->broadcast_bytes += b->copies.bytes;
+    b->copies.client->router->broadcast_bytes += b->room_bytes;
     b->publisher->open++;
     if (e.account)
         e.account->copied += b->copies.bytes;
@@ -211,6 +222,28 @@ static struct body *targets_of(const struct router *r) {
     return encoder_body(&list);
 }
 
+static bool is_fit_for_pack(const mr_client *c, const struct outgoing *o) {
+    size_t bytes = outgoing_bytes(o), all = bytes * c->router->routes.count;
+    if (!is_worth_sharing(c->router, o) || attributes_timed(&o->attributes))
+        return false;
+    if (o->entry.account && c->buffered + all > c->buffer_max / 2) /* other callers have waited for room */
+        return false;
+    return bytes <= PACKED_BYTES_MAX && all <= AT_ONCE_BYTES_MAX;
+}
+
+/* 0: the message stays alone. */
+static uint32_t choose_pack(mr_client *c, struct publisher *p, const struct outgoing *o,
+                            const struct body *targets) {
+    uint32_t crc = is_fit_for_pack(c, o) ? body_crc(0, targets, 0) : 0;
+    bool follows = crc && crc == p->targets_crc && p->open;
+    p->targets_crc = crc;
+    if (!follows)
+        p->line.pack = 0;
+    else if (!p->line.pack)
+        p->line.pack = ++c->pacing.last_pack;
+    return p->line.pack;
+}
+
 void broadcast_start(mr_client *c, const char *exchange, struct outgoing *o) {
     struct router *r = c->router;
     struct publisher *p = publisher_find(c, o->entry.account);
@@ -220,21 +253,26 @@ void broadcast_start(mr_client *c, const char *exchange, struct outgoing *o) {
         HASH_ADD_PTR(r->publishers, account, p);
     }
     size_t bytes = outgoing_bytes(o);
-    bool large = bytes >= SHARED_BYTES_MIN;
+    struct body *targets = targets_of(r);
+    uint32_t pack = choose_pack(c, p, o, targets);
+    bool large = bytes >= SHARED_BYTES_MIN, by_reference = large && !pack;
     struct broadcast *b = xmalloc(sizeof *b);
     *b = (struct broadcast){
-        .copies = {.client = c, .entry = o->entry, .bytes = sizeof o->entry + (large ? 0 : bytes)},
+        .copies = {.client = c, .entry = o->entry, .bytes = sizeof o->entry + (by_reference ? 0 : bytes)},
+        .room_bytes = sizeof o->entry + (large ? 0 : bytes),
+        .pack = pack,
+        .has_twins = r->routes.count >= SHARED_COPIES_MIN,
         .publisher = p,
-        .targets = targets_of(r),
+        .targets = targets,
         .left = r->routes.count,
         .reserved = p->account ? 0 : bytes};
     name_copy(b->exchange, exchange);
     if (r->delay) {
-        shared_encode(o, large, &b->delayed);
+        shared_encode(o, by_reference, &b->delayed);
         o->attributes.delay = 0;
     }
-    shared_encode(o, large, &b->plain);
-    if (is_worth_sharing(r, o) && !b->plain.built.timed)
+    shared_encode(o, by_reference, &b->plain);
+    if (by_reference && b->has_twins && !b->plain.built.timed)
         b->plain.body = body_share(b->plain.body);
     p->spreading = b;
     p->naming = naming_of(c, exchange, NULL);

@@ -26,6 +26,7 @@
 #include "base/patience.h"
 #include "base/remote_clock.h"
 #include "base/rng.h"
+#include "base/shared.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
 #include "client/lib/abi.h"
@@ -232,6 +233,7 @@ struct mr_client {
     struct batch *batches;  /* without those in `done` */
     size_t batches_count;
     struct pacing pacing;
+    struct recent_checksums recent_batches; /* of the messages of batches with copies */
     struct batch *requests; /* those sent, by request */
     struct batch *done;     /* completed, callbacks not yet called */
     size_t buffered;        /* sent in this session, no receipt yet */

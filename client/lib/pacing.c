@@ -23,6 +23,8 @@ void pacing_join(struct pacing_line *line, struct batch *b) {
 void pacing_leave(struct batch *b) {
     struct pacing *all = &b->mailbox->client->pacing;
     if (b->line) {
+        if (batch_pack(b) == b->line->pack)
+            b->line->pack = 0;
         DL_DELETE2(b->line->batches, b, paced_prev, paced_next);
         if (!b->line->batches)
             DL_DELETE(all->lines, b->line);

@@ -57,6 +57,7 @@ static void batch_free(struct batch *b) {
     else if (!b->shared)
         batch_builder_free(&b->built);
     body_drop(b->shared);
+    body_drop(b->joined);
     free(b->entries);
     free(b->target);
     free(b);
@@ -392,7 +393,7 @@ struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, cons
                         const struct entry *e) {
     struct batch *b = lane->batches ? lane->batches->prev : NULL;
     /* A batch is resent unchanged, which must not include a patient message that has timed out. */
-    bool may_join = b && (!e->account || b->earliest == e->deadline);
+    bool may_join = b && (!e->account || b->earliest == e->deadline) && batch_pack(b) == e->pack;
     if (may_join && b->built.size + bytes <= PUBLISH_BATCH_BYTES && b->built.count < BATCH_MESSAGES_MAX &&
         !b->asked && !b->restored && !b->shared && !b->rank && batch_takes(&b->built, a))
         return b;

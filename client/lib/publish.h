@@ -32,6 +32,10 @@ struct shared_message {
     bool by_reference; /* each copy is a batch of its own, which uses these bytes */
 };
 
+static inline uint32_t batch_pack(const struct batch *b) {
+    return b->built.count ? b->entries[0].pack : 0;
+}
+
 /* publish.c */
 /* Without the lock. Free out->deaths, also after an error. */
 int outgoing_read(mr_client *c, const mr_publication *message, int64_t timeout_ms, unsigned flags,

@@ -26,6 +26,8 @@ struct entry { /* the outcome of one message of a batch */
     bool inner;            /* a copy or an attempt: its callback completes the program's message */
     bool drops_unroutable; /* see proxy_account */
     uint32_t round;        /* in client.backlog */
+    uint32_t pack;         /* a batch has messages of one pack (broadcast.c); 0: of none */
+    bool has_twins;        /* it is one of at least SHARED_COPIES_MIN copies */
 };
 
 struct completions { /* messages whose callbacks run now; only for the client's thread, without the lock */
@@ -73,6 +75,7 @@ struct batch {
     struct body *body; /* set when it is sent; never changes afterwards */
     struct body
         *shared; /* not NULL: `built` is that of a shared_message; `body` is joined, or only the header */
+    struct body *joined; /* not NULL: it is sent instead of `body`, whose messages other batches have too */
     const struct body *sent_tail, *admitted_tail; /* as counted in client.unreceipted and pacing.bodies */
     struct pacing_line *line;                     /* not NULL: it may not be sent yet */
     struct batch *paced_prev, *paced_next;        /* in that line, or in pacing.admitted */
@@ -98,9 +101,11 @@ struct batch {
 struct pacing_line { /* the batches of one publisher's broadcasts that wait to be sent */
     struct pacing_line *prev, *next;
     struct batch *batches;
+    uint32_t pack; /* the latest one, while all its batches are in this line; else 0 */
 };
 
 struct pacing {
+    uint32_t last_pack;
     struct pacing_line *lines; /* those with batches, in the order of their turns */
     struct batch *admitted;    /* oldest first */
     size_t count;              /* of these */

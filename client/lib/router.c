@@ -90,6 +90,7 @@ static void accept_copies(mr_client *c, const char *exchange, struct outgoing *o
     if (each.account)
         each.account->copied += (routes->count - 1) * all->bytes;
     each.inner = true;
+    each.has_twins = routes->count >= SHARED_COPIES_MIN;
     each.published = on_copy;
     each.ctx = all;
     for (size_t i = 0; i < routes->count; i++) {

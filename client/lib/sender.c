@@ -186,7 +186,8 @@ static void batch_send(struct batch *b, usec_t now) {
     m.exchange = b->mailbox->exchange;
     m.return_after_ms = batch_return_after_ms(b);
     m.may_move = !b->first_sent && !b->partition->down_since && reroute_is_allowed(b);
-    enum err e = frame_send_publish(c->session->link, &m, (struct body *[]){b->body, b->shared}, batch_is_joined(b) ? 1 : 2);
+    struct body *bodies[] = {b->joined ? b->joined : b->body, batch_is_joined(b) ? NULL : b->shared};
+    enum err e = frame_send_publish(c->session->link, &m, bodies, 2);
     if (e == ERR_TOO_LARGE) {
         batch_refuse(b, MR_ETOOLARGE, TEXT_LARGE_BATCH);
         return;

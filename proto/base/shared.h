@@ -23,6 +23,21 @@ enum {
     SHARED_COPIES_MIN = 4
 };
 
+enum { REPEATED_BYTES_MIN = 2048, RECENT_CHECKSUMS = 256 };
+
+/* Guesses whether bytes repeat, so that those that occur once are spared the cost of sharing. Initially
+ * zeroed. */
+struct recent_checksums {
+    uint32_t items[RECENT_CHECKSUMS];
+};
+
+/* Remembers the checksum. True: it was known. */
+static inline bool checksum_repeats(struct recent_checksums *recent, uint32_t crc) {
+    bool is_known = recent->items[crc % RECENT_CHECKSUMS] == crc;
+    recent->items[crc % RECENT_CHECKSUMS] = crc;
+    return is_known;
+}
+
 /* Takes the reference to a body that is not joined, and returns a shared body with the same bytes. */
 struct body *body_share(struct body *bytes);
 /* The same, if crc32c(0, data, size) has just been computed. */

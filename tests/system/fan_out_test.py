@@ -38,7 +38,7 @@ class FanOut(harness.Case):
         got = {queue: [] for queue in queues}
         with node.pika() as connection:
             channel = connection.channel()
-            channel.basic_qos(prefetch_count=100)
+            channel.basic_qos(prefetch_count=1000)
             for queue in queues:
                 channel.basic_consume(queue, lambda _, how, __, body: got[how.consumer_tag].append(body),
                                       consumer_tag=queue, arguments=arguments)
@@ -63,6 +63,25 @@ class FanOut(harness.Case):
         cluster.start()
         cluster['n1'].stop()
         self.expect(cluster['n3'], queues, bodies)
+
+    def test_messages_in_bulk_are_shared_and_keep_their_order(self):
+        node = self.start()['n1']
+        channel = node.pika().channel()
+        queues = [bind(channel, f'q{n}') for n in range(20)]
+        first = publish(confirming(node))
+        bodies = [os.urandom(9000 if n % 25 < 20 else 3000) for n in range(100)]
+        channel.tx_select()
+        for body in bodies:
+            channel.basic_publish('amq.fanout', '', body)
+        channel.tx_commit()
+        self.expect(node, queues, first + bodies)
+
+        def received():
+            return node.metric('mailroom_received_bytes_total', role='shard') or 0
+
+        once = sum(map(len, first + bodies))
+        until(lambda: received() >= once, 'the count of bytes')
+        self.assertLess(received(), 3 * once)
 
     def test_all_kinds_of_mailboxes(self):
         node = self.start()['n1']

@@ -16,6 +16,7 @@
 #include <uthash.h>
 
 #include "base/events.h"
+#include "base/shared.h"
 #include "cluster/control.h"
 #include "journal/journal.h"
 #include "model/exchange_news.h"
@@ -47,7 +48,6 @@ enum {
     SHARD_LOAD_US = 50000,     /* how often loads are sent to gateways, at most */
     SHARD_RECLAIM_US = 100000, /* how often to look for space to reclaim */
     SHARD_LOOK_US = 3000,      /* processor time for one slice of a periodic look at many partitions */
-    SHARD_RECENT_RUNS = 256,
     SHARD_CACHED_READS = 4     /* batches cached after a read from disk, per partition */
 };
 
@@ -293,7 +293,7 @@ struct shard {
     struct wanted_batch *wanted;
     struct read_batch *reads; /* cached by all partitions, oldest first */
     size_t reads_bytes;
-    uint32_t recent_runs[SHARD_RECENT_RUNS]; /* checksums of deliveries */
+    struct recent_checksums recent_runs; /* of deliveries */
     struct shard_work work;
     struct shard_changes changes;
     struct shard_stored stored;

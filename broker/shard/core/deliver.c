@@ -16,7 +16,7 @@
 #include "proto/batch_body.h"
 #include "shard/core/core.h"
 
-enum { READ_AHEAD_RUNS = 128, READ_AHEAD_BYTES = 2 << 20, REPEATED_BYTES_MIN = 2048 };
+enum { READ_AHEAD_RUNS = 128, READ_AHEAD_BYTES = 2 << 20 };
 
 static void on_last_read(struct rlog_read *job, usec_t now);
 
@@ -53,9 +53,7 @@ static void cache_read(struct hosted_partition *h, uint64_t index, struct body *
 static struct body *share_if_repeated(struct shard *s, struct body *run, uint32_t crc) {
     if (run->size < REPEATED_BYTES_MIN)
         return run;
-    uint32_t *recent = &s->recent_runs[crc % SHARD_RECENT_RUNS];
-    bool is_repeated = *recent == crc || run->form == BODY_SHARED;
-    *recent = crc;
+    bool is_repeated = run->form == BODY_SHARED || checksum_repeats(&s->recent_runs, crc);
     return is_repeated ? body_unite(run, crc) : run;
 }
 
