@@ -92,7 +92,9 @@ mr_verdict verdict_of_partitions(const char *state) {
         {"disk-stalled", "the leader's disk completes no writes or no reads",
          "Check that disk. Another replica takes over if it can do better"},
         {"disk-full", "publishes are refused because a disk is nearly full",
-         "Free space on that disk, or enlarge it. 'mailroom events' names the node", true},
+         "Free space on that disk, or enlarge it; a message counts once for each queue that has it. "
+         "'mailroom events' names the node",
+         true},
         {"memory-full", "publishes are refused because a node with a replica has reached limits.memory",
          "Raise limits.memory, retain less, or let the consumers catch up. 'mailroom events' names the node",
          true},

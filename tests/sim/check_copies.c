@@ -183,6 +183,8 @@ static void check_batch(struct process *p, uint64_t partition, uint64_t index) {
         sim_violation(p->sim, "copied", "p%d: batch %llu of epoch %llu at %s is not the committed one",
                       (int)partition, (unsigned long long)index, (unsigned long long)e.epoch, p->name);
     count_batch(p->sim, &e);
+    if (location.tail_offset && holding_of(p, partition)->just_installed)
+        sim_count(p->sim, RARE_shared_kept_by_copy);
     body_drop(e.body);
 }
 
@@ -229,6 +231,8 @@ void copy_check_effect(struct process *p, const struct partition *at, const stru
     struct holding *h = holding_of(p, at->id);
     if (writes_missed_batch(p, at, e))
         p->copied_at = p->sim->now;
+    if (e->type == REPLICA_WRITE && body_tail(e->entry.body) && writes_missed_batch(p, at, e))
+        sim_count(p->sim, RARE_shared_caught_up);
     if (e->type == REPLICA_MARK_DAMAGED && !h->damaged_at)
         h->damaged_at = p->sim->now;
     if (e->type == REPLICA_LIST)

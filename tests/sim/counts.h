@@ -108,6 +108,11 @@
     X(hung_reads)                                                                                            \
     X(cold_reads)                                                                                            \
     X(reclaimed_segments)                                                                                    \
+    X(shared_written) /* a copy whose tail was in the segment already */                                     \
+    X(shared_moved)   /* the same, by reclaiming */                                                          \
+    X(shared_damaged) /* a bit has flipped in a tail */                                                      \
+    X(shared_kept_by_copy) /* a replica has a joined record after a snapshot */                              \
+    X(shared_caught_up) /* a follower has written a joined batch that it had missed */                       \
     X(duplicates)                                                                                            \
     X(duplicates_after_move) /* the message was stored by an earlier leader */                               \
     X(out_of_order)                                                                                          \

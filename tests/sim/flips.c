@@ -79,12 +79,51 @@ static bool flip_last(struct flips *f, struct process *p) {
     return f->at > 0;
 }
 
+/* Each proven tail of this segment has the same chance to be chosen as the `seen` ones before. */
+static void choose_tail(struct flips *f, struct rng *rng, const char *name, uint64_t *seen) {
+    size_t size;
+    struct segment_header h;
+    struct scan scan;
+    const uint8_t *bytes = mem_disk_synced(f->disk, name, &size);
+    if (!bytes || size < SEGMENT_HEADER_BYTES || segment_header_decode(bytes, &h) != HEADER_OK)
+        return;
+    scan_bytes(bytes, size, segment_seed(h.identity, h.number), SEGMENT_HEADER_BYTES, &scan);
+    for (size_t i = 0; i < scan.count; i++) {
+        const struct scan_item *item = &scan.items[i];
+        if (item->record.kind != RECORD_SHARED || position_before(f->proven, (struct position){h.number, item->end}))
+            continue;
+        if (rng_below(rng, ++*seen) == 0)
+            may_flip(f, name, item->offset + rng_below(rng, RECORD_HEADER_BYTES + item->record.bytes));
+    }
+    scan_free(&scan);
+}
+
+static bool flip_tail(struct flips *f, struct process *p) {
+    uint64_t seen = 0;
+    for (size_t i = 0; i < mem_disk_count(p->disk); i++)
+        if (store_name_parse(mem_disk_name(p->disk, i)))
+            choose_tail(f, &p->sim->rng, mem_disk_name(p->disk, i), &seen);
+    if (!f->at)
+        return false;
+    mem_disk_flip_at(p->disk, &p->sim->rng, f->name, f->at);
+    sim_count(p->sim, RARE_shared_damaged);
+    return true;
+}
+
+/* Most random bits are in unused space, so seeds with shared bodies often aim at those. */
+static bool flip_any(struct flips *f, struct process *p) {
+    bool aims = p->sim->swarm.fanouts && sim_chance(&p->sim->rng, 6000);
+    if (aims && flip_tail(f, p))
+        return true;
+    return mem_disk_flip(p->disk, &p->sim->rng, may_flip, f);
+}
+
 bool flips_one(struct process *p, bool last) {
     struct flips f = {.disk = p->disk};
     for (size_t i = 0; i < mem_disk_count(p->disk); i++)
         if (store_name_parse(mem_disk_name(p->disk, i)))
             read_segment(&f, mem_disk_name(p->disk, i));
-    if (last ? !flip_last(&f, p) : !mem_disk_flip(p->disk, &p->sim->rng, may_flip, &f))
+    if (last ? !flip_last(&f, p) : !flip_any(&f, p))
         return false;
     p->flipped_at = p->sim->now;
     sim_trace(p->sim, "%s disk: a bit flips in %s, byte %zu", p->name, f.name, f.at);

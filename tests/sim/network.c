@@ -354,7 +354,7 @@ static struct packet *apply_faults(struct stream *st, int to, struct packet *p, 
 }
 
 static size_t packet_bytes(const struct packet *p) {
-    return FRAME_PREFIX_BYTES + p->header_size + (p->body ? p->body->size : 0);
+    return FRAME_PREFIX_BYTES + p->header_size + p->shared_bytes + (p->body ? p->body->size : 0);
 }
 
 static const struct sim_path *path_to(const struct stream *st, int to) {

@@ -15,7 +15,8 @@ enum {
 
 struct packet {
     struct packet *next;
-    struct body *body; /* may be NULL */
+    size_t shared_bytes; /* of the tails that a real link would send before this frame */
+    struct body *body;   /* may be NULL */
     size_t header_size;
     uint16_t type;
     bool lost; /* a script wants to drop it */

@@ -12,6 +12,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "check.h"
+#include "fanouts.h"
 
 enum { RETRY_US_MAX = 60000 };
 
@@ -31,26 +32,24 @@ void publisher_new_producer(struct sim *s, struct publisher *p, int lane) {
     l->after = 0;
 }
 
-static void make_batch(struct sim *s, struct publisher *p, int lane) {
-    struct lane *l = &p->lanes[lane];
-    struct batch *b = &l->window[l->count++];
+static struct batch_builder draw_messages(struct sim *s, const struct publisher *p, int lane, uint64_t sequence,
+                                          bool is_large) {
+    const struct lane *l = &p->lanes[lane];
     struct batch_builder builder = {0};
     uint8_t payload[2048];
-    l->partitions[l->generation] = (uint16_t)publisher_partition(s, p, lane);
-    *b = (struct batch){.sequence = l->next_sequence++, .after = l->after, .created_at = s->now};
     enum job_kind kind = jobs_draw_batch(s);
-    b->count = 1 + (uint32_t)rng_below(&s->work, BATCH_MESSAGES_SIM_MAX);
+    uint32_t count = 1 + (uint32_t)rng_below(&s->work, BATCH_MESSAGES_SIM_MAX);
     bool is_uniform = s->swarm.payload_bytes && p->box == 0;
     if (is_uniform)
-        b->count = 2;
-    for (uint32_t i = 0; i < b->count; i++) {
+        count = 2;
+    for (uint32_t i = 0; i < count; i++) {
         uint32_t room =
-            sim_chance(&s->work, s->swarm.large_payloads) ? sizeof payload - PAYLOAD_HEAD_BYTES : 100;
+            is_large || sim_chance(&s->work, s->swarm.large_payloads) ? sizeof payload - PAYLOAD_HEAD_BYTES : 100;
         struct stamp stamp = {.publisher = (uint32_t)p->index,
                               .generation = l->generation,
                               .partition = (uint32_t)publisher_partition(s, p, lane),
                               .number = i,
-                              .sequence = b->sequence,
+                              .sequence = sequence,
                               .size = PAYLOAD_HEAD_BYTES + (uint32_t)rng_below(&s->work, room)};
         if (is_uniform)
             stamp.size = s->swarm.payload_bytes;
@@ -59,9 +58,18 @@ static void make_batch(struct sim *s, struct publisher *p, int lane) {
         struct batch_attributes attributes = jobs_draw_message(s, clients_box(s, p->box), kind);
         CHECK(batch_add_with(&builder, &attributes, key, 1, NULL, 0, payload, stamp.size) == ERR_OK);
     }
-    batch_finish(&builder, &p->producers[lane], b->sequence, b->after, s->now + SIM_WALL_START, 0);
-    b->body = body_copy(builder.data, builder.size);
-    batch_builder_free(&builder);
+    return builder;
+}
+
+static void add_batch(struct sim *s, struct publisher *p, int lane, uint64_t sequence, struct batch_builder *builder,
+                      struct body **tail) {
+    struct lane *l = &p->lanes[lane];
+    struct batch *b = &l->window[l->count++];
+    l->partitions[l->generation] = (uint16_t)publisher_partition(s, p, lane);
+    *b = (struct batch){.sequence = sequence, .after = l->after, .count = builder->count, .created_at = s->now};
+    batch_finish(builder, &p->producers[lane], b->sequence, b->after, s->now + SIM_WALL_START, 0);
+    b->body = fanouts_body(s, builder, tail);
+    l->next_sequence = sequence + 1;
     l->after = b->sequence;
     s->result.published += b->count;
 }
@@ -89,6 +97,25 @@ static void send_lane(struct sim *s, struct publisher *p, int lane) {
         l->refused &= l->pending_publishes++ > 0;
         frame_send_publish(p->session.link, &m, &b->body, 1);
     }
+}
+
+/* Sends the same messages on `count` lanes. Payloads name their generation and sequence, so the copies agree in
+ * both. */
+static void publish(struct sim *s, struct publisher *p, int first, int count) {
+    uint64_t sequence = 0;
+    for (int k = first; k < first + count; k++)
+        if (p->lanes[k].next_sequence > sequence)
+            sequence = p->lanes[k].next_sequence;
+    struct batch_builder builder = draw_messages(s, p, first, sequence, count > 1);
+    struct body *tail = NULL;
+    for (int k = first; k < first + count; k++) {
+        if (p->lanes[k].count == WINDOW_MAX || p->lanes[k].generation != p->lanes[first].generation)
+            continue;
+        add_batch(s, p, k, sequence, &builder, &tail);
+        send_lane(s, p, k);
+    }
+    body_drop(tail);
+    batch_builder_free(&builder);
 }
 
 void publisher_remove_batch(struct lane *l, int i) {
@@ -128,10 +155,8 @@ void publisher_tick(struct sim *s, struct event *e) {
         send_lane(s, p, i);
     }
     int lane = p->next_lane++ % lanes;
-    if (!s->publishers_stopped && p->lanes[lane].count < WINDOW_MAX) {
-        make_batch(s, p, lane);
-        send_lane(s, p, lane);
-    }
+    if (!s->publishers_stopped && p->lanes[lane].count < WINDOW_MAX)
+        publish(s, p, lane, lane == 0 && fanouts_due(s) ? lanes : 1);
 }
 
 /* ---- receipts and refusals ---- */

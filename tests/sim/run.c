@@ -9,6 +9,7 @@
 #include "base/xalloc.h"
 #include "clients.h"
 #include "copies.h"
+#include "fanouts.h"
 #include "kept.h"
 #include "readers.h"
 #include "sites.h"
@@ -173,6 +174,7 @@ void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
     struct sim *s = sim_new(seed, trace, out);
     swarm_draw(s);
     copies_draw(s);
+    fanouts_draw(s);
     releases_draw(s);
     world_make(s, s->nodes_count, s->shards_per_node, SIM_PARTITIONS_MAX + SIM_TENANT_PARTITIONS);
     sim_add_nodes(s);

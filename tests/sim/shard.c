@@ -170,7 +170,7 @@ bool disk_open(struct shard_process *shard, struct err_detail *detail) {
     if (is_stepped())
         rlogs_set_step(&shard->shard.logs, 1 + p->sim->seed % STEP_BATCHES_MAX);
     clocks_shard_opened(p, shard->shard.clock.steady.offset);
-    p->reclaimed = 0;
+    p->reclaimed = p->shared_writes = p->shared_moves = 0;
     return true;
 }
 
@@ -184,6 +184,12 @@ void disk_statistics(struct shard_process *shard) {
     journal_statistics(p->journal, &now);
     for (; p->reclaimed < now.reclaimed; p->reclaimed++)
         sim_count(p->sim, RARE_reclaimed_segments);
+    if (now.shared_writes && p->sim->swarm.older_level && p->sim->level < LEVEL_RESILIENCE)
+        sim_violation(p->sim, "agreement", "%s shares bodies on disk at release level %u", p->name, p->sim->level);
+    for (; p->shared_writes < now.shared_writes; p->shared_writes++)
+        sim_count(p->sim, RARE_shared_written);
+    for (; p->shared_moves < now.shared_moves; p->shared_moves++)
+        sim_count(p->sim, RARE_shared_moved);
 }
 
 void shard_synced(struct process *p, uint64_t ticket) {

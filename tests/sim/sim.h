@@ -129,6 +129,7 @@ struct process {
         struct gateway_process *gateway;
     };
     uint64_t reclaimed; /* deleted journal segments that are counted already */
+    uint64_t shared_writes, shared_moves; /* likewise */
     struct holding *holdings; /* check_copies.c */
 };
 
@@ -208,6 +209,7 @@ struct swarm {
     enum theme theme;
     int boxes_max, partitions_max, publishers_more; /* see clients_draw.c */
     usec_t publish_min, publish_max;                /* between two batches of a publisher */
+    bool fanouts;                                   /* see fanouts.h */
     unsigned large_payloads;                        /* share, of 10000 */
     uint32_t payload_bytes;                         /* box0 gets pairs of messages of this size; 0: any */
     size_t append_entries;                          /* limit for one append; 0: the default */

@@ -10,6 +10,7 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/xalloc.h"
+#include "fanouts.h"
 #include "proto/attributes.h"
 #include "sites.h"
 
@@ -72,7 +73,9 @@ static void publish(struct sim *s, struct site_client *c, struct site_message *m
     CHECK(batch_add_with(&builder, &attributes, "k", 1, NULL, 0, payload, stamp.size) == ERR_OK);
     batch_finish(&builder, &c->producer, sequence, sequence - 1, s->now + SIM_WALL_START, 0);
     struct outgoing *o = xcalloc(1, sizeof *o);
-    *o = (struct outgoing){.message = m, .task = task, .body = body_copy(builder.data, builder.size)};
+    struct body *tail = NULL;
+    *o = (struct outgoing){.message = m, .task = task, .body = fanouts_body(s, &builder, &tail)};
+    body_drop(tail);
     DL_APPEND(c->outgoing, o);
     batch_builder_free(&builder);
     s->result.published++;

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "copies.h"
+#include "fanouts.h"
 #include "sites.h"
 
 enum {
@@ -84,6 +85,10 @@ static int forced = -1; /* theme of all seeds; -1: drawn */
 bool swarm_force(const char *theme) {
     if (strcmp(theme, "releases") == 0) {
         releases_force();
+        return true;
+    }
+    if (strcmp(theme, "fanouts") == 0) {
+        fanouts_force();
         return true;
     }
     if (strcmp(theme, "copies") == 0) {

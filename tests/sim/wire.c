@@ -46,6 +46,7 @@ struct link {
     size_t queued;
     struct body **shared; /* by slot. Appends can arrive twice or late here, so no slot is used again */
     size_t shared_count, shared_capacity;
+    size_t unsent_shared_bytes; /* they take their time on the path with the next appends */
     struct loop_deferred deferred;
     enum link_cause cause;
     struct err_detail end;
@@ -255,6 +256,9 @@ uint32_t link_share(struct link *link, struct body *shared) {
     struct link *peer = link->stream ? link->stream->end[!link->side] : NULL;
     if (!peer || link->level < LEVEL_RESILIENCE)
         return 0;
+    if (peer->shared_count && peer->shared[peer->shared_count - 1] == shared)
+        return (uint32_t)peer->shared_count;
+    link->unsent_shared_bytes += shared->size;
     xgrow(&peer->shared, &peer->shared_capacity, peer->shared_count + 1, sizeof *peer->shared);
     peer->shared[peer->shared_count++] = body_keep(shared);
     return (uint32_t)peer->shared_count;
@@ -284,6 +288,10 @@ enum err link_send(struct link *link, uint16_t type, const ProtobufCMessage *hea
         protobuf_c_message_pack(header, p->header);
     if (count == 1)
         keep_form(link, p, bodies[0]);
+    if (type == FRAME_APPENDS) {
+        p->shared_bytes = link->unsent_shared_bytes;
+        link->unsent_shared_bytes = 0;
+    }
     p->lost = lost;
     return queue(link, p);
 }
