@@ -25,7 +25,7 @@ static const void *controller_counters(const struct server *s) {
 }
 
 static bool controller_has_contact(const struct server *s) {
-    return counters_find(controller_counters(s), "reaches_cluster");
+    return counters_read(controller_counters(s), COUNTER_reaches_cluster);
 }
 
 static void serve(struct server *s) {

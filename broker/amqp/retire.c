@@ -89,9 +89,9 @@ void retire_check(struct server *s) {
 const char *retire_check_site(struct server *s) {
     struct retirement *r = &s->retirement;
     const void *controller = s->child ? child_counters_of(s->child, "controller", 0) : NULL;
-    bool superseded = counters_find(controller, "site_superseded");
+    bool superseded = counters_read(controller, COUNTER_site_superseded);
     const char *inactive = superseded ? "this node's site is superseded: connect to the active site"
-                           : counters_find(controller, "site_standby")
+                           : counters_read(controller, COUNTER_site_standby)
                                ? "this node's site stands by: connect to the active site"
                                : NULL;
     if (!controller || inactive == r->inactive)

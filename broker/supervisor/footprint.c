@@ -44,17 +44,17 @@ uint64_t footprint_of(int pid) {
 static int64_t add_process(struct sums *s, const struct child *child, const char *role, unsigned index,
                            int pid) {
     const void *rows = child_counters_of(child, role, index);
-    int64_t counted = (int64_t)counters_find(rows, "memory_counted_bytes");
+    int64_t counted = (int64_t)counters_read(rows, COUNTER_memory_counted_bytes);
     int64_t bytes = sanitizer_heap_bytes ? counted : (int64_t)footprint_of(pid);
     if (child_is_amqp(role) || strcmp(role, "admin") == 0) {
-        if (counters_find(rows, "login_checks"))
+        if (counters_read(rows, COUNTER_login_checks))
             bytes -= PASSWORD_MEMORY_BYTES;
         if (bytes < counted) /* an account also has bytes that are about to be used */
             bytes = counted;
-        s->excused += (int64_t)counters_find(rows, "memory_overshoot_bytes");
+        s->excused += (int64_t)counters_read(rows, COUNTER_memory_overshoot_bytes);
     }
     if (strcmp(role, "shard") == 0)
-        s->backlog += (int64_t)counters_find(rows, "backlog_memory_bytes");
+        s->backlog += (int64_t)counters_read(rows, COUNTER_backlog_memory_bytes);
     s->amqp_processes += child_is_amqp(role);
     s->all.bytes += bytes;
     if (bytes > s->all.largest_bytes) {
@@ -104,7 +104,8 @@ bool footprint_is_over(const struct child *child) {
     unsigned position = 0;
     for (const struct child_peer *p; (p = child_next_peer(child, &position));) {
         bool measures = child_is_amqp(p->role) || strcmp(p->role, "controller") == 0;
-        if (measures && counters_find(child_counters_of(child, p->role, p->index), "memory_excess_bytes"))
+        if (measures &&
+            counters_read(child_counters_of(child, p->role, p->index), COUNTER_memory_excess_bytes))
             return true;
     }
     return counters_get(COUNTER_memory_excess_bytes) > 0;

@@ -138,6 +138,15 @@ bool counters_next(const void *segment, size_t size, size_t *position, struct co
     return false;
 }
 
+uint64_t counters_read(const void *segment, enum counter counter) {
+    const char *name = counters->rows[counter].name;
+    struct counters_sample s;
+    size_t at = counter; /* another release may have the row elsewhere */
+    if (segment && counters_next(segment, COUNTERS_SEGMENT_BYTES, &at, &s) && strcmp(s.name, name) == 0)
+        return s.value;
+    return counters_find(segment, name);
+}
+
 uint64_t counters_find(const void *segment, const char *name) {
     struct counters_sample s;
     for (size_t at = 0; segment && counters_next(segment, COUNTERS_SEGMENT_BYTES, &at, &s);)

@@ -231,5 +231,7 @@ struct counters_sample {
 bool counters_next(const void *segment, size_t size, size_t *position, struct counters_sample *out);
 /* The value of the counter with this name (the first, if it has reasons); 0: there is none. */
 uint64_t counters_find(const void *segment, const char *name);
+/* The same without a search, for periodic work. */
+uint64_t counters_read(const void *segment, enum counter counter);
 
 #endif
