@@ -12,6 +12,7 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -372,7 +373,10 @@ void child_give_up(struct child *child, const char *why) {
 }
 
 void child_beat(struct child *child) {
-    __atomic_fetch_add(&child->block->turns, 1, __ATOMIC_RELAXED);
+    struct timespec now;
+    clock_gettime(CLOCK_BOOTTIME, &now);
+    __atomic_store_n(&child->block->beat_at, now.tv_sec * USEC_S + now.tv_nsec / 1000, __ATOMIC_RELAXED);
+    __atomic_fetch_add(&child->block->turns, 1, __ATOMIC_RELEASE);
     log_tick(false);
     unsigned lost = __atomic_load_n(&child->events_lost, __ATOMIC_RELAXED);
     if (lost) {

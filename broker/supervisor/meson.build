@@ -2,7 +2,7 @@
 supervisor = declare_dependency(
   link_with: static_library('supervisor',
     'adopt.c',
-    'board.c',
+    'beats.c', 'board.c',
     'child.c',
     'control.c',
     'deaths.c',

@@ -28,6 +28,7 @@ struct process_block {
     uint64_t generation;                  /* likewise: the operation that has made it an old process */
     uint32_t gateways;                    /* likewise: their number when it started */
     struct child_shortage shortages[CHILD_SHORTAGES_MAX]; /* child_shortages; may be half written */
+    usec_t beat_at; /* of the latest child_beat, by CLOCK_BOOTTIME; 0: its release does not say */
 };
 
 _Static_assert(sizeof(struct process_block) <= COUNTERS_BLOCK_BYTES, "the block fits its place");

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -439,12 +440,9 @@ static void wait_for_events(struct supervisor *s) {
     for (unsigned i = 0; i < count; i++)
         polled[1 + i] = (struct pollfd){.fd = s->processes[i].control,
                                         .events = s->processes[i].blocked ? POLLIN | POLLOUT : POLLIN};
-    usec_t deadline = tree_deadline(&s->tree);
-    usec_t left = deadline == USEC_NEVER ? s->tick : deadline - supervisor_now();
-    if (left > s->tick)
-        left = s->tick;
-    if (left < 0)
-        left = 0;
+    usec_t now = supervisor_now();
+    usec_t left = MAX(0, MIN(tree_deadline(&s->tree) - now, beats_longest_sleep(s, now)));
+    tree_plan_sleep(&s->tree, MAX(0, left - s->tick));
     polled[1 + count] = (struct pollfd){.fd = s->local, .events = POLLIN};
     if (poll(polled, 2 + count, (int)((left + USEC_MS - 1) / USEC_MS)) < 0)
         CHECK(errno == EINTR);
@@ -458,9 +456,7 @@ static void wait_for_events(struct supervisor *s) {
     }
     for (unsigned i = 0; i < count; i++)
         if (s->processes[i].segment)
-            tree_beat(&s->tree, i,
-                      __atomic_load_n(&process_block_of(s->processes[i].segment)->turns, __ATOMIC_RELAXED),
-                      supervisor_now());
+            beats_read(s, i);
 }
 
 static void note_ready(struct supervisor *s) {

@@ -165,4 +165,8 @@ bool upgrade_concerns(const struct supervisor *s, unsigned i);
 void upgrade_turn(struct supervisor *s);
 void upgrade_close(struct supervisor *s);
 
+/* ---- beats.c ---- */
+void beats_read(struct supervisor *s, unsigned i); /* of a child that runs */
+usec_t beats_longest_sleep(const struct supervisor *s, usec_t now);
+
 #endif

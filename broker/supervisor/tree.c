@@ -403,11 +403,12 @@ void tree_exited(struct tree *t, unsigned child, const struct child_exit *exit, 
     tree_settle(t, now);
 }
 
-void tree_beat(struct tree *t, unsigned child, uint64_t turns, usec_t now) {
+void tree_beat(struct tree *t, unsigned child, uint64_t turns, usec_t at) {
     if (t->children[child].beat == turns)
         return;
     t->children[child].beat = turns;
-    dispatch(t, child, EVENT_BEAT, NULL, now);
+    /* an earlier time would undo the last tick's allowance for a suspension */
+    dispatch(t, child, EVENT_BEAT, NULL, at > t->ticked_at ? at : t->ticked_at);
 }
 
 void tree_stopped(struct tree *t, unsigned child, bool stopped, usec_t now) {
@@ -419,8 +420,27 @@ static usec_t deadline_of(const struct tree *t, const struct tree_child *c) {
     return stopped < c->deadline ? stopped : c->deadline;
 }
 
+usec_t tree_calm_until(const struct tree *t) {
+    usec_t until = USEC_NEVER;
+    for (unsigned i = 0; i < t->spec.count; i++) {
+        const struct tree_child *c = &t->children[i];
+        if (c->state == CHILD_FINISHED)
+            continue;
+        if (c->state != CHILD_READY || c->stopped_at)
+            return 0;
+        if (c->deadline - t->spec.watchdog / 2 < until)
+            until = c->deadline - t->spec.watchdog / 2;
+    }
+    return until;
+}
+
+void tree_plan_sleep(struct tree *t, usec_t extra) {
+    t->planned_sleep = extra;
+}
+
 void tree_tick(struct tree *t, usec_t now) {
-    usec_t gap = now - t->ticked_at;
+    usec_t gap = now - t->ticked_at - t->planned_sleep;
+    t->planned_sleep = 0;
     t->ticked_at = now;
     /* The supervisor was suspended: extend all deadlines by this time, instead of blaming the children. */
     for (unsigned i = 0; gap > t->max_gap && i < t->spec.count; i++) {

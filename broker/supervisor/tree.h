@@ -187,6 +187,7 @@ struct tree {
     uint32_t instances; /* highest one used so far */
     struct rng rng;
     usec_t ticked_at;
+    usec_t planned_sleep; /* tree_plan_sleep */
     usec_t max_gap; /* a longer gap between ticks means that the supervisor itself was suspended */
     unsigned restarts;
     usec_t restart_times[TREE_RESTARTS_MAX];
@@ -201,11 +202,17 @@ void tree_open(struct tree *t, const struct tree_spec *spec, usec_t max_gap, use
 /* Events. An event that does not match the child's state has no effect. */
 void tree_ready(struct tree *t, unsigned child, usec_t now);
 void tree_exited(struct tree *t, unsigned child, const struct child_exit *exit, usec_t now);
-void tree_beat(struct tree *t, unsigned child, uint64_t turns, usec_t now);
+/* at: when the child has counted its latest turn. The watchdog's time runs from then. */
+void tree_beat(struct tree *t, unsigned child, uint64_t turns, usec_t at);
 /* The process was suspended (SIGSTOP) or continued. A suspended process is certainly not busy, so it
  * is replaced after half of the watchdog's time. */
 void tree_stopped(struct tree *t, unsigned child, bool stopped, usec_t now);
 void tree_tick(struct tree *t, usec_t now);
+/* Until this time, no child can have used half of the watchdog's time; 0: a child starts, stops or is
+ * suspended. */
+usec_t tree_calm_until(const struct tree *t);
+/* The next tick may be so much later than usual, although the supervisor is not suspended. */
+void tree_plan_sleep(struct tree *t, usec_t extra);
 /* Stop the child and start it again; this does not count as a restart. */
 void tree_replace(struct tree *t, unsigned child, usec_t now);
 /* A stopping child has released its ports: while the node runs, its successor starts at once

@@ -507,6 +507,40 @@ Test(tree, a_suspended_process_gets_half_the_time_unless_it_continues) {
                  "[  7000] bury b/0: signal 6, killed: event loop blocked\n");
 }
 
+/* Sleeps as long as the tree allows. Child 1 has counted its last turn at `blocked_at`. */
+static void sleep_calmly(usec_t blocked_at) {
+    usec_t extra = tree_calm_until(&tree) - now - 100 * USEC_MS;
+    extra = extra > 0 ? extra : 0;
+    tree_plan_sleep(&tree, extra);
+    now += 100 * USEC_MS + extra;
+    now = now < tree_deadline(&tree) ? now : tree_deadline(&tree);
+    for (unsigned i = 0; i < 3; i++) {
+        usec_t at = i == 1 && blocked_at < now ? blocked_at : now;
+        tree_beat(&tree, i, (uint64_t)at, at);
+    }
+    tree_tick(&tree, now);
+    drain();
+}
+
+Test(tree, long_sleeps_do_not_delay_the_watchdog) {
+    for (usec_t blocked_at = 10 * USEC_S; blocked_at < 12 * USEC_S; blocked_at += 70 * USEC_MS) {
+        begin_ready(STRATEGY_ONE_FOR_ONE);
+        for (int sleeps = 0; sleeps < 25 && !trace[0]; sleeps++)
+            sleep_calmly(blocked_at);
+        cr_assert(strstr(trace, "SIGABRT b/0"));
+        cr_assert_eq(now, blocked_at + WATCHDOG);
+    }
+}
+
+Test(tree, a_beat_from_before_a_suspension_does_not_end_its_process) {
+    begin_ready(STRATEGY_ONE_FOR_ONE);
+    now += 60 * USEC_S;
+    tree_tick(&tree, now);
+    tree_beat(&tree, 1, 1, USEC_MS);
+    run_for(WATCHDOG / 2, 0);
+    EXPECT_TRACE("");
+}
+
 Test(tree, a_suspended_supervisor_restarts_the_deadlines) {
     begin_ready(STRATEGY_ONE_FOR_ONE);
     run_for(100 * USEC_MS, 7);

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Reads the children's beats for the watchdog, and decides how soon to read them again. */
+#include <sys/param.h>
+
+#include "supervisor/supervisor_private.h"
+
+#define SUPERVISOR_REST_MOST (1 * USEC_S)
+
+static usec_t beat_time(const struct process *p) {
+    return __atomic_load_n(&process_block_of(p->segment)->beat_at, __ATOMIC_RELAXED);
+}
+
+void beats_read(struct supervisor *s, unsigned i) {
+    const struct process *p = &s->processes[i];
+    uint64_t turns = __atomic_load_n(&process_block_of(p->segment)->turns, __ATOMIC_ACQUIRE);
+    usec_t at = beat_time(p), now = supervisor_now();
+    tree_beat(&s->tree, i, turns, at ? MIN(at, now) : now);
+}
+
+/* Beats have their time, so reading them late does not delay the watchdog. Those of earlier releases have
+ * none. */
+usec_t beats_longest_sleep(const struct supervisor *s, usec_t now) {
+    bool polls = !s->settled || s->upgrade.running;
+    for (unsigned i = 0; i < s->o->children_count; i++)
+        polls |= s->processes[i].segment && !beat_time(&s->processes[i]);
+    for (unsigned i = 0; i < OUTGOING_MAX; i++)
+        polls |= s->outgoing_processes[i].process.pid != 0;
+    if (polls)
+        return s->tick;
+    usec_t until = MIN(tree_calm_until(&s->tree), now + SUPERVISOR_REST_MOST);
+    if (s->renewal.look_at)
+        until = MIN(until, s->renewal.look_at);
+    return MAX(s->tick, until - now);
+}
