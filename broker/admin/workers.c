@@ -131,9 +131,10 @@ static void *run(void *worker) {
 }
 
 static void *serve(void *worker) {
+    enum { IDLE_WAIT_MS = 3600 * 1000 };
     struct worker *w = worker;
     for (;;)
-        lane_serve(w->lane, now_ms() + API_COLLECT_MS_MAX);
+        lane_serve(w->lane, now_ms() + IDLE_WAIT_MS);
     return NULL;
 }
 

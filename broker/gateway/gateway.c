@@ -60,15 +60,23 @@ void *message_copy(const void *message) {
 
 /* ---- the turn ---- */
 
+/* Whether a tick has anything to do before the next scan. */
+static bool has_chores(const struct gateway *g) {
+    bool retries = g->consumers.unfinished || g->pending_acks.all || g->inflight.count;
+    return retries || g->pacing || g->traffic.rows || g->site.lingers_until;
+}
+
 void gateway_turn(struct gateway *g) {
     publish_turn(g);
     consume_turn(g);
     sessions_send_results(g);
     parked_turn(g);
-    usec_t soon = loop_now(g->loop) + GATEWAY_TICK_US;
     bool waits = g->inflight.bytes || g->map.slow || g->map.changed || g->queries || g->stats ||
                  g->requests || g->parked.all || g->oldest_change.confirm || g->site.changed;
-    if (waits && g->tick_timer.at > soon)
+    usec_t soon = loop_now(g->loop) + GATEWAY_TICK_US;
+    if (!waits && soon < g->next_retry)
+        soon = g->next_retry;
+    if ((waits || has_chores(g)) && g->tick_timer.at > soon)
         loop_timer_start(g->loop, &g->tick_timer, soon);
 }
 
@@ -136,7 +144,7 @@ static void on_tick(struct loop_timer *timer) {
         counters_set(COUNTER_buffered_limit_bytes, g->publish_bytes);
         counters_set(COUNTER_sessions_limit, sessions_limit(g));
     }
-    loop_timer_start(g->loop, timer, now + GATEWAY_IDLE_TICK_US);
+    loop_timer_start(g->loop, timer, g->next_scan); /* gateway_turn advances this when there is work */
 }
 
 /* ---- start and stop ---- */

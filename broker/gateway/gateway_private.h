@@ -59,7 +59,6 @@ enum {
 };
 
 #define GATEWAY_TICK_US         (20 * USEC_MS)
-#define GATEWAY_IDLE_TICK_US    (200 * USEC_MS) /* while nothing waits */
 #define GATEWAY_RETRY_US        (200 * USEC_MS) /* retry Attach and settlements */
 #define GATEWAY_SCAN_US         (1 * USEC_S)    /* look for silent sessions and connections */
 #define GATEWAY_UNREACHABLE_US  (500 * USEC_MS) /* if a leader is unreachable for longer, redirect clients */
