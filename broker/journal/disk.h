@@ -49,6 +49,8 @@ struct disk {
     int (*remove)(struct disk *d, const char *path);
     /* Free bytes for this process on the folder's file system, and its size. */
     int (*space)(struct disk *d, const char *folder, uint64_t *free_bytes, uint64_t *total);
+    /* Whether `space` answers from memory, even while the device hangs. May be NULL: no. */
+    bool (*space_is_prompt)(struct disk *d, const char *folder);
     /* Cut the file to `bytes`. EMLINK: it has a second name. May be NULL: files are only removed whole. */
     int (*shrink)(struct disk *d, struct disk_file *f, uint64_t bytes);
     /* Free the space of a range, which then reads as zeros. The file keeps its size. May be NULL. */

@@ -3,11 +3,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
@@ -245,6 +247,11 @@ static int posix_space(struct disk *d, const char *folder, uint64_t *free_bytes,
     return 0;
 }
 
+static bool posix_space_is_prompt(struct disk *d, const char *folder) {
+    struct statfs s;
+    return statfs(folder, &s) == 0 && (s.f_type == EXT4_SUPER_MAGIC || s.f_type == TMPFS_MAGIC);
+}
+
 struct disk *disk_posix(void) {
     static struct disk disk = {.make_folder = posix_make_folder,
                                .lock = posix_lock,
@@ -260,6 +267,7 @@ struct disk *disk_posix(void) {
                                .rename = posix_rename,
                                .remove = posix_remove,
                                .space = posix_space,
+                               .space_is_prompt = posix_space_is_prompt,
                                .shrink = posix_shrink,
                                .punch_hole = posix_punch_hole,
                                .has_holes = posix_has_holes,

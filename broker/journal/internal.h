@@ -38,6 +38,7 @@ struct journal {
     bool flush_wanted;
     bool prove_wanted;
     unsigned reclaims; /* calls */
+    bool space_is_prompt; /* see struct disk */
     unsigned futile_reclaims; /* in a row, on a full disk */
     bool compacting;
     bool reserve_wanted;

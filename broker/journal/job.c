@@ -65,7 +65,10 @@ void job_run_chore(struct journal_job *job) {
         store_reserve(job->store);
     else if (job->kind == JOB_REMOVE)
         store_retire(job->store, job->segment);
+    bool was_full = job->store->full;
     store_measure(job->store);
+    if (!was_full && job->store->full && job->hooks && job->hooks->filled)
+        job->hooks->filled(job->hooks->ctx);
     journal_job_forget(job);
 }
 

@@ -27,6 +27,7 @@ struct job_write {
 struct job_hooks {
     void (*completed)(void *ctx, uint64_t ticket);
     void (*written)(void *ctx, uint64_t ticket);
+    void (*filled)(void *ctx);
     void *ctx;
 };
 

@@ -31,6 +31,7 @@ static void set_up(struct journal *j, const struct journal_options *o) {
     j->execute = o->execute;
     j->executor = o->executor;
     j->hooks = (struct job_hooks){.completed = o->completed, .written = o->written, .ctx = o->ctx};
+    j->hooks.filled = o->filled;
     j->state.batch_type = o->batch_type;
     j->state.saved_type = o->saved_type ? o->saved_type : o->batch_type;
     j->state.ticket = 1;
@@ -180,6 +181,8 @@ enum err journal_open(const struct journal_options *options, struct journal **ou
     j->store.fatal = options->fatal ? options->fatal : exit_on_disk_error;
     j->store.ctx = options->ctx;
     j->store.wait_for_space = NULL;
+    struct disk *disk = j->store.disk;
+    j->space_is_prompt = disk->space_is_prompt && disk->space_is_prompt(disk, options->folder);
     j->writer.turn = turn_new(j->state.ticket);
     if (!j->execute) {
         j->thread = commit_thread_start(&j->store);

@@ -68,6 +68,8 @@ struct journal_options {
     void (*completed)(void *ctx, uint64_t ticket);
     /* The same for written to the operating system, but not synced. May be NULL. */
     void (*written)(void *ctx, uint64_t ticket);
+    /* journal_measure has found that the disk has become full. On the journal's thread; may be NULL. */
+    void (*filled)(void *ctx);
     /* The disk failed. Must not return; if it does, nothing is completed any more. NULL: log the error
      * and _exit(JOURNAL_EXIT_STORAGE). */
     void (*fatal)(void *ctx, const char *text);
@@ -320,6 +322,8 @@ uint64_t journal_measured_space(const struct journal *j);
  * since. Then refuse publishes, but continue with settlements. */
 uint64_t journal_space(const struct journal *j);
 void journal_measure(struct journal *j); /* again soon, for an owner that calls journal_reclaim rarely */
+/* The same, but the journal's thread sleeps on if the caller can see that the space is ample and steady. */
+void journal_watch_space(struct journal *j);
 bool journal_measuring(const struct journal *j); /* that measurement is not done yet */
 uint64_t journal_reserve(const struct journal *j);
 bool journal_full(const struct journal *j);

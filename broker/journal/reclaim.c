@@ -451,13 +451,32 @@ static bool skip_victim(struct journal *j, struct segment *g) {
     return true;
 }
 
+static bool space_is_steady(const struct journal *j) {
+    enum { AMPLE_RESERVES = 2, STEADY_PART = 1024 };
+    const struct store *s = &j->store;
+    uint64_t known = journal_space(j), bytes, total;
+    if (!j->space_is_prompt || known < AMPLE_RESERVES * journal_reserve(j))
+        return false;
+    if (s->disk->space(s->disk, s->folder, &bytes, &total) != 0)
+        return false;
+    return (bytes > known ? bytes - known : known - bytes) < known / STEADY_PART;
+}
+
+void journal_watch_space(struct journal *j) {
+    if (!space_is_steady(j))
+        journal_measure(j);
+}
+
 bool journal_measuring(const struct journal *j) {
     return atomic_load(&j->store.measuring);
 }
 
 void journal_measure(struct journal *j) {
-    if (!atomic_exchange(&j->store.measuring, true))
-        j->execute(j->executor, job_chore(&j->store, JOB_MEASURE, 0));
+    if (atomic_exchange(&j->store.measuring, true))
+        return;
+    struct journal_job *job = job_chore(&j->store, JOB_MEASURE, 0);
+    job->hooks = &j->hooks;
+    j->execute(j->executor, job);
 }
 
 /* Freed space shows only after a while, so staged batches go in portions. */

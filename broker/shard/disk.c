@@ -23,6 +23,14 @@ static void on_written_thread(void *ctx, uint64_t ticket) {
         loop_ticket_post(&p->written, ticket);
 }
 
+static void on_filled_thread(void *ctx) {
+    loop_ticket_post(&((struct shard_process *)ctx)->filled, 0);
+}
+
+static void on_filled(struct loop_ticket *t, uint64_t number) {
+    /* The turn itself ends the shard's rest, and the next tick reports the full disk. */
+}
+
 static void on_synced(struct loop_ticket *t, uint64_t ticket) {
     struct shard_process *p = (struct shard_process *)((char *)t - offsetof(struct shard_process, synced));
     rlogs_synced(&p->shard.logs, ticket, loop_now(p->loop));
@@ -75,6 +83,7 @@ bool disk_open(struct shard_process *p, struct err_detail *detail) {
     CHECK(getrandom(&random, sizeof random, 0) == (ssize_t)sizeof random);
     p->synced = (struct loop_ticket){.loop = p->loop, .fire = on_synced};
     p->written = (struct loop_ticket){.loop = p->loop, .fire = on_written};
+    p->filled = (struct loop_ticket){.loop = p->loop, .fire = on_filled};
     struct journal *journal;
     struct journal_recovered recovered;
     enum err err = journal_open(&(struct journal_options){.folder = folder,
@@ -84,6 +93,7 @@ bool disk_open(struct shard_process *p, struct err_detail *detail) {
                                                           .random = random | 1,
                                                           .completed = on_synced_thread,
                                                           .written = on_written_thread,
+                                                          .filled = on_filled_thread,
                                                           .wait_for_space = wait_for_space,
                                                           .opening = on_opening,
                                                           .ctx = p},

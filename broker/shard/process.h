@@ -70,13 +70,16 @@ struct shard_process {
     struct loop_watch child_watch;
     struct loop_timer beat_timer, tick_timer, stop_timer;
     bool resting; /* nothing to do: tick_timer runs slowly */
+    /* A turn at rest that has only answered pings leaves the core alone. */
+    bool stirred;            /* a frame, a timer or the end of a link has reached the core in this turn */
+    uint64_t frames, events; /* loop_stats at the last turn */
     usec_t reclaim_at;
     struct loop_timer reclaim_timer; /* between the ticks, while space is short */
     struct loop_timer turn_timer; /* the shard needs another turn */
     usec_t counted_at;            /* when partitions were last counted */
     uint64_t next_link_id;
 
-    struct loop_ticket synced, written; /* from the journal's thread */
+    struct loop_ticket synced, written, filled; /* from the journal's thread */
 
     struct reader *reader;
     _Atomic usec_t stand_in_left; /* see reader_stand_in */

@@ -20,6 +20,9 @@
 #include "supervisor/footprint.h"
 #include "wire/turn_meter.h"
 
+#define PROCESS_OF(timer, field)                                                                             \
+    ((struct shard_process *)((char *)(timer)-offsetof(struct shard_process, field)))
+
 /* ---- the shard's host ---- */
 
 static usec_t now(void *host) {
@@ -61,11 +64,13 @@ struct partition_timer {
 };
 
 static void on_partition_timer(struct loop_timer *timer) {
-    shard_tick(((struct partition_timer *)timer)->partition);
+    struct hosted_partition *h = ((struct partition_timer *)timer)->partition;
+    ((struct shard_process *)h->shard->host)->stirred = true;
+    shard_tick(h);
 }
 
 static void on_turn_timer(struct loop_timer *timer) {
-    (void)timer; /* each turn of the loop calls on_turn */
+    PROCESS_OF(timer, turn_timer)->stirred = true; /* each turn of the loop calls on_turn */
 }
 
 static void set_timer(void *host, struct hosted_partition *h, usec_t at) {
@@ -112,9 +117,21 @@ static const struct shard_calls calls = {.now = now,
 
 /* ---- the turn ---- */
 
+/* The core's turn visits every peer, which would be most of the cost of a ping. */
+static bool core_needs_turn(struct shard_process *p) {
+    const struct loop_stats *stats = loop_stats(p->loop);
+    bool only_pings = !p->stirred && stats->events == p->events && stats->frames_in != p->frames;
+    p->frames = stats->frames_in;
+    p->events = stats->events;
+    p->stirred = false;
+    return !only_pings || !p->resting || p->stopping;
+}
+
 static void on_turn(void *ctx, struct loop *loop) {
     struct shard_process *p = ctx;
     child_beat(p->child);
+    if (!core_needs_turn(p))
+        return;
     shard_turn(&p->shard);
     if (large_continue())
         set_timer(p, NULL, loop_now(loop));
@@ -130,9 +147,6 @@ static void on_turn(void *ctx, struct loop *loop) {
 }
 
 /* ---- periodic work ---- */
-
-#define PROCESS_OF(timer, field)                                                                             \
-    ((struct shard_process *)((char *)(timer)-offsetof(struct shard_process, field)))
 
 /* The sum of this shard's budgets. Bytes that wait for the disk are mostly in the log's cache too. */
 static uint64_t counted_bytes(const struct shard *s) {
@@ -168,6 +182,7 @@ static void reclaim_soon_if_urgent(struct shard_process *p) {
 static void on_urgent_reclaim(struct loop_timer *timer) {
     struct shard_process *p = PROCESS_OF(timer, reclaim_timer);
     turn_doing(p->loop, "reclaiming the journal", NULL);
+    p->stirred = true;
     rlogs_reclaim(&p->shard.logs);
     reclaim_soon_if_urgent(p);
 }
@@ -178,6 +193,7 @@ static void on_tick(struct loop_timer *timer) {
     struct shard *s = &p->shard;
     usec_t now = loop_now(p->loop);
     turn_doing(p->loop, "periodic checks", NULL);
+    p->stirred = true;
     leases_tick(s);
     progress_check(s);
     budget_relieve(s);
@@ -188,7 +204,7 @@ static void on_tick(struct loop_timer *timer) {
     }
     usec_t pause = leases_pause(s);
     if (p->resting && pause == USEC_NEVER)
-        journal_measure(s->journal);
+        journal_watch_space(s->journal);
     if (now >= p->reclaim_at) {
         turn_doing(p->loop, "reclaiming the journal", NULL);
         p->reclaim_at = now + SHARD_RECLAIM_US;
