@@ -197,6 +197,7 @@ void control_on_saving(struct control *c, uint64_t partition, usec_t now); /* th
 /* Call this once per turn after the events: emits the turn's proposals and starts queued operations. */
 void control_pump(struct control *c, usec_t now, struct control_effects *fx);
 usec_t control_deadline(const struct control *c);
+bool control_idle(const struct control *c); /* no partition needs anything: control_tick may come late */
 void control_tick(struct control *c, usec_t now, struct control_effects *fx);
 
 /* ---- measurements; also while not running, as is the report DISK_STALLED ---- */

@@ -243,3 +243,7 @@ void control_report_turn(struct control *c, usec_t now, struct control_effects *
         control_event(c, fx, LOG_INFO, EVENT_NO_MAJORITY, "",
                       "every partition has a majority of its replicas again");
 }
+
+bool control_idle(const struct control *c) {
+    return !c->ops && !c->active && !c->match_again_at;
+}

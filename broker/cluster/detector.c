@@ -18,6 +18,7 @@ struct process {
     enum detector_health health;
     bool distant;
     usec_t heard_at;
+    usec_t vouched_at;
     usec_t refused_at; /* the latest refusal */
     usec_t dialled_at; /* its attempt did not begin before */
     UT_hash_handle hh;
@@ -37,6 +38,8 @@ struct detector {
     usec_t timeout;
     usec_t heartbeat;
     usec_t ticked_at;
+    usec_t pause;     /* planned until the next tick */
+    usec_t change_at; /* silence changes nothing before this time */
     struct process *processes;
     struct process *members;
     struct node *nodes;
@@ -70,7 +73,8 @@ static void changed(struct detector_changes *out, const struct detector_change *
 struct detector *detector_new(usec_t timeout, usec_t heartbeat, usec_t now) {
     struct detector *d = xcalloc(1, sizeof *d);
     d->timeout = timeout;
-    d->heartbeat = heartbeat;
+    d->heartbeat = d->pause = heartbeat;
+    d->change_at = USEC_NEVER;
     d->ticked_at = now;
     return d;
 }
@@ -170,6 +174,26 @@ void detector_forget_node(struct detector *d, uint32_t id) {
 
 /* ---- evaluation ---- */
 
+static usec_t earlier(usec_t a, usec_t b) {
+    return a < b ? a : b;
+}
+
+static usec_t alive_at(const struct process *p) {
+    return p->heard_at > p->vouched_at ? p->heard_at : p->vouched_at;
+}
+
+static usec_t timeout_of(const struct detector *d, const struct process *p) {
+    return d->timeout * (p->distant ? DETECTOR_DISTANT_FACTOR : 1);
+}
+
+/* When the process changes its state if it stays silent. */
+static usec_t next_change(const struct detector *d, const struct process *p) {
+    if (p->health == DETECTOR_GONE || p->health == DETECTOR_DEAD)
+        return USEC_NEVER;
+    usec_t timeout = timeout_of(d, p);
+    return alive_at(p) + timeout + (p->health == DETECTOR_UP ? 0 : timeout / 2);
+}
+
 static void process_set_health(struct detector *d, struct process *p, enum detector_health to, usec_t now,
                                struct detector_changes *out) {
     if (p->health == to)
@@ -179,7 +203,7 @@ static void process_set_health(struct detector *d, struct process *p, enum detec
                                            .member = p->member,
                                            .from = p->health,
                                            .to = to,
-                                           .silent = now - p->heard_at});
+                                           .silent = now - alive_at(p)});
     p->health = to;
     node_find(d, p->key.node)->changed = true;
 }
@@ -228,6 +252,14 @@ void detector_heard(struct detector *d, uint32_t node, int index, usec_t now, st
     node_evaluate(d, node_find(d, node), now, out);
 }
 
+void detector_vouch(struct detector *d, member_t member, usec_t at) {
+    struct process *p = process_of(d, member);
+    if (!p)
+        return;
+    p->vouched_at = at;
+    d->change_at = earlier(d->change_at, next_change(d, p));
+}
+
 void detector_gone(struct detector *d, uint32_t node, int index, usec_t now, struct detector_changes *out) {
     struct process *p = process_find(d, node, index);
     if (!p || p->health == DETECTOR_GONE)
@@ -247,19 +279,20 @@ void detector_refused(struct detector *d, uint32_t node, int index, usec_t now,
 }
 
 void detector_tick(struct detector *d, usec_t now, struct detector_changes *out) {
-    usec_t late = now - d->ticked_at - d->heartbeat;
+    usec_t late = now - d->ticked_at - d->pause;
+    d->change_at = USEC_NEVER;
     d->ticked_at = now;
     for (struct process *p = d->processes; p; p = p->hh.next) {
         if (late >= d->heartbeat) /* this process was suspended and has read nothing meanwhile */
-            p->heard_at += late;
-        usec_t silent = now - p->heard_at;
-        usec_t timeout = d->timeout * (p->distant ? DETECTOR_DISTANT_FACTOR : 1);
+            p->heard_at = earlier(now, alive_at(p) + late);
+        usec_t silent = now - alive_at(p), timeout = timeout_of(d, p);
         if (p->health == DETECTOR_GONE || p->health == DETECTOR_DEAD)
             continue;
         if (silent >= timeout + timeout / 2)
             process_set_health(d, p, DETECTOR_DEAD, now, out);
         else if (silent >= timeout && p->health == DETECTOR_UP)
             process_set_health(d, p, DETECTOR_SUSPECT, now, out);
+        d->change_at = earlier(d->change_at, next_change(d, p));
     }
     for (struct node *n = d->nodes; n; n = n->hh.next) {
         if (n->changed || (n->alone_since != USEC_NEVER && n->health == DETECTOR_UP))
@@ -268,7 +301,16 @@ void detector_tick(struct detector *d, usec_t now, struct detector_changes *out)
 }
 
 usec_t detector_deadline(const struct detector *d) {
-    return d->ticked_at + d->heartbeat;
+    usec_t at = d->ticked_at + d->pause;
+    if (d->change_at >= at)
+        return at;
+    for (const struct process *p = d->processes; p; p = p->hh.next) /* frames may have arrived since */
+        at = earlier(at, next_change(d, p));
+    return at;
+}
+
+void detector_plan_tick(struct detector *d, usec_t pause) {
+    d->pause = pause > d->heartbeat ? pause : d->heartbeat;
 }
 
 /* ---- questions ---- */
@@ -298,6 +340,17 @@ bool detector_majority(const struct detector *d, const struct replica_set *set) 
     for (uint32_t i = 0; i < set->count; i++)
         usable += detector_usable(detector_member(d, set->members[i]));
     return usable * 2 > set->count;
+}
+
+usec_t detector_shards_heard_at(const struct detector *d, uint32_t node) {
+    usec_t at = 0;
+    const struct process *p;
+    for (int index = 0; (p = process_find(d, node, index)); index++) {
+        if (p->health != DETECTOR_UP)
+            return 0;
+        at = index ? earlier(at, p->heard_at) : p->heard_at;
+    }
+    return at;
 }
 
 usec_t detector_dead_since(const struct detector *d, uint32_t id) {

@@ -75,13 +75,18 @@ void detector_forget_node(struct detector *d, uint32_t node);
 
 /* A frame was received from the process. */
 void detector_heard(struct detector *d, uint32_t node, int index, usec_t now, struct detector_changes *out);
+/* Another controller has heard from the member at that time; 0 withdraws such evidence. Evidence keeps a
+ * process up, but does not bring it back. */
+void detector_vouch(struct detector *d, member_t member, usec_t at);
 /* Its link was reset and its port refuses, or its supervisor reports that it is gone. */
 void detector_gone(struct detector *d, uint32_t node, int index, usec_t now, struct detector_changes *out);
 /* The same for a refused attempt to connect. The next attempt must not begin before this call. */
 void detector_refused(struct detector *d, uint32_t node, int index, usec_t now, struct detector_changes *out);
-/* Call this at least once per heartbeat. */
+/* Call this at detector_deadline: after a heartbeat, or when the time of a silent process is up. */
 void detector_tick(struct detector *d, usec_t now, struct detector_changes *out);
 usec_t detector_deadline(const struct detector *d);
+/* The next tick may come so long after the last one, although this process is not suspended. */
+void detector_plan_tick(struct detector *d, usec_t pause);
 
 enum detector_health detector_node(const struct detector *d, uint32_t node);
 enum detector_health detector_process(const struct detector *d, uint32_t node, int index);
@@ -92,6 +97,8 @@ enum detector_health detector_member(const struct detector *d, member_t member);
 bool detector_refused_since(const struct detector *d, member_t member, usec_t since);
 /* Whether a majority of the set is usable. */
 bool detector_majority(const struct detector *d, const struct replica_set *set);
+/* Frames have arrived from all shards of the node since that time; 0: not all of them are up. */
+usec_t detector_shards_heard_at(const struct detector *d, uint32_t node);
 /* When the node became DEAD; USEC_NEVER: it is not. */
 usec_t detector_dead_since(const struct detector *d, uint32_t node);
 

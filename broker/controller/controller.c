@@ -98,7 +98,7 @@ static void check_memory(const struct controller_process *p) {
 
 static void measure(struct controller_process *p, const struct board_view *board) {
     struct statvfs disk;
-    p->memory_due = loop_now(p->loop) + PROCESS_MEMORY_US;
+    p->memory_due = loop_grid(loop_now(p->loop), PROCESS_MEMORY_US);
     p->memory_bytes = p->descriptors = 0;
     for (uint32_t i = 0; i < board->processes_count; i++) {
         uint64_t descriptors = descriptors_of(board->processes[i].pid);
@@ -138,8 +138,8 @@ static void add_usage(struct controller_process *p, const struct board_view *boa
     for (const struct board_process *b = board->processes; b < board->processes + board->processes_count; b++) {
         const void *shard = strcmp(b->role, "shard") == 0 ? child_counters_of(p->child, b->role, b->index) : NULL;
         oldest = b->pid && b->started < oldest ? b->started : oldest;
-        m->disk_full |= shard && counters_find(shard, "disk_full");
-        m->memory_full |= shard && counters_find(shard, "memory_full");
+        m->disk_full |= shard && counters_read(shard, COUNTER_disk_full);
+        m->memory_full |= shard && counters_read(shard, COUNTER_memory_full);
     }
     m->uptime_ms = (uint64_t)((now - oldest) / USEC_MS);
     m->memory_bytes = p->memory_bytes;
@@ -170,7 +170,7 @@ static void processes(void *host, Mr__Heartbeat *m) {
             PART(&p->controller, process_state, .role = (char *)b->role, .index = b->index, .pid = b->pid,
                  .state = (char *)b->state, .restarts = b->restarts, .instance = b->instance,
                  .version = (char *)b->version,
-                 .connections = amqp ? counters_find(amqp, "amqp_connections") : 0);
+                 .connections = amqp ? counters_read(amqp, COUNTER_amqp_connections) : 0);
     }
 }
 
@@ -219,6 +219,13 @@ static void resume_trial(struct controller_process *p) {
 
 /* ---- the turn ---- */
 
+static usec_t next_heartbeat(const struct controller_process *p) {
+    usec_t interval = controller_beat_interval(&p->controller);
+    if (p->node_requests && interval > p->config->heartbeat)
+        interval = p->config->heartbeat;
+    return loop_grid(loop_now(p->loop), interval);
+}
+
 /* A tick that is due just before or after the next heartbeat shares its wake-up. */
 static usec_t next_tick(const struct controller_process *p) {
     usec_t at = controller_deadline(&p->controller), beat = p->heartbeat_timer.at;
@@ -234,9 +241,13 @@ static void on_turn(void *ctx, struct loop *loop) {
     child_readiness(p->child, p->controller.readiness.state, p->controller.readiness.reason);
     if (controller_settled(&p->controller))
         child_settled(p->child);
-    /* This turn may need an earlier tick. */
+    /* This turn may have ended a rest, or need an earlier tick. */
+    usec_t beat = next_heartbeat(p);
+    if (loop_timer_started(&p->heartbeat_timer) && beat < p->heartbeat_timer.at)
+        loop_timer_start(p->loop, &p->heartbeat_timer, beat);
     usec_t at = next_tick(p);
-    if (loop_timer_started(&p->tick_timer) && at < p->tick_timer.at)
+    bool may_postpone = controller_rests(&p->controller) && at == beat; /* the shards have answered */
+    if (loop_timer_started(&p->tick_timer) && (at < p->tick_timer.at || may_postpone))
         loop_timer_start(p->loop, &p->tick_timer, at);
 }
 
@@ -266,7 +277,7 @@ static void on_heartbeat_timer(struct loop_timer *timer) {
         note_trial(p);
     counters_set(COUNTER_leads_cluster, p->controller.leads);
     counters_set(COUNTER_reaches_cluster, controller_confirmed(&p->controller));
-    loop_timer_start(p->loop, timer, loop_now(p->loop) + controller_beat_interval(&p->controller));
+    loop_timer_start(p->loop, timer, next_heartbeat(p));
 }
 
 /* ---- the supervisor ---- */

@@ -17,7 +17,7 @@
 
 enum {
     PROCESS_CHECKPOINT_ENTRIES = 4096,
-    PROCESS_MEMORY_US = 3000000, /* how often to measure the memory */
+    PROCESS_MEMORY_US = 2800000, /* how often to measure the memory; a multiple of the beats */
     PROCESS_STOP_US = 1000000,   /* time for links to send their queued frames */
     PROCESS_LINK_QUEUED_BYTES = 268435456
 };

@@ -8,8 +8,7 @@
 
 /* These divide link_options.silent. */
 enum {
-    CHECKS = 2,      /* so many checks fall into that time */
-    QUIET_PART = 4,  /* after this part without a frame, a check sends PING */
+    QUIET_PART = 5,  /* after this part without a frame, a check sends PING */
     ANSWER_PART = 4, /* a PING has at least this part for its answer */
     PAUSE_PART = 6   /* a turn that is later than this part follows a pause */
 };
@@ -22,10 +21,16 @@ static usec_t now_of(const struct silence *s) {
     return loop_now(link_loop(s->link));
 }
 
+/* About half of the limit. With the default timeouts, this is a multiple of the controllers' period for
+ * pings. */
+static usec_t check_period(const struct silence *s) {
+    return s->options->silent * 8 / 15;
+}
+
 /* The links of a process are checked at the same times, so that their pings and the answers share few
  * wake-ups. */
 static void schedule_check(struct silence *s, usec_t latest) {
-    usec_t next = loop_grid(now_of(s), s->options->silent / CHECKS);
+    usec_t next = loop_grid(now_of(s), check_period(s));
     loop_timer_start(link_loop(s->link), &s->timer, MIN(next, latest));
 }
 
@@ -64,8 +69,8 @@ static usec_t check_dialled(struct silence *s) {
 
 /* While pings arrive in time, the timer never wakes the process. */
 static void skip_next_check(struct silence *s) {
-    usec_t period = s->options->silent / CHECKS;
-    loop_timer_start(link_loop(s->link), &s->timer, loop_grid(now_of(s), period) + period);
+    usec_t next = loop_grid(now_of(s), check_period(s)) + check_period(s);
+    loop_timer_start(link_loop(s->link), &s->timer, MIN(next, now_of(s) + s->limit));
 }
 
 /* False: the PING has a time, so the peer's owner has sent it to this link's owner. */
@@ -104,7 +109,8 @@ static void on_check(struct loop_timer *timer) {
     if (!link_is_open(s->link))
         return; /* closing has its own deadline */
     update_since(s);
-    usec_t deadline = s->end == SILENCE_DIALLING ? check_dialled(s) : s->since + s->limit;
+    bool pings = s->end == SILENCE_DIALLING && !s->options->reads_pongs;
+    usec_t deadline = pings ? check_dialled(s) : s->since + s->limit;
     if (now_of(s) >= deadline)
         link_end_silent(s->link);
     else
@@ -130,8 +136,13 @@ void silence_note_sent(struct silence *s) {
 }
 
 bool silence_takes_frame(struct silence *s, const struct frame *frame) {
-    if (s->end == SILENCE_DIALLING && frame->type == FRAME_PONG)
+    if (s->end == SILENCE_DIALLING && frame->type == FRAME_PONG) {
+        if (s->options->reads_pongs)
+            skip_next_check(s);
+        else if (s->timer.at > now_of(s)) /* the deadline of the answer needs no wake-up any more */
+            schedule_check(s, USEC_NEVER);
         return !s->options->reads_pongs;
+    }
     end_rest(s);
     return s->end == SILENCE_ACCEPTING && frame->type == FRAME_PING && answer_ping(s, frame);
 }

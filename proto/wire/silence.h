@@ -6,7 +6,8 @@
  * after any other end.
  *
  *   dialling end    waits for link_options.silent, and announces that time in HELLO. It sends PING unless it
- *                   has both sent and heard something lately.
+ *                   has both sent and heard something lately. With link_options.reads_pongs, its owner
+ *                   sends PING instead, at least twice in that time.
  *   accepting end   answers PING, and waits half as long again as the more patient of the two ends. So the
  *                   dialling end notices first, and nodes may have different timeouts.
  *

@@ -278,6 +278,7 @@ Mr__Heartbeat *heartbeat_new(struct controller *c) {
     m->standby = safe_point_progress(c);
     m->no_lease_after = c->no_lease_after;
     m->initial = (uint32_t)c->config->initial_count;
+    pings_vouch(c, m);
     fence_add(c, m);
     promotion_add(c, m);
     c->calls->processes(c->host, m);
@@ -332,6 +333,7 @@ void on_heartbeat(struct controller_link *l, const void *message, struct body *b
     remote_clock_set(&p->clock, m->sent_at, controller_now(c));
     if (m->term)
         election_heard(c->election, p->member, m->term, controller_now(c));
+    pings_take_vouchers(c, p, m);
     fence_heartbeat(l, m);
     requests_go(c);
     requests_tick(c);

@@ -10,7 +10,12 @@
 
 #include "base/xalloc.h"
 
-enum { SAY_BYTES_MAX = 512 };
+enum {
+    SAY_BYTES_MAX = 512,
+    REST_AFTER_US = 3 * USAGE_REPORT_US,
+    /* Every second beat shares its wake-ups with the checks of the links (wire/silence.c). */
+    REST_BEAT_US_MAX = 400000
+};
 
 void controller_event(struct controller *c, enum log_level level, enum event_kind event, const char *subject,
                       const char *format, ...) {
@@ -177,10 +182,20 @@ bool controller_settled(const struct controller *c) {
     return c->caught_up && c->readiness.reached && (c->leads || election_leader(c->election));
 }
 
+bool controller_rests(const struct controller *c) {
+    if (c->peers || !c->leads || c->readiness.state != READINESS_READY)
+        return false;
+    for (const struct request *r = c->requests; r; r = r->next)
+        if (!r->terms.renews)
+            return false;
+    return controller_now(c) - c->worked_at >= REST_AFTER_US && control_idle(c->control);
+}
+
 usec_t controller_deadline(const struct controller *c) {
-    usec_t now = controller_now(c), at = now + c->config->heartbeat;
-    usec_t others[] = {fence_frozen(c) ? USEC_NEVER : election_deadline(c->election),
-                       replica_deadline(c->replica), c->leads ? control_deadline(c->control) : USEC_NEVER,
+    bool rests = controller_rests(c), controls = c->leads && !control_idle(c->control);
+    usec_t now = controller_now(c), at = now + (rests ? controller_beat_interval(c) : c->config->heartbeat);
+    usec_t others[] = {rests || fence_frozen(c) ? USEC_NEVER : election_deadline(c->election),
+                       replica_deadline(c->replica), controls ? control_deadline(c->control) : USEC_NEVER,
                        detector_deadline(c->detector)};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
         at = others[i] < at ? others[i] : at;
@@ -208,9 +223,13 @@ void controller_on_timer(struct controller *c) {
     warnings_tick(c);
     readiness_tick(c);
     rlogs_reclaim(&c->logs);
+    detector_plan_tick(c->detector, controller_beat_interval(c));
 }
 
 usec_t controller_beat_interval(const struct controller *c) {
+    usec_t at_rest = c->config->timeout * 2 / 3; /* the shards answer before they would be suspected */
+    if (controller_rests(c))
+        return at_rest < REST_BEAT_US_MAX ? at_rest : REST_BEAT_US_MAX;
     usec_t half = c->config->heartbeat / 2;
     /* A third of the election timeout, but no longer than nodes with the default timeout expect. */
     if (c->config->timeout >= 12 * ELECTION_HEARTBEAT_US_MAX)
@@ -224,8 +243,7 @@ void controller_beat(struct controller *c) {
     usec_t soon = controller_now(c) + controller_beat_interval(c) / 2;
     if (election_leading(c->election) || soon >= c->beat_due)
         heartbeat_send(c);
-    if (soon >= c->ping_due)
-        shards_ping(c);
+    pings_send_due(c);
 }
 
 /* After new metadata is applied, send heartbeats at once: a controller may wait for this before it replies to

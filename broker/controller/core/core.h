@@ -24,6 +24,7 @@
 #include "cluster/election.h"
 #include "config/config.h"
 #include "config/key_texts.h"
+#include "controller/core/pings.h"
 #include "controller/core/promotion.h"
 #include "controller/core/readiness.h"
 #include "controller/core/safe_point.h"
@@ -142,7 +143,7 @@ struct shard_peer {
     bool own;
     member_t member; /* from the metadata; for own shards, from WELCOME */
     uint32_t level;  /* release level of the latest link; 0: never connected */
-    usec_t ponged;   /* it has read all that was sent before this time */
+    struct shard_pings pings;
     char url[320];                         /* where to dial it; "": do not dial */
     char numeric_address[LINK_PEER_BYTES]; /* of the latest link; "": the same as in url */
     struct outbox seals;                   /* sent at the end of the turn */
@@ -301,7 +302,8 @@ struct controller {
     bool beat_wanted;          /* send heartbeats at the end of this turn */
     usec_t paced_at;           /* see shards_pace_policies */
     usec_t round_trip;         /* to the most distant controller */
-    usec_t beat_due, ping_due; /* the next heartbeats to controllers, and pings to shards */
+    usec_t beat_due;  /* the next heartbeats to controllers */
+    usec_t worked_at; /* the latest change of the metadata, or report of a shard's work */
     struct peer *peers;
     struct shard_peer *shards;
     struct request *requests;
@@ -378,7 +380,10 @@ void controller_turn(struct controller *c);
 /* When to call controller_on_timer. Each turn may make this earlier. */
 usec_t controller_deadline(const struct controller *c);
 void controller_on_timer(struct controller *c);
-/* Call every controller_beat_interval. Sends the heartbeats and pings that are due. */
+/* The node is alone and idle: nobody waits for its heartbeats, and no other shard could take over. */
+bool controller_rests(const struct controller *c);
+/* Call at each multiple of controller_beat_interval, which any turn may shorten. Sends the heartbeats and
+ * pings that are due. */
 usec_t controller_beat_interval(const struct controller *c);
 void controller_beat(struct controller *c);
 /* The metadata has caught up with the leader since startup, and the leader is connected: a mailbox that is
@@ -500,7 +505,7 @@ void shards_changed(struct controller *c, const struct metadata_changes *changes
 void shards_sweep(struct shard_peer *s, const Mr__Inventory *m);
 void shards_lead(struct controller *c);
 void shards_level(struct controller *c); /* sends the cluster's release level to own shards */
-void shards_ping(struct controller *c);
+uint32_t shards_node(const struct controller *c, const struct shard_peer *s); /* 0: not in the metadata */
 void shards_pace_policies(struct controller *c); /* after shards_turn */
 void shards_turn(struct controller *c);
 void shards_free(struct controller *c);

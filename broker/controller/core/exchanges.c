@@ -118,7 +118,7 @@ static bool shard_has(struct controller *c, const struct metadata_node *n, membe
     if (applied >= r->visible_index)
         return true;
     SHARDS_EACH(c, s) {
-        if (s->member == member && s->ponged > r->applied_at)
+        if (s->member == member && s->pings.answered > r->applied_at)
             return true;
     }
     return false;

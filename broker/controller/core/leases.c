@@ -53,6 +53,8 @@ void leases_turn(struct controller *c) {
         return;
     }
     c->lease_renew_at = now + length / LEASE_RENEWALS;
+    if (controller_rests(c)) /* the beat after that time may be far */
+        c->lease_renew_at -= c->lease_renew_at % controller_beat_interval(c);
     requests_catch_up(c, &(struct request_terms){.from = FROM_SELF, .timeout = length, .renews = true});
 }
 

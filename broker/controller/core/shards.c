@@ -215,6 +215,7 @@ static void changed(struct controller *c, struct shard_peer *s, const struct met
 }
 
 void shards_changed(struct controller *c, const struct metadata_changes *changes) {
+    c->worked_at = controller_now(c);
     SHARDS_EACH(c, s) {
         if (!s->own || !s->link.link)
             continue;
@@ -302,28 +303,19 @@ void shards_turn(struct controller *c) {
     c->members_changed = false;
 }
 
-void shards_ping(struct controller *c) {
-    c->ping_due = controller_now(c) + c->config->timeout / 3;
-    bool to_both_sites = controller_now(c) >= c->sites.ping_due;
-    if (to_both_sites)
-        c->sites.ping_due = controller_now(c) + c->config->timeout / 2;
-    SHARDS_EACH(c, s)
-    if (s->link.link && (to_both_sites || !sites_apart(c, metadata_node(c->metadata, s->node))))
-        SEND(s->link.link, ping, .sent_at = controller_now(c));
-}
-
 /* A ping follows the records of a slice, so its pong shows that the shard has read them. */
 void shards_pace_policies(struct controller *c) {
     usec_t slice_at = c->leads ? control_slice_applied_at(c->control) : 0, read_until = controller_now(c);
     if (!slice_at)
         return;
     if (c->paced_at != slice_at)
-        shards_ping(c);
+        pings_send_to_own_site(c);
     c->paced_at = slice_at;
     SHARDS_EACH(c, s) {
-        if (s->link.link && s->ponged < read_until && detector_member(c->detector, s->member) == DETECTOR_UP &&
+        if (s->link.link && s->pings.answered < read_until &&
+            detector_member(c->detector, s->member) == DETECTOR_UP &&
             !sites_apart(c, metadata_node(c->metadata, s->node)))
-            read_until = s->ponged;
+            read_until = s->pings.answered;
     }
     control_shards_have_read(c->control, read_until);
 }
@@ -395,6 +387,8 @@ void on_shard_load(struct controller_link *l, const void *message, struct body *
         work += m->work[i]->work;
         usage_add(usage, m->work[i]->partition, m->work[i]->work, m->period_us, m->work[i]->bytes);
     }
+    if (work)
+        c->worked_at = controller_now(c);
     note_room(usage, l->shard->member, m);
     struct disk_usage before = usage_node_disk(usage, &n->info);
     usage_add_shard(usage, l->shard->member, work, m->period_us,
@@ -405,19 +399,19 @@ void on_shard_load(struct controller_link *l, const void *message, struct body *
 }
 
 void on_pong(struct controller_link *l, const void *message, struct body *body) {
-    l->shard->ponged = ((const Mr__Pong *)message)->sent_at;
+    pings_answered(&l->shard->pings, ((const Mr__Pong *)message)->sent_at);
 }
 
 /* ---- failure detection ---- */
 
-static uint32_t node_of(const struct controller *c, const struct shard_peer *s) {
+uint32_t shards_node(const struct controller *c, const struct shard_peer *s) {
     const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
     return s->own ? (own ? own->id : 0) : s->node;
 }
 
 /* A shard with a new disk is not the one that the metadata name: no mailbox may be placed on that one. */
 void shards_heard(struct controller *c, struct shard_peer *s) {
-    uint32_t node = node_of(c, s);
+    uint32_t node = shards_node(c, s);
     if (node && (!s->own || metadata_node(c->metadata, node)->info.shards[s->index] == s->member))
         detector_heard(c->detector, node, (int)s->index, controller_now(c), &c->detected);
     if (c->detected.count)
@@ -426,7 +420,7 @@ void shards_heard(struct controller *c, struct shard_peer *s) {
 
 void shards_refused(struct shard_peer *s) {
     struct controller *c = s->link.controller;
-    uint32_t node = node_of(c, s);
+    uint32_t node = shards_node(c, s);
     if (node)
         detector_refused(c->detector, node, (int)s->index, controller_now(c), &c->detected);
     if (s->refusal_wanted && c->leads)
@@ -448,7 +442,7 @@ void shards_own_gone(struct controller *c, unsigned index) {
     struct shard_peer *s = shards_find(c, 0, index, true);
     if (!s)
         return;
-    detector_gone(c->detector, node_of(c, s), (int)index, controller_now(c), &c->detected);
+    detector_gone(c->detector, shards_node(c, s), (int)index, controller_now(c), &c->detected);
     group_detected(c);
 }
 
@@ -474,6 +468,7 @@ bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_
         c->introduced = false; /* new identity or release level: introduce this node again (forming_check) */
     s->member = member;
     s->level = level;
+    s->pings.awaited_since = s->pings.vouched_at = 0;
     s->stored_seen = 0;
     s->has_sums = false;
     s->refusal_wanted = false;

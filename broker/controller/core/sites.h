@@ -18,7 +18,7 @@ struct sites_state {
     struct metadata_sites seen; /* before the latest change */
     usec_t switched_at;         /* when this process learned that a switch had ended; 0: never */
     usec_t check_at, gauges_at;
-    usec_t beat_due, ping_due; /* to the other site */
+    usec_t beat_due; /* to the other site */
     enum standby_state reported;
 };
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/body.h"
 #include "base/check.h"
@@ -153,18 +154,29 @@ static void settle(struct world *w) {
     }
 }
 
+static void hear_shard(struct host *h, struct shard_peer *s) {
+    if (h->world->shard_answers) {
+        if (s->pings.answered == s->pings.sent_at || !h->world->shard_answers(h, s->member))
+            return;
+        on_pong(&s->link, NEW(pong, .sent_at = s->pings.sent_at), NULL);
+    }
+    shards_heard(&h->core, s);
+}
+
 static void clock_host(struct host *h) {
     SHARDS_EACH(&h->core, s)
     if (s->link.link)
-        shards_heard(&h->core, s);
+        hear_shard(h, s);
     if (h->world->now >= h->beat_at) {
         controller_beat(&h->core);
-        h->beat_at = h->world->now + controller_beat_interval(&h->core);
+        h->beat_at = USEC_NEVER;
     }
     if (h->world->now >= h->tick_at) {
         controller_on_timer(&h->core);
-        h->tick_at = controller_deadline(&h->core);
+        h->tick_at = USEC_NEVER;
     }
+    h->beat_at = MIN(h->beat_at, loop_grid(h->world->now, controller_beat_interval(&h->core)));
+    h->tick_at = MIN(h->tick_at, controller_deadline(&h->core));
 }
 
 void world_run(struct world *w, usec_t how_long) {
@@ -327,7 +339,7 @@ void world_form(struct world *w) {
         world_run(w, 10 * USEC_MS);
     for (int i = 0; i < w->count; i++)
         world_shard(w, i, 1001 + (member_t)i);
-    world_run(w, USEC_S);
+    world_run(w, USEC_S + 50 * USEC_MS); /* ends between two renewals of the leases */
     for (struct host *h = w->hosts; h < w->hosts + w->count; h++) { /* they have their first table */
         world_confirm(&h->gateway);
         SHARDS_EACH(&h->core, s) {

@@ -58,6 +58,8 @@ struct world {
     struct host hosts[HOSTS_MAX];
     bool cut[HOSTS_MAX]; /* all links of this node lose their frames */
     bool (*lets_pass)(struct world *w, int from, int to); /* each frame; may be NULL */
+    /* Whether the shard can answer the pings of h now. NULL: shards are heard all the time, without pings. */
+    bool (*shard_answers)(const struct host *h, member_t member);
     struct mail *mails;
     size_t first, last;
 };

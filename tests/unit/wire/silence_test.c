@@ -237,6 +237,22 @@ Test(silence, a_link_without_a_deadline_is_left_alone) {
     cr_assert_eq(dialler.pings, 0);
 }
 
+Test(silence, a_link_whose_owner_pings_has_the_same_deadline) {
+    for (int rounds = 1; rounds < 20; rounds++) {
+        connect_ends(0, 0);
+        dialler.options.reads_pongs = true;
+        for (int i = 0; i < rounds; i++) {
+            SEND(&dialler, ping, .sent_at = now);
+            SEND(&accepter, pong, .sent_at = now);
+            pass(610);
+        }
+        cr_assert(is_whole());
+        pass(2000);
+        cr_assert_eq(dialler.pings, rounds);
+        cr_assert_eq(dialler.ended_at - dialler.heard, 1500 * USEC_MS);
+    }
+}
+
 Test(silence, the_owners_get_their_own_pings_and_pongs) {
     connect_ends(0, 0);
     dialler.options.reads_pongs = true;
