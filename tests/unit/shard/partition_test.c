@@ -12,6 +12,7 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/level.h"
+#include "base/shared.h"
 #include "base/xalloc.h"
 #include "journal/scan.h"
 #include "mem_disk.h"
@@ -829,4 +830,28 @@ STORY(standby, a_new_replica_gets_the_promoted_state, open_promoted()) {
     run_for(w, 3 * USEC_S);
     cr_assert_eq(stats(w, 2).acked, 1);
     cr_assert_eq(mailbox_next_offset(at(w, 2)->p->mailbox), mailbox_next_offset(at(w, 3)->p->mailbox));
+}
+
+STORY(partition, dead_copies_of_a_shared_body_cause_a_checkpoint, open_world(1)) {
+    enum { COPIES = JOURNAL_SEGMENT_BYTES_DEFAULT / MIB * 2 + 1 };
+    struct host *h = at(w, 1);
+    struct body *tail = NULL;
+    journal_allow_sharing(h->logs.journal);
+    for (uint64_t sequence = 1; sequence <= COPIES; sequence++) {
+        struct body *batch = batch_of(sequence, MIB / 2);
+        if (!tail)
+            tail = body_share(body_slice(batch, BODY_HEAD_BYTES, batch->size - BODY_HEAD_BYTES));
+        struct body *joined = body_join(batch->data, tail);
+        partition_publish(h->p, (struct mailbox_origin){1, sequence}, joined, w->now);
+        body_drop(joined);
+        body_drop(batch);
+        run_until_idle(w);
+    }
+    body_drop(tail);
+    uint64_t last = replica_last_index(h->p->replica);
+    cr_assert_lt(h->p->log->checkpoint_base, last);
+    for (uint64_t index = 1; index <= last; index++)
+        rlog_batch_dead(h->p->log, index);
+    run_until_idle(w);
+    cr_assert_eq(h->p->log->checkpoint_base, last);
 }
