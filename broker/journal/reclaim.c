@@ -454,12 +454,12 @@ static bool skip_victim(struct journal *j, struct segment *g) {
 static bool space_is_steady(const struct journal *j) {
     enum { AMPLE_RESERVES = 2, STEADY_PART = 1024 };
     const struct store *s = &j->store;
-    uint64_t known = journal_space(j), bytes, total;
+    uint64_t known = journal_space(j), measured = journal_measured_space(j), bytes, total;
     if (!j->space_is_prompt || known < AMPLE_RESERVES * journal_reserve(j))
         return false;
     if (s->disk->space(s->disk, s->folder, &bytes, &total) != 0)
         return false;
-    return (bytes > known ? bytes - known : known - bytes) < known / STEADY_PART;
+    return (bytes > measured ? bytes - measured : measured - bytes) < known / STEADY_PART;
 }
 
 void journal_watch_space(struct journal *j) {
