@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/shared.h"
 #include "replica/core.h"
 
 size_t body_cost(const struct body *body) {
@@ -265,8 +266,11 @@ static void trim_to(struct replica *r, size_t bytes) {
         ring_drop_first(log);
 }
 
+/* A standby gets an entry only after its commit. Read from disk, each copy of a large fan-out would be sent in full. */
 void log_trim(struct replica *r) {
-    trim_to(r, r->cache_limit);
+    const struct log *log = &r->log;
+    const struct body *shared = log->ring_count ? body_tail(ring_at(log, log->ring_count - 1)->body) : NULL;
+    trim_to(r, r->cache_limit + (shared ? shared->size : 0));
 }
 
 void replica_shrink_cache(struct replica *r, size_t bytes) {

@@ -66,12 +66,13 @@ void pacing_admit(struct batch *b) {
         admit_one(b);
 }
 
-/* Further copies of an admitted message belong to the same turn, while the links have its bytes. */
+/* Further copies of an admitted message belong to the same turn, while the links have its bytes. They may
+ * fill the limit twice, because each round trip costs a sync. */
 static bool may_follow(const struct pacing *all, const struct batch *b, size_t most) {
     if (!b || all->count >= PACING_BATCHES_MAX)
         return false;
     size_t size = b->built.size, price = tally_price(&all->bodies, size, batch_counted_tail(b));
-    return price < size && all->bodies.bytes + price <= most + (size < most ? size : most);
+    return price < size && all->bodies.bytes + price <= 2 * most;
 }
 
 void pacing_pump(mr_client *c, usec_t now) {
@@ -79,8 +80,10 @@ void pacing_pump(mr_client *c, usec_t now) {
     size_t most = c->session->window / 4 < PACING_BYTES_MAX ? c->session->window / 4 : PACING_BYTES_MAX;
     while (all->admitted && oldest_stuck_at(all) <= now)
         pacing_leave(all->admitted);
-    while (all->lines && all->count < PACING_BATCHES_MAX && all->bodies.bytes <= most) {
+    while (all->lines && all->count < PACING_BATCHES_MAX) {
         struct pacing_line *line = all->lines;
+        if (all->bodies.bytes > most && !may_follow(all, line->batches, most))
+            break;
         DL_DELETE(all->lines, line);
         DL_APPEND(all->lines, line);
         do

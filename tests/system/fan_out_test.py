@@ -2,14 +2,17 @@
 """The copies of a fan-out share their bytes on the way, and each is a whole message for whatever reads it."""
 
 import os
+import signal
 
 import pika
 
 import earlier
 import harness
+import two_sites
 from harness import until
 
 SIZE = 50000
+BEYOND_CACHE = 5 << 20  # of a replica
 CONFIG = {'failure': {'timeout': '3s'}}
 
 
@@ -25,11 +28,15 @@ def bind(channel, queue, arguments=None):
     return queue
 
 
-def publish(channel, count=1, **properties):
-    bodies = [os.urandom(SIZE // 2).hex().encode() for _ in range(count)]
+def publish(channel, count=1, size=SIZE, **properties):
+    bodies = [os.urandom(size // 2).hex().encode() for _ in range(count)]
     for body in bodies:
         channel.basic_publish('amq.fanout', '', body, pika.BasicProperties(delivery_mode=2, **properties))
     return bodies
+
+
+def received(node):
+    return node.metric('mailroom_received_bytes_total', role='shard') or 0
 
 
 class FanOut(harness.Case):
@@ -49,14 +56,10 @@ class FanOut(harness.Case):
         cluster = self.start(3, CONFIG)
         channel = confirming(cluster['n1'])
         queues = [bind(channel, f'q{n}') for n in range(30)]
-
-        def received():
-            return [node.metric('mailroom_received_bytes_total', role='shard') or 0 for node in cluster.nodes]
-
         bodies = publish(channel, 10)
         once = len(bodies) * SIZE
-        until(lambda: min(received()) >= 3 * once, 'the bytes from the gateway and from two leaders')
-        self.assertLess(max(received()), 8 * once)
+        until(lambda: min(map(received, cluster.nodes)) >= 3 * once, 'the bytes from the gateway and from two leaders')
+        self.assertLess(max(map(received, cluster.nodes)), 8 * once)
         cluster['n3'].kill()
         bodies += publish(channel, 2)
         cluster.kill()
@@ -75,13 +78,39 @@ class FanOut(harness.Case):
             channel.basic_publish('amq.fanout', '', body)
         channel.tx_commit()
         self.expect(node, queues, first + bodies)
-
-        def received():
-            return node.metric('mailroom_received_bytes_total', role='shard') or 0
-
         once = sum(map(len, first + bodies))
-        until(lambda: received() >= once, 'the count of bytes')
-        self.assertLess(received(), 3 * once)
+        until(lambda: received(node) >= once, 'the count of bytes')
+        self.assertLess(received(node), 3 * once)
+
+    def test_a_standby_gets_a_body_once(self):
+        sites = self.enterContext(two_sites.Sites(config=CONFIG))
+        channel, standby = confirming(sites['n1']), sites['n2']
+        queues = [bind(channel, f'q{n}') for n in range(12)]
+        sites.await_state('following')
+        bodies = publish(channel)
+        until(lambda: received(standby) >= SIZE, 'the first message')
+        bodies += publish(channel, size=BEYOND_CACHE)
+        sites.cli('site switch west')
+        self.expect(standby, queues[-1:], bodies)
+        until(lambda: received(standby) >= BEYOND_CACHE, 'the count of bytes')
+        self.assertLess(received(standby), 6 * BEYOND_CACHE)
+
+    def test_publishers_whose_bytes_a_gateway_has_evicted(self):
+        node = self.start(1, {'limits': {'memory': '128MiB', 'message': '1MiB'}, 'failure': {'timeout': '30s'}})['n1']
+        channel = confirming(node)
+        queues = [bind(channel, f'q{n}') for n in range(8)]
+        bodies = [b'%d' % n * 1000000 for n in range(8)]
+        node.signal(signal.SIGSTOP, 'shard')  # each publisher sends its first copy, and the others later
+        publishers = []
+        for n, body in enumerate(bodies):
+            (node.folder / f'{n}.txt').write_bytes(body)
+            with open(node.folder / f'{n}.txt') as text:
+                publishers.append(node.background('--timeout 2m publish any --exchange amq.fanout', stdin=text))
+        until(lambda: node.metric('mailroom_buffered_bytes') >= 6000000, 'more bytes than the tables may keep')
+        node.signal(signal.SIGCONT, 'shard')
+        self.assertEqual({publisher.wait() for publisher in publishers}, {0})
+        for queue in queues[0], queues[-1]:
+            self.assertTrue(sorted(channel.basic_get(queue)[2] for _ in bodies) == bodies)
 
     def test_all_kinds_of_mailboxes(self):
         node = self.start()['n1']
