@@ -443,6 +443,7 @@ static void start_close(struct link *link) {
         return;
     }
     link->state = LINK_CLOSING;
+    kept_shares_free(&link->kept_shares);
     link_arm(link, link->lingers ? LINK_LINGER_USEC : link->options.close_timeout);
     loop_defer(link->loop, &link->deferred);
 }

@@ -92,9 +92,10 @@ bool link_shares_restore(struct link *link, uint16_t mark, struct frame *frame) 
         body_drop(head);
         return true;
     }
-    if (!kept->is_reported)
-        SEND(link, share, .evicted = mark);
-    kept->is_reported = true;
+    if (!kept->is_reported) {
+        kept->is_reported = true;
+        SEND(link, share, .evicted = mark); /* a full queue ends the link, which frees `kept` */
+    }
     frame->evicted = true;
     return true;
 }

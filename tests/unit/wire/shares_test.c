@@ -135,6 +135,13 @@ Test(shares, wrong_changes_end_the_link) {
     }
 }
 
+STORY(shares, a_closing_link_has_left_its_room, pair_at(LEVEL_RESILIENCE)) {
+    send_share(p, 1, BYTES);
+    UNTIL(p->loop, room.bytes);
+    link_close(p->server.link, ERR_CLOSED, "the room's owner stops");
+    cr_assert_null(room.oldest);
+}
+
 STORY(shares, wrong_marks_are_refused, pair_at(LEVEL_RESILIENCE)) {
     uint8_t scheduled[BODY_HEAD_BYTES] = {
         [AT_VERSION] = BATCH_VERSION_ATTRIBUTES, [AT_FLAGS] = BATCH_FLAG_SCHEDULED};
