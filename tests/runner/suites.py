@@ -23,7 +23,7 @@ TAKE_LONG = ('system:installed', 'cluster:packages',  # these two compile or ins
              'cluster:dispatch', 'cluster:durability',
              'cluster:garbage', 'cluster:identity', 'cluster:monitoring', 'cluster:processes', 'cluster:quarantine',
              'cluster:sizes', 'cluster:small_disk', 'cluster:tls', 'cluster:upgrade', 'cluster:year',
-             'system:amqp10_memory',
+             'system:amqp10_memory', 'system:fan_out_bytes',
              'system:balance', 'system:broadcast', 'system:containers', 'system:generations', 'system:holding',
              'system:hung_workers', 'system:keyless', 'system:memory_backstop', 'system:pacing',
              'system:http_crowd', 'system:readiness', 'system:saving', 'system:shares', 'system:storage')

@@ -8,11 +8,9 @@ import pika
 
 import earlier
 import harness
-import two_sites
 from harness import until
 
 SIZE = 50000
-BEYOND_CACHE = 5 << 20  # of a replica
 CONFIG = {'failure': {'timeout': '3s'}}
 
 
@@ -39,7 +37,7 @@ def received(node):
     return node.metric('mailroom_received_bytes_total', role='shard') or 0
 
 
-class FanOut(harness.Case):
+class Case(harness.Case):
     def expect(self, node, queues, bodies, arguments=None):
         """Leaves the messages in their queues."""
         got = {queue: [] for queue in queues}
@@ -52,6 +50,8 @@ class FanOut(harness.Case):
             until(lambda: connection.sleep(0.05) or min(map(len, got.values())) >= len(bodies), 'all deliveries')
         self.assertEqual([queue for queue in queues if got[queue] != bodies], [])
 
+
+class FanOut(Case):
     def test_a_body_crosses_each_link_once_and_survives(self):
         cluster = self.start(3, CONFIG)
         channel = confirming(cluster['n1'])
@@ -66,34 +66,6 @@ class FanOut(harness.Case):
         cluster.start()
         cluster['n1'].stop()
         self.expect(cluster['n3'], queues, bodies)
-
-    def test_messages_in_bulk_are_shared_and_keep_their_order(self):
-        node = self.start()['n1']
-        channel = node.pika().channel()
-        queues = [bind(channel, f'q{n}') for n in range(20)]
-        first = publish(confirming(node))
-        bodies = [os.urandom(9000 if n % 25 < 20 else 3000) for n in range(100)]
-        channel.tx_select()
-        for body in bodies:
-            channel.basic_publish('amq.fanout', '', body)
-        channel.tx_commit()
-        self.expect(node, queues, first + bodies)
-        once = sum(map(len, first + bodies))
-        until(lambda: received(node) >= once, 'the count of bytes')
-        self.assertLess(received(node), 3 * once)
-
-    def test_a_standby_gets_a_body_once(self):
-        sites = self.enterContext(two_sites.Sites(config=CONFIG))
-        channel, standby = confirming(sites['n1']), sites['n2']
-        queues = [bind(channel, f'q{n}') for n in range(12)]
-        sites.await_state('following')
-        bodies = publish(channel)
-        until(lambda: received(standby) >= SIZE, 'the first message')
-        bodies += publish(channel, size=BEYOND_CACHE)
-        sites.cli('site switch west')
-        self.expect(standby, queues[-1:], bodies)
-        until(lambda: received(standby) >= BEYOND_CACHE, 'the count of bytes')
-        self.assertLess(received(standby), 6 * BEYOND_CACHE)
 
     def test_publishers_whose_bytes_a_gateway_has_evicted(self):
         node = self.start(1, {'limits': {'memory': '128MiB', 'message': '1MiB'}, 'failure': {'timeout': '30s'}})['n1']
@@ -155,6 +127,17 @@ class FanOut(harness.Case):
         self.expect(cluster['n3'], queues, bodies)
         run_two_as(earlier.V0_4.mailroomd)
         self.expect(cluster['n1'], queues, bodies)
+
+    def test_an_amqp_process_of_the_previous_release(self):
+        earlier.V0_4.build()
+        cluster = self.start(1, {'upgrade_from': os.path.dirname(harness.MAILROOMD)}, program=earlier.V0_4.mailroomd)
+        node = cluster['n1']
+        old = confirming(node)
+        queues = [bind(old, f'q{n}') for n in range(9)]
+        node.cli('node upgrade n1 --binary', harness.MAILROOMD)
+        bodies = publish(old) + publish(confirming(node))
+        for queue in queues:
+            self.assertTrue([old.basic_get(queue)[2] for _ in bodies] == bodies)
 
 
 if __name__ == '__main__':
