@@ -404,7 +404,8 @@ static const struct key limits_keys[] = {{"message", read_size, FIELD(message_by
                                          {0}};
 
 static const struct key processes_keys[] = {
-    {"gateway", read_processes, FIELD(gateways)}, {"amqp", read_processes, FIELD(amqp_processes)}, {0}};
+    {"gateway", read_processes, FIELD(gateways)}, {"amqp", read_processes, FIELD(amqp_processes)},
+    {"share_core", read_bool, FIELD(share_core)}, {0}};
 
 static const struct key amqp_keys[] = {{"rabbitmq_compatible", read_bool, FIELD(rabbitmq_compatible)},
                                        {"strict_declarations", read_bool, FIELD(strict_declarations)},
@@ -472,6 +473,7 @@ static void config_defaults(struct config *out) {
                            .segment_bytes = 64 * MIB,
                            .cluster = "mailroom",
                            .sandbox = true,
+                           .share_core = true,
                            .log.level = LOG_INFO};
     address_parse("127.0.0.1:7400", &out->listen_client);
     address_parse("127.0.0.1:7410", &out->listen_cluster);

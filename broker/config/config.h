@@ -26,6 +26,7 @@
  *   shards          auto, 1 .. 64           auto (0 here; see node_open)
  *   processes.gateway  auto, 1 .. 8         auto (0 here; see node_gateways)
  *   processes.amqp  auto, 1 .. 8            auto (0 here; see node_amqp_processes)
+ *   processes.share_core  true, false       true (supervisor/core_rule.h)
  *   amqp.rabbitmq_compatible  true, false   false; true: strict_declarations and exact_answers default to
  *                                           true, and rabbitmq_version to 4.2.0
  *   amqp.strict_declarations  true, false   false; true: refuse a declaration that would have no effect
@@ -150,6 +151,7 @@ struct config {
     bool tls_always;    /* tls.clients.always */
     bool tls_allow_1_2; /* tls.min_version is 1.2 */
     bool sandbox;
+    bool share_core;
     bool insecure;
     struct log_settings log;
 };

@@ -30,6 +30,7 @@ static const struct use uses[] = {
     USE(amqp_default_port, 0),
     USE(gateways, CONFIG_CONTROLLER | CONFIG_GATEWAY),
     USE(amqp_processes, CONFIG_AMQP),
+    USE(share_core, 0),
     USE(publish_timeout, CONFIG_AMQP),
     USE(consumer_timeout, CONFIG_GATEWAY | CONFIG_SHARD),
     USE(amqp_heartbeat, CONFIG_AMQP),

@@ -16,7 +16,7 @@
 
 static void on_turn(void *ctx, struct loop *loop) {
     struct gateway_process *p = ctx;
-    child_beat(p->child);
+    child_turn(p->child, loop_now(loop));
     if (!p->gateway)
         return;
     gateway_turn(p->gateway);

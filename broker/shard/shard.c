@@ -129,7 +129,7 @@ static bool core_needs_turn(struct shard_process *p) {
 
 static void on_turn(void *ctx, struct loop *loop) {
     struct shard_process *p = ctx;
-    child_beat(p->child);
+    child_turn(p->child, loop_now(loop));
     if (!core_needs_turn(p))
         return;
     shard_turn(&p->shard);

@@ -48,6 +48,8 @@ struct child {
     struct process_block *block;
     const struct board *board;
     bool ready;
+    unsigned recent_turns; /* child_turn, since turns_since */
+    usec_t turns_since;
     int listeners[AMQP_PORTS];
     struct key_texts keys;
     char *keys_memory;    /* memory of these texts; NULL: none */
@@ -415,6 +417,17 @@ unsigned child_crashes(const struct child *child, uint64_t partition) {
 
 bool child_crashed_on(const struct child *child, uint64_t partition) {
     return partition && child->hello.crashed_on == partition;
+}
+
+void child_turn(struct child *child, usec_t now) {
+    enum { PERIOD_USEC = 100000, TURNS_MIN = 64 };
+    child_beat(child);
+    if (now - child->turns_since > PERIOD_USEC) {
+        child->turns_since = now;
+        child->recent_turns = 0;
+    }
+    if (++child->recent_turns == TURNS_MIN)
+        control_send(CONTROL_FD, &(struct control_message){0}, CONTROL_TRAFFIC, 0, -1);
 }
 
 void child_forgive(struct child *child, uint64_t partition) {

@@ -159,6 +159,8 @@ void child_give_up(struct child *child, const char *why);
 /* The event loop has turned; threads of a long recovery may also call this. If a child does not call
  * it for failure.watchdog, it is aborted and restarted. */
 void child_beat(struct child *child);
+/* child_beat for a turn of a gateway or shard. Frequent turns wake the supervisor (shared_core.h). */
+void child_turn(struct child *child, usec_t now);
 /* How long a loop may wait between two calls of child_beat. */
 usec_t child_beat_interval(const struct child *child);
 

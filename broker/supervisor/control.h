@@ -6,7 +6,7 @@
  * socket, if there is one), STOP, PEER_UP (with a descriptor of the peer's counters), PEER_DOWN, ORDERED,
  * KEYS (with a descriptor of new keys), TERMS
  * child -> supervisor: READY, FORGIVE, ORDER (an operator's request; ORDERED is the reply),
- * RELEASED (after STOP), EVENT, LISTENER (with a socket and its address)
+ * RELEASED (after STOP), EVENT, LISTENER (with a socket and its address), TRAFFIC (see shared_core.h)
  *
  * During an upgrade, two releases use the channel. A reader uses the first `size` bytes of a known
  * kind, sets missing fields to zero, and ignores unknown kinds. Add new fields at the end of their
@@ -51,7 +51,8 @@ enum control_kind {
     CONTROL_KEYS,
     CONTROL_EVENT,
     CONTROL_TERMS,
-    CONTROL_LISTENER
+    CONTROL_LISTENER,
+    CONTROL_TRAFFIC
 };
 
 struct control_crash {

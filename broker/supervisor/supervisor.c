@@ -157,6 +157,8 @@ static void read_messages(struct supervisor *s, unsigned i, bool exited) {
             p->answer = upgrade_order(s, &m.order);
             p->answer_pending = true;
         }
+        if (m.kind == CONTROL_TRAFFIC)
+            shared_core_traffic(s);
         if (m.kind == CONTROL_EVENT)
             report_event(s, &m.event, m.size);
     }
@@ -441,7 +443,8 @@ static void wait_for_events(struct supervisor *s) {
         polled[1 + i] = (struct pollfd){.fd = s->processes[i].control,
                                         .events = s->processes[i].blocked ? POLLIN | POLLOUT : POLLIN};
     usec_t now = supervisor_now();
-    usec_t left = MAX(0, MIN(tree_deadline(&s->tree) - now, beats_longest_sleep(s, now)));
+    usec_t deadline = MIN(tree_deadline(&s->tree), shared_core_deadline(&s->shared_core));
+    usec_t left = MAX(0, MIN(deadline - now, beats_longest_sleep(s, now)));
     tree_plan_sleep(&s->tree, MAX(0, left - s->tick));
     polled[1 + count] = (struct pollfd){.fd = s->local, .events = POLLIN};
     if (poll(polled, 2 + count, (int)((left + USEC_MS - 1) / USEC_MS)) < 0)
@@ -525,6 +528,7 @@ static void turn(struct supervisor *s) {
     on_signals(s);
     tree_tick(&s->tree, supervisor_now());
     do_effects(s);
+    shared_core_turn(s);
     upgrade_turn(s); /* may call exec, so it must be the last step of the turn */
     do_effects(s);
     if (!s->ready)

@@ -8,6 +8,7 @@
 #include "supervisor/deaths.h"
 #include "supervisor/handover.h"
 #include "supervisor/keys.h"
+#include "supervisor/shared_core.h"
 #include "supervisor/supervisor.h"
 
 struct process {
@@ -79,6 +80,7 @@ struct supervisor {
     int events_error; /* errno of an event that could not be stored; 0: none */
     struct upgrade upgrade;
     struct renewal renewal;
+    struct shared_core shared_core;
     int board_fd;
     int config_fd;
     int binary;

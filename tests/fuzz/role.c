@@ -114,6 +114,9 @@ enum err child_order(struct child *c, enum child_order_kind kind, unsigned flags
 void child_await_space(struct child *c) {
 }
 
+void child_turn(struct child *c, usec_t now) {
+}
+
 void child_beat(struct child *c) {
 }
 

@@ -207,6 +207,9 @@ void child_readiness(struct child *child, enum node_readiness readiness, const c
 void child_released(struct child *child) {
     (void)child;
 }
+void child_turn(struct child *child, usec_t now) {
+    (void)child;
+}
 void child_beat(struct child *child) {
     (void)child;
 }

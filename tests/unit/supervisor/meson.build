@@ -1,4 +1,4 @@
-foreach name : ['tree', 'board', 'deaths', 'events', 'node']
+foreach name : ['tree', 'board', 'core_rule', 'deaths', 'events', 'node']
   test(name, executable(name + '_test', name + '_test.c', include_directories: root,
     dependencies: [supervisor, dep_criterion]), suite: 'unit', timeout: 60)
 endforeach
