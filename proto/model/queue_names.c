@@ -126,9 +126,13 @@ static bool is_marked(const char *name) {
 void route_exchange_name(const char *prefix, const char *name, char out[NAME_BYTES_MAX + 1]) {
     char text[ESCAPED_BYTES];
     bool other_host = !prefix[0] && route_prefix_size(name);
+    if (!name[0]) { /* most publishes; a prefix needs no escape */
+        strcpy(stpcpy(out, prefix), DEFAULT_EXCHANGE);
+        return;
+    }
     text[0] = 0;
     append(text, prefix);
-    append(text, name[0] ? name : DEFAULT_EXCHANGE);
+    append(text, name);
     if (!name_valid(text) || is_marked(text) || other_host) {
         text[strlen(prefix)] = 0;
         append_reversible(text, name, other_host);

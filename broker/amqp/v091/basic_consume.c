@@ -198,6 +198,7 @@ static bool subscriber_turn(struct subscriber *k) {
 /* Those that become due meanwhile wait for the next turn, behind the others: they share the output. */
 void basic_consume_turn(struct channels *a) {
     const struct subscriber *last = a->due ? a->due->prev_due : NULL;
+    bool socket_has_room = true;
     for (bool more = last; more && !a->congested && a->phase == PHASE_OPENED;) {
         struct subscriber *k = a->due;
         struct channel *ch = k->channel;
@@ -205,6 +206,8 @@ void basic_consume_turn(struct channels *a) {
         more = k != last;
         counters_add(COUNTER_amqp_visits, 1);
         remove_due(k);
+        if (socket_has_room)
+            socket_has_room = output_write_early(a);
         if (!subscriber_turn(k))
             continue;
         if (prefetch_shared(ch) && ch->consumed != consumed) { /* the others get the next free place */

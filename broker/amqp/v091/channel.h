@@ -363,6 +363,8 @@ void output_message(struct channel *ch, const void *properties, size_t propertie
 size_t output_memory(const struct channels *a);
 bool output_is_full(const struct channels *a);
 bool output_write(struct channels *a); /* true: the stream accepts no more now */
+/* Lets the client begin with a turn's output while more is being made. False: the socket takes no more. */
+bool output_write_early(struct channels *a);
 void output_free(struct channels *a);
 
 #endif

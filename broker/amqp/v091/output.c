@@ -61,6 +61,13 @@ static bool write_large(struct channels *a) {
     return true;
 }
 
+bool output_write_early(struct channels *a) {
+    enum { EARLY_BYTES = 128 << 10 };
+    if (a->large.payload || a->out.size - a->sent < EARLY_BYTES)
+        return true;
+    return write_bytes(a, a->out.data, a->out.size, &a->sent);
+}
+
 bool output_write(struct channels *a) {
     if ((a->large.payload && !write_large(a)) || !write_bytes(a, a->out.data, a->out.size, &a->sent))
         return !a->connection->stream.failed;
