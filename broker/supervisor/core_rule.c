@@ -7,7 +7,7 @@
 
 enum {
     RUN_GAP_USEC_MAX = 1000, /* with fewer runs, the samples would cost more than sharing saves */
-    RUN_USEC_MAX = 100,      /* beside a longer run, a wake-up hardly counts */
+    RUN_USEC_MAX = 125,      /* beside a longer run, a wake-up hardly counts */
     LOAD_PERCENT_MAX = 120,  /* of a core, with the cost of waking other cores */
     /* Waiting, as a part of the running time. On one core, a loop always waits for the one that wakes it. */
     SPREAD_WAIT_PERCENT_MAX = 40,

@@ -23,10 +23,11 @@ TAKE_LONG = ('system:installed', 'cluster:packages',  # these two compile or ins
              'cluster:dispatch', 'cluster:durability',
              'cluster:garbage', 'cluster:identity', 'cluster:monitoring', 'cluster:processes', 'cluster:quarantine',
              'cluster:sizes', 'cluster:small_disk', 'cluster:tls', 'cluster:upgrade', 'cluster:year',
-             'system:amqp10_memory', 'system:fan_out_bytes',
+             'cluster:collector', 'system:password_cores', 'system:amqp10_memory', 'system:fan_out_bytes',
              'system:balance', 'system:broadcast', 'system:containers', 'system:generations', 'system:holding',
              'system:hung_workers', 'system:keyless', 'system:memory_backstop', 'system:pacing',
              'system:http_crowd', 'system:readiness', 'system:saving', 'system:shares', 'system:storage')
+NEED_IDLE_CORES = ('shared_core_test.py',)
 RECENT_RELEASES = '0.3.0 0.4.0'  # their nodes can run beside those of this release
 NEW_SEED = os.environ.get('TEST_SEED') or str(random.randrange(10 ** 4, 10 ** 9))
 TAKE_A_SEED = ('torture', 'mixed', 'library_threads', 'neighbours')
@@ -132,7 +133,7 @@ def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
     programs = {name: str(ROOT / folder / path) for name, path in zip(('MAILROOMD', 'MAILROOM'), NODES)}
     jobs = [test_job(folder, test, test['suite'], {}) for test in tests_of(folder)]
     jobs += [Job(f'system:{path.name.removesuffix("_test.py")}', ['/usr/bin/python3', str(path)],
-                 timeout_s=900, environment=programs, rank=300)
+                 timeout_s=900, environment=programs, rank=300, alone=path.name in NEED_IDLE_CORES)
              for path in sorted(ROOT.glob('tests/system/*_test.py'))]
     jobs += [Job(f'manual:{page.name}', ['tests/cluster/readme', folder, str(page)], timeout_s=600, rank=150)
              for page in [ROOT / 'README.md', *sorted(ROOT.glob('docs/*.md'))] if '<!-- run -->' in page.read_text()]
