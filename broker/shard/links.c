@@ -84,7 +84,6 @@ struct process_link *links_add(struct shard_process *p, struct link *link) {
 }
 
 void links_remove(struct process_link *l) {
-    l->process->stirred = true;
     if (l->shard.kind == LINK_GATEWAY)
         gateways_down(&l->shard);
     if (l->shard.kind == LINK_PEER)
@@ -182,7 +181,6 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
 
 static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     struct process_link *l = ctx;
-    l->process->stirred |= frame->type != FRAME_PING;
     if (frame->type == FRAME_FAIL)
         return; /* the peer's reason for closing the link */
     if (l->shard.kind == LINK_NEW && frame->type == FRAME_HELLO) {

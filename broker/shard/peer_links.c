@@ -71,7 +71,6 @@ static void on_dialer_frame(void *ctx, struct link *link, const struct frame *fr
     struct process_link *l = peer->dialled;
     if (!l || l->shard.link != link || frame->type == FRAME_FAIL)
         return;
-    peer->process->stirred = true;
     if (l->shard.kind == LINK_PEER)
         shard_receive(&l->shard, frame);
     else if (frame->type == FRAME_WELCOME)

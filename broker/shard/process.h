@@ -70,9 +70,6 @@ struct shard_process {
     struct loop_watch child_watch;
     struct loop_timer beat_timer, tick_timer, stop_timer;
     bool resting; /* nothing to do: tick_timer runs slowly */
-    /* A turn at rest that has only answered pings leaves the core alone. */
-    bool stirred;            /* a frame, a timer or the end of a link has reached the core in this turn */
-    uint64_t frames, events; /* loop_stats at the last turn */
     usec_t reclaim_at;
     struct loop_timer reclaim_timer; /* between the ticks, while space is short */
     struct loop_timer turn_timer; /* the shard needs another turn */

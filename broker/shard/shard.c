@@ -64,13 +64,11 @@ struct partition_timer {
 };
 
 static void on_partition_timer(struct loop_timer *timer) {
-    struct hosted_partition *h = ((struct partition_timer *)timer)->partition;
-    ((struct shard_process *)h->shard->host)->stirred = true;
-    shard_tick(h);
+    shard_tick(((struct partition_timer *)timer)->partition);
 }
 
 static void on_turn_timer(struct loop_timer *timer) {
-    PROCESS_OF(timer, turn_timer)->stirred = true; /* each turn of the loop calls on_turn */
+    (void)timer; /* each turn of the loop calls on_turn */
 }
 
 static void set_timer(void *host, struct hosted_partition *h, usec_t at) {
@@ -117,21 +115,9 @@ static const struct shard_calls calls = {.now = now,
 
 /* ---- the turn ---- */
 
-/* The core's turn visits every peer, which would be most of the cost of a ping. */
-static bool core_needs_turn(struct shard_process *p) {
-    const struct loop_stats *stats = loop_stats(p->loop);
-    bool only_pings = !p->stirred && stats->events == p->events && stats->frames_in != p->frames;
-    p->frames = stats->frames_in;
-    p->events = stats->events;
-    p->stirred = false;
-    return !only_pings || !p->resting || p->stopping;
-}
-
 static void on_turn(void *ctx, struct loop *loop) {
     struct shard_process *p = ctx;
     child_turn(p->child, loop_now(loop));
-    if (!core_needs_turn(p))
-        return;
     shard_turn(&p->shard);
     if (large_continue())
         set_timer(p, NULL, loop_now(loop));
@@ -182,7 +168,6 @@ static void reclaim_soon_if_urgent(struct shard_process *p) {
 static void on_urgent_reclaim(struct loop_timer *timer) {
     struct shard_process *p = PROCESS_OF(timer, reclaim_timer);
     turn_doing(p->loop, "reclaiming the journal", NULL);
-    p->stirred = true;
     rlogs_reclaim(&p->shard.logs);
     reclaim_soon_if_urgent(p);
 }
@@ -193,7 +178,6 @@ static void on_tick(struct loop_timer *timer) {
     struct shard *s = &p->shard;
     usec_t now = loop_now(p->loop);
     turn_doing(p->loop, "periodic checks", NULL);
-    p->stirred = true;
     leases_tick(s);
     progress_check(s);
     budget_relieve(s);
