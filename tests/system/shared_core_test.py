@@ -37,7 +37,8 @@ class SharedCore(harness.Case):
 
     def await_release(self, roles=ROLES):
         def released():
-            threads = [int(t) for role in roles for pid in self.node.pids(role) for t in os.listdir(f'/proc/{pid}/task')]
+            pids = [pid for role in roles for pid in self.node.pids(role)]
+            threads = [int(thread) for pid in pids for thread in os.listdir(f'/proc/{pid}/task')]
             return all(os.sched_getaffinity(thread) == ALL for thread in threads)
         harness.until(released, 'all cores for all threads')
 
