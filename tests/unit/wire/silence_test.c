@@ -248,7 +248,7 @@ Test(silence, a_link_whose_owner_pings_has_the_same_deadline) {
         }
         cr_assert(is_whole());
         pass(2000);
-        cr_assert_eq(dialler.pings, rounds);
+        cr_assert_eq(dialler.pings, (unsigned)rounds);
         cr_assert_eq(dialler.ended_at - dialler.heard, 1500 * USEC_MS);
     }
 }
