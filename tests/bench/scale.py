@@ -65,6 +65,13 @@ def durable(queue: str) -> Any:
     return spec.Queue.Declare(queue=queue, durable=True)
 
 
+def declare_queues(broker: brokers.Broker, count: int) -> None:
+    several = [Amqp(broker) for _ in range(AT_ONCE)]
+    together(several, (durable(f'quiet{i}') for i in range(count)))
+    for connection in several:
+        connection.drop()
+
+
 # Each of these adds to a population until it has the next size, and then yields the steps to measure beside it.
 
 def native_clients(broker: brokers.Mailroom, sizes: list[int]) -> Iterator[Steps]:
