@@ -215,10 +215,12 @@ class Streams(harness.Case):
             self.assertEqual(drain(link), wanted, (properties, application))
 
     def test_a_long_search_gives_way_to_other_connections(self):
-        self.fill(30000)
+        """With so many values to compare, a reader's window takes far longer than a turn, also on a fast machine."""
+        wanted = [*map(str, range(200)), 'a']
+        self.cluster.cli(f'publish {self.name} --lines --header {VALUE}=b', input='x\n' * 30000)
         self.publish(headers={VALUE: 'a'})
-        for search in (lambda: self.read(0, {'x-stream-filter': 'a'}, prefetch=1).offsets(1),
-                       lambda: drain(self.link({START: 0, VALUES: 'a'}), 2)):
+        for search in (lambda: self.read(0, {'x-stream-filter': wanted}, prefetch=1).offsets(1),
+                       lambda: drain(self.link({START: 0, VALUES: wanted}), 2)):
             before = self.cluster.nodes[0].metric('mailroom_amqp_yields_total')
             self.assertEqual(search(), [30000])
             harness.until(lambda: self.cluster.nodes[0].metric('mailroom_amqp_yields_total') > before + 2, 'yields')
