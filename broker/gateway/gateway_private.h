@@ -218,36 +218,8 @@ struct request {
     UT_hash_handle hh;
 };
 
-/* A request that the leaders of partitions handle. */
-enum query_kind { QUERY_SHOW, QUERY_PURGE, QUERY_PEEK, QUERY_RESOLVE };
+/* How far a question to a partition or a shard is. */
 enum query_state { QUERY_WAITING, QUERY_SENT, QUERY_DONE };
-
-struct query_part {
-    enum query_state state;
-    Mr__PartitionShow *show; /* owned */
-    uint64_t epoch;          /* purge: a copy without a reply went to the leader of this epoch, */
-    usec_t expires;          /* and may begin until then */
-};
-
-struct partition_query {
-    enum query_kind kind;
-    uint64_t number;
-    uint64_t session;
-    uint64_t client_request;
-    uint64_t mailbox;
-    usec_t deadline, client_deadline;
-    struct permit permit;
-    size_t count, left;
-    struct query_part *parts;
-    char subscription[NAME_BYTES_MAX + 1];
-    Mr__MailboxPeek peek; /* only for one partition */
-    uint8_t owner[CONSUMER_ID_BYTES];
-    Mr__PriceAsk *price; /* of a show; may be NULL */
-    Mr__MailboxSetAside *aside; /* takes the way of a purge; may be NULL */
-    uint64_t purged;
-    bool ended; /* resolve: the mailbox is about to be deleted */
-    UT_hash_handle hh;
-};
 
 /* A change that the controller confirms when the sessions that route have its table. */
 struct confirmation {
@@ -634,9 +606,13 @@ void partition_queries_leader_lost(struct gateway *g, const struct map_partition
 void partition_queries_ponged(const struct session *s, usec_t sent_at);
 void partition_queries_tick(struct gateway *g);
 void partition_queries_forget_session(struct gateway *g, const struct session *s);
+
+/* ---- query_show.c ---- */
 /* Whether the map's state is more accurate than the state that the leader has reported. */
 bool partition_state_differs(const char *known, const char *reported);
 Mr__PartitionShow *partition_show_copy(const Mr__PartitionShow *show);
+
+/* ---- requests.c ---- */
 /* Replies to a client's Request. The session may have ended. */
 void request_reply(struct gateway *g, uint64_t session, uint64_t request, enum err code, const char *text);
 /* Divides a response with a long list into several frames, which the client joins. Call this before an item

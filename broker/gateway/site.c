@@ -94,37 +94,27 @@ static void add_addresses(const struct map *map, bool of_standby, Mr__Welcome *m
             m->addresses[m->n_addresses++] = n->client_address;
 }
 
-void site_welcome(const struct session *s, Mr__Welcome *m, Mr__WelcomeSite *room) {
+void site_welcome(const struct session *s, Mr__Welcome *m, Mr__WelcomeSite *site) {
     struct gateway *g = s->gateway;
-    mr__welcome_site__init(room);
+    mr__welcome_site__init(site);
     add_addresses(&g->map, false, m);
     if (g->map.confirmed && g->site.role != MR__SITE_ROLE__SITE_SUPERSEDED)
-        room->serving = (uint32_t)m->n_addresses;
+        site->serving = (uint32_t)m->n_addresses;
     add_addresses(&g->map, true, m);
-    room->name = g->site.name;
-    room->refusal = g->site.refusal;
-    m->site = g->site.name[0] || s->visit ? room : NULL;
+    site->name = g->site.name;
+    site->refusal = g->site.refusal;
+    m->site = g->site.name[0] || s->visit ? site : NULL;
     if (s->visit) /* it needs no lease */
         m->sound = !g->stopping;
 }
 
 static bool visit_may_ask(Mr__SiteRole role, Mr__Request__WhatCase what) {
-    switch (what) {
-    case MR__REQUEST__WHAT_CLUSTER_STATUS:
-    case MR__REQUEST__WHAT_OPERATION_SHOW:
-    case MR__REQUEST__WHAT_SITE_PROMOTE:
+    const struct request_row *row = request_row(what);
+    if (row->sites == AT_EVERY_SITE)
         return true;
-    case MR__REQUEST__WHAT_SITE_SWITCH:
-    case MR__REQUEST__WHAT_NODE_DRAIN:
-    case MR__REQUEST__WHAT_NODE_RESUME:
-    case MR__REQUEST__WHAT_NODE_REMOVE:
-    case MR__REQUEST__WHAT_FINISH_UPGRADE:
-    case MR__REQUEST__WHAT_BALANCING_PAUSE:
-        return role == MR__SITE_ROLE__SITE_STANDS_BY;
-    default:
-        return request_row(what)->server == SERVED_BY_NAMED_NODE ||
-               (role == MR__SITE_ROLE__SITE_SUPERSEDED && request_kind(what) == REQUEST_READS);
-    }
+    if (role == MR__SITE_ROLE__SITE_STANDS_BY)
+        return row->sites == AT_STANDBY_TOO;
+    return role == MR__SITE_ROLE__SITE_SUPERSEDED && row->kind == REQUEST_READS;
 }
 
 bool site_refuses(const struct session *s, const Mr__Request *m) {

@@ -47,11 +47,15 @@ enum request_object {
     ON_USER            /* or a UserChange */
 };
 
+/* The sites that take a request. A superseded site also takes every request that only reads. */
+enum request_sites { AT_SERVING_SITE, AT_STANDBY_TOO, AT_EVERY_SITE };
+
 struct request_row {
     enum request_kind kind;
     enum request_server server;
     enum user_action action; /* if a row names none, it needs an administrator */
     enum request_object object;
+    enum request_sites sites;
     unsigned level;       /* that the gateway needs */
     enum err done_before; /* for a repeated copy, this error means that an earlier one was applied */
     bool stale_ends;      /* ERR_STALE is final: the caller has to make another request */

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * A query is a client's request that the leaders of a mailbox's partitions answer. Each query gets exactly
+ * one response, unless its session ends. partition_queries.c finds the leaders, repeats and keeps the
+ * deadline; the files query_*.c know what to ask and how to respond.
+ */
+#ifndef MAILROOM_GATEWAY_QUERY_H
+#define MAILROOM_GATEWAY_QUERY_H
+
+#include "gateway/gateway_private.h"
+
+struct query_part {
+    enum query_state state;
+    Mr__PartitionShow *show; /* owned */
+    uint64_t epoch;          /* purge: a copy without a reply went to the leader of this epoch, */
+    usec_t expires;          /* and may begin until then */
+};
+
+struct query_type {
+    /* Asks one partition. After an error, the next tick tries again. */
+    enum err (*send)(struct partition_query *q, const struct map_partition *p, struct shard_link *l);
+    /* Takes a ShowPartitionReply. NULL for the types that send PurgePartition. */
+    void (*on_shown)(struct gateway *g, struct partition_query *q, struct query_part *part,
+                     const Mr__ShowPartitionReply *reply);
+    /* Responds to the client when all parts are done, or at the deadline. */
+    void (*respond)(struct gateway *g, struct partition_query *q, const struct map_mailbox *box);
+    /* Optional: responds if the mailbox was deleted meanwhile, in place of the usual error. */
+    void (*respond_deleted)(struct gateway *g, const struct partition_query *q);
+    /* Optional: returns whether the query goes on although its deadline has passed. */
+    bool (*waits_longer)(struct gateway *g, const struct partition_query *q, const struct map_mailbox *box);
+    usec_t timeout;           /* 0: only the client's deadline counts */
+    bool asks_without_leader; /* a replica is asked why the partition has no leader */
+};
+
+struct partition_query {
+    const struct query_type *type;
+    uint64_t number;
+    uint64_t session;
+    uint64_t client_request;
+    uint64_t mailbox;
+    usec_t deadline, client_deadline;
+    struct permit permit;
+    size_t count, left; /* the mailbox's partitions, and those that are not done */
+    struct query_part *parts;
+    char subscription[NAME_BYTES_MAX + 1];
+    Mr__MailboxPeek peek;
+    uint8_t owner[CONSUMER_ID_BYTES]; /* `peek` points to these bytes */
+    Mr__PriceAsk *price;              /* of a show; may be NULL */
+    Mr__MailboxSetAside *aside;       /* of a set-aside */
+    uint64_t purged;
+    UT_hash_handle hh;
+};
+
+/* Returns whether the mailbox exists, with this subscription unless that is NULL. Otherwise the request has
+ * been refused, or is parked until the map is current. */
+bool query_finds(struct session *s, const Mr__Request *m, const char *mailbox, const char *subscription);
+/* Makes a query to all partitions. The caller adds its own fields, and calls begin_query. */
+struct partition_query *query_new(const struct query_type *type, struct session *s, const Mr__Request *m,
+                                  const struct map_mailbox *box, usec_t deadline);
+/* Restricts a new query to one partition. */
+void query_only(struct partition_query *q, uint32_t partition);
+void begin_query(struct session *s, struct partition_query *q, const struct map_mailbox *box);
+
+/* Returns the part that a shard has replied to, and its query; NULL if the reply is not awaited. */
+struct query_part *query_find_part(struct gateway *g, uint64_t number, uint64_t partition,
+                                   struct partition_query **out);
+/* After the last part, this responds and frees the query. */
+void query_part_done(struct gateway *g, struct partition_query *q, struct query_part *part);
+void query_free(struct gateway *g, struct partition_query *q);
+
+/* One handler for each request. The user's right has been checked. */
+void query_show(struct session *s, const Mr__Request *m, usec_t deadline);
+void query_peek(struct session *s, const Mr__Request *m, usec_t deadline);
+void query_resolve(struct session *s, const Mr__Request *m, usec_t deadline);
+void query_purge(struct session *s, const Mr__Request *m, usec_t deadline);
+void query_purge_ready(struct session *s, const Mr__Request *m, usec_t deadline);
+void query_set_aside(struct session *s, const Mr__Request *m, usec_t deadline);
+
+#define TEXT_NO_PARTITION "the mailbox has no such partition"
+
+#endif

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Takes messages out of a mailbox: all of them, the ready ones of a subscription, or one that is set aside. A
+ * leader carries out such a query at most once, and never after the client's call has returned. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/level.h"
+#include "base/log.h"
+#include "gateway/query.h"
+
+/* A set-aside travels as a purge of this subscription. The name is invalid, so a shard that does not know the
+ * field `aside` purges nothing. */
+#define NO_SUBSCRIPTION "(none)"
+
+/* A copy that has no reply may still arrive at the same leader, also after the purge is done. So the next one
+ * waits until it has expired. */
+static enum err send_purge(struct partition_query *q, const struct map_partition *p, struct shard_link *l) {
+    struct query_part *part = &q->parts[p->number];
+    usec_t now = loop_now(l->gateway->loop);
+    if (now >= q->permit.until || (part->epoch == p->epoch && now < part->expires))
+        return ERR_BUSY;
+    part->epoch = p->epoch;
+    part->expires = now + REQUEST_COPY_US < q->permit.until ? now + REQUEST_COPY_US : q->permit.until;
+    usec_t expires = remote_clock_at(&l->clock, part->expires);
+    /* without the shard's clock, a copy that has expired long ago asks for it */
+    return SEND(l->link, purge_partition, .request = q->number, .partition = p->id, .aside = q->aside,
+                .ready_of = q->subscription, .expires = expires ? expires : 1);
+}
+
+void on_purge_partition_reply(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct shard_link *l = ctx;
+    struct gateway *g = l->gateway;
+    const Mr__PurgePartitionReply *m = header;
+    remote_clock_set(&l->clock, m->clock, loop_now(g->loop));
+    struct partition_query *q;
+    struct query_part *part = query_find_part(g, m->request, m->partition, &q);
+    if (!part)
+        return;
+    if (m->code == ERR_OK) {
+        q->purged += m->purged;
+        query_part_done(g, q, part);
+    } else if (err_advice((int)m->code) == ERR_ADVICE_RETRY) {
+        part->state = QUERY_WAITING;
+        part->expires = 0;
+    } else {
+        request_reply(g, q->session, q->client_request, (enum err)m->code,
+                      q->aside ? "no such message: it may have been settled or set aside meanwhile"
+                               : m->text);
+        query_free(g, q);
+    }
+}
+
+static void reply_done(struct gateway *g, const struct partition_query *q) {
+    SEND(sessions_find(g, q->session)->link, response, .request = q->client_request, .purged = q->purged);
+}
+
+/* ---- purge ---- */
+
+static void reply_purge(struct gateway *g, struct partition_query *q, const struct map_mailbox *box) {
+    if (!q->left) {
+        reply_done(g, q);
+        return;
+    }
+    char text[ERR_DETAIL_BYTES];
+    snprintf(text, sizeof text,
+             "only %zu of %zu partitions were purged in time; the others have no leader or did not reply",
+             q->count - q->left, q->count);
+    request_reply(g, q->session, q->client_request, ERR_TIMEOUT, text);
+}
+
+static const struct query_type purge_type = {.send = send_purge, .respond = reply_purge};
+
+/* With an empty `subscription`, all messages are purged. */
+static void begin_purge(struct session *s, const Mr__Request *m, const struct map_mailbox *box,
+                        const char *subscription, usec_t deadline) {
+    struct partition_query *q = query_new(&purge_type, s, m, box, deadline);
+    name_copy(q->subscription, subscription);
+    if (s->user[0]) /* the controller, which logs the other changes, does not see a purge */
+        log_event(LOG_INFO, EVENT_MAILBOX_ADMINISTRATION, box->name, "user %s: mailbox purge %s", s->user,
+                  box->name);
+    begin_query(s, q, box);
+}
+
+void query_purge(struct session *s, const Mr__Request *m, usec_t deadline) {
+    if (!query_finds(s, m, m->mailbox_purge->name, NULL))
+        return;
+    const struct map_mailbox *box = map_find(&s->gateway->map, m->mailbox_purge->name);
+    if (box->settings.stream)
+        request_reply(s->gateway, s->number, m->request, ERR_INVALID,
+                      "the mailbox is a stream, which cannot be purged: lower its --retain, or delete it");
+    else
+        begin_purge(s, m, box, "", deadline);
+}
+
+void query_purge_ready(struct session *s, const Mr__Request *m, usec_t deadline) {
+    struct map_resolved name;
+    const struct map_mailbox *box = map_resolve(&s->gateway->map, m->mailbox_purge_ready->name, &name);
+    const char *subscription = name.subscription[0] ? name.subscription : "default";
+    if (query_finds(s, m, name.mailbox, subscription))
+        begin_purge(s, m, box, subscription, deadline);
+}
+
+/* ---- set aside ---- */
+
+static void reply_set_aside(struct gateway *g, struct partition_query *q, const struct map_mailbox *box) {
+    if (q->left)
+        request_reply(g, q->session, q->client_request, ERR_TIMEOUT,
+                      "the partition has no leader, or did not reply in time");
+    else
+        reply_done(g, q);
+}
+
+static const struct query_type set_aside_type = {.send = send_purge, .respond = reply_set_aside};
+
+static void begin_set_aside(struct session *s, const Mr__Request *m, const struct map_mailbox *box,
+                            usec_t deadline) {
+    struct partition_query *q = query_new(&set_aside_type, s, m, box, deadline);
+    snprintf(q->subscription, sizeof q->subscription, NO_SUBSCRIPTION);
+    q->aside = message_copy(m->mailbox_set_aside);
+    query_only(q, q->aside->partition);
+    if (!q->aside->only_checks && s->user[0])
+        log_event(LOG_INFO, EVENT_MAILBOX_ADMINISTRATION, box->name,
+                  "user %s: mailbox set-aside %s %u/%" PRIu64, s->user, box->name, q->aside->partition,
+                  q->aside->offset);
+    begin_query(s, q, box);
+}
+
+void query_set_aside(struct session *s, const Mr__Request *m, usec_t deadline) {
+    const Mr__MailboxSetAside *what = m->mailbox_set_aside;
+    struct map *map = &s->gateway->map;
+    char text[ERR_DETAIL_BYTES], queue[ROUTE_NAME_BYTES], address[ROUTE_ADDRESS_BYTES];
+    struct map_resolved name;
+    enum err code = map_missing(map, what->name, what->subscription, text);
+    const struct map_mailbox *box = map_resolve(map, what->name, &name);
+    if (!code) {
+        route_aside(box->name, box->settings.declared_name, queue, address);
+        map_resolve(map, address, &name);
+        code = rights_on_address(s, MAY_FEED, address, &name, text) ? ERR_OK : rights_refusal(s);
+    }
+    if (code)
+        request_reply(s->gateway, s->number, m->request, code, text);
+    else if (map->level < LEVEL_TENANTS)
+        request_reply(s->gateway, s->number, m->request, ERR_VERSION, TEXT_UNFINISHED);
+    else if (what->partition >= box->partition_count)
+        request_reply(s->gateway, s->number, m->request, ERR_INVALID, TEXT_NO_PARTITION);
+    else
+        begin_set_aside(s, m, box, deadline);
+}

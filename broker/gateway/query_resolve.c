@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Finds the mailbox and the subscription of an address. The map answers, except for a mailbox with a
+ * lifetime: only its leader knows whether such a mailbox has just ended. */
+#include "base/level.h"
+#include "gateway/query.h"
+
+/* `box` is NULL if the mailbox is missing. */
+static void reply_resolved(const struct session *s, uint64_t request, const struct map_mailbox *box,
+                           const char *mailbox, const char *subscription) {
+    Mr__Resolved resolved = MR__RESOLVED__INIT;
+    Mr__Settings settings;
+    resolved.mailbox = (char *)(uintptr_t)mailbox;
+    resolved.subscription = (char *)(uintptr_t)subscription;
+    const struct vhost *host = vhosts_find(&s->gateway->vhosts, mailbox);
+    resolved.default_quorum = host && host->default_queue_type == VHOST_TYPE_QUORUM;
+    resolved.keeps_arguments = s->gateway->map.level >= LEVEL_TENANTS;
+    resolved.switches_dispatch = s->gateway->map.level >= LEVEL_RESILIENCE;
+    if (box) {
+        rewrite_settings(box, &settings);
+        resolved.id = box->id;
+        resolved.lacks_subscription = subscription[0] && !map_has_subscription(box, subscription);
+        resolved.settings = &settings;
+        resolved.declaration = (ProtobufCBinaryData){box->declaration_size, box->declaration};
+    }
+    SEND(s->link, response, .request = request, .what_case = MR__RESPONSE__WHAT_RESOLVED,
+         .resolved = &resolved);
+}
+
+static enum err send_touch(struct partition_query *q, const struct map_partition *p, struct shard_link *l) {
+    return SEND(l->link, show_partition, .request = q->number, .partition = p->id, .touch = true);
+}
+
+static void reply_found(struct gateway *g, struct partition_query *q, const struct map_mailbox *box) {
+    reply_resolved(sessions_find(g, q->session), q->client_request, box, box->name, q->subscription);
+}
+
+/* The client asks again after this error. */
+static void reply_ended(struct gateway *g, const struct partition_query *q) {
+    request_reply(g, q->session, q->client_request, ERR_UNAVAILABLE, "the mailbox is being deleted");
+}
+
+static void on_touched(struct gateway *g, struct partition_query *q, struct query_part *part,
+                       const Mr__ShowPartitionReply *reply) {
+    if (err_advice((int)reply->code) == ERR_ADVICE_RETRY) {
+        part->state = QUERY_WAITING;
+    } else if (reply->code == ERR_NOT_FOUND) {
+        reply_ended(g, q);
+        query_free(g, q);
+    } else {
+        query_part_done(g, q, part);
+    }
+}
+
+static const struct query_type resolve_type = {.send = send_touch,
+                                               .on_shown = on_touched,
+                                               .respond = reply_found,
+                                               .respond_deleted = reply_ended,
+                                               .timeout = SHOW_TIMEOUT_US};
+
+void query_resolve(struct session *s, const Mr__Request *m, usec_t deadline) {
+    struct gateway *g = s->gateway;
+    char text[ERR_DETAIL_BYTES];
+    struct map_resolved name;
+    const struct map_mailbox *box = map_resolve(&g->map, m->mailbox_resolve->name, &name);
+    enum err code = map_missing(&g->map, name.mailbox, NULL, text);
+    if (code && session_park(s, parked_name(name.mailbox), NULL, &code, text))
+        return;
+    if (code && code != ERR_NOT_FOUND) {
+        request_reply(g, s->number, m->request, code, text);
+        return;
+    }
+    if (code || !settings_have_lifetime(&box->settings)) {
+        reply_resolved(s, m->request, box, name.mailbox, name.subscription);
+        return;
+    }
+    struct partition_query *q = query_new(&resolve_type, s, m, box, deadline);
+    name_copy(q->subscription, name.subscription);
+    query_only(q, 0);
+    begin_query(s, q, box);
+}
