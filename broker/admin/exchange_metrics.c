@@ -8,6 +8,7 @@
 
 #include "admin/mailbox_metrics.h"
 #include "admin/metrics.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "front/access.h"
 #include "model/queue_names.h"
@@ -37,7 +38,7 @@ static void add_series(struct text *out, const char *name, const mr_traffic *t, 
 
 void exchange_metrics_add(const mr_traffic_list *list, struct text *out) {
     mr_traffic *all = xcalloc(list->count + 1, sizeof *all);
-    const mr_traffic *end = all + (list->count < EXCHANGE_METRICS_MAX ? list->count : EXCHANGE_METRICS_MAX);
+    const mr_traffic *end = all + MIN(list->count, EXCHANGE_METRICS_MAX);
     for (size_t i = 0; i < list->count; i++)
         all[i] = *list->exchanges[i];
     qsort(all, list->count, sizeof *all, by_rank);

@@ -9,6 +9,7 @@
 
 #include "admin/http.h"
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "wire/loop.h"
 
@@ -105,5 +106,5 @@ usec_t door_wait(const struct door *d) {
     if (!d->paused_until && !d->callers)
         return USEC_NEVER;
     usec_t wait = (d->paused_until ? d->paused_until : d->callers->deadline) - clock_now();
-    return wait > 0 ? wait : 0;
+    return MAX(wait, 0);
 }

@@ -5,6 +5,7 @@
 #include <pthread.h>
 
 #include "admin/api.h"
+#include "base/minmax.h"
 
 enum {
     MS_MAX = 30000,
@@ -28,7 +29,7 @@ void list_budget_start(void) {
 }
 
 static void set_deadline(int64_t ms) {
-    deadline_ms = ms < MS_MAX ? ms : MS_MAX;
+    deadline_ms = MIN(ms, MS_MAX);
 }
 
 void list_budget_adapt(size_t count) {

@@ -12,6 +12,7 @@
 #include "amqp/v091/content.h"
 #include "base/base64.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "base/utf8.h"
 #include "client/json/json.h"
 #include "client/lib/proxy.h"
@@ -260,7 +261,7 @@ static void add_base64(struct text *out, const uint8_t *bytes, size_t size) {
     enum { PIECE_BYTES = 3 * 1024 }; /* needs no padding */
     char piece[PIECE_BYTES / 3 * 4 + 1];
     for (size_t at = 0; at < size; at += PIECE_BYTES) {
-        size_t count = size - at < PIECE_BYTES ? size - at : PIECE_BYTES;
+        size_t count = MIN(size - at, PIECE_BYTES);
         sodium_bin2base64(piece, sizeof piece, bytes + at, count, sodium_base64_VARIANT_ORIGINAL);
         text_add_bytes(out, piece, strlen(piece));
     }
@@ -318,7 +319,7 @@ bool queue_fetch(struct inquiry *q) {
     if (!read_getting(q, &g) || !open_consumer(q, &g))
         return false;
     usec_t until = clock_now() + WAIT_MS * USEC_MS;
-    g.wanted = g.wanted < GET_MESSAGES_MAX ? g.wanted : GET_MESSAGES_MAX;
+    g.wanted = MIN(g.wanted, GET_MESSAGES_MAX);
     g.messages = (mr_message **)pool_alloc(&q->pool, g.wanted * sizeof(mr_message *));
     text_add(&q->answer.body, "[");
     while (g.count < g.wanted && !http_given_up(q->request) && fetch_next(q, &g))

@@ -5,6 +5,7 @@
 #include "admin/provisioning.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/search.h"
 #include "base/states.h"
 #include "client/json/vhost.h"
 #include "client/lib/proxy.h"
@@ -34,15 +35,7 @@ bool vhost_exists(struct inquiry *q) {
 
 /* The mailboxes of a virtual host other than "/" follow each other. */
 static size_t first_from(const mr_stats *stats, const char *prefix) {
-    size_t low = 0, high = stats->count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (strcmp(stats->mailboxes[middle]->name, prefix) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, 0, stats->count, strcmp(stats->mailboxes[i]->name, prefix) < 0);
 }
 
 /* Every node serves every host. NULL: not known. */

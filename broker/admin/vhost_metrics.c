@@ -8,6 +8,7 @@
 
 #include "admin/mailbox_metrics.h"
 #include "admin/metrics.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "front/access.h"
 #include "model/vhosts.h"
@@ -55,7 +56,7 @@ bool vhost_metrics_hidden(const char *labels, mr_client *reader) {
 
 void vhost_metrics_add(const mr_vhost_list *list, struct text *out) {
     struct ranked *all = xcalloc(list->count + 1, sizeof *all);
-    const struct ranked *end = all + (list->count < VHOST_METRICS_MAX ? list->count : VHOST_METRICS_MAX);
+    const struct ranked *end = all + MIN(list->count, VHOST_METRICS_MAX);
     for (size_t i = 0; i < list->count; i++)
         all[i] = rank(list->vhosts[i]);
     qsort(all, list->count, sizeof *all, by_rank);

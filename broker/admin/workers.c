@@ -6,6 +6,7 @@
 
 #include "admin/errors.h"
 #include "admin/lane.h"
+#include "base/minmax.h"
 #include "base/now.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
@@ -116,7 +117,7 @@ static void *run(void *worker) {
     struct worker *w = worker;
     for (int64_t next_ms = now_ms();;) {
         int64_t again_ms = api_drop_snapshots(w->api);
-        lane_serve(w->lane, again_ms < next_ms ? again_ms : next_ms);
+        lane_serve(w->lane, MIN(again_ms, next_ms));
         if (now_ms() < next_ms)
             continue;
         int64_t start = now_ms();
@@ -124,8 +125,8 @@ static void *run(void *worker) {
             logins_sweep(w->api->logins);
         collector_run(&w->api->collector);
         int64_t period = (now_ms() - start) * 100 / API_COLLECT_PERCENT;
-        period = period < API_COLLECT_MS_MAX ? period : API_COLLECT_MS_MAX;
-        next_ms = start + (period > HISTORY_STEP_S * 1000 ? period : HISTORY_STEP_S * 1000);
+        period = MIN(period, API_COLLECT_MS_MAX);
+        next_ms = start + MAX(period, HISTORY_STEP_S * 1000);
     }
     return NULL;
 }

@@ -8,6 +8,7 @@
 #include "amqp/server.h"
 #include "base/counters.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "config/memory.h"
 #include "supervisor/footprint.h"
 
@@ -20,10 +21,10 @@ size_t backstop_overshoot(const struct server *s) {
     for (const struct host *h = s->hosts.by_prefix; h; h = h->hh.next) {
         const struct tenant *t = h->context;
         size_t most = t->connections_count * MEMORY_ASSURED_BYTES + DIRECTIONS * s->config->message_bytes_max;
-        sum += h->account.used < most ? h->account.used : most;
+        sum += MIN(h->account.used, most);
         most_of_all += most;
     }
-    return sum < most_of_all ? sum : most_of_all;
+    return MIN(sum, most_of_all);
 }
 
 static size_t freed_by_closing(const struct connection *c) {

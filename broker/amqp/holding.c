@@ -17,6 +17,7 @@
 #include "amqp/server.h"
 #include "base/counters.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 
 #define LOOK_USEC   (250 * USEC_MS)
@@ -106,7 +107,7 @@ static usec_t publish_deadline(const struct connection *c) {
     if (!c->holding.backlog_since || timeout <= GRACE_USEC)
         return now + timeout;
     usec_t deadline = c->holding.backlog_since + timeout;
-    return deadline > now + GRACE_USEC ? deadline : now + GRACE_USEC;
+    return MAX(deadline, now + GRACE_USEC);
 }
 
 static void note_timeout(struct connection *c) {

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 
 #define STALLED_USEC (100 * USEC_MS)
@@ -102,9 +103,7 @@ bool jobs_add(struct jobs *jobs, struct job *job) {
 }
 
 void jobs_finish(struct jobs *jobs, usec_t timeout) {
-    struct timespec until;
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += timeout / USEC_S;
+    struct timespec until = clock_after(CLOCK_REALTIME, timeout);
     pthread_mutex_lock(&jobs->lock);
     while ((jobs->waiting || jobs->running) &&
            pthread_cond_timedwait(&jobs->finished, &jobs->lock, &until) == 0) {

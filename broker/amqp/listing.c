@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "amqp/server.h"
+#include "base/minmax.h"
 #include "base/utf8.h"
 #include "base/xalloc.h"
 #include "front/access.h"
@@ -51,7 +52,7 @@ static void add_traffic(struct connection *c, Mr__Connection *m) {
         c->newer = now;
     }
     usec_t span = now.at - c->older.at;
-    double seconds = (double)(span > RATE_USEC ? span : RATE_USEC) / USEC_S;
+    double seconds = (double)MAX(span, RATE_USEC) / USEC_S;
     m->received_bytes = now.received;
     m->sent_bytes = now.sent;
     m->received_per_s = (double)(now.received - c->older.received) / seconds;

@@ -12,6 +12,7 @@
 #include "amqp/server.h"
 #include "base/counters.h"
 #include "base/log.h"
+#include "base/minmax.h"
 
 #define SPREAD_USEC   (60 * USEC_S)   /* from the first connection that leaves to the last */
 #define GAP_USEC      (100 * USEC_MS) /* between two, at most */
@@ -35,7 +36,7 @@ static void let_leave(struct server *s, usec_t now) {
     struct retirement *r = &s->retirement;
     if (!r->gap) {
         usec_t even = SPREAD_USEC / (usec_t)s->connections_count;
-        r->gap = even < GAP_USEC ? even : GAP_USEC;
+        r->gap = MIN(even, GAP_USEC);
         r->next_at = now;
         log_event(LOG_INFO, r->inactive ? EVENT_SITE : EVENT_UPGRADE, s->config->node,
                   r->inactive ? "this site stands by: closing %zu AMQP connections"
@@ -75,7 +76,7 @@ static void on_timer(struct loop_timer *timer) {
     begun |= end_patience(s, now);
     if (!r->since && !(begun && s->connections))
         return;
-    usec_t pause = !s->connections || begun ? LOOK_USEC : left < SPREAD_USEC ? left : SPREAD_USEC;
+    usec_t pause = !s->connections || begun ? LOOK_USEC : MIN(left, SPREAD_USEC);
     loop_timer_start(s->loop, timer, now + pause);
 }
 

@@ -12,6 +12,7 @@
 #include "amqp/bell.h"
 #include "amqp/server.h"
 #include "base/log.h"
+#include "base/minmax.h"
 
 enum {
     BUFFERS_PART = 64, /* of the process's part of the limit, for the buffers of a few busy consumers */
@@ -50,7 +51,7 @@ bool connection_may_fetch(struct connection *c) {
 static size_t tight_buffer_bytes(const struct tenant *t) {
     int64_t room = account_room(&t->host->uses[USE_DELIVERIES]);
     size_t bytes = room > 0 ? (size_t)room / TIGHT_PART / (1 + t->consumers_count) : 0;
-    return bytes < BUFFER_BYTES_MAX ? bytes : BUFFER_BYTES_MAX;
+    return MIN(bytes, BUFFER_BYTES_MAX);
 }
 
 /* A small buffer slows a fast consumer, and large ones let a few slow consumers end the ample supply. */
@@ -62,7 +63,7 @@ static size_t buffer_bytes(const struct connection *c) {
     size_t most = connection_fetches_ahead(c) ? BUFFER_BYTES_MAX : tight_buffer_bytes(c->tenant);
     if (bytes > most)
         bytes = most;
-    return bytes > BUFFER_BYTES_MIN ? bytes : BUFFER_BYTES_MIN;
+    return MAX(bytes, BUFFER_BYTES_MIN);
 }
 
 struct proxy_supply supply_limits(const struct connection *c) {

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/matcher.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
 
@@ -238,7 +239,7 @@ static unsigned walkers_follow_metadata(struct control *c, usec_t now) {
 usec_t control_slice_applied_at(const struct control *c) {
     usec_t latest = 0;
     for (const struct walker *w = c->walkers; w; w = w->hh.next)
-        latest = w->applied_at > latest ? w->applied_at : latest;
+        latest = MAX(w->applied_at, latest);
     return latest;
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
 
@@ -87,7 +88,7 @@ static uint64_t bytes_for_node(const struct control *c, const char *site, const 
             continue;
         uint64_t share = u->bytes * (replicas - 1) / (size.usable - 1);
         share += share / 2; /* shares are uneven */
-        sum += share < u->bytes ? share : u->bytes;
+        sum += MIN(share, u->bytes);
     }
     return sum;
 }

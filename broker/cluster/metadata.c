@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 #include "cluster/metadata_private.h"
 
@@ -122,32 +123,18 @@ struct mailbox_slot *metadata_slot_named(const struct metadata *m, const char *n
  * A walk asks for one item after the other, so first try the place after the last result. */
 static size_t mailbox_at(const struct metadata *m, uint64_t id) {
     static _Thread_local size_t last;
-    size_t low = 0, high = m->mailboxes_count;
+    size_t high = m->mailboxes_count;
     if (last + 1 < high && m->mailboxes[last]->mailbox.id < id && id <= m->mailboxes[last + 1]->mailbox.id)
         return ++last;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (m->mailboxes[middle]->mailbox.id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return last = low;
+    return last = LOWER_BOUND(i, 0, high, m->mailboxes[i]->mailbox.id < id);
 }
 
 static size_t partition_at(const struct metadata *m, uint64_t id) {
     static _Thread_local size_t last;
-    size_t low = 0, high = m->partitions_count;
+    size_t high = m->partitions_count;
     if (last + 1 < high && m->partitions[last]->id < id && id <= m->partitions[last + 1]->id)
         return ++last;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (m->partitions[middle]->id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return last = low;
+    return last = LOWER_BOUND(i, 0, high, m->partitions[i]->id < id);
 }
 
 void metadata_insert_mailbox(struct metadata *m, struct mailbox_slot *slot) {
@@ -266,15 +253,7 @@ static int drop_compare(const struct metadata_drop *d, uint64_t partition, membe
 }
 
 static size_t drop_at(const struct metadata *m, uint64_t partition, member_t member) {
-    size_t low = 0, high = m->drops_count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (drop_compare(&m->drops[middle], partition, member) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, 0, m->drops_count, drop_compare(&m->drops[i], partition, member) < 0);
 }
 
 size_t metadata_drop_first(const struct metadata *m, uint64_t partition) {

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 
 /* These numbers are an effect of a log entry, so others need another release level. */
@@ -100,12 +101,12 @@ uint64_t quota_for_replies(const struct metadata *m, const char *name) {
         if (!r->bytes_max)
             continue;
         uint64_t share = bytes_left(use_of(m, r, NULL)) / REPLY_SHARES;
-        bytes = share < bytes ? share : bytes;
+        bytes = MIN(share, bytes);
         limited = true;
     }
     if (!limited)
         return 0;
-    return bytes < REPLY_BYTES_MIN ? REPLY_BYTES_MIN : bytes;
+    return MAX(bytes, REPLY_BYTES_MIN);
 }
 
 static struct quota_use *use_in(struct quota_sums *sums, const struct metadata *m,

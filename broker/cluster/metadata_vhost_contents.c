@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/hash.h"
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "cluster/metadata_private.h"
@@ -41,12 +42,7 @@ static void contents_drop_if_empty(struct metadata *m, struct vhost_contents *c)
 }
 
 void metadata_contents_clear(struct metadata *m) {
-    struct vhost_contents *c = m->contents, *next;
-    HASH_CLEAR(hh, m->contents);
-    for (; c; c = next) {
-        next = c->hh.next;
-        free(c);
-    }
+    HASH_FREE_ALL(m->contents, free);
 }
 
 /* ---- mailboxes ---- */

@@ -9,6 +9,7 @@
  */
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "cluster/placement_private.h"
 
@@ -157,13 +158,9 @@ static void exchange(struct round *r, struct bin *from, uint64_t ceiling) {
     }
 }
 
-static uint64_t larger(uint64_t a, uint64_t b) {
-    return a > b ? a : b;
-}
-
 static void cool_down(struct round *r, struct bin *b, uint64_t mean, bool beside_cold) {
-    uint64_t hot = larger(mean * (beside_cold ? 100 : HOT_PERCENT), b->largest * HOT_PERCENT) / 100;
-    uint64_t goal = larger(mean * (beside_cold ? 100 : GOAL_PERCENT), b->largest * GOAL_PERCENT) / 100;
+    uint64_t hot = MAX(mean * (beside_cold ? 100 : HOT_PERCENT), b->largest * HOT_PERCENT) / 100;
+    uint64_t goal = MAX(mean * (beside_cold ? 100 : GOAL_PERCENT), b->largest * GOAL_PERCENT) / 100;
     uint64_t ceiling = b->load * CEILING_PERCENT / 100;
     size_t before = r->moves_count;
     for (int copy = 0; copy < 2 && b->load > hot; copy++) {
@@ -204,9 +201,9 @@ static void fill(struct round *r, const struct placement_node *only) {
             continue;
         struct bin *b = &r->bins[only ? shard : n - v->nodes];
         b->before = b->load += u->load;
-        b->largest = larger(b->largest, u->load);
+        b->largest = MAX(b->largest, u->load);
         /* The median outlasts the load. Do not move a partition that has become quiet. */
-        if (u->load >= USAGE_BUSY && larger(u->rates[0], u->rates[1]) >= u->load / 4 &&
+        if (u->load >= USAGE_BUSY && MAX(u->rates[0], u->rates[1]) >= u->load / 4 &&
             plan_may_balance(r->plan, p) && !plan_leader_is_pinned(r->plan, p))
             r->items[r->items_count++] = (struct item){.p = p, .load = u->load, .bin = b};
     }

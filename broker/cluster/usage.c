@@ -4,24 +4,20 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 
 enum { SMALL_BYTES = 1 << 20 };
 
+static void shard_usage_free(struct shard_usage *s) {
+    free(s->waits);
+    free(s);
+}
+
 void usage_free(struct usage *u) {
-    struct partition_usage *p = u->partitions;
-    struct shard_usage *s = u->shards;
-    HASH_CLEAR(hh, u->partitions);
-    HASH_CLEAR(hh, u->shards);
-    for (struct partition_usage *next; p; p = next) {
-        next = p->hh.next;
-        free(p);
-    }
-    for (struct shard_usage *next; s; s = next) {
-        next = s->hh.next;
-        free(s->waits);
-        free(s);
-    }
+    HASH_FREE_ALL(u->partitions, free);
+    HASH_FREE_ALL(u->shards, shard_usage_free);
 }
 
 const struct partition_usage *usage_of(const struct usage *u, uint64_t partition) {
@@ -83,7 +79,7 @@ static int by_value(const void *a, const void *b) {
 static bool roll_partition(struct partition_usage *p, usec_t window) {
     uint64_t sorted[USAGE_WINDOWS];
     memmove(p->rates + 1, p->rates, sizeof p->rates - sizeof *p->rates);
-    p->rates[0] = p->work * USEC_S / (uint64_t)(p->period > window ? p->period : window);
+    p->rates[0] = p->work * USEC_S / (uint64_t)MAX(p->period, window);
     p->work = 0;
     p->period = 0;
     memcpy(sorted, p->rates, sizeof sorted);

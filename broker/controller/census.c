@@ -10,6 +10,7 @@
 #include <utlist.h>
 
 #include "base/level.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
 #include "peering/census.h"
@@ -53,7 +54,7 @@ static void send_limits(struct controller_link *l, struct census_entry *limits, 
     size_t count = HASH_COUNT(limits);
     for (size_t at = 0; at < count || (replaces && !at); at += FRAME_LIMITS)
         SEND(l->link, census_limits, .items = items + at, .replaces = replaces && !at,
-             .n_items = count - at < FRAME_LIMITS ? count - at : FRAME_LIMITS);
+             .n_items = MIN(count - at, FRAME_LIMITS));
     free(items);
 }
 
@@ -283,7 +284,7 @@ void census_serve(struct controller_process *p, struct controller_link *l, uint6
     }
     for (const struct census_entry *e = p->census.limits; e && !count; e = e->hh.next)
         census_at(&sums, e->item.key);
-    usec_t timeout = m->deadline_us / 2 < CLUSTER_US ? m->deadline_us / 2 : CLUSTER_US;
+    usec_t timeout = MIN(m->deadline_us / 2, CLUSTER_US);
     begin(p, l, NEW(census_ask, .number = number, .keys = keys, .n_keys = count), true, timeout)->sums = sums;
 }
 

@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/lineage.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "controller/core/core.h"
 #include "controller/spare.h"
@@ -128,7 +129,7 @@ enum err rescue_open(const struct config *config, const struct journal_options *
     bool is_damaged = !c.is_newer && (behind || !c.whole);
     if (is_damaged && metadata_nodes_in(best) < 3 && metadata_node_named(best, config->node)) {
         journal_close(*out);
-        err = replace_journal(config, best, epoch > c.promise ? epoch : c.promise, aside, detail);
+        err = replace_journal(config, best, MAX(epoch, c.promise), aside, detail);
         if (err == ERR_OK) {
             log_event(LOG_WARN, EVENT_DAMAGE, "metadata",
                       "metadata: the journal was damaged; repaired it from the spare copy. The old one is in "

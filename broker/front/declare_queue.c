@@ -45,10 +45,10 @@ bool declare_not_found(struct declarer *d, const char *kind, const char *name) {
 }
 
 bool declare_permitted(struct declarer *d, enum user_action action, const char *kind, const char *name) {
-    usec_t deadline = expression_clock() + MATCH_MS * USEC_MS;
+    usec_t deadline = monotonic_us() + MATCH_MS * USEC_MS;
     enum user_answer result;
     while ((result = access_on_name(d->client, action, d->prefix, name)) == ANSWER_PENDING &&
-           expression_clock() < deadline)
+           monotonic_us() < deadline)
         matcher_wait();
     if (result == ANSWER_PENDING) {
         d->error = (mr_error){.code = MR_ETIMEOUT, .advice = MR_RETRYABLE, .text = PERMISSION_TEXT_PENDING};

@@ -4,6 +4,7 @@
  * Lend.drain; each leader delivers, then returns the rest of the credit with the number of its ready
  * messages. Each fetch starts with another partition.
  */
+#include "base/minmax.h"
 #include "gateway/gateway_private.h"
 
 enum { FETCH_STEP_MESSAGES = 1024, FETCH_STEP_BYTES = 4 << 20 };
@@ -28,7 +29,7 @@ void fetch_continue(struct gateway *g, struct consumer *c) {
     if (!f->partitions || part->state != PART_ATTACHED || part->drains || consumer_paused(&g->consumers, c))
         return;
     uint32_t left = f->wanted > f->got ? f->wanted - f->got : 0, most = f->single ? 1 : FETCH_STEP_MESSAGES;
-    f->asked = left < most ? left : most;
+    f->asked = MIN(left, most);
     f->got_before = f->got;
     if (consume_lend(g, part,
                      NEW(lend, .more = f->asked, .drain = true,

@@ -6,6 +6,7 @@
 #include <utlist.h>
 
 #include "base/matcher.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "wire/turn_meter.h"
 
@@ -51,7 +52,7 @@ static enum list_step begin(struct list *l) {
         return LIST_GO_ON;
     l->ids = xcalloc(HASH_CNT(hh_id, first) + 1, sizeof *l->ids);
     for (const struct map_mailbox *box = first; box; box = box->hh_id.next) {
-        l->youngest = box->id > l->youngest ? box->id : l->youngest;
+        l->youngest = MAX(box->id, l->youngest);
         if (!l->kind->wants || l->kind->wants(l->ctx, box))
             l->ids[l->count++] = box->id;
     }

@@ -11,6 +11,7 @@
 #include <utlist.h>
 
 #include "base/log.h"
+#include "base/minmax.h"
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
@@ -142,7 +143,7 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
     info.down = down;
     info.n_down = list_down(s->gateway, box, down);
     info.limited = settings_refuse_when_full(&box->settings);
-    info.level = s->gateway->map.level > LEVEL_OLDEST ? s->gateway->map.level : LEVEL_OLDEST;
+    info.level = MAX(s->gateway->map.level, LEVEL_OLDEST);
     /* at a limit, the order of publishing decides which messages stay */
     info.priorities = box->settings.max_messages || box->settings.max_bytes ? 0 : box->settings.priorities;
     info.drops_oldest = settings_drop_oldest(&box->settings);

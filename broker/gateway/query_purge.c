@@ -6,6 +6,7 @@
 
 #include "base/level.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "gateway/query.h"
 
 /* A set-aside travels as a purge of this subscription. The name is invalid, so a shard that does not know the
@@ -20,7 +21,7 @@ static enum err send_purge(struct partition_query *q, const struct map_partition
     if (now >= q->permit.until || (part->epoch == p->epoch && now < part->expires))
         return ERR_BUSY;
     part->epoch = p->epoch;
-    part->expires = now + REQUEST_COPY_US < q->permit.until ? now + REQUEST_COPY_US : q->permit.until;
+    part->expires = MIN(now + REQUEST_COPY_US, q->permit.until);
     usec_t expires = remote_clock_at(&l->clock, part->expires);
     /* without the shard's clock, a copy that has expired long ago asks for it */
     return SEND(l->link, purge_partition, .request = q->number, .partition = p->id, .aside = q->aside,

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/level.h"
+#include "base/minmax.h"
 #include "gateway/query.h"
 #include "testing/mutation.h"
 
@@ -63,8 +64,7 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
     struct session *s = ctx;
     const Mr__Request *m = header;
     usec_t left = m->deadline_us > 0 ? m->deadline_us : REQUEST_DEADLINE_US;
-    usec_t deadline =
-        loop_now(s->gateway->loop) + (left < REQUEST_DEADLINE_MAX_US ? left : REQUEST_DEADLINE_MAX_US);
+    usec_t deadline = loop_now(s->gateway->loop) + MIN(left, REQUEST_DEADLINE_MAX_US);
     char text[ERR_DETAIL_BYTES];
     enum err code = ERR_OK;
     if (m->expires && m->expires <= loop_now(s->gateway->loop) && !MUTATED(requests_never_expire)) {

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <utlist.h>
 
+#include "base/hash.h"
 #include "base/xalloc.h"
 
 enum {
@@ -35,12 +36,7 @@ bool changed_names_add(struct changed_names *set, const char *name) {
 }
 
 static void clear_names(struct changed_names *set) {
-    struct changed_name *n = set->first;
-    HASH_CLEAR(hh, set->first);
-    for (struct changed_name *next; n; n = next) {
-        next = n->hh.next;
-        free(n);
-    }
+    HASH_FREE_ALL(set->first, free);
     set->overflowed = false;
 }
 
@@ -175,12 +171,7 @@ void watch_end(struct stats_watch *w, bool complete) {
 }
 
 void watch_reset(struct stats_watch *w) {
-    struct shard_mark *known = w->marks;
-    HASH_CLEAR(hh, w->marks);
-    for (struct shard_mark *next; known; known = next) {
-        next = known->hh.next;
-        free(known);
-    }
+    HASH_FREE_ALL(w->marks, free);
     clear_names(&w->selected);
     roles_clear(&w->roles);
 }

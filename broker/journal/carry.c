@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/crc.h"
 #include "base/large.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "journal/internal.h"
 
@@ -87,7 +88,7 @@ static bool read_part(struct journal *j, struct carry *c, size_t total) {
     struct record header;
     size_t from = e->size ? e->size : RECORD_HEADER_BYTES,
            end = from + j->state.step * JOURNAL_STEP_ITEM_BYTES, got = 0;
-    end = end < total ? end : total;
+    end = MIN(end, total);
     large_grow(&e->data, &e->capacity, total, 1);
     enum err err =
         store_read(&j->store, c->at.segment, c->at.offset + e->size, e->data + e->size, end - e->size, &got);

@@ -5,10 +5,11 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <sys/param.h>
 #include <time.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
+#include "base/now.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 
@@ -44,12 +45,6 @@ static struct journal_job *dequeue(struct queue *q) {
     return job;
 }
 
-static usec_t now(void) {
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (usec_t)t.tv_sec * 1000000 + t.tv_nsec / 1000;
-}
-
 /* Called with the mutex, which is released while this waits. False: the time has come. */
 static bool wait_for_work(struct commit_thread *t, usec_t until) {
     if (until == USEC_NEVER)
@@ -62,7 +57,7 @@ static bool wait_for_work(struct commit_thread *t, usec_t until) {
  * nothing, and queued removals may free space. */
 static bool wait_for_space(void *thread) {
     struct commit_thread *t = thread;
-    usec_t until = now() + COMMIT_SPACE_PAUSE_US;
+    usec_t until = monotonic_us() + COMMIT_SPACE_PAUSE_US;
     /* A segment must not be sealed before the next one exists: after a restart, that would look like a lost
      * end of the journal. A seal only makes the start faster. */
     while (t->ready.first && t->ready.first->kind == JOB_SEAL)
@@ -87,9 +82,9 @@ static usec_t next_free_step(const struct commit_thread *t) {
 }
 
 static void free_step(struct commit_thread *t) {
-    usec_t began = now();
+    usec_t began = monotonic_us();
     bool hurry = store_free_step(t->store);
-    usec_t ended = now(), pause = hurry ? 0 : COMMIT_FREE_PAUSE_FACTOR * (ended - began);
+    usec_t ended = monotonic_us(), pause = hurry ? 0 : COMMIT_FREE_PAUSE_FACTOR * (ended - began);
     t->free_at = ended + MIN(pause, COMMIT_FREE_PAUSE_US_MAX);
 }
 
@@ -105,22 +100,22 @@ static void *commit_main(void *arg) {
             queue_clear(&t->chores);
         }
         t->unsynced.urgent |= t->stop && t->unsynced.last;
-        bool idle = !turns && !t->ready.first && now() < next_sync(t);
+        bool idle = !turns && !t->ready.first && monotonic_us() < next_sync(t);
         if (idle && t->stop)
             break;
-        if (idle && now() < next_free_step(t)) {
+        if (idle && monotonic_us() < next_free_step(t)) {
             wait_for_work(t, MIN(next_sync(t), next_free_step(t)));
             continue;
         }
         pthread_mutex_unlock(&t->mutex);
         if (!t->unsynced.last)
-            t->sync_at = now() + JOURNAL_LATE_SYNC_US;
+            t->sync_at = monotonic_us() + JOURNAL_LATE_SYNC_US;
         job_write_turns(turns, &t->unsynced);
-        if (t->ready.first || now() >= next_sync(t)) /* a chore relies on the turns before it */
+        if (t->ready.first || monotonic_us() >= next_sync(t)) /* a chore relies on the turns before it */
             job_sync_turns(&t->unsynced);
         if (t->ready.first) /* only one, so that turns do not wait for all of them */
             job_run_chore(dequeue(&t->ready));
-        if (now() >= next_free_step(t))
+        if (monotonic_us() >= next_free_step(t))
             free_step(t);
         pthread_mutex_lock(&t->mutex);
     }

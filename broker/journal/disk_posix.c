@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/counters.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "journal/disk.h"
 
@@ -198,16 +199,10 @@ static bool posix_prefetch(struct disk *d, struct disk_file *f, uint64_t offset,
     return cached;
 }
 
-static int64_t clock_usec(void) {
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (int64_t)t.tv_sec * 1000000 + t.tv_nsec / 1000;
-}
-
 static int posix_sync(struct disk *d, struct disk_file *f) {
-    int64_t began = clock_usec();
+    int64_t began = monotonic_us();
     int error = fdatasync(f->fd) == 0 ? 0 : errno;
-    counters_time(HISTOGRAM_journal_sync_seconds, clock_usec() - began, 1);
+    counters_time(HISTOGRAM_journal_sync_seconds, monotonic_us() - began, 1);
     return error;
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/large.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 
 static void settle(const struct live_list *l, struct live_cursor *c) {
@@ -18,25 +19,12 @@ static void settle(const struct live_list *l, struct live_cursor *c) {
 
 struct live_cursor live_from(const struct live_list *l, uint64_t index) {
     struct live_cursor c = {0};
-    size_t high = l->spans_count;
     if (!l->count)
         return c;
-    while (c.span + 1 < high) {
-        size_t middle = c.span + (high - c.span) / 2;
-        if (l->spans[middle].index <= index)
-            c.span = middle;
-        else
-            high = middle;
-    }
-    c.item = l->spans[c.span].first;
-    high = high < l->spans_count ? l->spans[high].first : l->count;
-    while (c.item < high) {
-        size_t middle = c.item + (high - c.item) / 2;
-        if (l->spans[c.span].index + l->items[middle].above < index)
-            c.item = middle + 1;
-        else
-            high = middle;
-    }
+    size_t next_span = LOWER_BOUND(i, 1, l->spans_count, l->spans[i].index <= index);
+    size_t end = next_span < l->spans_count ? l->spans[next_span].first : l->count;
+    c.span = next_span - 1;
+    c.item = LOWER_BOUND(i, l->spans[c.span].first, end, l->spans[c.span].index + l->items[i].above < index);
     settle(l, &c);
     return c;
 }

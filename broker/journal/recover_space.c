@@ -8,8 +8,8 @@
  */
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/param.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "journal/recover.h"
 

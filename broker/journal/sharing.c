@@ -4,8 +4,8 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
+#include "base/minmax.h"
 #include "base/shared.h"
 #include "base/xalloc.h"
 #include "journal/internal.h"

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/large.h"
+#include "base/search.h"
 #include "base/shared.h"
 #include "base/xalloc.h"
 #include "testing/mutation.h"
@@ -13,15 +14,7 @@
 /* ---- segments ---- */
 
 static size_t segment_place(const struct state *s, uint32_t number) {
-    size_t low = 0, high = s->segments_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (s->segments[middle]->number < number)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, 0, s->segments_count, s->segments[i]->number < number);
 }
 
 struct segment *segment_add(struct state *s, uint32_t number, uint32_t bytes, uint32_t end) {

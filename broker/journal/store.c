@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "base/check.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 
 static const char spare_name[] = "spare";
@@ -91,15 +92,7 @@ void store_path(const struct store *s, const char *name, char out[STORE_PATH_BYT
 
 /* The functions up to file_hold need the mutex. */
 static size_t place(const struct store *s, uint32_t number) {
-    size_t low = 0, high = s->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (s->files[middle]->number < number)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, 0, s->count, s->files[i]->number < number);
 }
 
 static struct store_file *find(const struct store *s, uint32_t number) {

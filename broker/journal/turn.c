@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/crc.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 
 struct turn *turn_new(uint64_t ticket) {
@@ -284,14 +285,7 @@ struct turn *writer_close_turn(struct writer *w) {
 }
 
 struct body *turn_find(const struct turn *t, struct position at) {
-    size_t low = 0, high = t->kept_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (position_before(t->kept[middle].at, at))
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, 0, t->kept_count, position_before(t->kept[i].at, at));
     bool found = low < t->kept_count && position_value(t->kept[low].at) == position_value(at);
     return found ? t->kept[low].body : NULL;
 }

@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 #include "proto/batch_body.h"
 
@@ -191,7 +192,7 @@ static void place_in_time(const struct dispatcher *d, struct admitted *a) {
     struct body *copy = body_copy(a->body->data, a->body->size);
     batch_finish_placed(
         &(struct batch_builder){.data = copy->data, .size = h->size, .capacity = h->size, .count = h->count},
-        &h->producer, h->sequence, h->after, first > least ? first : least);
+        &h->producer, h->sequence, h->after, MAX(first, least));
     body_drop(a->body);
     a->body = copy;
     batch_read_header(copy->data, &a->header);

@@ -8,6 +8,7 @@
  */
 #include <utlist.h>
 
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 #include "mailbox/hung.h"
 
@@ -77,7 +78,7 @@ static struct mailbox_effect *ready_add(const struct queue *q, uint64_t gateway)
     e->ready.gateway = gateway;
     e->ready.subscription = q->name;
     e->ready.messages = q->counts[MESSAGE_READY] + q->counts[MESSAGE_BLOCKED];
-    e->ready.message_bytes = q->refused_bytes > q->message_bytes ? q->refused_bytes : q->message_bytes;
+    e->ready.message_bytes = MAX(q->refused_bytes, q->message_bytes);
     e->ready.whom = READY_ALL;
     return e;
 }
@@ -245,8 +246,7 @@ static void repeat_later(struct queue *q) {
     while (c && quiet >= MAILBOX_READY_AGAIN_US && !has_room(c))
         c = c->next;
     if (c)
-        heap_put(&d->timers, &q->credit_timer,
-                 d->now + (quiet > MAILBOX_READY_AGAIN_US ? quiet : MAILBOX_READY_AGAIN_US));
+        heap_put(&d->timers, &q->credit_timer, d->now + MAX(quiet, MAILBOX_READY_AGAIN_US));
 }
 
 void on_credit_timer(struct queue *q) {

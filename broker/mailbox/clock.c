@@ -2,6 +2,7 @@
 /* Log time on the leader: where it starts, what the log says about it, and the way to wall time. */
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 
 enum { AGREEMENT_US_MAX = 100000 }; /* a new leader never gains more time than this on the old one */
@@ -43,7 +44,7 @@ int64_t mailbox_log_time(const struct mailbox *m, struct replica_clocks steady, 
     bool agrees = wall >= earliest - CLOCK_TOLERANCE_US && wall - CLOCK_TOLERANCE_US <= latest &&
                   wall <= earliest + AGREEMENT_US_MAX;
     int64_t time = agrees ? wall : earliest;
-    return time > m->ledger.last_stamp ? time : m->ledger.last_stamp;
+    return MAX(time, m->ledger.last_stamp);
 }
 
 /* ---- CLOCK entries ---- */

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "mailbox/annotate.h"
 #include "model/dead_letter_key.h"
 
@@ -178,7 +179,7 @@ static size_t own_headers(const struct batch_message *m, bool routed, size_t roo
         if (!equals(name, PROPERTIES_HEADER) && !equals(name, "amqp"))
             memmove(&out[i], &out[i + 1], (--kept - i) * sizeof *out);
     }
-    return kept < room ? kept : room;
+    return MIN(kept, room);
 }
 
 void death_pack(const struct mailbox *box, const struct dead_letter *letter, const struct dying_message *m,

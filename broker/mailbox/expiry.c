@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 
 enum {
@@ -75,7 +76,7 @@ static int64_t expire(struct queue *q, uint64_t at, uint64_t end) {
         enum message_state state = state_of(&r);
         int64_t expiry = expiry_in(q, batches_of(&q->dispatcher->ledger->batches, r.first), r.first, &r.end);
         if (expiry > log_time(q->dispatcher))
-            next = expiry < next ? expiry : next;
+            next = MIN(expiry, next);
         else if ((state == MESSAGE_READY && !MUTATED(expired_delivered)) || state == MESSAGE_BLOCKED ||
                  state == MESSAGE_DELAYED)
             messages_drop(q, &r, DEAD_LETTER_EXPIRED);
@@ -103,15 +104,14 @@ void expiry_arm(struct dispatcher *d) {
     const struct heap_node *n = heap_first(&d->watches);
     usec_t soonest = time_after(d->expired_at, EXPIRE_PACE_US);
     if (n && !(d->ttl_timer.place && d->ttl_timer.key <= d->now + 1))
-        heap_put(&d->timers, &d->ttl_timer,
-                 n->key - d->clock_offset > soonest ? n->key - d->clock_offset : soonest);
+        heap_put(&d->timers, &d->ttl_timer, MAX(n->key - d->clock_offset, soonest));
 }
 
 static void watch_until(struct dispatcher *d, struct watch *w, int64_t at) {
     w->node.tie = (int64_t)w->first;
     int64_t latest =
         log_time(d) + (d->watches.count > FEW_WATCHES ? WATCH_US_MAX : FEW_WATCHES_S_MAX * USEC_S);
-    heap_put(&d->watches, &w->node, at < latest ? at : latest);
+    heap_put(&d->watches, &w->node, MIN(at, latest));
 }
 
 static struct watch *watch_new(struct dispatcher *d, uint64_t first, uint64_t end, bool once, int64_t at) {
@@ -137,14 +137,14 @@ void expiry_stored(struct dispatcher *d, uint64_t first, uint64_t end) {
     bool zero;
     for (uint64_t at = first, stop = end; at < end; at = stop, stop = end) {
         int64_t expiry = expiry_of(d->ledger, b, at, &stop, &zero);
-        next = expiry < next ? expiry : next;
+        next = MIN(expiry, next);
         d->ttl_zero_below = zero ? end : d->ttl_zero_below;
     }
     if (next == INT64_MAX)
         return;
     if (w && (in_order(d) || end - w->first <= WATCH_MESSAGES)) {
         w->end = end;
-        watch_until(d, w, next < w->node.key ? next : w->node.key);
+        watch_until(d, w, MIN(next, w->node.key));
     } else {
         d->last_watch = watch_new(d, first, end, false, next);
     }
@@ -171,7 +171,7 @@ static int64_t visit(struct dispatcher *d, struct watch *w) {
     int64_t next = INT64_MAX;
     if (!b || b->base >= w->end || never(d))
         return next;
-    w->first = b->base > w->first ? b->base : w->first;
+    w->first = MAX(b->base, w->first);
     if (in_order(d) && time_after(b->stamp, d->ledger->settings.ttl) > log_time(d))
         return time_after(b->stamp, d->ledger->settings.ttl);
     if (w->end - w->first > WATCH_MESSAGES) {
@@ -182,7 +182,7 @@ static int64_t visit(struct dispatcher *d, struct watch *w) {
     d->steps += d->queues_count * (w->end - w->first + 1) / 2;
     for (size_t i = 0; i < d->queues_count; i++) {
         int64_t at = expire(d->queues[i], w->first, w->end);
-        next = at < next ? at : next;
+        next = MIN(at, next);
     }
     return next;
 }

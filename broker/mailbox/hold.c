@@ -7,6 +7,7 @@
 
 #include <utlist.h>
 
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 
 struct held_subscription {
@@ -195,7 +196,7 @@ static struct mailbox_peeked batch_from(const struct hold *h, uint64_t offset) {
 
 struct mailbox_peeked hold_peek(const struct hold *h, uint64_t from) {
     for (;;) {
-        uint64_t first = from > h->retained_from ? from : h->retained_from, end = h->end, stop;
+        uint64_t first = MAX(from, h->retained_from), end = h->end, stop;
         for (size_t i = 0; i < h->subscriptions_count; i++) {
             uint64_t at = from;
             if (ranges_gap(&h->subscriptions[i].settled, &at, h->end, &stop) && at < first) {
@@ -208,7 +209,7 @@ struct mailbox_peeked hold_peek(const struct hold *h, uint64_t from) {
             return (struct mailbox_peeked){0};
         if (run.base <= first) {
             run.first = first;
-            run.count = (uint32_t)((end < run.base + run.count ? end : run.base + run.count) - first);
+            run.count = (uint32_t)(MIN(end, run.base + run.count) - first);
             run.state = "stored";
             return run;
         }

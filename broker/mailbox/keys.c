@@ -11,6 +11,7 @@
 
 #include <utlist.h>
 
+#include "base/search.h"
 #include "mailbox/dispatcher.h"
 #include "mailbox/hung.h"
 
@@ -22,15 +23,7 @@ enum {
 /* ---- ordered offsets ---- */
 
 static size_t offsets_place(const struct offsets *o, uint64_t offset) {
-    size_t low = 0, high = o->count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (o->items[o->head + middle] < offset)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, 0, o->count, o->items[o->head + i] < offset);
 }
 
 static void offsets_insert(struct offsets *o, uint64_t offset) {

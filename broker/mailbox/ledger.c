@@ -9,6 +9,7 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/level.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 
 enum { LOST_SUBSCRIPTIONS = 1 << 20 };
@@ -275,14 +276,7 @@ static void subscription_fill(struct ledger *l, struct subscription *s) {
 }
 
 const struct stored_batch *batch_since(const struct batches *all, int64_t stamp) {
-    size_t low = 0, high = all->count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (batches_item(all, middle)->stamp < stamp)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, 0, all->count, batches_item(all, i)->stamp < stamp);
     return low < all->count ? batches_from(all, batches_item(all, low)->base) : NULL;
 }
 

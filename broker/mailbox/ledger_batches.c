@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/large.h"
 #include "base/level.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 #include "proto/batch_body.h"
@@ -32,17 +33,9 @@ bool outlasts_size_limit(const struct ledger *l, const struct stored_batch *b) {
 /* ---- lookups ---- */
 
 size_t batches_position(const struct batches *b, uint64_t offset) {
-    size_t low = 0, high = b->count;
-    if (high && batch_end(batches_item(b, 0)) > offset)
+    if (b->count && batch_end(batches_item(b, 0)) > offset)
         return 0;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (batch_end(batches_item(b, middle)) > offset)
-            high = middle;
-        else
-            low = middle + 1;
-    }
-    return low;
+    return LOWER_BOUND(i, 0, b->count, batch_end(batches_item(b, i)) <= offset);
 }
 
 static struct stored_batch *alive_from(const struct batches *b, size_t position) {

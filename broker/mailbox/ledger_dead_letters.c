@@ -7,6 +7,7 @@
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 
@@ -66,7 +67,7 @@ static void mark(struct subscription *s, uint64_t first, uint64_t end, uint64_t 
 void dead_letters_apply_dying(struct ledger *l, const struct entry *e, struct ledger_changes *changes) {
     for (struct entry_ranges in = entry_ranges(e); entry_ranges_next(&in);) {
         struct subscription *s = ledger_subscription_by_id(l, in.range.subscription);
-        uint64_t end = in.range.end < l->next_offset ? in.range.end : l->next_offset, stop, run;
+        uint64_t end = MIN(in.range.end, l->next_offset), stop, run;
         struct returned history;
         for (uint64_t at = in.range.first; s && ranges_gap(&s->settled, &at, end, &stop); at = run) {
             run = returned_run(s, at, stop, &history);

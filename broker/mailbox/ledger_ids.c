@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "base/body.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 #include "proto/batch_body.h"
@@ -59,15 +60,7 @@ bool ids_has(const struct ids *ids, struct id_hash hash, int64_t after) {
 }
 
 size_t ids_until(const struct ids *ids, int64_t stamp) {
-    size_t low = 0, high = ids->count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (ids_at(ids, middle)->stamp > stamp)
-            high = middle;
-        else
-            low = middle + 1;
-    }
-    return low;
+    return LOWER_BOUND(i, 0, ids->count, ids_at(ids, i)->stamp <= stamp);
 }
 
 void ids_forget(struct ids *ids, size_t count) {

@@ -5,6 +5,7 @@
  * batches that follow it, so a second table finds it by that index.
  */
 #include "base/body.h"
+#include "base/search.h"
 #include "mailbox/ledger.h"
 
 /* ---- by log index ---- */
@@ -15,15 +16,7 @@ uint64_t batch_place(const struct batches *all, const struct stored_batch *b) {
 
 /* Of the first record, dead or not, with this place or a later one. */
 static size_t position_from(const struct batches *all, uint64_t place) {
-    size_t low = 0, high = all->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (batch_place(all, batches_item(all, middle)) < place)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, 0, all->count, batch_place(all, batches_item(all, i)) < place);
 }
 
 const struct stored_batch *batches_from_index(const struct batches *all, uint64_t index) {

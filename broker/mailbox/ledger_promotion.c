@@ -3,6 +3,7 @@
  * knows. */
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "mailbox/ledger.h"
 #include "testing/mutation.h"
 
@@ -19,7 +20,7 @@ static void mark_redelivered(struct subscription *s, uint64_t end) {
 static uint64_t first_offset(const struct ledger *l, uint64_t generation) {
     uint64_t least_gap = (uint64_t)1 << (GENERATION_OFFSET_BITS - 1);
     uint64_t beyond = ((l->next_offset + least_gap) >> GENERATION_OFFSET_BITS) + 1;
-    return (generation > beyond ? generation : beyond) << GENERATION_OFFSET_BITS;
+    return MAX(generation, beyond) << GENERATION_OFFSET_BITS;
 }
 
 void ledger_promote(struct ledger *l, uint64_t epoch, uint32_t generation) {

@@ -2,6 +2,7 @@
 /* Reads a checkpoint; ledger_checkpoint.c has the format. Functions return false if a value is invalid. */
 #include <string.h>
 
+#include "base/minmax.h"
 #include "mailbox/ledger_checkpoint.h"
 
 static bool read_traits(struct ledger *l, const struct stored_batch *b, struct decoder *d) {
@@ -251,7 +252,7 @@ static bool read_tail(struct ledger *l, uint8_t version, struct decoder *d) {
 
 static bool read_stage(struct ledger_reader *r, struct decoder *d, size_t most) {
     struct ledger *l = &r->ledger;
-    uint64_t n = r->left < most ? r->left : most;
+    uint64_t n = MIN(r->left, most);
     r->left -= n;
     if (r->stage == READ_HEAD) {
         r->version = decode_u8(d);

@@ -7,6 +7,8 @@
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/minmax.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 
@@ -20,7 +22,7 @@ struct due message_due(const struct batch_header *h, uint32_t position, const st
     if (h->flags & BATCH_FLAG_MOVED)
         return (struct due){a.due, a.number};
     if (h->flags & BATCH_FLAG_WALL_TIME)
-        return (struct due){a.due > h->published ? a.due : h->published, h->base_offset + position};
+        return (struct due){MAX(a.due, h->published), h->base_offset + position};
     return (struct due){a.due > h->stamp ? a.due : h->stamp + a.delay, h->base_offset + position};
 }
 
@@ -47,14 +49,7 @@ struct scheduled_batch schedule_describe(const struct body *body) {
 }
 
 struct scheduled_batch *schedule_from(const struct schedule *s, uint64_t index) {
-    size_t low = 0, high = s->count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (s->items[middle].index < index)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, 0, s->count, s->items[i].index < index);
     while (low < s->count && s->items[low].taken == s->items[low].count)
         low++;
     return low < s->count ? &s->items[low] : NULL;

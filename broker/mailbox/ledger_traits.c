@@ -8,6 +8,7 @@
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 #include "proto/batch_body.h"
@@ -98,7 +99,7 @@ static void traits_of(const struct ledger *l, const struct batch_header *h, cons
     if (a.ttl > 0)
         a.ttl = a.ttl > older ? a.ttl - older : 1;
     out[TRAIT_KEY] = keyed && !hash ? 1 : hash;
-    out[TRAIT_PRIORITY] = a.priority < highest ? a.priority : highest;
+    out[TRAIT_PRIORITY] = MIN(a.priority, highest);
     out[TRAIT_TTL_LOW] = (uint32_t)a.ttl;
     out[TRAIT_TTL_HIGH] = (uint32_t)((uint64_t)a.ttl >> 32);
 }

@@ -6,6 +6,7 @@
  * only some states count (limit_ready; dying messages under drop-oldest), each queue is limited by itself,
  * and trimmed after its consumers had their turn.
  */
+#include "base/search.h"
 #include "mailbox/dispatcher.h"
 #include "mailbox/stream_cap.h"
 
@@ -24,15 +25,7 @@ static uint64_t excess(uint64_t used, uint64_t more, uint64_t limit) {
 
 /* The offset after the first `messages` unsettled messages of [at, end). */
 static uint64_t offset_after(const struct ledger *l, uint64_t at, uint64_t end, uint64_t messages) {
-    uint64_t low = at;
-    while (low < end) {
-        uint64_t middle = low + (end - low) / 2;
-        if (ledger_unsettled(l, at, middle) < messages)
-            low = middle + 1;
-        else
-            end = middle;
-    }
-    return low;
+    return LOWER_BOUND(offset, at, end, ledger_unsettled(l, at, offset) < messages);
 }
 
 /* Adds the oldest messages of the batches in flight to a drop that ends at `end`. Returns its new end. */

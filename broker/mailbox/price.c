@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Counts the stored messages that other settings would remove. It follows the rules of limits.c, expiry.c and
  * lifetime.c, and changes nothing. */
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 #include "model/removal.h"
 
@@ -20,14 +21,6 @@ static const uint64_t waiting_kinds =
     ~(uint64_t)(1 << MESSAGE_DELIVERED | 1 << MESSAGE_ACKING | 1 << MESSAGE_DYING | 1 << MESSAGE_ROUTED |
                 1 << MESSAGE_DROPPING);
 
-static uint64_t least_of(uint64_t a, uint64_t b) {
-    return a < b ? a : b;
-}
-
-static uint64_t most_of(uint64_t a, uint64_t b) {
-    return a > b ? a : b;
-}
-
 static bool next_range(struct count *c, const struct queue *q, uint64_t kinds, struct range *r) {
     const struct range *found = c->steps > 0 ? ranges_find_any(&q->messages, r->end, kinds) : NULL;
     c->steps -= STEPS_PER_RANGE;
@@ -45,7 +38,7 @@ static void note_sooner(struct count *c, uint64_t messages, usec_t in) {
         return;
     if (!c->price->sooner || in < c->price->sooner_in)
         c->price->sooner_in = in;
-    c->price->sooner = most_of(c->price->sooner, messages);
+    c->price->sooner = MAX(c->price->sooner, messages);
 }
 
 /* ---- time ---- */
@@ -71,7 +64,7 @@ static uint64_t count_expired(struct count *c, const struct queue *q) {
     uint64_t below = aged_below(d, c->after->ttl), expired = 0, later = q->counts[MESSAGE_DELIVERED];
     usec_t in = c->after->ttl;
     for (struct range r = {0}; next_range(c, q, waiting_kinds, &r);) {
-        uint64_t split = least_of(most_of(below, r.first), r.end);
+        uint64_t split = MIN(MAX(below, r.first), r.end);
         expired += split - r.first;
         later += r.end - split;
         if (split < r.end && in == c->after->ttl) /* the oldest that stays */
@@ -91,7 +84,7 @@ static struct amount oldest_of_queue(struct count *c, const struct queue *q, uin
         uint64_t at = r.first;
         for (const struct stored_batch *b = batches_of(all, at);
              at < r.end && sum.bytes < bytes && c->steps > 0; b = batches_after(all, b)) {
-            uint64_t end = least_of(batch_end(b), r.end), whole = batch_weight(all, b, at, end);
+            uint64_t end = MIN(batch_end(b), r.end), whole = batch_weight(all, b, at, end);
             c->steps -= batch_weight_steps(all, b);
             c->price->at_most |= batch_lacks_sizes(c->d->ledger, b);
             if (whole < bytes - sum.bytes) {
@@ -114,7 +107,7 @@ static uint64_t excess_of_queue(struct count *c, const struct queue *q, const st
     }
     struct amount rest = limits_excess(c->d, s, has);
     uint64_t by_bytes = oldest_of_queue(c, q, rest.bytes).messages;
-    return least_of(has.messages, most_of(rest.messages, by_bytes));
+    return MIN(has.messages, MAX(rest.messages, by_bytes));
 }
 
 /* These messages go with the next publish, in whole batches. */
@@ -126,7 +119,7 @@ static uint64_t excess_of_partition(struct count *c, const struct mailbox_settin
         sum.messages += b->unsettled;
         sum.bytes += b->unsettled ? b->bytes : 0;
     }
-    return least_of(l->messages, most_of(rest.messages, sum.messages));
+    return MIN(l->messages, MAX(rest.messages, sum.messages));
 }
 
 static uint64_t excess_under(struct count *c, const struct mailbox_settings *s) {
@@ -137,7 +130,7 @@ static uint64_t excess_under(struct count *c, const struct mailbox_settings *s) 
         return excess_of_partition(c, s);
     for (size_t i = 0; i < c->d->queues_count; i++) {
         uint64_t excess = excess_of_queue(c, c->d->queues[i], s);
-        most = most_of(most, excess);
+        most = MAX(most, excess);
     }
     return most;
 }
@@ -150,7 +143,7 @@ static uint64_t count_stranded(struct count *c, const struct queue *q) {
         return q->counts[MESSAGE_DYING] + q->counts[MESSAGE_ROUTED];
     for (struct range r = {0}; !c->after->keeps_unrouted && next_range(c, q, 1 << MESSAGE_DYING, &r) &&
                                r.first < q->unrouted.below;)
-        unrouted += least_of(r.end, q->unrouted.below) - r.first;
+        unrouted += MIN(r.end, q->unrouted.below) - r.first;
     return unrouted;
 }
 
@@ -206,14 +199,15 @@ static uint64_t excess_once_ready(const struct dispatcher *d, const struct queue
                       q->counts[MESSAGE_DELAYED];
     struct amount rest = limits_excess(
         d, s, (struct amount){limits_queue_amount(q).messages + coming, d->ledger->bytes + scheduled->bytes});
-    return rest.bytes ? coming : least_of(coming, rest.messages);
+    return rest.bytes ? coming : MIN(coming, rest.messages);
 }
 
 /* gone: the queue's oldest messages, which go at once. */
 static uint64_t count_at_risk(struct count *c, const struct queue *q, uint64_t gone) {
     bool drops_more = settings_drop_more(c->before, c->after);
     uint64_t mortal = count_mortal(c, q);
-    return most_of(mortal - least_of(mortal, gone), drops_more ? excess_once_ready(c->d, q, c->after) : 0);
+    uint64_t excess = drops_more ? excess_once_ready(c->d, q, c->after) : 0;
+    return MAX(mortal - MIN(mortal, gone), excess);
 }
 
 /* ---- the sum ---- */
@@ -224,17 +218,17 @@ static void count_all(struct count *c) {
     uint64_t overflowed = settings_hold_less(c->before, c->after) ? excess_under(c, c->after) : 0;
     for (size_t i = 0; i < d->queues_count; i++) {
         uint64_t old = count_expired(c, d->queues[i]), dead = count_stranded(c, d->queues[i]);
-        uint64_t at_risk = count_at_risk(c, d->queues[i], most_of(old, overflowed));
-        c->price->at_risk = most_of(c->price->at_risk, at_risk);
-        expired = most_of(expired, old);
-        stranded = most_of(stranded, dead);
+        uint64_t at_risk = count_at_risk(c, d->queues[i], MAX(old, overflowed));
+        c->price->at_risk = MAX(c->price->at_risk, at_risk);
+        expired = MAX(expired, old);
+        stranded = MAX(stranded, dead);
     }
-    uint64_t oldest = most_of(expired, overflowed);
+    uint64_t oldest = MAX(expired, overflowed);
     unsigned causes = dead_letters_wanted(c->after) ? c->after->dead_letter_on : 0;
-    c->price->sooner -= least_of(c->price->sooner, oldest - expired);
+    c->price->sooner -= MIN(c->price->sooner, oldest - expired);
     c->price->dead_letters = (causes & DEAD_LETTER_ON_EXPIRED ? expired : 0) +
                              (causes & DEAD_LETTER_ON_OVERFLOW ? oldest - expired : 0);
-    c->price->removed = least_of(oldest + stranded, d->ledger->messages) + count_released(c);
+    c->price->removed = MIN(oldest + stranded, d->ledger->messages) + count_released(c);
 }
 
 struct mailbox_price mailbox_price(struct mailbox *m, const struct mailbox_settings *after, usec_t now) {
@@ -247,7 +241,7 @@ struct mailbox_price mailbox_price(struct mailbox *m, const struct mailbox_setti
         return (struct mailbox_price){.removed = stored};
     dispatcher_at(m, now, d->fx);
     struct count c = {d, &d->latest_settings, after,
-                      STEPS_MAX / (int64_t)most_of(d->latest_settings.partitions, 1), &price};
+                      STEPS_MAX / (int64_t)MAX(d->latest_settings.partitions, 1), &price};
     count_all(&c);
     if (c.steps <= 0)
         return (struct mailbox_price){.removed = stored, .at_most = true};

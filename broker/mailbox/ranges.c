@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/large.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 
 enum { RANGES_CHUNK_MAX = 128, RANGES_CHUNK_MIN = 4, FREED_CHUNKS_MAX = 1024 };
@@ -79,27 +80,12 @@ static struct place place_of(const struct ranges *s, uint64_t offset) {
     size_t low = 0, high = s->count;
     if (high && s->chunks[high - 1].items[s->chunks[high - 1].count - 1].end <= offset)
         low = high;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        const struct range_chunk *c = &s->chunks[middle];
-        if (c->items[c->count - 1].end > offset)
-            high = middle;
-        else
-            low = middle + 1;
-    }
+    low = LOWER_BOUND(i, low, high, s->chunks[i].items[s->chunks[i].count - 1].end <= offset);
     struct place p = {low, 0};
     if (low == s->count)
         return p;
     const struct range_chunk *c = &s->chunks[low];
-    uint32_t from = 0, to = c->count;
-    while (from < to) {
-        uint32_t middle = (from + to) / 2;
-        if (c->items[middle].end > offset)
-            to = middle;
-        else
-            from = middle + 1;
-    }
-    p.item = from;
+    p.item = (uint32_t)LOWER_BOUND(i, 0, c->count, c->items[i].end <= offset);
     return p;
 }
 

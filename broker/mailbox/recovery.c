@@ -3,6 +3,7 @@
  * A new leader fills its queues from the ledger, waits for the consumers' reports, and returns what nobody
  * holds. A backlog can have millions of runs, so each turn does only a part.
  */
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 
 enum {
@@ -32,8 +33,8 @@ static uint64_t fill(struct queue *q, uint64_t at, uint64_t end, enum message_st
 static void fill_some(struct queue *q, uint64_t first, uint64_t end, size_t *runs) {
     for (const struct range *r;
          *runs && first < end && (r = ranges_from(&q->unfilled, first)) && r->first < end;) {
-        uint64_t from = r->first > first ? r->first : first;
-        first = fill(q, from, r->end < end ? r->end : end, q->inherited, runs);
+        uint64_t from = MAX(r->first, first);
+        first = fill(q, from, MIN(r->end, end), q->inherited, runs);
         ranges_clear(&q->unfilled, from, first);
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "mailbox/rotation.h"
 
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 
 enum {
@@ -16,10 +17,6 @@ enum {
     NEW_LEADER_US = 2000000
 };
 #define TURN_MAX (INT64_MAX / 2)
-
-static uint64_t lesser(uint64_t a, uint64_t b) {
-    return a < b ? a : b;
-}
 
 /* ---- the order ---- */
 
@@ -170,11 +167,11 @@ bool rotation_awaits_better(const struct consumer *c) {
 /* All turns of a round are equally long, so shares count messages, whatever the sizes of the batches. */
 static void begin_round(struct queue *q, uint64_t batch_messages) {
     struct rotation *r = &q->rotation;
-    uint64_t for_all = lesser(r->served / QUANTUM_SHARE, q->counts[MESSAGE_READY]);
+    uint64_t for_all = MIN(r->served / QUANTUM_SHARE, q->counts[MESSAGE_READY]);
     uint64_t share = for_all / q->eligible.count;
     if (for_all % q->eligible.count && flows_fast(q)) /* saves a further round of single messages */
         share++;
-    uint64_t quantum = lesser(share, lesser(batch_messages, QUANTUM_MAX));
+    uint64_t quantum = MIN(share, MIN(batch_messages, QUANTUM_MAX));
     r->quantum = quantum ? quantum : 1;
     r->turns_left = q->eligible.count;
 }
@@ -184,8 +181,8 @@ static void begin_round(struct queue *q, uint64_t batch_messages) {
 static uint64_t run_by_load(const struct consumer *c, uint64_t share) {
     uint64_t brief = ranking_run(&c->seat.workload);
     if (brief <= FAST_RUN || c->queue->rotation.served < FLOW_MESSAGES || !flows_fast(c->queue))
-        return lesser(brief, share);
-    return share > brief ? share : lesser(brief, QUANTUM_MAX);
+        return MIN(brief, share);
+    return share > brief ? share : MIN(brief, QUANTUM_MAX);
 }
 
 uint64_t rotation_run(const struct consumer *c, uint64_t batch_messages) {

@@ -8,6 +8,7 @@
  */
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 
 /* ---- saving ---- */
@@ -44,7 +45,7 @@ struct body *mailbox_save_ledger(struct mailbox *m, usec_t now, struct mailbox_e
         if (!d->loaded && s->first_epoch < d->epoch && !MUTATED(tokens_outlive_loss))
             s->first_epoch = d->epoch;
     }
-    l->level = m->usable_level > l->level ? m->usable_level : l->level;
+    l->level = MAX(m->usable_level, l->level);
     l->applied = d->local_index;
     ledger_write(l, &e);
     l->applied = applied;

@@ -5,6 +5,7 @@
  * nothing. The same holds while the queues of a long backlog sum up their bytes, after a change of leader or
  * settings.
  */
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 
 enum { READS_MAX = 256, READ_BYTES_MAX = 1 << 20, BATCHES_PER_TURN = 4096, RETRY_US = 1000000 };
@@ -100,7 +101,7 @@ void weighing_read(struct dispatcher *d, uint64_t index, const struct body *body
     if (b && body && ledger_counts_bodies(&d->ledger->settings)) {
         weigh(d, b, body);
     } else if (b) {
-        w->next = b->base < w->next ? b->base : w->next;
+        w->next = MIN(b->base, w->next);
         heap_put(&d->timers, &w->timer, d->now + RETRY_US);
     }
     d->work = true;

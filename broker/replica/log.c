@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/search.h"
 #include "base/shared.h"
 #include "replica/core.h"
 
@@ -66,14 +67,7 @@ static void epoch_begin(struct log *log, uint64_t epoch, uint64_t first_index) {
 
 /* The last epoch that starts at or below index; NULL: before the first known one. */
 static const struct replica_epoch_start *epoch_of(const struct log *log, uint64_t index) {
-    size_t low = 0, high = log->epochs_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (log->epochs[middle].first_index <= index)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, 0, log->epochs_count, log->epochs[i].first_index <= index);
     return low ? &log->epochs[low - 1] : NULL;
 }
 

@@ -3,6 +3,7 @@
  * Sends the bytes of a listed snapshot that the peer asks for (see struct replica_chunk). The list is also
  * the sender's own map from positions to batches.
  */
+#include "base/minmax.h"
 #include "replica/core.h"
 
 static uint64_t batches_start(const struct snapshot_send *g) {
@@ -47,7 +48,7 @@ static void send_from(struct replica *r, struct peer *p, struct body *part, uint
     if (!part)
         return;
     uint64_t left = start + part->size - g->next;
-    size_t bytes = left < REPLICA_CHUNK_BYTES_MAX ? left : REPLICA_CHUNK_BYTES_MAX;
+    size_t bytes = MIN(left, REPLICA_CHUNK_BYTES_MAX);
     m->state = body_slice(part, g->next - start, bytes);
     g->next += bytes;
     peer_sent(p, g->next - 1, bytes, now);

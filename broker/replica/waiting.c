@@ -3,6 +3,7 @@
  * Peers that have no room, from the leader's view. Such a peer gets no entries, and no log is kept for it.
  * From time to time it is offered a snapshot, whose list shows it what it lacks and what it can delete.
  */
+#include "base/minmax.h"
 #include "replica/core.h"
 
 enum {
@@ -41,7 +42,7 @@ bool replica_peer_needed(const struct replica *r, member_t peer) {
 
 /* What the peer has confirmed may still be counted for a commit, so the others must have that too. */
 bool peer_may_empty(const struct replica *r, const struct peer *p) {
-    uint64_t index = r->commit > p->match ? r->commit : p->match;
+    uint64_t index = MAX(r->commit, p->match);
     if (MUTATED(emptied_with_base))
         return true;
     if (!r->active || !others_have(r, replica_voters(r), p, index))
@@ -56,8 +57,8 @@ static usec_t offer_pause(const struct peer *p, usec_t now) {
     if (pause > OFFER_PAUSE_US_MAX)
         pause = OFFER_PAUSE_US_MAX;
     if (pause < for_list)
-        pause = for_list < LIST_PAUSE_US_MAX ? for_list : LIST_PAUSE_US_MAX;
-    return pause > REPLICA_RETRY_US ? pause : REPLICA_RETRY_US;
+        pause = MIN(for_list, LIST_PAUSE_US_MAX);
+    return MAX(pause, REPLICA_RETRY_US);
 }
 
 void peer_wait(struct replica *r, struct peer *p, uint64_t lacks_bytes, usec_t now) {

@@ -5,10 +5,8 @@
 #include <string.h>
 #include <utlist.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
-
-#define MIN(a, b) ((a) < (b) ? (a) : (b))
-#define MAX(a, b) ((a) > (b) ? (a) : (b))
 
 enum {
     SIZE_MIN_BYTES = 4096,

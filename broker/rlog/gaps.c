@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "journal/format.h"
 #include "journal/staging.h"
@@ -102,7 +103,7 @@ void gaps_fill(struct rlog *l, struct body *bytes) {
         struct journal_location batch;
         CHECK(batch_at(l, g->walked, &batch) == STAGED_MISSING);
         size_t lacks = batch.bytes - g->partial.size;
-        size_t takes = lacks < bytes->size - at ? lacks : bytes->size - at;
+        size_t takes = MIN(lacks, bytes->size - at);
         if (takes == batch.bytes) {
             write_batch(l, &batch, body_slice(bytes, at, takes));
         } else {

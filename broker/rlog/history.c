@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/hash.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "rlog/rlog.h"
 #include "testing/mutation.h"
@@ -59,13 +61,7 @@ void history_heard(struct rlogs *s, member_t peer, struct history_mark mark) {
 }
 
 void history_free(struct disk_history *h) {
-    struct history_peer *p = h->peers;
-    HASH_CLEAR(hh, h->peers);
-    while (p) {
-        struct history_peer *next = p->hh.next;
-        free(p);
-        p = next;
-    }
+    HASH_FREE_ALL(h->peers, free);
 }
 
 /* ---- in the journal ---- */
@@ -93,7 +89,7 @@ static void store(struct rlogs *s, usec_t now) {
     encode_varint(&e, h->set_back);
     encode_varint(&e, h->new_from);
     encode_varint(&e, h->forgotten_below);
-    encode_varint(&e, (uint64_t)(earlier > h->extension ? earlier : h->extension));
+    encode_varint(&e, (uint64_t)MAX(earlier, h->extension));
     encode_varint(&e, h->starts_count);
     for (size_t i = 0; i < h->starts_count; i++)
         encode_mark(&e, &h->starts[i]);
@@ -226,7 +222,7 @@ usec_t history_extension(struct rlogs *s, usec_t wanted) {
         h->heard = true;
         h->write_at = 0;
     }
-    return wanted < h->extension_synced ? wanted : h->extension_synced;
+    return MIN(wanted, h->extension_synced);
 }
 
 void history_wall_steps(struct rlogs *s, usec_t steps, usec_t now) {

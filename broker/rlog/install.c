@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/crc.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "journal/runs.h"
 #include "journal/staging.h"
@@ -19,7 +20,7 @@ struct arrival {
 };
 
 static void sum_more(struct journal_sum *sum, const struct decoder *state, size_t most) {
-    size_t left = decoder_left(state) - sum->bytes, bytes = left < most ? left : most;
+    size_t left = decoder_left(state) - sum->bytes, bytes = MIN(left, most);
     sum->crc = crc32c(sum->crc, state->data + state->position + sum->bytes, bytes);
     sum->bytes += bytes;
 }

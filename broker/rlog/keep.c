@@ -12,6 +12,7 @@
  */
 #include <utlist.h>
 
+#include "base/minmax.h"
 #include "rlog/rlog.h"
 #include "testing/mutation.h"
 
@@ -54,8 +55,7 @@ void keep_count(struct rlog *l, const struct entry *entry) {
 
 static bool must_give_way(const struct rlog *l, bool for_owner) {
     const struct rlogs *s = l->logs;
-    uint64_t reserve = journal_reserve(s->journal),
-             margin = s->kept_bytes < reserve ? s->kept_bytes : reserve;
+    uint64_t reserve = journal_reserve(s->journal), margin = MIN(s->kept_bytes, reserve);
     if (draft_awaits_standby(l) && !for_owner)
         margin = s->kept_bytes * STANDBY_SPACE_PART;
     bool disk_fills = journal_full(s->journal) || journal_space(s->journal) < reserve + margin;

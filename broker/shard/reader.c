@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "shard/process.h"
 
@@ -34,10 +35,7 @@ static void wait_for_work(struct reader *r) {
         pthread_cond_wait(&r->wake, &r->lock);
         return;
     }
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_nsec += STAND_IN_US * 1000L;
-    until.tv_sec += until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
+    until = clock_after(CLOCK_MONOTONIC, STAND_IN_US);
     if (pthread_cond_timedwait(&r->wake, &r->lock, &until) != ETIMEDOUT)
         return;
     r->standing_in = atomic_fetch_sub(&p->stand_in_left, STAND_IN_US) > 0;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Reads the children's beats for the watchdog, and decides how soon to read them again. */
-#include <sys/param.h>
 
+#include "base/minmax.h"
 #include "supervisor/supervisor_private.h"
 
 #define SUPERVISOR_REST_MOST (1 * USEC_S)

@@ -18,6 +18,7 @@
 #include "base/check.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "supervisor/board.h"
 #include "supervisor/control.h"
@@ -375,9 +376,7 @@ void child_give_up(struct child *child, const char *why) {
 }
 
 void child_beat(struct child *child) {
-    struct timespec now;
-    clock_gettime(CLOCK_BOOTTIME, &now);
-    __atomic_store_n(&child->block->beat_at, now.tv_sec * USEC_S + now.tv_nsec / 1000, __ATOMIC_RELAXED);
+    __atomic_store_n(&child->block->beat_at, clock_usec(CLOCK_BOOTTIME), __ATOMIC_RELAXED);
     __atomic_fetch_add(&child->block->turns, 1, __ATOMIC_RELEASE);
     log_tick(false);
     unsigned lost = __atomic_load_n(&child->events_lost, __ATOMIC_RELAXED);

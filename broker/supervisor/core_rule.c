@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "supervisor/core_rule.h"
-
-#include <sys/param.h>
+#include "base/minmax.h"
 
 #define PAUSE_USEC (100 * USEC_MS) /* doubles with each failure */
 

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/log.h"
+#include "base/now.h"
 #include "supervisor/node.h"
 #include "supervisor/ports.h"
 
@@ -47,9 +48,7 @@ static void turn_off(struct config *c) {
 }
 
 static long boot_seconds_left(void) {
-    struct timespec uptime;
-    clock_gettime(CLOCK_BOOTTIME, &uptime);
-    return BOOT_S - uptime.tv_sec;
+    return BOOT_S - clock_usec(CLOCK_BOOTTIME) / USEC_S;
 }
 
 /* The folder of an earlier release does not tell whether the node ran beside another broker. While the host

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/now.h"
 #include "config/config.h"
 
 static size_t put(struct event_bytes *out, size_t at, const char *text) {
@@ -54,9 +55,7 @@ bool events_open(struct ring *r, const char *folder, bool writes) {
 }
 
 bool events_add(struct ring *r, const struct event_bytes *bytes, size_t size) {
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return ring_add(r, (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000, bytes, size);
+    return ring_add(r, (uint64_t)wall_us(), bytes, size);
 }
 
 static const char *next_text(const struct event_bytes *b, size_t *at) {

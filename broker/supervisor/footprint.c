@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/counters.h"
+#include "base/minmax.h"
 #include "config/memory.h"
 #include "model/password.h"
 
@@ -89,7 +90,7 @@ struct footprint footprint_for_accounts(const struct child *child, size_t counte
     int64_t uncounted = f.own - (int64_t)counted;
     if (uncounted < least_uncounted)
         least_uncounted = uncounted;
-    int64_t retained_max = (f.spare > f.assured ? f.spare : f.assured) / RETAINED_PART;
+    int64_t retained_max = MAX(f.spare, f.assured) / RETAINED_PART;
     bool is_due = f.excess > 0 || now - trimmed_at >= TRIM_USEC;
     if (!is_due || uncounted - least_uncounted <= retained_max)
         return f;

@@ -16,7 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/param.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -26,6 +25,8 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "base/minmax.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "supervisor/notify.h"
 #include "supervisor/roles.h"
@@ -33,12 +34,6 @@
 
 enum { SUPERVISOR_TICKS_PER_WATCHDOG = 4, SUPERVISOR_EXIT_FAILED = 1 };
 #define SUPERVISOR_TICK_MOST (100 * USEC_MS)
-
-static usec_t clock_usec(clockid_t clock) {
-    struct timespec t;
-    clock_gettime(clock, &t);
-    return (usec_t)t.tv_sec * USEC_S + t.tv_nsec / 1000;
-}
 
 usec_t supervisor_now(void) {
     return clock_usec(CLOCK_BOOTTIME);

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "base/codec.h"
+#include "base/now.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/cli/bench_guard.h"
@@ -85,9 +86,7 @@ static void on_interrupt(int number) {
 }
 
 static usec_t now_us(void) {
-    struct timespec t;
-    clock_gettime(CLOCK_BOOTTIME, &t);
-    return (usec_t)t.tv_sec * USEC_S + t.tv_nsec / 1000;
+    return clock_usec(CLOCK_BOOTTIME);
 }
 
 static void note(struct bench *b, const mr_error *error) {

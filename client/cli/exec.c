@@ -23,6 +23,7 @@
 #include <unistd.h>
 #include <utlist.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "client/cli/input.h"
 
@@ -194,8 +195,7 @@ static void cannot_run(struct exec *e, const char *why) {
 /* With --count, no message is fetched that would not run. */
 static void set_credit(struct exec *e) {
     uint64_t left = e->count ? e->count - e->finished : e->jobs;
-    mr_consumer_credit(e->consumer, left ? (uint32_t)(left < e->jobs ? left : e->jobs) : MR_CREDIT_NONE,
-                       NULL);
+    mr_consumer_credit(e->consumer, left ? (uint32_t)MIN(left, e->jobs) : MR_CREDIT_NONE, NULL);
 }
 
 /* Then every command that prints would fail, and use up the attempts of its message. */

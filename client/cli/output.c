@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/now.h"
 #include "base/units.h"
 #include "client/cli/cli.h"
 #include "proto/frames.h"
@@ -99,11 +100,7 @@ static void *watch_main(void *arg) {
     bool told = false;
     pthread_mutex_lock(&watch.lock);
     while (!watch.over) {
-        struct timespec next;
-        clock_gettime(CLOCK_REALTIME, &next);
-        next.tv_nsec += WATCH_POLL_MS * 1000000;
-        next.tv_sec += next.tv_nsec / 1000000000;
-        next.tv_nsec %= 1000000000;
+        struct timespec next = clock_after(CLOCK_REALTIME, WATCH_POLL_MS * USEC_MS);
         pthread_cond_timedwait(&watch.changed, &watch.lock, &next);
         int64_t waited = now_ms() - since;
         if (cli_connected(cli)) {

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/now.h"
 #include "base/units.h"
 #include "client/cli/cli.h"
 #include "client/cli/input.h"

@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "base/certificate.h"
+#include "base/minmax.h"
 #include "base/units.h"
 #include "client/cli/user.h"
 
@@ -66,7 +67,7 @@ static int list(struct cli *cli, char **argv) {
             const char *name = all->users[i]->name;
             int padding = NAME_COLUMNS - printable_width(name);
             print_escaped(stdout, name, strlen(name), "");
-            printf("%*s %4zu  ", padding > 0 ? padding : 0, "", all->users[i]->keys_count);
+            printf("%*s %4zu  ", MAX(padding, 0), "", all->users[i]->keys_count);
             print_rights(all->users[i]);
         }
     }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "client/cli/price.h"
 #include "client/json/vhost.h"
 
@@ -144,7 +145,7 @@ static void print_row(const mr_vhost *v, int width) {
     const char *name = v ? v->name : "name";
     int padding = width - printable_width(name);
     print_escaped(stdout, name, strlen(name), "");
-    printf("%*s", padding > 0 ? padding : 0, "");
+    printf("%*s", MAX(padding, 0), "");
     for (int i = 0; i < VHOST_LIMITS; i++)
         printf("  %*s", USAGE_WIDTH, v ? usage_text(v, i, usage) : vhost_limits[i].counts);
     puts(v && v->deleting ? "  being deleted" : "");

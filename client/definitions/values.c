@@ -94,12 +94,6 @@ const char *option_expected(const struct setting *row, char out[SETTING_EXPECTED
                                  : setting_expected(row, out);
 }
 
-int64_t wall_us(void) {
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (int64_t)t.tv_sec * USEC_S + t.tv_nsec / 1000;
-}
-
 bool moment_parse(const char *text, int64_t *us) {
     usec_t ago = 0, now = wall_us();
     if (!choice_equal(text, "now") && !duration_parse(text, &ago))

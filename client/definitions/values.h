@@ -3,6 +3,7 @@
 #ifndef MAILROOM_DEFINITIONS_VALUES_H
 #define MAILROOM_DEFINITIONS_VALUES_H
 
+#include "base/now.h"
 #include "model/settings.h"
 
 /* One setting as people type it, and back. False: invalid, see setting_expected(). */
@@ -13,7 +14,6 @@ const char *option_expected(const struct setting *row, char out[SETTING_EXPECTED
 /* This row and the next have one option. Unless they are a range, they are a duration and a size. */
 bool option_is_pair(const struct setting *row);
 
-int64_t wall_us(void); /* since 1970 */
 /* Microseconds since 1970 for a time, "now", or a duration, which means that long ago. */
 bool moment_parse(const char *text, int64_t *us);
 /* Where a subscription starts. */

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/now.h"
 #include "base/states.h"
 #include "base/units.h"
 #include "base/xalloc.h"
@@ -77,10 +78,7 @@ static int by_time(const void *a, const void *b) {
 
 int events_next(struct events_reader *r, mr_client *client, const char *node, uint32_t most, int64_t wait_ms,
                 struct events *out, mr_error *error) {
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    uint64_t now = (uint64_t)t.tv_sec * 1000000 +
-                   (uint64_t)t.tv_nsec / 1000; /* numbers of events are times: see mr_event */
+    uint64_t now = (uint64_t)wall_us(); /* numbers of events are times: see mr_event */
     *out = (struct events){0};
     int code = node ? read_node(r, client, node, most, wait_ms, MR_TIMEOUT_DEFAULT, out, error)
                     : read_all(r, client, most, wait_ms, out, error);

@@ -8,6 +8,7 @@
 
 #include "base/base64.h"
 #include "base/crc.h"
+#include "base/minmax.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 
@@ -62,7 +63,7 @@ mr_publication record_publication(const mr_peeked *m) {
                             .headers = m->headers,
                             .headers_count = m->headers_count,
                             .at_us = m->due_us,
-                            .ttl_ms = m->ttl_ms > 0 ? m->ttl_ms : 0,
+                            .ttl_ms = MAX(m->ttl_ms, 0),
                             .id = m->id,
                             .priority = m->priority,
                             .deaths = m->deaths,

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/crc.h"
+#include "base/minmax.h"
 #include "client/lib/client.h"
 #include "client/lib/settings_public.h"
 
@@ -36,7 +37,7 @@ int options_copy(void *out, size_t size, const void *in, const char *name, mr_er
     size_t given = *(const size_t *)in;
     int code = size_check(in, size, name, error);
     if (code == MR_OK)
-        memcpy(out, in, given < size ? given : size);
+        memcpy(out, in, MIN(given, size));
     return code;
 }
 

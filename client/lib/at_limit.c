@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "client/lib/publish.h"
 #include "model/queue_names.h"
@@ -84,15 +86,10 @@ usec_t at_limit_pause(const struct partition *p) {
     if (!p->at_limit || !b || batch_is_patient(b))
         return 0;
     usec_t by_size = (usec_t)b->built.size / RETRY_BYTES_A_USEC, waited = loop_now(loop) - b->first_sent;
-    usec_t most = by_size < waited ? by_size : waited;
+    usec_t most = MIN(by_size, waited);
     return most / 2 + (usec_t)loop_random(loop, (uint64_t)most / 2 + 1);
 }
 
 void at_limit_free(mr_client *c) {
-    struct limit_mark *mark = c->limit_marks;
-    HASH_CLEAR(hh, c->limit_marks);
-    for (struct limit_mark *next; mark; mark = next) {
-        next = mark->hh.next;
-        free(mark);
-    }
+    HASH_FREE_ALL(c->limit_marks, free);
 }

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "base/shared.h"
 #include "base/xalloc.h"
 #include "client/lib/router.h"
@@ -321,10 +322,5 @@ void broadcasts_fail(mr_client *c, usec_t deadline, int code, const char *text) 
 }
 
 void broadcasts_free(struct router *r) {
-    struct publisher *p = r->publishers;
-    HASH_CLEAR(hh, r->publishers);
-    for (struct publisher *next; p; p = next) {
-        next = p->hh.next;
-        free(p);
-    }
+    HASH_FREE_ALL(r->publishers, free);
 }

@@ -2,6 +2,7 @@
 /* The connections of the nodes. Each node sends its native and its AMQP connections page by page. */
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
@@ -44,10 +45,7 @@ int connections_visit(mr_client *c, Mr__ConnectionsGet *what, connection_visit v
     for (bool more = true; more;) {
         Mr__Response *response;
         int64_t left = (deadline - clock_now()) / USEC_MS;
-        int code = call_run(c, MR__REQUEST__WHAT_CONNECTION_LIST, what,
-                            left < 0         ? 0
-                            : left < page_ms ? left
-                                             : page_ms,
+        int code = call_run(c, MR__REQUEST__WHAT_CONNECTION_LIST, what, left < 0 ? 0 : MIN(left, page_ms),
                             &response, error);
         if (code != MR_OK)
             return code;

@@ -3,6 +3,7 @@
  * Fetching what is ready now. The gateway answers after the deliveries. A fetch that has timed out is still
  * in progress there, so the next one takes over its reply.
  */
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
 
@@ -76,7 +77,7 @@ int mr_consumer_fetch_async(mr_consumer *consumer, uint32_t most, int64_t timeou
         consumer->fetch = xmalloc(sizeof *consumer->fetch);
         *consumer->fetch = (struct callback){.fetched = fetched, .ctx = ctx, .until = deadline};
         consumer->lowered = false;
-        consumer->fetch_most = most < MR_CREDIT_MAX ? most : MR_CREDIT_MAX;
+        consumer->fetch_most = MIN(most, MR_CREDIT_MAX);
         consumer_dirty(consumer);
         c->fetches++;
         consumer_wake(consumer, deadline);

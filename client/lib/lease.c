@@ -9,17 +9,10 @@
  * Waiting costs no attempt. If the program has shown no sign of life for an ack timeout, all waiting messages
  * are released as "stalled", so that a standby can take over.
  */
+#include "base/minmax.h"
 #include "client/lib/client.h"
 
 enum { RENEWALS_PER_LEASE = 3, EXTENSIONS_PER_LEASE = 4 };
-
-static usec_t earlier(usec_t a, usec_t b) {
-    return a < b ? a : b;
-}
-
-static usec_t later(usec_t a, usec_t b) {
-    return a > b ? a : b;
-}
 
 static usec_t after(usec_t at, usec_t span) {
     return span < USEC_NEVER - at ? at + span : USEC_NEVER;
@@ -76,7 +69,7 @@ void lease_answered(const struct settlement *item, int result) {
     if (result != MR_SETTLE_DONE)
         l->until = 0;
     else if (item->renewal && !l->outlasts) /* the timeout may have been lowered meanwhile */
-        l->until = after(item->sent_at, earlier(item->delay, k->lease));
+        l->until = after(item->sent_at, MIN(item->delay, k->lease));
     else if (item->delay || k->lease)
         l->until = after(item->sent_at, item->delay ? item->delay : k->lease);
     if (!item->renewal)
@@ -93,7 +86,7 @@ void leases_extend(mr_consumer *k, usec_t now) {
         for (mr_message *m = r->messages; m < r->messages + r->next_index; m++) {
             if (m->state != MESSAGE_HANDED || m->freed)
                 continue;
-            m->lease.renew_until = later(m->lease.renew_until, after(now, k->lease));
+            m->lease.renew_until = MAX(m->lease.renew_until, after(now, k->lease));
             look_at(k, m->lease.renew_at);
         }
     }
@@ -119,7 +112,7 @@ void leases_set_timeout(mr_consumer *k, usec_t timeout) {
     for (struct run *r = k->runs; r; r = r->next) {
         for (mr_message *m = r->messages; m < r->messages + r->end; m++) {
             if (m->state == MESSAGE_QUEUED || m->lease.renew_until > now)
-                m->lease.until = earlier(m->lease.until, granted_until);
+                m->lease.until = MIN(m->lease.until, granted_until);
             m->lease.outlasts |= m->lease.asked_until > granted_until;
             m->lease.renew_at = 0;
         }
@@ -144,13 +137,13 @@ int64_t mr_message_lease_ms(const mr_message *m) {
 static void renew(mr_message *m, usec_t wanted_until, usec_t now) {
     mr_consumer *k = m->run->consumer;
     struct lease *l = &m->lease;
-    if (l->renewing || !l->until || (!l->outlasts && wanted_until <= later(l->until, now)))
+    if (l->renewing || !l->until || (!l->outlasts && wanted_until <= MAX(l->until, now)))
         return;
     if (l->renew_at > now + period(k) / 2) {
         look_at(k, l->renew_at);
         return;
     }
-    usec_t length = later(l->asked_until, earlier(wanted_until, after(now, k->lease))) - now;
+    usec_t length = MAX(l->asked_until, MIN(wanted_until, after(now, k->lease))) - now;
     l->outlasts = l->asked_until - now > k->lease;
     l->renew_at = now + period(k);
     l->renewing = length > 0;
@@ -166,7 +159,7 @@ static usec_t renew_handed(mr_consumer *k, usec_t now) {
             if (m->state != MESSAGE_HANDED || !m->lease.until)
                 continue;
             renew(m, m->lease.renew_until, now);
-            alive_until = later(alive_until, later(m->lease.renew_until, m->lease.asked_until));
+            alive_until = MAX(alive_until, MAX(m->lease.renew_until, m->lease.asked_until));
         }
     }
     return alive_until;
@@ -182,7 +175,7 @@ static void return_in_order(mr_consumer *k, bool stalled) {
 }
 
 static void keep_waiting(mr_consumer *k, usec_t alive_until, usec_t now) {
-    alive_until = later(alive_until, after(later(k->active_at, k->queue->received), k->lease));
+    alive_until = MAX(alive_until, after(MAX(k->active_at, k->queue->received), k->lease));
     if (now < alive_until) {
         for (struct run *r = k->queue; r; r = r->queue_next)
             for (uint32_t i = r->next_index; i < r->end; i++)

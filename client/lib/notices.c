@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "client/lib/client.h"
 
 /* Late settlements beyond this many in one turn are only counted. The other kinds are bounded by their
@@ -123,6 +124,6 @@ int mr_client_count(mr_client *c, mr_client_counters *counters, mr_error *error)
         snprintf(now.server, sizeof now.server, "%.127s", c->session->address);
     client_unlock(c);
     memset(counters, 0, size);
-    memcpy(counters, &now, size < sizeof now ? size : sizeof now);
+    memcpy(counters, &now, MIN(size, sizeof now));
     return MR_OK;
 }

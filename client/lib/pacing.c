@@ -6,6 +6,7 @@
  * Such a batch has its place in its lane, but waits in the line of its publisher. The lines take turns. An
  * admitted batch counts against the limits below until it ends, or its target seems stuck (base/patience.h).
  */
+#include "base/minmax.h"
 #include "client/lib/publish.h"
 
 #define PACING_BYTES_MAX  (8 * MIB) /* the last batch may exceed it */
@@ -77,7 +78,7 @@ static bool may_follow(const struct pacing *all, const struct batch *b, size_t m
 
 void pacing_pump(mr_client *c, usec_t now) {
     struct pacing *all = &c->pacing;
-    size_t most = c->session->window / 4 < PACING_BYTES_MAX ? c->session->window / 4 : PACING_BYTES_MAX;
+    size_t most = MIN(c->session->window / 4, PACING_BYTES_MAX);
     while (all->admitted && oldest_stuck_at(all) <= now)
         pacing_leave(all->admitted);
     while (all->lines && all->count < PACING_BATCHES_MAX) {

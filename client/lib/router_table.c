@@ -13,6 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 #include "client/lib/router.h"
@@ -61,7 +63,7 @@ static void lease_read(struct router *r, usec_t lease, usec_t now) {
     r->valid_until = r->asked_at + lease;
     r->asked_at = 0;
     usec_t half = (r->valid_until - now) / 2;
-    r->renew_at = now + (half > ROUTER_POLL_USEC ? half : ROUTER_POLL_USEC);
+    r->renew_at = now + MAX(half, ROUTER_POLL_USEC);
 }
 
 /* A lease that is on its way must not be given up: the gateway would not know that the client has it. */
@@ -141,12 +143,7 @@ bool router_has_room(const struct router *r) {
 }
 
 static void need_none(struct router *r) {
-    struct needed *n = r->needed;
-    HASH_CLEAR(hh, r->needed);
-    for (struct needed *next; n; n = next) {
-        next = n->hh.next;
-        free(n);
-    }
+    HASH_FREE_ALL(r->needed, free);
     r->unasked = NULL;
 }
 

@@ -4,6 +4,7 @@
  * gateway, so that the session's window stays free for the others. Only the first batch is sent now and then,
  * as a probe. Its receipt ends the stall.
  */
+#include "base/minmax.h"
 #include "client/lib/publish.h"
 
 #define STALLED_USEC (1 * USEC_S)
@@ -55,7 +56,7 @@ bool partition_stalls(struct batch *b) {
     partition_set_stalled(p, true);
     bool at_limit = p->at_limit && p->queue->refusal.code == ERR_BUSY;
     usec_t *probe_at = at_limit ? at_limit_probe_time(p->mailbox) : &c->probe_at;
-    usec_t at = *probe_at > now ? *probe_at : now;
+    usec_t at = MAX(*probe_at, now);
     *probe_at = at + (usec_t)(p->queue->built.size * STALLED_WINDOW_USEC / c->session->window);
     /* rounded, so that many partitions share a tick */
     p->retry_at = (at / STALLED_PAUSE_USEC + 2) * STALLED_PAUSE_USEC;

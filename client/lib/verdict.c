@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/verdict.h"
+#include "base/minmax.h"
 #include "base/states.h"
 #include "client/lib/show_private.h"
 
@@ -61,7 +62,7 @@ static const char *arguments_of(const struct hearing *h, const char *before, con
 
 static const char *time_of(const struct hearing *h, int64_t span) {
     char text[32];
-    return info_text(h->info, duration_about(span > 0 ? span : 0, text));
+    return info_text(h->info, duration_about(MAX(span, 0), text));
 }
 
 static mr_verdict fine(const char *state, const char *summary) {
@@ -197,7 +198,7 @@ static mr_verdict of_held(const struct hearing *h) {
     if (s->reason[0])
         summary = line(h, "%s; %s", number_of(h, s->ready, " wait"),
                        s->leased ? summary : "no consumer has credit");
-    int64_t held_us = h->mailbox->ack_timeout_us > HELD_US ? h->mailbox->ack_timeout_us : HELD_US;
+    int64_t held_us = MAX(h->mailbox->ack_timeout_us, HELD_US);
     if (is_below(h, idle, s->reason[0] ? BLOCKED_US : held_us))
         return fine(state, summary);
     return stuck(state, summary,

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
 
@@ -24,10 +25,7 @@ bool steady_wait(pthread_cond_t *cond, pthread_mutex_t *lock, usec_t deadline) {
         return false;
     if (left > 3600 * USEC_S)
         left = 3600 * USEC_S; /* the caller checks again */
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    usec_t until = (usec_t)t.tv_sec * USEC_S + t.tv_nsec / 1000 + left;
-    t = (struct timespec){.tv_sec = until / USEC_S, .tv_nsec = until % USEC_S * 1000};
+    struct timespec t = clock_after(CLOCK_MONOTONIC, left);
     NO_CANCEL;
     pthread_cond_timedwait(cond, lock, &t);
     return true;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "base/avl.h"
+#include "base/minmax.h"
 
 struct avl_node *avl_find(struct avl_node *top, avl_compare *compare, const void *key) {
     while (top) {
@@ -42,7 +43,7 @@ static int height_of(const struct avl_node *node) {
 
 static void measure(struct avl_node *node) {
     int low = height_of(node->child[0]), high = height_of(node->child[1]);
-    node->height = 1 + (low > high ? low : high);
+    node->height = 1 + MAX(low, high);
 }
 
 static void attach(struct avl_node *parent, int side, struct avl_node *child) {

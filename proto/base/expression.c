@@ -11,6 +11,7 @@
 #include <uthash.h>
 
 #include "base/check.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 
 enum { STEPS_MAX = 50000, HEAP_KIB_MAX = 4096, KEPT_BYTES_MAX = 8 << 20, WHY_BYTES = 128 };
@@ -89,12 +90,6 @@ static struct compiled *compiled_of(const char *text, enum form form) {
     return c;
 }
 
-usec_t expression_clock(void) {
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (usec_t)t.tv_sec * USEC_S + t.tv_nsec / 1000;
-}
-
 /* The time comes in two halves, so that one pause of the thread does not end a quick match. */
 struct allowance {
     usec_t half, until;
@@ -103,9 +98,9 @@ struct allowance {
 
 static int on_item(pcre2_callout_block *block, void *ctx) {
     struct allowance *a = ctx;
-    if (++a->items % TRY_ITEMS_PER_LOOK || expression_clock() < a->until)
+    if (++a->items % TRY_ITEMS_PER_LOOK || monotonic_us() < a->until)
         return 0;
-    a->until = expression_clock() + a->half;
+    a->until = monotonic_us() + a->half;
     return ++a->halves_begun > 2 ? PCRE2_ERROR_CALLOUT : 0;
 }
 

@@ -26,7 +26,5 @@ bool expression_check(const char *text, char *why, size_t size);
 enum expression_result expression_match(const char *text, const char *subject);
 /* The result of expression_match, or EXPRESSION_PENDING if finding it takes more than about `allowed`. */
 enum expression_result expression_try(const char *text, const char *subject, usec_t allowed);
-/* The clock by which that time is measured. */
-usec_t expression_clock(void);
 
 #endif

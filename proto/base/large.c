@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 
 enum {
@@ -41,7 +42,7 @@ static void set_capacity(void *items_pointer, size_t *capacity, size_t next, siz
 
 void large_grow(void *items_pointer, size_t *capacity, size_t need, size_t each) {
     if (need > *capacity)
-        set_capacity(items_pointer, capacity, need > 2 * *capacity ? need : 2 * *capacity, each);
+        set_capacity(items_pointer, capacity, MAX(need, 2 * *capacity), each);
 }
 
 bool large_shrink(void *items_pointer, size_t *capacity, size_t need, size_t each) {

@@ -13,6 +13,7 @@
 
 #include "base/counters.h"
 
+#include "base/now.h"
 #include "base/units.h"
 #include "base/utf8.h"
 
@@ -227,16 +228,10 @@ static void print(int64_t at, const struct log_entry *e, enum log_format format)
     write_line(at, e, format);
 }
 
-static int64_t clock_us(clockid_t clock) {
-    struct timespec t;
-    clock_gettime(clock, &t);
-    return (int64_t)t.tv_sec * 1000000 + t.tv_nsec / 1000;
-}
-
 /* Write it to the log, the events, or both. */
 static void emit(const struct log_entry *e) {
     struct log_settings s = settings_now();
-    int64_t at = clock_us(CLOCK_REALTIME);
+    int64_t at = clock_usec(CLOCK_REALTIME);
     if (e->level >= s.level)
         print(at, e, s.format);
     if (e->event && e->level > LOG_DEBUG && keeper)
@@ -312,7 +307,7 @@ void log_tick(bool all) {
     if (!__atomic_load_n(&held_causes, __ATOMIC_RELAXED))
         return;
     pthread_mutex_lock(&lock);
-    summarise_due(clock_us(CLOCK_MONOTONIC), all);
+    summarise_due(clock_usec(CLOCK_MONOTONIC), all);
     pthread_mutex_unlock(&lock);
 }
 
@@ -358,7 +353,7 @@ void log_put(const struct log_entry *entry) {
     e.subject = cleaned(e.event ? e.subject : "", subject, sizeof subject);
     e.text = cleaned(e.text, text, sizeof text);
     pthread_mutex_lock(&lock);
-    int64_t now = clock_us(CLOCK_MONOTONIC);
+    int64_t now = clock_usec(CLOCK_MONOTONIC);
     summarise_due(now, false);
     struct cause *c = e.level == LOG_DEBUG ? NULL : cause_of(&e, now);
     if (e.level == LOG_ERROR && last_words)

@@ -10,6 +10,7 @@
 #include <xxhash.h>
 
 #include "base/check.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 
 #define PERIOD_US    (20 * USEC_MS)
@@ -101,7 +102,7 @@ static void remember(const struct memo *m, enum expression_result result) {
 /* With the lock, which is released during the match. */
 static void run_oldest(struct queue *q) {
     struct job *job = q->jobs;
-    if (expression_clock() - job->asked_at < WANTED_US) {
+    if (monotonic_us() - job->asked_at < WANTED_US) {
         pthread_mutex_unlock(&all.lock);
         enum expression_result result = expression_match(q->text, job->subject);
         pthread_mutex_lock(&all.lock);
@@ -182,7 +183,7 @@ static bool is_spent(usec_t now) {
 }
 
 void matcher_wait(void) {
-    usec_t until = expression_clock() + MATCHER_AGAIN_US;
+    usec_t until = monotonic_us() + MATCHER_AGAIN_US;
     struct timespec at = {until / USEC_S, until % USEC_S * 1000};
     pthread_mutex_lock(&all.lock);
     pthread_cond_clockwait(&all.ended, &all.lock, CLOCK_MONOTONIC, &at);
@@ -191,7 +192,7 @@ void matcher_wait(void) {
 
 bool matcher_is_spent(void) {
     pthread_mutex_lock(&all.lock);
-    bool spent = all.memos && is_spent(expression_clock());
+    bool spent = all.memos && is_spent(monotonic_us());
     pthread_mutex_unlock(&all.lock);
     return spent;
 }
@@ -219,7 +220,7 @@ enum expression_result matcher_ask(const char *text, const char *subject) {
         return EXPRESSION_NO;
     if (!all.memos)
         return expression_match(text, subject);
-    usec_t began = expression_clock();
+    usec_t began = monotonic_us();
     struct memo m = memo_of(text, subject);
     pthread_mutex_lock(&all.lock);
     usec_t allowed = is_spent(began) ? TRY_SPENT_US : TRY_US;
@@ -227,7 +228,7 @@ enum expression_result matcher_ask(const char *text, const char *subject) {
     bool is_new = result == EXPRESSION_PENDING && !renew_job(text, &m, began);
     if (is_new)
         result = expression_try(text, subject, allowed);
-    usec_t now = expression_clock();
+    usec_t now = monotonic_us();
     all.spent += now - began;
     if (is_new && result == EXPRESSION_PENDING)
         add_job(text, subject, &m, now);

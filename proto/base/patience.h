@@ -9,6 +9,7 @@
 #ifndef MAILROOM_BASE_PATIENCE_H
 #define MAILROOM_BASE_PATIENCE_H
 
+#include "base/minmax.h"
 #include "base/units.h"
 
 #define PATIENCE_LATE_USEC (250 * USEC_MS)
@@ -21,7 +22,7 @@ struct patience {
 /* A target has stored a batch. */
 static inline void patience_note_reply(struct patience *p, usec_t sent_at, usec_t now) {
     usec_t took = now - sent_at;
-    usec_t until = now + (2 * took < PATIENCE_USEC_MAX ? 2 * took : PATIENCE_USEC_MAX);
+    usec_t until = now + MIN(2 * took, PATIENCE_USEC_MAX);
     if (took >= PATIENCE_LATE_USEC && until > p->slow_until)
         p->slow_until = until;
 }
@@ -29,7 +30,7 @@ static inline void patience_note_reply(struct patience *p, usec_t sent_at, usec_
 /* When a batch without a reply counts as stuck: after `least` to PATIENCE_USEC_MAX. */
 static inline usec_t patience_end(const struct patience *p, usec_t sent_at, usec_t least) {
     usec_t wait = p->slow_until - sent_at;
-    return sent_at + (wait < least ? least : wait < PATIENCE_USEC_MAX ? wait : PATIENCE_USEC_MAX);
+    return sent_at + (wait < least ? least : MIN(wait, PATIENCE_USEC_MAX));
 }
 
 #endif

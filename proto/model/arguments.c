@@ -4,10 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 
 static int compare(const void *a, size_t a_size, const void *b, size_t b_size) {
-    int order = a_size && b_size ? memcmp(a, b, a_size < b_size ? a_size : b_size) : 0;
+    int order = a_size && b_size ? memcmp(a, b, MIN(a_size, b_size)) : 0;
     return order ? order : (a_size > b_size) - (a_size < b_size);
 }
 

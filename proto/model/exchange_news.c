@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/minmax.h"
 #include "model/exchange_table.h"
 
 /* The first byte of an edit. Below LEVEL_TENANTS, only the first bit is used. */
@@ -66,7 +67,7 @@ bool exchange_edits_apply(struct exchanges *x, struct decoder *d) {
 /* ---- news ---- */
 
 size_t exchange_news_piece(const struct exchange_news *n, size_t offset, struct encoder *out) {
-    size_t left = n->bytes.size - offset, size = left < EXCHANGE_PIECE_BYTES ? left : EXCHANGE_PIECE_BYTES;
+    size_t left = n->bytes.size - offset, size = MIN(left, EXCHANGE_PIECE_BYTES);
     encode_u8(out, n->whole);
     encode_varint(out, n->from);
     encode_varint(out, n->to);

@@ -11,6 +11,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#include "base/hash.h"
 #include "base/xalloc.h"
 #include "model/exchange_news.h"
 #include "model/queue_names.h"
@@ -556,12 +557,7 @@ static void exchange_free(struct avl_node *node) {
 }
 
 void exchanges_free(struct exchanges *x) {
-    struct vhost_usage *v = x->vhosts;
-    HASH_CLEAR(hh, x->vhosts);
-    for (struct vhost_usage *next; v; v = next) {
-        next = v->hh.next;
-        free(v);
-    }
+    HASH_FREE_ALL(x->vhosts, free);
     avl_clear(&x->by_name, exchange_free);
     avl_clear(&x->targets, target_free);
     *x = (struct exchanges){0};

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/minmax.h"
+
 #define GENERATED "amq.gen."
 
 static int by_prefix(const void *prefix, const void *item) {
@@ -50,7 +52,7 @@ static bool pattern_reaches(const char *pattern, const char *prefix) {
     size_t head = strcspn(pattern, "*"), size = strlen(prefix), own = route_prefix_size(pattern);
     if (!size)
         return !own || own > head;
-    return (head > size || pattern[head]) && strncmp(pattern, prefix, head < size ? head : size) == 0;
+    return (head > size || pattern[head]) && strncmp(pattern, prefix, MIN(head, size)) == 0;
 }
 
 bool permission_rules_reach(const struct user *u, unsigned rights, const char *prefix) {

@@ -5,20 +5,14 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 
 /* ---- hosts ---- */
 
 /* NULL: the list has no such host, and *at is the place for it. */
 static struct policy_scope *scopes_find(const struct policy_scopes *list, const char *prefix, size_t *at) {
-    size_t low = 0, high = list->count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (strcmp(list->items[middle]->prefix, prefix) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, 0, list->count, strcmp(list->items[i]->prefix, prefix) < 0);
     *at = low;
     return low < list->count && strcmp(list->items[low]->prefix, prefix) == 0 ? list->items[low] : NULL;
 }

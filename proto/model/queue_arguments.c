@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "model/dead_letter_key.h"
 
 /* An argument, in the ways in which it can be read. */
@@ -109,7 +110,7 @@ bool queue_age_parse(const char *text, size_t size, usec_t *out) {
         if (text[i] < '0' || text[i] > '9')
             return false;
         sum = sum * 10 + (text[i] - '0') * seconds[unit - units];
-        sum = sum < most ? sum : most;
+        sum = MIN(sum, most);
     }
     *out = sum * USEC_S;
     return sum > 0;

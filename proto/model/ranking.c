@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "model/ranking.h"
+#include "base/minmax.h"
 
 enum {
     MILLION = 1000000,
@@ -22,10 +23,6 @@ enum {
 #define JOB_US_UNKNOWN (600 * USEC_S) /* before the pool's first ack */
 #define RANK_IDLE      (INT64_MIN / 2)
 #define RANK_FAILING   (INT64_MAX / 2)
-
-static usec_t longer(usec_t a, usec_t b) {
-    return a > b ? a : b;
-}
 
 /* ---- the pool ---- */
 
@@ -62,14 +59,14 @@ static int64_t unusual_failures(const struct workload *w, const struct usual *po
 /* A silent consumer is either stuck, or has set its messages aside. Only a further message can tell which.
  * Each such try doubles the time until the next. */
 static usec_t idle_from(const struct workload *w, uint64_t load, const struct usual *pool) {
-    usec_t rest = unusual_failures(w, pool) * longer(pool_job(pool), REST_US_MIN);
+    usec_t rest = unusual_failures(w, pool) * MAX(pool_job(pool), REST_US_MIN);
     if (!load)
         return w->since + rest;
-    usec_t job = longer(own_job(w, pool), pool_job(pool));
-    usec_t silence = SILENT_JOBS * longer(job, pool->round);
+    usec_t job = MAX(own_job(w, pool), pool_job(pool));
+    usec_t silence = SILENT_JOBS * MAX(job, pool->round);
     if (w->overtakes && load == 1)
         silence = job + job / 2;
-    return w->took_at + rest + longer(silence, w->took_at - w->since);
+    return w->took_at + rest + MAX(silence, w->took_at - w->since);
 }
 
 /* Returns the first of step, 2 * step, 4 * step and so on that is longer than the time. */
@@ -89,14 +86,14 @@ static struct rank busy_rank(const struct workload *w, int64_t load, const struc
     usec_t job = own_job(w, pool), elapsed = known_at - w->since;
     usec_t current = doubled_beyond(job, elapsed);
     usec_t further =
-        longer(job, current / OVERDUE_PART) + pool->pace.spread_ns / WORKLOAD_NS_PER_US / SPREAD_PART;
+        MAX(job, current / OVERDUE_PART) + pool->pace.spread_ns / WORKLOAD_NS_PER_US / SPREAD_PART;
     struct rank r = {.value = w->since + current + load * further,
                      .until = w->since + current,
                      .patience = workload_clamp(job / PATIENCE_PART, 0, PATIENCE_US_MAX)};
     if (has_long_tail(pool)) {
         usec_t step = doubled_beyond(WORKLOAD_NOISE_US + pool_job(pool) / TAIL_FACTOR, elapsed);
         r.value += TAIL_FACTOR * workload_clamp(step, 0, pool_job(pool));
-        r.until = w->since + (step < current ? step : current);
+        r.until = w->since + MIN(step, current);
     }
     return r;
 }

@@ -9,6 +9,7 @@
 #include <xxhash.h>
 
 #include "base/check.h"
+#include "base/hash.h"
 #include "base/xalloc.h"
 #include "model/topics.h"
 
@@ -173,12 +174,7 @@ static void follow_keys(struct walk *w, const struct exchange *e) {
         w->further_steps += i ? steps : 0;
         w->out->too_costly = w->further_steps > ROUTE_STEPS_MAX;
     }
-    struct followed *f = w->followed;
-    HASH_CLEAR(hh, w->followed);
-    for (struct followed *next; f; f = next) {
-        next = f->hh.next;
-        free(f);
-    }
+    HASH_FREE_ALL(w->followed, free);
 }
 
 static void visit(struct walk *w, const struct exchange *e) {

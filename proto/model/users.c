@@ -8,6 +8,7 @@
 #include <xxhash.h>
 
 #include "base/level.h"
+#include "base/search.h"
 #include "base/utf8.h"
 #include "base/xalloc.h"
 
@@ -343,18 +344,9 @@ void users_free(struct users *u) {
 
 /* The user's position, or where to insert it. */
 static size_t place_of(const struct users *u, const char *name, bool *found) {
-    size_t low = 0, high = u->count;
-    *found = false;
-    while (low < high && !*found) {
-        size_t middle = (low + high) / 2;
-        int order = strcmp(u->items[middle].name, name);
-        *found = order == 0;
-        if (order < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return *found ? high : low;
+    size_t at = LOWER_BOUND(i, 0, u->count, strcmp(u->items[i].name, name) < 0);
+    *found = at < u->count && strcmp(u->items[at].name, name) == 0;
+    return at;
 }
 
 const struct user *users_find(const struct users *u, const char *name) {

@@ -11,6 +11,8 @@
 
 #include <stdint.h>
 
+#include "base/minmax.h"
+
 static inline uint64_t vhost_share_min(uint64_t capacity) {
     return capacity / 256;
 }
@@ -18,7 +20,7 @@ static inline uint64_t vhost_share_min(uint64_t capacity) {
 static inline uint64_t vhost_share(uint64_t capacity, uint64_t used_by_others) {
     uint64_t shared = capacity - capacity / 16;
     uint64_t share = used_by_others < shared ? (shared - used_by_others) / 5 * 4 : 0;
-    return share > vhost_share_min(capacity) ? share : vhost_share_min(capacity);
+    return MAX(share, vhost_share_min(capacity));
 }
 
 #endif

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "model/workload.h"
+#include "base/minmax.h"
 
 enum {
     MEMORY = 8, /* measurements that make up a pace */
@@ -15,7 +16,7 @@ void workload_init(struct workload *w, uint64_t held, usec_t now) {
 }
 
 uint64_t workload_load(const struct workload *w, uint64_t held) {
-    return w->pending < held ? w->pending : held;
+    return MIN(w->pending, held);
 }
 
 void workload_took(struct workload *w, struct workload_run run, uint64_t held, usec_t now) {
@@ -43,7 +44,7 @@ static uint64_t load_after(const struct workload *w, struct workload_run settled
 
 static void remove_load(struct workload *w, struct workload_run run, uint64_t held) {
     uint64_t load = workload_load(w, held), left = load_after(w, run, load);
-    w->pending = left < load ? left : load;
+    w->pending = MIN(left, load);
     w->overtakes |= w->pending + run.count < load;
 }
 

@@ -15,6 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/minmax.h"
 #include "base/units.h"
 
 enum {
@@ -69,7 +70,7 @@ void workload_adopt(struct workload *w, const struct workload_report *report, us
 static inline int64_t workload_clamp(int64_t value, int64_t least, int64_t most) {
     if (value < least)
         return least;
-    return value < most ? value : most;
+    return MIN(value, most);
 }
 
 #endif

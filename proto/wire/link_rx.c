@@ -24,6 +24,7 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/codec.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "wire/frames.h"
 #include "wire/link_private.h"
@@ -272,9 +273,7 @@ static bool handle_frame(struct link *link) {
 }
 
 static int64_t coarse_ms(void) {
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC_COARSE, &t);
-    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
+    return clock_usec(CLOCK_MONOTONIC_COARSE) / USEC_MS;
 }
 
 void link_rx_parse(struct link *link, size_t count) {

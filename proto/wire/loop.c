@@ -15,6 +15,7 @@
 
 #include "base/check.h"
 #include "base/counters.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "wire/loop_guest.h"
 #include "wire/loop_private.h"
@@ -31,19 +32,13 @@ enum {
     WAIT_MS_MAX = 3600 * 1000
 };
 
-static usec_t clock_read(clockid_t id) {
-    struct timespec t;
-    CHECK(clock_gettime(id, &t) == 0);
-    return (usec_t)t.tv_sec * USEC_S + t.tv_nsec / 1000;
-}
-
 usec_t clock_now(void) {
-    return clock_read(CLOCK_BOOTTIME);
+    return clock_usec(CLOCK_BOOTTIME);
 }
 
 static void clocks_read(struct loop *loop) {
     /* In this order, a pause between the two cannot look like a forward step of the wall clock. */
-    loop->wall = clock_read(CLOCK_REALTIME);
+    loop->wall = clock_usec(CLOCK_REALTIME);
     loop->now = clock_now();
 }
 

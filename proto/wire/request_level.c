@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "base/minmax.h"
 #include "model/exchanges.h"
 #include "model/policies.h"
 #include "model/users.h"
@@ -62,5 +63,5 @@ unsigned request_parts_level(const Mr__Request *m) {
 
 unsigned request_level(const Mr__Request *m) {
     unsigned of_type = request_row(m->what_case)->level, of_parts = request_parts_level(m);
-    return of_parts > of_type ? of_parts : of_type;
+    return MAX(of_parts, of_type);
 }

@@ -2,10 +2,10 @@
 #include "wire/shares.h"
 
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include <utlist.h>
 
+#include "base/minmax.h"
 #include "base/shared.h"
 #include "base/xalloc.h"
 #include "proto/frames.h"

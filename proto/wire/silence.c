@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "wire/silence.h"
 
-#include <sys/param.h>
-
+#include "base/minmax.h"
 #include "wire/frames.h"
 #include "wire/loop_private.h"
 

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <uthash.h>
 
+#include "base/hash.h"
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "model/exchanges.h"
@@ -64,10 +65,5 @@ void traffic_send(struct traffic_report *r, struct link *link) {
             items[count++] = &row->message;
         SEND(link, traffic, .exchanges = items, .n_exchanges = count);
     }
-    row = r->rows;
-    HASH_CLEAR(hh, r->rows);
-    for (struct traffic_row *next; row; row = next) {
-        next = row->hh.next;
-        free(row);
-    }
+    HASH_FREE_ALL(r->rows, free);
 }

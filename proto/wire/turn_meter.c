@@ -7,6 +7,7 @@
 
 #include "base/counters.h"
 #include "base/log.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "wire/loop_private.h"
 
@@ -30,19 +31,13 @@ struct turn_meter {
     void *ctx;
 };
 
-static usec_t read_clock(clockid_t id) {
-    struct timespec t;
-    clock_gettime(id, &t);
-    return (usec_t)t.tv_sec * USEC_S + t.tv_nsec / 1000;
-}
-
 /* The processor time since the last sample; 0 until the next one is due. */
 static usec_t sample(struct turn_meter *m) {
-    usec_t tick = read_clock(CLOCK_MONOTONIC_COARSE), before = m->processor;
+    usec_t tick = clock_usec(CLOCK_MONOTONIC_COARSE), before = m->processor;
     if (tick == m->tick)
         return 0;
     m->tick = tick;
-    m->processor = read_clock(CLOCK_THREAD_CPUTIME_ID);
+    m->processor = clock_usec(CLOCK_THREAD_CPUTIME_ID);
     return m->processor - before;
 }
 

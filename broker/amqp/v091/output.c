@@ -5,6 +5,7 @@
  */
 #include "amqp/v091/channel.h"
 #include "base/body.h"
+#include "base/minmax.h"
 
 void output_message(struct channel *ch, const void *properties, size_t properties_size, const mr_message *m) {
     struct channels *a = ch->all;
@@ -52,7 +53,7 @@ static bool write_large(struct channels *a) {
     for (; l->at < l->payload->size; l->at += most, l->sent = 0) {
         size_t left = l->payload->size - l->at;
         frames.size = 0;
-        framing_body(&frames, l->channel, a->frame_max, l->payload->data + l->at, left < most ? left : most);
+        framing_body(&frames, l->channel, a->frame_max, l->payload->data + l->at, MIN(left, most));
         if (!write_bytes(a, frames.data, frames.size, &l->sent))
             return false;
     }

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "amqp/v091/channel.h"
+#include "base/minmax.h"
 
 #define FAVOURED_USEC (50 * USEC_MS)
 
@@ -109,7 +110,7 @@ uint32_t prefetch_credit(const struct subscriber *k) {
         if (credit > k->unacked + left)
             credit = k->unacked + left;
     }
-    return credit == 0 ? MR_CREDIT_NONE : credit < MR_CREDIT_MAX ? credit : MR_CREDIT_MAX;
+    return credit == 0 ? MR_CREDIT_NONE : MIN(credit, MR_CREDIT_MAX);
 }
 
 void prefetch_set_credit(struct subscriber *k) {

@@ -5,11 +5,11 @@
 #include <proton/link.h>
 #include <proton/transport.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include <utlist.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 
 enum {
     HEADER_BYTES = 8,

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "amqp/v10/pool.h"
-
-#include <sys/param.h>
+#include "base/minmax.h"
 
 /* Each response may have enlarged the buffer of another delivery. */
 static void recharge(struct pool *p, size_t deliveries) {

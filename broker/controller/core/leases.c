@@ -16,6 +16,7 @@
  */
 #include <string.h>
 
+#include "base/minmax.h"
 #include "controller/core/core.h"
 #include "testing/mutation.h"
 
@@ -118,7 +119,7 @@ static bool may_have_older(struct controller *c, const struct metadata_node *n, 
     usec_t renewed = p && p->caught_up_at > c->led_since ? p->caught_up_at : c->led_since;
     if (n->state == NODE_LEFT)
         renewed = node_events_left_at(c, n);
-    return controller_now(c) - (renewed < r->applied_at ? renewed : r->applied_at) < length;
+    return controller_now(c) - MIN(renewed, r->applied_at) < length;
 }
 
 bool leases_follow(struct controller *c, const struct request *r) {

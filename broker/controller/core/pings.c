@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/core/pings.h"
 
+#include "base/minmax.h"
 #include "controller/core/core.h"
 
 /* In relation to the failure timeout. */
@@ -107,7 +108,7 @@ static usec_t vouched_time(const struct controller *c, const Mr__Heartbeat *m, u
     const struct peer *p = n ? controllers_member(c, n->info.controller) : NULL;
     if (!p)
         return 0;
-    return at < p->heard_at ? at : p->heard_at;
+    return MIN(at, p->heard_at);
 }
 
 void pings_take_vouchers(struct controller *c, const struct peer *from, const Mr__Heartbeat *m) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/core/safe_point.h"
 
+#include "base/minmax.h"
 #include "controller/core/core.h"
 #include "testing/mutation.h"
 
@@ -140,7 +141,7 @@ static void release_safe_marks(struct controller *c) {
     for (uint32_t place = 0; place < ROUND_PLACES; place++) {
         if (s->waiting[place] > passed)
             continue;
-        safe = s->waiting[place] > safe ? s->waiting[place] : safe;
+        safe = MAX(s->waiting[place], safe);
         s->waiting[place] = 0;
     }
     if (safe)
@@ -248,7 +249,7 @@ struct standby_status safe_point_status(struct controller *c) {
     /* If no copy is complete, the safe point may be from an earlier time as the standby. */
     bool is_void = sum.copies.copies && sum.copies.incomplete == sum.copies.copies;
     if (!sum.unheard && !is_void)
-        out.safe_point = sum.copies.safe_point < sum.latest ? sum.copies.safe_point : sum.latest;
+        out.safe_point = MIN(sum.copies.safe_point, sum.latest);
     usec_t wall = c->calls->wall(c->host);
     out.age = out.safe_point && wall > out.safe_point ? wall - out.safe_point : 0;
     if (!sum.latest && !sum.unheard)

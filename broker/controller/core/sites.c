@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/counters.h"
+#include "base/minmax.h"
 #include "controller/core/core.h"
 
 enum {
@@ -79,7 +80,7 @@ const char *sites_voting(const struct controller *c) {
 }
 
 static bool has_just_begun(const struct controller *c) {
-    usec_t since = c->sites.switched_at > c->led_since ? c->sites.switched_at : c->led_since;
+    usec_t since = MAX(c->sites.switched_at, c->led_since);
     return controller_now(c) - since < FIRST_ROUNDS_US;
 }
 

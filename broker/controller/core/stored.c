@@ -6,6 +6,7 @@
 
 #include <uthash.h>
 
+#include "base/hash.h"
 #include "base/xalloc.h"
 #include "controller/core/core.h"
 #include "model/vhosts.h"
@@ -226,16 +227,6 @@ void stored_sums_turn(struct controller *c) {
 }
 
 void stored_sums_free(struct stored_sums *all) {
-    struct stored_partition *p = all->partitions;
-    struct stored_vhost *v = all->vhosts;
-    HASH_CLEAR(hh, all->partitions);
-    HASH_CLEAR(hh, all->vhosts);
-    for (struct stored_partition *next; p; p = next) {
-        next = p->hh.next;
-        free(p);
-    }
-    for (struct stored_vhost *next; v; v = next) {
-        next = v->hh.next;
-        free(v);
-    }
+    HASH_FREE_ALL(all->partitions, free);
+    HASH_FREE_ALL(all->vhosts, free);
 }

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "base/level.h"
+#include "base/minmax.h"
 #include "controller/core/core.h"
 
 enum { TEXT_BYTES = 400 };
@@ -28,7 +29,7 @@ static usec_t time_left(struct controller *c) {
 
 uint32_t trial_kept_level(const struct controller *c) {
     uint32_t level = metadata_level(c->metadata);
-    return level > LEVEL_OLDEST ? level : LEVEL_OLDEST;
+    return MAX(level, LEVEL_OLDEST);
 }
 
 uint32_t trial_level(struct controller *c) {

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 
 static uint64_t range_end(const struct unacked_range *r) {
@@ -27,15 +28,7 @@ static bool range_before(const struct unacked_range *a, const struct unacked_ran
 
 /* The index of the first range that is not before key. */
 static size_t range_find(const struct unacked *h, const struct unacked_range *key) {
-    size_t low = 0, high = h->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (range_before(unacked_at(h, middle), key))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, 0, h->count, range_before(unacked_at(h, i), key));
 }
 
 static void range_insert(struct unacked *h, size_t at, const struct unacked_range *range) {

@@ -2,6 +2,7 @@
 #include "shard/core/budget.h"
 
 #include "base/level.h"
+#include "base/minmax.h"
 #include "shard/core/core.h"
 #include "testing/mutation.h"
 
@@ -267,7 +268,7 @@ static void check_backlog(struct shard *s) {
     struct budget *b = &s->budget;
     uint64_t most = b->full ? b->backlog_limit / 100 * BUDGET_RESUME_PERCENT : b->backlog_limit;
     uint64_t copies = s->exchanges.memory * exchanges_node_copies(b->shards), room = b->backlog_limit / 3 * 2;
-    b->exchanges_bytes = copies < room ? copies : room; /* consuming must be able to end a full backlog */
+    b->exchanges_bytes = MIN(copies, room); /* consuming must be able to end a full backlog */
     shares_review(s);
     b->full =
         b->limit && budget_node_backlog(b) > most + s->shares.overshoot_bytes && !MUTATED(memory_not_limited);
@@ -297,7 +298,7 @@ static struct copy_room room_to_report(const struct shard *s) {
     uint64_t reported = s->budget.sent.copies.promised_bytes;
     uint64_t pending = room.promised_bytes + journal_unwritten(s->journal);
     if (room.promised_bytes < reported)
-        room.promised_bytes = pending < reported ? pending : reported;
+        room.promised_bytes = MIN(pending, reported);
     return room;
 }
 
@@ -318,8 +319,7 @@ void budget_turn(struct shard *s) {
                             .shared_bytes = journal_shared(s->journal),
                             .disk_busy = disk_is_busy(b, unwritten),
                             .backlog_bytes = b->backlog_bytes,
-                            .transit_bytes =
-                                unwritten > b->uncommitted_bytes ? unwritten : b->uncommitted_bytes};
+                            .transit_bytes = MAX(unwritten, b->uncommitted_bytes)};
     bool to_all = now.disk_full != before.disk_full || now.memory_full != before.memory_full ||
                   now.history_full != before.history_full || now.behind != before.behind;
     to_all |= now.disk_busy != before.disk_busy;

@@ -3,6 +3,7 @@
 
 #include <utlist.h>
 
+#include "base/minmax.h"
 #include "shard/core/core.h"
 
 static void unlist(struct hosted_partition *h) {
@@ -54,7 +55,7 @@ static uint64_t lag_of(const struct hosted_partition *h) {
     for (uint32_t i = 0; i < set->count; i++) {
         uint64_t match = set->members[i] == self ? 0 : replica_match(h->partition->replica, set->members[i]);
         uint64_t lag = match ? replica_last_index(h->partition->replica) - match : 0; /* 0: unknown yet */
-        most = lag > most ? lag : most;
+        most = MAX(lag, most);
     }
     return most;
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/level.h"
+#include "base/minmax.h"
 #include "shard/core/core.h"
 
 enum {
@@ -29,7 +30,7 @@ void shard_clock_ping(struct shard *s, struct peer *p) {
 
 static void ask(struct shard *s, struct peer *p) {
     p->clock.ask_at = shard_now(s) + p->clock.pause;
-    p->clock.pause = p->clock.pause * 4 < ASK_US_MAX ? p->clock.pause * 4 : ASK_US_MAX;
+    p->clock.pause = MIN(p->clock.pause * 4, ASK_US_MAX);
     shard_clock_ping(s, p);
 }
 
@@ -69,8 +70,8 @@ static void measured(struct shard *s, struct peer *p, const Mr__Clock *m) {
     usec_t low = m->steady - shard_now(s), high = m->steady - m->sent_at;
     bool same_start = c->start == m->start;
     if (same_start && low <= c->offset + c->error && high >= c->offset) {
-        low = low > c->offset ? low : c->offset;
-        high = high < c->offset + c->error ? high : c->offset + c->error;
+        low = MAX(low, c->offset);
+        high = MIN(high, c->offset + c->error);
     }
     *c = (struct replica_clock){p->member, m->start, low, high - low};
     if (same_start && llabs(high - p->clock.told) <= CLOCK_TOLERANCE_US / 2)

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 
@@ -45,7 +46,7 @@ void on_commits_ask(struct shard_link *l, struct hosted_partition *none, const v
     for (size_t i = 0; i < m->n_partitions; i++)
         list(all, m->partitions[i]);
     do {
-        size_t count = all->count < COMMITS_PER_FRAME ? all->count : COMMITS_PER_FRAME;
+        size_t count = MIN(all->count, COMMITS_PER_FRAME);
         Mr__Commit *items = xcalloc(count + 1, sizeof *items),
                    **commits = xcalloc(count + 1, sizeof(Mr__Commit *));
         for (size_t i = 0; i < count; i++) {

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 #include "model/consumer_timeout.h"
 #include "peering/replication.h"
@@ -246,15 +247,7 @@ static bool read_record(const Mr__PartitionRecord *m, struct replica_record *rec
 
 /* The position of the first range that does not end before the id. */
 static size_t removed_at(const struct shard_work *w, uint64_t id) {
-    size_t low = 0, high = w->removed_count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (w->removed[middle].last < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, 0, w->removed_count, w->removed[i].last < id);
 }
 
 static bool is_removed(const struct shard_work *w, uint64_t id) {

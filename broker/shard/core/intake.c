@@ -2,6 +2,7 @@
 #include "shard/core/intake.h"
 
 #include "base/level.h"
+#include "base/minmax.h"
 #include "journal/staging.h"
 #include "shard/core/core.h"
 
@@ -50,7 +51,7 @@ uint64_t intake_batch_bytes(const struct replica_append *m) {
 /* A journal that waits for space cannot even delete a mailbox. */
 static bool would_block_journal(const struct journal *j, const struct replica_append *m) {
     uint64_t bytes = intake_batch_bytes(m), margin = journal_reserve(j) / 8;
-    return bytes + (bytes < margin ? bytes : margin) > journal_writable(j);
+    return bytes + MIN(bytes, margin) > journal_writable(j);
 }
 
 /* The bytes of the append's batches that are committed without this replica. */

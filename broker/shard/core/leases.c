@@ -3,6 +3,7 @@
 
 #include <utlist.h>
 
+#include "base/minmax.h"
 #include "shard/core/core.h"
 #include "testing/mutation.h"
 
@@ -57,7 +58,7 @@ static usec_t majority_until(const struct hosted_partition *h, const struct repl
 static usec_t confirmed_until(const struct hosted_partition *h, usec_t since) {
     usec_t current = majority_until(h, &h->record.current, since);
     usec_t previous = h->record.activating ? majority_until(h, &h->record.previous, since) : USEC_NEVER;
-    return current < previous ? current : previous;
+    return MIN(current, previous);
 }
 
 static void read_set(struct hosted_partition *h, const struct replica_set *set) {

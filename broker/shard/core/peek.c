@@ -15,6 +15,7 @@
 #include <utlist.h>
 
 #include "base/body.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 #include "proto/batch_body.h"
 #include "shard/core/core.h"
@@ -130,14 +131,7 @@ static bool is_full(const struct peek *p) {
 }
 
 static void add(struct peek *p, const struct mailbox *box, const struct batch_message *m, struct due at) {
-    size_t low = 0, high = p->count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (due_before(position(p, middle), at))
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, 0, p->count, due_before(position(p, i), at));
     if (low == p->count ? is_full(p) : !due_before(at, position(p, low)))
         return;
     struct found *f = found_new(p, m, at);

@@ -5,6 +5,7 @@
 
 #include "base/body.h"
 #include "base/level.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 #include "testing/mutation.h"
@@ -219,7 +220,7 @@ void progress_check(struct shard *s) {
     struct progress *g = &s->progress;
     usec_t now = shard_now(s), passed = now - g->looked_at;
     bool report = now >= g->report_at, was_stalled = g->stalled;
-    g->awake += passed < PROGRESS_REPORT_US ? passed : PROGRESS_REPORT_US;
+    g->awake += MIN(passed, PROGRESS_REPORT_US);
     g->looked_at = now;
     if (report) {
         g->report_at = now + PROGRESS_REPORT_US;

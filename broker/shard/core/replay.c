@@ -6,6 +6,7 @@
 #include <utlist.h>
 
 #include "base/body.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 
@@ -66,10 +67,8 @@ static struct body *on_batch(void *ctx, uint64_t index, uint32_t bytes, bool urg
     if (b || body)
         return body;
     b = xmalloc(sizeof *b);
-    *b = (struct replay_batch){.queued.tie = (int64_t)index,
-                               .index = index,
-                               .partition = h,
-                               .bytes = bytes > BATCH_BYTES_MIN ? bytes : BATCH_BYTES_MIN};
+    *b = (struct replay_batch){
+        .queued.tie = (int64_t)index, .index = index, .partition = h, .bytes = MAX(bytes, BATCH_BYTES_MIN)};
     HASH_ADD(hh, h->replay.batches, index, sizeof b->index, b);
     heap_put(&all->queued, &b->queued, shard_now(h->shard) + (urgent ? 0 : PATIENCE_US));
     return NULL;
@@ -145,7 +144,7 @@ static void on_read(struct rlog_read *job, usec_t now) {
 /* The limit is shared with the batches that were read for consumers. Those may take half of it. */
 static size_t kept_bytes_max(const struct shard *s) {
     size_t most = s->budget.limit ? s->budget.cache_limit : KEPT_BYTES_DEFAULT;
-    return most - (s->reads_bytes < most / 2 ? s->reads_bytes : most / 2);
+    return most - MIN(s->reads_bytes, most / 2);
 }
 
 void replay_turn(struct shard *s) {

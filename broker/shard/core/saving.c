@@ -3,6 +3,7 @@
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "shard/core/partition.h"
 #include "testing/mutation.h"
@@ -50,7 +51,7 @@ static void finish(struct partition *p, usec_t now) {
     struct body *ledger = mailbox_save_ledger(p->mailbox, now, &p->mailbox_effects);
     for (size_t at = 0, size; at < ledger->size; at += size) {
         struct encoder e = {0};
-        size = ledger->size - at < ENTRY_BYTES ? ledger->size - at : ENTRY_BYTES;
+        size = MIN(ledger->size - at, ENTRY_BYTES);
         encode_u8(&e, at + size == ledger->size ? SAVED_LAST : 0);
         mailbox_save_part(ledger->data + at, size, &e);
         propose(p, &e, now);

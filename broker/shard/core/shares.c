@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "model/vhost_share.h"
 #include "model/vhosts.h"
@@ -39,10 +41,6 @@ static uint64_t charged_bytes(const Mr__VhostMemory *m) {
 
 static uint64_t excess(uint64_t bytes, uint64_t bound) {
     return bytes > bound ? bytes - bound : 0;
-}
-
-static uint64_t smaller(uint64_t a, uint64_t b) {
-    return a < b ? a : b;
 }
 
 static uint64_t distance(uint64_t a, uint64_t b) {
@@ -190,12 +188,7 @@ void shares_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
 }
 
 void shares_free(struct shard *s) {
-    struct vhost_account *a = s->shares.accounts;
-    HASH_CLEAR(hh, s->shares.accounts);
-    for (struct vhost_account *next; a; a = next) {
-        next = a->hh.next;
-        free(a);
-    }
+    HASH_FREE_ALL(s->shares.accounts, free);
     report_clear(&s->shares.report);
 }
 
@@ -260,9 +253,9 @@ static enum share_state next_state(const Mr__VhostMemory *m, uint64_t backlog_li
 /* A host passes its share with its last message, and may have filled the backlog before it got a share.
  * Neither must stop the other hosts. */
 static uint64_t overshoot_bytes(const struct shares *all, const Mr__VhostMemory *m) {
-    uint64_t last_message = smaller(excess(used_bytes(m), m->share_bytes), all->message_bytes_max);
+    uint64_t last_message = MIN(excess(used_bytes(m), m->share_bytes), all->message_bytes_max);
     uint64_t stored_before = excess(used_bytes(m), all->backlog_limit / 8 * 7);
-    return last_message > stored_before ? last_message : stored_before;
+    return MAX(last_message, stored_before);
 }
 
 static void report_shortage(struct shares *all, struct vhost_account *a) {
@@ -328,7 +321,7 @@ void shares_review(struct shard *s) {
         review_account(s, a);
         forget_if_unused(all, a);
     }
-    all->overshoot_bytes = smaller(all->overshoot_bytes, b->backlog_limit / OVERSHOOT_PART);
+    all->overshoot_bytes = MIN(all->overshoot_bytes, b->backlog_limit / OVERSHOOT_PART);
     if (b->full)
         report_largest(all);
 }
@@ -389,7 +382,7 @@ static struct shortage node_shortage(const struct hosted_partition *h) {
 
 enum share_state shares_state(const struct hosted_partition *h) {
     const Mr__VhostMemory *m = own_shortage(h).host;
-    return m ? (enum share_state)smaller(m->state, SHARE_EXCEEDED) : SHARE_FREE;
+    return m ? (enum share_state)MIN(m->state, SHARE_EXCEEDED) : SHARE_FREE;
 }
 
 Mr__VhostMemory *shares_show(const struct hosted_partition *h) {

@@ -7,6 +7,7 @@
 #include <utlist.h>
 #include <xxhash.h>
 
+#include "base/hash.h"
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "cluster/metadata.h"
@@ -217,12 +218,7 @@ void on_stored_sums(struct shard_link *l, struct hosted_partition *h, const void
 }
 
 void stored_free(struct shard_stored *all) {
-    struct limited_vhost *v = all->vhosts;
-    HASH_CLEAR(hh, all->vhosts);
-    for (struct limited_vhost *next; v; v = next) {
-        next = v->hh.next;
-        free(v);
-    }
+    HASH_FREE_ALL(all->vhosts, free);
 }
 
 /* ---- refusing ---- */

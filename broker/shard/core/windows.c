@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "shard/core/windows.h"
 
+#include "base/minmax.h"
 #include "shard/core/core.h"
 
 static struct window *window_to(void *partition, member_t member) {
@@ -47,7 +48,7 @@ usec_t windows_ping(struct shard *s) {
         if (p->window.unpinged)
             shard_clock_ping(s, p);
         usec_t at = window_deadline(&p->window, now);
-        first = at < first ? at : first;
+        first = MIN(at, first);
     }
-    return first > now ? first : now;
+    return MAX(first, now);
 }

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "wire/loop.h"
 
@@ -18,14 +19,10 @@ enum {
 };
 #define REAPED_USEC (1 * USEC_S) /* under a debugger, a thread that has ended may stay for longer */
 
-static long at_most(long value, long most) {
-    return value < most ? value : most;
-}
-
 size_t trial_nng_threads(void) {
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
-    return (size_t)(NNG_THREADS_FIXED + at_most(2 * cores, NNG_THREADS_TASKS_MAX) +
-                    at_most(cores, NNG_THREADS_EXPIRY_MAX));
+    return (size_t)(NNG_THREADS_FIXED + MIN(2 * cores, NNG_THREADS_TASKS_MAX) +
+                    MIN(cores, NNG_THREADS_EXPIRY_MAX));
 }
 
 struct probe {
