@@ -25,5 +25,5 @@ admin = declare_dependency(
       'exchange_figures.c', 'exchange_metrics.c', 'charge.c', 'late_escapes.c', 'watched.c',
       'management_export.c', 'management_import.c', 'management_limits.c', 'management_policies.c', 'management_users.c',
       include_directories: root, dependencies: admin_dependencies),
-    libmailroom_proxy],
+    libmailroom_internal],
   include_directories: root, dependencies: [admin_dependencies, amqp, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])

@@ -10,6 +10,6 @@ amqp = declare_dependency(
       include_directories: root, dependencies: amqp_dependencies,
       # <amqp.h> is librabbitmq's, not the one in this folder
       implicit_include_directories: false),
-    libmailroom_proxy],
+    libmailroom_internal],
   include_directories: root,
   dependencies: [amqp_dependencies, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])

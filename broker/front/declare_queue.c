@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/now.h"
 #include "client/json/arguments.h"
+#include "client/lib/internal.h"
 #include "client/lib/proxy.h"
 #include "front/access.h"
 
@@ -280,7 +281,7 @@ static bool check_dispatch(const struct declarer *d, const struct queue_request 
         return false;
     if (!(queue_choices(r->declaration.arguments).fields & SETTINGS_DISPATCH))
         warn_of_dispatch(d, r, "expected " DISPATCH_SWITCHABLE_EXPECTED);
-    else if (!found->switches_dispatch)
+    else if (!internal_resolution(found).switches_dispatch)
         warn_of_dispatch(d, r, TEXT_UNFINISHED);
     else
         return true;
@@ -490,7 +491,8 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
             r->settings.dispatch = MR_DISPATCH_ROUND_ROBIN;
         queue_create(d, r);
     }
-    if (found->lacks_subscription && !r->passive) /* a leader may still count one that was just deleted */
+    /* A leader may still count a subscription that was just deleted. */
+    if (internal_resolution(found).lacks_subscription && !r->passive)
         r->counts = (struct queue_counts){0};
     mr_info_free(found);
     if (d->error.code || !q->subscription[0] || r->counts.subscribed)

@@ -8,5 +8,5 @@ cli_sources = files(
   'backup/restore_definitions.c')
 
 mailroom_cli = executable('mailroom', 'main.c', cli_sources, nng_cpu_count, include_directories: root,
-  dependencies: [definitions, client_json, mailroom, base, certificate, expression, login, dep_curses, dep_sodium, dep_threads],
+  dependencies: [definitions, client_json, mailroom_internal, base, certificate, expression, login, dep_curses, dep_sodium, dep_threads],
   install: true, install_rpath: '$ORIGIN' / relative['bin to lib'])

@@ -11,7 +11,7 @@ if definitions_yaml.found()
   definitions_dependencies += declare_dependency(compile_args: '-DHAVE_YAML', dependencies: definitions_yaml)
 endif
 
-# The functions of mailroom.h come from the program: the shared library or the static one.
+# The program links libmailroom-internal.a.
 definitions = declare_dependency(
   link_with: static_library('definitions', definitions_sources, dependencies: definitions_dependencies),
   dependencies: definitions_dependencies)

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client/lib/client.h"
+#include "client/lib/internal.h"
 #include "client/lib/proxy.h"
 
 /* Send a request and wait for its response. `what` is the message of that case. *response: free it with
@@ -43,12 +44,19 @@ void *info_list(struct info *info, size_t count, size_t each);
  * for mr_info_free. Takes ownership of the response. MR_EPROTOCOL: it is of another kind. */
 int info_read(Mr__Request__WhatCase what_case, Mr__Response *response, void *out, mr_error *error);
 
-/* policies.c */
-/* bytes: model/declaration.h. Never NULL. */
-const mr_declared *declared_read(struct info *info, ProtobufCBinaryData bytes, const mr_settings *in_force);
-/* temporary.c: mr_temporary_open that keeps the arguments. */
-int temporary_open(mr_client *client, const char *name, const mr_settings *settings, const char *arguments,
-                   int64_t timeout_ms, mr_temporary **temporary, mr_error *error);
+/* declared.c: converts a reply about a mailbox, which `info` must own. `declaration` is as in
+ * model/declaration.h. Never returns NULL. */
+const mr_declared *declared_read(struct info *info, const Mr__Settings *settings,
+                                 ProtobufCBinaryData declaration, const mr_settings **in_force);
+const mr_settings *info_settings(struct info *info, const struct mailbox_settings *settings);
+/* Returns the table as JSON, or "" if it is malformed. */
+const char *info_json(struct info *info, struct arguments table);
+
+/* requests.c: returns the settings as a request carries them, without those that only the cluster derives. */
+struct mailbox_settings settings_to_send(const struct mailbox_settings *settings);
+/* temporary.c: mr_temporary_open that keeps the arguments. `settings` may be NULL. */
+int temporary_open(mr_client *client, const char *name, const struct mailbox_settings *settings,
+                   const char *arguments, int64_t timeout_ms, mr_temporary **temporary, mr_error *error);
 
 /* peek.c: see proxy_peek. */
 int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, struct proxy_place from,

@@ -80,15 +80,11 @@ static void show(struct info *info, const struct exchanges *table) {
                               table->with_records};
 }
 
-static int exchanges_list(mr_client *c, Mr__ExchangeList *what, int64_t timeout_ms,
-                          const mr_exchange_list **list, mr_error *error) {
-    struct exchanges table = {0};
+/* *is_new stays false if the request names the current version. */
+static int table_read(mr_client *c, Mr__ExchangeList *what, int64_t timeout_ms, struct exchanges *table,
+                      bool *is_new, mr_error *error) {
     Mr__Response *response = NULL;
     struct encoder joined = {0};
-    error_clear(error);
-    if (argument_check(list, "list", error) != MR_OK)
-        return MR_EINVALID;
-    *list = NULL;
     int code = call_run(c, MR__REQUEST__WHAT_EXCHANGE_LIST, what, timeout_ms, &response, error);
     if (code != MR_OK)
         return code;
@@ -98,18 +94,47 @@ static int exchanges_list(mr_client *c, Mr__ExchangeList *what, int64_t timeout_
     if (matches)
         encode_raw(&joined, response->exchanges.data, response->exchanges.len);
     struct decoder d = decoder_of(joined.data, joined.size);
-    if (!matches) {
+    if (!matches)
         code = error_set(error, MR_EPROTOCOL, "the response does not match the request");
-    } else if (d.size && !exchanges_decode(&d, &table)) {
+    else if (d.size && !exchanges_decode(&d, table))
         code = error_set(error, MR_EPROTOCOL, "the list of exchanges is malformed");
-    } else if (d.size) {
+    else
+        *is_new = joined.size > 0;
+    encoder_free(&joined);
+    mr__response__free_unpacked(response, NULL);
+    return code;
+}
+
+int internal_exchanges(mr_client *c, const struct exchange_change *only, int64_t timeout_ms,
+                       struct exchanges *table, mr_error *error) {
+    Mr__ExchangeList what = MR__EXCHANGE_LIST__INIT;
+    bool is_new = false;
+    exchanges_free(table);
+    if (only) {
+        if (name_check("exchange", only->exchange, error) != MR_OK)
+            return MR_EINVALID;
+        what.exchange = (char *)only->exchange;
+        what.key = (char *)only->binding.key;
+        what.target = (char *)only->binding.mailbox;
+    }
+    return table_read(c, &what, timeout_ms, table, &is_new, error);
+}
+
+static int exchanges_list(mr_client *c, Mr__ExchangeList *what, int64_t timeout_ms,
+                          const mr_exchange_list **list, mr_error *error) {
+    struct exchanges table = {0};
+    bool is_new = false;
+    error_clear(error);
+    if (argument_check(list, "list", error) != MR_OK)
+        return MR_EINVALID;
+    *list = NULL;
+    int code = table_read(c, what, timeout_ms, &table, &is_new, error);
+    if (is_new) {
         struct info *info = info_new(NULL, sizeof(mr_exchange_list));
         show(info, &table);
         *list = info_public(info);
     }
     exchanges_free(&table);
-    encoder_free(&joined);
-    mr__response__free_unpacked(response, NULL);
     return code;
 }
 
@@ -149,11 +174,10 @@ static int change(mr_client *c, const struct exchange_change *change, int64_t ti
     return code;
 }
 
-/* what: has the name of its exchange. */
-static int set_declared(struct exchange_change *what, const mr_as_declared *given, mr_error *error) {
+/* Checks the record of a change, and drops a name that follows from the stored one. */
+static int prepare_record(struct exchange_change *what, mr_error *error) {
     struct as_declared *d = &what->declared;
     char name[ROUTE_NAME_BYTES];
-    *d = declared_from_public(given);
     route_exchange_declared(what->exchange, name);
     if (d->name && strcmp(d->name, name) == 0)
         d->name = NULL;
@@ -163,6 +187,20 @@ static int set_declared(struct exchange_change *what, const mr_as_declared *give
     if (missing || d->arguments.size > DECLARED_ARGUMENTS_BYTES_MAX || !arguments_valid(d->arguments))
         return error_set(error, MR_EINVALID, "wrong arguments, expected a table of less than 64 KiB");
     return MR_OK;
+}
+
+int internal_exchange_change(mr_client *c, const struct exchange_change *given, int64_t timeout_ms,
+                             mr_error *error) {
+    struct exchange_change what = *given;
+    bool of_binding = what.action == EXCHANGE_BIND || what.action == EXCHANGE_UNBIND;
+    int code = name_check("exchange", what.exchange, error);
+    if (code == MR_OK && what.alternate[0])
+        code = name_check("alternate exchange", what.alternate, error);
+    if (code == MR_OK && of_binding)
+        code = name_check(what.binding.to_exchange ? "exchange" : "mailbox", what.binding.mailbox, error);
+    if (code == MR_OK)
+        code = prepare_record(&what, error);
+    return code == MR_OK ? change(c, &what, timeout_ms, NULL, error) : code;
 }
 
 static int declare(mr_client *c, const mr_exchange_options *options, int64_t timeout_ms,
@@ -188,7 +226,8 @@ static int declare(mr_client *c, const mr_exchange_options *options, int64_t tim
                                    .delayed = o.delayed};
     name_copy(what.exchange, o.name);
     name_copy(what.alternate, o.alternate ? o.alternate : "");
-    code = set_declared(&what, &o.declared, error);
+    what.declared = declared_from_public(&o.declared);
+    code = prepare_record(&what, error);
     return code == MR_OK ? change(c, &what, timeout_ms, later, error) : code;
 }
 
@@ -260,7 +299,8 @@ static int change_binding(mr_client *c, enum exchange_action action, const mr_bi
     strcpy(what.binding.key, o.key ? o.key : "");
     what.binding.to_exchange = o.to_exchange;
     what.binding.match_any = o.match_any;
-    code = set_declared(&what, &o.declared, error);
+    what.declared = declared_from_public(&o.declared);
+    code = prepare_record(&what, error);
     return code == MR_OK ? change(c, &what, timeout_ms, later, error) : code;
 }
 

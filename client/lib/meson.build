@@ -2,11 +2,11 @@ mailroom_sources = files(
   'abi.c', 'broadcast.c', 'seal.c', 'pacing.c', 'drain.c', 'flush.c', 'notices.c', 'connections.c', 'fork.c', 'host.c',
   'attributes.c', 'fetch.c', 'lease.c', 'mailboxes.c', 'origins.c', 'redrive.c', 'target_room.c', 'mailbox_room.c', 'set_aside.c', 'reply.c', 'router.c', 'temporary.c', 'turns.c',
   'admin.c', 'client.c', 'connect.c', 'consumer.c', 'credentials.c', 'credit.c', 'surplus.c',
-  'delivery.c', 'error.c', 'find.c', 'traffic.c',
+  'declared.c', 'delivery.c', 'error.c', 'find.c', 'traffic.c',
   'exchanges.c', 'explain.c', 'explain_partitions.c', 'holders.c', 'peek.c', 'policies.c', 'price.c', 'vhosts.c', 'publish.c', 'requests.c', 'restore.c',
   'readable.c', 'reader.c', 'reroute.c', 'route.c', 'router_table.c', 'sender.c', 'session.c', 'settle.c', 'show.c', 'sites.c', 'snapshot.c', 'stalled.c', 'at_limit.c', 'users.c', 'verdict.c', 'waiter.c', 'worker.c')
 
-# Everything is compiled hidden but what mailroom.h marks MR_API; the map hides what the linker adds.
+# Everything is compiled hidden but what is marked MR_API; of that, the map exports only mr_*.
 libmailroom = shared_library('mailroom', mailroom_sources,
   include_directories: [root, include_directories('../include')], dependencies: [base, batch, login, wire, dep_threads],
   link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'exports.map', link_depends: 'exports.map',
@@ -20,13 +20,14 @@ one_object_flags = ['-fno-lto']
 if get_option('b_lto')
   one_object_flags = cc.get_id() == 'gcc' ? ['-flto=auto', '-flinker-output=nolto-rel'] : ['-flto']
 endif
-one_object = [find_program('one-object'), ' '.join(cc.cmd_array() + one_object_flags),
+one_object = find_program('one-object')
+one_object_args = [' '.join(cc.cmd_array() + one_object_flags),
   '@OUTPUT@', '@PRIVATE_DIR@', '@INPUT@',
   meson.project_build_root() / 'proto/wire/libwire.a', meson.project_build_root() / 'proto/libprotocol.a',
   meson.project_build_root() / 'proto/libbatch.a', meson.project_build_root() / 'proto/base/liblogin.a',
   meson.project_build_root() / 'proto/base/libcertificate.a',
   meson.project_build_root() / 'proto/base/libbase.a']
-libmailroom_static = custom_target('libmailroom.a', command: one_object,
+libmailroom_static = custom_target('libmailroom.a', command: [one_object, 'mr_*', one_object_args],
   input: libmailroom.extract_all_objects(recursive: false), output: 'libmailroom.a', depends: libmailroom,
   install: true, install_dir: get_option('libdir'), build_by_default: true)
 
@@ -40,13 +41,16 @@ foreach static : get_option('default_library') == 'static' ? [true, false] : [fa
   meson.override_dependency('mailroom', static ? mailroom_static_dep : mailroom_dep, static: static)
 endforeach
 
-# The static library with the calls of proxy.h, for the broker's own processes.
-if with_broker
+# The static library with the calls of internal.h and proxy.h, for the command line and the broker's own processes.
+if with_broker or with_cli
   proxy_calls = static_library('proxy', 'proxy.c', 'proxy_connections.c',
     include_directories: [root, include_directories('../include')], dependencies: [base, batch, login, wire])
-  libmailroom_proxy = custom_target('libmailroom-proxy.a', command: one_object,
+  libmailroom_internal = custom_target('libmailroom-internal.a', command: [one_object, '*', one_object_args],
     input: [libmailroom.extract_all_objects(recursive: false), proxy_calls.extract_all_objects(recursive: false)],
-    output: 'libmailroom-proxy.a', depends: [libmailroom, proxy_calls])
+    output: 'libmailroom-internal.a', depends: [libmailroom, proxy_calls])
+  mailroom_internal = declare_dependency(link_with: libmailroom_internal,
+    include_directories: [root, include_directories('../include')],
+    dependencies: [dep_nng, dep_gnutls, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_threads])
 endif
 
 install_headers('../include/mailroom.h')

@@ -21,24 +21,19 @@ static void add_partition(mr_price *sum, const Mr__PartitionShow *show) {
     sum->at_most |= p->at_most;
 }
 
-int mr_mailbox_price(mr_client *c, const char *mailbox, const mr_settings *settings, unsigned flags,
-                     int64_t timeout_ms, const mr_price **price, mr_error *error) {
-    struct mailbox_settings s;
+int internal_mailbox_price(mr_client *c, const char *mailbox, const struct mailbox_settings *settings,
+                           bool drops_unrouted, int64_t timeout_ms, const mr_price **price, mr_error *error) {
     struct encoder e = {0};
     Mr__Response *m;
-    if (!price)
-        return argument_check(price, "price", error);
     *price = NULL;
     int code = name_check("mailbox", mailbox, error);
-    if (code == MR_OK)
-        code = flags_check(flags, MR_PRICE_DROPS_UNROUTED, "flags", error);
-    if (code == MR_OK)
-        code = settings_take(settings, NULL, &s, error);
     if (code != MR_OK)
         return code;
-    if (settings)
+    if (settings) {
+        const struct mailbox_settings s = settings_to_send(settings);
         settings_encode(&s, &e);
-    Mr__PriceAsk *ask = NEW(price_ask, .settings = {e.size, e.data}, .drops_unrouted = flags != 0);
+    }
+    Mr__PriceAsk *ask = NEW(price_ask, .settings = {e.size, e.data}, .drops_unrouted = drops_unrouted);
     code = call_run(c, MR__REQUEST__WHAT_MAILBOX_SHOW,
                     NEW(mailbox_name, .name = (char *)mailbox, .price = ask), timeout_ms, &m, error);
     encoder_free(&e);
@@ -50,4 +45,18 @@ int mr_mailbox_price(mr_client *c, const char *mailbox, const mr_settings *setti
         add_partition(sum, m->mailbox_show->partitions[i]);
     *price = sum;
     return MR_OK;
+}
+
+int mr_mailbox_price(mr_client *c, const char *mailbox, const mr_settings *settings, unsigned flags,
+                     int64_t timeout_ms, const mr_price **price, mr_error *error) {
+    struct mailbox_settings s;
+    if (!price)
+        return argument_check(price, "price", error);
+    *price = NULL;
+    int code = flags_check(flags, MR_PRICE_DROPS_UNROUTED, "flags", error);
+    if (code == MR_OK)
+        code = settings_take(settings, NULL, &s, error);
+    if (code != MR_OK)
+        return code;
+    return internal_mailbox_price(c, mailbox, settings ? &s : NULL, flags != 0, timeout_ms, price, error);
 }

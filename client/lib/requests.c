@@ -60,14 +60,21 @@ int mr_overflow_parse(const char *word) {
     return word && overflow_parse(word, &v) ? (int)v : -1;
 }
 
-/* Check the settings and convert them. An update names its `fields`; NULL: all count. The strings of *out
- * belong to *s. */
-static int settings_convert(const mr_settings *in, const unsigned *fields, struct mailbox_settings *s,
-                            Mr__Settings *out, mr_error *error) {
+struct mailbox_settings settings_to_send(const struct mailbox_settings *settings) {
+    struct mailbox_settings s = *settings;
+    s.no_default |= s.stream;
+    s.keeps_unrouted = false;
+    s.stream_cap = 0;
+    SETTINGS_FOREACH(row) { /* whole milliseconds, so that mr_settings can repeat each stored value */
+        if (row->type == SETTING_DURATION)
+            setting_put(&s, row->place, (setting_get(&s, row->place) + USEC_MS - 1) / USEC_MS * USEC_MS);
+    }
+    return s;
+}
+
+/* Check the settings and convert them. The strings of *out belong to *s. */
+static int settings_convert(const struct mailbox_settings *s, Mr__Settings *out, mr_error *error) {
     struct err_detail detail;
-    int code = settings_take(in, fields, s, error);
-    if (code != MR_OK)
-        return code;
     if (settings_check_values(s, &detail) != ERR_OK)
         return error_set(error, MR_EINVALID, "%s", detail.text);
     settings_fill_message(s, out);
@@ -106,78 +113,108 @@ static int change(mr_client *c, Mr__Request__WhatCase what_case, void *what, int
 
 /* --- mailboxes -------------------------------------------------------------- */
 
+static const char *arguments_to_send(const char *arguments) {
+    return arguments && strlen(arguments) <= ARGUMENTS_TEXT_BYTES_MAX ? arguments : "";
+}
+
 /* later: as in call_change. */
-static int mailbox_create(mr_client *c, const char *mailbox, const mr_settings *settings, const char *arguments,
-                          bool incomplete, int64_t timeout_ms, struct callback *later, mr_error *error) {
-    struct mailbox_settings s;
+static int mailbox_create(mr_client *c, const struct mailbox_creation *creation, int64_t timeout_ms,
+                          struct callback *later, mr_error *error) {
+    const char *arguments = arguments_to_send(creation->arguments);
+    if (creation->owner)
+        return temporary_open(c, creation->name, creation->settings, arguments, timeout_ms, creation->owner,
+                              error);
+    const struct mailbox_settings s = settings_to_send(creation->settings);
     Mr__Settings wire;
     Mr__MailboxCreate what = MR__MAILBOX_CREATE__INIT;
-    what.name = (char *)mailbox;
+    what.name = (char *)creation->name;
     what.settings = &wire;
     what.arguments = (char *)arguments;
-    what.incomplete = incomplete;
-    int code = name_check("mailbox", mailbox, error);
+    what.incomplete = creation->incomplete;
+    int code = name_check("mailbox", creation->name, error);
     if (code == MR_OK)
-        code = settings_convert(settings, NULL, &s, &wire, error);
+        code = settings_convert(&s, &wire, error);
     if (code == MR_OK)
         code = call_change(c, MR__REQUEST__WHAT_MAILBOX_CREATE, &what, timeout_ms, later, error);
     return code;
 }
 
-int mr_mailbox_create(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
-                      mr_error *error) {
-    return mailbox_create(c, mailbox, settings, "", false, timeout_ms, NULL, error);
+int internal_mailbox_create(mr_client *c, const struct mailbox_creation *creation, int64_t timeout_ms,
+                            mr_error *error) {
+    return mailbox_create(c, creation, timeout_ms, NULL, error);
 }
 
-static const char *arguments_to_send(const char *arguments) {
-    return arguments && strlen(arguments) <= ARGUMENTS_TEXT_BYTES_MAX ? arguments : "";
+static int create_from_public(mr_client *c, struct mailbox_creation creation, const mr_settings *settings,
+                              int64_t timeout_ms, struct callback *later, mr_error *error) {
+    struct mailbox_settings s;
+    int code = settings_take(settings, NULL, &s, error);
+    if (settings || !creation.owner) /* a temporary mailbox has other defaults */
+        creation.settings = &s;
+    return code == MR_OK ? mailbox_create(c, &creation, timeout_ms, later, error) : code;
+}
+
+int mr_mailbox_create(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
+                      mr_error *error) {
+    return create_from_public(c, (struct mailbox_creation){mailbox}, settings, timeout_ms, NULL, error);
 }
 
 int mr_mailbox_declare(mr_client *c, const char *mailbox, const mr_settings *settings, const char *arguments,
                        int64_t timeout_ms, mr_temporary **owner, mr_error *error) {
-    arguments = arguments_to_send(arguments);
-    return owner ? temporary_open(c, mailbox, settings, arguments, timeout_ms, owner, error)
-                 : mailbox_create(c, mailbox, settings, arguments, false, timeout_ms, NULL, error);
+    const struct mailbox_creation creation = {mailbox, .arguments = arguments, .owner = owner};
+    if (owner)
+        *owner = NULL;
+    return create_from_public(c, creation, settings, timeout_ms, NULL, error);
 }
 
 int mr_mailbox_declare_incomplete(mr_client *c, const char *mailbox, const mr_settings *settings,
                                   const char *arguments, int64_t timeout_ms, mr_error *error) {
-    return mailbox_create(c, mailbox, settings, arguments_to_send(arguments), true, timeout_ms, NULL, error);
+    const struct mailbox_creation creation = {mailbox, .arguments = arguments, .incomplete = true};
+    return create_from_public(c, creation, settings, timeout_ms, NULL, error);
 }
 
 int mr_mailbox_create_async(mr_client *c, const char *mailbox, const mr_settings *settings,
                             int64_t timeout_ms, mr_done done, void *ctx, mr_error *error) {
-    return mailbox_create(c, mailbox, settings, "", false, timeout_ms,
-                          &(struct callback){.done = done, .ctx = ctx}, error);
+    return create_from_public(c, (struct mailbox_creation){mailbox}, settings, timeout_ms,
+                              &(struct callback){.done = done, .ctx = ctx}, error);
 }
 
-static int mailbox_update(mr_client *c, const char *mailbox, unsigned fields, const mr_settings *settings,
-                          int64_t timeout_ms, uint64_t *operation, mr_error *error) {
+static int mailbox_update(mr_client *c, const char *mailbox, unsigned fields,
+                          const struct mailbox_settings *settings, int64_t timeout_ms, uint64_t *operation,
+                          mr_error *error) {
+    const struct mailbox_settings given = settings_to_send(settings);
     struct mailbox_settings s;
     Mr__Settings wire;
     Mr__MailboxUpdate what = MR__MAILBOX_UPDATE__INIT;
     what.name = (char *)mailbox;
     what.fields = fields;
     what.settings = &wire;
+    settings_default(&s);
+    settings_merge(&s, &given, fields);
     int code = name_check("mailbox", mailbox, error);
-    if (code == MR_OK) /* earlier releases took ~0 for all settings */
-        code = settings_convert(settings, fields == ~0u ? NULL : &fields, &s, &wire, error);
+    if (code == MR_OK)
+        code = settings_convert(&s, &wire, error);
     if (code == MR_OK)
         code = change(c, MR__REQUEST__WHAT_MAILBOX_UPDATE, &what, timeout_ms, operation, error);
     return code;
 }
 
+int internal_mailbox_update(mr_client *c, const char *mailbox, uint32_t fields,
+                            const struct mailbox_settings *settings, int64_t timeout_ms, mr_error *error) {
+    return mailbox_update(c, mailbox, fields, settings, timeout_ms, NULL, error);
+}
+
 int mr_mailbox_update(mr_client *c, const char *mailbox, unsigned fields, const mr_settings *settings,
                       int64_t timeout_ms, mr_error *error) {
-    return mailbox_update(c, mailbox, fields, settings, timeout_ms, NULL, error);
+    struct mailbox_settings s;
+    /* earlier releases took ~0 for all settings */
+    int code = settings_take(settings, fields == ~0u ? NULL : &fields, &s, error);
+    return code == MR_OK ? internal_mailbox_update(c, mailbox, fields, &s, timeout_ms, error) : code;
 }
 
 int mr_mailbox_resize(mr_client *c, const char *mailbox, uint32_t replicas, int64_t timeout_ms,
                       uint64_t *operation, mr_error *error) {
-    mr_settings s;
-    mr_settings_init(&s);
-    s.replicas = replicas;
-    return mailbox_update(c, mailbox, MR_UPDATE_REPLICAS, &s, timeout_ms, operation, error);
+    const struct mailbox_settings s = {.replicas = replicas};
+    return mailbox_update(c, mailbox, SETTINGS_REPLICAS, &s, timeout_ms, operation, error);
 }
 
 /* Changes that name a mailbox and nothing else. */
@@ -214,23 +251,28 @@ int mr_mailbox_purge_ready(mr_client *c, const char *mailbox, int64_t timeout_ms
     return code;
 }
 
-static const mr_resolved *resolved_new(const Mr__Resolved *m) {
-    const Mr__Settings *in = m->settings;
-    struct info *info = info_new(NULL, sizeof(mr_resolved));
+struct resolved {
+    mr_resolved public;
+    struct resolution more;
+};
+
+struct resolution internal_resolution(const mr_resolved *resolved) {
+    return ((const struct resolved *)resolved)->more;
+}
+
+/* The result owns the response, which may be NULL. */
+static const mr_resolved *resolved_new(Mr__Response *response, const Mr__Resolved *m) {
+    struct info *info = info_new(response, sizeof(struct resolved));
+    struct resolved *out = info_public(info);
     struct mailbox_settings settings;
-    mr_settings *public = in && settings_read_message(in, &settings) ? info_piece(info, sizeof *public) : NULL;
-    mr_resolved *out = info_public(info);
-    if (public)
-        settings_give(&settings, public);
-    *out = (mr_resolved){info_text(info, m->mailbox),
-                         info_text(info, m->subscription),
-                         public,
-                         public ? declared_read(info, m->declaration, public) : NULL,
-                         m->default_quorum,
-                         m->keeps_arguments,
-                         m->switches_dispatch,
-                         m->lacks_subscription};
-    return out;
+    out->public = (mr_resolved){.mailbox = info_text(info, m->mailbox),
+                                .subscription = info_text(info, m->subscription),
+                                .default_quorum = m->default_quorum,
+                                .keeps_arguments = m->keeps_arguments};
+    out->more = (struct resolution){m->switches_dispatch, m->lacks_subscription};
+    if (m->settings && settings_read_message(m->settings, &settings))
+        out->public.declared = declared_read(info, m->settings, m->declaration, &out->public.settings);
+    return &out->public;
 }
 
 /* An older gateway knows no addresses, and each name has its old meaning. */
@@ -247,8 +289,8 @@ static int resolve_older(mr_client *c, const char *address, int64_t timeout_ms, 
         return code;
     Mr__Settings *settings = response && response->mailbox_show ? response->mailbox_show->settings : NULL;
     *resolved = resolved_new(
+        response,
         &(Mr__Resolved){.mailbox = what.name, .subscription = names.subscription, .settings = settings});
-    mr__response__free_unpacked(response, NULL);
     error_clear(error);
     return MR_OK;
 }
@@ -265,11 +307,13 @@ int mr_mailbox_resolve(mr_client *c, const char *address, int64_t timeout_ms, co
         code = call_run(c, MR__REQUEST__WHAT_MAILBOX_RESOLVE, &what, timeout_ms, &m, error);
     if (code == MR_EVERSION)
         return resolve_older(c, address, timeout_ms, resolved, error);
-    if (m && m->what_case != MR__RESPONSE__WHAT_RESOLVED)
-        code = error_set(error, MR_EPROTOCOL, "the response does not match the request");
-    else if (m)
-        *resolved = resolved_new(m->resolved);
-    mr__response__free_unpacked(m, NULL);
+    if (!m)
+        return code;
+    if (m->what_case != MR__RESPONSE__WHAT_RESOLVED) {
+        mr__response__free_unpacked(m, NULL);
+        return error_set(error, MR_EPROTOCOL, "the response does not match the request");
+    }
+    *resolved = resolved_new(m, m->resolved);
     return code;
 }
 

@@ -12,7 +12,6 @@
 #include "client/lib/admin.h"
 #include "client/lib/show_private.h"
 #include "client/lib/verdict.h"
-#include "wire/settings_message.h"
 #include "wire/shown_times.h"
 
 struct piece {
@@ -71,16 +70,6 @@ void *info_public(struct info *info) {
 }
 
 /* --- mailboxes -------------------------------------------------------------- */
-
-static const mr_settings *settings_read(struct info *info, const Mr__Settings *in) {
-    mr_settings *s = info_piece(info, sizeof *s);
-    struct mailbox_settings read;
-    settings_default(&read);
-    if (in)
-        settings_read_message(in, &read); /* a later release may send values that are unknown here */
-    settings_give(&read, s);
-    return s;
-}
 
 int64_t wall_now(void) {
     struct timespec t;
@@ -168,10 +157,10 @@ static bool mailbox_show_read(struct info *info, const Mr__Response *response, v
         shown_partition_move(in->partitions[i], wall_now());
         partition_read(info, in->partitions[i], list[i]);
     }
-    const mr_settings *settings = settings_read(info, in->settings);
+    const mr_settings *settings;
+    const mr_declared *declared = declared_read(info, in->settings, in->declaration, &settings);
     *(mr_mailbox_info *)out = (mr_mailbox_info){in->name, settings, in->n_partitions,
-                                                (const mr_partition_info *const *)list,
-                                                declared_read(info, in->declaration, settings),
+                                                (const mr_partition_info *const *)list, declared,
                                                 in->mailbox_id, in->cluster_id};
     return true;
 }
@@ -266,9 +255,9 @@ static bool mailbox_list_read(struct info *info, const Mr__Response *response, v
     const Mr__MailboxList *in = response->mailbox_list;
     mr_mailbox_info **list = info_list(info, in->n_mailboxes, sizeof **list);
     for (size_t i = 0; i < in->n_mailboxes; i++) {
-        *list[i] = (mr_mailbox_info){.name = in->mailboxes[i]->name,
-                                     .settings = settings_read(info, in->mailboxes[i]->settings)};
-        list[i]->declared = declared_read(info, in->mailboxes[i]->declaration, list[i]->settings);
+        list[i]->name = in->mailboxes[i]->name;
+        list[i]->declared =
+            declared_read(info, in->mailboxes[i]->settings, in->mailboxes[i]->declaration, &list[i]->settings);
     }
     if (in->n_mailboxes)
         qsort(list, in->n_mailboxes, sizeof *list, by_name);

@@ -9,7 +9,6 @@
 
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
-#include "client/lib/settings_public.h"
 #include "model/queue_names.h"
 #include "wire/settings_message.h"
 
@@ -65,11 +64,17 @@ struct creation { /* of a temporary mailbox */
     struct callback callback; /* of mr_temporary_open_async */
 };
 
-static int creation_prepare(mr_client *c, const char *name, const mr_settings *settings, struct creation *out,
-                            mr_error *error) {
+static int creation_prepare(mr_client *c, const char *name, const struct mailbox_settings *settings,
+                            struct creation *out, mr_error *error) {
     struct err_detail detail;
-    int code = settings_take(settings, NULL, &out->settings, error);
-    if (code == MR_OK && out->settings.no_default)
+    int code = MR_OK;
+    if (settings) {
+        out->settings = settings_to_send(settings);
+    } else {
+        settings_default(&out->settings);
+        out->settings.durability = DURABILITY_WRITTEN;
+    }
+    if (out->settings.no_default)
         code = error_set(error, MR_EINVALID, "a temporary mailbox needs the subscription 'default'");
     if (code == MR_OK && name)
         code = name_check("mailbox", name, error);
@@ -77,8 +82,6 @@ static int creation_prepare(mr_client *c, const char *name, const mr_settings *s
         code = temporary_draw(out->id, &out->settings, out->name, error);
     if (code != MR_OK)
         return code;
-    if (!settings)
-        out->settings.durability = DURABILITY_WRITTEN;
     if (settings_check_values(&out->settings, &detail) != ERR_OK)
         return error_set(error, MR_EINVALID, "%s", detail.text);
     client_lock(c);
@@ -93,12 +96,10 @@ static int creation_prepare(mr_client *c, const char *name, const mr_settings *s
     return MR_OK;
 }
 
-int temporary_open(mr_client *client, const char *name, const mr_settings *settings, const char *arguments,
-                   int64_t timeout_ms, mr_temporary **temporary, mr_error *error) {
+int temporary_open(mr_client *client, const char *name, const struct mailbox_settings *settings,
+                   const char *arguments, int64_t timeout_ms, mr_temporary **temporary, mr_error *error) {
     struct creation creation;
     usec_t deadline;
-    if (!temporary)
-        return argument_check(temporary, "temporary", error);
     *temporary = NULL;
     int code = client_wait_start(client, timeout_ms, &deadline, error);
     if (code == MR_OK)
@@ -121,7 +122,9 @@ int temporary_open(mr_client *client, const char *name, const mr_settings *setti
 
 int mr_temporary_open(mr_client *client, const char *name, const mr_settings *settings, int64_t timeout_ms,
                       mr_temporary **temporary, mr_error *error) {
-    return temporary_open(client, name, settings, "", timeout_ms, temporary, error);
+    if (!temporary)
+        return argument_check(temporary, "temporary", error);
+    return mr_mailbox_declare(client, name, settings, "", timeout_ms, temporary, error);
 }
 
 static void on_created(mr_client *c, const struct waiter *result) {
@@ -142,11 +145,14 @@ static void on_created(mr_client *c, const struct waiter *result) {
 
 int mr_temporary_open_async(mr_client *client, const char *name, const mr_settings *settings,
                             int64_t timeout_ms, mr_owned owned, void *ctx, mr_error *error) {
+    struct mailbox_settings s;
     struct creation *creation = xmalloc(sizeof *creation);
     creation->callback = (struct callback){.owned = owned, .ctx = ctx};
     int code = client_async_start(client, timeout_ms, &creation->callback, error);
     if (code == MR_OK)
-        code = creation_prepare(client, name, settings, creation, error);
+        code = settings_take(settings, NULL, &s, error);
+    if (code == MR_OK)
+        code = creation_prepare(client, name, settings ? &s : NULL, creation, error);
     if (code == MR_OK)
         code = call_async(client, MR__REQUEST__WHAT_MAILBOX_CREATE, &creation->request,
                           creation->callback.until, on_created, creation, error);

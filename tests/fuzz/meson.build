@@ -42,7 +42,7 @@ if get_option('fuzz')
     'properties': [admin],
     'credentials': [login],
     'units': [base],
-    'files': [definitions, mailroom, declare_dependency(sources: files('../../client/cli/input.c'))],
+    'files': [definitions, mailroom_internal, declare_dependency(sources: files('../../client/cli/input.c'))],
     'metadata': [cluster, fuzz_fixture],
     'spare': [controller, fuzz_fixture],
     'checkpoint': [mailbox, replica],

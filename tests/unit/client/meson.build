@@ -9,7 +9,7 @@ endforeach
 
 if with_broker
   test('client_proxy',
-    executable('client_proxy_test', 'proxy_test.c', fake, link_with: libmailroom_proxy,
+    executable('client_proxy_test', 'proxy_test.c', fake, link_with: libmailroom_internal,
       include_directories: root,
       dependencies: [wire, batch, dep_criterion, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls]),
     suite: 'unit', timeout: 60)

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The library's calls with the types of model/, for the command line and the broker's own processes. The
+ * public structs cannot grow, so they lack some of what the cluster knows; these calls lose nothing.
+ *
+ * Only libmailroom-internal.a exports them. Timeouts and errors are those of the public functions.
+ */
+#ifndef MAILROOM_CLIENT_INTERNAL_H
+#define MAILROOM_CLIENT_INTERNAL_H
+
+#include "client/include/mailroom.h"
+#include "model/exchanges.h"
+#include "model/policies.h"
+
+/* --- mailboxes --- */
+
+/* These functions read the cluster's reply about a mailbox. `mailbox` is the member `declared` of an
+ * mr_mailbox_info or mr_resolved, never a copy. Each call decodes the reply, so that long lists stay small. */
+MR_API struct mailbox_settings internal_in_force(const mr_declared *mailbox);
+/* The arguments of the result point into the reply. */
+MR_API struct declaration internal_declaration(const mr_declared *mailbox);
+MR_API bool internal_is_stream(const mr_declared *mailbox);
+
+/* The further facts about the result of mr_mailbox_resolve. */
+struct resolution {
+    bool switches_dispatch;  /* the cluster has LEVEL_RESILIENCE */
+    bool lacks_subscription; /* the mailbox exists, but the subscription does not; false from older nodes */
+};
+MR_API struct resolution internal_resolution(const mr_resolved *resolved);
+
+struct mailbox_creation {
+    const char *name;
+    const struct mailbox_settings *settings;
+    const char *arguments; /* of an AMQP queue, as JSON; may be NULL */
+    bool incomplete;       /* an earlier release may have left some arguments out */
+    mr_temporary **owner;  /* if not NULL, the mailbox is temporary, and `name` may be NULL */
+};
+MR_API int internal_mailbox_create(mr_client *client, const struct mailbox_creation *creation,
+                                   int64_t timeout_ms, mr_error *error);
+/* Changes the settings that `fields` (enum settings_field) names. */
+MR_API int internal_mailbox_update(mr_client *client, const char *mailbox, uint32_t fields,
+                                   const struct mailbox_settings *settings, int64_t timeout_ms,
+                                   mr_error *error);
+/* Counts what these settings would remove; with NULL, what a deletion would. `drops_unrouted` means that the
+ * change ends the dead-letter strategy at-least-once. */
+MR_API int internal_mailbox_price(mr_client *client, const char *mailbox,
+                                  const struct mailbox_settings *settings, bool drops_unrouted,
+                                  int64_t timeout_ms, const mr_price **price, mr_error *error);
+
+/* --- policies --- */
+
+struct policy_list {
+    size_t count;
+    const struct policy *by_age;          /* oldest first */
+    const struct policy *const *policies; /* the same ones: highest priority first, then oldest first */
+    size_t total;                         /* of all virtual hosts */
+    bool keeps_definitions;               /* the cluster has LEVEL_TENANTS */
+    bool lengthens_streams;               /* the cluster has LEVEL_RESILIENCE */
+};
+/* Lists the policies of a virtual host, or of all if `vhost` is NULL. Free the list with mr_info_free. */
+MR_API int internal_policies(mr_client *client, const char *vhost, int64_t timeout_ms,
+                             const struct policy_list **list, mr_error *error);
+/* Creates or replaces a policy. The cluster runs policy_define with its target and definition. The policy
+ * stays untyped only if these allow it, and if `typed` is false or the cluster is below LEVEL_TENANTS. */
+MR_API int internal_policy_set(mr_client *client, const struct policy *policy, int64_t timeout_ms,
+                               mr_error *error);
+
+/* --- exchanges --- */
+
+/* Replaces *table, which may be zeroed, with the cluster's exchanges. If `only` is not NULL, the table gets
+ * the exchange of that change and its bindings with that key and target; older nodes still send all. */
+MR_API int internal_exchanges(mr_client *client, const struct exchange_change *only, int64_t timeout_ms,
+                              struct exchanges *table, mr_error *error);
+MR_API int internal_exchange_change(mr_client *client, const struct exchange_change *change,
+                                    int64_t timeout_ms, mr_error *error);
+
+#endif
