@@ -8,43 +8,36 @@
 /* The node reads the policies, because whoever sees an exchange may learn the one that applies. */
 struct exchange_figures exchange_figures_read(struct inquiry *q, const char *only) {
     struct exchange_figures f = {.by_host = json_object()};
-    char prefix[ROUTE_PREFIX_BYTES];
     mr_exchange_traffic(q->by.client, only, MANAGEMENT_CALL_MS, &f.traffic, NULL);
-    mr_policies_in(q->all->client, q->vhost, MANAGEMENT_CALL_MS, &f.policies, NULL);
+    internal_policies(q->all->client, q->vhost, MANAGEMENT_CALL_MS, &f.policies, NULL);
     for (size_t i = 0; f.policies && i < f.policies->count; i++) {
-        const mr_full_policy *p = f.policies->policies[i];
-        bool for_exchanges = p->apply_to == MR_APPLY_TO_ALL || p->apply_to == MR_APPLY_TO_EXCHANGES;
-        if (!for_exchanges || p->flags & MR_POLICY_OPERATOR)
+        const struct policy *p = f.policies->policies[i];
+        if (!policy_aims_at_exchanges(p))
             continue;
-        route_prefix(p->vhost, prefix);
-        if (!json_object_get(f.by_host, prefix))
-            json_object_set_new(f.by_host, prefix, json_array());
-        json_array_append_new(json_object_get(f.by_host, prefix), json_integer((json_int_t)i));
+        if (!json_object_get(f.by_host, p->prefix))
+            json_object_set_new(f.by_host, p->prefix, json_array());
+        json_array_append_new(json_object_get(f.by_host, p->prefix), json_integer((json_int_t)i));
     }
     return f;
 }
 
-static bool outranks(const mr_full_policy *a, const mr_full_policy *b) {
-    return a->priority != b->priority ? a->priority > b->priority : a->age_rank < b->age_rank;
-}
-
-/* The cluster stores only the effect of its choice (cluster/control_policies.c). */
-static const mr_full_policy *policy_of(const struct exchange_figures *f, const char *stored,
-                                       const char *declared) {
+/* The cluster stores only the effect of its choice (cluster/control_policies.c). The list has the
+ * policy that wins first. */
+static const struct policy *policy_of(const struct exchange_figures *f, const char *stored,
+                                      const char *declared) {
     const json_t *positions = json_object_getn(f->by_host, stored, route_prefix_size(stored));
-    const mr_full_policy *best = NULL;
     for (size_t i = 0; i < json_array_size(positions); i++) {
-        const mr_full_policy *p = f->policies->policies[json_integer_value(json_array_get(positions, i))];
-        if ((!best || outranks(p, best)) && expression_match(p->pattern, declared) == EXPRESSION_YES)
-            best = p;
+        const struct policy *p = f->policies->policies[json_integer_value(json_array_get(positions, i))];
+        if (expression_match(p->pattern, declared) == EXPRESSION_YES)
+            return p;
     }
-    return best;
+    return NULL;
 }
 
 void exchange_figures_set(const struct exchange_figures *f, const char *stored, const char *declared,
                           json_t *exchange) {
     const mr_traffic *t = traffic_of(f->traffic, stored);
-    const mr_full_policy *policy = route_is_default(stored) ? NULL : policy_of(f, stored, declared);
+    const struct policy *policy = route_is_default(stored) ? NULL : policy_of(f, stored, declared);
     if (policy)
         json_object_set_new(exchange, "policy", json_name(policy->name));
     if (!t->published)

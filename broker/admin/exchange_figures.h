@@ -4,11 +4,12 @@
 #define MAILROOM_ADMIN_EXCHANGE_FIGURES_H
 
 #include "admin/management.h"
+#include "client/lib/internal.h"
 
 /* A list that cannot be read now is NULL, and its fields are left out. */
 struct exchange_figures {
     const mr_traffic_list *traffic;
-    const mr_full_policy_list *policies;
+    const struct policy_list *policies;
     json_t *by_host; /* for each prefix, the positions of the policies for exchanges */
 };
 

@@ -8,7 +8,8 @@
 #include "client/json/arguments.h"
 #include "client/json/json.h"
 #include "client/json/traffic.h"
-#include "client/lib/exchanges_public.h"
+#include "client/lib/internal.h"
+#include "model/exchange_arguments.h"
 
 /* Every virtual host has these; they are stored only once they have a binding. */
 static const char *const built_in[] = {"",          "amq.direct", "amq.fanout", "amq.headers",

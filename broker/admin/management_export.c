@@ -7,6 +7,7 @@
 #include "admin/provisioning.h"
 #include "client/json/arguments.h"
 #include "client/json/vhost.h"
+#include "client/lib/internal.h"
 #include "supervisor/child.h"
 
 struct export {
@@ -52,7 +53,7 @@ static bool list_vhosts(struct inquiry *q) {
 /* The declared arguments, with the mode that the mailbox has been given since. */
 static json_t *exported_arguments(const mr_declared *declared) {
     struct encoder scratch = {0};
-    json_t *all = json_arguments(arguments_shown(declared->arguments, declared->own, &scratch));
+    json_t *all = json_arguments(arguments_shown(declared, &scratch));
     int mode = declared->own->dispatch;
     if (mode == MR_DISPATCH_LEAST_LOADED || mr_declared_chosen(declared) & MR_UPDATE_DISPATCH)
         json_object_set_new(all, ARGUMENT_DISPATCH, json_string(mr_dispatch_name(mode)));
@@ -71,7 +72,7 @@ static bool list_queues(struct inquiry *q) {
                         json_pack("{s:o, s:o, s:s, s:b, s:b, s:b, s:o}", "name",
                                   json_name(route_queue_declared(m->name, s->declared_name)), "vhost",
                                   inquiry_vhost(q, m->name), "type",
-                                  queue_type_name(s->no_default == MR_STREAM, s->quorum), "durable",
+                                  queue_type_name(internal_is_stream(m->declared), s->quorum), "durable",
                                   s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive",
                                   m->settings->owner[0] != 0, "arguments", exported_arguments(m->declared)));
     }

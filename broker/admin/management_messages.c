@@ -218,7 +218,7 @@ static bool open_consumer(struct inquiry *q, struct getting *g) {
     memcpy(queue->name, q->path.parts[2], sizeof queue->name);
     if (!declare_permitted(&q->by, MAY_CONSUME, "queue", queue->name) || !queue_open(&q->by, queue))
         return false;
-    if (queue->settings.no_default == MR_STREAM && !queue->subscription[0])
+    if (queue->settings.stream && !queue->subscription[0])
         return inquiry_invalid(q, "queue '%s' in vhost '%s' is a stream, which does not support get",
                                queue->name, q->vhost);
     mr_consumer_options options = {.struct_size = sizeof options,

@@ -8,20 +8,18 @@ static bool is_of_operator(const struct inquiry *q) {
 }
 
 /* RabbitMQ's management tags show the policies of a user's virtual hosts. */
-static bool fetch(struct inquiry *q, const mr_full_policy_list **list) {
+static bool fetch(struct inquiry *q, const struct policy_list **list) {
     mr_client *client = access_of(q->by.client).imported ? q->all->client : q->by.client;
-    return mr_policies_in(client, q->vhost, list_budget_ms(), list, &q->by.error) == MR_OK;
+    return internal_policies(client, q->vhost, list_budget_ms(), list, &q->by.error) == MR_OK;
 }
 
 static bool list_layer(struct inquiry *q, unsigned layer) {
-    const mr_full_policy_list *list;
+    const struct policy_list *list;
     if (!fetch(q, &list))
         return false;
     for (size_t i = 0; i < list->count; i++) {
-        char prefix[ROUTE_PREFIX_BYTES];
-        route_prefix(list->policies[i]->vhost, prefix);
-        if ((list->policies[i]->flags & MR_POLICY_OPERATOR) == layer &&
-            access_allows(q->by.client, MAY_SEE_HOST, prefix))
+        if ((list->policies[i]->flags & POLICY_OPERATOR) == layer &&
+            access_allows(q->by.client, MAY_SEE_HOST, list->policies[i]->prefix))
             listing_add(q, rabbitmq_policy_export(list->policies[i]));
     }
     mr_info_free(list);
@@ -33,14 +31,14 @@ bool policies_list(struct inquiry *q) {
 }
 
 bool operator_policies_list(struct inquiry *q) {
-    return list_layer(q, MR_POLICY_OPERATOR);
+    return list_layer(q, POLICY_OPERATOR);
 }
 
 bool policy_get(struct inquiry *q) {
-    const mr_full_policy_list *list;
+    const struct policy_list *list;
     if (!fetch(q, &list))
         return false;
-    const mr_full_policy *p = policy_find(list, q->path.parts[2], is_of_operator(q));
+    const struct policy *p = policy_find(list, q->path.parts[2], is_of_operator(q));
     q->object = p ? rabbitmq_policy_export(p) : NULL;
     mr_info_free(list);
     return q->object || inquiry_not_found(q);
@@ -55,12 +53,9 @@ bool policy_put(struct inquiry *q) {
 }
 
 bool policy_remove(struct inquiry *q) {
-    const struct change c = {CHANGE_POLICY_DELETE,
-                             .policy = {.struct_size = sizeof c.policy,
-                                        .name = q->path.parts[2],
-                                        .vhost = q->vhost,
-                                        .pattern = "",
-                                        .flags = is_of_operator(q) ? MR_POLICY_OPERATOR : 0},
-                             .settings.struct_size = sizeof c.settings};
+    struct change c = {CHANGE_POLICY_DELETE};
+    if (strlen(q->vhost) >= ROUTE_NAME_BYTES || strlen(q->path.parts[2]) > POLICY_NAME_BYTES_MAX)
+        return inquiry_not_found(q);
+    policy_init(&c.policy, q->vhost, q->path.parts[2], is_of_operator(q));
     return inquiry_change(q, &c);
 }

@@ -163,16 +163,15 @@ static const char *policy_key(const char *stored, bool of_operator, const char *
 
 /* The node reads them, because whoever sees a queue may learn the policies that apply to it. */
 static void read_policies(struct inquiry *q) {
-    const mr_full_policy_list *list;
-    char prefix[ROUTE_PREFIX_BYTES], key[POLICY_KEY_BYTES];
+    const struct policy_list *list;
+    char key[POLICY_KEY_BYTES];
     q->policies = json_object();
-    if (mr_policies_in(q->all->client, q->vhost, MANAGEMENT_CALL_MS, &list, NULL) != MR_OK)
+    if (internal_policies(q->all->client, q->vhost, MANAGEMENT_CALL_MS, &list, NULL) != MR_OK)
         return;
     for (size_t i = 0; i < list->count; i++) {
-        const mr_full_policy *p = list->policies[i];
-        route_prefix(p->vhost, prefix);
+        const struct policy *p = list->policies[i];
         json_object_set_new_nocheck(q->policies,
-                                    policy_key(prefix, p->flags & MR_POLICY_OPERATOR, p->name, key),
+                                    policy_key(p->prefix, p->flags & POLICY_OPERATOR, p->name, key),
                                     json_policy_definition(p));
     }
     mr_info_free(list);
@@ -214,7 +213,7 @@ static json_t *effective_definition(struct inquiry *q, const mr_mailbox_info *m)
                 json_object_set(merged, field, value);
         }
     }
-    if (m->settings->no_default == MR_STREAM)
+    if (internal_is_stream(m->declared))
         show_retention(merged, m->settings);
     return merged;
 }
@@ -225,7 +224,7 @@ static json_t *arguments_of(const mr_declared *declared) {
     struct encoder e = {0};
     json_t *json = json_loads(declared->arguments, JSON_ALLOW_NUL, NULL);
     if (!json)
-        json = json_arguments(arguments_shown("", declared->own, &e));
+        json = json_arguments(arguments_shown(declared, &e));
     encoder_free(&e);
     return json;
 }
@@ -241,10 +240,11 @@ static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char 
     const mr_settings *s = m->settings;
     json_t *json = json_pack(
         "{s:o, s:o, s:s, s:b, s:b, s:b, s:o, s:o, s:o, s:s}", "name", json_name(name), "vhost",
-        inquiry_vhost(q, m->name), "type", queue_type_name(s->no_default == MR_STREAM, s->quorum), "durable",
-        s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive", s->owner[0] != 0, "arguments",
-        arguments_of(m->declared), "policy", name_or_null(m->declared->policy), "operator_policy",
-        name_or_null(m->declared->operator_policy), "state", t->counts.incomplete ? "down" : "running");
+        inquiry_vhost(q, m->name), "type", queue_type_name(internal_is_stream(m->declared), s->quorum),
+        "durable", s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive", s->owner[0] != 0,
+        "arguments", arguments_of(m->declared), "policy", name_or_null(m->declared->policy),
+        "operator_policy", name_or_null(m->declared->operator_policy), "state",
+        t->counts.incomplete ? "down" : "running");
     json_object_set_new(json, "effective_policy_definition", effective_definition(q, m));
     if (s->dispatch == MR_DISPATCH_LEAST_LOADED)
         json_object_set_new(json, "mailroom_dispatch", json_string(mr_dispatch_name(s->dispatch)));

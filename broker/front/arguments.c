@@ -2,7 +2,6 @@
 #include "front/arguments.h"
 
 #include "client/json/arguments.h"
-#include "client/lib/settings_public.h"
 
 /* Of a table beyond the bounds, only the arguments with an effect stay. */
 static void read_known(const amqp_table_t *table, struct encoder *out) {
@@ -33,25 +32,19 @@ struct queue_declaration arguments_read(const amqp_queue_declare_t *m, amqp_pool
         .durable = m->durable, .exclusive = m->exclusive, .auto_delete = m->auto_delete, .arguments = kept};
 }
 
-struct wrong_argument arguments_settings(struct queue_declaration q, const char *prefix, mr_settings *out) {
+struct wrong_argument arguments_settings(struct queue_declaration q, const char *prefix,
+                                         struct mailbox_settings *out) {
     struct mailbox_settings s;
     q.prefix = prefix;
     struct wrong_argument wrong = queue_settings(&q, &s);
-    settings_to_public(&s, out);
+    *out = settings_to_send(&s);
     return wrong;
 }
 
-static const char *first_difference(const struct mailbox_settings *declared,
-                                    const struct mailbox_settings *existing) {
+const char *arguments_mismatch(const struct mailbox_settings *declared,
+                               const struct mailbox_settings *existing) {
     struct queue_difference found[QUEUE_DIFFERENCES_MAX];
     return queue_differences(declared, existing, found) ? found[0].name : NULL;
-}
-
-const char *arguments_mismatch(const mr_settings *declared, const mr_settings *existing) {
-    struct mailbox_settings a, b;
-    settings_from_public(declared, &a, NULL);
-    settings_from_public(existing, &b, NULL);
-    return first_difference(&a, &b);
 }
 
 /* Returns an argument against loss that the queue's record lacks, or NULL. The settings show neither a
@@ -66,35 +59,34 @@ static const char *added_protection(struct arguments arguments, struct arguments
     return wanted.overflow == OVERFLOW_REJECT && has.overflow != OVERFLOW_REJECT ? "x-overflow" : NULL;
 }
 
-struct comparison arguments_compare(const char *prefix, struct arguments arguments, const mr_settings *wanted,
-                                    const mr_settings *own, const mr_declared *declared, uint32_t skipped) {
-    struct mailbox_settings asked, has;
+struct comparison arguments_compare(const char *prefix, struct arguments arguments,
+                                    const struct mailbox_settings *wanted, const mr_declared *declared,
+                                    uint32_t skipped) {
+    const struct declaration existing = internal_declaration(declared);
+    struct mailbox_settings asked = *wanted, has = existing.own;
     struct encoder record = {0};
-    settings_from_public(wanted, &asked, NULL);
-    settings_from_public(own, &has, NULL);
     settings_merge(&asked, &has, skipped);
-    struct comparison result = {.differs = first_difference(&asked, &has)};
+    struct comparison result = {.differs = arguments_mismatch(&asked, &has)};
     result.other_settings = result.differs;
     bool has_record = arguments_from_text(declared->arguments, &record);
     if (has_record && queue_undo_updates(prefix, arguments_in(&record), &has)) {
         settings_merge(&asked, &has, skipped);
-        const char *changed = first_difference(&asked, &has);
+        const char *changed = arguments_mismatch(&asked, &has);
         result.other_record = changed;
         if (result.other_settings)
             result.differs = changed;
     }
-    if (!result.differs && has_record && mr_declared_complete(declared)) {
-        bool shown = settings_limit_length(&asked) || mr_declared_chosen(declared) & MR_UPDATE_OVERFLOW;
+    if (!result.differs && has_record && existing.typed) {
+        bool shown = settings_limit_length(&asked) || settings_chosen_defaults(&existing) & SETTINGS_OVERFLOW;
         result.differs = added_protection(arguments, arguments_in(&record), shown);
     }
     encoder_free(&record);
     return result;
 }
 
-struct arguments arguments_shown(const char *recorded, const mr_settings *own, struct encoder *out) {
-    struct mailbox_settings s;
-    if (arguments_from_text(recorded, out))
+struct arguments arguments_shown(const mr_declared *declared, struct encoder *out) {
+    if (arguments_from_text(declared->arguments, out))
         return arguments_in(out);
-    settings_from_public(own, &s, NULL);
-    return queue_arguments_of(&s, out);
+    const struct mailbox_settings own = internal_declaration(declared).own;
+    return queue_arguments_of(&own, out);
 }

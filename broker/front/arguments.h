@@ -3,17 +3,19 @@
 #ifndef MAILROOM_FRONT_ARGUMENTS_H
 #define MAILROOM_FRONT_ARGUMENTS_H
 
-#include "client/include/mailroom.h"
+#include "client/lib/internal.h"
 #include "front/table.h"
 #include "model/queue_arguments.h"
 
 /* The result has no prefix, and points into `pool`. */
 struct queue_declaration arguments_read(const amqp_queue_declare_t *m, amqp_pool_t *pool);
 /* prefix: of the virtual host. */
-struct wrong_argument arguments_settings(struct queue_declaration q, const char *prefix, mr_settings *out);
+struct wrong_argument arguments_settings(struct queue_declaration q, const char *prefix,
+                                         struct mailbox_settings *out);
 
 /* The flag or argument in which a declaration differs from an existing mailbox; NULL: none. */
-const char *arguments_mismatch(const mr_settings *declared, const mr_settings *existing);
+const char *arguments_mismatch(const struct mailbox_settings *declared,
+                               const struct mailbox_settings *existing);
 
 /* How a declaration relates to an existing queue. */
 struct comparison {
@@ -24,12 +26,12 @@ struct comparison {
     bool other_record;   /* the queue is known to have been created with other settings */
 };
 
-/* wanted: the settings for `arguments`. own: declared->own, with the queue's owner. skipped: the
- * SETTINGS_* that may differ. */
-struct comparison arguments_compare(const char *prefix, struct arguments arguments, const mr_settings *wanted,
-                                    const mr_settings *own, const mr_declared *declared, uint32_t skipped);
+/* wanted: the settings for `arguments`. skipped: the SETTINGS_* that may differ. */
+struct comparison arguments_compare(const char *prefix, struct arguments arguments,
+                                    const struct mailbox_settings *wanted, const mr_declared *declared,
+                                    uint32_t skipped);
 
 /* Fills an empty encoder with mr_declared.arguments; if these are not known, with those for the settings. */
-struct arguments arguments_shown(const char *recorded, const mr_settings *own, struct encoder *out);
+struct arguments arguments_shown(const mr_declared *declared, struct encoder *out);
 
 #endif

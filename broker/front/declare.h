@@ -25,9 +25,9 @@ struct queue_mailbox {
     char name[ROUTE_NAME_BYTES]; /* of the queue; queue_resolve sets the other fields */
     char mailbox[MR_NAME_BYTES_MAX + 1], subscription[MR_NAME_BYTES_MAX + 1]; /* "": the default one */
     bool exists;
-    bool owned;           /* it is an exclusive queue of the declarer */
-    mr_settings settings; /* without its policies */
-    bool default_quorum;  /* in its virtual host */
+    bool owned;                       /* it is an exclusive queue of the declarer */
+    struct mailbox_settings settings; /* without its policies */
+    bool default_quorum;              /* in its virtual host */
 };
 
 /* The client that sends a request, and why that has failed. */
@@ -69,7 +69,7 @@ struct queue_request {
     bool server_named, if_unused, if_empty;
     /* from queue_read */
     bool passive, exclusive;
-    mr_settings settings;
+    struct mailbox_settings settings;
     struct queue_declaration declaration; /* points into the pool */
     bool has_start;                       /* false: its x-stream-offset is not valid */
     struct stream_start start;            /* of a new subscription of a stream */
@@ -113,9 +113,9 @@ struct exchange_request {
     struct queue_mailbox queue;
     char key[ROUTE_NAME_BYTES];
     /* from exchange_read or binding_read, with texts in their `pool` */
-    mr_exchange_options options;
-    mr_binding_options binding;
-    struct arguments matched; /* what the headers of the binding are read from */
+    const struct exchange_change *creation; /* NULL: the declaration is passive */
+    struct as_declared record;              /* of the binding */
+    struct arguments matched;               /* what the headers of the binding are read from */
     char hash[BINDING_HASH_BYTES];
 };
 

@@ -10,8 +10,9 @@
 #include "base/counters.h"
 #include "base/crc.h"
 #include "base/log.h"
-#include "client/lib/exchanges_public.h"
+#include "client/lib/internal.h"
 #include "front/access.h"
+#include "model/exchange_arguments.h"
 
 static bool is_reserved(const struct exchange_name *name) {
     return bytes_start_with(bytes_text(name->declared), "amq.");
@@ -87,11 +88,9 @@ bool exchange_read(struct declarer *d, const amqp_exchange_declare_t *m, amqp_po
                    struct exchange_request *x) {
     if (!read_name(d, &x->exchange))
         return false;
-    if (m->passive) {
-        x->options =
-            (mr_exchange_options){.struct_size = sizeof x->options, .name = x->exchange.stored, .passive = 1};
+    x->creation = NULL;
+    if (m->passive)
         return true;
-    }
     char type[ROUTE_NAME_BYTES];
     if (!bytes_copy(m->type, type, sizeof type) || !exchange_type_known(type))
         return declare_fail(d, AMQP_PRECONDITION_FAILED, "unknown exchange type '%s'",
@@ -108,35 +107,34 @@ bool exchange_read(struct declarer *d, const amqp_exchange_declare_t *m, amqp_po
     struct wrong_argument wrong = exchange_arguments_read(type, c);
     if (!kept)
         c->declared.arguments = (struct arguments){0};
-    x->options = exchange_to_public(c);
+    x->creation = c;
     return check_argument(d, x, wrong);
 }
 
 /* NULL: they are the same, or differ only where that is accepted. An operator may have given the exchange an
  * alternate that the program does not know. */
-static const char *mismatch(const mr_exchange_options *o, const mr_exchange *has, bool strict) {
+static const char *mismatch(const struct exchange_change *o, const struct exchange *has, bool strict) {
     if (has->type != o->type || has->delayed != o->delayed)
         return "type";
     if (has->internal != o->internal)
         return "internal";
-    if ((o->alternate || strict) && strcmp(o->alternate ? o->alternate : "", has->alternate) != 0)
+    if ((o->alternate[0] || strict) && strcmp(o->alternate, exchange_own_alternate(has)) != 0)
         return "alternate-exchange";
     if (strict && has->declared.recorded && has->declared.transient != o->declared.transient)
         return "durable";
     return strict && has->auto_delete != o->auto_delete ? "auto_delete" : NULL;
 }
 
-/* After mr_exchange_declare, which accepts another auto_delete or durable. */
+/* After the creation, which accepts another auto_delete or durable. */
 static bool compare(struct declarer *d, const struct exchange_request *x) {
-    const mr_exchange_options *o = &x->options;
-    const mr_binding_options none = {.struct_size = sizeof none, .exchange = o->name};
-    const mr_exchange_list *list;
+    const struct exchange_change *o = x->creation;
+    struct exchanges table = {0};
     const mr_error cause = d->error;
-    if (mr_binding_find(d->client, &none, MR_TIMEOUT_DEFAULT, &list, &d->error) != MR_OK)
+    if (internal_exchanges(d->client, o, MR_TIMEOUT_DEFAULT, &table, &d->error) != MR_OK)
         return false;
-    const mr_exchange *has = exchange_in(list, o->name);
+    const struct exchange *has = exchanges_find(&table, o->exchange);
     const char *differs = has ? mismatch(o, has, d->strict) : cause.code ? "type" : NULL;
-    mr_info_free(list);
+    exchanges_free(&table);
     d->inequivalent = differs;
     if (differs)
         return declare_fail(
@@ -144,8 +142,9 @@ static bool compare(struct declarer *d, const struct exchange_request *x) {
             x->exchange.declared, d->vhost, cause.code ? cause.text : "it exists with another value");
     if (cause.code) {
         counters_add(COUNTER_ignored_declarations, 1);
-        log_event(LOG_WARN, EVENT_EXCHANGE_MISMATCH, o->name,
-                  "user '%s' declared exchange '%s' without its alternate, which it keeps", d->user, o->name);
+        log_event(LOG_WARN, EVENT_EXCHANGE_MISMATCH, o->exchange,
+                  "user '%s' declared exchange '%s' without its alternate, which it keeps", d->user,
+                  o->exchange);
     }
     return true;
 }
@@ -155,26 +154,26 @@ static bool may_name_alternate(struct declarer *d, const struct exchange_request
     char alternate[ROUTE_NAME_BYTES];
     const mr_exchange_options passive = {
         .struct_size = sizeof passive, .name = x->exchange.stored, .passive = 1};
-    if (!x->options.alternate || !access_of(d->client).imported ||
+    if (!x->creation->alternate[0] || !access_of(d->client).imported ||
         mr_exchange_declare(d->client, &passive, MR_TIMEOUT_DEFAULT, NULL) == MR_OK)
         return true;
-    route_exchange_declared(x->options.alternate, alternate);
+    route_exchange_declared(x->creation->alternate, alternate);
     return declare_permitted(d, MAY_DRAIN, "exchange", x->exchange.declared) &&
            declare_permitted(d, MAY_FEED, "exchange", alternate);
 }
 
 bool declare_exchange(struct declarer *d, struct exchange_request *x) {
     const char *name = x->exchange.declared;
-    if (x->options.passive)
+    if (!x->creation)
         return exists(d, &x->exchange);
     if (!declare_permitted(d, MAY_MANAGE, "exchange", name) || !may_name_alternate(d, x))
         return false;
     if (is_reserved(&x->exchange) && !exists(d, &x->exchange))
         return d->code && declare_fail(d, AMQP_ACCESS_REFUSED,
                                        "exchange name '%s' contains reserved prefix 'amq.*'", name);
-    int code = mr_exchange_declare(d->client, &x->options, MR_TIMEOUT_DEFAULT, &d->error);
+    int code = internal_exchange_change(d->client, x->creation, MR_TIMEOUT_DEFAULT, &d->error);
     if (code == MR_OK)
-        unbound_declared(d->unbound, &x->options);
+        unbound_declared(d->unbound, x->creation);
     return code == MR_EEXISTS || (code == MR_OK && d->strict) ? compare(d, x) : code == MR_OK;
 }
 
@@ -201,16 +200,9 @@ bool delete_exchange(struct declarer *d, struct exchange_request *x) {
 
 bool binding_read(struct declarer *d, const amqp_table_t *arguments, amqp_pool_t *pool,
                   struct exchange_request *x) {
-    x->binding = (mr_binding_options){.struct_size = sizeof x->binding,
-                                      .exchange = x->exchange.stored,
-                                      .target = x->to_exchange ? x->other.stored : x->queue.mailbox,
-                                      .to_exchange = x->to_exchange,
-                                      .key = x->key};
-    struct as_declared declared = {0};
     if (!read_name(d, &x->exchange) || (x->to_exchange && !read_name(d, &x->other)))
         return false;
-    declared.recorded = read_table(arguments, pool, &declared.arguments);
-    x->binding.declared = declared_to_public(&declared);
+    x->record.recorded = read_table(arguments, pool, &x->record.arguments);
     return read_for_routing(d, x, *arguments, pool, &x->matched);
 }
 
@@ -220,6 +212,11 @@ static const char *target_kind(const struct exchange_request *x) {
 
 static const char *target_name(const struct exchange_request *x) {
     return x->to_exchange ? x->other.declared : x->queue.name;
+}
+
+/* The target's stored name, once a queue has been resolved. */
+static const char *stored_target(const struct exchange_request *x) {
+    return x->to_exchange ? x->other.stored : x->queue.mailbox;
 }
 
 static bool may_change(struct declarer *d, struct exchange_request *x) {
@@ -234,57 +231,74 @@ static bool lacks_queue(const struct exchange_request *x) {
 
 /* Leaves *type if the exchange is not found. A user without a right on the exchange sees it only together
  * with a binding of its own. */
-static int find_type(struct declarer *d, const struct exchange_request *x, enum exchange_type *type) {
-    const mr_binding_options none = {.struct_size = sizeof none, .exchange = x->exchange.stored};
-    const mr_binding_options *questions[] = {&none, &x->binding};
-    bool found = exchange_is_predeclared(x->exchange.stored, type);
+static int find_type(struct declarer *d, const struct exchange_change *binding, enum exchange_type *type) {
+    struct exchange_change none = {0};
+    name_copy(none.exchange, binding->exchange);
+    const struct exchange_change *questions[] = {&none, binding};
+    bool found = exchange_is_predeclared(binding->exchange, type);
     for (size_t i = 0; i < 2 && !found; i++) {
-        const mr_exchange_list *list;
-        if (mr_binding_find(d->client, questions[i], MR_TIMEOUT_DEFAULT, &list, &d->error) != MR_OK)
+        struct exchanges table = {0};
+        if (internal_exchanges(d->client, questions[i], MR_TIMEOUT_DEFAULT, &table, &d->error) != MR_OK)
             return d->error.code;
-        const mr_exchange *exchange = exchange_in(list, x->exchange.stored);
+        const struct exchange *exchange = exchanges_find(&table, binding->exchange);
         found = exchange;
         if (found)
-            *type = (enum exchange_type)exchange->type;
-        mr_info_free(list);
+            *type = exchange->type;
+        exchanges_free(&table);
     }
     return MR_OK;
 }
 
-/* The order of the headers does not count. */
-static void routing_hash(const mr_header *headers, size_t count, bool any, char out[BINDING_HASH_BYTES]) {
-    uint32_t sum = any;
-    for (const mr_header *h = headers; count && h < headers + count; h++) {
-        uint32_t name = crc32c(0, h->name, strlen(h->name) + (h->value != NULL));
-        sum += h->value ? crc32c(name, h->value, h->value_size) : name;
-    }
-    snprintf(out, BINDING_HASH_BYTES, "%08" PRIx32, sum);
-    if (!count && !any)
-        out[0] = 0;
+static uint32_t header_hash(struct route_header h) {
+    uint32_t name = crc32c(0, h.name, h.name_size);
+    return h.value ? crc32c(crc32c(name, "", 1), h.value, h.value_size) : name;
 }
 
-static int change(struct declarer *d, struct exchange_request *x,
-                  int (*call)(mr_client *, const mr_binding_options *, int64_t, mr_error *)) {
+/* The hash of a binding's routing is a sum, so the order of the headers does not count. */
+static void write_hash(uint32_t sum, bool has_headers, bool any, char out[BINDING_HASH_BYTES]) {
+    out[0] = 0;
+    if (has_headers || any)
+        snprintf(out, BINDING_HASH_BYTES, "%08" PRIx32, sum + any);
+}
+
+static void hash_of_listed(const mr_binding *b, char out[BINDING_HASH_BYTES]) {
+    uint32_t sum = 0;
+    for (size_t i = 0; i < b->headers_count; i++) {
+        const mr_header *h = &b->headers[i];
+        sum += header_hash((struct route_header){h->name, strlen(h->name), h->value, h->value_size});
+    }
+    write_hash(sum, b->headers_count, b->match_any, out);
+}
+
+static void hash_of_change(const struct exchange_change *c, char out[BINDING_HASH_BYTES]) {
+    struct decoder headers = decoder_of(c->headers, c->binding.headers_size);
+    uint32_t sum = 0;
+    for (struct route_header h; binding_header_next(&headers, &h);)
+        sum += header_hash(h);
+    write_hash(sum, c->binding.headers_size, c->binding.match_any, out);
+}
+
+static int change(struct declarer *d, struct exchange_request *x, enum exchange_action action) {
     enum exchange_type type = EXCHANGE_HEADERS;
-    struct exchange_change read = {0};
-    struct public_headers headers;
-    mr_binding_options o = x->binding;
-    if (x->matched.size && find_type(d, x, &type) != MR_OK)
+    struct exchange_change c = {action, .binding.to_exchange = x->to_exchange, .declared = x->record};
+    name_copy(c.exchange, x->exchange.stored);
+    name_copy(c.binding.mailbox, stored_target(x));
+    snprintf(c.binding.key, sizeof c.binding.key, "%s", x->key);
+    if (x->matched.size && find_type(d, &c, &type) != MR_OK)
         return d->error.code;
-    if (!check_argument(d, x, binding_arguments_read(x->matched, type, &read)))
+    if (!check_argument(d, x, binding_arguments_read(x->matched, type, &c)))
         return d->error.code;
-    headers_to_public(&read, &headers, &o);
-    routing_hash(o.headers, o.headers_count, o.match_any, x->hash);
-    return call(d->client, &o, MR_TIMEOUT_DEFAULT, &d->error);
+    hash_of_change(&c, x->hash);
+    return internal_exchange_change(d->client, &c, MR_TIMEOUT_DEFAULT, &d->error);
 }
 
 static int add_binding(struct declarer *d, struct exchange_request *x) {
-    int code = change(d, x, mr_binding_add);
+    int code = change(d, x, EXCHANGE_BIND);
     if (code == MR_ENOTFOUND) {
         bool has_source = unbound_restore(d->unbound, d->client, x->exchange.stored);
         bool has_target = x->to_exchange && unbound_restore(d->unbound, d->client, x->other.stored);
         if (has_source || has_target)
-            code = change(d, x, mr_binding_add);
+            code = change(d, x, EXCHANGE_BIND);
     }
     if (code == MR_OK)
         unbound_forget(d->unbound, x->exchange.stored);
@@ -292,8 +306,11 @@ static int add_binding(struct declarer *d, struct exchange_request *x) {
 }
 
 bool declare_binding(struct declarer *d, struct exchange_request *x) {
-    if (may_change(d, x) && (lacks_queue(x) || add_binding(d, x) == MR_ENOTFOUND) && exists(d, &x->exchange))
-        declare_not_found(d, target_kind(x), target_name(x));
+    if (may_change(d, x)) {
+        int code = lacks_queue(x) ? MR_ENOTFOUND : add_binding(d, x);
+        if (code == MR_ENOTFOUND && exists(d, &x->exchange))
+            declare_not_found(d, target_kind(x), target_name(x));
+    }
     struct declarer probe = *d; /* as in RabbitMQ, a missing exchange counts before a locked queue */
     if (d->code == AMQP_RESOURCE_LOCKED && !exists(&probe, &x->exchange) && probe.code == AMQP_NOT_FOUND)
         *d = probe;
@@ -302,7 +319,7 @@ bool declare_binding(struct declarer *d, struct exchange_request *x) {
 
 bool delete_binding(struct declarer *d, struct exchange_request *x) {
     unbound_forget(d->unbound, x->exchange.stored);
-    if (may_change(d, x) && !lacks_queue(x) && change(d, x, mr_binding_remove) == MR_ENOTFOUND)
+    if (may_change(d, x) && !lacks_queue(x) && change(d, x, EXCHANGE_UNBIND) == MR_ENOTFOUND)
         d->error.code = MR_OK;
     return !d->error.code;
 }
@@ -310,16 +327,24 @@ bool delete_binding(struct declarer *d, struct exchange_request *x) {
 /* A binding whose arguments say no more than its routing keeps the hash that it had in release 0.3. */
 const char *binding_hash(const mr_binding *b, char out[BINDING_HASH_BYTES]) {
     if (b->declared.implied || !b->declared.arguments_size)
-        routing_hash(b->headers, b->headers_count, b->match_any, out);
+        hash_of_listed(b, out);
     else
         snprintf(out, BINDING_HASH_BYTES, "%08" PRIx32,
                  crc32c(0, b->declared.arguments, b->declared.arguments_size));
     return out;
 }
 
+static mr_binding_options options_of(const struct exchange_request *x) {
+    return (mr_binding_options){.struct_size = sizeof(mr_binding_options),
+                                .exchange = x->exchange.stored,
+                                .target = stored_target(x),
+                                .to_exchange = x->to_exchange,
+                                .key = x->key};
+}
+
 bool bindings_visit(struct declarer *d, struct exchange_request *x, binding_visit *visit, void *ctx) {
     const mr_exchange_list *list = NULL;
-    const mr_binding_options *o = &x->binding;
+    const mr_binding_options options = options_of(x), *o = &options;
     if ((x->to_exchange || queue_resolve(d, &x->queue)) && !lacks_queue(x) &&
         mr_binding_find(d->client, o, MR_TIMEOUT_DEFAULT, &list, &d->error) == MR_ENOTFOUND)
         d->error.code = MR_OK;
@@ -336,7 +361,7 @@ bool bindings_visit(struct declarer *d, struct exchange_request *x, binding_visi
 
 static void take_hash(void *request, const mr_binding *b) {
     struct exchange_request *x = request;
-    if (arguments_equal(declared_arguments(&b->declared), declared_arguments(&x->binding.declared)))
+    if (arguments_equal(declared_arguments(&b->declared), x->record.arguments))
         binding_hash(b, x->hash);
 }
 
@@ -356,7 +381,7 @@ static void visit_if_named(void *named, const mr_binding *b) {
     struct named *n = named;
     char hash[BINDING_HASH_BYTES];
     if (n->by_routing)
-        routing_hash(b->headers, b->headers_count, b->match_any, hash);
+        hash_of_listed(b, hash);
     else
         binding_hash(b, hash);
     if (n->found || strcmp(hash, n->hash) != 0)
@@ -393,7 +418,7 @@ static void remove_named(void *ctx, const mr_binding *b) {
 }
 
 bool delete_hashed_binding(struct declarer *d, struct exchange_request *x, const char *hash, bool *found) {
-    struct removal r = {d, x->binding};
+    struct removal r = {d, options_of(x)};
     bool done = may_change(d, x) && binding_visit_hashed(d, x, hash, remove_named, &r);
     if (found)
         *found = r.found;

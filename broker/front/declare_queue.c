@@ -77,10 +77,8 @@ static const mr_resolved *resolve(struct declarer *d, struct queue_mailbox *q) {
     name_copy(q->subscription, found->subscription);
     q->exists = found->settings;
     q->default_quorum = found->default_quorum;
-    if (q->exists) {
-        q->settings = *found->declared->own;
-        memcpy(q->settings.owner, found->settings->owner, sizeof q->settings.owner);
-    }
+    if (q->exists)
+        q->settings = internal_declaration(found->declared).own;
     q->owned = d->owns && d->owns(d, q) && q->exists;
     return found;
 }
@@ -130,7 +128,7 @@ struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct qu
         n.scheduled += p->scheduled;
         if (!q->subscription[0])
             note_others(&n, p);
-        if (info->settings->no_default == MR_STREAM && !q->subscription[0]) {
+        if (internal_is_stream(info->declared) && !q->subscription[0]) {
             n.messages += p->messages + p->retained;
             n.consumers = (uint32_t)p->readers_count;
             continue;
@@ -213,7 +211,7 @@ bool queue_read(struct declarer *d, const amqp_queue_declare_t *m, amqp_pool_t *
         return declare_fail(d, AMQP_PRECONDITION_FAILED,
                             "invalid arg '%s' for queue '%s' in vhost '%s': expected %s", wrong.name,
                             r->queue.name, d->vhost, wrong.expected);
-    if ((r->settings.no_default == MR_STREAM || (d->exact && r->settings.quorum)) && flag_against_quorum(m))
+    if ((r->settings.stream || (d->exact && r->settings.quorum)) && flag_against_quorum(m))
         return declare_fail(d, AMQP_PRECONDITION_FAILED, "invalid property '%s' for queue '%s' in vhost '%s'",
                             flag_against_quorum(m), r->queue.name, d->vhost);
     return true;
@@ -243,7 +241,7 @@ static bool follows_stream(const struct declarer *d, const char *name, const cha
         return false;
     if (mr_mailbox_resolve(d->client, address, NOTE_MS, &found, NULL) != MR_OK)
         return false;
-    bool is_stream = found->settings && found->settings->no_default == MR_STREAM;
+    bool is_stream = found->settings && internal_is_stream(found->declared);
     mr_info_free(found);
     return is_stream;
 }
@@ -252,7 +250,7 @@ static bool follows_stream(const struct declarer *d, const char *name, const cha
 static void warn_of_missed_subscription(const struct declarer *d, const struct queue_request *r) {
     const char *name = r->queue.name, *first = strchr(name, '/'), *last = strrchr(name, '/');
     struct argument unused;
-    if (!first || r->settings.no_default == MR_STREAM)
+    if (!first || r->settings.stream)
         return;
     if (follows_stream(d, name, first) || (last != first && follows_stream(d, name, last)))
         log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, r->queue.mailbox,
@@ -291,7 +289,7 @@ static bool check_dispatch(const struct declarer *d, const struct queue_request 
 /* No update, policy or earlier declaration has chosen the mode. */
 static bool has_default_dispatch(const mr_declared *declared) {
     unsigned decided = mr_declared_chosen(declared) | declared->policy_fields | declared->operator_fields;
-    if (decided & MR_UPDATE_DISPATCH || declared->own->dispatch != MR_DISPATCH_ROUND_ROBIN)
+    if (decided & SETTINGS_DISPATCH || declared->own->dispatch != DISPATCH_ROUND_ROBIN)
         return false;
     struct encoder record = {0};
     bool asked = arguments_from_text(declared->arguments, &record) &&
@@ -304,29 +302,28 @@ static bool has_default_dispatch(const mr_declared *declared) {
 static void switch_dispatch(const struct declarer *d, const struct queue_request *r,
                             const mr_resolved *found) {
     mr_error error;
-    if (!check_dispatch(d, r, found) || r->settings.dispatch == found->settings->dispatch)
+    if (!check_dispatch(d, r, found) || r->settings.dispatch == internal_in_force(found->declared).dispatch)
         return;
     if (r->queue.subscription[0])
         warn_of_dispatch(d, r, "a subscription has the mode of its mailbox");
     else if (!has_default_dispatch(found->declared))
         warn_of_dispatch(d, r, "another mode has been chosen; see 'mailroom mailbox show'");
-    else if (mr_mailbox_update(d->client, r->queue.mailbox, MR_UPDATE_DISPATCH, &r->settings, COMPLETE_MS,
-                               &error) != MR_OK)
+    else if (internal_mailbox_update(d->client, r->queue.mailbox, SETTINGS_DISPATCH, &r->settings,
+                                     COMPLETE_MS, &error) != MR_OK)
         warn_of_dispatch(d, r, error.text);
 }
 
 bool queue_create(struct declarer *d, struct queue_request *r) {
-    mr_settings s = r->settings;
+    struct mailbox_settings s = r->settings;
     char *arguments = arguments_json_text(r->declaration.arguments);
-    mr_temporary **owner = r->exclusive ? &r->temporary : NULL;
+    const struct mailbox_creation creation = {r->queue.mailbox, &s, arguments,
+                                              .owner = r->exclusive ? &r->temporary : NULL};
     memcpy(s.declared_name, r->queue.name, sizeof s.declared_name);
-    int code =
-        mr_mailbox_declare(d->client, r->queue.mailbox, &s, arguments, MR_TIMEOUT_DEFAULT, owner, &d->error);
+    int code = internal_mailbox_create(d->client, &creation, MR_TIMEOUT_DEFAULT, &d->error);
     if (code == MR_EDENIED && route_is_default(s.dead_letter_exchange) && !s.dead_letter_key[0]) {
         /* the user may not publish to every queue that a message's own key could name */
         memcpy(s.dead_letter_key, r->queue.name, sizeof s.dead_letter_key);
-        code = mr_mailbox_declare(d->client, r->queue.mailbox, &s, arguments, MR_TIMEOUT_DEFAULT, owner,
-                                  &d->error);
+        code = internal_mailbox_create(d->client, &creation, MR_TIMEOUT_DEFAULT, &d->error);
     }
     free(arguments);
     r->created = code == MR_OK;
@@ -344,7 +341,7 @@ static bool may_create(struct declarer *d, const struct queue_request *r) {
     if (!r->server_named && bytes_start_with(bytes_text(r->queue.name), "amq."))
         return declare_fail(d, AMQP_ACCESS_REFUSED, "queue name '%s' contains reserved prefix 'amq.*'",
                             r->queue.name);
-    if (r->server_named && r->settings.no_default == MR_STREAM)
+    if (r->server_named && r->settings.stream)
         return declare_fail(d, AMQP_PRECONDITION_FAILED, "a stream needs a name");
     if (!r->settings.dead_letter_exchange[0])
         return true;
@@ -355,9 +352,9 @@ static bool may_create(struct declarer *d, const struct queue_request *r) {
 
 /* Release 0.1 gave durability none and one replica to each queue that was to end by itself. */
 static bool was_temporary(const struct queue_request *r) {
-    const mr_settings *has = &r->queue.settings;
+    const struct mailbox_settings *has = &r->queue.settings;
     return !has->declared_name[0] && has->replicas == 1 &&
-           (r->exclusive || r->settings.auto_delete || r->settings.expires_ms);
+           (r->exclusive || r->settings.auto_delete || r->settings.expires);
 }
 
 /* Adds to the record of a queue what an earlier release has left out. A declaration with other settings adds
@@ -370,7 +367,7 @@ static void complete_record(const struct declarer *d, const struct queue_request
     if (!incomplete || !q->settings.limit_ready || q->settings.owner[0])
         return;
     if (differs || found->declared->arguments[0])
-        arguments_shown(found->declared->arguments, &q->settings, &all);
+        arguments_shown(found->declared, &all);
     size_t known = all.size;
     if (differs)
         queue_arguments_against_loss(r->declaration.arguments, &all);
@@ -379,7 +376,8 @@ static void complete_record(const struct declarer *d, const struct queue_request
     bool adds = all.size > known;
     char *text = arguments_json_text(arguments_sort(&all));
     if (adds)
-        mr_mailbox_declare(d->client, q->mailbox, &q->settings, text, COMPLETE_MS, NULL, NULL);
+        internal_mailbox_create(d->client, &(struct mailbox_creation){q->mailbox, &q->settings, text},
+                                COMPLETE_MS, NULL);
     free(text);
     encoder_free(&all);
 }
@@ -401,21 +399,21 @@ static bool fits_subscription(struct declarer *d, const struct queue_request *r)
 
 /* For a declaration that differs from its queue. RabbitMQ does not compare x-consumer-timeout. */
 static bool refuses_difference(const struct declarer *d, const struct queue_request *r,
-                               const mr_settings *wanted, const mr_resolved *found) {
+                               const struct mailbox_settings *wanted, const mr_resolved *found) {
     if (!d->strict || !d->exact)
         return d->strict;
-    struct comparison rest = arguments_compare(d->prefix, r->declaration.arguments, wanted,
-                                               &r->queue.settings, found->declared, SETTINGS_ACK_TIMEOUT);
+    struct comparison rest =
+        arguments_compare(d->prefix, r->declaration.arguments, wanted, found->declared, SETTINGS_ACK_TIMEOUT);
     return rest.differs;
 }
 
 static bool compare(struct declarer *d, const struct queue_request *r, const mr_resolved *found) {
     const struct queue_mailbox *q = &r->queue;
-    if (q->subscription[0] && q->settings.no_default == MR_STREAM)
+    if (q->subscription[0] && q->settings.stream)
         return fits_subscription(d, r);
-    mr_settings wanted = r->settings;
-    bool is_stream = q->settings.no_default == MR_STREAM;
-    if (is_stream != (wanted.no_default == MR_STREAM)) {
+    struct mailbox_settings wanted = r->settings;
+    bool is_stream = q->settings.stream;
+    if (is_stream != wanted.stream) {
         d->inequivalent = true;
         return declare_fail(d, AMQP_PRECONDITION_FAILED,
                             "inequivalent arg 'x-queue-type' for queue '%s' in vhost '%s': received '%s' but "
@@ -423,11 +421,11 @@ static bool compare(struct declarer *d, const struct queue_request *r, const mr_
                             q->name, d->vhost, queue_type_name(!is_stream, wanted.quorum),
                             queue_type_name(is_stream, q->settings.quorum));
     }
-    if (dispatch_may_become((enum dispatch)wanted.dispatch, (enum dispatch)q->settings.dispatch))
+    if (dispatch_may_become(wanted.dispatch, q->settings.dispatch))
         wanted.dispatch = q->settings.dispatch; /* left to switch_dispatch */
     memset(wanted.owner, r->exclusive ? '0' : 0, sizeof wanted.owner - 1);
     struct comparison result =
-        arguments_compare(d->prefix, r->declaration.arguments, &wanted, &q->settings, found->declared, 0);
+        arguments_compare(d->prefix, r->declaration.arguments, &wanted, found->declared, 0);
     const char *differs = result.differs;
     if (!differs) {
         complete_record(d, r, found, result.other_record);
@@ -439,7 +437,8 @@ static bool compare(struct declarer *d, const struct queue_request *r, const mr_
             "cannot obtain exclusive access to locked queue '%s' in vhost '%s'. It exists with "
             "another value of 'exclusive'",
             q->name, d->vhost);
-    bool loses = wanted.durability == MR_SYNCED && q->settings.durability == MR_NONE && !was_temporary(r);
+    bool loses = wanted.durability == DURABILITY_SYNCED && q->settings.durability == DURABILITY_NONE &&
+                 !was_temporary(r);
     d->inequivalent = loses || refuses_difference(d, r, &wanted, found);
     if (d->inequivalent)
         return declare_fail(d, AMQP_PRECONDITION_FAILED,
@@ -450,11 +449,11 @@ static bool compare(struct declarer *d, const struct queue_request *r, const mr_
     log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, q->mailbox,
               "user '%s' declared queue '%s' with another value of '%s'; mailbox %s keeps its settings and "
               "durability %s",
-              d->user, q->name, differs, q->mailbox, mr_durability_name(q->settings.durability));
+              d->user, q->name, differs, q->mailbox, durability_name(q->settings.durability));
     counters_add(COUNTER_ignored_declarations, 1);
     /* some programs declare before each message, so only a new difference is stored */
-    const mr_settings *stored = found->declared->ignored;
-    bool is_new = !stored || arguments_mismatch(&wanted, stored);
+    const struct declaration stored = internal_declaration(found->declared);
+    bool is_new = !stored.has_ignored || arguments_mismatch(&wanted, &stored.ignored);
     if (result.other_settings && is_new)
         proxy_note_ignored(d->client, q->mailbox, &wanted, NOTE_MS);
     complete_record(d, r, found, true);
@@ -487,8 +486,8 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
     } else if (r->passive || replies) {
         declare_not_found(d, "queue", q->name);
     } else if (may_create(d, r)) {
-        if (!check_dispatch(d, r, found) && r->settings.dispatch == MR_DISPATCH_LEAST_LOADED)
-            r->settings.dispatch = MR_DISPATCH_ROUND_ROBIN;
+        if (!check_dispatch(d, r, found) && r->settings.dispatch == DISPATCH_LEAST_LOADED)
+            r->settings.dispatch = DISPATCH_ROUND_ROBIN;
         queue_create(d, r);
     }
     /* A leader may still count a subscription that was just deleted. */
@@ -497,7 +496,7 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
     mr_info_free(found);
     if (d->error.code || !q->subscription[0] || r->counts.subscribed)
         return;
-    struct stream_start start = q->settings.no_default == MR_STREAM ? r->start : (struct stream_start){0};
+    struct stream_start start = q->settings.stream ? r->start : (struct stream_start){0};
     if (!r->passive)
         mr_subscription_create(d->client, q->mailbox, q->subscription, start.from, start.value,
                                MR_TIMEOUT_DEFAULT, &d->error);
@@ -556,7 +555,7 @@ bool purge_queue(struct declarer *d, struct queue_request *r) {
     route_address(d->prefix, r->queue.name, address);
     if (!declare_permitted(d, MAY_DRAIN, "queue", r->queue.name) || !queue_open(d, &r->queue))
         return false;
-    if (r->queue.settings.no_default == MR_STREAM && !r->queue.subscription[0])
+    if (r->queue.settings.stream && !r->queue.subscription[0])
         return declare_fail(d, AMQP_NOT_IMPLEMENTED,
                             "queue.purge not supported by stream queues queue '%s' in vhost '%s'",
                             r->queue.name, d->vhost);

@@ -2,21 +2,17 @@
 #include "front/unbound.h"
 
 #include <pthread.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
 
 #include "base/xalloc.h"
-#include "client/lib/exchanges_public.h"
 
 enum { UNBOUND_MAX = 1024, UNBOUND_BYTES_MAX = 256 << 10 }; /* of one connection; the oldest is forgotten */
 
 struct unbound {
-    mr_exchange_options options; /* without its texts and arguments */
-    char name[MR_NAME_BYTES_MAX + 1], alternate[MR_NAME_BYTES_MAX + 1];
-    struct as_declared declared;
-    void *owned; /* what `declared` points to */
+    char name[NAME_BYTES_MAX + 1];
+    struct encoder creation; /* a struct exchange_change, which is much smaller when encoded */
     bool queue_created;
     struct unbound *next;
 };
@@ -28,28 +24,24 @@ void unbound_forget(struct unbound **list, const char *exchange) {
     pthread_mutex_lock(&lock);
     for (struct unbound **at = list, *u; at && (u = *at);) {
         if (exchange && strcmp(u->name, exchange) != 0 && ++kept < UNBOUND_MAX && bytes < UNBOUND_BYTES_MAX) {
-            bytes += u->declared.arguments.size;
+            bytes += u->creation.size;
             at = &u->next;
         } else {
             *at = u->next;
-            free(u->owned);
+            encoder_free(&u->creation);
             free(u);
         }
     }
     pthread_mutex_unlock(&lock);
 }
 
-void unbound_declared(struct unbound **list, const mr_exchange_options *exchange) {
-    unbound_forget(list, exchange->name);
-    if (!list || !exchange->auto_delete)
+void unbound_declared(struct unbound **list, const struct exchange_change *creation) {
+    unbound_forget(list, creation->exchange);
+    if (!list || !creation->auto_delete)
         return;
     struct unbound *u = xcalloc(1, sizeof *u);
-    u->options = *exchange;
-    u->declared = declared_from_public(&exchange->declared);
-    u->owned = as_declared_keep(&u->declared);
-    u->options.name = u->options.alternate = NULL;
-    snprintf(u->name, sizeof u->name, "%s", exchange->name);
-    snprintf(u->alternate, sizeof u->alternate, "%s", exchange->alternate ? exchange->alternate : "");
+    name_copy(u->name, creation->exchange);
+    exchange_change_encode(creation, &u->creation);
     pthread_mutex_lock(&lock);
     LL_PREPEND(*list, u);
     pthread_mutex_unlock(&lock);
@@ -63,18 +55,17 @@ void unbound_queue_created(struct unbound **list) {
 }
 
 bool unbound_restore(struct unbound **list, mr_client *client, const char *exchange) {
-    struct unbound found = {0};
+    struct encoder copy = {0};
+    struct exchange_change creation;
     pthread_mutex_lock(&lock);
-    for (const struct unbound *u = list ? *list : NULL; u; u = u->next)
-        if (strcmp(u->name, exchange) == 0)
-            found = *u;
-    found.owned = as_declared_keep(&found.declared);
+    for (const struct unbound *u = list ? *list : NULL; u && !copy.size; u = u->next)
+        if (u->queue_created && strcmp(u->name, exchange) == 0)
+            encode_raw(&copy, u->creation.data, u->creation.size);
     pthread_mutex_unlock(&lock);
-    found.options.name = found.name;
-    found.options.alternate = found.alternate[0] ? found.alternate : NULL;
-    found.options.declared = declared_to_public(&found.declared);
-    bool restored =
-        found.queue_created && mr_exchange_declare(client, &found.options, MR_TIMEOUT_DEFAULT, NULL) == MR_OK;
-    free(found.owned);
+    struct decoder d = decoder_of(copy.data, copy.size);
+    bool restored = false;
+    if (copy.size && exchange_change_decode(&d, &creation))
+        restored = internal_exchange_change(client, &creation, MR_TIMEOUT_DEFAULT, NULL) == MR_OK;
+    encoder_free(&copy);
     return restored;
 }

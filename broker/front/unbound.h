@@ -14,11 +14,11 @@
 
 #include <stdbool.h>
 
-#include "client/include/mailroom.h"
+#include "client/lib/internal.h"
 
 struct unbound;
 
-void unbound_declared(struct unbound **list, const mr_exchange_options *exchange);
+void unbound_declared(struct unbound **list, const struct exchange_change *creation);
 void unbound_queue_created(struct unbound **list);
 /* True: the exchange was in the list before a queue was created, and has now been declared again. */
 bool unbound_restore(struct unbound **list, mr_client *client, const char *exchange);

@@ -411,7 +411,8 @@ static int mailbox_ready(struct bench *b, struct settings_args *s) {
             mr_info_free(info);
     }
     if (code == MR_ENOTFOUND)
-        code = mr_mailbox_create(client, b->mailbox, &s->settings, MR_TIMEOUT_DEFAULT, &error);
+        code = internal_mailbox_create(client, &(struct mailbox_creation){b->mailbox, &s->settings},
+                                       MR_TIMEOUT_DEFAULT, &error);
     return code == MR_OK ? EXIT_DONE : cli_fail(b->cli, &error);
 }
 

@@ -22,6 +22,7 @@
 #include "client/include/mailroom.h"
 #include "client/json/json.h"
 #include "client/json/printable.h"
+#include "client/lib/internal.h"
 #include "model/settings.h"
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_NO_ANSWER = 3 };
@@ -208,10 +209,9 @@ int cli_flush(int code);
 
 /* Settings as options, shared by mailbox create, update and bench (settings.c). */
 struct settings_args {
-    mr_settings settings; /* the result */
-    unsigned fields;      /* MR_UPDATE_* of the given options */
+    struct mailbox_settings settings; /* the result */
+    unsigned fields;      /* SETTINGS_* of the given options */
     const char *fixed;    /* a given option that an update cannot change; NULL: none */
-    struct mailbox_settings parsed;
     struct settings_option {
         struct settings_args *all;
         const struct setting *row;
@@ -230,12 +230,12 @@ struct settings_targets {
 /* Replaces their two rows in `args`. */
 void settings_targets_table(struct settings_targets *t, struct arg *args);
 /* cli_client; then puts the targets into *s. */
-int settings_connect(struct cli *cli, const struct settings_targets *t, mr_settings *s);
+int settings_connect(struct cli *cli, const struct settings_targets *t, struct mailbox_settings *s);
 /* After parsing: set s->settings, s->fields and s->fixed. */
 void settings_args_apply(struct settings_args *s);
 bool settings_args_any(const struct settings_args *s);
 /* One line. True: it includes the next row. */
 bool print_setting(const struct setting *row, const struct mailbox_settings *s, const char *note);
-void print_settings(const mr_settings *s, const mr_declared *declared);
+void print_settings(const mr_declared *declared);
 
 #endif

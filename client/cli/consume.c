@@ -232,7 +232,7 @@ static void advise_on_stream(struct consume *c) {
     if (c->error.code != MR_ENOTFOUND || c->reads || c->subscription)
         return;
     mr_mailbox_resolve(c->cli->client, c->mailbox, MR_TIMEOUT_DEFAULT, &found, NULL);
-    if (found && found->settings && found->settings->no_default == MR_STREAM)
+    if (found && found->settings && internal_is_stream(found->declared))
         snprintf(c->error.text, sizeof c->error.text,
                  "'%.128s' is a stream: use 'mailroom consume --from first' (or last, next, an offset, a "
                  "time), or --subscription",

@@ -15,9 +15,9 @@ bool definitions_write(FILE *to, json_t *root, bool json) {
 }
 
 bool definitions_all_reachable(const struct cli *cli, mr_error *error) {
-    const mr_full_policy_list *policies = NULL;
+    const struct policy_list *policies = NULL;
     const mr_user_list *users = NULL;
-    if (mr_policies_in(cli->client, NULL, MR_TIMEOUT_DEFAULT, &policies, error) == MR_OK &&
+    if (internal_policies(cli->client, NULL, MR_TIMEOUT_DEFAULT, &policies, error) == MR_OK &&
         cli_credentials(cli))
         mr_users(cli->client, MR_TIMEOUT_DEFAULT, &users, error);
     if (error->code == MR_EDENIED || error->code == MR_EVERSION)

@@ -9,7 +9,8 @@
 #include "client/cli/cli.h"
 #include "client/json/arguments.h"
 #include "client/json/traffic.h"
-#include "client/lib/exchanges_public.h"
+#include "client/lib/internal.h"
+#include "model/exchange_arguments.h"
 
 #define ARGUMENTS_OPTION_EXPECTED "a JSON object, like '{\"team\": \"billing\"}'"
 
@@ -77,10 +78,9 @@ static int create(struct cli *cli, char **argv) {
     struct wrong_argument wrong = exchange_arguments_read(type, &c);
     if (wrong.name)
         return args_wrong(cli, "--arguments", "%s: expected %s", wrong.name, wrong.expected);
-    const mr_exchange_options o = exchange_to_public(&c);
-    if (mr_exchange_declare(cli->client, &o, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
+    if (internal_exchange_change(cli->client, &c, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
-    return cli_done(cli, "created", o.name);
+    return cli_done(cli, "created", c.exchange);
 }
 
 static int remove_exchange(struct cli *cli, char **argv) {
@@ -88,35 +88,45 @@ static int remove_exchange(struct cli *cli, char **argv) {
 }
 
 /* Such a binding matches other messages than its author expects. */
-static void warn_if_ignored(const struct cli *cli, const mr_binding_options *o) {
-    const mr_exchange_list *all = NULL;
-    mr_binding_find(cli->client, o, MR_TIMEOUT_DEFAULT, &all, NULL);
-    for (size_t i = 0; all && i < all->count; i++) {
-        const mr_exchange *x = all->exchanges[i];
-        if (strcmp(x->name, o->exchange) != 0)
-            continue;
-        if (o->headers_count && x->type != MR_EXCHANGE_HEADERS)
-            cli_warn(cli, "a %s exchange ignores --header", exchange_type_word(x->type));
-        if (o->key && o->key[0] && (x->type == MR_EXCHANGE_HEADERS || x->type == MR_EXCHANGE_FANOUT))
-            cli_warn(cli, "a %s exchange ignores --key", exchange_type_word(x->type));
-    }
-    mr_info_free(all);
+static void warn_if_ignored(const struct cli *cli, const struct exchange_change *c) {
+    struct exchanges table = {0};
+    internal_exchanges(cli->client, c, MR_TIMEOUT_DEFAULT, &table, NULL);
+    const struct exchange *x = exchanges_find(&table, c->exchange);
+    if (x && c->binding.headers_size && x->type != EXCHANGE_HEADERS)
+        cli_warn(cli, "a %s exchange ignores --header", exchange_type_word((int)x->type));
+    if (x && c->binding.key[0] && (x->type == EXCHANGE_HEADERS || x->type == EXCHANGE_FANOUT))
+        cli_warn(cli, "a %s exchange ignores --key", exchange_type_word((int)x->type));
+    exchanges_free(&table);
 }
 
-static int use_arguments(const struct cli *cli, struct arguments arguments, struct public_headers *room,
-                         mr_binding_options *o) {
-    struct exchange_change c = {.type = EXCHANGE_HEADERS,
-                                .declared = {.recorded = true, .arguments = arguments}};
-    if (o->headers_count || o->match_any)
+static int use_arguments(const struct cli *cli, struct arguments arguments, struct exchange_change *c) {
+    enum exchange_type type = EXCHANGE_HEADERS;
+    if (c->binding.headers_size || c->binding.match_any)
         return args_wrong(cli, "--arguments", "it replaces --header and --match");
-    int code = check_records(cli, o->exchange, &c.type);
+    int code = check_records(cli, c->exchange, &type);
     if (code != EXIT_DONE)
         return code;
-    struct wrong_argument wrong = binding_arguments_read(arguments, c.type, &c);
+    c->declared = (struct as_declared){.recorded = true, .arguments = arguments};
+    struct wrong_argument wrong = binding_arguments_read(arguments, type, c);
     if (wrong.name)
         return args_wrong(cli, "--arguments", "%s: expected %s", wrong.name, wrong.expected);
-    headers_to_public(&c, room, o);
-    o->declared = declared_to_public(&c.declared);
+    return EXIT_DONE;
+}
+
+static int use_key_and_headers(const struct cli *cli, const char *key, const struct headers_arg *given,
+                               struct exchange_change *c) {
+    struct route_header headers[MR_HEADERS_MAX];
+    for (size_t i = 0; i < given->count; i++) {
+        const mr_header *h = &given->items[i];
+        headers[i] = (struct route_header){h->name, strlen(h->name), h->value, h->value_size};
+    }
+    if (!exchange_change_headers(c, headers, given->count))
+        return cli_failed(cli, MR_ETOOLARGE, "a binding may have %d headers of %d bytes in all",
+                          MR_HEADERS_MAX, BINDING_HEADERS_BYTES_MAX);
+    if (strlen(key) > EXCHANGE_KEY_BYTES_MAX)
+        return cli_failed(cli, MR_EINVALID, "the binding's key has %zu bytes, expected at most %d",
+                          strlen(key), EXCHANGE_KEY_BYTES_MAX);
+    snprintf(c->binding.key, sizeof c->binding.key, "%s", key);
     return EXIT_DONE;
 }
 
@@ -124,13 +134,13 @@ static int change_binding(struct cli *cli, char **argv) {
     bool adds = cli->command == &command_exchange_bind, to_exchange = false;
     struct headers_arg headers = {0};
     struct arguments_arg arguments = {0};
-    struct public_headers room;
-    mr_binding_options o = {.struct_size = sizeof o, .headers = headers.items};
+    const char *key = "";
+    int match_any = 0;
     const struct arg args[] = {
         {"--to-exchange", ARG_FLAG, &to_exchange},
-        {"--key", ARG_TEXT, &o.key},
+        {"--key", ARG_TEXT, &key},
         {"--header", ARG_HEADER, &headers},
-        {"--match", ARG_CHOICE, &o.match_any, .expected = "all or any", .words = binding_matches},
+        {"--match", ARG_CHOICE, &match_any, .expected = "all or any", .words = binding_matches},
         {"--arguments", ARG_CUSTOM, &arguments, .expected = ARGUMENTS_OPTION_EXPECTED,
          .parse_custom = parse_arguments},
         {.kind = ARG_END}};
@@ -141,24 +151,26 @@ static int change_binding(struct cli *cli, char **argv) {
         code = args_count(cli, &p, 2, 2, "EXCHANGE TARGET");
     if (code != EXIT_DONE)
         return code;
-    o.exchange = p.items[0];
-    o.target = p.items[1];
-    if ((code = names_take(cli, "EXCHANGE", NAME_EXCHANGE, &o.exchange)) != EXIT_DONE ||
-        (code = names_take(cli, "TARGET", to_exchange ? NAME_EXCHANGE : NAME_MAILBOX, &o.target)) !=
+    const char *exchange = p.items[0], *target = p.items[1];
+    if ((code = names_take(cli, "EXCHANGE", NAME_EXCHANGE, &exchange)) != EXIT_DONE ||
+        (code = names_take(cli, "TARGET", to_exchange ? NAME_EXCHANGE : NAME_MAILBOX, &target)) !=
             EXIT_DONE ||
         (code = cli_client(cli, 0)) != EXIT_DONE)
         return code;
-    o.to_exchange = to_exchange;
-    o.headers_count = headers.count;
-    if (arguments.given)
-        code = use_arguments(cli, arguments.table, &room, &o);
+    struct exchange_change c = {adds ? EXCHANGE_BIND : EXCHANGE_UNBIND,
+                                .binding = {.to_exchange = to_exchange, .match_any = match_any}};
+    name_copy(c.exchange, exchange);
+    name_copy(c.binding.mailbox, target);
+    code = use_key_and_headers(cli, key, &headers, &c);
+    if (code == EXIT_DONE && arguments.given)
+        code = use_arguments(cli, arguments.table, &c);
     if (code != EXIT_DONE)
         return code;
-    if ((adds ? mr_binding_add : mr_binding_remove)(cli->client, &o, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
+    if (internal_exchange_change(cli->client, &c, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
     if (adds)
-        warn_if_ignored(cli, &o);
-    return cli_done(cli, adds ? "bound" : "unbound", o.target);
+        warn_if_ignored(cli, &c);
+    return cli_done(cli, adds ? "bound" : "unbound", target);
 }
 
 static void print_binding(const mr_binding *b, struct declared_names *names) {

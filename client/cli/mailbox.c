@@ -24,7 +24,7 @@ static int settings_parse(struct cli *cli, char **argv, struct settings_args *s,
     return code;
 }
 
-static void warn_of_missing_target(const struct cli *cli, const mr_settings *s) {
+static void warn_of_missing_target(const struct cli *cli, const struct mailbox_settings *s) {
     const mr_resolved *target;
     if (!s->dead_letter[0] || mr_mailbox_resolve(cli->client, s->dead_letter, MR_TIMEOUT_DEFAULT, &target, NULL))
         return;
@@ -44,14 +44,15 @@ static int create(struct cli *cli, char **argv) {
         return code;
     names_declare(cli, p.items[0], &s.settings);
     mr_error error;
-    if (mr_mailbox_create(cli->client, p.items[0], &s.settings, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
+    const struct mailbox_creation creation = {p.items[0], &s.settings};
+    if (internal_mailbox_create(cli->client, &creation, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
     if (s.settings.dead_letter_on && !s.settings.dead_letter[0] && !s.settings.dead_letter_exchange[0])
         cli_warn(cli, "--dead-letter-on has no effect without --dead-letter or --dead-letter-exchange");
     if (s.settings.dead_letter_key[0] && !s.settings.dead_letter_exchange[0])
         cli_warn(cli, "--dead-letter-key has no effect without --dead-letter-exchange");
-    if (s.settings.dispatch == MR_DISPATCH_KEY && s.settings.partitions > 1 &&
-        s.settings.route != MR_ROUTE_KEY)
+    if (s.settings.dispatch == DISPATCH_KEY && s.settings.partitions > 1 &&
+        s.settings.route != ROUTE_KEY)
         cli_warn(cli,
                  "without --route key, messages of one key go to several partitions and lose their order");
     warn_of_missing_target(cli, &s.settings);
@@ -92,13 +93,13 @@ static int update(struct cli *cli, char **argv) {
     mr_error error = {0};
     if (!change_begin(cli, &c, consent, &price, &code))
         return code;
-    c.fields &= ~(unsigned)MR_UPDATE_REPLICAS;
+    c.fields &= ~(unsigned)SETTINGS_REPLICAS;
     if (c.fields)
         change_make(cli->client, &c, &error);
     if ((code = change_end(cli, price, &error)) != EXIT_DONE)
         return code;
     uint64_t operation = 0;
-    if (s.fields & MR_UPDATE_REPLICAS &&
+    if (s.fields & SETTINGS_REPLICAS &&
         mr_mailbox_resize(cli->client, p.items[0], s.settings.replicas, MR_TIMEOUT_DEFAULT,
                           &operation, &error) != MR_OK)
         return cli_fail(cli, &error);
@@ -184,7 +185,7 @@ static void list_text(const mr_mailbox_list *all, const char *vhost) {
                declared ? "QUEUE" : "");
     for (size_t i = 0; i < all->count; i++) {
         const char *name = all->mailboxes[i]->name;
-        const mr_settings *s = all->mailboxes[i]->settings;
+        const struct mailbox_settings in_force = internal_in_force(all->mailboxes[i]->declared), *s = &in_force;
         if (!declared_in_vhost(vhost, name))
             continue;
         printf("%-*s %10u %8u %-10s %-12s %-*s", width, name, s->partitions, s->replicas,
@@ -195,7 +196,7 @@ static void list_text(const mr_mailbox_list *all, const char *vhost) {
             print_name(host, host_width);
             print_name(route_queue_declared(name, s->declared_name), 0);
         }
-        puts(s->owner[0] ? " " TEMPORARY : s->no_default == MR_STREAM ? " (stream)" : "");
+        puts(s->owner[0] ? " " TEMPORARY : s->stream ? " (stream)" : "");
     }
 }
 
@@ -252,7 +253,7 @@ static int show_text(const mr_mailbox_info *m) {
     print_line(
         stdout, "%s%s", m->name,
         declared_note("queue", m->name, route_queue_declared(m->name, m->settings->declared_name), note));
-    print_settings(m->settings, m->declared);
+    print_settings(m->declared);
     for (size_t i = 0; i < m->partitions_count; i++) {
         const mr_partition_info *p = m->partitions[i];
         printf("  partition %u: %s, leader %s, replicas", p->partition, p->state,
@@ -274,7 +275,7 @@ static int show_text(const mr_mailbox_info *m) {
         if (p->scheduled)
             printf("    %" PRIu64 " scheduled, the next for %s\n", p->scheduled,
                    time_text(p->next_due_us, 3, due));
-        if (!p->no_reply && (p->retained || p->readers_count || m->settings->no_default == MR_STREAM))
+        if (!p->no_reply && (p->retained || p->readers_count || internal_is_stream(m->declared)))
             printf("    retained %" PRIu64 ", first offset %" PRIu64 ", next offset %" PRIu64
                    ", readers %zu, %" PRIu64 " bytes on disk\n",
                    p->retained, p->first_offset, p->next_offset, p->readers_count, p->disk_bytes);

@@ -65,7 +65,7 @@ const char *names_typed(const struct cli *cli, const char *stored) {
     return NULL;
 }
 
-void names_declare(const struct cli *cli, const char *mailbox, mr_settings *settings) {
+void names_declare(const struct cli *cli, const char *mailbox, struct mailbox_settings *settings) {
     for (const struct named *n = cli->named; n < cli->named + cli->named_count; n++)
         if (n->found.name == mailbox)
             strcpy(settings->declared_name, n->found.declared);

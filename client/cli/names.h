@@ -8,6 +8,7 @@
 #define MAILROOM_CLI_NAMES_H
 
 #include "client/json/declared.h"
+#include "model/settings.h"
 
 struct cli;
 
@@ -34,6 +35,6 @@ void names_suggest_vhost(const struct cli *cli);
 /* The declared name behind a result of names_take; NULL: a stored name was typed. */
 const char *names_typed(const struct cli *cli, const char *stored);
 /* The setting declared_name for a mailbox of names_take that is to be created. */
-void names_declare(const struct cli *cli, const char *mailbox, mr_settings *settings);
+void names_declare(const struct cli *cli, const char *mailbox, struct mailbox_settings *settings);
 
 #endif

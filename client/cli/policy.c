@@ -8,7 +8,7 @@
 #include "client/cli/price.h"
 #include "client/json/arguments.h"
 #include "client/json/policy.h"
-#include "client/lib/settings_public.h"
+#include "client/lib/internal.h"
 #include "model/policies.h"
 
 static bool priority_parse(void *out, const char *text) {
@@ -26,31 +26,27 @@ static int name_check(const struct cli *cli, const char *name) {
                : args_wrong(cli, "NAME", "expected 1 to %d bytes", POLICY_NAME_BYTES_MAX);
 }
 
-/* For the options that are no settings. strategy -1: none. Free the result. */
-static char *definition_of(const char *alternate, int strategy) {
-    struct encoder e = {0};
+/* Fills an empty encoder with the options that are no settings. strategy -1: none. */
+static struct arguments definition_of(const char *alternate, int strategy, struct encoder *out) {
     if (alternate)
-        arguments_add_text(&e, POLICY_KEY_ALTERNATE, alternate);
+        arguments_add_text(out, POLICY_KEY_ALTERNATE, alternate);
     if (strategy >= 0)
-        arguments_add_text(&e, POLICY_KEY_STRATEGY, policy_strategies[strategy]);
-    char *text = arguments_json_text(arguments_sort(&e));
-    encoder_free(&e);
-    return text;
+        arguments_add_text(out, POLICY_KEY_STRATEGY, policy_strategies[strategy]);
+    return arguments_sort(out);
 }
 
 static int set(struct cli *cli, char **argv) {
     struct settings_args s;
     struct positionals p;
-    mr_full_policy policy = {.struct_size = sizeof policy};
+    int64_t priority = 0;
     bool of_operator = false;
-    int target = MR_APPLY_TO_ALL, strategy = -1;
+    int target = POLICY_TO_ALL, strategy = -1;
     const char *alternate = NULL;
     char why[ERR_DETAIL_BYTES];
     struct consent consent = {0};
     enum { OWN_ARGS = 5 + CONSENT_ARGS_COUNT };
     struct arg args[OWN_ARGS + SETTINGS_ARGS + 1] = {
-        {"--priority", ARG_CUSTOM, &policy.priority, .expected = "an integer",
-         .parse_custom = priority_parse},
+        {"--priority", ARG_CUSTOM, &priority, .expected = "an integer", .parse_custom = priority_parse},
         {"--apply-to", ARG_CHOICE, &target, .expected = POLICY_TARGETS_EXPECTED, .words = policy_targets},
         {"--alternate", ARG_TEXT, &alternate},
         {"--dead-letter-strategy", ARG_CHOICE, &strategy, .expected = POLICY_STRATEGIES_EXPECTED,
@@ -71,27 +67,30 @@ static int set(struct cli *cli, char **argv) {
     settings_args_apply(&s);
     if (s.fixed)
         return args_wrong(cli, s.fixed, "is fixed when a mailbox is created, so a policy cannot set it");
-    if (alternate && (of_operator || (target != MR_APPLY_TO_ALL && target != MR_APPLY_TO_EXCHANGES)))
+    if (alternate && (of_operator || (target != POLICY_TO_ALL && target != POLICY_TO_EXCHANGES)))
         return args_wrong(cli, "--alternate", "needs " POLICY_ALTERNATE_NEEDS);
-    if (s.fields && target == MR_APPLY_TO_EXCHANGES)
+    if (s.fields && target == POLICY_TO_EXCHANGES)
         return args_wrong(cli, "--apply-to", "exchanges have no settings but --alternate");
-    if (strategy >= 0 && (target == MR_APPLY_TO_CLASSIC || target == MR_APPLY_TO_EXCHANGES))
+    if (strategy >= 0 && (target == POLICY_TO_CLASSIC || target == POLICY_TO_EXCHANGES))
         return args_wrong(cli, "--dead-letter-strategy", "a policy has it only for quorum queues");
     if (!expression_check(p.items[1], why, sizeof why))
         return args_wrong(cli, "PATTERN", "'%.200s' is not a valid regular expression: %s", p.items[1], why);
     if ((code = settings_connect(cli, &targets, &s.settings)) != EXIT_DONE)
         return code;
-    policy.name = p.items[0];
-    policy.pattern = p.items[1];
-    policy.vhost = cli->vhost;
-    policy.fields = s.fields;
-    policy.flags = of_operator ? MR_POLICY_OPERATOR : 0;
-    policy.apply_to = target;
-    char *definition = definition_of(alternate, strategy);
-    policy.definition = definition;
-    const struct change c = {CHANGE_POLICY_SET, .policy = policy, .settings = s.settings};
-    code = change_run(cli, &c, consent, "set", policy.name);
-    free(definition);
+    if (strlen(p.items[1]) > POLICY_PATTERN_BYTES_MAX)
+        return cli_failed(cli, MR_EINVALID, "the pattern of a policy has at most %d bytes",
+                          POLICY_PATTERN_BYTES_MAX);
+    struct change c = {CHANGE_POLICY_SET};
+    struct encoder definition = {0};
+    policy_init(&c.policy, cli->vhost, p.items[0], of_operator);
+    snprintf(c.policy.pattern, sizeof c.policy.pattern, "%s", p.items[1]);
+    c.policy.priority = priority;
+    c.policy.fields = s.fields;
+    c.policy.settings = s.settings;
+    c.policy.target = (enum policy_target)target;
+    c.policy.definition = definition_of(alternate, strategy, &definition);
+    code = change_run(cli, &c, consent, "set", c.policy.name);
+    encoder_free(&definition);
     return code;
 }
 
@@ -110,57 +109,46 @@ static int delete_policy(struct cli *cli, char **argv) {
         code = cli_client(cli, 0);
     if (code != EXIT_DONE)
         return code;
-    const mr_full_policy policy = {
-        .name = p.items[0], .vhost = cli->vhost, .flags = of_operator ? MR_POLICY_OPERATOR : 0};
-    return change_run(cli, &(struct change){CHANGE_POLICY_DELETE, .policy = policy}, consent, "deleted",
-                      policy.name);
+    struct change c = {CHANGE_POLICY_DELETE};
+    policy_init(&c.policy, cli->vhost, p.items[0], of_operator);
+    return change_run(cli, &c, consent, "deleted", c.policy.name);
 }
 
-static bool reaches_streams(const mr_full_policy *p) {
-    struct policy model = {.flags = p->flags, .fields = p->fields};
-    struct encoder definition = {0};
-    settings_from_public(p->settings, &model.settings, NULL);
-    arguments_from_text(p->definition, &definition);
-    policy_define(&model, (enum policy_target)p->apply_to, arguments_in(&definition));
-    bool reaches = policy_is_for_streams(&model);
-    encoder_free(&definition);
-    return reaches;
-}
-
-static const char *reach_note(const mr_full_policy *p) {
-    if (p->apply_to == MR_APPLY_TO_STREAMS)
+static const char *reach_note(const struct policy *p) {
+    if (p->target == POLICY_TO_STREAMS)
         return ", only for streams";
-    if (p->apply_to == MR_APPLY_TO_EXCHANGES)
+    if (p->target == POLICY_TO_EXCHANGES)
         return ", only for exchanges";
     if ((p->flags & POLICY_NO_QUEUES) == POLICY_NO_QUEUES)
-        return reaches_streams(p) ? ", only for streams" : ", for no queues";
-    if (p->flags & MR_POLICY_ONLY_CLASSIC)
+        return policy_is_for_streams(p) ? ", only for streams" : ", for no queues";
+    if (p->flags & POLICY_ONLY_CLASSIC)
         return ", not for quorum queues";
-    return p->flags & MR_POLICY_ONLY_QUORUM ? ", only for quorum queues" : "";
+    return p->flags & POLICY_ONLY_QUORUM ? ", only for quorum queues" : "";
 }
 
-static void print_policy(const mr_full_policy *p) {
-    struct mailbox_settings s;
-    settings_from_public(p->settings, &s, NULL);
+static void print_policy(const struct policy *p) {
     print_line(stdout, "%s%s: virtual host '%s', pattern '%s', priority %" PRId64 "%s", p->name,
-               p->flags & MR_POLICY_OPERATOR ? " (operator)" : "", p->vhost, p->pattern, p->priority,
+               p->flags & POLICY_OPERATOR ? " (operator)" : "", p->vhost, p->pattern, p->priority,
                reach_note(p));
     SETTINGS_FOREACH(row) {
-        if (row->update & p->fields && (row->update != SETTINGS_RETAIN || setting_is_on(row, &s)))
-            row += print_setting(row, &s, "");
+        if (row->update & p->fields && (row->update != SETTINGS_RETAIN || setting_is_on(row, &p->settings)))
+            row += print_setting(row, &p->settings, "");
     }
-    if (strlen(p->definition) > strlen("{}"))
-        print_line(stdout, "  %-15s %s", "definition", p->definition);
+    if (p->definition.size) {
+        char *text = arguments_json_text(p->definition);
+        print_line(stdout, "  %-15s %s", "definition", text);
+        free(text);
+    }
 }
 
 static int list(struct cli *cli, char **argv) {
     struct positionals p;
-    const mr_full_policy_list *all;
+    const struct policy_list *all;
     mr_error error;
     int code = cli_begin(cli, NULL, argv, &p, "");
     if (code != EXIT_DONE)
         return code;
-    if (mr_policies_in(cli->client, cli->vhost, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
+    if (internal_policies(cli->client, cli->vhost, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
         return cli_fail(cli, &error);
     if (cli->json)
         code = json_print(json_policies(all, cli->vhost));

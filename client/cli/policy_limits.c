@@ -57,11 +57,8 @@ static void warn_of_limit(const struct cli *cli, const struct outlook *o, const 
                  obstacle(p, first, limit));
 }
 
-void policy_warn_of_idle_limits(const struct cli *cli, const struct outlook *o, const mr_full_policy *given) {
-    char prefix[ROUTE_PREFIX_BYTES];
-    route_prefix(given->vhost && given->vhost[0] ? given->vhost : "/", prefix);
-    enum policy_layer layer = given->flags & MR_POLICY_OPERATOR ? POLICY_OF_OPERATOR : POLICY_ORDINARY;
-    const struct policy *p = policies_find(&o->policies, prefix, layer, given->name);
+void policy_warn_of_idle_limits(const struct cli *cli, const struct outlook *o, const struct policy *given) {
+    const struct policy *p = policies_find(&o->policies, given->prefix, policy_layer(given), given->name);
     for (enum limit limit = 0; p && limit < LIMITS; limit++)
         warn_of_limit(cli, o, p, limit);
 }

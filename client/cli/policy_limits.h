@@ -7,6 +7,6 @@
 #include "client/definitions/outlook.h"
 
 /* Prints at most one warning for each limit. The outlook must have the policy. */
-void policy_warn_of_idle_limits(const struct cli *cli, const struct outlook *o, const mr_full_policy *given);
+void policy_warn_of_idle_limits(const struct cli *cli, const struct outlook *o, const struct policy *given);
 
 #endif

@@ -6,19 +6,18 @@
 
 #include "base/units.h"
 #include "client/cli/cli.h"
-#include "client/lib/settings_public.h"
 
 static bool on_option(void *out, const char *text) {
     const struct settings_option *o = out;
     char warning[VALUE_WARNING_BYTES];
     if (option_misleads(o->row, text, warning))
         print_line(stderr, "mailroom: warning: %s", warning);
-    return option_parse(o->row, text, &o->all->parsed);
+    return option_parse(o->row, text, &o->all->settings);
 }
 
 void settings_args_init(struct settings_args *s) {
     memset(s, 0, sizeof *s);
-    settings_default(&s->parsed);
+    settings_default(&s->settings);
 }
 
 void settings_args_table(struct settings_args *a, struct arg *out) {
@@ -29,7 +28,7 @@ void settings_args_table(struct settings_args *a, struct arg *out) {
         *o = (struct settings_option){a, row};
         const char *expected = option_expected(row, o->expected);
         if (row->type == SETTING_FLAG)
-            *out++ = (struct arg){row->option, ARG_FLAG, (char *)&a->parsed + row->place.offset, &o->given};
+            *out++ = (struct arg){row->option, ARG_FLAG, (char *)&a->settings + row->place.offset, &o->given};
         else
             *out++ = (struct arg){row->option, ARG_CUSTOM, o, &o->given, expected, .parse_custom = on_option};
         row += option_is_pair(row);
@@ -44,7 +43,7 @@ void settings_targets_table(struct settings_targets *t, struct arg *args) {
             *a = (struct arg){a->name, ARG_EXCHANGE, &t->exchange, a->given, .may_be_missing = true};
 }
 
-int settings_connect(struct cli *cli, const struct settings_targets *t, mr_settings *s) {
+int settings_connect(struct cli *cli, const struct settings_targets *t, struct mailbox_settings *s) {
     int code = cli_client(cli, 0);
     name_copy(s->dead_letter, t->mailbox ? t->mailbox : "");
     name_copy(s->dead_letter_exchange, t->exchange ? t->exchange : "");
@@ -52,7 +51,7 @@ int settings_connect(struct cli *cli, const struct settings_targets *t, mr_setti
 }
 
 void settings_args_apply(struct settings_args *a) {
-    settings_to_public(&a->parsed, &a->settings);
+    a->settings = settings_to_send(&a->settings);
     SETTINGS_FOREACH(row) {
         if (!a->options[row - settings_table].given)
             continue;
@@ -75,10 +74,8 @@ bool print_setting(const struct setting *row, const struct mailbox_settings *s, 
     return row->starts_range;
 }
 
-void print_settings(const mr_settings *public, const mr_declared *d) {
-    struct mailbox_settings s, own;
-    settings_from_public(public, &s, NULL);
-    settings_from_public(d->own, &own, NULL);
+void print_settings(const mr_declared *d) {
+    struct mailbox_settings s = internal_in_force(d), own = internal_declaration(d).own;
     s.partitions = 0; /* they are listed one by one */
     if (d->policy[0])
         print_line(stdout, "  %-15s %s", "policy", d->policy);

@@ -46,8 +46,8 @@ static void report_deletion(const struct cli *cli, const mr_mailbox_info *before
                  unsettled == 1 ? "" : "s");
     if (uncounted)
         cli_warn(cli, "a partition could not count the subscription's messages; they are removed too");
-    const mr_settings *s = before->settings;
-    if (was_last && !s->retain_ms && !s->retain_bytes && s->no_default != MR_STREAM)
+    const struct mailbox_settings s = internal_in_force(before->declared);
+    if (was_last && !settings_retain(&s))
         cli_warn(cli, "mailbox '%s' now has no subscription and no --retain, so it keeps no message", before->name);
 }
 

@@ -31,8 +31,8 @@ struct apply {
     struct definitions_result *result;
     struct document *document;
     struct existing existing;
-    const mr_full_policy_list *policies; /* of the cluster, before any change; NULL: not fetched */
-    json_t *defined;                     /* the mailboxes of the document, by name */
+    const struct policy_list *policies; /* of the cluster, before any change; NULL: not fetched */
+    json_t *defined;                    /* the mailboxes of the document, by name */
     json_t *defined_exchanges;
     struct exchanges exchanges; /* of the cluster, with the changes so far */
     json_t *vhosts;             /* vhosts.c: of the cluster, before any change; the document owns it */
@@ -61,7 +61,7 @@ void apply_skip(struct apply *a, const char *format, ...) __attribute__((format(
     ((a)->options->exact ? document_error((a)->document, NULL, __VA_ARGS__) : apply_skip(a, __VA_ARGS__))
 /* streams.c. True: the policy is to be set although it is unchanged, because an upgrade has kept the shorter
  * retention of one of its streams. */
-bool streams_await_policy(struct apply *a, const mr_full_policy *p);
+bool streams_await_policy(struct apply *a, const struct policy *p);
 /* After the first pass: reports the streams that would keep less than the document says. */
 void streams_check(struct apply *a);
 /* postponed.c: makes and notes a change that has a price, now or in postponed_apply. */
@@ -96,8 +96,8 @@ const char *table_text(struct document *d, struct arguments table);
 void mailbox_leave(struct apply *a, const mr_declared *existing, const struct mailbox_settings *declared);
 void mailboxes_apply(struct apply *a);
 
-json_t *policy_export_pinned(const mr_full_policy *p);
-json_t *policies_export(const mr_full_policy_list *list);
+json_t *policy_export_pinned(const struct policy *p);
+json_t *policies_export(const struct policy_list *list);
 /* Adds an error if it is not. pattern: that of `source`; may be NULL. */
 bool pattern_valid(struct document *d, json_t *source, const char *pattern);
 void policies_apply(struct apply *a);

@@ -81,8 +81,8 @@ void apply_leave(struct apply *a, const char *format, ...) {
 
 /* A cluster that is not upgraded has none. */
 static void add_policies(struct apply *a, json_t *root, mr_error *error) {
-    const mr_full_policy_list *list;
-    if (mr_policies_in(a->client, NULL, MR_TIMEOUT_DEFAULT, &list, error) == MR_OK && list->count)
+    const struct policy_list *list;
+    if (internal_policies(a->client, NULL, MR_TIMEOUT_DEFAULT, &list, error) == MR_OK && list->count)
         json_object_set_new(root, "policies", policies_export(list));
     if (error->code == MR_EDENIED)
         apply_warn(a, "policies are left out: %s", error->text);

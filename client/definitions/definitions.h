@@ -64,7 +64,7 @@ void definitions_result_free(struct definitions_result *result);
 extern const char *const user_limit_keys[]; /* by enum user_limit_kind */
 /* The tags for these rights, as a list. names: as mr_user_tag_names. */
 json_t *rabbitmq_tags(bool admin, bool observe, uint64_t flags, const char *names);
-json_t *rabbitmq_policy_export(const mr_full_policy *p);
+json_t *rabbitmq_policy_export(const struct policy *p);
 
 /* Fills an empty table with the cluster's. True: some exchange routes by headers. */
 bool exchanges_fetch(mr_client *client, struct exchanges *table, mr_error *error);

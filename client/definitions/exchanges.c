@@ -5,7 +5,8 @@
 #include "client/definitions/apply.h"
 #include "client/definitions/vhosts.h"
 #include "client/json/arguments.h"
-#include "client/lib/exchanges_public.h"
+#include "client/lib/internal.h"
+#include "model/exchange_arguments.h"
 
 /* ---- export ---- */
 
@@ -199,9 +200,8 @@ static void exchange_apply(struct apply *a, const char *name, json_t *exchange) 
     if (found)
         warn_if_kept(a, found, &c);
     if (try_change(a, exchange, &c)) {
-        const mr_exchange_options o = exchange_to_public(&c);
         if (a->writes)
-            mr_exchange_declare(a->client, &o, MR_TIMEOUT_DEFAULT, &a->error);
+            internal_exchange_change(a->client, &c, MR_TIMEOUT_DEFAULT, &a->error);
         apply_note(a, found ? "update" : "create", "%s", found ? ": record its declaration" : "");
     }
     encoder_free(&room);
@@ -217,7 +217,7 @@ void exchanges_apply(struct apply *a, json_t *exchanges) {
 }
 
 /* Returns their number, also if it is too large. A list repeats a header; null matches any value. */
-static size_t headers_read(struct document *d, json_t *binding, mr_header out[MR_HEADERS_MAX]) {
+static size_t headers_read(struct document *d, json_t *binding, struct route_header out[MR_HEADERS_MAX]) {
     json_t *headers = document_get(binding, "headers"), *values;
     const char *name;
     size_t count = 0;
@@ -231,8 +231,9 @@ static size_t headers_read(struct document *d, json_t *binding, mr_header out[MR
             const char *text =
                 json_is_string(value) ? json_string_value(value) : document_scalar(d, value, name, NULL);
             if (count < MR_HEADERS_MAX)
-                out[count] = (mr_header){
-                    name, text, text && !json_is_string(value) ? strlen(text) : json_string_length(value)};
+                out[count] = (struct route_header){
+                    name, strlen(name), text,
+                    text && !json_is_string(value) ? strlen(text) : json_string_length(value)};
         }
     }
     return count;
@@ -264,56 +265,50 @@ static bool use_arguments(struct apply *a, json_t *binding, struct exchange_chan
 
 static void binding_add(struct apply *a, json_t *binding, struct exchange_change *c) {
     struct encoder room = {0};
-    struct public_headers headers;
     existing_bindings(a, c);
     c->declared = arguments_of(a->document, binding, &room);
     bool valid = !c->declared.arguments.size || use_arguments(a, binding, c);
     size_t before = a->exchanges.bindings_count;
     if (valid && try_change(a, binding, c)) {
         vhosts_count(a, c->exchange, VHOST_BINDINGS, a->exchanges.bindings_count > before);
-        mr_binding_options o = {.struct_size = sizeof o,
-                                .exchange = c->exchange,
-                                .target = c->binding.mailbox,
-                                .to_exchange = c->binding.to_exchange,
-                                .key = c->binding.key,
-                                .declared = declared_to_public(&c->declared)};
-        headers_to_public(c, &headers, &o);
         if (a->writes)
-            mr_binding_add(a->client, &o, MR_TIMEOUT_DEFAULT, &a->error);
-        apply_note(a, "bind", " to %s %s%s%s", o.to_exchange ? "exchange" : "mailbox", o.target,
-                   o.key[0] ? ", key " : "", o.key);
+            internal_exchange_change(a->client, c, MR_TIMEOUT_DEFAULT, &a->error);
+        apply_note(a, "bind", " to %s %s%s%s", c->binding.to_exchange ? "exchange" : "mailbox",
+                   c->binding.mailbox, c->binding.key[0] ? ", key " : "", c->binding.key);
     }
     encoder_free(&room);
 }
 
 static void binding_apply(struct apply *a, const char *exchange, json_t *binding) {
     struct document *d = a->document;
-    mr_header headers[MR_HEADERS_MAX];
-    struct exchange_change c;
+    struct route_header headers[MR_HEADERS_MAX];
     document_place(d, "exchange", exchange);
     document_keys(d, binding,
                   (const char *const[]){"mailbox", "exchange", "key", "headers", "match", "arguments", NULL});
     bool to_exchange = document_get(binding, "exchange");
     const char *kind = to_exchange ? "exchange" : "mailbox";
-    const mr_binding b = {.key = document_text(d, binding, "key", ""),
-                          .mailbox = document_text(d, binding, kind, ""),
-                          .to_exchange = to_exchange,
-                          .match_any =
-                              choice_parse(document_text(d, binding, "match", "all"), binding_matches),
-                          .headers_count = headers_read(d, binding, headers),
-                          .headers = headers};
-    if (!name_valid(b.mailbox) || (to_exchange && document_get(binding, "mailbox"))) {
+    const char *key = document_text(d, binding, "key", ""), *target = document_text(d, binding, kind, "");
+    int match = choice_parse(document_text(d, binding, "match", "all"), binding_matches);
+    size_t count = headers_read(d, binding, headers);
+    struct exchange_change c = {EXCHANGE_BIND,
+                                .binding = {.to_exchange = to_exchange, .match_any = match > 0}};
+    bool fits = strlen(key) <= EXCHANGE_KEY_BYTES_MAX && count <= MR_HEADERS_MAX &&
+                exchange_change_headers(&c, headers, count);
+    if (!name_valid(target) || (to_exchange && document_get(binding, "mailbox"))) {
         document_invalid(d, binding, kind, "one target: the name of a mailbox or of an exchange");
-    } else if (!to_exchange && !json_object_get(a->defined, b.mailbox) && !existing_mailbox(a, b.mailbox)) {
-        document_error(d, binding, "mailbox '%s' is neither in the file nor in the cluster", b.mailbox);
+    } else if (!to_exchange && !json_object_get(a->defined, target) && !existing_mailbox(a, target)) {
+        document_error(d, binding, "mailbox '%s' is neither in the file nor in the cluster", target);
     } else if (json_is_null(json_object_get(binding, "key"))) {
         document_error(d, binding, "key has no value; # starts a comment, so write '#' in quotes");
-    } else if (b.match_any < 0) {
+    } else if (match < 0) {
         document_invalid(d, binding, "match", "all or any");
-    } else if (!binding_change(exchange, &b, &c)) {
+    } else if (!fits) {
         document_error(d, binding, "expected a key of at most %d bytes and headers of at most %d",
                        EXCHANGE_KEY_BYTES_MAX, BINDING_HEADERS_BYTES_MAX);
     } else {
+        name_copy(c.exchange, exchange);
+        name_copy(c.binding.mailbox, target);
+        snprintf(c.binding.key, sizeof c.binding.key, "%s", key);
         binding_add(a, binding, &c);
     }
 }

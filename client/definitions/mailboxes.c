@@ -6,7 +6,7 @@
 #include "base/level.h"
 #include "client/definitions/apply.h"
 #include "client/json/arguments.h"
-#include "client/lib/settings_public.h"
+#include "client/lib/internal.h"
 #include "model/policies.h"
 #include "model/removal.h"
 
@@ -104,10 +104,10 @@ static bool needs_arguments(const mr_declared *declared, const struct mailbox_se
 }
 
 static json_t *mailbox_export(const mr_declared *declared, const mr_subscription_list *list) {
-    struct mailbox_settings s;
-    settings_from_public(declared->own, &s, NULL);
+    const struct declaration record = internal_declaration(declared);
+    struct mailbox_settings s = record.own;
     s.no_default |= !subscription_find(list, "default");
-    uint32_t pinned = mr_declared_chosen(declared);
+    uint32_t pinned = settings_chosen_defaults(&record);
     if (has_inactive_strategy(declared))
         pinned |= SETTINGS_DEAD_LETTER_EXCHANGE;
     json_t *mailbox = settings_export(&s, pinned), *subscriptions = json_object();
@@ -193,7 +193,7 @@ bool settings_read(struct apply *a, json_t *mapping, const char *const *other_ke
             *fields |= row->update;
     }
     document_keys(d, mapping, keys);
-    s->no_default |= s->stream;
+    *s = settings_to_send(s);
     if (d->errors_count == errors && settings_check(s, &detail) != ERR_OK)
         document_error(d, mapping, "%s", detail.text);
     return d->errors_count == errors;
@@ -213,7 +213,7 @@ static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
                            unsigned chosen) {
     char changes[DOCUMENT_TEXT_BYTES] = "", from[SETTING_EXPECTED_BYTES];
     const struct restoring *restoring = a->options->restoring;
-    struct change c = {CHANGE_MAILBOX_UPDATE, .name = name};
+    struct change c = {CHANGE_MAILBOX_UPDATE, .name = name, .settings = *wanted};
     SETTINGS_FOREACH(row) {
         if (!differs(row, has, wanted) && !(row->update & chosen))
             continue;
@@ -233,7 +233,6 @@ static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
         add_difference(changes, row, has, wanted);
         c.fields |= row->update;
     }
-    settings_to_public(wanted, &c.settings);
     if (!c.fields || (restoring && json_object_get(restoring->conflicts, name)))
         return;
     if (c.fields & SETTINGS_DISPATCH && !cluster_switches_dispatch(a)) {
@@ -249,8 +248,7 @@ static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
 
 void mailbox_leave(struct apply *a, const mr_declared *existing, const struct mailbox_settings *declared) {
     char changes[DOCUMENT_TEXT_BYTES] = "";
-    struct mailbox_settings has;
-    settings_from_public(existing->own, &has, NULL);
+    const struct mailbox_settings has = internal_declaration(existing).own;
     SETTINGS_FOREACH(row) {
         if (differs(row, &has, declared))
             add_difference(changes, row, &has, declared);
@@ -377,7 +375,10 @@ static json_t *subscriptions_read(struct apply *a, json_t *mailbox) {
 static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
     const mr_declared *existing = existing_mailbox(a, name);
     struct mailbox_settings has, wanted;
-    settings_from_public(existing ? existing->own : NULL, &has, NULL);
+    if (existing)
+        has = internal_declaration(existing).own;
+    else
+        settings_default(&has);
     wanted = has;
     document_place(a->document, "mailbox", name);
     if (!settings_read(a, mailbox, (const char *const[]){"subscriptions", "name", "arguments", NULL}, &wanted,
@@ -399,18 +400,14 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
         wanted.no_default = has.no_default; /* it only acts at creation */
         mailbox_update(a, name, mailbox, &has, &wanted, chosen & ~mr_declared_chosen(existing));
     } else {
-        mr_settings settings;
-        settings_to_public(&wanted, &settings);
         bool incomplete = a->document->before_pins || settings_pinned(mailbox, SETTINGS_DEAD_LETTER_EXCHANGE);
-        if (a->writes && incomplete)
-            mr_mailbox_declare_incomplete(a->client, name, &settings, arguments, MR_TIMEOUT_DEFAULT,
-                                          &a->error);
-        else if (a->writes)
-            mr_mailbox_declare(a->client, name, &settings, arguments, MR_TIMEOUT_DEFAULT, NULL, &a->error);
+        const struct mailbox_creation creation = {name, &wanted, arguments, incomplete};
+        if (a->writes)
+            internal_mailbox_create(a->client, &creation, MR_TIMEOUT_DEFAULT, &a->error);
         else
-            price_create(a->result->price, name, &settings, arguments, chosen);
+            price_create(a->result->price, name, &wanted, arguments, chosen);
         if (a->writes && chosen && !a->error.code)
-            mr_mailbox_update(a->client, name, chosen, &settings, MR_TIMEOUT_DEFAULT, &a->error);
+            internal_mailbox_update(a->client, name, chosen, &wanted, MR_TIMEOUT_DEFAULT, &a->error);
         apply_note(a, "create", "%s", "");
     }
     bool is_left_out = a->options->restoring && json_object_get(a->options->restoring->conflicts, name);

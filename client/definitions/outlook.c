@@ -9,31 +9,22 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "client/json/arguments.h"
+#include "client/lib/internal.h"
 #include "client/lib/settings_public.h"
 
 enum { SHOWN_MAX = 4 }; /* then all mailboxes are listed, which does not wait for leaders */
 
 /* ---- policies ---- */
 
-bool outlook_policy(const struct outlook *o, const mr_full_policy *in, struct policy *out,
-                    struct encoder *room, mr_error *error) {
+bool outlook_policy(const struct outlook *o, const struct policy *in, struct policy *out, mr_error *error) {
     struct err_detail detail = {0};
     struct wrong_argument wrong = {0};
-    enum policy_target target = (enum policy_target)in->apply_to;
-    *out = (struct policy){.priority = in->priority,
-                           .flags = (in->flags & POLICY_OPERATOR) | policy_flags_of(target),
-                           .fields = in->fields,
-                           .target = target};
-    snprintf(out->name, sizeof out->name, "%s", in->name);
-    snprintf(out->vhost, sizeof out->vhost, "%s", in->vhost && in->vhost[0] ? in->vhost : "/");
-    snprintf(out->pattern, sizeof out->pattern, "%s", in->pattern ? in->pattern : "");
-    route_prefix(out->vhost, out->prefix);
-    settings_from_public(in->fields ? in->settings : NULL, &out->settings, NULL);
-    if (in->definition)
-        arguments_from_text(in->definition, room);
-    bool needs_type = room->size || target > POLICY_TO_QUORUM;
-    if (needs_type || (o->typed && !in->plain_target))
-        wrong = policy_define(out, target, arguments_in(room));
+    *out = *in;
+    out->typed = false;
+    out->flags = (in->flags & POLICY_OPERATOR) | policy_flags_of(in->target);
+    bool needs_type = in->definition.size || in->target > POLICY_TO_QUORUM;
+    if (needs_type || (o->typed && in->typed))
+        wrong = policy_define(out, in->target, in->definition);
     if (wrong.name)
         err_set(&detail, ERR_INVALID, "wrong %s, expected %s", wrong.name, wrong.expected);
     else if (needs_type && !o->typed)
@@ -58,26 +49,18 @@ static struct outlook_host *host_of(struct outlook *o, const char *stored_name) 
 
 /* vhost NULL: of all hosts that lack theirs. */
 static bool fetch_policies(struct outlook *o, const char *vhost, mr_error *error) {
-    const mr_full_policy_list *list;
+    const struct policy_list *list;
     struct err_detail unused;
-    struct policy p;
     if (o->has_all_policies)
         return true;
-    if (mr_policies_in(o->client, vhost, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
+    if (internal_policies(o->client, vhost, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
         return false;
     o->typed = list->keeps_definitions;
     o->lowest_counts = !list->lengthens_streams;
     o->has_all_policies = !vhost;
-    const mr_full_policy **by_age = xcalloc(list->count + 1, sizeof(mr_full_policy *));
     for (size_t i = 0; i < list->count; i++)
-        by_age[list->policies[i]->age_rank] = list->policies[i];
-    for (size_t i = 0; i < list->count && !error->code; i++) {
-        struct encoder room = {0};
-        if (outlook_policy(o, by_age[i], &p, &room, error) && !host_of(o, p.prefix)->has_policies)
-            policies_put(&o->policies, &p, &unused);
-        encoder_free(&room);
-    }
-    free(by_age);
+        if (!host_of(o, list->by_age[i].prefix)->has_policies)
+            policies_put(&o->policies, &list->by_age[i], &unused);
     mr_info_free(list);
     return !error->code;
 }

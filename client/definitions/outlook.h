@@ -66,9 +66,8 @@ struct outlook_mailbox *outlook_mailbox(struct outlook *o, const char *name, mr_
 struct outlook_mailbox *outlook_create(struct outlook *o, const char *name, const char *arguments);
 void outlook_free(struct outlook *o);
 
-/* As the cluster would store it. *out points into the empty encoder. */
-bool outlook_policy(const struct outlook *o, const mr_full_policy *in, struct policy *out,
-                    struct encoder *room, mr_error *error);
+/* As the cluster would store it. */
+bool outlook_policy(const struct outlook *o, const struct policy *in, struct policy *out, mr_error *error);
 
 /* A policy that is tried, and is not in the table yet. */
 struct tried_policy {

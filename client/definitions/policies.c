@@ -7,18 +7,16 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "client/definitions/apply.h"
-#include "client/lib/settings_public.h"
+#include "client/lib/internal.h"
 #include "model/policy_table.h"
 
 enum { FIELDS_TARGET = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE };
 
-static bool needs_pin(const mr_full_policy *p) {
-    return p->plain_target && p->fields & FIELDS_TARGET && !(p->fields & SETTINGS_DEAD_LETTER_ON);
+static bool needs_pin(const struct policy *p) {
+    return !p->typed && p->fields & FIELDS_TARGET && !(p->fields & SETTINGS_DEAD_LETTER_ON);
 }
 
-static json_t *policy_export(const mr_full_policy *p) {
-    struct mailbox_settings s;
-    settings_from_public(p->settings, &s, NULL);
+static json_t *policy_export(const struct policy *p) {
     json_t *out = json_object();
     json_object_set_new(out, "name", json_string_nocheck(p->name));
     if (strcmp(p->vhost, "/") != 0)
@@ -26,26 +24,29 @@ static json_t *policy_export(const mr_full_policy *p) {
     json_object_set_new(out, "pattern", json_string_nocheck(p->pattern));
     if (p->priority)
         json_object_set_new(out, "priority", json_integer(p->priority));
-    if (p->apply_to)
-        json_object_set_new(out, "apply-to", json_string(policy_targets[p->apply_to]));
-    if (p->flags & MR_POLICY_OPERATOR)
+    if (p->target)
+        json_object_set_new(out, "apply-to", json_string(policy_targets[p->target]));
+    if (p->flags & POLICY_OPERATOR)
         json_object_set_new(out, "operator", json_true());
-    json_t *settings = settings_export(&s, p->fields);
+    json_t *settings = settings_export(&p->settings, p->fields);
     json_object_update(out, settings);
     json_decref(settings);
-    if (strlen(p->definition) > strlen("{}"))
-        json_object_set_new(out, "definition", json_string(p->definition));
+    if (p->definition.size) {
+        char *text = arguments_json_text(p->definition);
+        json_object_set_new(out, "definition", json_string(text));
+        free(text);
+    }
     return out;
 }
 
-json_t *policy_export_pinned(const mr_full_policy *p) {
+json_t *policy_export_pinned(const struct policy *p) {
     json_t *entry = policy_export(p);
     if (needs_pin(p))
         settings_pin(entry, FIELDS_TARGET);
     return entry;
 }
 
-json_t *policies_export(const mr_full_policy_list *list) {
+json_t *policies_export(const struct policy_list *list) {
     json_t *all = json_array();
     for (size_t i = 0; i < list->count; i++)
         json_array_append_new(all, policy_export_pinned(list->policies[i]));
@@ -55,29 +56,28 @@ json_t *policies_export(const mr_full_policy_list *list) {
 /* ---- apply ---- */
 
 struct wanted {
-    mr_full_policy policy;
-    mr_settings settings;
+    struct policy policy;
     size_t position;
 };
 
 /* If the user may not list policies, the cluster still refuses the change itself. */
 bool cluster_switches_dispatch(struct apply *a) {
-    const mr_full_policy_list *list = NULL;
+    const struct policy_list *list = NULL;
     if (a->policies)
         return a->policies->lengthens_streams; /* which needs the same level */
-    mr_policies_in(a->client, "/", MR_TIMEOUT_DEFAULT, &list, NULL);
+    internal_policies(a->client, "/", MR_TIMEOUT_DEFAULT, &list, NULL);
     bool switches = !list || list->lengthens_streams;
     mr_info_free(list);
     return switches;
 }
 
-static void policy_place(struct document *d, const mr_full_policy *p) {
-    rabbitmq_place(d, p->flags & MR_POLICY_OPERATOR ? "operator policy" : "policy", p->name, p->vhost);
+static void policy_place(struct document *d, const struct policy *p) {
+    rabbitmq_place(d, p->flags & POLICY_OPERATOR ? "operator policy" : "policy", p->name, p->vhost);
 }
 
-static bool same_name(const mr_full_policy *a, const mr_full_policy *b) {
+static bool same_name(const struct policy *a, const struct policy *b) {
     return strcmp(a->name, b->name) == 0 && strcmp(a->vhost, b->vhost) == 0 &&
-           !((a->flags ^ b->flags) & MR_POLICY_OPERATOR);
+           !((a->flags ^ b->flags) & POLICY_OPERATOR);
 }
 
 bool pattern_valid(struct document *d, json_t *source, const char *pattern) {
@@ -92,22 +92,30 @@ bool pattern_valid(struct document *d, json_t *source, const char *pattern) {
 }
 
 /* An export has these limits twice, and an edit may have changed only the key. */
-static void warn_of_overridden_keys(struct apply *a, const char *name, const struct policy *p) {
+static void warn_of_overridden_keys(struct apply *a, const struct policy *p) {
     struct mailbox_settings keys;
     struct queue_choices unused;
     queue_policy_settings(p->prefix, p->definition, &keys, &unused);
     if (keys.retain_time && keys.retain_time != p->settings.retain_time)
-        apply_warn(a, "policy %s: retain differs from " POLICY_KEY_AGE ", and goes first", name);
+        apply_warn(a, "policy %s: retain differs from " POLICY_KEY_AGE ", and goes first", p->name);
     if (keys.max_bytes && keys.max_bytes != p->settings.max_bytes)
-        apply_warn(a, "policy %s: max-bytes differs from " POLICY_KEY_SIZE ", and goes first", name);
+        apply_warn(a, "policy %s: max-bytes differs from " POLICY_KEY_SIZE ", and goes first", p->name);
+}
+
+/* Returns a copy that lives as long as the document. */
+static struct arguments kept_table(struct document *d, struct arguments table) {
+    if (!table.size)
+        return (struct arguments){0};
+    json_t *copy = document_keep(d, json_stringn_nocheck((const char *)table.data, table.size), 0);
+    return (struct arguments){(const uint8_t *)json_string_value(copy), table.size};
 }
 
 /* Adds the definition and its settings, as the cluster will. */
-static void definition_read(struct apply *a, json_t *entry, mr_full_policy *p, struct mailbox_settings *s) {
+static void definition_read(struct apply *a, json_t *entry, struct policy *p) {
     struct document *d = a->document;
     const char *alternate = document_text(d, entry, "alternate", NULL);
     const char *strategy = document_text(d, entry, POLICY_KEY_STRATEGY, NULL);
-    struct policy defined = {.flags = p->flags, .fields = p->fields, .settings = *s};
+    uint32_t named = p->fields;
     struct encoder given = {0}, all = {0};
     struct err_detail detail;
     if (alternate)
@@ -116,81 +124,71 @@ static void definition_read(struct apply *a, json_t *entry, mr_full_policy *p, s
         arguments_add_text(&all, POLICY_KEY_STRATEGY, strategy);
     if (table_read(d, entry, "definition", &given))
         encode_raw(&all, given.data, given.size);
-    snprintf(defined.vhost, sizeof defined.vhost, "%s", p->vhost);
-    struct wrong_argument wrong =
-        policy_define(&defined, (enum policy_target)p->apply_to, arguments_sort(&all));
+    struct wrong_argument wrong = policy_define(p, p->target, kept_table(d, arguments_sort(&all)));
     if (wrong.name)
         document_error(d, entry, "wrong %s, expected %s", wrong.name, wrong.expected);
-    else if (strategy && !defined.said.has_strategy)
+    else if (strategy && !p->said.has_strategy)
         document_invalid(d, entry, POLICY_KEY_STRATEGY, POLICY_STRATEGIES_EXPECTED);
-    else if (alternate && !policy_aims_at_exchanges(&defined))
+    else if (alternate && !policy_aims_at_exchanges(p))
         document_error(d, entry, "alternate needs " POLICY_ALTERNATE_NEEDS);
-    else if (defined.fields != p->fields && settings_check(&defined.settings, &detail) != ERR_OK)
+    else if (p->fields != named && settings_check(&p->settings, &detail) != ERR_OK)
         document_error(d, entry, "%s", detail.text);
     else
-        warn_of_overridden_keys(a, p->name, &defined);
-    if (policy_has_unused_dispatch(&defined) && cluster_switches_dispatch(a))
-        policy_use_dispatch(&defined);
+        warn_of_overridden_keys(a, p);
+    if (policy_has_unused_dispatch(p) && cluster_switches_dispatch(a))
+        policy_use_dispatch(p);
     struct argument unused;
-    if (!(defined.fields & SETTINGS_DISPATCH) &&
-        arguments_find(defined.definition, POLICY_KEY_DISPATCH, &unused))
+    if (!(p->fields & SETTINGS_DISPATCH) && arguments_find(p->definition, POLICY_KEY_DISPATCH, &unused))
         apply_warn(a, "policy %s: " POLICY_KEY_DISPATCH " has no effect: %s", p->name,
-                   policy_has_unused_dispatch(&defined) ? TEXT_UNFINISHED
-                                                        : "expected " DISPATCH_SWITCHABLE_EXPECTED);
-    p->definition = table_text(d, defined.definition);
-    p->fields = defined.fields;
-    *s = defined.settings;
+                   policy_has_unused_dispatch(p) ? TEXT_UNFINISHED
+                                                 : "expected " DISPATCH_SWITCHABLE_EXPECTED);
     encoder_free(&given);
     encoder_free(&all);
 }
 
 /* name: NULL if the entry has it. */
-static void policy_read(struct apply *a, json_t *entry, const char *name, struct wanted *out) {
+static void policy_read(struct apply *a, json_t *entry, const char *name, struct policy *p) {
     static const char *const keys[] = {"name",     "vhost",      "pattern",   "priority",          "apply-to",
                                        "operator", "definition", "alternate", POLICY_KEY_STRATEGY, NULL};
     struct document *d = a->document;
-    struct mailbox_settings s;
-    mr_full_policy *p = &out->policy;
-    *p = (mr_full_policy){.struct_size = sizeof *p,
-                          .name = name ? name : document_text(d, entry, "name", ""),
-                          .vhost = document_text(d, entry, "vhost", "/"),
-                          .flags = document_flag(d, entry, "operator", false) ? MR_POLICY_OPERATOR : 0};
+    if (!name)
+        name = document_text(d, entry, "name", "");
+    const char *vhost = document_text(d, entry, "vhost", "/");
+    policy_init(p, vhost, name, document_flag(d, entry, "operator", false));
     policy_place(d, p);
-    if (!p->name[0] || strlen(p->name) > POLICY_NAME_BYTES_MAX)
+    if (!name[0] || strlen(name) > POLICY_NAME_BYTES_MAX)
         document_invalid(d, entry, "name", "1 to 255 bytes");
-    if (!p->vhost[0] || strlen(p->vhost) >= ROUTE_NAME_BYTES)
+    if (!vhost[0] || strlen(vhost) >= ROUTE_NAME_BYTES)
         document_invalid(d, entry, "vhost", "1 to 255 bytes");
-    p->pattern = document_text(d, entry, "pattern", NULL);
-    pattern_valid(d, entry, p->pattern);
+    const char *pattern = document_text(d, entry, "pattern", NULL);
+    if (pattern_valid(d, entry, pattern))
+        snprintf(p->pattern, sizeof p->pattern, "%s", pattern);
     p->priority = document_integer(d, entry, "priority", 0);
     int target = choice_parse(document_text(d, entry, "apply-to", "all"), policy_targets);
     if (target < 0)
         document_invalid(d, entry, "apply-to", POLICY_TARGETS_EXPECTED);
-    p->apply_to = target < 0 ? MR_APPLY_TO_ALL : target;
-    settings_default(&s);
-    settings_read(a, entry, keys, &s, &p->fields);
-    definition_read(a, entry, p, &s);
-    p->plain_target = d->before_pins || settings_pinned(entry, FIELDS_TARGET);
-    settings_to_public(&s, &out->settings);
+    p->target = target < 0 ? POLICY_TO_ALL : (enum policy_target)target;
+    settings_read(a, entry, keys, &p->settings, &p->fields);
+    definition_read(a, entry, p);
+    p->typed = !d->before_pins && !settings_pinned(entry, FIELDS_TARGET);
 }
 
 /* True: it is new. */
-static bool policy_apply(struct apply *a, const mr_full_policy *p) {
-    const mr_full_policy *old = NULL;
+static bool policy_apply(struct apply *a, const struct policy *p) {
+    const struct policy *old = NULL;
     for (size_t i = 0; i < a->policies->count && !old; i++)
         old = same_name(a->policies->policies[i], p) ? a->policies->policies[i] : NULL;
     json_t *has = old ? policy_export(old) : NULL, *wanted = policy_export(p);
     policy_place(a->document, p);
-    bool is_typed = p->apply_to > MR_APPLY_TO_QUORUM || json_object_get(wanted, "definition");
+    bool is_typed = p->target > POLICY_TO_QUORUM || json_object_get(wanted, "definition");
     /* Release 0.3 writes no pins, so its files leave an equal policy as it is. */
-    bool gains_pin = old && !old->plain_target && needs_pin(p) && !is_typed && !a->document->before_pins;
+    bool gains_pin = old && old->typed && needs_pin(p) && !is_typed && !a->document->before_pins;
     if (is_typed && !a->policies->keeps_definitions) {
         document_error(a->document, NULL, "for its definition or apply-to, " TEXT_UNFINISHED);
     } else if (p->fields & SETTINGS_DISPATCH && !cluster_switches_dispatch(a)) {
         document_error(a->document, NULL, "for its dispatch, " TEXT_UNFINISHED);
     } else if (gains_pin || !json_equal(has, wanted) || streams_await_policy(a, p)) {
-        const struct change c = {CHANGE_POLICY_SET, .policy = *p, .settings = *p->settings,
-                                 .is_new_policy = !old};
+        const struct change c = {CHANGE_POLICY_SET, .policy = *p, .is_new_policy = !old};
         apply_change(a, &c, old ? "replace" : "create", "");
     }
     json_decref(has);
@@ -229,19 +227,17 @@ void policies_apply(struct apply *a) {
     for (size_t i = 0; i < count; i++, at = json_object_iter_next(named, at)) {
         json_t *entry = at ? json_object_iter_value(at) : json_array_get(list, i);
         all[i].position = i;
-        policy_read(a, entry, json_object_iter_key(at), &all[i]);
+        policy_read(a, entry, json_object_iter_key(at), &all[i].policy);
         for (size_t k = 0; k < i; k++)
             if (same_name(&all[k].policy, &all[i].policy))
                 document_error(d, entry, "it is given twice");
     }
     qsort(all, count, sizeof *all, by_priority);
     if (!a->policies && d->errors_count == errors)
-        mr_policies_in(a->client, only_host(all, count), MR_TIMEOUT_DEFAULT, &a->policies, &a->error);
+        internal_policies(a->client, only_host(all, count), MR_TIMEOUT_DEFAULT, &a->policies, &a->error);
     size_t total = a->policies ? a->policies->total : 0;
-    for (size_t i = 0; i < count && d->errors_count == errors && !a->error.code; i++) {
-        all[i].policy.settings = &all[i].settings;
+    for (size_t i = 0; i < count && d->errors_count == errors && !a->error.code; i++)
         total += policy_apply(a, &all[i].policy);
-    }
     document_check_total(a->document, "policies", total, POLICIES_MAX);
     free(all);
 }

@@ -30,9 +30,9 @@ static void make(struct apply *a, const struct change *c, const char *verb, cons
 static bool would_overtake(const struct apply *a, const struct change *c, size_t earlier) {
     for (size_t i = 0; c->is_new_policy && i < earlier; i++) {
         const struct postponed *other = &a->postponed.items[i];
-        const mr_full_policy *x = &other->change.policy, *y = &c->policy;
+        const struct policy *x = &other->change.policy, *y = &c->policy;
         if (other->turn == TURN_OPEN && other->change.is_new_policy && x->priority == y->priority &&
-            x->flags == y->flags && strcmp(x->vhost, y->vhost) == 0)
+            policy_layer(x) == policy_layer(y) && strcmp(x->vhost, y->vhost) == 0)
             return true;
     }
     return false;

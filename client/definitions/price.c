@@ -319,23 +319,15 @@ static void check(struct attempt *a, enum err code, const struct err_detail *det
         snprintf(a->error->text, sizeof a->error->text, "%s", detail->text);
 }
 
-static mr_full_policy policy_of(const struct change *c) {
-    mr_full_policy policy = c->policy;
-    policy.settings = &c->settings;
-    return policy;
-}
-
 static void try_policy(struct attempt *a, const struct change *c) {
     struct outlook *o = &a->price->outlook;
     struct tried_policy tried = {.deleted = c->kind == CHANGE_POLICY_DELETE};
-    struct encoder room = {0};
     struct err_detail detail;
     struct prospect next;
-    const mr_full_policy given = policy_of(c);
-    struct outlook_host *h = outlook_host(o, given.vhost, a->error);
+    struct outlook_host *h = outlook_host(o, c->policy.vhost, a->error);
     if (!h)
         return;
-    outlook_policy(o, &given, &tried.policy, &room, a->error);
+    outlook_policy(o, &c->policy, &tried.policy, a->error);
     for (struct outlook_mailbox *m = h->mailboxes; m && goes_on(a); m = m->next_in_host) {
         if (!outlook_concerns(m, &tried))
             continue;
@@ -347,24 +339,21 @@ static void try_policy(struct attempt *a, const struct change *c) {
     if (goes_on(a))
         check(a, (tried.deleted ? policies_remove : policies_put)(&o->policies, &tried.policy, &detail),
               &detail);
-    encoder_free(&room);
 }
 
 static void try_update(struct attempt *a, const struct change *c) {
     struct outlook *o = &a->price->outlook;
     struct outlook_mailbox *m = outlook_mailbox(o, c->name, a->error);
-    struct mailbox_settings given;
     struct err_detail detail;
     struct prospect next;
     if (!m)
         return;
     outlook_prospect(o, m, &next);
-    settings_from_public(&c->settings, &given, NULL);
     if (c->fields & SETTINGS_DISPATCH)
-        check(a, settings_check_switch(next.own.dispatch, given.dispatch, &detail), &detail);
+        check(a, settings_check_switch(next.own.dispatch, c->settings.dispatch, &detail), &detail);
     if (a->error->code)
         return;
-    settings_merge(&next.own, &given, c->fields);
+    settings_merge(&next.own, &c->settings, c->fields);
     next.chosen |= c->fields & DECLARATION_CHOOSABLE;
     check(a, settings_check(&next.own, &detail), &detail);
     if (!goes_on(a))
@@ -409,12 +398,12 @@ bool price_add(struct price *p, const struct change *c, enum price_limit limit, 
     return added;
 }
 
-void price_create(struct price *p, const char *mailbox, const mr_settings *own, const char *arguments,
-                  unsigned chosen) {
+void price_create(struct price *p, const char *mailbox, const struct mailbox_settings *own,
+                  const char *arguments, unsigned chosen) {
     struct outlook_mailbox *m = outlook_create(&p->outlook, mailbox, arguments);
     m->prospect = xcalloc(1, sizeof *m->prospect);
     m->prospect->chosen = chosen;
-    settings_from_public(own, &m->prospect->own, NULL);
+    m->prospect->own = *own;
 }
 
 bool price_settings(struct price *p, const char *mailbox, struct mailbox_settings *out, mr_error *error) {
@@ -433,14 +422,14 @@ bool price_settings(struct price *p, const char *mailbox, struct mailbox_setting
 }
 
 int change_make(mr_client *client, const struct change *c, mr_error *error) {
-    const mr_full_policy p = policy_of(c);
+    const struct policy *p = &c->policy;
     switch (c->kind) {
     case CHANGE_POLICY_SET:
-        return mr_full_policy_set(client, &p, MR_TIMEOUT_DEFAULT, error);
+        return internal_policy_set(client, p, MR_TIMEOUT_DEFAULT, error);
     case CHANGE_POLICY_DELETE:
-        return mr_policy_delete(client, p.vhost, p.name, p.flags, MR_TIMEOUT_DEFAULT, error);
+        return mr_policy_delete(client, p->vhost, p->name, p->flags, MR_TIMEOUT_DEFAULT, error);
     case CHANGE_MAILBOX_UPDATE:
-        return mr_mailbox_update(client, c->name, c->fields, &c->settings, MR_TIMEOUT_DEFAULT, error);
+        return internal_mailbox_update(client, c->name, c->fields, &c->settings, MR_TIMEOUT_DEFAULT, error);
     default:
         return mr_vhost_delete(client, c->name, MR_TIMEOUT_DEFAULT, error);
     }

@@ -9,8 +9,7 @@
 
 #include <jansson.h>
 
-#include "client/include/mailroom.h"
-#include "model/settings.h"
+#include "client/lib/internal.h"
 
 struct exchanges;
 struct outlook;
@@ -27,11 +26,11 @@ enum change_kind { CHANGE_POLICY_SET, CHANGE_POLICY_DELETE, CHANGE_MAILBOX_UPDAT
 
 struct change {
     enum change_kind kind;
-    mr_full_policy policy; /* its own pointer to settings is not used */
-    const char *name;      /* of the mailbox or virtual host */
-    unsigned fields;       /* of the update */
-    mr_settings settings;  /* of the update or policy */
-    bool is_new_policy;    /* for the order within a document */
+    struct policy policy;             /* as for internal_policy_set */
+    const char *name;                 /* of the mailbox or virtual host */
+    unsigned fields;                  /* of the update */
+    struct mailbox_settings settings; /* of the update */
+    bool is_new_policy;               /* for the order within a document */
 };
 
 struct price *price_new(mr_client *client);
@@ -42,8 +41,8 @@ bool price_add(struct price *p, const struct change *c, enum price_limit limit, 
 /* After the limit has refused a change: "in mailbox orders, it would remove 490 stored messages". */
 const char *price_refusal(const struct price *p);
 /* Notes a mailbox that will be created, for price_settings. arguments may be NULL. */
-void price_create(struct price *p, const char *mailbox, const mr_settings *own, const char *arguments,
-                  unsigned chosen);
+void price_create(struct price *p, const char *mailbox, const struct mailbox_settings *own,
+                  const char *arguments, unsigned chosen);
 /* The exchanges and bindings that will exist beside the cluster's; NULL: none. The caller keeps the table. */
 void price_plan_exchanges(struct price *p, const struct exchanges *table);
 /* Counts again. True: the losses have grown by more than a tenth. */

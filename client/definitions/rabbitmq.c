@@ -259,7 +259,7 @@ static void read_queue(struct translation *t, json_t *queue) {
 /* ---- exchanges and bindings ---- */
 
 /* Some tools write no arguments as an empty list. */
-static json_t *declared_arguments(json_t *object) {
+static json_t *given_arguments(json_t *object) {
     json_t *given = document_get(object, "arguments");
     bool none = !given || (json_is_array(given) && !json_array_size(given));
     return none ? json_object() : json_incref(given);
@@ -303,7 +303,7 @@ static void read_exchange(struct translation *t, json_t *exchange) {
                   "auto-delete", document_flag(t->d, exchange, "auto_delete", false), "internal",
                   document_flag(t->d, exchange, "internal", false), "delayed", false, "durable",
                   document_flag(t->d, exchange, "durable", true), "declared-name",
-                  json_string_nocheck(declared), "arguments", declared_arguments(exchange), "bindings"));
+                  json_string_nocheck(declared), "arguments", given_arguments(exchange), "bindings"));
     /* An import of release 0.3 may have made the policy's alternate the exchange's own. */
     if (t->policies.typed && !has_alternate && json_object_get(policy, EXCHANGE_ALTERNATE))
         json_object_del(json_object_get(t->exchanges, name), "alternate");
@@ -332,7 +332,7 @@ static void read_binding(struct translation *t, json_t *binding) {
         json_object_set_new(t->exchanges, source, json_pack("{s:[]}", "bindings"));
     json_t *out = json_pack("{s:s, s:o, s:o}", to_exchange ? "exchange" : "mailbox", target, "key",
                             json_string_nocheck(document_text(t->d, binding, "routing_key", "")), "arguments",
-                            declared_arguments(binding));
+                            given_arguments(binding));
     json_array_append_new(json_object_get(json_object_get(t->exchanges, source), "bindings"), out);
 }
 

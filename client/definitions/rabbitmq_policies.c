@@ -13,7 +13,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "client/json/arguments.h"
-#include "client/lib/settings_public.h"
+#include "client/lib/internal.h"
 #include "model/policies.h"
 
 /* By enum policy_target. */
@@ -27,7 +27,7 @@ struct rabbitmq_policy {
     enum policy_target target;
     int64_t priority;
     bool of_operator;
-    const mr_full_policy *old;               /* in the cluster, if it keeps settings */
+    const struct policy *old;                /* in the cluster, if it keeps settings */
     uint32_t kept;                           /* these settings */
     const char *unsupported[POLICY_TARGETS]; /* a key that this type of queue does not have */
 };
@@ -143,16 +143,31 @@ static void translate_dispatch(struct apply *a, const struct rabbitmq_policy *p,
         apply_skip(a, POLICY_KEY_DISPATCH " has no effect: %s", obstacle);
 }
 
+static void add_translated(struct rabbitmq_policies *all, const struct rabbitmq_policy *p,
+                           struct policy *defined) {
+    if (p->old && p->kept & (SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE))
+        defined->typed = p->old->typed;
+    if (!all->typed) {
+        defined->definition = (struct arguments){0};
+        defined->target = policy_target_of(defined->flags);
+    }
+    json_t *entry = policy_export_pinned(defined);
+    /* The names stay as given, so that policies_apply reports those that are not valid. */
+    json_object_set_new(entry, "name", json_string_nocheck(unique_name(all, p)));
+    if (strcmp(p->vhost, "/") != 0)
+        json_object_set_new(entry, "vhost", json_string_nocheck(p->vhost));
+    json_array_append_new(all->translated, entry);
+}
+
 static void translate(struct rabbitmq_policies *all, struct rabbitmq_policy *p, struct arguments definition) {
     struct document *d = all->apply->document;
-    struct policy defined = {.flags = p->of_operator ? POLICY_OPERATOR : 0};
-    mr_settings settings;
-    snprintf(defined.vhost, sizeof defined.vhost, "%s", p->vhost);
+    struct policy defined;
+    policy_init(&defined, p->vhost, p->name, p->of_operator);
     snprintf(defined.pattern, sizeof defined.pattern, "%s", p->pattern);
-    struct mailbox_settings old;
-    settings_from_public(p->old ? p->old->settings : NULL, &old, NULL);
-    settings_default(&defined.settings);
-    settings_merge(&defined.settings, &old, defined.fields = p->kept);
+    defined.priority = p->priority;
+    defined.fields = p->kept;
+    if (p->old)
+        settings_merge(&defined.settings, &p->old->settings, p->kept);
     p->unsupported[POLICY_TO_CLASSIC] = queue_policy_unfit_key(definition, QUEUE_CLASSIC);
     p->unsupported[POLICY_TO_QUORUM] = queue_policy_unfit_key(definition, QUEUE_QUORUM);
     struct wrong_argument wrong = policy_define(&defined, p->target, definition);
@@ -172,21 +187,8 @@ static void translate(struct rabbitmq_policies *all, struct rabbitmq_policy *p, 
         note_differences(all, &defined);
     else if (!of_exchanges)
         apply_skip(all->apply, "it applies to no classic or quorum queue");
-    settings_to_public(&defined.settings, &settings);
-    const mr_full_policy out = {.name = unique_name(all, p),
-                                .vhost = p->vhost,
-                                .pattern = p->pattern,
-                                .settings = &settings,
-                                .fields = defined.fields,
-                                .flags = defined.flags,
-                                .priority = p->priority,
-                                .plain_target =
-                                    p->old && p->old->plain_target &&
-                                    p->kept & (SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE),
-                                .definition = all->typed ? table_text(d, definition) : "",
-                                .apply_to = all->typed ? p->target : policy_target_of(defined.flags)};
     if (all->typed || policy_is_for_queues(&defined))
-        json_array_append_new(all->translated, policy_export_pinned(&out));
+        add_translated(all, p, &defined);
 }
 
 /* ---- for the management API ---- */
@@ -210,25 +212,25 @@ static uint32_t fields_beyond(json_t *definition, json_t *other) {
     return fields;
 }
 
-json_t *rabbitmq_policy_export(const mr_full_policy *p) {
+json_t *rabbitmq_policy_export(const struct policy *p) {
     json_t *definition = json_policy_definition(p);
     uint32_t unnamed = policy_own_fields(p) & ~fields_beyond(definition, NULL);
     return json_pack("{s:o, s:o, s:o, s:s, s:o, s:I, s:o*}", "vhost", json_name(p->vhost), "name",
-                     json_name(p->name), "pattern", json_name(p->pattern), "apply-to", targets[p->apply_to],
+                     json_name(p->name), "pattern", json_name(p->pattern), "apply-to", targets[p->target],
                      "definition", definition, "priority", (json_int_t)p->priority, "mailroom_settings",
-                     unnamed ? json_settings(p->settings, unnamed) : NULL);
+                     unnamed ? json_settings(&p->settings, unnamed) : NULL);
 }
 
 /* A setting that mailroom's own commands have made stays as it is, unless its key changes. The key could mean
  * something else: with a delivery-limit, the policy would no longer apply to classic queues. */
 static void keep_own_settings(struct document *d, struct rabbitmq_policy *p) {
     json_t *shown = document_keep(d, json_policy_definition(p->old), 0), *value;
-    json_t *stored = document_keep(d, json_loads(p->old->definition, JSON_ALLOW_NUL, NULL), 0);
+    json_t *stored = document_keep(d, json_arguments(p->old->definition), 0);
     uint32_t changed = fields_beyond(shown, p->definition) | fields_beyond(p->definition, shown);
     const char *key;
     if (changed & ~fields_beyond(p->definition, NULL) & SETTINGS_DEAD_LETTER)
         changed |= SETTINGS_DEAD_LETTER_ON;
-    bool may_reach_classic = p->old->apply_to == POLICY_TO_QUORUM && p->target != POLICY_TO_QUORUM;
+    bool may_reach_classic = p->old->target == POLICY_TO_QUORUM && p->target != POLICY_TO_QUORUM;
     if (may_reach_classic) /* a policy without a definition has this target for its delivery-limit */
         changed |= SETTINGS_MAX_DELIVERIES;
     p->kept = policy_own_fields(p->old) & ~changed;
@@ -252,7 +254,7 @@ static void check_keys(struct document *d, const struct rabbitmq_policy *p) {
         else if (json_is_null(value))
             document_error(d, NULL, "%s has no value", key);
     }
-    bool was_empty = p->old && strlen(p->old->definition) <= strlen("{}");
+    bool was_empty = p->old && !p->old->definition.size;
     if (!json_object_size(p->definition) && !p->kept && !was_empty)
         document_error(d, NULL, "the definition is empty");
 }
@@ -260,8 +262,8 @@ static void check_keys(struct document *d, const struct rabbitmq_policy *p) {
 /* ---- reading ---- */
 
 bool cluster_keeps_definitions(struct apply *a) {
-    const mr_full_policy_list *list = NULL;
-    mr_policies_in(a->client, "/", MR_TIMEOUT_DEFAULT, &list, &a->error);
+    const struct policy_list *list = NULL;
+    internal_policies(a->client, "/", MR_TIMEOUT_DEFAULT, &list, &a->error);
     bool keeps = list && list->keeps_definitions;
     mr_info_free(list);
     return keeps;
@@ -270,9 +272,9 @@ bool cluster_keeps_definitions(struct apply *a) {
 static void read_definition(struct rabbitmq_policies *all, struct rabbitmq_policy *p) {
     struct apply *a = all->apply;
     struct encoder e = {0};
-    const mr_full_policy_list *list = NULL;
+    const struct policy_list *list = NULL;
     if (a->of_api && !a->error.code)
-        mr_policies_in(a->client, p->vhost, MR_TIMEOUT_DEFAULT, &list, &a->error);
+        internal_policies(a->client, p->vhost, MR_TIMEOUT_DEFAULT, &list, &a->error);
     p->old = policy_find(list, p->name, p->of_operator);
     if (p->old)
         keep_own_settings(a->document, p);

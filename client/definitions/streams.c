@@ -12,16 +12,16 @@ static bool is_repetition(const struct apply *a) {
 }
 
 /* Applying a cluster's own export must change nothing, so only RabbitMQ's format counts. */
-bool streams_await_policy(struct apply *a, const mr_full_policy *p) {
+bool streams_await_policy(struct apply *a, const struct policy *p) {
     struct outlook *o = price_outlook(a->result->price);
     struct prospect prospect;
     if (!a->of_rabbitmq || is_repetition(a) || !a->policies->lengthens_streams)
         return false;
-    if (p->flags & MR_POLICY_OPERATOR || !(p->fields & (SETTINGS_RETAIN | SETTINGS_MAX_BYTES)))
+    if (p->flags & POLICY_OPERATOR || !(p->fields & (SETTINGS_RETAIN | SETTINGS_MAX_BYTES)))
         return false;
     const struct outlook_host *h = outlook_host(o, p->vhost, &a->error);
     for (const struct outlook_mailbox *m = h ? h->mailboxes : NULL; m; m = m->next_in_host) {
-        if (m->info->settings->no_default != MR_STREAM || strcmp(m->info->declared->policy, p->name) != 0)
+        if (!internal_is_stream(m->info->declared) || strcmp(m->info->declared->policy, p->name) != 0)
             continue;
         outlook_prospect(o, m, &prospect);
         if (prospect.lowest_counted_before)

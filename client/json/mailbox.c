@@ -5,15 +5,15 @@
 
 #include "client/json/declared.h"
 #include "client/json/policy.h"
-#include "client/lib/settings_public.h"
+#include "client/lib/internal.h"
 #include "client/lib/show_private.h"
 
-static json_t *setting_json(const struct setting *row, const mr_settings *s) {
+static json_t *setting_json(const struct setting *row, const struct mailbox_settings *s) {
     if (setting_is_text(row))
-        return json_name(setting_text(s, setting_public(row)));
-    uint64_t value = setting_get(s, setting_public(row));
-    if (row->place.offset == offsetof(struct mailbox_settings, stream))
-        return json_boolean(value == MR_STREAM);
+        return json_name(setting_text(s, row->place));
+    uint64_t value = setting_get(s, row->place);
+    if (row->type == SETTING_DURATION)
+        return json_integer(duration_ms((usec_t)value));
     if (row->type == SETTING_CHOICE)
         return json_string(value <= setting_max(row) ? row->words[value] : "unknown");
     if (row->type != SETTING_CHOICES)
@@ -27,7 +27,7 @@ static json_t *setting_json(const struct setting *row, const mr_settings *s) {
 
 /* All but "partitions", which is a number in a list of mailboxes and an array in a single one. With
  * `fields`, only those that it names. */
-static void set_settings(json_t *object, const mr_settings *s, const unsigned *fields) {
+static void set_settings(json_t *object, const struct mailbox_settings *s, const unsigned *fields) {
     SETTINGS_FOREACH(row) {
         char name[64];
         snprintf(name, sizeof name, "%s%s", row->name, row->type == SETTING_DURATION ? "_ms" : "");
@@ -36,7 +36,7 @@ static void set_settings(json_t *object, const mr_settings *s, const unsigned *f
     }
 }
 
-json_t *json_settings(const mr_settings *s, unsigned fields) {
+json_t *json_settings(const struct mailbox_settings *s, unsigned fields) {
     json_t *all = json_object();
     set_settings(all, s, &fields);
     return all;
@@ -51,7 +51,8 @@ json_t *json_mailboxes(const mr_mailbox_list *list, const char *vhost) {
         json_t *one =
             json_pack("{s:s, s:I}", "name", m->name, "partitions", (json_int_t)m->settings->partitions);
         json_set_queue(one, m->name, route_queue_declared(m->name, m->settings->declared_name));
-        set_settings(one, m->settings, NULL);
+        const struct mailbox_settings in_force = internal_in_force(m->declared);
+        set_settings(one, &in_force, NULL);
         json_array_append_new(all, one);
     }
     return json_pack("{s:o}", "mailboxes", all);
@@ -121,7 +122,8 @@ json_t *json_mailbox(const mr_mailbox_info *m) {
         json_array_append_new(partitions, partition_json(m->partitions[i]));
     json_t *all = json_pack("{s:s, s:o}", "name", m->name, "partitions", partitions);
     json_set_queue(all, m->name, route_queue_declared(m->name, m->settings->declared_name));
-    set_settings(all, m->settings, NULL);
+    const struct mailbox_settings in_force = internal_in_force(m->declared);
+    set_settings(all, &in_force, NULL);
     json_set_origins(all, m->declared);
     return all;
 }

@@ -2,71 +2,62 @@
 #include "client/json/policy.h"
 
 #include "client/json/arguments.h"
-#include "client/lib/settings_public.h"
 #include "model/queue_arguments.h"
 
 const char *const policy_targets[] = {"all", "classic", "quorum", "queues", "exchanges", "streams", NULL};
 const char *const policy_strategies[] = {"at-most-once", "at-least-once", NULL};
 
 /* The types of queues that the policy reaches; if none, what it was said to apply to. */
-static const char *reach_of(const mr_full_policy *p) {
-    bool classic = !(p->flags & MR_POLICY_ONLY_QUORUM), quorum = !(p->flags & MR_POLICY_ONLY_CLASSIC);
+static const char *reach_of(const struct policy *p) {
+    bool classic = !(p->flags & POLICY_ONLY_QUORUM), quorum = !(p->flags & POLICY_ONLY_CLASSIC);
     if (classic != quorum)
-        return policy_targets[classic ? MR_APPLY_TO_CLASSIC : MR_APPLY_TO_QUORUM];
-    return policy_targets[classic ? MR_APPLY_TO_ALL : p->apply_to];
+        return policy_targets[classic ? POLICY_TO_CLASSIC : POLICY_TO_QUORUM];
+    return policy_targets[classic ? POLICY_TO_ALL : p->target];
 }
 
-json_t *json_policies(const mr_full_policy_list *list, const char *vhost) {
+json_t *json_policies(const struct policy_list *list, const char *vhost) {
     json_t *all = json_array();
     for (size_t i = 0; i < list->count; i++) {
-        const mr_full_policy *p = list->policies[i];
+        const struct policy *p = list->policies[i];
         if (!policy_in_vhost(p, vhost))
             continue;
-        json_array_append_new(
-            all, json_pack("{s:o, s:o, s:o, s:I, s:s, s:b, s:o, s:s, s:o?}", "name", json_name(p->name),
-                           "vhost", json_name(p->vhost), "pattern", json_name(p->pattern), "priority",
-                           (json_int_t)p->priority, "apply_to", reach_of(p), "operator",
-                           p->flags & MR_POLICY_OPERATOR, "settings", json_settings(p->settings, p->fields),
-                           "declared_apply_to", policy_targets[p->apply_to], "definition",
-                           json_loads(p->definition, JSON_ALLOW_NUL, NULL)));
+        json_array_append_new(all, json_pack("{s:o, s:o, s:o, s:I, s:s, s:b, s:o, s:s, s:o?}", "name",
+                                             json_name(p->name), "vhost", json_name(p->vhost), "pattern",
+                                             json_name(p->pattern), "priority", (json_int_t)p->priority,
+                                             "apply_to", reach_of(p), "operator", p->flags & POLICY_OPERATOR,
+                                             "settings", json_settings(&p->settings, p->fields),
+                                             "declared_apply_to", policy_targets[p->target], "definition",
+                                             json_arguments(p->definition)));
     }
     return json_pack("{s:o}", "policies", all);
 }
 
-const mr_full_policy *policy_find(const mr_full_policy_list *list, const char *name, bool of_operator) {
+const struct policy *policy_find(const struct policy_list *list, const char *name, bool of_operator) {
     for (size_t i = 0; list && i < list->count; i++) {
-        const mr_full_policy *p = list->policies[i];
-        if (strcmp(p->name, name) == 0 && !(p->flags & MR_POLICY_OPERATOR) == !of_operator)
+        const struct policy *p = list->policies[i];
+        if (strcmp(p->name, name) == 0 && !(p->flags & POLICY_OPERATOR) == !of_operator)
             return p;
     }
     return NULL;
 }
 
-unsigned policy_own_fields(const mr_full_policy *p) {
-    char prefix[ROUTE_PREFIX_BYTES];
-    struct mailbox_settings has, defined;
+unsigned policy_own_fields(const struct policy *p) {
+    struct mailbox_settings defined;
     struct queue_choices said;
-    struct encoder definition = {0};
-    route_prefix(p->vhost, prefix);
-    settings_from_public(p->settings, &has, NULL);
-    arguments_from_text(p->definition, &definition);
-    queue_policy_settings(prefix, arguments_in(&definition), &defined, &said);
-    encoder_free(&definition);
+    queue_policy_settings(p->prefix, p->definition, &defined, &said);
     unsigned own = ~said.fields;
     for (uint32_t field = 1; field <= said.fields; field <<= 1) {
-        struct mailbox_settings merged = has;
+        struct mailbox_settings merged = p->settings;
         settings_merge(&merged, &defined, field);
-        own |= settings_equal(&merged, &has) ? 0 : field;
+        own |= settings_equal(&merged, &p->settings) ? 0 : field;
     }
     return own & p->fields;
 }
 
-json_t *json_policy_definition(const mr_full_policy *p) {
-    struct mailbox_settings s;
+json_t *json_policy_definition(const struct policy *p) {
     struct encoder keys = {0};
-    settings_from_public(p->settings, &s, NULL);
-    json_t *all = json_arguments(queue_policy_keys_of(&s, policy_own_fields(p), &keys));
-    json_t *given = json_loads(p->definition, JSON_ALLOW_NUL, NULL);
+    json_t *all = json_arguments(queue_policy_keys_of(&p->settings, policy_own_fields(p), &keys));
+    json_t *given = json_arguments(p->definition);
     json_object_update_missing(all, given);
     json_decref(given);
     encoder_free(&keys);
@@ -78,12 +69,13 @@ static json_t *name_or_null(const char *name) {
 }
 
 void json_set_origins(json_t *mailbox, const mr_declared *d) {
+    const struct mailbox_settings own = internal_declaration(d).own;
     const unsigned fields[] = {d->policy_fields, d->operator_fields};
     static const char *const words[] = {"policy", "operator_policy"};
     json_t *origins = json_object(), *value;
     const char *key;
     for (size_t i = 0; i < 2; i++) {
-        json_t *decided = json_settings(d->own, fields[i]);
+        json_t *decided = json_settings(&own, fields[i]);
         json_object_foreach(decided, key, value) {
             json_object_set_new(origins, key,
                                 json_pack("{s:s, s:o, s:O}", "from", words[i], "name",

@@ -6,8 +6,9 @@
 #include <string.h>
 
 #include "client/json/json.h"
+#include "client/lib/internal.h"
 
-/* The values of apply-to, by MR_APPLY_TO_*; it ends with NULL. */
+/* The values of apply-to, by POLICY_TO_*; it ends with NULL. */
 extern const char *const policy_targets[];
 #define POLICY_TARGETS_EXPECTED "all, queues, classic, quorum or exchanges"
 extern const char *const policy_strategies[];
@@ -15,19 +16,19 @@ extern const char *const policy_strategies[];
 #define POLICY_ALTERNATE_NEEDS     "an ordinary policy that applies to all or to exchanges"
 
 /* vhost NULL: any. */
-static inline bool policy_in_vhost(const mr_full_policy *p, const char *vhost) {
+static inline bool policy_in_vhost(const struct policy *p, const char *vhost) {
     return !vhost || strcmp(p->vhost, vhost) == 0;
 }
 /* list: of one virtual host, or NULL. NULL: there is no such policy. */
-const mr_full_policy *policy_find(const mr_full_policy_list *list, const char *name, bool of_operator);
-json_t *json_policies(const mr_full_policy_list *list, const char *vhost);
-/* The settings (MR_UPDATE_*) that the policy does not have from its definition. */
-unsigned policy_own_fields(const mr_full_policy *p);
+const struct policy *policy_find(const struct policy_list *list, const char *name, bool of_operator);
+json_t *json_policies(const struct policy_list *list, const char *vhost);
+/* The settings (SETTINGS_*) that the policy does not have from its definition. */
+unsigned policy_own_fields(const struct policy *p);
 /* The definition as given, with RabbitMQ's keys for the policy's own settings, where there are any. */
-json_t *json_policy_definition(const mr_full_policy *p);
+json_t *json_policy_definition(const struct policy *p);
 /* Sets "arguments", "policy", "operator_policy", and "origins" for the settings that these decide. */
 void json_set_origins(json_t *mailbox, const mr_declared *declared);
-/* mailbox.c: the settings that `fields` (MR_UPDATE_*) names. */
-json_t *json_settings(const mr_settings *s, unsigned fields);
+/* mailbox.c: the settings that `fields` (SETTINGS_*) names. */
+json_t *json_settings(const struct mailbox_settings *s, unsigned fields);
 
 #endif

@@ -52,8 +52,6 @@ const mr_settings *info_settings(struct info *info, const struct mailbox_setting
 /* Returns the table as JSON, or "" if it is malformed. */
 const char *info_json(struct info *info, struct arguments table);
 
-/* requests.c: returns the settings as a request carries them, without those that only the cluster derives. */
-struct mailbox_settings settings_to_send(const struct mailbox_settings *settings);
 /* temporary.c: mr_temporary_open that keeps the arguments. `settings` may be NULL. */
 int temporary_open(mr_client *client, const char *name, const struct mailbox_settings *settings,
                    const char *arguments, int64_t timeout_ms, mr_temporary **temporary, mr_error *error);

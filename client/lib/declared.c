@@ -74,13 +74,13 @@ const mr_declared *declared_read(struct info *info, const Mr__Settings *settings
     struct declaration d;
     declaration_decode(declaration.data, declaration.len, &s, &d);
     *in_force = info_settings(info, &s);
-    all->public = (mr_declared){
-        .own = settings_difference(&d.own, &s) ? info_settings(info, &d.own) : *in_force,
-        .arguments = d.typed ? info_json(info, d.arguments) : text_piece(info, d.text),
-        .policy = text_piece(info, d.policies[POLICY_ORDINARY].name),
-        .operator_policy = text_piece(info, d.policies[POLICY_OF_OPERATOR].name),
-        .policy_fields = d.policies[POLICY_ORDINARY].fields,
-        .operator_fields = d.policies[POLICY_OF_OPERATOR].fields,
-        .ignored = d.has_ignored ? info_settings(info, &d.ignored) : NULL};
+    all->public =
+        (mr_declared){.own = settings_difference(&d.own, &s) ? info_settings(info, &d.own) : *in_force,
+                      .arguments = d.typed ? info_json(info, d.arguments) : text_piece(info, d.text),
+                      .policy = text_piece(info, d.policies[POLICY_ORDINARY].name),
+                      .operator_policy = text_piece(info, d.policies[POLICY_OF_OPERATOR].name),
+                      .policy_fields = d.policies[POLICY_ORDINARY].fields,
+                      .operator_fields = d.policies[POLICY_OF_OPERATOR].fields,
+                      .ignored = d.has_ignored ? info_settings(info, &d.ignored) : NULL};
     return &all->public;
 }

@@ -6,12 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/include/mailroom.h"
+#include "client/lib/internal.h"
 #include "model/exchange_arguments.h"
-
-static inline struct arguments declared_arguments(const mr_as_declared *d) {
-    return (struct arguments){d->arguments, d->arguments_size};
-}
 
 static inline struct as_declared declared_from_public(const mr_as_declared *d) {
     return d->recorded ? (struct as_declared){true, d->transient, d->name, declared_arguments(d)}
@@ -20,37 +16,6 @@ static inline struct as_declared declared_from_public(const mr_as_declared *d) {
 
 static inline mr_as_declared declared_to_public(const struct as_declared *d) {
     return (mr_as_declared){d->recorded, d->transient, d->name, d->arguments.data, d->arguments.size};
-}
-
-/* The result points into the change. */
-static inline mr_exchange_options exchange_to_public(const struct exchange_change *c) {
-    return (mr_exchange_options){.struct_size = sizeof(mr_exchange_options),
-                                 .name = c->exchange,
-                                 .type = (int)c->type,
-                                 .auto_delete = c->auto_delete,
-                                 .alternate = c->alternate[0] ? c->alternate : NULL,
-                                 .internal = c->internal,
-                                 .delayed = c->delayed,
-                                 .declared = declared_to_public(&c->declared)};
-}
-
-struct public_headers {
-    mr_header items[BINDING_HEADERS_MAX];
-    char bytes[BINDING_HEADERS_BYTES_MAX];
-};
-
-/* Sets the headers, which point into *room, and match_any. */
-static inline void headers_to_public(const struct exchange_change *c, struct public_headers *room,
-                                     mr_binding_options *out) {
-    struct decoder d =
-        decoder_of(memcpy(room->bytes, c->headers, sizeof room->bytes), c->binding.headers_size);
-    out->match_any = c->binding.match_any;
-    out->headers = room->items;
-    out->headers_count = 0;
-    for (struct route_header h; out->headers_count < BINDING_HEADERS_MAX && binding_header_next(&d, &h);) {
-        room->bytes[h.name + h.name_size - room->bytes] = 0; /* replaces a flag that has been read */
-        room->items[out->headers_count++] = (mr_header){h.name, h.value, h.value_size};
-    }
 }
 
 static inline bool binding_change(const char *exchange, const mr_binding *b, struct exchange_change *c) {

@@ -13,7 +13,6 @@
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/explain.h"
-#include "client/lib/settings_public.h"
 #include "client/lib/show_private.h"
 #include "client/lib/verdict.h"
 #include "model/queue_arguments.h"
@@ -335,15 +334,13 @@ static void append_options(char command[TEXT_BYTES], uint32_t fields, const stru
 }
 
 static void explain_ignored(struct explain *x, const struct sum *where) {
-    const mr_declared *declared = x->mailbox->declared;
+    const struct declaration declared = internal_declaration(x->mailbox->declared);
     struct queue_difference found[QUEUE_DIFFERENCES_MAX];
-    struct mailbox_settings wanted, own;
+    const struct mailbox_settings wanted = declared.ignored, own = declared.own;
     char names[2][TEXT_BYTES] = {"", ""}, options[TEXT_BYTES] = ""; /* of those that can change, and the others */
     uint32_t fields = 0;
-    if (!declared->ignored || settings_from_public(declared->ignored, &wanted, NULL) != ERR_OK ||
-        settings_from_public(declared->own, &own, NULL) != ERR_OK)
+    if (!declared.has_ignored)
         return;
-    memcpy(own.owner, x->mailbox->settings->owner, sizeof own.owner);
     for (size_t i = 0, count = queue_differences(&wanted, &own, found); i < count; i++) {
         char *list = names[!found[i].fields];
         append(list, "%s%s", list[0] ? ", " : "", found[i].name);

@@ -177,7 +177,7 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
         list_copies(p, true, nodes);
         text = fmt(x, "%s: publishes are refused because the disk of %s %s is nearly full", which,
                    strchr(nodes, ',') ? "one of the nodes" : "node", nodes);
-    } else if (state_is(code, STATE_MAILBOX_FULL) && s->no_default == MR_STREAM) {
+    } else if (state_is(code, STATE_MAILBOX_FULL) && internal_is_stream(x->mailbox->declared)) {
         text = full_stream_text(x->info, p->scheduled);
         advice = fmt(x,
                      "Let the consumers catch up, or raise the size in the operator policy '%s' ('mailroom "

@@ -15,7 +15,8 @@
 /* --- mailboxes --- */
 
 /* These functions read the cluster's reply about a mailbox. `mailbox` is the member `declared` of an
- * mr_mailbox_info or mr_resolved, never a copy. Each call decodes the reply, so that long lists stay small. */
+ * mr_mailbox_info or mr_resolved, never a copy. Each call decodes the reply, so that long lists stay small.
+ */
 MR_API struct mailbox_settings internal_in_force(const mr_declared *mailbox);
 /* The arguments of the result point into the reply. */
 MR_API struct declaration internal_declaration(const mr_declared *mailbox);
@@ -27,6 +28,10 @@ struct resolution {
     bool lacks_subscription; /* the mailbox exists, but the subscription does not; false from older nodes */
 };
 MR_API struct resolution internal_resolution(const mr_resolved *resolved);
+
+/* Returns the settings as the calls below send them: in whole milliseconds, with `no_default` for a stream,
+ * and without the members that only the cluster derives. */
+MR_API struct mailbox_settings settings_to_send(const struct mailbox_settings *settings);
 
 struct mailbox_creation {
     const char *name;
@@ -73,5 +78,10 @@ MR_API int internal_exchanges(mr_client *client, const struct exchange_change *o
                               struct exchanges *table, mr_error *error);
 MR_API int internal_exchange_change(mr_client *client, const struct exchange_change *change,
                                     int64_t timeout_ms, mr_error *error);
+
+/* Returns the arguments of a listed exchange or binding, which are opaque to applications. */
+static inline struct arguments declared_arguments(const mr_as_declared *d) {
+    return (struct arguments){d->arguments, d->arguments_size};
+}
 
 #endif

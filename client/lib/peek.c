@@ -152,7 +152,7 @@ static int peek_begin(struct peek *p, const char *mailbox, const char *subscript
 
 /* In a stream, "default" stands for all messages, unless a subscription has that name. */
 static bool means_history(const mr_mailbox_info *m, const char *subscription) {
-    if (m->settings->no_default != MR_STREAM || strcmp(subscription, "default") != 0)
+    if (!internal_is_stream(m->declared) || strcmp(subscription, "default") != 0)
         return false;
     for (size_t i = 0; m->partitions_count && i < m->partitions[0]->subscriptions_count; i++)
         if (strcmp(m->partitions[0]->subscriptions[i]->name, subscription) == 0)

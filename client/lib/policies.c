@@ -120,7 +120,8 @@ static int by_priority(const void *a, const void *b) {
     return x < y ? -1 : x > y;
 }
 
-static const struct policy_list *list_new(const struct policy_scope *all, size_t total, const Mr__Response *m) {
+static const struct policy_list *list_new(const struct policy_scope *all, size_t total,
+                                          const Mr__Response *m) {
     struct info *info = info_new(NULL, sizeof(struct policy_list));
     struct policy *by_age = info_piece(info, all->count * sizeof *by_age);
     const struct policy **sorted = info_piece(info, all->count * sizeof(struct policy *));
@@ -194,7 +195,7 @@ static const mr_full_policy_list *list_to_public(const struct policy_list *all, 
     }
     mr_full_policy_list *list = info_public(info);
     *list = (mr_full_policy_list){all->count, (const mr_full_policy *const *)items, all->total,
-                                  all->keeps_definitions, all->lengthens_streams};
+                                  all->keeps_definitions};
     mr_info_free(all);
     return list;
 }

@@ -314,17 +314,15 @@ bool proxy_is_stalled(mr_client *client) {
     return stalled;
 }
 
-int proxy_note_ignored(mr_client *client, const char *mailbox, const mr_settings *declared,
+int proxy_note_ignored(mr_client *client, const char *mailbox, const struct mailbox_settings *declared,
                        int64_t timeout_ms) {
-    struct mailbox_settings s;
+    const struct mailbox_settings s = settings_to_send(declared);
     Mr__Settings wire;
     Mr__MailboxCreate what = MR__MAILBOX_CREATE__INIT;
     mr_error error;
-    if (settings_take(declared, NULL, &s, &error) != MR_OK)
-        return error.code;
     settings_fill_message(&s, &wire);
     what.name = (char *)mailbox;
-    what.settings = declared ? &wire : NULL;
+    what.settings = &wire;
     return call_run(client, MR__REQUEST__WHAT_MAILBOX_IGNORED, &what, timeout_ms, NULL, &error);
 }
 

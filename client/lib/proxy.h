@@ -153,9 +153,10 @@ MR_API struct body *proxy_payload(const mr_message *message);
 /* The memory that such a payload keeps, counted as in struct proxy_memory. */
 MR_API size_t proxy_payload_bytes(const struct body *payload);
 
-/* Stores the settings of a declaration that had no effect, as mr_declared.ignored. NULL, or the mailbox's own
- * settings, removes them. Each call is a change of the metadata. */
-MR_API int proxy_note_ignored(mr_client *client, const char *mailbox, const mr_settings *declared,
+struct mailbox_settings;
+/* Stores the settings of a declaration that had no effect, as mr_declared.ignored. The mailbox's own
+ * settings remove them. Each call is a change of the metadata. */
+MR_API int proxy_note_ignored(mr_client *client, const char *mailbox, const struct mailbox_settings *declared,
                               int64_t timeout_ms);
 
 /* Extends the leases of all messages that the program has taken and not settled, unless that was done

@@ -73,7 +73,7 @@ int mr_restore_open(mr_client *c, const char *mailbox, const uint8_t backup[MR_B
     memcpy(r->backup.bytes, backup, sizeof r->backup.bytes);
     const mr_settings *s = info->settings;
     r->placing = (struct placing){
-        .possible = s->no_default == MR_STREAM,
+        .possible = internal_is_stream(info->declared),
         .bytes_max = s->retain_bytes ? s->retain_bytes / RETENTION_PARTS + PLACED_BYTES_MIN : 0,
         .span_ms_max = s->retain_ms / RETENTION_PARTS,
         .part.unverified = true};

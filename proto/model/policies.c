@@ -1,12 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "model/policies.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/level.h"
 #include "model/vhosts.h"
 
 enum { ENCODED_TYPED = 1 << 20 }; /* among the flags: target and definition follow the settings */
+
+void policy_init(struct policy *p, const char *vhost, const char *name, bool of_operator) {
+    *p = (struct policy){.flags = of_operator ? POLICY_OPERATOR : 0, .typed = true};
+    snprintf(p->name, sizeof p->name, "%s", name);
+    snprintf(p->vhost, sizeof p->vhost, "%s", vhost && vhost[0] ? vhost : "/");
+    route_prefix(p->vhost, p->prefix);
+    settings_default(&p->settings);
+}
 
 uint32_t policy_flags_of(enum policy_target target) {
     if (target == POLICY_TO_CLASSIC)

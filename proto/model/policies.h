@@ -63,6 +63,9 @@ static inline bool policy_is_for_queues(const struct policy *p) {
     return (p->flags & POLICY_NO_QUEUES) != POLICY_NO_QUEUES;
 }
 
+/* Begins a policy without settings, for all targets. `vhost` NULL or "" means "/". The caller has checked the
+ * lengths of both names. */
+void policy_init(struct policy *p, const char *vhost, const char *name, bool of_operator);
 /* A policy that is not typed has its target in its flags. */
 uint32_t policy_flags_of(enum policy_target target);
 enum policy_target policy_target_of(uint32_t flags);

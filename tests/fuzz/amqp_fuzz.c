@@ -108,13 +108,13 @@ static void check_routing(const amqp_table_t *table) {
 }
 
 static void check_method(amqp_method_number_t method, amqp_bytes_t encoded) {
-    mr_settings settings;
+    struct mailbox_settings settings;
     void *fields;
     if (!table_check_method(method, encoded) || amqp_decode_method(method, &pool, encoded, &fields) < 0)
         return;
     if (method == AMQP_QUEUE_DECLARE_METHOD &&
         !arguments_settings(arguments_read(fields, &pool), "", &settings).name)
-        EXPECT(settings.ttl_ms >= 0 && !arguments_mismatch(&settings, &settings));
+        EXPECT(settings.ttl >= 0 && !arguments_mismatch(&settings, &settings));
     if (method == AMQP_QUEUE_DECLARE_METHOD)
         EXPECT(arguments_valid(arguments_read(fields, &pool).arguments));
     else if (method == AMQP_EXCHANGE_DECLARE_METHOD)

@@ -245,8 +245,8 @@ struct opening {
 
 static bool create_reply_queue(struct opening *o) {
     struct queue_request r = {.queue = o->queue, .exclusive = true};
-    mr_settings_init(&r.settings);
-    r.settings.durability = MR_NONE;
+    settings_default(&r.settings);
+    r.settings.durability = DURABILITY_NONE;
     bool created = queue_resolve(&o->call.by, &r.queue) && queue_create(&o->call.by, &r);
     o->queue = r.queue;
     o->call.owned = owned_queue_take(&r);
@@ -281,9 +281,9 @@ static void run_open(struct call *call) {
               ? create_reply_queue(o)
               : declare_permitted(&call->by, MAY_CONSUME, "queue", q->name) && queue_open(&call->by, q)))
         return;
-    if (q->settings.no_default == MR_STREAM && !prepare_for_stream(o))
+    if (q->settings.stream && !prepare_for_stream(o))
         return;
-    if (q->settings.no_default != MR_STREAM && o->stream_arguments)
+    if (!q->settings.stream && o->stream_arguments)
         log_event(
             LOG_WARN, EVENT_DECLARE_MISMATCH, q->mailbox,
             "user '%s' consumes queue '%s' with arguments for streams; they have no effect, and its acks "

@@ -6,7 +6,7 @@
 
 #include "amqp/arguments.h"
 #include "amqp/message.h"
-#include "client/lib/exchanges_public.h"
+#include "client/lib/internal.h"
 
 enum { BODY_BYTES_MAX = 65536 };
 
@@ -37,7 +37,7 @@ static bool describe_queue(struct topology_request *r) {
     amqp_write_string(field(r, "name"), r->q.queue.name);
     amqp_write_string(field(r, "vhost"), r->vhost);
     amqp_write_string(field(r, "type"),
-                      queue_type_name(m->settings->no_default == MR_STREAM, m->settings->quorum));
+                      queue_type_name(internal_is_stream(m->declared), m->settings->quorum));
     amqp_write_bool(field(r, "durable"), m->settings->durability == MR_SYNCED);
     amqp_write_bool(field(r, "auto_delete"), m->settings->auto_delete);
     amqp_write_bool(field(r, "exclusive"), m->settings->owner[0]);
@@ -45,8 +45,7 @@ static bool describe_queue(struct topology_request *r) {
     amqp_write_uint(field(r, "consumer_count"), counts.consumers);
     amqp_write_string(field(r, "leader"), m->partitions[0]->leader);
     amqp_write_strings(field(r, "replicas"), m->partitions[0]->replicas, m->partitions[0]->replicas_count);
-    amqp_write_arguments(field(r, "arguments"),
-                         arguments_shown(m->declared->arguments, m->declared->own, &arguments));
+    amqp_write_arguments(field(r, "arguments"), arguments_shown(m->declared, &arguments));
     encoder_free(&arguments);
     amqp_end(&r->result, map, 2 * 11);
     mr_info_free(m);

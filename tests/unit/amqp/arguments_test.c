@@ -8,7 +8,7 @@
 #define TEXT(name, text) ((amqp_table_entry_t){bytes_text(name), field_of_text(bytes_text(text))})
 #define DECLARE(...)     declare((amqp_table_entry_t[]){__VA_ARGS__, {.key = amqp_empty_bytes}})
 
-static mr_settings settings;
+static struct mailbox_settings settings;
 
 static struct wrong_argument read_settings(const amqp_queue_declare_t *m) {
     amqp_pool_t pool;
@@ -31,7 +31,9 @@ Test(arguments, only_transient_queues_that_end_by_themselves_have_durability_non
     for (int flags = 0; flags < 8; flags++) {
         amqp_queue_declare_t m = {.durable = flags & 1, .exclusive = flags & 2, .auto_delete = flags & 4};
         read_settings(&m);
-        cr_expect_eq(settings.durability, m.durable ? MR_SYNCED : flags ? MR_NONE : MR_WRITTEN);
+        cr_expect_eq(settings.durability, m.durable ? DURABILITY_SYNCED
+                                          : flags   ? DURABILITY_NONE
+                                                    : DURABILITY_WRITTEN);
         cr_expect_eq(settings.replicas, 3);
     }
 }
@@ -52,7 +54,7 @@ Test(arguments, limits_of_values) {
     ttl.value.kind = AMQP_FIELD_KIND_U64;
     cr_assert_str_empty(DECLARE(ttl, NUMBER("x-max-priority", 255), NUMBER("x-delivery-limit", -1),
                                 TEXT("x-ha-policy", "all")));
-    cr_expect_eq(settings.ttl_ms, INT64_C(1000) << 27);
+    cr_expect_eq(settings.ttl, USEC_S << 27);
     cr_expect_eq(settings.priorities, 32);
     cr_expect_eq(settings.max_deliveries, 0);
 }
