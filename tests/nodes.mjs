@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Three real nodes with TLS, which system/remote.py runs. They end with this process.
+// Three real nodes with TLS, which support/remote.py runs. They end with this process.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import harness
+import rabbitmq
 
 PEERS = harness.ROOT / '.cache/peers'
 HOST = '127.0.0.1'
@@ -135,31 +136,18 @@ class RabbitMQ(Broker):
     durability = 'quorum queue: synced to the disks of a majority; stream: written by a majority, not synced'
 
     def start(self) -> None:
-        folder, self.ports['amqp'] = self.place.folder, self.free[:self.count]
-        (folder / 'plugins').write_text('[].\n')
-        self.peer_ports = [port + 10 for port in self.ports['amqp']]
-        self.spawn(PEERS / 'bin/epmd', '-address', HOST, '-port', self.free[-1])
-        erlang = dict(PATH=f'{PEERS}/bin:{os.environ["PATH"]}', ERL_EPMD_PORT=str(self.free[-1]))
+        nodes = rabbitmq.Nodes(self.place, prefix=PEERS)
+        self.ports['amqp'], self.peer_ports = self.free[:self.count], nodes.distribution_ports[:self.count]
         if self.tls:
             self.place.cli(f'certificate create --cluster bench --node n={HOST}', self.place.secure)
             self.ports['amqp'] = self.free[5:5 + self.count]
-        for i, port in enumerate(self.free[:self.count]):
-            # a node would wait for listed nodes that start later
-            common = (f'log.file.level = warning\ndistribution.listener.interface = {HOST}\n' +
-                      ''.join(f'cluster_formation.classic_config.nodes.{k} = n{k}@localhost\n' for k in range(i + 1)))
+        for port in self.free[:self.count]:
             secure = (f'listeners.ssl.1 = {HOST}:{port + 5}\nssl_options.certfile = {self.place.secure}/n/admin.crt\n'
                       f'ssl_options.keyfile = {self.place.secure}/n/admin.key\n')
-            (folder / f'{i}.conf').write_text(common + (secure if self.tls else ''))
-            settings = dict(
-                NODENAME=f'n{i}@localhost', NODE_IP_ADDRESS=HOST, NODE_PORT=port, DIST_PORT=port + 10,
-                MNESIA_BASE=folder, LOG_BASE=folder, CONFIG_FILE=folder / f'{i}.conf', CONF_ENV_FILE=os.devnull,
-                ENABLED_PLUGINS_FILE=folder / 'plugins',
-                SERVER_ADDITIONAL_ERL_ARGS='+sbwt none +sbwtdcpu none +sbwtdio none')  # no spinning on shared cores
-            self.spawn(PEERS / 'lib/rabbitmq/sbin/rabbitmq-server', **erlang, RUNNING_UNDER_SYSTEMD='1',
-                       **{f'RABBITMQ_{key}': str(value) for key, value in settings.items()})
+            nodes.add((HOST, port), 'log.file.level = warning\n' + (secure if self.tls else ''))
             self.version = wait_for(port, b'AMQP\0\0\x09\x01', r'versionS....([\d.]+)')
-        harness.run([PEERS / 'lib/rabbitmq/sbin/rabbitmqctl', '-n', 'n0@localhost', 'await_online_nodes',
-                     self.count], env={'HOME': str(folder), **erlang})
+        self.pids += [process.pid for process in nodes.processes]
+        harness.run([PEERS / 'lib/rabbitmq/sbin/rabbitmqctl', 'await_online_nodes', self.count], env=nodes.environment)
 
 
 class Redis(Broker):

@@ -29,7 +29,7 @@ import celery
 import pika
 
 HERE = Path(__file__).resolve().parent
-sys.path += [str(HERE.parent / 'system'), str(HERE.parent / 'differential')]
+sys.path.append(str(HERE.parent / 'support'))
 import compare_report as report  # noqa: E402
 import dispatch_tasks  # noqa: E402
 import harness  # noqa: E402

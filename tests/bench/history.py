@@ -9,7 +9,7 @@ from typing import Any
 
 import singles
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 harness: Any = importlib.import_module('harness')
 
 MIB = 1 << 20

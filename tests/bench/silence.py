@@ -208,22 +208,11 @@ def start_mailroom(cleanup: contextlib.ExitStack, build: Path | None) -> harness
 
 def start_rabbitmq(cleanup: contextlib.ExitStack) -> harness.Cluster:
     """RabbitMQ runs in the place of each node's program."""
-    cluster, prefix, members = three_hosts(cleanup), rabbitmq.install(), ''
-    common, folder = rabbitmq.environment(cluster), cluster.folder / 'rabbitmq'
-    folder.mkdir()
-    (folder / 'plugins').write_text('[].\n')
-    for number, node in enumerate(cluster.nodes):
-        name, config = f'rabbit@{node.address}', node.folder / 'rabbitmq.conf'
-        members += f'cluster_formation.classic_config.nodes.{number} = {name}\n'
-        config.write_text(f'listeners.tcp.1 = {node.address}:{node.amqp_port}\nloopback_users = none\n{members}')
-        env = {**common, 'ERL_EPMD_ADDRESS': node.address, 'RABBITMQ_NODENAME': name, 'RABBITMQ_USE_LONGNAME': 'true',
-               'RABBITMQ_CONFIG_FILE': str(config),
-               'RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS': '+sbwt none +sbwtdcpu none +sbwtdio none'}
-        with node.log_file.open('a') as log:
-            for program in 'bin/epmd', 'lib/rabbitmq/sbin/rabbitmq-server':
-                node.process = cluster.spawn([*node.host.prefix, prefix / program], env=env, stdout=log, stderr=log)
-        node.config['listen'] = {'amqp': node.config['listen']['amqp']}
-        harness.until(node.listening, name, 300)
+    cluster = three_hosts(cleanup)
+    nodes = rabbitmq.Nodes(cluster)
+    for node in cluster.nodes:
+        nodes.add((node.address, node.amqp_port), 'loopback_users = none\n', node.host)
+        node.process = nodes.processes[-1]
     return cluster
 
 

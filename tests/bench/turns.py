@@ -10,7 +10,7 @@ from typing import Any
 
 import singles
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 harness: Any = importlib.import_module('harness')
 
 KINDS = ('native', 'amqp', 'ttl', 'priorities')

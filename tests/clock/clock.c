@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Preloaded into a node: its wall clock is the machine's plus the seconds in the file that CLOCK_FILE names.
- * A test may rewrite the file at any time (tests/system/clocks.py). The file is mapped before the sandbox
+ * A test may rewrite the file at any time (tests/support/clocks.py). The file is mapped before the sandbox
  * closes.
  */
 #include <fcntl.h>

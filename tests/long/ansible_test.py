@@ -9,7 +9,7 @@ import sys
 import types
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 import harness  # noqa: E402
 
 PLAYBOOK = Path(__file__).resolve().parent / 'ansible/tenant.yaml'

@@ -23,48 +23,9 @@ from pathlib import Path
 
 import pika
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
-
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 import harness  # noqa: E402
-
-HERE = Path(__file__).resolve().parent / 'applications'
-INSTALL_S = 900
-
-
-def reports(text):
-    return [json.loads(line) for line in text.splitlines() if line.startswith('{') and line.endswith('}')]
-
-
-class Programs:
-    """Subclasses set `queue`, the commands `worker` and `sender`, and `env`."""
-    delays = replies = reconnects = True
-
-    def setUp(self):
-        self.cluster = self.start(3)
-        self.nodes, self.output = self.cluster.nodes, self.cluster.folder / 'worker'
-
-    def environment(self):
-        return dict(self.env, BROKERS=' '.join(node.amqp_url() for node in self.nodes if node.running()))
-
-    def send(self, *jobs):
-        return reports(harness.run(self.sender, input=''.join(json.dumps(job) + '\n' for job in jobs),
-                                   env={**self.cluster.environment(), **self.environment()}).stdout)
-
-    def work(self):
-        with self.output.open('a') as output:
-            self.process = self.cluster.spawn(self.worker, env=self.environment(), stdout=output,
-                                              stderr=subprocess.STDOUT)
-
-    def done(self, *names):
-        """The worker's reports by name, in their order, once these are among them."""
-        def read():
-            text = self.output.read_text()
-            self.assertIsNone(self.process.poll(), text[-3000:])
-            found = {report['done']: report for report in reports(text)}
-            if not found.keys() >= set(names):
-                raise harness.Failed(text[-3000:])
-            return found
-        return harness.until(read, f'the jobs {names}')
+from frameworks import APPS, INSTALL_S, CeleryPrograms, Programs, reports  # noqa: E402
 
 
 class Application(Programs):
@@ -146,23 +107,6 @@ class Shortages(Programs):
                             lambda: [node.signal(signal.SIGCONT) for node in others], 15)
 
 
-class CeleryPrograms(Programs):
-    queue = 'celery'
-    python = harness.ROOT / '.cache/applications/celery/bin/python'
-    worker = [python, '-m', 'celery', '-A', 'celery_app', 'worker', '--concurrency', '1']
-    sender = [python, HERE / 'celery_app.py']
-    env = {'PYTHONPATH': str(HERE), 'PYTHONDONTWRITEBYTECODE': '1'}
-
-    @classmethod
-    def setUpClass(cls):
-        if cls.python.with_name('celery').exists():
-            return
-        if not shutil.which('micromamba'):
-            raise unittest.SkipTest('Celery 5.6 comes from conda-forge, which needs micromamba')
-        harness.run(['micromamba', 'create', '-qy', '-p', cls.python.parents[1], '-c', 'conda-forge', 'celery=5.6',
-                     'python=3.12'], timeout=INSTALL_S)
-
-
 class Celery(CeleryPrograms, Application, harness.Case):
     pass
 
@@ -177,7 +121,7 @@ class CeleryWithExclusiveQueues(Celery):
 
 class Nest(Application, Shortages, harness.Case):
     queue, delays = 'nest', False
-    worker, sender = (['node', HERE / 'nest_app.cjs', role] for role in ('work', 'send'))
+    worker, sender = (['node', APPS / 'nest_app.cjs', role] for role in ('work', 'send'))
 
     @classmethod
     def setUpClass(cls):
@@ -198,7 +142,7 @@ class Nest(Application, Shortages, harness.Case):
 
 class Symfony(Application, harness.Case):
     queue, env, replies, reconnects = 'messages', {}, False, False
-    worker, sender = (['php', HERE / 'symfony_app.php', role] for role in ('work', 'send'))
+    worker, sender = (['php', APPS / 'symfony_app.php', role] for role in ('work', 'send'))
 
     @classmethod
     def setUpClass(cls):
@@ -239,7 +183,7 @@ class Oslo(Programs, harness.Case):
         if not cls.root.exists() or (cls.root / 'apt').exists():
             cls.install()
         loader = next(cls.root.glob('usr/lib/*/ld-linux*'))
-        cls.program = [loader, '--library-path', loader.parent, cls.root / 'usr/bin/python3', HERE / 'oslo_app.py']
+        cls.program = [loader, '--library-path', loader.parent, cls.root / 'usr/bin/python3', APPS / 'oslo_app.py']
         cls.sender = [*cls.program, 'send']
 
     def serve(self, name, node, readers):

@@ -8,9 +8,9 @@ import time
 import types
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 import harness  # noqa: E402
-from login_queue_test import SASL_AUTH, SASL_OK, sasl_outcome  # noqa: E402
+from logins import SASL_AUTH, SASL_OK, sasl_outcome  # noqa: E402
 
 WRONG = 20
 

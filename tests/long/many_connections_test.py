@@ -12,9 +12,9 @@ from pathlib import Path
 
 from pika import frame, spec
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 import harness  # noqa: E402
-from http_crowd_test import send  # noqa: E402
+from raw_http import send  # noqa: E402
 
 COUNT, QUEUES, WIDE = 10_000, 20, 2047
 

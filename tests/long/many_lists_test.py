@@ -11,9 +11,9 @@ import os
 import sys
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 import harness  # noqa: E402
-from http_crowd_test import CROWD, at_once, send, status_of  # noqa: E402
+from raw_http import CROWD, at_once, send, status_of  # noqa: E402
 
 QUEUES = int(os.environ.get('QUEUES', 10000))
 MEMORY = max(256 << 20, QUEUES * (33 << 10))  # the queues are 80 % of those that the node admits

@@ -8,9 +8,10 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 import harness  # noqa: E402
 import network  # noqa: E402
+import small_disks  # noqa: E402
 
 
 def partitions(cluster, name):
@@ -57,9 +58,7 @@ class Placement(harness.Case):
         network.require()
         cluster = self.start(4, start=False)
         small = cluster['n1']
-        small.data.mkdir()
-        network.sh(f'mount -t tmpfs -o size=256m none {small.data}')
-        self.addCleanup(network.sh, f'umount -l {small.data}')
+        small_disks.mount(small, 256)
         cluster.start()
         cluster.cli('mailbox create q --partitions 8')
         result = cluster.json('bench publish q --size 65536 --count 6400 --rate 120')  # 300 MiB for each node

@@ -15,7 +15,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 import harness  # noqa: E402
 
 README = (harness.ROOT / 'README.md').read_text().replace('x86_64', platform.machine())

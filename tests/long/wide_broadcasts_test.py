@@ -12,11 +12,10 @@ from pathlib import Path
 
 from pika import spec
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
-
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 import harness  # noqa: E402
-from broadcast_test import MIB, Broadcasts, peak  # noqa: E402
-from holding_test import frames  # noqa: E402
+from broadcasts import MIB, Broadcasts, peak  # noqa: E402
+from lean import frames  # noqa: E402
 
 
 class FullSize(Broadcasts):
@@ -29,7 +28,7 @@ class FullSize(Broadcasts):
         self.channel.queue_declare('other')
         wire, body, others = self.wire(spec.Tx.Select()), bytes(size), 0
         wire.socket.sendall(frames('', body, exchange='amq.fanout') + frames(self.queues[-1], b'later'))
-        wire.send(1, spec.Tx.Commit())
+        wire.send_on(1, spec.Tx.Commit())
         while not select.select([wire.socket], [], [], 0)[0]:
             self.channel.basic_publish('', 'other', 'x')
             others += 1

@@ -5,6 +5,7 @@ import collections
 import signal
 
 import harness
+from accounting import Account
 from flows import FLOWING, STORES
 from history import EARLY, clock
 from workers import messages_of
@@ -43,12 +44,22 @@ class Checks:
             self.violate('stuck', f'{error}\n{"".join(explained)}')
 
     def expect(self, flow, where, ids, wanted=lambda message: True):
-        for message in self.history.confirmed(flow):
-            if wanted(message) and message.id not in ids:
-                self.violate('lost', f'{message.id}, confirmed at {clock(message.confirmed)}, never reached {where}')
+        meant = {id: message for id, message in self.sent[flow].items() if wanted(message)}
+        account = Account(meant, [id for id, message in meant.items() if message.confirmed])
         for id in ids:
-            if id not in self.sent[flow] or not wanted(self.sent[flow][id]):
-                self.violate('misrouted', f'{id} reached {where}')
+            account.arrived(id)
+        for id in account.lost():
+            self.violate('lost', f'{id}, confirmed at {clock(meant[id].confirmed)}, never reached {where}')
+        for id in account.invented():
+            self.violate('misrouted', f'{id} reached {where}')
+
+    def deliveries(self, queue):
+        account = Account()
+        for id, deliveries in self.seen[queue].items():
+            for delivery in deliveries:
+                account.arrived(id, as_new=delivery.redelivered is False)
+                account.stored(id, (delivery.copy, delivery.place))
+        return account
 
     def equal(self, what, one, other):
         if one != other:
@@ -68,18 +79,16 @@ class Checks:
                       'native/second'):
             self.equal(f'{queue}: stored and distinct messages', self.counter(queue, 'published'),
                        len(self.seen[queue]))
-            for id, deliveries in self.seen[queue].items():
-                # not "only the first": a slow connection may bring that one last
-                if sum(delivery.redelivered is False for delivery in deliveries) > 1:
-                    times = ', '.join(clock(delivery.time) for delivery in deliveries)
-                    self.violate('redelivered flag', f'{id} came from {queue} at {times}, more than once as new')
+            for id, _ in self.deliveries(queue).unmarked_repeats():
+                times = ', '.join(clock(delivery.time) for delivery in self.seen[queue][id])
+                self.violate('redelivered flag', f'{id} came from {queue} at {times}, more than once as new')
 
     def check_ids_and_delays(self):
         for queue in 'once', 'late', 'native/default', 'native/second':
+            for id in self.deliveries(queue).stored_twice():
+                self.violate('stored twice', f'{id} in {queue}: {self.seen[queue][id]}')
             for id, deliveries in self.seen[queue].items():
                 message = self.sent[id.split('-')[0]][id]
-                if len({(delivery.copy, delivery.place) for delivery in deliveries}) > 1:
-                    self.violate('stored twice', f'{id} in {queue}: {deliveries}')
                 if (early := message.began + message.delay - deliveries[0].time) > EARLY:
                     self.violate('early', f'{id} came at {clock(deliveries[0].time)}, {early:.3f} s early')
 

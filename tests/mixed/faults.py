@@ -8,7 +8,7 @@ import subprocess
 import time
 
 import clocks
-import network
+import small_disks
 import watch
 from history import log, now
 from workers import command
@@ -34,9 +34,7 @@ class Faults:
         self.kinds = [kind for kind in wanted if self.network or kind not in NEED_NAMESPACES]
         self.clocks = {node: clocks.Clock(node) for node in cluster.nodes}
         for node in cluster.nodes if self.network else []:
-            node.data.mkdir()
-            network.sh(f'mount -t tmpfs -o size={DISK_MIB}m,mode=700 none {node.data}')
-            cluster.cleanup.callback(network.sh, f'umount --lazy {node.data}')
+            small_disks.mount(node, DISK_MIB)
 
     def inject(self, end):
         if not self.kinds:

@@ -16,22 +16,17 @@ import threading
 
 import pika
 
-import applications_test as applications
 import harness
 import rabbitmq
 import rights
 import shop
 import tools
+from frameworks import CeleryPrograms, reports
 from shop import NEW, OLD
 
 STEPS = dict(re.findall(r'<!-- step (\w+) -->\n```sh\n(.*?)```', (harness.ROOT / 'docs/from-rabbitmq.md').read_text(),
                         re.S))
 DEAD, HELD = 5, 3  # of invoices.open: rejected, and delivered without an ack
-
-
-def celery():
-    """A function, so that its tests are not run here."""
-    return applications.CeleryWithDefaults
 
 
 def install():
@@ -40,7 +35,7 @@ def install():
         for words in ['update'], ['install', '-y', '--no-install-recommends', *packages]:
             subprocess.run([*(['sudo'] if os.getuid() else []), 'apt-get', '-qq', *words], check=True)
     rabbitmq.install()
-    celery().setUpClass()
+    CeleryPrograms.setUpClass()
 
 
 class Site(harness.Case):
@@ -49,11 +44,11 @@ class Site(harness.Case):
     @classmethod
     def setUpClass(cls):
         cls.place = cls.enterClassContext(harness.Cluster(0, start=False))
-        env, folder = rabbitmq.environment(cls.place), cls.place.folder
+        nodes = rabbitmq.Nodes(cls.place, 'rabbitmq_management, rabbitmq_federation_management')
+        env, folder = nodes.environment, cls.place.folder
         (folder / 'site.json').write_text(json.dumps(shop.definitions()))
-        rabbitmq.start(cls.place, (OLD, 5672), 'rabbitmq_management, rabbitmq_federation_management',
-                       f'management.tcp.ip = {OLD}\nload_definitions = {folder}/site.json\n'
-                       'collect_statistics_interval = 1000\n', env)
+        nodes.add((OLD, 5672), f'management.tcp.ip = {OLD}\nload_definitions = {folder}/site.json\n'
+                               'collect_statistics_interval = 1000\n')
         harness.until(lambda: shop.get(OLD, 'nodes'), "RabbitMQ's management API")
         cls.shell = cls.place.spawn(['bash', '-e'], stdin=subprocess.PIPE, env=dict(
             env, new=NEW, PATH=f'{os.path.dirname(harness.MAILROOMD)}:{env["PATH"]}', MAILROOM_SERVER=None,
@@ -161,7 +156,8 @@ class Move(Site):
         running = self.enterContext(contextlib.ExitStack())
         for name in 'w1', 'w2':
             with (self.place.folder / name).open('a') as output:
-                worker = self.place.spawn([*celery().worker, '--hostname', f'celery@{name}'], env=self.celery(host),
+                worker = self.place.spawn([*CeleryPrograms.worker, '--hostname', f'celery@{name}'],
+                                          env=self.celery(host),
                                           stdout=output, stderr=subprocess.STDOUT)
             running.callback(worker.wait, harness.PATIENCE)
             running.callback(worker.terminate)
@@ -172,7 +168,7 @@ class Move(Site):
                                               'the invoices')
 
     def celery(self, host):
-        return dict(celery().env, BROKERS=shop.url(host, 'celery', 'shop'))
+        return dict(CeleryPrograms.env, BROKERS=shop.url(host, 'celery', 'shop'))
 
     @contextlib.contextmanager
     def publishing(self, host):
@@ -181,7 +177,7 @@ class Move(Site):
             while not stop.wait(0.1):
                 self.tasks.append(f'task {len(self.tasks)}')
                 print(json.dumps(dict(name=self.tasks[-1])), file=sender.stdin, flush=True)
-        sender = self.place.spawn(celery().sender, env=self.celery(host), stdin=subprocess.PIPE,
+        sender = self.place.spawn(CeleryPrograms.sender, env=self.celery(host), stdin=subprocess.PIPE,
                                   stdout=subprocess.DEVNULL)
         stop, feeder = threading.Event(), threading.Thread(target=feed)
         feeder.start()
@@ -195,7 +191,7 @@ class Move(Site):
 
     def done(self):
         return [report['done'] for name in ('w1', 'w2')
-                for report in applications.reports((self.place.folder / name).read_text())]
+                for report in reports((self.place.folder / name).read_text())]
 
     def expect_tasks(self, more=0):
         count = len(self.tasks) + more

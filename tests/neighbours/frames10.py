@@ -8,17 +8,14 @@ import socket
 import struct
 import uuid
 
-import harness
 from proton import Data, Described, symbol, ubyte, uint, ulong
 
-OPEN, BEGIN, ATTACH, FLOW, TRANSFER, DISPOSITION, DETACH, END, CLOSE = range(0x10, 0x19)
-ERROR, ACCEPTED, SOURCE, TARGET, SASL_INIT, SASL_OUTCOME = 0x1d, 0x24, 0x28, 0x29, 0x41, 0x44
+import harness
+from lean10 import (ACCEPTED, ATTACH, BEGIN, DETACH, DISPOSITION, ERROR, FLOW, OPEN, SASL_INIT, SASL_OUTCOME, SOURCE,
+                    TARGET, TRANSFER, described, frame)
+
 PAYLOAD_BYTES = 65_000  # of a frame
 WINDOW = uint(1 << 30)
-
-
-def described(code, *fields):
-    return Described(ulong(code), list(fields))
 
 
 def pieces(body):
@@ -55,10 +52,7 @@ class Connection:
         self.socket.close()
 
     def send(self, code, *fields, payload=b''):
-        data = Data()
-        data.put_object(described(code, *fields))
-        body = data.encode() + payload
-        self.socket.sendall(struct.pack('>IBBH', 8 + len(body), 2, code == SASL_INIT, 0) + body)
+        self.socket.sendall(frame(code, *fields, payload=payload))
 
     def _bytes(self, count):
         while len(self.input) < count:
@@ -81,10 +75,10 @@ class Connection:
             if not (head := self._bytes(8)).startswith(b'AMQP'):
                 body = self._bytes(int.from_bytes(head[:4], 'big') - 8)
         payload = body[data.decode(body):]
-        frame = data.get_object()
-        code, fields = frame.descriptor, frame.value + [None] * 12
+        received = data.get_object()
+        code, fields = received.descriptor, received.value + [None] * 12
         if any(isinstance(field, Described) and field.descriptor == ERROR for field in fields):
-            raise harness.Failed(str(frame.value[-1].value))
+            raise harness.Failed(str(received.value[-1].value))
         if code == FLOW:
             self.window_until = (fields[0] or 0) + fields[1]
             if fields[4] is not None:
@@ -98,9 +92,9 @@ class Connection:
 
     def expect(self, code):
         """The fields and payload of the next such frame."""
-        while (frame := self._frame())[0] != code:
+        while (received := self._frame())[0] != code:
             pass
-        return frame[1:]
+        return received[1:]
 
     def _attach(self, source, target, presettled=False):
         link, self.links = uint(self.links), self.links + 1
@@ -156,8 +150,8 @@ class Connection:
         while not frames:
             if within_ms and not self._has_input(within_ms):
                 return None
-            if (frame := self._frame())[0] == TRANSFER:
-                frames.append(frame[1:])
+            if (received := self._frame())[0] == TRANSFER:
+                frames.append(received[1:])
         while frames[-1][0][5]:
             frames.append(self.expect(TRANSFER))
         return frames[0][0][1], b''.join(payload for _, payload in frames)

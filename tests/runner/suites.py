@@ -152,7 +152,7 @@ def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
 
 def releases_command(jobs: list[Job]) -> list[str]:
     """The command that builds the earlier releases which these jobs use."""
-    command = [sys.executable, 'tests/system/earlier.py']
+    command = [sys.executable, 'tests/support/earlier.py']
     environments = [job.environment for job in jobs if needs_releases(job)]
     if any('TEST_RELEASES' not in environment for environment in environments):
         return command

@@ -3,6 +3,8 @@
 
 import collections
 
+from accounting import Account
+
 NO_OFFSET = 2**64 - 1
 LAST_ACK_S = 2  # AMQP confirms no ack, so the end of a connection may cost those that were sent so long before
 
@@ -35,8 +37,7 @@ class Books:
                 places[r.place].append(r)
             if r.event == 'failed' and not any(d.safe_point <= r.time <= d.over for d in disasters):
                 self.fault('a call of the library failed', [r])
-        for job in results.keys() - jobs.keys():
-            self.fault(f'job {job} was never published', [])
+        self.check_account(jobs, places, results)
         for job, story in jobs.items():
             self.check_job(story, results[job])
         for story in places.values():
@@ -47,6 +48,20 @@ class Books:
 
     def may_be_undone(self, first, last):
         return any(last >= d.safe_point and first <= d.stopped for d in self.disasters)
+
+    def check_account(self, jobs, places, results):
+        account = Account(jobs)
+        for job in results:
+            account.arrived(job)
+        for place, story in places.items():
+            for r in story:
+                account.arrived(r.job, place, as_new=r.event == 'got')
+        for job in account.invented():
+            self.fault(f'job {job} was never published', [])
+        for place in account.shared_places():
+            self.fault('an offset was used twice', places[place])
+        for _, place in account.unmarked_repeats():
+            self.fault('a second delivery was not marked as redelivered', places[place])
 
     def check_job(self, story, arrived):
         self.counts['jobs'] += 1
@@ -68,10 +83,6 @@ class Books:
 
     def check_message(self, story):
         deliveries = [r for r in story if r.event in ('got', 'again')]
-        if len({r.job for r in story}) > 1:
-            self.fault('an offset was used twice', story)
-        if sum(r.event == 'got' for r in deliveries) > 1:
-            self.fault('a second delivery was not marked as redelivered', story)
         for settled in (r for r in story if r.event == 'settled' and r.time < deliveries[-1].time):
             self.counts['undone settlements'] += 1
             if not self.may_be_undone(deliveries[0].time, settled.time):

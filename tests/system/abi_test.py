@@ -6,11 +6,10 @@ import re
 import tempfile
 from pathlib import Path
 
-import earlier
 import harness
-import release_test
+import earlier
 
-LIBRARY = release_test.NEW_LIBRARY
+LIBRARY = earlier.NEW_LIBRARY
 HEADER = harness.ROOT / 'client/include/mailroom.h'
 RELEASES = earlier.CHOSEN
 # In structs that programs pass, padding follows these fields. The list must not grow.
@@ -128,13 +127,13 @@ class Programs(Case):
 
     def compile(self, source, header, *link):
         program = self.cluster.folder / 'program'
-        sanitizers = release_test.with_new_library()['LD_PRELOAD'].split()
+        sanitizers = earlier.with_new_library()['LD_PRELOAD'].split()
         harness.run(['cc', '-O2', '-Wall', '-Werror', '-I', header.parent, '-o', program,
                      Path(__file__).parent / 'abi' / source, *sanitizers, *link])
         return program
 
     def run_with_new_library(self, *command):
-        harness.run(command, env={**self.cluster.environment(), **release_test.with_new_library()})
+        harness.run(command, env={**self.cluster.environment(), **earlier.with_new_library()})
 
     def copies_settings(self, release, *link):
         """Returns the settings of the mailboxes that it has created from its copies."""

@@ -13,6 +13,7 @@ from pika import spec
 from pika.exceptions import AMQPError, ChannelClosedByBroker, ConnectionClosedByBroker, NackError, UnroutableError
 
 import harness
+from lean import guest
 
 DLX, DLK, TTL = 'x-dead-letter-exchange', 'x-dead-letter-routing-key', 'x-message-ttl'
 QUORUM = {'x-queue-type': 'quorum'}
@@ -23,39 +24,6 @@ CONFIG = {'limits': {'segment': '64MiB'}, 'failure': {'timeout': '5s'}}
 
 def bodies(messages):
     return [body.decode() for _, _, body in messages]
-
-
-class Wire:
-    """A connection with channel 1, on which the test chooses every frame."""
-
-    def __init__(self, node, heartbeat=0):
-        self.socket = socket.create_connection((node.address, node.amqp_port), harness.PATIENCE)
-        self.input = self.socket.makefile('rb')
-        self.socket.sendall(b'AMQP\0\0\x09\x01')
-        self.send(0, spec.Connection.StartOk({}, 'PLAIN', '\0guest\0guest'), spec.Connection.TuneOk(0, 0, heartbeat),
-                  spec.Connection.Open())
-        self.send(1, spec.Channel.Open())
-        assert self.methods(4)[-1] == 'Channel.OpenOk'
-
-    def send(self, channel, *methods):
-        self.socket.sendall(b''.join(pika.frame.Method(channel, method).marshal() for method in methods))
-
-    def publish(self, queue, *texts):
-        self.socket.sendall(b''.join(frame.marshal() for text in texts for frame in (
-            pika.frame.Method(1, spec.Basic.Publish(routing_key=queue)),
-            pika.frame.Header(1, len(text), pika.BasicProperties()), pika.frame.Body(1, text.encode()))))
-
-    def frame(self):
-        start = self.input.read(7)
-        return start + self.input.read(struct.unpack('>I', start[3:])[0] + 1)
-
-    def methods(self, count):
-        frames = (frame for frame in iter(self.frame, None) if frame[0] == spec.FRAME_METHOD)
-        return [pika.frame.decode_frame(next(frames))[1].method.NAME for _ in range(count)]
-
-    def close(self):
-        self.input.close()
-        self.socket.close()
 
 
 class Clients(harness.Case):
@@ -79,7 +47,7 @@ class Clients(harness.Case):
         return self.ch.connection.channel()
 
     def wire(self, **options):
-        return self.enterContext(contextlib.closing(Wire(self.cluster.nodes[0], **options)))
+        return self.enterContext(contextlib.closing(guest(self.cluster.nodes[0], **options)))
 
     def fresh(self):
         self.names += 1
@@ -202,7 +170,7 @@ class Behaviour(Clients):
 
     def test_a_lost_connection_leaves_no_exclusive_queue(self):
         wire = self.wire()
-        wire.send(1, spec.Queue.Declare(queue=self.name, exclusive=True))
+        wire.send_on(1, spec.Queue.Declare(queue=self.name, exclusive=True))
         self.assertEqual(wire.methods(1), ['Queue.DeclareOk'])
         wire.close()
         self.gone(self.name)
@@ -210,7 +178,7 @@ class Behaviour(Clients):
     def test_an_auto_delete_queue_waits_for_a_lost_consumer(self):
         queue, wire = self.queue(auto_delete=True), self.wire()
         self.send(queue, 'job')
-        wire.send(1, spec.Basic.Consume(queue=queue))
+        wire.send_on(1, spec.Basic.Consume(queue=queue))
         self.assertEqual(wire.methods(2), ['Basic.ConsumeOk', 'Basic.Deliver'])
         wire.close()
         self.until(lambda: self.far.queue_declare(queue, passive=True).method.consumer_count == 0)
@@ -371,16 +339,16 @@ class Behaviour(Clients):
 
     def test_a_burst_fills_a_queue_exactly(self):
         queue, wire = self.queue({'x-max-length': 3, 'x-overflow': 'reject-publish'}), self.wire()
-        wire.send(1, spec.Confirm.Select())
-        wire.publish(queue, *'abcde')
-        wire.send(1, spec.Channel.Close(200, '', 0, 0))
+        wire.send_on(1, spec.Confirm.Select())
+        wire.publish_texts(queue, *'abcde')
+        wire.send_on(1, spec.Channel.Close(200, '', 0, 0))
         self.assertEqual(list(iter(lambda: wire.methods(1)[0], 'Channel.CloseOk')).count('Basic.Nack'), 2)
         self.holds(queue, *'abc')
 
     def test_a_publisher_may_leave_without_waiting(self):
         wire = self.wire()
-        wire.send(1, spec.Queue.Declare(queue=self.name, nowait=True))
-        wire.publish(self.name, *'abc')
+        wire.send_on(1, spec.Queue.Declare(queue=self.name, nowait=True))
+        wire.publish_texts(self.name, *'abc')
         wire.close()
         self.holds(self.queue(name=self.name, durable=False), *'abc')
 
@@ -396,7 +364,7 @@ class Behaviour(Clients):
             self.skipTest('the limit of descriptors is too low')
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
         queue, wires = self.queue(), [self.wire() for _ in range(4200)]
-        wires[-1].publish(queue, 'last')
+        wires[-1].publish_texts(queue, 'last')
         self.holds(queue, 'last')
         self.assertGreater(len(self.cluster.json('connection list')['connections']), len(wires))
 
@@ -459,7 +427,7 @@ class Behaviour(Clients):
         self.send(queue, 'nobody')
         self.holds(dead, 'nobody')
         got = self.listen(queue, auto_ack=True)
-        self.wire().publish(queue, *['m'] * 100)
+        self.wire().publish_texts(queue, *['m'] * 100)
         self.until(lambda: len(got) == 100)
 
     def test_a_retry_cycle_keeps_the_history(self):
@@ -557,15 +525,15 @@ class Behaviour(Clients):
     def test_crossing_closes_keep_the_connection(self):
         wire = self.wire()
         for confirmation in [spec.Channel.CloseOk()], []:
-            wire.send(1, spec.Basic.Ack(7), spec.Channel.Close(200, '', 0, 0), *confirmation, spec.Channel.Open())
+            wire.send_on(1, spec.Basic.Ack(7), spec.Channel.Close(200, '', 0, 0), *confirmation, spec.Channel.Open())
             self.assertEqual(wire.methods(3), ['Channel.Close', 'Channel.CloseOk', 'Channel.OpenOk'])
 
     def test_update_secret_and_frames_after_the_close(self):
         wire = self.wire()
         wire.socket.sendall(struct.pack('>BHIHHI1sBB', 1, 0, 10, 10, 70, 1, b's', 0, 0xce))
         self.assertEqual(wire.frame()[7:-1], struct.pack('>HH', 10, 71))
-        wire.send(0, spec.Connection.Close(200, '', 0, 0))
-        wire.send(1, *[spec.Basic.Ack(1)] * 10000)
+        wire.send_on(0, spec.Connection.Close(200, '', 0, 0))
+        wire.send_on(1, *[spec.Basic.Ack(1)] * 10000)
         wire.socket.shutdown(socket.SHUT_WR)
         self.assertEqual((wire.methods(1), wire.input.read()), (['Connection.CloseOk'], b''))
 
@@ -582,9 +550,9 @@ class Behaviour(Clients):
         for _ in range(60):
             wire = self.wire()
             for _ in range(r.randrange(12)):
-                wire.send(1, *r.choice(steps))
-                wire.publish(own, *['m'] * r.randrange(3))
-            wire.send(0, spec.Connection.Close(200, '', 0, 0))
+                wire.send_on(1, *r.choice(steps))
+                wire.publish_texts(own, *['m'] * r.randrange(3))
+            wire.send_on(0, spec.Connection.Close(200, '', 0, 0))
             for _ in range(r.randrange(10)):
                 if wire.methods(1)[0].startswith('Connection.'):
                     break
@@ -599,7 +567,7 @@ class Behaviour(Clients):
         queue = self.queue(durable=False)
         self.send(queue, *[bytes(1 << 20)] * 12)
         wire = self.wire(heartbeat=1)
-        wire.send(1, spec.Basic.Consume(queue=queue))
+        wire.send_on(1, spec.Basic.Consume(queue=queue))
         self.assertEqual(wire.methods(2), ['Basic.ConsumeOk', 'Basic.Deliver'])
         self.until(lambda: self.ch.queue_declare(queue, passive=True).method.message_count == 12)
 

@@ -10,11 +10,10 @@ import threading
 from proton import Message, ubyte, uint
 
 import harness
-from bad_frames_test import (ACCEPTED, ATTACH, BEGIN, CLOSE, DETACH, DISPOSITION, END, FLOW, HEADER, MANY, MIB, OPEN,
-                             OPENING, SOURCE, TRANSFER, ZERO, Peer, attach, begin, credit, described, flags, frame,
-                             transfer)
-from holding_test import blocked, stored
-from protocol_errors_test import Case
+from harness import NoCrashCase
+from held_publishers import blocked, stored
+from lean10 import (ACCEPTED, ATTACH, BEGIN, CLOSE, DETACH, DISPOSITION, END, FLOW, HEADER, MANY, MIB, OPEN, OPENING,
+                    SOURCE, TRANSFER, ZERO, Peer, attach, begin, credit, described, flags, frame, transfer)
 
 SETTLED, MORE, ABORTED = 4, 5, 9  # fields of a transfer
 
@@ -48,7 +47,7 @@ def presettled_transfers(number, size, to=None):
                           payload=message[at:at + piece]) for at in range(0, len(message), piece))
 
 
-class WithQueue(Case):
+class WithQueue(NoCrashCase):
     def setUp(self):
         super().setUp()
         self.other = self.enterContext(self.node.pika()).channel()

@@ -8,10 +8,10 @@ from proton import ConnectionException, Delivery, Message, symbol, uint
 from proton.utils import LinkDetached
 
 import harness
-from amqp10_test import Client, Option
-from bad_frames_test import (ATTACH, CLOSE, DISPOSITION, FLOW, MANY, OPEN, HEADER, TRANSFER, ZERO, Peer, attach, begin,
-                             credit, frame, transfer)
-from imported_users_test import definitions, hashed, login
+from lean10 import (ATTACH, CLOSE, DISPOSITION, FLOW, HEADER, MANY, OPEN, TRANSFER, ZERO, Peer, attach, begin, credit,
+                    frame, transfer)
+from logins import definitions, hashed, login
+from proton_client import Client, Option
 
 VOLATILE = Option(lambda link: link.source.capabilities.put_object(symbol('rabbitmq:volatile-queue')))
 

@@ -10,9 +10,9 @@ import types
 import pika
 import proton
 
-import earlier
 import harness
-from definitions_test import WAYS, api, apply, managing
+import earlier
+from declaring import WAYS, api, apply, managing
 
 REFUSALS = harness.Failed, pika.exceptions.AMQPError
 

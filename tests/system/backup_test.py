@@ -10,7 +10,8 @@ import time
 
 import harness
 import network
-from restore_test import consume, files, publish, waiting
+import small_disks
+from backed_up import consume, files, publish, waiting
 
 COUNT = 6000  # more than one reply
 MIB = 1 << 20
@@ -132,8 +133,7 @@ class Room(harness.Case):
     def fill(self, options='', memory='256MiB'):
         cluster = self.start(config={'limits': {'segment': '1MiB', 'message': '128KiB', 'memory': memory}}, start=False)
         self.data = cluster['n1'].data
-        network.sh(f'mkdir {self.data}; mount -t tmpfs -o size=400m,mode=700 none {self.data}')
-        cluster.cleanup.callback(network.sh, f'umount -l {self.data}')
+        small_disks.mount(cluster['n1'], 400)
         cluster.start()
         cluster.cli('mailbox create large')
         cluster.cli(f'mailbox create source {options}')

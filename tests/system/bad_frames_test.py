@@ -2,94 +2,20 @@
 """A bad frame ends only its connection, and what frames leave in memory is bounded."""
 
 import contextlib
-import socket
 import struct
 
 import pika
-from proton import UNDESCRIBED, Array, Data, Described, Message, symbol, uint, ulong, ushort
+from proton import symbol, uint, ushort
 
 import harness
-from amqp091_test import Wire
-from protocol_errors_test import Case, closing
-
-OPEN, BEGIN, ATTACH, FLOW, TRANSFER, DISPOSITION, DETACH, END, CLOSE = range(0x10, 0x19)
-ERROR, ACCEPTED, REJECTED, SOURCE, TARGET, SASL_INIT = 0x1d, 0x24, 0x25, 0x28, 0x29, 0x41
-ZERO, MANY, MIB = uint(0), uint(100000), 1 << 20
-MESSAGE = Message('x').encode()
+from harness import NoCrashCase
+from lean import guest, closing
+from lean10 import (ACCEPTED, ATTACH, BEGIN, CLOSE, DETACH, DISPOSITION, END, ERROR, FLOW, HEADER, MANY, MIB, OPEN,
+                    OPENING, REJECTED, SASL_HEADER, SASL_INIT, ZERO, Peer, attach, begin, credit, described, flags,
+                    frame, transfer)
 
 
-def described(code, *fields):
-    return Described(ulong(code), list(fields))
-
-
-def frame(code, *fields, payload=b'', channel=0):
-    data = Data()
-    data.put_object(described(code, *fields))
-    body = data.encode() + payload
-    return struct.pack('>IBBH', len(body) + 8, 2, code == SASL_INIT, channel) + body
-
-
-def begin(channel=0):
-    return frame(BEGIN, None, ZERO, MANY, MANY, channel=channel)
-
-
-def attach(address=None, receives=False, handle=0, largest=0, properties=None):
-    return frame(ATTACH, f'link{handle}', uint(handle), receives, None, None, described(SOURCE, address),
-                 described(TARGET, address), None, None, ZERO, ulong(largest), None, None, properties)
-
-
-def transfer(number, more=False, message_format=0, payload=MESSAGE):
-    number = None if number is None else uint(number)
-    return frame(TRANSFER, ZERO, number, b'tag', uint(message_format), False, more, payload=payload)
-
-
-def credit(count, handle=0):
-    return frame(FLOW, ZERO, MANY, ZERO, MANY, uint(handle), ZERO, uint(count))
-
-
-def flags(count):
-    return {symbol('flags'): Array(UNDESCRIBED, Data.BOOL, *[True] * count)}
-
-
-HEADER, SASL_HEADER = b'AMQP\0\1\0\0', b'AMQP\3\1\0\0'
-OPENING = HEADER + frame(OPEN, 'test') + begin()
-
-
-class Peer:
-    """An AMQP 1.0 connection on which the test chooses every frame."""
-
-    def __init__(self, node):
-        self.socket = socket.create_connection((node.address, node.amqp_port), harness.PATIENCE)
-        self.input, self.payload, self.frame_size = self.socket.makefile('rb'), b'', 0
-
-    def ask(self, code, *frames):
-        """Sends the frames. Returns the fields of the next frame with this code; None if the connection ends."""
-        with contextlib.suppress(ConnectionError):
-            self.socket.sendall(b''.join(frames))
-        while start := self.input.read(8):
-            if start.startswith(b'AMQP') or not (body := self.input.read(int.from_bytes(start[:4]) - 8)):
-                continue
-            data = Data()
-            self.payload, self.frame_size = body[data.decode(body):], len(start + body)
-            if (got := data.get_object()).descriptor == code:
-                return got.value + [None] * 10
-        return None
-
-    def message(self):
-        parts, handles, more = [], set(), True
-        while more:
-            handle, _, _, _, _, more, *_ = self.ask(TRANSFER)
-            parts.append(self.payload)
-            handles.add(handle)
-        assert len(handles) == 1, 'interleaved messages'
-        return b''.join(parts)
-
-    def close(self):
-        self.input.close()
-        self.socket.close()
-
-
-class Amqp10(Case):
+class Amqp10(NoCrashCase):
     shared = dict(count=1, config={'limits': {'memory': '128MiB'}})
 
     def setUp(self):
@@ -175,7 +101,7 @@ class Amqp10(Case):
         self.assertLess(self.node.memory('amqp') - before, 20 * MIB)
 
 
-class Amqp091(Case):
+class Amqp091(NoCrashCase):
     shared = dict(count=1)
 
     def test_tables_that_consumers_could_not_read(self):
@@ -191,9 +117,9 @@ class Amqp091(Case):
             header = publish + b'\2\0\1' + sized(struct.pack('>HHQH', 60, 0, 0, 0x2000) + table)
             declare = b'\1\0\1' + sized(struct.pack('>HHH', 50, 10, 0) + b'\1q\0' + table)
             for frames in (header, declare):
-                with contextlib.closing(Wire(self.node)) as wire:
+                with contextlib.closing(guest(self.node)) as wire:
                     wire.socket.sendall(frames + b'\xce')
-                    wire.send(1, pika.spec.Channel.Open())
+                    wire.send_on(1, pika.spec.Channel.Open())
                     self.assertIn('fit into them', closing(wire))
 
 

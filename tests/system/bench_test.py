@@ -4,8 +4,8 @@
 import json
 import subprocess
 
-import earlier
 import harness
+import earlier
 
 
 class Bench(harness.Case):

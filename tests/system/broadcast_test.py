@@ -2,9 +2,6 @@
 """One message for many queues arrives everywhere, in order and within the node's memory."""
 
 import contextlib
-import json
-import pathlib
-import re
 import signal
 
 import pika
@@ -12,52 +9,12 @@ import proton
 from pika import spec
 
 import harness
-from amqp091_test import Wire
+from broadcasts import CONFIG, MEMORY, Broadcasts, peak
 from harness import until
-from holding_test import frames, stored
+from held_publishers import stored
+from lean import frames
 
-MIB = 1 << 20
-MEMORY = 128 * MIB
-CONFIG = {'limits': {'memory': f'{MEMORY // MIB}MiB', 'message': '1MiB'}, 'failure': {'timeout': '3s'}}
 LARGE = bytes(range(250)) * 4000
-
-
-def peak(node):
-    """The sum of the most memory that each process has had, without files."""
-    total = 0
-    for pid in node.pids():
-        kib = dict(re.findall(r'(\w+):\s+(\d+) kB', pathlib.Path(f'/proc/{pid}/status').read_text()))
-        total += (int(kib['VmHWM']) - int(kib['RssFile']) - int(kib['RssShmem'])) << 10
-    return total
-
-
-class Broadcasts(harness.Case):
-    def fan_out(self, count, name='q{:05}', nodes=1, config=CONFIG):
-        """Starts a cluster in which so many queues are bound to amq.fanout."""
-        self.node = self.start(nodes, config)['n1']
-        self.queues = [name.format(n) for n in range(count)]
-        path = self.node.data.parent / 'definitions.json'
-        path.write_text(json.dumps({
-            'rabbit_version': '4.2.0',
-            'queues': [dict(vhost='/', name=q, durable=True, auto_delete=False, arguments={}) for q in self.queues],
-            'bindings': [dict(vhost='/', source='amq.fanout', destination=q, destination_type='queue', routing_key='',
-                              arguments={}) for q in self.queues]}))
-        self.node.cli('--timeout 5m definitions apply', str(path), timeout=600)
-        self.channel = self.node.pika().channel()
-        self.channel.confirm_delivery()
-
-    def wire(self, *methods):
-        wire = self.enterContext(contextlib.closing(Wire(self.node)))
-        wire.send(1, *methods)
-        wire.methods(len(methods))
-        return wire
-
-    def expect_everywhere(self, count):
-        for queue in self.queues:
-            until(lambda: self.channel.queue_declare(queue, passive=True).method.message_count == count, queue)
-
-    def take(self, queue, count):
-        return [self.channel.basic_get(queue, auto_ack=True)[2] for _ in range(count)]
 
 
 class Large(Broadcasts):
@@ -123,7 +80,7 @@ class Order(Broadcasts):
         bodies = [b'%d' % n * (9000 if n % 4 == 0 else 1) for n in range(6)]
         for n, body in enumerate(bodies):
             wire.socket.sendall(frames(last, body, exchange='' if n % 3 == 2 else 'amq.fanout'))
-        wire.send(1, spec.Tx.Commit())
+        wire.send_on(1, spec.Tx.Commit())
         self.assertEqual(wire.methods(1), ['Tx.CommitOk'])
         self.assertEqual(self.take(self.queues.pop(), 6), bodies)
         self.expect_everywhere(4)
@@ -141,7 +98,7 @@ class Order(Broadcasts):
         self.channel.basic_publish('amq.fanout', '', 'known')
         wire, first = self.wire(spec.Tx.Select()), self.queues[0]
         wire.socket.sendall(frames(first, b'direct', exchange='') + frames('', b'to all', exchange='amq.fanout'))
-        wire.send(1, spec.Tx.Commit())
+        wire.send_on(1, spec.Tx.Commit())
         self.assertEqual(wire.methods(1), ['Tx.CommitOk'])
         self.assertEqual(self.take(first, 3), [b'known', b'direct', b'to all'])
 
@@ -177,7 +134,7 @@ class Stuck(Broadcasts):
         wire.socket.sendall(frames('', LARGE, exchange='amq.fanout') * 5)
         until(lambda: all(stored(self.node, name) == 5 for name in healthy), 'the copies that can be stored')
         lost.start()
-        wire.send(1, spec.Channel.Close(200, '', 0, 0))
+        wire.send_on(1, spec.Channel.Close(200, '', 0, 0))
         self.assertEqual(set(iter(lambda: wire.methods(1)[0], 'Channel.CloseOk')), {'Basic.Ack'})
         self.assertEqual({stored(self.node, name) for name in names}, {5})
 

@@ -6,8 +6,8 @@ import datetime
 import json
 import time
 
-import clocks
 import harness
+import clocks
 
 HOUR = 3600
 

@@ -8,7 +8,7 @@ import pika
 import proton
 
 import harness
-from imported_users_test import definitions, hashed
+from logins import definitions, hashed
 
 
 def close(connection):

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import harness
 import network
-from cut_off_test import CLOSING, Case
+from cut_offs import CLOSING, Case
 from harness import until
 
 MOVE_SECONDS = 30  # left to itself, Proton waits at least a minute

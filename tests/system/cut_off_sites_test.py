@@ -5,7 +5,7 @@ import pika
 
 import harness
 import two_sites
-from cut_off_test import CLOSING, EVENT
+from cut_offs import CLOSING, EVENT
 from harness import until
 
 

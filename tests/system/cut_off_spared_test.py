@@ -4,8 +4,9 @@
 import signal
 import time
 
+import harness  # noqa: F401 (makes tests/support importable)
 import network
-from cut_off_test import EVENT, Case
+from cut_offs import EVENT, Case
 
 LIMIT = 4  # seconds
 CONFIG = {'amqp': {'close_when_cut_off': f'{LIMIT}s'}}

@@ -12,13 +12,10 @@ import proton.utils
 
 import harness
 import network
-from amqp091_test import Wire
+from cut_offs import CLOSING, EVENT, REASON, Case
 from harness import until
-from holding_test import MIB, frames
-
-CLOSING = {'amqp': {'close_when_cut_off': '2s'}}
-REASON = 'CONNECTION_FORCED - this node is cut off'
-EVENT = 'has reached no majority for'
+from held_publishers import MIB
+from lean import guest, frames
 
 
 class Mover(proton.handlers.MessagingHandler):
@@ -34,28 +31,6 @@ class Mover(proton.handlers.MessagingHandler):
     def on_connection_opened(self, event: proton.Event) -> None:
         self.reached = event.connection.connected_address
         event.connection.close()
-
-
-class Case(harness.Case):
-    def setUp(self) -> None:
-        super().setUp()
-        self.net = self.enterContext(network.Network())
-
-    def proton(self, node: harness.Node) -> proton.utils.BlockingConnection:
-        connection = node.proton()
-        self.addCleanup(lambda: connection.conn and connection.conn.transport.close_tail())
-        return connection
-
-    def expect_close(self, connection: pika.BlockingConnection) -> None:
-        with self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, f'320.*{REASON}'):
-            connection.sleep(harness.PATIENCE)
-
-    def expect_refusal(self, node: harness.Node) -> None:
-        self.assertRaisesRegex(pika.exceptions.AMQPConnectionError, f'320.*{REASON}', node.pika)
-        self.assertRaises(proton.ConnectionException, node.proton)
-
-    def await_contact(self, node: harness.Node, reaches: bool = True) -> None:
-        until(lambda: node.metric('mailroom_reaches_cluster') == reaches, f'a change of the contact of {node}')
 
 
 class Leaving(Case):
@@ -102,7 +77,7 @@ class Leaving(Case):
         reload = [lost.program, '--config', lost.config_file, '--reload']
         harness.run(reload)
         self.assertEqual(len(lost.pids('amqp')), 2)
-        unread = self.enterContext(contextlib.closing(Wire(lost)))
+        unread = self.enterContext(contextlib.closing(guest(lost)))
         self.net.cut(lost, both_ways=False)
         unread.socket.settimeout(1)
         with self.assertRaises(TimeoutError):

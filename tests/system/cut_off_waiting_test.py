@@ -4,8 +4,9 @@
 import pika
 import proton.utils
 
+import harness  # noqa: F401 (makes tests/support importable)
 import network
-from cut_off_test import Case
+from cut_offs import Case
 from harness import until
 
 

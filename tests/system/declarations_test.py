@@ -11,8 +11,8 @@ import yaml
 from proton import Message
 from proton.reactor import AtMostOnce
 
-import earlier
 import harness
+import earlier
 
 TTL = 'x-message-ttl'
 ACCEPTED, REFUSED = (200, 200, 204), (406, 409, 400)

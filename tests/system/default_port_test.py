@@ -4,8 +4,8 @@
 import socket
 import time
 
-import earlier
 import harness
+import earlier
 import network
 
 PORT, TLS_PORT = 5672, 5671

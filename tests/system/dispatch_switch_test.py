@@ -3,11 +3,11 @@
 
 import json
 
-import earlier
 import harness
+import earlier
 import two_sites
 from harness import Failed, until
-from trial_features_test import FINISH, amqp10, amqp091, apply, http, rabbitmq, run_as, run_with_checkpoint
+from trials import FINISH, amqp091, amqp10, apply, http, rabbitmq, run_as, run_with_checkpoint
 
 TURNS, LOAD = 'round-robin', 'least-loaded'
 STRICT = {'amqp': {'strict_declarations': True}}

@@ -3,9 +3,9 @@
 
 import json
 
-import earlier
 import harness
-from definitions_test import api
+import earlier
+from declaring import api
 
 ARGUMENTS = (
     {'a': 'text'},

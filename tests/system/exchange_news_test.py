@@ -7,8 +7,8 @@ import subprocess
 import pika
 from pika import spec
 
-import earlier
 import harness
+import earlier
 import lean
 from many_bindings import bind_all
 

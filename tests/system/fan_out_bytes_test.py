@@ -5,7 +5,7 @@ import os
 
 import harness
 import two_sites
-from fan_out_test import CONFIG, SIZE, Case, bind, confirming, publish, received
+from fan_outs import CONFIG, SIZE, Case, bind, confirming, publish, received
 from harness import until
 
 BEYOND_CACHE = 5 << 20  # of a replica

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """One full node of three is no worse than a dead one, while the others have clear room."""
-import earlier
 import harness
+import earlier
 import network
 import small_disks
 from harness import until

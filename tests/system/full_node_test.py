@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node whose disk has no free byte starts, stops, and recovers when room is made."""
-import earlier
 import harness
+import earlier
 import network
 import small_disks
 from harness import until

@@ -9,94 +9,24 @@ import socket
 
 import pika
 from pika import spec
-from proton import Delivery, Message
+from proton import Message
 from proton.reactor import AtMostOnce
 
 import harness
 import network
-from amqp091_test import Wire
+import small_disks
 from harness import until
+from held_publishers import BEYOND_BUFFERS, MIB, Publishers, blocked, stored
+from lean import frames
 
-MIB = 1 << 20
 SMALL = {'limits': {'memory': '128MiB', 'message': '1MiB'}, 'failure': {'timeout': '3s'}}
-BEYOND_BUFFERS = 60  # MiB: a node reads 16 of a blocked connection, and the kernel's buffers can grow to 36
-TEXTS = [str(i) for i in range(20)]
-
-
-def frames(queue, body, channel=1, exchange=''):
-    parts = [pika.frame.Body(channel, body[at:at + 100000]) for at in range(0, len(body), 100000)]
-    return b''.join(frame.marshal() for frame in (
-        pika.frame.Method(channel, spec.Basic.Publish(exchange=exchange, routing_key=queue)),
-        pika.frame.Header(channel, len(body), pika.BasicProperties()), *parts))
-
-
-def blocked(node):
-    """The reasons of the node's blocked connections."""
-    return [c['blocked'] for c in node.json('connection list')['connections'] if c['blocked']]
-
-
-def stored(node, mailbox):
-    return node.json('mailbox show', mailbox)['partitions'][0]['messages']
-
-
-class Publishers(harness.Case):
-    def wire(self, node, *methods, **options):
-        wire = self.enterContext(contextlib.closing(Wire(node, **options)))
-        wire.send(1, *methods)
-        wire.methods(len(methods))
-        return wire
-
-    def proton(self, node):
-        connection = node.proton()
-        self.addCleanup(lambda: connection.conn and connection.conn.transport.close_tail())
-        return connection
-
-    def expect_held(self, node, begin, end, reason):
-        """Publishes in every way between begin() and end(). All messages arrive once and in order."""
-        queues = ['plain', 'confirmed', 'committed', 'left', 'right', 'one', 'settled']
-        connection, notices = node.pika(), []
-        connection.add_on_connection_blocked_callback(lambda _, frame: notices.append(frame.method.reason))
-        connection.add_on_connection_unblocked_callback(lambda *_: notices.append('unblocked'))
-        channel = connection.channel()
-        for queue in queues:
-            channel.queue_declare(queue, durable=True)
-        for queue in ('left', 'right'):
-            channel.queue_bind(queue, 'amq.fanout')
-        confirmed, committed = self.wire(node, spec.Confirm.Select()), self.wire(node, spec.Tx.Select())
-        one = self.proton(node)
-        sender, settled = one.create_sender('one'), one.create_sender('settled', options=AtMostOnce())
-        begin()
-        deliveries = []
-        for text in TEXTS:
-            channel.basic_publish('', 'plain', text)
-            channel.basic_publish('amq.fanout', '', text)
-            confirmed.publish('confirmed', text)
-            committed.publish('committed', text)
-            deliveries.append(sender.link.send(Message(text.encode(), inferred=True)))
-            settled.send(Message(text.encode(), inferred=True))
-        committed.send(1, spec.Tx.Commit())
-        one.wait(lambda: not sender.link.queued and not settled.link.queued and not one.conn.transport.pending())
-        until(lambda: connection.process_data_events() or notices, 'connection.blocked')
-        self.assertEqual(notices, [reason])
-        end()
-        until(lambda: connection.process_data_events() or notices[-1] == 'unblocked', 'connection.unblocked')
-        self.assertEqual(committed.methods(1), ['Tx.CommitOk'])
-        confirmed.send(1, spec.Channel.Close(200, '', 0, 0))
-        self.assertEqual(set(iter(lambda: confirmed.methods(1)[0], 'Channel.CloseOk')), {'Basic.Ack'})
-        one.wait(lambda: all(d.remote_state for d in deliveries))
-        self.assertEqual({d.remote_state for d in deliveries}, {Delivery.ACCEPTED})
-        for queue in queues:
-            until(lambda: stored(node, queue) >= len(TEXTS), f'the messages of {queue}')
-            channel.basic_publish('', queue, 'end')
-            self.assertEqual([m['body'] for m in node.consume(queue, len(TEXTS) + 1)], [*TEXTS, 'end'], queue)
 
 
 class Shortages(Publishers):
     def test_full_disk(self):
         cluster = self.start(start=False)
         node = cluster['n1']
-        network.sh(f'mkdir {node.data}; mount -t tmpfs -o size=400m,mode=700 none {node.data}')
-        cluster.cleanup.callback(network.sh, f'umount -l {node.data}')
+        small_disks.mount(node, 400)
         cluster.start()
         node.cli('mailbox create probe')
 
@@ -129,7 +59,7 @@ class Shortages(Publishers):
         for other in others:
             other.kill()
         wire = self.wire(node, heartbeat=2)
-        wire.send(1, spec.Exchange.Declare(exchange='x', type='direct'))
+        wire.send_on(1, spec.Exchange.Declare(exchange='x', type='direct'))
         for _ in range(11):  # a second each; the client library gives up after 10
             self.assertEqual(wire.frame()[0], spec.FRAME_HEARTBEAT)
         others[0].start()
@@ -144,8 +74,8 @@ class Shortages(Publishers):
         node = self.start()['n1']
         node.pika().channel().queue_declare('q', arguments={'x-max-length-bytes': 9, 'x-overflow': 'reject-publish'})
         wire = self.wire(node)
-        wire.publish('q', 'a', 'far too long', 'b', 'also too long', 'c')
-        wire.send(1, spec.Queue.Declare(queue='q', passive=True))
+        wire.publish_texts('q', 'a', 'far too long', 'b', 'also too long', 'c')
+        wire.send_on(1, spec.Queue.Declare(queue='q', passive=True))
         self.assertEqual(wire.methods(1), ['Queue.DeclareOk'])
         one = self.proton(node)
         sender = one.create_sender('q', options=AtMostOnce())
@@ -190,29 +120,29 @@ class WithoutLeader(Publishers):
         self.node.cli('publish healthy job')
         wire = self.wire(self.node, spec.Confirm.Select(), spec.Basic.Get(queue='healthy'))
         for channel, mode in ((2, spec.Tx.Select()), (3, spec.Basic.Qos())):
-            wire.send(channel, spec.Channel.Open(), mode)
+            wire.send_on(channel, spec.Channel.Open(), mode)
             wire.methods(2)
         for channel in (1, 2, 3):
             wire.socket.sendall(frames(self.stuck[0], b'held', channel))
-        wire.send(2, spec.Tx.Commit())
-        wire.send(3, spec.Channel.Close(200, '', 0, 0))
+        wire.send_on(2, spec.Tx.Commit())
+        wire.send_on(3, spec.Channel.Close(200, '', 0, 0))
         until(lambda: blocked(self.node), 'a blocked connection')
-        wire.send(1, spec.Basic.Ack(1))
+        wire.send_on(1, spec.Basic.Ack(1))
         until(lambda: stored(self.node, 'healthy') == 0, 'the ack')
-        wire.publish('healthy', 'more')
+        wire.publish_texts('healthy', 'more')
         self.assertEqual(wire.methods(1), ['Basic.Ack'])
-        wire.send(1, spec.Queue.Delete(queue=self.stuck[0]))
+        wire.send_on(1, spec.Queue.Delete(queue=self.stuck[0]))
         self.assertCountEqual(wire.methods(4), ['Queue.DeleteOk', 'Basic.Ack', 'Tx.CommitOk', 'Channel.CloseOk'])
         until(lambda: not blocked(self.node), 'the end of the wait')
 
     def test_an_unread_connection_keeps_its_life_and_its_leases(self):
         self.node.cli('mailbox create jobs --ack-timeout 4s')
         wire = self.wire(self.node, heartbeat=2)
-        wire.publish(self.stuck[0], 'first')
+        wire.publish_texts(self.stuck[0], 'first')
         until(lambda: wire.socket.sendall(pika.frame.Heartbeat().marshal()) or blocked(self.node))
-        wire.publish('jobs', 'job')
-        wire.send(1, spec.Basic.Get(queue='jobs'))
-        until(lambda: wire.methods(1) == ['Basic.GetOk'] or wire.send(1, spec.Basic.Get(queue='jobs')))
+        wire.publish_texts('jobs', 'job')
+        wire.send_on(1, spec.Basic.Get(queue='jobs'))
+        until(lambda: wire.methods(1) == ['Basic.GetOk'] or wire.send_on(1, spec.Basic.Get(queue='jobs')))
         sent = self.flood(wire, self.stuck[0], BEYOND_BUFFERS, pika.frame.Method(1, spec.Basic.Ack(1)).marshal())
         for _ in range(8):  # at least a second each
             until(lambda: wire.frame()[0] == spec.FRAME_HEARTBEAT)

@@ -9,7 +9,7 @@ import threading
 from pathlib import Path
 
 import harness
-from http_crowd_test import send
+from raw_http import send
 
 MIB = 1 << 20
 MEMORY = 128 * MIB

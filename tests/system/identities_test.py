@@ -9,10 +9,10 @@ import json
 import pika
 import proton
 
-import earlier
 import harness
+import earlier
 import network
-from imported_users_test import ALL, definitions, hashed, login
+from logins import ALL, definitions, hashed, login
 
 
 def salted(name, password):

@@ -1,35 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Users from RabbitMQ's definitions: their names, passwords, tags and permissions."""
 
-import base64
 import concurrent.futures
-import hashlib
 import json
-import os
 import types
 
 import pika
 import proton.utils
 
-import earlier
 import harness
-
-ALL = '.*', '.*', '.*'
-
-
-def login(name, password='secret'):
-    return types.SimpleNamespace(name=name, secret=password)
-
-
-def hashed(name, password='secret', method='sha256', tags=''):
-    salt = os.urandom(4)
-    text = base64.b64encode(salt + hashlib.new(method, salt + password.encode()).digest()).decode()
-    return dict(name=name, password_hash=text, hashing_algorithm=f'rabbit_password_hashing_{method}', tags=tags)
-
-
-def definitions(users, permissions, **more):
-    return json.dumps(dict(more, rabbit_version='4.2.5', users=users, permissions=[
-        dict(zip(('user', 'vhost', 'configure', 'write', 'read'), p)) for p in permissions]))
+import earlier
+from logins import ALL, definitions, hashed, login
 
 
 class Imported(harness.Case):

@@ -10,8 +10,8 @@ import threading
 
 import pika
 
-import earlier
 import harness
+import earlier
 import network
 from harness import until
 

@@ -12,8 +12,8 @@ import socket
 import ssl
 import struct
 
-import earlier
 import harness
+import earlier
 from harness import until
 
 HELLO, WELCOME, FAIL, CENSUS_ASK = 1, 2, 3, 115

@@ -3,30 +3,13 @@
 
 import concurrent.futures
 import signal
-import socket
-import struct
 
 import pika
 
 import harness
+from logins import SASL_AUTH, SASL_OK, SASL_TEMP, sasl_outcome
 
-SASL_OK, SASL_AUTH, SASL_TEMP = 0, 1, 4
 USERS = 40  # more than are checked at a time for one address
-
-
-def sasl_outcome(node, user):
-    """The code with which an AMQP 1.0 login ends."""
-    response = f'\0{user.name}\0{user.secret}'.encode()
-    fields = b'\xa3\x05PLAIN\xa0' + bytes([len(response)]) + response
-    init = b'\0\x53\x41\xc0' + bytes([len(fields) + 1, 2]) + fields
-    with socket.create_connection((node.address, node.amqp_port), harness.PATIENCE) as plain:
-        with node.cluster.ssl_context().wrap_socket(plain, server_hostname=node.address) as secured:
-            secured.sendall(b'AMQP\3\1\0\0' + struct.pack('>IBBH', len(init) + 8, 2, 1, 0) + init)
-            replies = secured.makefile('rb')
-            replies.read(8)
-            for _ in ('mechanisms', 'outcome'):
-                frame = replies.read(int.from_bytes(replies.read(4), 'big') - 4)
-            return frame[frame.rindex(b'\x50') + 1]
 
 
 def outcome_091(node, user):

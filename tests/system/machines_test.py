@@ -8,8 +8,8 @@ import socket
 import unittest
 from pathlib import Path
 
-import clocks
 import harness
+import clocks
 
 USER = ['--map-root-user'] if os.getuid() else []
 PROCESS_1 = ['unshare', *USER, '--pid', '--kill-child']

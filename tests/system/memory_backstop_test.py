@@ -1,15 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Connections that are closed for memory: above the node's limit, and after they have stalled their host."""
 
-import client_memory_test
-import harness
-from client_memory_test import LARGE, MIB, in_background
-from harness import until
-from holding_test import blocked, frames
 from pika import spec
 
+import harness
+from harness import until
+from held_publishers import blocked
+from lean import frames
+from small_hosts import LARGE, MIB, Hosts, in_background
 
-class Closes(client_memory_test.Hosts):
+
+class Closes(Hosts):
     def limit(self, memory):
         self.node.configure({'limits': {'memory': memory}})
         self.node.cli('node reload n1')

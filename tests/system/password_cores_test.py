@@ -9,7 +9,7 @@ import types
 from pathlib import Path
 
 import harness
-from login_queue_test import SASL_OK, sasl_outcome
+from logins import SASL_OK, sasl_outcome
 
 HASH_KIB = 64 * 1024
 USERS = [types.SimpleNamespace(name=f'user{n}', secret='a rather long password') for n in range(4)]

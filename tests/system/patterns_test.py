@@ -7,8 +7,8 @@ import urllib.parse
 import pika
 
 import harness
-from http_crowd_test import send
-from imported_users_test import ALL, definitions, login
+from logins import ALL, definitions, login
+from raw_http import send
 
 LONG = 'invoice_created_' * 15
 SLOW = r'\w+.*\.(dlq|retry)$'  # tens of milliseconds on LONG

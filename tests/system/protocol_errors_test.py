@@ -3,7 +3,6 @@
 
 import contextlib
 import json
-import socket
 import struct
 import uuid
 
@@ -15,52 +14,20 @@ from proton.reactor import AtMostOnce
 from proton.utils import LinkDetached
 
 import harness
-from amqp091_test import Wire
+from harness import NoCrashCase
+from lean import stranger, guest, closing, reply
 
 Basic, Channel, Connection = spec.Basic, spec.Channel, spec.Connection
 
 
-class Stranger(Wire):
-    """A connection that has only sent the protocol's header."""
-
-    def __init__(self, node):
-        self.socket = socket.create_connection((node.address, node.amqp_port), harness.PATIENCE)
-        if node.cluster.tls:
-            self.socket = node.cluster.ssl_context().wrap_socket(self.socket, server_hostname=node.address)
-        self.input = self.socket.makefile('rb')
-        self.socket.sendall(b'AMQP\0\0\x09\x01')
-
-
-def reply(wire, *names):
-    """The next method with one of these names."""
-    while True:
-        method = getattr(pika.frame.decode_frame(wire.frame())[1], 'method', None)
-        if method and method.NAME in names:
-            return method
-
-
-def closing(wire):
-    method = reply(wire, 'Channel.Close', 'Connection.Close')
-    return f'{method.NAME} {method.reply_code} {method.reply_text}'
-
-
-class Case(harness.Case):
-    def setUp(self):
-        super().setUp()
-        self.node = self.cluster['n1']
-
-    def tearDown(self):
-        self.assertEqual(self.node.json('node deaths n1')['deaths'], [])
-
-
-class Amqp091(Case):
+class Amqp091(NoCrashCase):
     shared = dict(count=1)
 
-    def expect(self, pattern, *frames, kind=Wire):
+    def expect(self, pattern, *frames, kind=guest):
         """A method without a frame goes to channel 1, or to 0 before the login."""
         with self.subTest(pattern), contextlib.closing(kind(self.node)) as wire:
             for frame in frames:
-                frame = Method(int(kind is Wire), frame) if isinstance(frame, pika.amqp_object.Method) else frame
+                frame = Method(int(kind is guest), frame) if isinstance(frame, pika.amqp_object.Method) else frame
                 wire.socket.sendall(frame if isinstance(frame, bytes) else frame.marshal())
             self.assertRegex(closing(wire), pattern)
 
@@ -99,21 +66,21 @@ class Amqp091(Case):
 
     def test_wrong_handshakes(self):
         login = Connection.StartOk({}, 'PLAIN', '\0guest\0guest')
-        self.expect('403 .*PLAIN, AMQPLAIN or ANONYMOUS', Connection.StartOk({}, 'GSSAPI', ''), kind=Stranger)
-        self.expect('403 .*PLAIN, AMQPLAIN or ANONYMOUS', Connection.StartOk({}, 'AMQPLAIN', '\5LOG'), kind=Stranger)
-        self.expect('530 .*frame_max 100', login, Connection.TuneOk(0, 100), kind=Stranger)
-        self.expect('530 .*zero byte', login, Connection.TuneOk(), Connection.Open('a\0b'), kind=Stranger)
+        self.expect('403 .*PLAIN, AMQPLAIN or ANONYMOUS', Connection.StartOk({}, 'GSSAPI', ''), kind=stranger)
+        self.expect('403 .*PLAIN, AMQPLAIN or ANONYMOUS', Connection.StartOk({}, 'AMQPLAIN', '\5LOG'), kind=stranger)
+        self.expect('530 .*frame_max 100', login, Connection.TuneOk(0, 100), kind=stranger)
+        self.expect('530 .*zero byte', login, Connection.TuneOk(), Connection.Open('a\0b'), kind=stranger)
 
     def test_recover_flow_and_access_request(self):
-        wire = self.enterContext(contextlib.closing(Wire(self.node)))
-        wire.send(1, spec.Access.Request(), Channel.Flow(True), spec.Queue.Declare(queue=self.name))
+        wire = self.enterContext(contextlib.closing(guest(self.node)))
+        wire.send_on(1, spec.Access.Request(), Channel.Flow(True), spec.Queue.Declare(queue=self.name))
         self.assertEqual(wire.methods(3), ['Access.RequestOk', 'Channel.FlowOk', 'Queue.DeclareOk'])
-        wire.publish(self.name, 'again')
-        wire.send(1, Basic.Consume(queue=self.name))
+        wire.publish_texts(self.name, 'again')
+        wire.send_on(1, Basic.Consume(queue=self.name))
         self.assertFalse(reply(wire, 'Basic.Deliver').redelivered)
-        wire.send(1, Basic.Recover(True))
+        wire.send_on(1, Basic.Recover(True))
         self.assertEqual(sorted(wire.methods(2)), ['Basic.Deliver', 'Basic.RecoverOk'])
-        wire.send(1, Basic.RecoverAsync(True))
+        wire.send_on(1, Basic.RecoverAsync(True))
         self.assertTrue(reply(wire, 'Basic.Deliver').redelivered)
 
     def test_one_channel_gets_from_more_queues_than_it_keeps_open(self):
@@ -130,7 +97,7 @@ class Amqp091(Case):
         harness.until(lambda: self.cluster.json('mailbox show', queues[0])['partitions'][0]['messages'] == 0, 'the ack')
 
 
-class Amqp10(Case):
+class Amqp10(NoCrashCase):
     shared = dict(count=1)
 
     def setUp(self):
@@ -181,7 +148,7 @@ class Amqp10(Case):
             self.assertIn(cause, delivery.remote.condition.description)
 
 
-class WithLogins(Case):
+class WithLogins(NoCrashCase):
     shared = dict(count=1, tls=True)
 
     def test_amqplain_checks_the_secret(self):
@@ -189,8 +156,8 @@ class WithLogins(Case):
         for secret, expected in (admin.secret, 'Connection.Tune'), ('wrong', 'Connection.Close'):
             pieces = []
             pika.data.encode_table(pieces, {'LOGIN': admin.name, 'PASSWORD': secret})
-            with contextlib.closing(Stranger(self.node)) as wire:
-                wire.send(0, Connection.StartOk({}, 'AMQPLAIN', b''.join(pieces[1:])))
+            with contextlib.closing(stranger(self.node)) as wire:
+                wire.send_on(0, Connection.StartOk({}, 'AMQPLAIN', b''.join(pieces[1:])))
                 self.assertEqual(wire.methods(2), ['Connection.Start', expected])
 
     def ask(self, method, path, body=None):

@@ -7,8 +7,8 @@ import json
 import types
 from concurrent.futures import ThreadPoolExecutor
 
-import earlier
 import harness
+import earlier
 
 ALL = dict(configure='.*', write='.*', read='.*')
 

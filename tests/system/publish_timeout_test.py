@@ -7,7 +7,8 @@ from proton import Delivery, Message
 
 import harness
 from harness import until
-from holding_test import BEYOND_BUFFERS, MIB, Publishers, frames, stored
+from held_publishers import BEYOND_BUFFERS, MIB, Publishers, stored
+from lean import frames
 
 CONFIG = {'amqp': {'publish_timeout': '1s'}, 'limits': {'memory': '64MiB', 'message': '1MiB'}}
 
@@ -29,8 +30,8 @@ class Timeout(Publishers):
         sender = one.create_sender('q')
         begin()
         for wire in (plain, confirmed, committed):
-            wire.publish('q', 'held')
-        committed.send(1, spec.Tx.Commit())
+            wire.publish_texts('q', 'held')
+        committed.send_on(1, spec.Tx.Commit())
         confirmed.socket.sendall(frames('', b'held', exchange='amq.fanout'))
         outcome = sender.send(Message('held'), error_states=[]).remote_state
         self.assertIn(outcome, (Delivery.RELEASED, Delivery.MODIFIED))
@@ -39,7 +40,8 @@ class Timeout(Publishers):
         self.assertEqual(set(confirmed.methods(2 + BEYOND_BUFFERS)), {'Basic.Nack'})
         end()
         sent = []
-        until(lambda: sent.append(confirmed.publish('q', 'later')) or confirmed.methods(1) == ['Basic.Ack'], 'an ack')
+        until(lambda: sent.append(confirmed.publish_texts('q', 'later')) or confirmed.methods(1) == ['Basic.Ack'],
+              'an ack')
         return len(sent)
 
     def test_full_memory(self):

@@ -5,24 +5,14 @@ import json
 import signal
 import subprocess
 
-import earlier
-import harness
-import lean
-import site_promotion_test
-import two_sites
 from pika import spec
 
-
-def create(client, name, words=''):
-    client.cli(f'mailbox create {name} --stream {words}')
-
-
-def publish(client, name, count, size=1, **options):
-    client.cli(f'publish {name} --lines', input=''.join(f'{i:0{size}}\n' for i in range(count)), **options)
-
-
-def places(messages):
-    return [(message['offset'], message['time'], message['body']) for message in messages]
+import harness
+import earlier
+import lean
+import two_sites
+from stream_steps import create, places, publish
+from two_sites import await_safe_point, promote
 
 
 class Reader:
@@ -184,12 +174,12 @@ class Faults(Case):
         sites.await_state('following')
         sites.cli('site switch west')
         got += send(sites.west, 'switched')
-        site_promotion_test.await_safe_point(sites.east)
+        await_safe_point(sites.east)
         sites.east.kill()
         send(sites.west, 'stranded')
         sites.west.kill()
         sites.east.start()
-        site_promotion_test.promote(sites.east)
+        promote(sites.east)
         got += send(sites.east, 'promoted')
         self.assertEqual([(offset >= 2**40, body) for offset, _, body in got],
                          [(False, 'first'), (False, 'switched'), (True, 'promoted')])

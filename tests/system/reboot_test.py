@@ -5,9 +5,10 @@ import shutil
 import socket
 import uuid
 
-import earlier
 import harness
+import earlier
 import network
+import small_disks
 
 SUSPECT = 'q/0: the replica on this node may lack its latest messages'
 PARTITIONS = 3
@@ -87,8 +88,7 @@ class Single(Machines):
 
     def test_stop_with_a_full_disk(self):
         node, = self.form(1)
-        network.sh(f'mkdir {node.data}; mount -t tmpfs -o size=200m,mode=700 none {node.data}')
-        self.addCleanup(network.sh, f'umount -l {node.data}')
+        small_disks.mount(node, 200)
         self.fill()
         network.sh(f'! cat /dev/zero >{node.data}/filler')
         self.assertEqual(node.stop(), 0)

@@ -6,8 +6,8 @@ import concurrent.futures
 import json
 import signal
 
-import earlier
 import harness
+import earlier
 
 FORGED = '--header mailroom-dead-mailbox=victim'
 

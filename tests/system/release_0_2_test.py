@@ -5,10 +5,10 @@ import json
 
 import pika
 
-import earlier
 import harness
+import earlier
 import release_test
-from release_test import bodies
+from harness import bodies
 
 SETUP = '''
 mailbox create failed
@@ -142,7 +142,7 @@ class Programs(release_test.Programs):
 
     def test_old_request_and_reply_run_with_both_libraries(self):
         examples = self.release.built / 'client/examples'
-        for name, env in (('asks.old', {}), ('asks.new', release_test.with_new_library())):
+        for name, env in (('asks.old', {}), ('asks.new', earlier.with_new_library())):
             self.cluster.cli('mailbox create', name)
             self.cluster.spawn([examples / 'example-reply', name], env=env)
             reply = harness.run([examples / 'example-request', name, 'four'], env={**self.cluster.environment(), **env})

@@ -9,12 +9,12 @@ import signal
 import pika
 import proton
 
-import earlier
 import harness
+import earlier
 import release_0_2_test
 import release_test
-from imported_users_test import definitions, hashed, login
-from release_test import bodies
+from harness import bodies
+from logins import definitions, hashed, login
 
 SETUP = """
 policy set jobs ^job --max-deliveries 5 --dead-letter parked --max-messages 3 --overflow drop-oldest --priority 2

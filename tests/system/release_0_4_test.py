@@ -7,12 +7,12 @@ import shutil
 
 import pika
 
-import earlier
 import harness
+import earlier
 import release_0_3_test
 import two_sites
-from release_test import bodies
-from site_promotion_test import await_safe_point, promote
+from harness import bodies
+from two_sites import await_safe_point, promote
 
 SETUP = """
 vhost create bank --max-queues 2 --max-bytes 1GiB --max-connections 50 --default-queue-type quorum

@@ -9,19 +9,14 @@ import shutil
 
 import pika
 
-import earlier
 import harness
+import earlier
+from earlier import NEW_LIBRARY, with_new_library
+from harness import bodies
 
-NEW_LIBRARY = harness.BUILD / 'client/lib'
 LEVEL = '7'
 NUMBERS = [str(i) for i in range(300)]
 PROPERTIES = dict(delivery_mode=2, priority=5, expiration='86400000', headers={'n': 7, 'list': [1, 'two']})
-
-
-def with_new_library():
-    """The environment for that. A sanitizer's runtime must come first."""
-    needed = harness.run(['ldd', NEW_LIBRARY / 'libmailroom.so.0']).stdout
-    return {'LD_LIBRARY_PATH': str(NEW_LIBRARY), 'LD_PRELOAD': ' '.join(re.findall(r'=> (\S*[at]san\S*)', needed))}
 
 
 def fields(value, path=''):
@@ -31,10 +26,6 @@ def fields(value, path=''):
     if isinstance(value, dict):
         return {path} | {field for key, item in value.items() for field in fields(item, f'{path}.{key}')}
     return {path}
-
-
-def bodies(messages):
-    return [message['body'] for message in messages]
 
 
 class Case(harness.Case):

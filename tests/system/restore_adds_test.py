@@ -6,7 +6,7 @@ import re
 import signal
 
 import harness
-from restore_test import consume, publish, waiting
+from backed_up import consume, publish, waiting
 
 
 class OneNode(harness.Case):

@@ -6,8 +6,8 @@ import subprocess
 
 import pika
 
-import earlier
 import harness
+import earlier
 
 
 def ready(cluster, mailbox):

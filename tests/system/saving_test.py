@@ -10,6 +10,7 @@ import pika
 
 import harness
 import network
+import small_disks
 from harness import until
 
 NUMBERS = [str(i) for i in range(200)]
@@ -102,8 +103,7 @@ class Saving(harness.Case):
     def test_a_stop_without_room_warns(self):
         cluster = self.start(start=False)
         node = cluster['n1']
-        network.sh(f'mkdir {node.data}; mount -t tmpfs -o size=400m,mode=700 none {node.data}')
-        cluster.cleanup.callback(network.sh, f'umount -l {node.data}')
+        small_disks.mount(node, 400)
         cluster.start()
         self.fill(node, 'q')
         node.cli('mailbox create probe')

@@ -5,8 +5,8 @@ import os
 
 import pika
 
-import earlier
 import harness
+import earlier
 import network
 import small_disks
 from harness import until

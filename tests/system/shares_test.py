@@ -4,11 +4,12 @@
 import itertools
 import signal
 
-import earlier
+from pika import spec
+
 import harness
+import earlier
 import lean
 from harness import until
-from pika import spec
 
 MIB = 1 << 20
 SMALL = {'limits': {'memory': '64MiB', 'message': '4MiB'}}

@@ -5,12 +5,12 @@ import itertools
 import signal
 import time
 
-import earlier
 import harness
+import earlier
 import network
 import two_sites
 from harness import until
-from site_promotion_test import await_safe_point
+from two_sites import await_safe_point
 
 PATIENT = {'failure': {'timeout': '2s'}}  # the accepting end of a link then waits for 6 s
 SILENT = 'nothing received for too long'

@@ -15,8 +15,8 @@ import proton
 import proton.handlers
 import proton.reactor
 
-import earlier
 import harness
+import earlier
 import two_sites
 
 

@@ -9,16 +9,7 @@ from pathlib import Path
 import harness
 import network
 import two_sites
-
-
-def await_safe_point(site):
-    now = time.time() * 1e6
-    harness.until(lambda: site.cluster.await_state('following', site)['safe_point_us'] > now, 'the safe point')
-
-
-def promote(site, words='--accept-loss', **options):
-    """Repeats the command while the other site has not been silent for long enough."""
-    return harness.until(lambda: site.json(f'site promote {site.name} {words}', **options), 'the promotion')
+from two_sites import await_safe_point, promote
 
 
 def bodies(client, mailbox, count):

@@ -6,8 +6,8 @@ import re
 import signal
 import time
 
-import earlier
 import harness
+import earlier
 import two_sites
 
 PATIENT = {'failure': {'timeout': '3s'}}

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from pika.exceptions import ChannelClosedByBroker
 
-import earlier
 import harness
+import earlier
 
 STREAM, HOUR_MS = {'x-queue-type': 'stream'}, 3600000
 

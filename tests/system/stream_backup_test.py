@@ -5,7 +5,7 @@ import json
 import shutil
 
 import harness
-from readers_test import create, places, publish
+from stream_steps import create, places, publish
 
 
 class Streams(harness.Case):

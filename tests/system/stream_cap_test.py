@@ -3,12 +3,13 @@
 
 import json
 
-import earlier
-import harness
-import lean
 import proton
-from harness import until
 from pika import spec
+
+import harness
+import earlier
+import lean
+from harness import until
 
 BODY, CAP = 'x' * 10_000, 25_000
 FIT = 3  # the last of these messages passes the cap

@@ -5,9 +5,9 @@ import json
 import tempfile
 from pathlib import Path
 
-import earlier
 import harness
-from definitions_test import api
+import earlier
+from declaring import api
 
 HOUR_MS, COUNT = 3600000, 10
 ARGUMENTS, OWN = {'x-queue-type': 'stream', 'x-max-age': '1h', 'x-max-length-bytes': 2000}, (HOUR_MS, 2000)

@@ -10,7 +10,7 @@ from proton.reactor import AtMostOnce
 from proton.utils import LinkDetached
 
 import harness
-from imported_users_test import ALL, definitions, hashed, login
+from logins import ALL, definitions, hashed, login
 
 OWN, BOTH = '^audit/billing$', '^audit(/billing)?$'
 PERMISSIONS = dict(  # configure, write, read

@@ -4,21 +4,14 @@
 For a new feature, add a row to FEATURES for each way in.
 """
 
-import contextlib
-import json
 import re
 import typing
-import uuid
 
-import pika
-import proton.reactor
-
-import earlier
 import harness
-from harness import Failed, until
-from release_test import bodies
+import earlier
+from harness import Failed, bodies, until
+from trials import FINISH, amqp091, amqp10, apply, cli, http, named, rabbitmq, run_as, run_with_checkpoint
 
-FINISH = 'cluster finish-upgrade'
 STREAM = {'x-queue-type': 'stream'}
 QUORUM = {'x-queue-type': 'quorum', 'x-dead-letter-exchange': 'dead', 'x-dead-letter-strategy': 'at-least-once',
           'x-overflow': 'reject-publish', 'x-queue-leader-locator': 'client-local'}
@@ -27,24 +20,6 @@ TENANTS = 'mail', 'bank', 'shop'
 
 # ---- The ways in. Each returns a function of a node and a name, which replaces every @.
 # That function returns the reply as text, or raises Failed.
-
-def named(value, name):
-    return json.loads(json.dumps(value).replace('@', name))
-
-
-def cli(line, document=None):
-    def use(node, name):
-        result = node.cli(named(line, name), input=document and json.dumps(named(document, name)))
-        return result.stdout + result.stderr
-    return use
-
-
-def apply(**document):
-    return cli('definitions apply -', document)
-
-
-def rabbitmq(**document):
-    return dict(document, rabbit_version='4.2.5')
 
 
 def restore(*lines):
@@ -56,40 +31,6 @@ def restore(*lines):
                     other.cli(named(line, name))
                 other.cli('backup', node.cluster.folder / name)
         return cli('restore @')(node, name)
-    return use
-
-
-def http(method, path, **body):
-    def use(node, name):
-        status, text = node.http(named(path, name), method=method, data=json.dumps(named(body, name)).encode(),
-                                 headers={'Content-Type': 'application/json'})
-        if status >= 300:
-            raise Failed(f'{status} {text}')
-        return text
-    return use
-
-
-def amqp091(method, **arguments):
-    def use(node, name):
-        try:
-            with node.pika() as connection:
-                return str(getattr(connection.channel(), method)(**named(arguments, name)))
-        except pika.exceptions.AMQPError as error:
-            raise Failed(str(error)) from error
-    return use
-
-
-def amqp10(method, path, **body):
-    def use(node, name):
-        with contextlib.closing(node.proton()) as link:
-            sender, receiver = (create('/management', name='pair', options=proton.reactor.AtMostOnce())
-                                for create in (link.create_sender, link.create_receiver))
-            sender.send(proton.Message(named(body, name), id=uuid.uuid4(), subject=method,
-                                       address=named(path, name), reply_to='$me'))
-            reply = receiver.receive()
-        if int(reply.subject) >= 300:
-            raise Failed(f'{reply.subject} {reply.body}')
-        return str(reply.body)
     return use
 
 
@@ -187,20 +128,6 @@ FEATURES = {
     'aside-cli': Row(6, cli('mailbox set-aside @ --offset 0'), IS_ASIDE, MESSAGE),
     'aside-http': Row(6, http('POST', '/api/v1/mailboxes/@/set-aside', place='0-0-0'), IS_ASIDE, MESSAGE),
 }
-
-
-def run_as(node, program):
-    node.stop()
-    node.program = program
-    node.cluster.start()
-
-
-def run_with_checkpoint(node, program):
-    """A change of the node makes its controller write a checkpoint."""
-    zone = uuid.uuid4().hex
-    node.configure({'zone': zone})
-    run_as(node, program)
-    until(lambda: node.json('cluster status')['nodes'][0]['zone'] == zone, 'the change of the node')
 
 
 def level(node):

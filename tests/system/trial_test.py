@@ -11,12 +11,11 @@ import signal
 import time
 import types
 
+import harness
 import clocks
 import earlier
-import harness
-from harness import until
-from imported_users_test import definitions, hashed, login
-from release_test import bodies
+from harness import bodies, until
+from logins import definitions, hashed, login
 
 PREVIOUS = earlier.V0_3
 PROGRAMS = {'next': harness.MAILROOMD, 'previous': PREVIOUS.mailroomd}

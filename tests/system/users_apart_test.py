@@ -3,8 +3,8 @@
 
 import pika
 
-import earlier
 import harness
+import earlier
 
 
 def all_rights(*patterns):

@@ -7,9 +7,9 @@ import json
 import pika
 import proton.utils
 
-import earlier
 import harness
-from imported_users_test import ALL, definitions, hashed, login
+import earlier
+from logins import ALL, definitions, hashed, login
 
 
 def api(node, method, path, body=None, user=None):

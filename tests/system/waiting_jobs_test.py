@@ -10,8 +10,7 @@ import pika
 from pika.spec import Basic, Tx
 
 import harness
-from amqp091_test import Wire
-from protocol_errors_test import reply
+from lean import guest, reply
 
 TASK = pika.BasicProperties(headers={'task': 'tasks.add', 'id': '1', 'lang': 'py', 'root_id': '1'})
 
@@ -24,8 +23,8 @@ class Case(harness.Case):
         self.node = self.cluster['n1']
 
     def wire(self, *methods, node=None):
-        wire = self.enterContext(contextlib.closing(Wire(node or self.node)))
-        wire.send(1, *methods)
+        wire = self.enterContext(contextlib.closing(guest(node or self.node)))
+        wire.send_on(1, *methods)
         wire.methods(len(methods))
         return wire
 
@@ -90,7 +89,7 @@ class Prefetch(Case):
             job = reply(worker, 'Basic.Deliver')
             self.assertFalse(job.redelivered)
             self.await_ready(left)
-            worker.send(1, Basic.Ack(job.delivery_tag))
+            worker.send_on(1, Basic.Ack(job.delivery_tag))
 
     def test_a_client_that_does_not_read_keeps_what_is_within_its_prefetch(self):
         large, clock, count = self.queues[0], self.queues[1], 20
@@ -145,13 +144,13 @@ class Leases(Case):
         worker = self.wire(Tx.Select(), node=node)
 
         def got():
-            worker.send(1, Basic.Get(queue=self.name))
+            worker.send_on(1, Basic.Get(queue=self.name))
             return worker.methods(1) == ['Basic.GetOk']
         harness.until(got, 'the job')
         return worker
 
     def commit(self, worker):
-        worker.send(1, Basic.Ack(1), Tx.Commit())
+        worker.send_on(1, Basic.Ack(1), Tx.Commit())
         return worker.methods(1) == ['Tx.CommitOk']
 
     def test_a_commit_after_the_timeout_fails(self):
@@ -176,7 +175,7 @@ class Leases(Case):
         self.take().close()
         worker = self.take()
         self.leader.signal(signal.SIGSTOP, 'shard')
-        worker.send(1, Basic.Ack(1), Tx.Commit())
+        worker.send_on(1, Basic.Ack(1), Tx.Commit())
         self.leader.kill('shard')
         self.assertEqual(worker.methods(1), ['Tx.CommitOk'])
 

@@ -11,6 +11,8 @@ import collections
 import os
 from typing import NamedTuple
 
+from accounting import Account
+
 GAP_US = 1_000_000  # a longer time between two receipts counts as unavailable, since the load is constant
 ACK, NACK, REJECT, RELEASE, FREED, DONE = 0, 1, 2, 4, 9, 0
 OFFSET_UNKNOWN = (1 << 64) - 1
@@ -319,8 +321,7 @@ class Books:
     def check(self):
         """Returns the number of messages with a receipt that were never delivered."""
         self.published = len(self.receipts) + len(self.unknown) + len(self.failed)
-        came = self.came()
-        lost = [k for k in self.receipts if any(k not in c for c in came)]
+        lost = sorted({key for came in self.came() for key in self.account(came).lost()})
         if self.written:
             excused = [k for k in lost if self.faults.blackout_after(self.receipts[k][2])]
             self.excused['receipts that a blackout took'] += len(excused)
@@ -342,29 +343,36 @@ class Books:
         letters = self.letters.deliveries if self.letters else {}
         return [{*r.deliveries, *letters} if letters else r.deliveries for r in self.readers.values()]
 
+    def account(self, arrived=()):
+        account = Account(self.unknown, self.receipts)
+        for key in arrived:
+            account.arrived(key)
+        return account
+
     def every(self):
         for reader in self.readers.values():
             yield from reader.deliveries.items()
 
     def check_honest(self):
         letters = list(self.letters.deliveries.items()) if self.letters else []
-        for key, got in [*self.every(), *letters]:
-            if key in self.failed:
-                self.error(f'{key} was reported as not stored ({self.failed[key]}) but delivered: {got[0]}')
-            elif key not in self.receipts and key not in self.unknown:
-                self.error(f'{key} was never published, but delivered: {got[0]}')
+        got = dict([*self.every(), *letters])
+        for key in self.account(got).invented():
+            outcome = f'reported as not stored ({self.failed[key]})' if key in self.failed else 'never published,'
+            self.error(f'{key} was {outcome} but delivered: {got[key][0]}')
 
     def check_once(self):
-        places = {}
+        if self.written and self.faults.blackouts:
+            return
+        account = self.account()
         for key, got in self.every():
-            at = {(d.partition, d.offset) for d in got}
+            for d in got:
+                account.stored(key, (d.partition, d.offset))
             if key in self.receipts and self.receipts[key][1] != OFFSET_UNKNOWN:
-                at.add(self.receipts[key][:2])
-            if len(at) > 1 and not (self.written and self.faults.blackouts):
-                self.error(f'{key} is stored more than once: {sorted(at)}')
-            for place in at:
-                if places.setdefault(place, key) != key and not (self.written and self.faults.blackouts):
-                    self.error(f'{place} is both {places[place]} and {key}')
+                account.stored(key, self.receipts[key][:2])
+        for key, places in account.stored_twice().items():
+            self.error(f'{key} is stored more than once: {sorted(places)}')
+        for place, keys in account.shared_places().items():
+            self.error(f'{place} is both {" and ".join(map(str, sorted(keys)))}')
 
     def check_order(self):
         last = {}

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Delays packets: forwards them from one interface to another later, in order, like a long, unsteady or slow
+ * Delays packets: returns them to their tun device later, in order, like a long, unsteady or slow
  * connection. If its queue is full, it drops packets like a router. On SIGTERM, it sends the queued packets
  * at once and ends.
  *
- * usage: delay FROM TO DELAY_US JITTER_US BYTES_PER_S   (0: no limit)
+ * usage: delay DELAY_US JITTER_US BYTES_PER_S SIZE_MAX <>TUN   (0: no limit; larger packets are dropped)
+ *
+ * support/network.py compiles and runs this program.
  */
-#include <arpa/inet.h>
-#include <linux/if_packet.h>
-#include <linux/virtio_net.h>
-#include <net/ethernet.h>
-#include <net/if.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -19,14 +16,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
-#include <sys/socket.h>
 #include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
 
-/* Each packet has a header of the kernel: without it, the kernel would not deliver and accept packets that
- * are larger than a frame or have no checksum. */
-enum { PACKET_BYTES_MAX = sizeof(struct virtio_net_hdr) + 65550, QUEUE_PACKETS = 4096 };
+enum { TUN = STDIN_FILENO, PACKET_BYTES_MAX = 1 << 16, QUEUE_PACKETS = 1 << 16 };
 
 struct packet {
     int64_t due_us;
@@ -37,28 +31,12 @@ struct packet {
 static struct packet queue[QUEUE_PACKETS];
 static size_t head, count;
 static int64_t delay_us, jitter_us, bytes_per_s, last_due_us, line_free_us;
-static int from, to;
-
-static void die(const char *what) {
-    perror(what);
-    exit(1);
-}
+static int64_t size_max;
 
 static int64_t now_us(void) {
     struct timespec t;
     clock_gettime(CLOCK_MONOTONIC, &t);
     return t.tv_sec * 1000000LL + t.tv_nsec / 1000;
-}
-
-static int open_interface(const char *name, int protocol) {
-    int on = 1, fd = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, htons((uint16_t)protocol));
-    struct sockaddr_ll at = {.sll_family = AF_PACKET,
-                             .sll_protocol = htons((uint16_t)protocol),
-                             .sll_ifindex = (int)if_nametoindex(name)};
-    if (fd < 0 || setsockopt(fd, SOL_PACKET, PACKET_VNET_HDR, &on, sizeof on) != 0 ||
-        bind(fd, (struct sockaddr *)&at, sizeof at) != 0)
-        die(name);
-    return fd;
 }
 
 /* The time at which a packet of that size, received now, reaches the other end. */
@@ -75,10 +53,8 @@ static int64_t due(size_t size) {
 
 static void receive_packet(void) {
     static uint8_t buffer[PACKET_BYTES_MAX];
-    struct sockaddr_ll sender;
-    socklen_t size = sizeof sender;
-    ssize_t n = recvfrom(from, buffer, sizeof buffer, MSG_DONTWAIT, (struct sockaddr *)&sender, &size);
-    if (n <= 0 || sender.sll_pkttype == PACKET_OUTGOING || count == QUEUE_PACKETS)
+    ssize_t n = read(TUN, buffer, sizeof buffer);
+    if (n <= 0 || (size_max && n > size_max) || count == QUEUE_PACKETS)
         return;
     struct packet *p = &queue[(head + count++) % QUEUE_PACKETS];
     *p = (struct packet){due((size_t)n), (size_t)n, malloc((size_t)n)};
@@ -89,7 +65,7 @@ static void send_due(bool all) {
     int64_t now = now_us();
     while (count > 0 && (all || queue[head].due_us <= now)) {
         struct packet *p = &queue[head];
-        send(to, p->bytes, p->size, 0); /* an error counts as a lost packet */
+        (void)!write(TUN, p->bytes, p->size); /* an error counts as a lost packet */
         free(p->bytes);
         head = (head + 1) % QUEUE_PACKETS;
         count--;
@@ -106,20 +82,19 @@ static void arm(int timer) {
 }
 
 int main(int argc, char **argv) {
-    if (argc != 6)
+    if (argc != 5)
         return 2;
-    from = open_interface(argv[1], ETH_P_ALL);
-    to = open_interface(argv[2], 0);
-    delay_us = atoll(argv[3]);
-    jitter_us = atoll(argv[4]);
-    bytes_per_s = atoll(argv[5]);
+    delay_us = atoll(argv[1]);
+    jitter_us = atoll(argv[2]);
+    bytes_per_s = atoll(argv[3]);
+    size_max = atoll(argv[4]);
     sigset_t term;
     sigemptyset(&term);
     sigaddset(&term, SIGTERM);
     sigprocmask(SIG_BLOCK, &term, NULL);
     int timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
     struct pollfd p[] = {
-        {from, POLLIN, 0}, {timer, POLLIN, 0}, {signalfd(-1, &term, SFD_CLOEXEC), POLLIN, 0}};
+        {TUN, POLLIN, 0}, {timer, POLLIN, 0}, {signalfd(-1, &term, SFD_CLOEXEC), POLLIN, 0}};
     if (write(STDOUT_FILENO, "ready\n", 6) != 6)
         return 1;
     while (!p[2].revents) {

@@ -167,7 +167,7 @@ class Tormentor:
         node.wanted = False
         node.kill()
         yield f'kill {node.name}', self.random.choice([0, 0.3, 2, 4])
-        self.lab.start(node)
+        node.start()
         node.wanted = True
 
     def fault_power(self):
@@ -201,7 +201,7 @@ class Tormentor:
         node.wipe()
         node.remember_logs()
         yield f'wipe {node.name}', self.random.choice([0, 1, 3])
-        self.lab.start(node)
+        node.start()
         node.wanted = True
         yield f'{node.name} is back as a newcomer', (self.run.all_well, WHOLE_S, 'whole')
         self.busy.discard(node)
@@ -212,14 +212,14 @@ class Tormentor:
     def fault_join(self):
         node = self.spare()[0]
         node.member = node.wanted = True
-        self.lab.start(node)
+        node.start()
         yield f'join {node.name}', (self.run.all_well, JOIN_S, 'one of the cluster')
 
     def fault_restart(self):
         node = self.any_node()
         self.stop_cleanly(node)
         yield f'restart {node.name}', self.random.choice([0, 1])
-        self.lab.start(node)
+        node.start()
         node.wanted = True
 
     def stop_cleanly(self, node):
@@ -232,7 +232,7 @@ class Tormentor:
         """A rolling restart: each node stops, starts, and must be ready before the next one."""
         for node in self.up():
             self.stop_cleanly(node)
-            self.lab.start(node)
+            node.start()
             node.wanted = True
             yield f'rolling restart: {node.name}', (self.run.all_well, WHOLE_S, 'whole')
 
@@ -242,7 +242,7 @@ class Tormentor:
     def fault_stop(self):
         node = self.any_node()
         begin = time.monotonic_ns() // 1000
-        node.stop([node.process.pid, *node.children()])
+        node.suspend([node.process.pid, *node.children()])
         yield f'stop {node.name}', self.random.choice([0.2, 0.7, 1.5, 4])
         node.go_on()
         self.note_stall(node, begin)
@@ -250,7 +250,7 @@ class Tormentor:
     def fault_stop_child(self):
         node, pid, role = self.some_child()
         begin = time.monotonic_ns() // 1000
-        node.stop([pid])
+        node.suspend([pid])
         yield f'stop {node.name} {role} pid {pid}', self.random.choice([0.2, 0.7, 1.5, 4])
         node.go_on()
         if role.startswith('gateway'):
@@ -265,20 +265,17 @@ class Tormentor:
     def fault_unplug(self):
         node = self.any_node()
         begin = time.monotonic_ns() // 1000
-        node.unplug()
+        node.host.unplug()
         yield f'unplug {node.name}', self.random.choice([0.3, 1, 3, 6])
-        node.unplug(False)
+        node.host.plug_in()
         self.note_stall(node, begin)
 
     def fault_cut(self):
         a, b = self.random.sample(self.up(), 2)
         both = self.random.random() < 0.6
-        a.cut(b)
-        if both:
-            b.cut(a)
+        cut = self.lab.cut([(a, b), (b, a)] if both else [(a, b)])
         yield f'cut {a.name} {"<->" if both else "->"} {b.name}', self.random.choice([0.3, 1, 3, 6])
-        a.mend(b)
-        b.mend(a)
+        cut.heal()
 
     def fault_delay(self):
         """Delay a node's connection to another one or to all; each direction separately."""
@@ -293,12 +290,14 @@ class Tormentor:
         texts, hows = [], [self.line() for _ in lines]
         before, begin = self.run.leaders(), time.monotonic_ns() // 1000
         for (node, to), how in zip(lines, hows):
-            node.delay(to, *how)
+            node.delayer = self.lab.network.separately()
+            node.delayer.slow_down(node, to, *how)
             texts.append(f'{node.name} -> {",".join(n.name for n in to)} {how[0] // 1000} + {how[1] // 1000} ms'
                          f'{f" {how[2] >> 10} KiB/s" if how[2] else ""}')
         yield f'delay {"; ".join(texts)}', self.random.choice([1, 3, 6])
-        for node, to in lines:
-            node.undelay(to)
+        for node, _ in lines:
+            node.delayer.heal()
+            node.delayer = None
         end, after = time.monotonic_ns() // 1000, self.run.leaders()
         leaders = {partition: address for partition, (address, _) in before.items() & after.items()}
         for (node, to), (delay, jitter, rate) in zip(lines, hows):
@@ -371,17 +370,15 @@ class Tormentor:
                                         ('frozen', [])])
         yield f'isolate {node.name}: {how}, at least {seconds} s', 0
         residents = self.add_residents(node)
-        for a, b in cuts:
-            a.cut(b)
+        cut = self.lab.cut(cuts)
         begin = time.monotonic_ns() // 1000
         if how == 'frozen':
-            node.stop([node.process.pid, *node.children()])
+            node.suspend([node.process.pid, *node.children()])
         self.watch.expect_service(seconds, node)
         node.go_on()
         if how == 'frozen':
             self.note_stall(node, begin)
-        for a, b in cuts:
-            a.mend(b)
+        cut.heal()
         mended = time.monotonic()
         self.run.wait(f'a delivery to a consumer that stayed on {node.name}',
                       lambda: any(watch.last_delivery(p.log) > mended for p in residents), WHOLE_S)
@@ -389,18 +386,15 @@ class Tormentor:
             self.run.kill_consumer(resident)
 
     def fault_forget(self):
-        nodes, seconds = self.up(), self.lasting()
+        view, seconds = self.lab.network.separately(), self.lasting()
         yield f'forget the connections between nodes, at least {seconds} s', 0
-        rules = {node: node.forget(nodes) for node in nodes}
+        view.forget_connections()
         self.watch.expect_service(seconds)
-        for node in nodes:
-            node.recall(rules[node])
+        view.heal()
 
     def fault_outage(self):
         cuts, seconds = list(itertools.permutations(self.up(), 2)), self.lasting() or 4
-        for a, b in cuts:
-            a.cut(b)
+        cut = self.lab.cut(cuts)
         yield f'outage between all nodes, {seconds} s', seconds
-        for a, b in cuts:
-            a.mend(b)
+        cut.heal()
         self.watch.expect_service(0)

@@ -9,17 +9,15 @@ The file must end with network.main() instead of harness.main(). That runs it as
 namespaces, so it may also mount file systems, after require(). Faults take nodes or hosts.
 """
 
-import collections
 import contextlib
 import fcntl
+import functools
 import itertools
 import os
-import select
 import struct
 import subprocess
 import sys
-import threading
-import time
+import tempfile
 import unittest
 
 import harness
@@ -29,13 +27,13 @@ TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
 _numbers = itertools.count(1)
 
 
-def _isolated():
+def isolated():
     own = os.readlink('/proc/self/ns/net')
     return os.environ.get(OUTSIDE, own) != own
 
 
 def require():
-    if not _isolated():
+    if not isolated():
         raise unittest.SkipTest('network namespaces cannot be made here')
 
 
@@ -52,14 +50,30 @@ class Host:
         number = next(_numbers)
         self.host, self.link = self, f'v{number}'
         self.address, self.router = f'10.9.{number}.2', f'10.9.{number}.1'
+        sh(f'ip link add {self.link} up type veth peer name eth0 netns {self._new_namespace()}\n'
+           f'ip addr add {self.router}/24 dev {self.link}')
+        self.plug_in()
+
+    def _new_namespace(self):
         self.holder = harness.spawn(['unshare', '--net', 'sh', '-c', 'echo; exec sleep infinity'],
                                     stdout=subprocess.PIPE)
         assert self.holder.stdout.readline()
         self.prefix = ['nsenter', f'--net=/proc/{self.holder.pid}/ns/net']
-        sh(f'ip link add {self.link} up type veth peer name eth0 netns {self.holder.pid}\n'
-           f'ip addr add {self.router}/24 dev {self.link}')
-        self.sh(f'ip addr add {self.address}/24 dev eth0; ip link set lo up; ip link set eth0 up\n'
-                f'ip route add default via {self.router}')
+        return self.holder.pid
+
+    def unplug(self):
+        self.sh('ip link set eth0 down')
+
+    def plug_in(self):
+        self.sh(f'ip addr replace {self.address}/24 dev eth0; ip link set lo up; ip link set eth0 up\n'
+                f'ip route replace default via {self.router}')
+
+    def reboot(self):
+        """The host comes back with its cable plugged in, and knows no earlier connection."""
+        holder, prefix = self.holder, self.prefix
+        sh(f'ip link set eth0 netns {self._new_namespace()}', prefix)
+        harness.end(holder)
+        self.plug_in()
 
     def sh(self, script):
         return sh(script, self.prefix)
@@ -94,9 +108,18 @@ class Network:
     def heal(self):
         self.faults.close()
 
-    def _rule(self, rule):
-        sh(f'ip rule add {rule}')
-        self.faults.callback(sh, f'ip rule del {rule}')
+    def separately(self):
+        """Returns a view of this network whose heal() ends only the faults that were made through the view."""
+        view = Network()
+        view.hosts = self.hosts
+        self.faults.callback(view.heal)
+        return view
+
+    def _rule(self, *rules):
+        def change(verb):
+            harness.run(['ip', '-batch', '-'], input=''.join(f'rule {verb} {rule}\n' for rule in rules))
+        change('add')
+        self.faults.callback(change, 'del')
 
     def cut(self, one, *others, both_ways=True):
         """Drop the packets from `one` to the others (default: all other hosts), and back."""
@@ -113,14 +136,14 @@ class Network:
     def forget_connections(self):
         """The TCP connections between the hosts carry nothing more, but new ones work, as when a firewall loses its
         state. Returns their number, counted at both ends."""
-        addresses, count = {host.address for host in self.hosts}, 0
+        addresses, rules = {host.address for host in self.hosts}, []
         for host in self.hosts:
             for line in host.sh('ss -Htn state established').splitlines():
                 (_, port), (peer, peer_port) = (end.rsplit(':', 1) for end in line.split()[2:4])
                 if peer in addresses - {host.address}:
-                    self._rule(f'blackhole iif {host.link} to {peer} ipproto tcp sport {port} dport {peer_port}')
-                    count += 1
-        return count
+                    rules.append(f'blackhole iif {host.link} to {peer} ipproto tcp sport {port} dport {peer_port}')
+        self._rule(*rules)
+        return len(rules)
 
     def cut_except_port(self, one, other, port):
         """Like cut(), but `one` still reaches this TCP port of `other`."""
@@ -139,24 +162,29 @@ class Network:
 
     def delay(self, round_trip_ms):
         """Between all hosts."""
-        self._detour(self.hosts, round_trip_ms / 2000, 1 << 16)
+        self._detour(self.hosts, round_trip_ms / 2000)
 
     def delay_between(self, some, others, round_trip_ms):
-        table = self._detour([], round_trip_ms / 2000, 1 << 16)
+        table = self._detour([], round_trip_ms / 2000)
         for one, other in (*itertools.product(some, others), *itertools.product(others, some)):
             self._rule(f'priority 40000 iif {one.host.link} to {other.address} table {table}')
+
+    def slow_down(self, one, others, delay_us, jitter_us, bytes_per_s):
+        """Delay the packets from `one` to the others, in that direction only."""
+        table = self._detour([], delay_us / 1e6, jitter_us=jitter_us, bytes_per_s=bytes_per_s)
+        self._rule(*(f'priority 40000 iif {one.host.link} to {other.address} table {table}' for other in others))
 
     def link_between(self, some, others, round_trip_ms, rate):
         """Like delay_between(), and all packets of one direction share this rate."""
         for senders, receivers in (some, others), (others, some):
-            table = self._detour([], round_trip_ms / 2000, 1 << 16)
+            table = self._detour([], round_trip_ms / 2000)
             sh(f'tc qdisc add dev wan{table} root tbf rate {rate} burst 64k latency 200ms')
             for one, other in itertools.product(senders, receivers):
                 self._rule(f'priority 40000 iif {one.host.link} to {other.address} table {table}')
 
     def delay_ports(self, ports, round_trip_ms):
         """For programs on the router itself: their TCP connections to these ports of 127.0.0.1."""
-        table = self._detour([], round_trip_ms / 2000, 1 << 16)
+        table = self._detour([], round_trip_ms / 2000)
         sh(f'cd /proc/sys/net/ipv4/conf/wan{table}; echo 1 > route_localnet; echo 1 > accept_local\n'
            f'ip link set wan{table} mtu 65000; ip route add 127.0.0.1 dev wan{table} src 127.0.0.1 table {table}')
         self._rule('priority 2 table local')
@@ -172,41 +200,39 @@ class Network:
         else:
             self._detour([one.host], 0, size)
 
-    def _detour(self, hosts, seconds, size_max, selector=''):
-        """Pass the hosts' packets through a thread, because not every kernel has netem. Returns the routing table."""
+    def _detour(self, hosts, seconds, size_max=0, selector='', jitter_us=0, bytes_per_s=0):
+        """Pass the hosts' packets through a program, because not every kernel has netem. Returns a routing table."""
         try:
             tun = os.open('/dev/net/tun', os.O_RDWR)
         except OSError as error:
             raise unittest.SkipTest(f'no tun device: {error}')
         self.faults.callback(os.close, tun)
-        table, done = 1000 + next(_numbers), threading.Event()
+        table = 1000 + next(_numbers)
         fcntl.ioctl(tun, TUNSETIFF, struct.pack('16sH22x', b'wan%d' % table, IFF_TUN_NO_PI))
         sh(f'ip link set wan{table} up txqueuelen 10000; ip route add default dev wan{table} table {table}')
-        thread = threading.Thread(target=_forward, args=(tun, seconds, size_max, done), daemon=True)
-        thread.start()
-        self.faults.callback(thread.join)
-        self.faults.callback(done.set)
+        delayer = harness.spawn([f'{_delayer_folder().name}/delay', round(seconds * 1e6), jitter_us, bytes_per_s,
+                                 size_max], stdin=tun, stdout=subprocess.PIPE)
+        assert delayer.stdout.readline()
+        self.faults.callback(delayer.communicate, timeout=harness.PATIENCE)
+        self.faults.callback(delayer.terminate)
         for host in hosts:
             self._rule(f'priority 40000 iif {host.link} {selector} table {table}')
         return table
 
 
-def _forward(tun, seconds, size_max, done):
-    waiting = collections.deque()
-    while waiting or not done.is_set():
-        if select.select([tun], [], [], max(0, waiting[0][0] - time.monotonic()) if waiting else 0.1)[0]:
-            packet = os.read(tun, 1 << 16)
-            if len(packet) <= size_max:
-                waiting.append((time.monotonic() + seconds, packet))
-        while waiting and waiting[0][0] <= time.monotonic():
-            os.write(tun, waiting.popleft()[1])
+@functools.cache
+def _delayer_folder():
+    """The program is compiled here, because benchmarks use builds without the tests."""
+    folder = tempfile.TemporaryDirectory(prefix='mailroom-delay-')
+    harness.run(['cc', '-O2', '-o', f'{folder.name}/delay', harness.ROOT / 'tests/torture/delay.c'])
+    return folder
 
 
 def enter():
     """Run this program again in namespaces of its own, if the system allows it."""
     os.environ['PATH'] += ':/usr/sbin:/sbin'
     router = 'cd /proc/sys/net/ipv4; echo 1 > ip_forward; for i in all default; do echo 0 > conf/$i/rp_filter; done'
-    if _isolated():
+    if isolated():
         # The order of rules: cuts (below 30000, where new rules go), detours, ordinary routes.
         sh(f'{router}; ip link set lo up; ip rule add priority 30000 table default\n'
            'ip rule add priority 50000 table main; ip rule del priority 32766')

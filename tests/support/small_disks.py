@@ -11,14 +11,15 @@ import network
 MIB = 1 << 20
 
 
-def mount(node, mib):
-    """Call this before the node's first start."""
-    node.data.mkdir()
+def mount(node, mib, folder=None):
+    """Call this before the node's first start. The default folder is that of its data."""
+    folder = folder or node.data
+    folder.mkdir()
     try:
-        network.sh(f'mount -t tmpfs -o size={mib}m,mode=700 none {node.data}')
+        network.sh(f'mount -t tmpfs -o size={mib}m,mode=700 none {folder}')
     except harness.Failed as error:
         raise unittest.SkipTest(f'cannot mount a file system: {error}')
-    node.cluster.cleanup.callback(network.sh, f'umount -l {node.data}')
+    node.cluster.cleanup.callback(network.sh, f'umount -l {folder}')
 
 
 def start(case, *sizes, **options):

@@ -17,6 +17,8 @@
 
 MAILROOMD and MAILROOM name the programs; the default is build/. KEEP=1 keeps the folders.
 network.py puts nodes on hosts of their own.
+
+tests/system/harness.py links to this file. Import it first: that makes the rest of tests/support importable.
 """
 
 import base64
@@ -47,6 +49,8 @@ BUILD = Path(MAILROOMD).parents[1]
 PATIENCE = 60  # seconds; only a failing test waits this long
 PORTS = range(10000, 19000, 20)  # blocks, below the ports that the kernel hands out
 SKIPPED = 77  # exit code
+
+sys.path.append(str(ROOT / 'tests/support'))
 
 # The kernel kills a child when the thread that started it ends, so one lasting thread starts them all.
 _parent = concurrent.futures.ThreadPoolExecutor(1)
@@ -186,10 +190,10 @@ class Client:
 class Node(Client):
     """`config`, `program`, `prefix` (words before the program) and `env` may be changed before each start."""
 
-    def __init__(self, cluster, name):
+    def __init__(self, cluster, name, loopback='127.0.0.1'):
         self.cluster, self.name, self.process = cluster, name, None
         self.host = cluster.network.host() if cluster.network else None
-        self.address = self.host.address if self.host else '127.0.0.1'
+        self.address = self.host.address if self.host else loopback
         self.client_port, self.admin_port, self.amqp_port, self.cluster_port = cluster.free_ports()[:4]
         self.server, self.peer = f'{self.address}:{self.client_port}', f'{self.address}:{self.cluster_port}'
         self.folder = cluster.folder / name
@@ -340,6 +344,7 @@ class Cluster(Client):
     one gateway, one amqp process, segments of 32 MiB and a watchdog of 30 s.
     """
     current = []
+    node_class = Node
 
     def __init__(self, count=1, config=None, tls=False, network=None, program=MAILROOMD, start=True):
         self.cluster, self.tls, self.network, self.program = self, tls, network, program
@@ -360,7 +365,7 @@ class Cluster(Client):
             raise
 
     def _form(self, count):
-        self.nodes = [Node(self, f'n{i + 1}') for i in range(count)]
+        self.nodes = [self.node_class(self, f'n{i + 1}') for i in range(count)]
         if self.tls:
             nodes = ' '.join(f'--node {n.name}={n.address},localhost' for n in self.nodes)
             self.cli(f'certificate create --cluster test {nodes}', self.secure)
@@ -435,7 +440,7 @@ class Cluster(Client):
 
     def add(self, config=None, start=True):
         """A new node that joins."""
-        node = Node(self, f'n{len(self.nodes) + 1}')
+        node = self.node_class(self, f'n{len(self.nodes) + 1}')
         if self.tls:
             self.cli(f'certificate add --node {node.name}={node.address},localhost', self.secure)
         node.config['cluster']['join'] = [n.peer for n in self.nodes]
@@ -511,6 +516,21 @@ class Case(unittest.TestCase):
     def do(self, *lines, **options):
         """Run commands on self.cluster, with self.name for each @. Returns the last result."""
         return [self.cluster.cli(line.replace('@', self.name), **options) for line in lines][-1]
+
+
+class NoCrashCase(Case):
+    """A test on self.node, which fails if a process of that node has died."""
+
+    def setUp(self):
+        super().setUp()
+        self.node = self.cluster['n1']
+
+    def tearDown(self):
+        self.assertEqual(self.node.json('node deaths n1')['deaths'], [])
+
+
+def bodies(messages):
+    return [message['body'] for message in messages]
 
 
 class _Result(unittest.TextTestResult):

@@ -12,6 +12,7 @@
 import json
 import shutil
 import signal
+import time
 
 import harness
 
@@ -108,3 +109,13 @@ class Sites(harness.Cluster):
 
     def delay(self, round_trip_ms):
         self.network.delay_between(self.east.nodes, self.west.nodes, round_trip_ms)
+
+
+def await_safe_point(site):
+    now = time.time() * 1e6
+    harness.until(lambda: site.cluster.await_state('following', site)['safe_point_us'] > now, 'the safe point')
+
+
+def promote(site, words='--accept-loss', **options):
+    """Repeats the command while the other site has not been silent for long enough."""
+    return harness.until(lambda: site.json(f'site promote {site.name} {words}', **options), 'the promotion')

@@ -7,6 +7,7 @@ the versions to use, and a test case that needs another one is left out.
 
 import fcntl
 import os
+import re
 import shutil
 import unittest
 from pathlib import Path
@@ -14,6 +15,13 @@ from pathlib import Path
 import harness
 
 CACHE = Path(os.environ.get('TEST_CACHE') or Path.home() / '.cache/mailroom-tests')
+NEW_LIBRARY = harness.BUILD / 'client/lib'
+
+
+def with_new_library():
+    """The environment in which a program loads this build's library. A sanitizer's runtime must come first."""
+    needed = harness.run(['ldd', NEW_LIBRARY / 'libmailroom.so.0']).stdout
+    return {'LD_LIBRARY_PATH': str(NEW_LIBRARY), 'LD_PRELOAD': ' '.join(re.findall(r'=> (\S*[at]san\S*)', needed))}
 
 
 class Release:
