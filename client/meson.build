@@ -1,9 +1,10 @@
 # Installed files find each other by relative paths, so an installation works from any prefix and can be moved.
-relative = {}
-foreach name, ends : {'bin to lib': ['bindir', 'libdir'], 'lib to include': ['libdir', 'includedir']}
-  relative += {name: run_command('realpath', '-ms', '--relative-to', get_option('prefix') / get_option(ends[0]),
-    get_option('prefix') / get_option(ends[1]), check: true).stdout().strip()}
-endforeach
+lib_to_include = run_command('realpath', '-ms', '--relative-to', get_option('prefix') / get_option('libdir'),
+  get_option('prefix') / get_option('includedir'), check: true).stdout().strip()
+
+main_header = files('include/mailroom.h')
+further_headers = files('include/mailroom/mailboxes.h', 'include/mailroom/exchanges.h', 'include/mailroom/cluster.h',
+  'include/mailroom/users.h', 'include/mailroom/tools.h')
 
 subdir('lib')
 if with_broker or with_cli
@@ -29,12 +30,12 @@ endif
 if not meson.is_subproject()
   subdir('examples')
   install_subdir('examples', exclude_files: 'meson.build', install_dir: get_option('datadir') / 'doc/mailroom')
-  custom_target('man3', input: ['include/mailroom.h', 'man/mailroom.3.in'], output: 'man3',
+  custom_target('man3', input: [main_header, 'man/mailroom.3.in'], output: 'man3', depend_files: further_headers,
     command: [find_program('man/from-header'), '@INPUT@', '@OUTPUT@'], install: true, install_dir: get_option('mandir'))
 endif
 
 foreach name : ['mailroom-config.cmake', 'mailroom-config-version.cmake']
   configure_file(input: 'cmake' / name + '.in', output: name, install_dir: get_option('libdir') / 'cmake/mailroom',
-    configuration: {'VERSION': meson.project_version(), 'LIB_TO_INCLUDE': relative['lib to include'],
+    configuration: {'VERSION': meson.project_version(), 'LIB_TO_INCLUDE': lib_to_include,
       'STATIC_NEEDS': ';'.join(static_needs)})
 endforeach

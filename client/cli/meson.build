@@ -9,4 +9,4 @@ cli_sources = files(
 
 mailroom_cli = executable('mailroom', 'main.c', cli_sources, nng_cpu_count, include_directories: root,
   dependencies: [definitions, client_json, mailroom_internal, base, certificate, expression, login, dep_curses, dep_sodium, dep_threads],
-  install: true, install_rpath: '$ORIGIN' / relative['bin to lib'])
+  install: true)

@@ -42,6 +42,7 @@ int main(int argc, char **argv) {
     mr_consumer *consumer;
     signal(SIGINT, on_signal); /* the library leaves signals to the program */
     if (mr_client_open(NULL, &client, &error) != MR_OK ||
+        mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error) != MR_OK ||
         mr_consumer_open(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &consumer, &error) != MR_OK)
         return fprintf(stderr, "%s\n", error.text), 1;
     while (!stop) {

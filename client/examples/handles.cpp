@@ -42,7 +42,8 @@ Consumer open_consumer(const Client &client, const char *mailbox) {
     options.flags = MR_CONSUMER_FREE_NACKS;
     mr_consumer *consumer;
     mr_error error;
-    if (mr_consumer_open(client.get(), mailbox, &options, MR_TIMEOUT_DEFAULT, &consumer, &error) != MR_OK)
+    if (mr_mailbox_ensure(client.get(), mailbox, nullptr, MR_TIMEOUT_DEFAULT, &error) != MR_OK ||
+        mr_consumer_open(client.get(), mailbox, &options, MR_TIMEOUT_DEFAULT, &consumer, &error) != MR_OK)
         throw std::runtime_error(error.text);
     return Consumer(consumer);
 }

@@ -119,6 +119,7 @@ int main(int argc, char **argv) {
     int fd, failed = 0;
     /* Calls may wait before the loop is borrowed, and after it is returned. */
     if (mr_client_open(NULL, &s.client, &s.error) == MR_OK &&
+        mr_mailbox_ensure(s.client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &s.error) == MR_OK &&
         mr_consumer_open(s.client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &s.requests, &s.error) == MR_OK &&
         mr_client_borrow_loop(s.client, &fd, &s.error) == MR_OK) {
         failed = serve(&s, fd);

@@ -59,6 +59,7 @@ int main(int argc, char **argv) {
     mr_error error;
     int number;
     if (mr_client_open(NULL, &client, &error) != MR_OK ||
+        mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error) != MR_OK ||
         mr_consumer_open(client, argv[1], &options, MR_TIMEOUT_DEFAULT, &worker, &error) != MR_OK) {
         fprintf(stderr, "%s\n", error.text);
         mr_client_close(client, 0, NULL);

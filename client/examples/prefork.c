@@ -53,7 +53,8 @@ static int child_main(const char *mailbox) {
         return fprintf(stderr, "%s\n", error.text), 1;
     mr_consumer_options options = {
         .struct_size = sizeof options, .consume = answer, .ctx = client, .threads = 1, .ended = on_ended};
-    if (mr_consumer_open(client, mailbox, &options, MR_TIMEOUT_DEFAULT, &requests, &error) == MR_OK) {
+    if (mr_mailbox_ensure(client, mailbox, NULL, MR_TIMEOUT_DEFAULT, &error) == MR_OK &&
+        mr_consumer_open(client, mailbox, &options, MR_TIMEOUT_DEFAULT, &requests, &error) == MR_OK) {
         sigwait(&signals, &number);
         if (mr_consumer_error(requests, &error) == MR_OK)
             mr_consumer_close(requests, 30000, &error); /* waits for the running request */

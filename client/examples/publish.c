@@ -28,7 +28,8 @@ int main(int argc, char **argv) {
         return fprintf(stderr, "usage: publish MAILBOX COUNT\n"), 2;
     mr_error error;
     mr_client *client; /* connects to $MAILROOM_SERVER, or 127.0.0.1:7400 */
-    if (mr_client_open(NULL, &client, &error) != MR_OK)
+    if (mr_client_open(NULL, &client, &error) != MR_OK ||
+        mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return fprintf(stderr, "%s\n", error.text), 1;
     for (int i = 0; i < atoi(argv[2]); i++) {
         char payload[32];

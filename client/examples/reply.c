@@ -34,6 +34,7 @@ int main(int argc, char **argv) {
     mr_consumer *requests;
     mr_message *request;
     if (mr_client_open(NULL, &client, &error) == MR_OK &&
+        mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error) == MR_OK &&
         mr_consumer_open(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &requests, &error) == MR_OK)
         while (mr_consumer_next(requests, 60000, &request, &error) == MR_OK)
             answer(client, request);

@@ -14,6 +14,8 @@ int main(int argc, char **argv) {
     mr_error error;
     mr_client *client;
     int code = mr_client_open(NULL, &client, &error);
+    if (code == MR_OK)
+        code = mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error);
     for (int i = 2; i < argc && code == MR_OK; i++) {
         mr_publication request = {
             .struct_size = sizeof request, .payload = argv[i], .payload_size = strlen(argv[i])};

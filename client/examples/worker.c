@@ -9,6 +9,7 @@
 #include <mailroom.h>
 #include <stdio.h>
 
+/* Mailboxes that exist keep their settings, which an operator may have changed. */
 static int create_mailboxes(mr_client *client, const char *jobs, mr_error *error) {
     mr_settings settings;
     mr_settings_init(&settings);
@@ -16,8 +17,8 @@ static int create_mailboxes(mr_client *client, const char *jobs, mr_error *error
     settings.retry_max_ms = 60000;
     settings.max_deliveries = 4;
     snprintf(settings.dead_letter, sizeof settings.dead_letter, "failed");
-    int code = mr_mailbox_create(client, "failed", NULL, MR_TIMEOUT_DEFAULT, error);
-    return code != MR_OK ? code : mr_mailbox_create(client, jobs, &settings, MR_TIMEOUT_DEFAULT, error);
+    int code = mr_mailbox_ensure(client, "failed", NULL, MR_TIMEOUT_DEFAULT, error);
+    return code != MR_OK ? code : mr_mailbox_ensure(client, jobs, &settings, MR_TIMEOUT_DEFAULT, error);
 }
 
 /* Replace this with the work of your program. Returns how to settle the job. */

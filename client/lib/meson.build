@@ -2,7 +2,7 @@ mailroom_sources = files(
   'abi.c', 'broadcast.c', 'seal.c', 'pacing.c', 'drain.c', 'flush.c', 'notices.c', 'connections.c', 'fork.c', 'host.c',
   'attributes.c', 'fetch.c', 'lease.c', 'mailboxes.c', 'origins.c', 'redrive.c', 'target_room.c', 'mailbox_room.c', 'set_aside.c', 'reply.c', 'router.c', 'temporary.c', 'turns.c',
   'admin.c', 'client.c', 'connect.c', 'consumer.c', 'credentials.c', 'credit.c', 'surplus.c',
-  'declared.c', 'delivery.c', 'error.c', 'find.c', 'traffic.c',
+  'declared.c', 'delivery.c', 'ensure.c', 'error.c', 'find.c', 'traffic.c',
   'exchanges.c', 'explain.c', 'explain_partitions.c', 'holders.c', 'peek.c', 'policies.c', 'price.c', 'vhosts.c', 'publish.c', 'requests.c', 'restore.c',
   'readable.c', 'reader.c', 'reroute.c', 'route.c', 'router_table.c', 'sender.c', 'session.c', 'settle.c', 'show.c', 'sites.c', 'snapshot.c', 'stalled.c', 'at_limit.c', 'users.c', 'verdict.c', 'waiter.c', 'worker.c')
 
@@ -53,7 +53,8 @@ if with_broker or with_cli
     dependencies: [dep_nng, dep_gnutls, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_threads])
 endif
 
-install_headers('../include/mailroom.h')
+install_headers(main_header)
+install_headers(further_headers, subdir: 'mailroom')
 import('pkgconfig').generate(libmailroom,
   name: 'mailroom', filebase: 'mailroom',
   description: 'publish to and consume from mailboxes of a mailroom cluster',

@@ -23,7 +23,8 @@ def header_of(release):
 
 
 def code_of(header):
-    return re.sub(r'/\*.*?\*/', '', header.read_text(), flags=re.S)
+    text = ''.join(path.read_text() for path in [header, *header.parent.glob('mailroom/*.h')])
+    return re.sub(r'/\*.*?\*/', '', text, flags=re.S)
 
 
 def structs_of(header):
@@ -118,7 +119,7 @@ class Layouts(Case):
                  for name in symbols(release.built / 'client/lib') if name.startswith('mr_')}
         current = re.search(r'MR_VERSION "(.*)"', HEADER.read_text())[1]
         expected = {f'{name}@@MAILROOM_{first.get(name, current).rsplit(".", 1)[0]}'
-                    for name in {*first, *re.findall(r'^MR_API[^(]*\b(mr_\w+)\(', HEADER.read_text(), re.M)}}
+                    for name in {*first, *re.findall(r'^MR_API[^(]*\b(mr_\w+)\(', code_of(HEADER), re.M)}}
         self.assertEqual({name for name in symbols(LIBRARY) if not name.startswith('MAILROOM_')}, expected)
 
 

@@ -40,9 +40,8 @@ class Engine(harness.Case):
             self.skipTest('only root can run a node as another user')
         shutil.copy(harness.MAILROOMD, self.folder)
         shutil.copy(harness.MAILROOM, self.folder)
-        shutil.copy(harness.BUILD / 'client/lib/libmailroom.so.0', self.folder)
         shutil.copytree(DEPLOY / 'image', self.folder / 'image', symlinks=True)
-        self.paths = [f'PATH={self.folder}/image:{self.folder}:/usr/bin:/bin', f'LD_LIBRARY_PATH={self.folder}']
+        self.paths = [f'PATH={self.folder}/image:{self.folder}:/usr/bin:/bin']
         self.hosts, self.running = {}, {}
         (self.folder / 'hosts').touch(0o644)
         network.sh(f'mount --bind {self.folder}/hosts /etc/hosts')

@@ -110,7 +110,15 @@ class Installed(Case):
         self.user_shell(documented('-rpath').replace('cc ', 'cc -fsanitize=leak '), folder)
         harness.run([folder / 'program'], env={**self.environment(), 'LD_PRELOAD': '', 'LSAN_OPTIONS': 'use_stacks=0'})
 
-    def test_the_command_line_finds_its_library(self):
+    def test_each_header_is_clean_in_c89_and_cpp20(self):
+        headers = list((self.prefix / 'include').rglob('*.h'))
+        self.assertEqual(len(headers), len(list((harness.ROOT / 'client/include').rglob('*.h'))))
+        for header in headers:
+            program = f'#include "{header}"\nvoid f(mr_settings *s) {{ mr_settings_init_stream(s); }}\n'
+            for compiler in ('cc -xc -std=c89', 'c++ -xc++ -std=c++20'):
+                harness.run(f'{compiler} -pedantic -Wall -Wextra -Werror -fsyntax-only -'.split(), input=program)
+
+    def test_the_command_line_runs(self):
         self.cluster.cli('cluster status', program=self.prefix / 'bin/mailroom', env={'LD_LIBRARY_PATH': None})
 
     def test_man_describes_every_function(self):
@@ -119,7 +127,7 @@ class Installed(Case):
         shown = self.user_shell(f'MANWIDTH=100 man --warnings mailroom.3 {" ".join(functions)}', self.home)
         self.assertEqual(shown.stderr, '')
         overview, *pages = (' '.join(page.split()) for page in re.split(r'^NAME$', shown.stdout, flags=re.M)[1:])
-        header = (self.prefix / 'include/mailroom.h').read_text()
+        header = ''.join(path.read_text() for path in (self.prefix / 'include').rglob('*.h'))
         for name, page in zip(functions, pages, strict=True):
             declaration = re.search(rf'^MR_API ([^(]*\b{name}\(.*?;)', header, re.M | re.S)
             comment = re.findall(r'^/\*(.*?)\*/', header[:declaration.start()], re.M | re.S)[-1]
@@ -157,18 +165,26 @@ class Installed(Case):
         self.assertEqual((process.returncode, self.subscription()['acked']), (0, acked))
         return output
 
-    def ends_with_its_mailbox(self, name, *words):
-        server = self.start_example(name, self.name, *words, stderr=subprocess.PIPE)
-        self.run_example('request.c', self.name, 'ready?')
-        self.cluster.cli('mailbox delete', self.name)
-        self.assertIn('deleted', server.communicate(timeout=harness.PATIENCE)[1])
-        self.assertEqual(server.returncode, 1)
+    def test_every_consumer_creates_or_accepts_its_mailbox_and_ends_with_it(self):
+        def started(*command):
+            program = self.start_example(*command, stderr=subprocess.PIPE)
+            harness.until(lambda: self.subscription()['consumers'])
+            return program
+
+        for path in (path for path in EXAMPLES if 'mr_consumer_open' in path.read_text()):
+            for options in (None, '--ack-timeout 5m'):
+                with self.subTest(example=path.name, options=options):
+                    if options:
+                        self.cluster.cli(f'mailbox create {options}', self.name)
+                    program = started(path.name, self.name, *([1] if path.stem == 'prefork' else []))
+                    self.cluster.cli('mailbox delete', self.name)
+                    self.assertRegex(program.communicate(timeout=harness.PATIENCE)[1], 'deleted|not found')
+                    self.assertEqual(program.returncode, 1)
 
     def test_every_example_has_a_test(self):
         self.assertEqual([path.name for path in EXAMPLES if not hasattr(self, f'test_example_{path.stem}')], [])
 
     def test_example_publish(self):
-        self.cluster.cli('mailbox create', self.name)
         self.run_example('publish.c', self.name, 500)
         self.assertEqual(self.subscription()['published'], 500)
 
@@ -214,7 +230,6 @@ class Installed(Case):
         self.assertEqual(self.run_example('request.c', self.name, *['abc', 'hello'] * 10), '3 bytes\n5 bytes\n' * 10)
         self.stop(server, 20)
         self.assertEqual(self.subscription()['dropped'], 1)
-        self.ends_with_its_mailbox('libuv.c')
 
     def test_example_prefork(self):
         def answering():
@@ -233,7 +248,6 @@ class Installed(Case):
         harness.until(lambda: self.subscription()['acked'] == requests)
         self.stop(server, requests)
         self.assertEqual([child for child in children if os.path.exists(f'/proc/{child}')], [])
-        self.ends_with_its_mailbox('prefork.c', 1)
 
     def test_example_handles(self):
         self.cluster.cli('mailbox create --max-deliveries 3', self.name)
