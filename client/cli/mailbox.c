@@ -330,6 +330,7 @@ const struct command command_mailbox_show = {
     "mailbox show", "NAME",
     "show the settings, partitions, subscriptions and consumers of a mailbox\n"
     "A setting that a policy decides has that policy's name; the others are the mailbox's own.\n"
+    "A note says where a setting has no effect, or acts otherwise than its value suggests.\n"
     "If messages are not delivered, the subscription shows the reason: no-consumer, no-credit,\n"
     "paused, ... 'mailroom explain' says what to do.\n",
     show};

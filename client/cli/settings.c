@@ -6,6 +6,7 @@
 
 #include "base/units.h"
 #include "client/cli/cli.h"
+#include "model/setting_notes.h"
 
 static bool on_option(void *out, const char *text) {
     const struct settings_option *o = out;
@@ -74,24 +75,42 @@ bool print_setting(const struct setting *row, const struct mailbox_settings *s, 
     return row->starts_range;
 }
 
-void print_settings(const mr_declared *d) {
-    struct mailbox_settings s = internal_in_force(d), own = internal_declaration(d).own;
-    s.partitions = 0; /* they are listed one by one */
-    if (d->policy[0])
-        print_line(stdout, "  %-15s %s", "policy", d->policy);
-    if (d->operator_policy[0])
-        print_line(stdout, "  %-15s %s", "operator-policy", d->operator_policy);
+enum { NOTE_BYTES = 4 * ROUTE_NAME_BYTES };
+
+/* Names the policy that decides a setting, and the value that it replaces. Leaves `out` if there is none. */
+static void note_policy(const struct setting *row, const struct declaration *d, char out[NOTE_BYTES]) {
+    char text[SETTING_EXPECTED_BYTES];
+    bool has_own = row->type == SETTING_CHOICE || setting_is_on(row, &d->own);
+    struct declaration alone = *d;
+    memset(alone.policies, 0, sizeof alone.policies);
+    alone.own.overflow = settings_acting_overflow(&alone, &d->own);
+    for (int i = 0; i < POLICY_LAYERS && !out[0]; i++)
+        if (row->update & d->policies[i].fields)
+            snprintf(out, NOTE_BYTES, " (from %spolicy '%s'%s%s)", i == POLICY_OF_OPERATOR ? "operator " : "",
+                     d->policies[i].name, has_own ? "; its own: " : "",
+                     has_own ? setting_format(row, &alone.own, text) : "");
+}
+
+void print_settings(const mr_declared *declared) {
+    const struct declaration d = internal_declaration(declared);
+    const struct mailbox_settings in_force = internal_in_force(declared);
+    struct mailbox_settings shown = in_force;
+    shown.partitions = 0; /* they are listed one by one */
+    shown.overflow = settings_acting_overflow(&d, &in_force);
+    if (declared->policy[0])
+        print_line(stdout, "  %-15s %s", "policy", declared->policy);
+    if (declared->operator_policy[0])
+        print_line(stdout, "  %-15s %s", "operator-policy", declared->operator_policy);
     SETTINGS_FOREACH(row) {
-        char text[SETTING_EXPECTED_BYTES], note[3 * ROUTE_NAME_BYTES] = "";
-        bool has_own = row->type == SETTING_CHOICE || setting_is_on(row, &own);
-        if (row->type != SETTING_CHOICE && !setting_is_on(row, &s))
+        if (row->type != SETTING_CHOICE && !setting_is_on(row, &shown))
             continue;
-        if (row->update & (d->policy_fields | d->operator_fields))
-            snprintf(note, sizeof note, " (from %spolicy '%s'%s%s)", row->update & d->policy_fields ? "" : "operator ",
-                     row->update & d->policy_fields ? d->policy : d->operator_policy, has_own ? "; its own: " : "",
-                     has_own ? setting_format(row, &own, text) : "");
-        else if (row->update == SETTINGS_OVERFLOW && s.overflow != own.overflow)
-            snprintf(note, sizeof note, " (as for any AMQP queue with a limit)");
-        row += print_setting(row, &s, note);
+        char note[NOTE_BYTES] = "";
+        const char *effect = setting_note(row, &in_force, &d);
+        note_policy(row, &d, note);
+        if (effect)
+            snprintf(note + strlen(note), sizeof note - strlen(note), " (%s)", effect);
+        row += print_setting(row, &shown, note);
     }
+    if (in_force.keeps_unrouted)
+        puts("  " POLICY_KEY_STRATEGY " at-least-once");
 }

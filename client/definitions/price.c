@@ -100,6 +100,9 @@ static json_t *mailbox_json(const struct outlook_mailbox *m, const struct prospe
                             "at_most", price->at_most, "incomplete", price->incomplete);
     json_object_set_new(out, "at_risk", json_integer((json_int_t)price->at_risk));
     json_object_set_new(out, "crowded", json_name(p->crowded));
+    bool rejects_now = internal_in_force(m->info->declared).overflow == OVERFLOW_REJECT;
+    json_object_set_new(out, "begins_to_drop",
+                        json_boolean(rejects_now && p->in_force.overflow == OVERFLOW_DROP_OLDEST));
     json_set_queue(out, m->name, route_queue_declared(m->name, p->own.declared_name));
     return out;
 }

@@ -7,6 +7,7 @@
 #include "client/json/policy.h"
 #include "client/lib/internal.h"
 #include "client/lib/show_private.h"
+#include "model/setting_notes.h"
 
 static json_t *setting_json(const struct setting *row, const struct mailbox_settings *s) {
     if (setting_is_text(row))
@@ -25,14 +26,32 @@ static json_t *setting_json(const struct setting *row, const struct mailbox_sett
     return words;
 }
 
+enum { FIELD_BYTES = 64 };
+
+static const char *field_of(const struct setting *row, char out[FIELD_BYTES]) {
+    snprintf(out, FIELD_BYTES, "%s%s", row->name, row->type == SETTING_DURATION ? "_ms" : "");
+    return out;
+}
+
+static json_t *setting_notes(const mr_declared *declared, const struct mailbox_settings *in_force) {
+    const struct declaration d = internal_declaration(declared);
+    json_t *notes = json_object();
+    SETTINGS_FOREACH(row) {
+        char name[FIELD_BYTES];
+        const char *note = setting_note(row, in_force, &d);
+        if (note)
+            json_object_set_new(notes, field_of(row, name), json_string(note));
+    }
+    return notes;
+}
+
 /* All but "partitions", which is a number in a list of mailboxes and an array in a single one. With
  * `fields`, only those that it names. */
 static void set_settings(json_t *object, const struct mailbox_settings *s, const unsigned *fields) {
     SETTINGS_FOREACH(row) {
-        char name[64];
-        snprintf(name, sizeof name, "%s%s", row->name, row->type == SETTING_DURATION ? "_ms" : "");
+        char name[FIELD_BYTES];
         if (fields ? row->update & *fields : row->place.offset != offsetof(struct mailbox_settings, partitions))
-            json_object_set_new(object, name, setting_json(row, s));
+            json_object_set_new(object, field_of(row, name), setting_json(row, s));
     }
 }
 
@@ -125,6 +144,7 @@ json_t *json_mailbox(const mr_mailbox_info *m) {
     const struct mailbox_settings in_force = internal_in_force(m->declared);
     set_settings(all, &in_force, NULL);
     json_set_origins(all, m->declared);
+    json_object_set_new(all, "setting_notes", setting_notes(m->declared, &in_force));
     return all;
 }
 

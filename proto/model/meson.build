@@ -15,6 +15,7 @@ model_sources = files(
   'queue_names.c',
   'ranking.c',
   'route.c',
+  'setting_notes.c',
   'settings.c',
   'settings_in_force.c',
   'topics.c',

@@ -33,10 +33,14 @@ static bool has_default_timeout(const struct mailbox_settings *s) {
     return s->ack_timeout == (s->limit_ready ? QUEUE_ACK_TIMEOUT_US : ACK_TIMEOUT_DEFAULT_US);
 }
 
+uint32_t settings_from_policies(const struct declaration *d) {
+    return d->policies[POLICY_ORDINARY].fields | d->policies[POLICY_OF_OPERATOR].fields;
+}
+
 /* s: the settings so far. */
 static bool policy_wins(const struct mailbox_settings *policy, uint32_t field, const char *mailbox,
                         const struct declaration *d, const struct mailbox_settings *s) {
-    uint32_t decided = d->policies[POLICY_ORDINARY].fields | d->policies[POLICY_OF_OPERATOR].fields;
+    uint32_t decided = settings_from_policies(d);
     bool open = !((d->chosen | decided) & field);
     if ((field & FIELDS_LENGTH && s->limit_zero && is_default(s, FIELDS_LENGTH)) ||
         (field == SETTINGS_TTL && s->ttl_zero))
@@ -88,6 +92,13 @@ static void settle_overflow(const struct policy *const policies[POLICY_LAYERS], 
         s->overflow = own;
 }
 
+enum overflow settings_acting_overflow(const struct declaration *d, const struct mailbox_settings *in_force) {
+    enum overflow acting = in_force->overflow;
+    if (!settings_limit_length(in_force) && !(settings_from_policies(d) & SETTINGS_OVERFLOW))
+        own_overflow(d, &acting);
+    return acting;
+}
+
 static bool has_chosen_dispatch(const struct declaration *d) {
     if (d->chosen & SETTINGS_DISPATCH || d->own.dispatch != DISPATCH_ROUND_ROBIN)
         return true;
@@ -114,7 +125,7 @@ static void settle_dispatch(const struct policy *const policies[POLICY_LAYERS], 
  * LEVEL_TENANTS keeps its meaning. */
 static void settle_dead_letters(const struct policy *const policies[POLICY_LAYERS], struct declaration *d,
                                 struct mailbox_settings *s) {
-    uint32_t decided = d->policies[POLICY_ORDINARY].fields | d->policies[POLICY_OF_OPERATOR].fields;
+    uint32_t decided = settings_from_policies(d);
     bool causes_open = s->limit_ready && !s->dead_letter_on && !(decided & SETTINGS_DEAD_LETTER_ON);
     const struct queue_choices *strategy = &d->said;
     for (int i = 0; i < POLICY_LAYERS; i++) {

@@ -64,13 +64,15 @@ enum settings_field {
         "                       consumer at a time)\n",                                                      \
         .option = "--dispatch", .update = SETTINGS_DISPATCH, .words = dispatch_names)                        \
     CHANGING(CHOICE, overflow, overflow,                                                                     \
-        "  --overflow MODE      at a limit: reject new messages (default) or drop-oldest\n",                 \
+        "  --overflow MODE      at a limit: reject new messages, or drop-oldest. The default is reject,\n"   \
+        "                       but an AMQP queue drops at a limit from its arguments or a policy\n",        \
         .option = "--overflow", .update = SETTINGS_OVERFLOW, .words = overflow_names)                        \
     FIXED(FLAG, no_default, no_default,                                                                      \
         "  --no-default         do not create the subscription 'default'\n",                                 \
         .option = "--no-default")                                                                            \
     CHANGING(U64, max_messages, max_messages,                                                                \
-        "  --max-messages N     limit of unsettled messages (default 0: no limit)\n",                        \
+        "  --max-messages N     limit of unsettled messages; in an AMQP queue, of ready ones (default 0:\n"  \
+        "                       no limit)\n",                                                                \
         .option = "--max-messages", .update = SETTINGS_MAX_MESSAGES)                                         \
     CHANGING(SIZE, max_bytes, max_bytes,                                                                     \
         "  --max-bytes SIZE     limit of their bytes (default 0: no limit)\n",                               \
@@ -85,7 +87,8 @@ enum settings_field {
         "  --dead-letter NAME   mailbox for dead letters\n",                                                 \
         .option = "--dead-letter", .update = SETTINGS_DEAD_LETTER)                                           \
     CHANGING(DURATION, ack_timeout, ack_timeout,                                                             \
-        "  --ack-timeout DUR    deliver a message again if it is not settled by then (default 30s)\n",       \
+        "  --ack-timeout DUR    deliver a message again if it is not settled by then (default 30s; for\n"    \
+        "                       an AMQP queue 30m, or amqp.consumer_timeout)\n",                             \
         .option = "--ack-timeout", .update = SETTINGS_ACK_TIMEOUT, .min = 1,                                 \
         .initial = ACK_TIMEOUT_DEFAULT_US)                                                                   \
     CHANGING(DURATION, retain_time, retain,                                                                  \
