@@ -251,8 +251,9 @@ class Drawn(Case):
 
     def in_force(self, name):
         lines = [line.split() for line in self.cluster.cli('mailbox show', name).stdout.splitlines()]
-        keys = 'policy', 'operator-policy', 'max-messages', 'max-bytes', 'ttl', 'overflow', 'ack-timeout'
-        return {words[0]: words[1] for words in lines if words and words[0] in keys}
+        keys = 'policy', 'operator-policy', 'max-messages', 'max-bytes', 'ttl', 'ack-timeout'
+        shown = {words[0]: words[1] for words in lines if words and words[0] in keys}
+        return shown | {'overflow': self.cluster.json('mailbox show', name)['overflow']}  # the text looks ahead
 
     def test_the_price_is_what_happens(self):
         self.cluster = self.start(1)
