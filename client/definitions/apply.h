@@ -111,7 +111,8 @@ void bindings_apply(struct apply *a, json_t *exchanges);
 json_t *users_export(mr_client *client, mr_error *error);
 void users_apply(struct apply *a, json_t *users);
 /* False: the entry has no password, or an error. has: NULL if the user does not exist. */
-bool passwords_read(struct apply *a, const char *name, json_t *user, const mr_user *has, mr_user_key *out);
+bool passwords_read(struct apply *a, const char *name, json_t *user, const struct user *has,
+                    struct user_key *out);
 const char *passwords_fault(const char *text); /* NULL: it can be used */
 
 bool rabbitmq_recognises(json_t *root);

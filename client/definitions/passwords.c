@@ -7,11 +7,12 @@
 #include "model/password_hash.h"
 
 /* salt: of the key that is found. */
-static bool find_password(const mr_user *has, struct user_key *out, uint8_t salt[PASSWORD_SALT_BYTES]) {
+static bool find_password(const struct user *has, struct user_key *out, uint8_t salt[PASSWORD_SALT_BYTES]) {
     for (size_t i = 0; has && i < has->keys_count; i++)
         if (password_label_parse(has->keys[i].label, salt)) {
             name_copy(out->label, has->keys[i].label);
-            return login_key_parse(has->keys[i].key, out->key);
+            memcpy(out->key, has->keys[i].key, sizeof out->key);
+            return true;
         }
     return false;
 }
@@ -29,17 +30,17 @@ static bool salt_suffices(struct apply *a, const struct user_key *key) {
 }
 
 /* A hash that is stored again keeps its salt, so that an unchanged password leads to the same key. */
-static void key_of_hash(struct apply *a, const char *encoded, const struct password_hash *hash,
-                        const mr_user *has, struct user_key *key) {
+static void key_of_hash(struct apply *a, const struct password_hash *hash, const struct user *has,
+                        struct user_key *key) {
     uint8_t salt[PASSWORD_SALT_BYTES];
     if (!find_password(has, key, salt) || memcmp(salt, hash->salt, sizeof hash->salt) != 0)
         randombytes_buf(salt, sizeof salt);
-    else if (mr_user_has_hash(has, encoded) || salt_suffices(a, key))
+    else if (password_hash_is_known(hash, key, has->hash_check) || salt_suffices(a, key))
         return;
     password_hash_store(hash, salt, key);
 }
 
-static bool key_of_text(const char *text, const mr_user *has, struct user_key *key) {
+static bool key_of_text(const char *text, const struct user *has, struct user_key *key) {
     struct password p = {0};
     uint8_t salt[PASSWORD_SALT_BYTES], stretched[USER_KEY_BYTES];
     snprintf(p.text, sizeof p.text, "%s", text);
@@ -61,7 +62,7 @@ const char *passwords_fault(const char *text) {
 }
 
 /* Errors do not quote the values. */
-static json_t *compute(struct apply *a, const char *name, json_t *user, const mr_user *has) {
+static json_t *compute(struct apply *a, const char *name, json_t *user, const struct user *has) {
     struct document *d = a->document;
     const char *text = document_text(d, user, "password", NULL);
     const char *encoded = document_text(d, user, "password-hash", NULL), *wrong = NULL;
@@ -79,7 +80,7 @@ static json_t *compute(struct apply *a, const char *name, json_t *user, const mr
     else if (encoded && (sodium_init() < 0 || !password_hash_parse(encoded, &hash)))
         wrong = "expected a hash of RabbitMQ: MD5, SHA-256 or SHA-512 with its salt, in base64";
     else if (encoded)
-        key_of_hash(a, encoded, &hash, has, &key);
+        key_of_hash(a, &hash, has, &key);
     if (wrong) {
         document_error(d, user, "%s: %s", text ? "password" : "password-hash", wrong);
         return NULL;
@@ -90,13 +91,16 @@ static json_t *compute(struct apply *a, const char *name, json_t *user, const mr
     return json_pack("[s, s]", public, key.label);
 }
 
-bool passwords_read(struct apply *a, const char *name, json_t *user, const mr_user *has, mr_user_key *out) {
+bool passwords_read(struct apply *a, const char *name, json_t *user, const struct user *has,
+                    struct user_key *out) {
     if (!a->passwords)
         a->passwords = document_keep(a->document, json_object(), 0);
     json_t *key = json_object_get(a->passwords, name);
     if (!key && (key = compute(a, name, user, has)))
         json_object_set_new(a->passwords, name, key);
-    *out =
-        (mr_user_key){json_string_value(json_array_get(key, 0)), json_string_value(json_array_get(key, 1))};
-    return key != NULL;
+    if (!key)
+        return false;
+    *out = (struct user_key){0};
+    name_copy(out->label, json_string_value(json_array_get(key, 1)));
+    return login_key_parse(json_string_value(json_array_get(key, 0)), out->key);
 }

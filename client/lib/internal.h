@@ -11,6 +11,7 @@
 #include "client/include/mailroom.h"
 #include "model/exchanges.h"
 #include "model/policies.h"
+#include "model/users.h"
 
 /* --- mailboxes --- */
 
@@ -69,6 +70,17 @@ MR_API int internal_policies(mr_client *client, const char *vhost, int64_t timeo
  * stays untyped only if these allow it, and if `typed` is false or the cluster is below LEVEL_TENANTS. */
 MR_API int internal_policy_set(mr_client *client, const struct policy *policy, int64_t timeout_ms,
                                mr_error *error);
+
+/* --- users --- */
+
+/* Replaces *table, which may be zeroed, with the cluster's users. Unless `name` is "", the table may have
+ * only that user. Free it with users_free, also after an error. */
+MR_API int internal_users(mr_client *client, const char *name, int64_t timeout_ms, struct users *table,
+                          mr_error *error);
+/* Writes back a user that was read at this version of the table, or creates one if the version is 0. The
+ * stored limits stay unless `has_limits` is set, and the stored tag names stay if `tag_names` is NULL. */
+MR_API int internal_user_store(mr_client *client, const struct user *user, uint64_t version,
+                               int64_t timeout_ms, mr_error *error);
 
 /* --- exchanges --- */
 

@@ -58,6 +58,12 @@ static int table_read(mr_client *c, const char *name, usec_t deadline, struct us
     return code;
 }
 
+int internal_users(mr_client *c, const char *name, int64_t timeout_ms, struct users *table, mr_error *error) {
+    usec_t deadline;
+    int code = client_wait_start(c, timeout_ms, &deadline, error);
+    return code == MR_OK ? table_read(c, name, deadline, table, NULL, error) : code;
+}
+
 static int64_t limit_show(struct user_limit limit) {
     return limit.set ? (int64_t)limit.most : -1;
 }
@@ -89,16 +95,11 @@ static void user_show(struct info *info, const struct user *u, uint64_t version,
 
 int mr_users(mr_client *c, int64_t timeout_ms, const mr_user_list **list, mr_error *error) {
     struct users table = {0};
-    usec_t deadline;
     error_clear(error);
     if (argument_check(list, "list", error) != MR_OK)
         return MR_EINVALID;
     *list = NULL;
-    int code = client_check(c, error);
-    if (code == MR_OK)
-        code = deadline_of(c, timeout_ms, &deadline, error);
-    if (code == MR_OK)
-        code = table_read(c, "", deadline, &table, NULL, error);
+    int code = internal_users(c, "", timeout_ms, &table, error);
     if (code == MR_OK) {
         struct info *info = info_new(NULL, sizeof(mr_user_list));
         struct shown_user **users = info_list(info, table.count, sizeof **users);
@@ -114,7 +115,6 @@ int mr_users(mr_client *c, int64_t timeout_ms, const mr_user_list **list, mr_err
 
 int mr_user_show(mr_client *c, const char *name, int64_t timeout_ms, const mr_user **user, mr_error *error) {
     struct users table = {0};
-    usec_t deadline;
     error_clear(error);
     if (argument_check(user, "user", error) != MR_OK)
         return MR_EINVALID;
@@ -123,9 +123,7 @@ int mr_user_show(mr_client *c, const char *name, int64_t timeout_ms, const mr_us
     if (code == MR_OK)
         code = user_name_check(name, error);
     if (code == MR_OK)
-        code = deadline_of(c, timeout_ms, &deadline, error);
-    if (code == MR_OK)
-        code = table_read(c, name, deadline, &table, NULL, error);
+        code = internal_users(c, name, timeout_ms, &table, error);
     const struct user *found = code == MR_OK ? users_find(&table, name) : NULL;
     if (found) {
         struct info *info = info_new(NULL, sizeof(struct shown_user));
@@ -152,17 +150,14 @@ const char *mr_user_tag_names(const mr_user *user) {
 
 int mr_user_has_hash(const mr_user *user, const char *text) {
     uint64_t check = ((const struct shown_user *)user)->hash_check;
-    uint8_t salt[PASSWORD_SALT_BYTES], key[USER_KEY_BYTES];
     struct password_hash hash;
-    struct user_key digest;
+    struct user_key key = {0};
     for (size_t i = 0; text && i < user->keys_count; i++) {
         const mr_user_key *k = &user->keys[i];
-        if (!password_label_parse(k->label, salt) || !login_key_parse(k->key, key) || !password_hash_parse(text, &hash))
+        if (!password_label_parse(k->label, NULL) || !login_key_parse(k->key, key.key) || !password_hash_parse(text, &hash))
             continue;
-        password_hash_store(&hash, salt, &digest);
-        if (password_label_method(k->label))
-            return memcmp(digest.key, key, sizeof key) == 0;
-        return check && check == password_hash_check(&digest, key);
+        name_copy(key.label, k->label);
+        return password_hash_is_known(&hash, &key, check);
     }
     return 0;
 }
@@ -280,7 +275,8 @@ struct order {
     const char *tag_names;
     const mr_user_permission *permission;
     uint64_t version; /* 0: any */
-    struct user user;
+    struct user user; /* has_limits: its limits replace the stored ones */
+    bool sets_access; /* its tags and permissions do */
 };
 
 static struct user_limit limit_of(int64_t most) {
@@ -290,7 +286,8 @@ static struct user_limit limit_of(int64_t most) {
 /* The user as the order would leave it. Free the result. */
 static struct user wanted_by(const struct order *o, const struct user *old) {
     struct user u = o->verb == PERMIT && old ? *old : o->user;
-    if (old && !o->access && (o->verb == UPDATE || o->verb == STORE)) {
+    u.has_limits = false;
+    if (old && !o->sets_access && (o->verb == UPDATE || o->verb == STORE)) {
         u.tags = old->tags;
         u.permissions = old->permissions;
         u.permissions_count = old->permissions_count;
@@ -303,9 +300,8 @@ static struct user wanted_by(const struct order *o, const struct user *old) {
     char *had_names = old && o->verb != DELETE ? old->tag_names : NULL;
     if (!u.tag_names || (!u.tag_names[0] && !had_names)) /* removing none needs no LEVEL_TENANTS */
         u.tag_names = had_names;
-    if (o->limits) {
-        u.limits[USER_CONNECTIONS] = limit_of(o->limits->connections);
-        u.limits[USER_CHANNELS] = limit_of(o->limits->channels);
+    if (o->user.has_limits) {
+        memcpy(u.limits, o->user.limits, sizeof u.limits);
         u.has_limits |= u.limits[USER_CONNECTIONS].set || u.limits[USER_CHANNELS].set;
     }
     return user_copy(&u);
@@ -358,6 +354,15 @@ static int order_run(mr_client *c, const struct order *o, int64_t timeout_ms, mr
     return code;
 }
 
+int internal_user_store(mr_client *c, const struct user *user, uint64_t version, int64_t timeout_ms,
+                        mr_error *error) {
+    const struct order o = {version ? STORE : CREATE, .version = version, .user = *user, .sets_access = true};
+    struct err_detail detail;
+    if (user_check(user, &detail) != ERR_OK)
+        return error_from(error, &detail);
+    return order_run(c, &o, timeout_ms, error);
+}
+
 static int user_change(mr_client *c, struct order o, const mr_user *user, int64_t timeout_ms, mr_error *error) {
     mr_user in = {0};
     o.user.tag_names = o.tag_names ? xstrdup(o.tag_names) : NULL;
@@ -369,6 +374,12 @@ static int user_change(mr_client *c, struct order o, const mr_user *user, int64_
         code = options_copy(&in, sizeof in, user, "user", error);
     if (code == MR_OK)
         code = user_from_public(&in, o.access, &o.user, error);
+    o.sets_access = o.access != NULL;
+    o.user.has_limits = o.limits != NULL;
+    if (o.limits) {
+        o.user.limits[USER_CONNECTIONS] = limit_of(o.limits->connections);
+        o.user.limits[USER_CHANNELS] = limit_of(o.limits->channels);
+    }
     o.version = o.verb == CREATE ? 0 : in.version;
     if (o.verb == STORE && !o.version)
         o.verb = CREATE;

@@ -96,3 +96,14 @@ uint64_t password_hash_check(const struct user_key *digest, const uint8_t key[US
         return 0;
     return get_u64(out);
 }
+
+bool password_hash_is_known(const struct password_hash *h, const struct user_key *key, uint64_t check) {
+    uint8_t salt[PASSWORD_SALT_BYTES];
+    struct user_key digest;
+    if (!password_label_parse(key->label, salt))
+        return false;
+    password_hash_store(h, salt, &digest);
+    if (password_label_method(key->label))
+        return memcmp(digest.key, key->key, sizeof digest.key) == 0;
+    return check && check == password_hash_check(&digest, key->key);
+}

@@ -37,5 +37,7 @@ void password_hash_replace(struct user_key *digest, const uint8_t key[USER_KEY_B
 /* For user.hash_check: it shows later that `key` has replaced this digest, so that importing the same hash
  * again changes nothing. It is slow too (8 MiB, some milliseconds), to hinder guessing. 0: out of memory. */
 uint64_t password_hash_check(const struct user_key *digest, const uint8_t key[USER_KEY_BYTES]);
+/* True if the password of a user with this key and this hash_check is known to be that of the hash. */
+bool password_hash_is_known(const struct password_hash *h, const struct user_key *key, uint64_t check);
 
 #endif
