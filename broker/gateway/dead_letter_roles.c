@@ -7,7 +7,7 @@
 
 #include "base/xalloc.h"
 #include "model/dead_letter_key.h"
-#include "model/route.h"
+#include "model/forecast.h"
 
 /* The way of dead letters. Thousands of mailboxes may share one, so only the first few follow it. */
 struct way {
@@ -76,12 +76,9 @@ static void reach(const struct source *from, struct way *w, const char *address)
 static void follow(const struct source *from, struct way *w) {
     const struct mailbox_settings *s = from->settings;
     struct routes routes = {0};
-    struct route_message message = {dead_letter_key_read(s->dead_letter_key)};
+    const char *key = from->by_key ? dead_letter_key_fixed(s->dead_letter_key) : NULL;
     w->targets = 0;
-    if (s->dead_letter_exchange[0])
-        route_targets(from->exchanges, s->dead_letter_exchange, from->by_key ? &message : NULL, &routes);
-    if (s->dead_letter[0])
-        reach(from, w, s->dead_letter);
+    forecast_targets(from->exchanges, s, key, &routes);
     for (size_t i = 0; i < routes.count; i++)
         reach(from, w, routes.items[i].mailbox);
     routes_free(&routes);

@@ -160,6 +160,7 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
     }
     struct publish *added = inflight_add(&g->inflight, s->number, m->request, p->id, body, loop_now(g->loop));
     struct publish_receipt receipt;
+    added->never_drops = m->never_drops;
     added->return_after = m->return_after_ms * USEC_MS;
     if (added->return_after && inflight_resume(&g->inflight, added, &receipt)) {
         complete_publish(g, added, &receipt);
@@ -179,6 +180,7 @@ static bool send_one(void *ctx, const struct publish *p) {
     m.request = inflight_request(p);
     m.partition = p->queue->partition;
     m.only_moves = p->only_moves;
+    m.never_drops = p->never_drops;
     return l->link && frame_send_shard_publish(l->link, &m, &body, 1) == ERR_OK;
 }
 

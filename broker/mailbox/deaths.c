@@ -31,17 +31,15 @@ static struct batch_string header(const struct batch_message *m, const char *wan
     return (struct batch_string){0};
 }
 
-static struct batch_string published_key(const struct mailbox *box, const struct batch_message *m) {
-    struct batch_string key = header(m, ROUTE_KEY_HEADER), properties = header(m, PROPERTIES_HEADER);
-    const char *declared = box->options.settings.declared_name;
-    if (key.data && subject_is_key(header(m, ROUTE_EXCHANGE_HEADER).data, properties.data, properties.size))
-        return key;
-    return text(*declared ? declared : box->options.name);
-}
-
-static struct batch_string routing_key(const struct mailbox *box, const struct entry_intent *plan,
+/* With the setting "", the result is the key that the message was published with. */
+static struct batch_string routing_key(const struct mailbox *box, const char *setting,
                                        const struct batch_message *m) {
-    return !plan->key[0] ? published_key(box, m) : text(dead_letter_key_read(plan->key));
+    struct batch_string own = header(m, ROUTE_KEY_HEADER), properties = header(m, PROPERTIES_HEADER);
+    if (!subject_is_key(header(m, ROUTE_EXCHANGE_HEADER).data, properties.data, properties.size))
+        own.data = NULL;
+    const char *chosen =
+        dead_letter_key_choose(setting, own.data, box->options.settings.declared_name, box->options.name);
+    return chosen == own.data ? own : text(chosen); /* a header's value has no NUL at its end */
 }
 
 static bool unattended(enum dead_letter_reason reason) {
@@ -82,7 +80,7 @@ bool death_targets(const struct dispatcher *d, const struct entry_intent *plan, 
     char key[ROUTE_NAME_BYTES];
     size_t kept = 0;
     if (plan->exchange[0]) {
-        struct batch_string chosen = routing_key(d->mailbox, plan, &m->message);
+        struct batch_string chosen = routing_key(d->mailbox, plan->key, &m->message);
         struct route_message message = {key, NULL, 0, headers, batch_fields(&m->message, fields)};
         memcpy(key, chosen.data, chosen.size);
         key[chosen.size] = 0;
@@ -123,8 +121,8 @@ bool death_goes_along(const struct mailbox *box, const struct entry_intent *plan
                       const struct dying_message *other) {
     if (targets->by_headers || !same_cycles(m, other))
         return false;
-    return !targets->by_key ||
-           same_string(routing_key(box, plan, &m->message), routing_key(box, plan, &other->message));
+    return !targets->by_key || same_string(routing_key(box, plan->key, &m->message),
+                                           routing_key(box, plan->key, &other->message));
 }
 
 /* ---- the dead letter ---- */
@@ -138,7 +136,7 @@ static void write_history(const struct mailbox *box, const struct entry_intent *
                                         .mailbox = text(box->options.name),
                                         .declared = text(box->options.settings.declared_name),
                                         .exchange = header(&m->message, ROUTE_EXCHANGE_HEADER),
-                                        .key = published_key(box, &m->message)};
+                                        .key = routing_key(box, "", &m->message)};
     struct batch_string list = a->deaths;
     while (deaths_next(&list, &death))
         if (death.reason == m->reason && equals(death.mailbox, box->options.name) &&
@@ -198,7 +196,7 @@ void death_pack(const struct mailbox *box, const struct dead_letter *letter, con
     snprintf(offset, sizeof offset, "%" PRIu64, m->offset);
     snprintf(attempts, sizeof attempts, "%u", m->attempts + !unattended(m->reason));
     if (routed) {
-        added[n++] = field(ROUTE_KEY_HEADER, routing_key(box, plan, &m->message));
+        added[n++] = field(ROUTE_KEY_HEADER, routing_key(box, plan->key, &m->message));
         added[n++] = field(ROUTE_EXCHANGE_HEADER, text(plan->exchange));
     }
     added[n++] = field(DEAD_PREFIX "reason", text(death_reason_name(m->reason)));

@@ -244,6 +244,7 @@ struct queue {
     bool trimming;                   /* drop-oldest has more to drop; deliveries wait */
     uint64_t limited_bytes;          /* of the messages that count against max-bytes, if that is set */
     uint64_t dying_bytes;            /* of its dead letters that wait, if max-bytes is set */
+    uint64_t delayed_bytes;          /* of its messages that wait after a nack, if max-bytes is set */
     uint64_t deliver_after;          /* in this dispatch: see mailbox_delivery_waits */
     bool paused;
     struct consumer *sole, *draining;
@@ -610,6 +611,9 @@ struct amount {
 };
 bool limits_by_queue(const struct dispatcher *d, const struct mailbox_settings *s);
 uint64_t limits_counted_kinds(const struct dispatcher *d);
+/* Returns ERR_FULL if the batch would push out an older message, now or when delayed and scheduled messages are
+ * due. Messages that consumers hold count only if the limit counts them. ERR_BUSY: the bytes are not known yet. */
+enum err limits_fit_without_drops(const struct dispatcher *d, const struct proposal *batch);
 struct amount limits_queue_amount(const struct queue *q);
 /* The part of the ledger's bytes that a limit on bodies leaves out, in the fullest queue. 0: not known yet. */
 uint64_t limits_uncounted_bytes(const struct dispatcher *d);

@@ -117,13 +117,15 @@ void limits_moved(struct queue *q, const struct range *r, enum message_state to)
     uint64_t bytes = 0, at = r->first, counted = q->dispatcher->weighing.counted;
     int limited = enters(limits_counted_kinds(q->dispatcher), state_of(r), to);
     int dying = enters(dying_kinds(q->dispatcher), state_of(r), to);
-    if (!limited && !dying)
+    int delayed = enters(1 << MESSAGE_DELAYED, state_of(r), to);
+    if (!limited && !dying && !delayed)
         return;
     for (const struct stored_batch *b = batches_of(all, at); at < r->end && at < counted;
          at = batch_end(b), b = batches_after(all, b))
         bytes += batch_weight(all, b, at, batch_end(b) < r->end ? batch_end(b) : r->end);
     q->limited_bytes += (uint64_t)limited * bytes;
     q->dying_bytes += (uint64_t)dying * bytes;
+    q->delayed_bytes += (uint64_t)delayed * bytes;
 }
 
 struct amount limits_queue_amount(const struct queue *q) {
@@ -165,13 +167,9 @@ static struct amount used(const struct dispatcher *d, bool of_queues) {
     return sum;
 }
 
-static bool holds_none(const struct mailbox_settings *s) {
-    return s->limit_zero && s->limit_ready && !s->max_messages && !s->max_bytes;
-}
-
 static struct amount over(const struct dispatcher *d, const struct mailbox_settings *s, struct amount sum,
                           uint64_t messages, uint64_t bytes) {
-    if (holds_none(s))
+    if (settings_hold_none(s))
         return (struct amount){sum.messages + messages, 0};
     return (struct amount){excess(sum.messages, messages, share(d, s->max_messages)),
                            excess(sum.bytes, bytes, share(d, s->max_bytes))};
@@ -182,7 +180,7 @@ struct amount limits_excess(const struct dispatcher *d, const struct mailbox_set
 }
 
 static bool limited(const struct dispatcher *d) {
-    return d->latest_settings.max_messages || d->latest_settings.max_bytes || holds_none(&d->latest_settings);
+    return d->latest_settings.max_messages || d->latest_settings.max_bytes || settings_hold_none(&d->latest_settings);
 }
 
 static uint64_t most_dying(const struct dispatcher *d) {
@@ -218,6 +216,36 @@ enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t byte
     struct amount rest = over(d, s, sum, messages, bytes);
     if (rest.bytes && !rest.messages && weighing_is_due(d))
         return ERR_BUSY;
+    return rest.messages || rest.bytes ? ERR_FULL : ERR_OK;
+}
+
+/* Returns the messages that a limit on ready ones leaves out now, but will count when they are due. */
+static struct amount not_yet_ready(const struct dispatcher *d) {
+    struct amount sum = {0};
+    if (!d->ledger->settings.limit_ready)
+        return sum;
+    for (size_t i = 0; i < d->queues_count; i++) {
+        sum.messages = MAX(sum.messages, d->queues[i]->counts[MESSAGE_DELAYED]);
+        sum.bytes = MAX(sum.bytes, d->queues[i]->delayed_bytes);
+    }
+    sum.messages += d->ledger->schedule.messages + d->scheduling_messages;
+    sum.bytes += d->ledger->schedule.bytes + d->scheduling_bytes;
+    return sum;
+}
+
+enum err limits_fit_without_drops(const struct dispatcher *d, const struct proposal *batch) {
+    const struct mailbox_settings *s = &d->latest_settings;
+    if (!d->queues_count) {
+        uint64_t stored = (uint64_t)mailbox_stored(d->mailbox).bytes;
+        return excess(stored, batch->size, s->retain_bytes) ? ERR_FULL : ERR_OK;
+    }
+    if (!settings_drop_oldest(s) || settings_hold_none(s))
+        return ERR_OK;
+    if (s->max_bytes && by_queue(d) && d->weighing.counted != UINT64_MAX)
+        return ERR_BUSY;
+    struct amount later = not_yet_ready(d);
+    struct amount rest =
+        over(d, s, used(d, by_queue(d)), later.messages + batch->messages, later.bytes + batch->bytes);
     return rest.messages || rest.bytes ? ERR_FULL : ERR_OK;
 }
 

@@ -60,10 +60,11 @@ struct exchanges;
 #define MAILBOX_MANY_PRODUCERS "too many producers"
 #define MAILBOX_MANY_IDS       "the partition remembers 1,000,000 ids: shorten dedup-window"
 
-/* The source of a request; repeated in RECEIPT, REFUSED, SETTLED. Opaque to the mailbox. */
+/* The source of a request; repeated in RECEIPT, REFUSED, SETTLED. The numbers are opaque to the mailbox. */
 struct mailbox_origin {
     uint64_t link;    /* the gateway's link */
     uint64_t request; /* the gateway's number of the request */
+    bool never_drops; /* of a publish: refuse the batch if it would push out a message */
 };
 
 /* 128 random bits, chosen by the client. Stays the same when it reconnects. */

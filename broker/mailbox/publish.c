@@ -285,6 +285,11 @@ static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_
     /* A backup may hold more than the limits allow: retained messages, and those that arrived while it ran. */
     uint64_t limited = a->header.flags & BATCH_FLAG_RESTORED ? 0 : proposal.messages;
     err = limits_fit(d, limited, proposal.bytes, a->header.flags);
+    if (err == ERR_OK && limited && origin.never_drops) {
+        err = limits_fit_without_drops(d, &proposal);
+        if (err == ERR_FULL)
+            why->text = "the mailbox is full, and would drop its oldest message; raise its limit, or allow drops";
+    }
     if (err == ERR_TOO_LARGE)
         why->text = "the message is larger than the mailbox's max-bytes for a partition";
     if (err == ERR_BUSY)

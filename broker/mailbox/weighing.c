@@ -44,7 +44,7 @@ static void count_piece(struct dispatcher *d) {
 
 void weighing_recount(struct dispatcher *d) {
     for (size_t i = 0; i < d->queues_count; i++)
-        d->queues[i]->limited_bytes = d->queues[i]->dying_bytes = 0;
+        d->queues[i]->limited_bytes = d->queues[i]->dying_bytes = d->queues[i]->delayed_bytes = 0;
     d->weighing.counted = d->ledger->settings.max_bytes ? 0 : UINT64_MAX;
     if (d->ledger->settings.max_bytes)
         count_piece(d);

@@ -2,10 +2,14 @@
 #include "client/cli/bench_guard.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "base/codec.h"
+#include "base/xalloc.h"
+#include "client/lib/capacity.h"
+#include "model/removal.h"
 
 #define MARK "mrb1" /* the name of a header */
 
@@ -171,36 +175,70 @@ void bench_guard_answered(struct bench_guard *g, bool stored) {
 
 /* ---- dead letters ---- */
 
-static bool has_consumers(const mr_mailbox_info *info) {
-    for (size_t i = 0; i < info->partitions_count; i++)
-        for (size_t k = 0; k < info->partitions[i]->subscriptions_count; k++)
-            if (info->partitions[i]->subscriptions[k]->consumers_count)
-                return true;
-    return false;
-}
+struct met_mailbox {
+    struct capacity capacity;
+    struct met_mailbox *next;
+};
 
-static bool may_send_dead_letters(const mr_mailbox_info *info) {
-    const mr_settings *s = info->settings;
-    if (!s->dead_letter[0] && !s->dead_letter_exchange[0])
-        return false;
-    bool expires = s->ttl_ms || s->ttl_zero;
-    bool has_limit = s->max_messages || s->max_bytes || s->limit_zero;
-    return expires || has_limit || has_consumers(info);
-}
-
-/* The run's dead letters may go only to a mailbox that keeps everything. Routes are not followed. */
-static bool check_dead_letter_target(struct bench_guard *g, const mr_settings *s) {
-    static const char cause[] = "dead letters of this run could push messages out of other mailboxes";
-    const mr_mailbox_info *target;
+struct letter_check {
+    struct cluster_view *view;
+    struct met_mailbox *met; /* a list */
+    bool may_push_out;
     mr_error error;
-    if (s->dead_letter_exchange[0])
-        return refuse(g, cause);
-    int code = mr_mailbox_show(g->client, s->dead_letter, MR_TIMEOUT_DEFAULT, &target, &error);
-    if (code != MR_OK)
-        return code == MR_ENOTFOUND || cannot_check(g, &error);
-    bool keeps_all = !drops_messages(g, target->settings) && !may_send_dead_letters(target);
-    mr_info_free(target);
-    return keeps_all || refuse(g, cause);
+};
+
+static struct forecast_mailbox *find_mailbox(void *check, const char *address) {
+    struct letter_check *c = check;
+    struct view_mailbox *shown = c->error.code ? NULL : view_show(c->view, address, &c->error);
+    if (!shown || shown->absence.code == MR_ENOTFOUND)
+        return NULL;
+    if (!shown->note) {
+        struct met_mailbox *m = xmalloc(sizeof *m);
+        capacity_measure(shown, &m->capacity);
+        /* A leader that is down or new does not list its subscriptions. */
+        m->capacity.mailbox.subscriptions = MAX(m->capacity.mailbox.subscriptions, 1);
+        m->next = c->met;
+        c->met = m;
+        shown->note = &m->capacity.mailbox;
+    }
+    return shown->note;
+}
+
+static const struct exchanges *find_exchanges(void *check) {
+    struct letter_check *c = check;
+    return view_exchanges(c->view, &c->error);
+}
+
+static void note_arrival(void *check, const struct forecast_arrival *a) {
+    struct letter_check *c = check;
+    const struct mailbox_settings *s = &a->mailbox->settings;
+    bool drops_older = settings_drop_oldest(s) && !settings_hold_none(s);
+    if (a->deaths)
+        c->may_push_out |= drops_older || s->retain_bytes;
+}
+
+/* The run's dead letters may reach only mailboxes that push nothing out for them. */
+static bool check_dead_letters(struct bench_guard *g, struct cluster_view *view) {
+    struct letter_check c = {.view = view};
+    const struct forecast_options options = {.horizon = USEC_NEVER,
+                                             .is_pessimistic = true,
+                                             .ctx = &c,
+                                             .find = find_mailbox,
+                                             .exchanges = find_exchanges,
+                                             .arrive = note_arrival};
+    struct forecast_mailbox *first = find_mailbox(&c, g->plan.mailbox);
+    enum forecast_cause doubt = forecast_follow(&options, first, &(struct forecast_message){0}).doubt.cause;
+    for (struct met_mailbox *next; c.met; c.met = next) {
+        next = c.met->next;
+        free(c.met);
+    }
+    if (c.error.code)
+        return cannot_check(g, &c.error);
+    if (c.may_push_out)
+        return refuse(g, "dead letters of this run could push messages out of other mailboxes");
+    if (doubt && doubt != FORECAST_BY_TIMING)
+        return refuse(g, "it is unknown which mailboxes the dead letters of this run would reach");
+    return true;
 }
 
 /* ---- the start ---- */
@@ -220,28 +258,31 @@ static bool check_consuming(struct bench_guard *g, const mr_mailbox_info *info) 
     return refuse(g, "the mailbox has auto-delete, so the end of this run could delete it");
 }
 
-static bool check_mailbox(struct bench_guard *g, const mr_mailbox_info *info) {
+static bool check_mailbox(struct bench_guard *g, struct cluster_view *view) {
+    mr_error error;
+    const struct view_mailbox *shown = view_show(view, g->plan.mailbox, &error);
+    if (!shown)
+        return cannot_check(g, &error);
+    const mr_mailbox_info *info = shown->info;
+    if (!info)
+        return cannot_check(g, &shown->absence);
     if (g->plan.consumes && !check_consuming(g, info))
         return false;
-    bool sends_dead_letters = g->plan.publishes && may_send_dead_letters(info);
-    if (sends_dead_letters && !check_dead_letter_target(g, info->settings))
+    if (g->plan.publishes && !check_dead_letters(g, view))
         return false;
     g->has_rounds = drops_messages(g, info->settings);
     return !g->has_rounds || begin_round(g, info);
 }
 
 bool bench_guard_start(struct bench_guard *g, mr_client *client, const struct bench_plan *plan) {
-    const mr_mailbox_info *info;
-    mr_error error;
     *g = (struct bench_guard){.plan = *plan,
                               .client = client,
                               .lock = PTHREAD_MUTEX_INITIALIZER,
                               .all_answered = PTHREAD_COND_INITIALIZER};
     if (plan->accepts_loss)
         return true;
-    if (mr_mailbox_show(client, plan->mailbox, MR_TIMEOUT_DEFAULT, &info, &error) != MR_OK)
-        return cannot_check(g, &error);
-    bool is_safe = check_mailbox(g, info);
-    mr_info_free(info);
+    struct cluster_view view = {.client = client, .timeout_ms = MR_TIMEOUT_DEFAULT};
+    bool is_safe = check_mailbox(g, &view);
+    view_close(&view);
     return is_safe;
 }

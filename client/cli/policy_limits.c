@@ -13,7 +13,7 @@ static uint64_t value_of(const struct mailbox_settings *s, enum limit limit) {
 
 /* Returns why the limit has no effect on the mailbox. NULL: it has one, or is not meant for this mailbox. */
 static const char *obstacle(const struct policy *p, const struct outlook_mailbox *m, enum limit limit) {
-    const struct prospect *next = m->prospect;
+    const struct planned_mailbox *next = m->planned;
     uint64_t wanted = value_of(&p->settings, limit), in_force = value_of(&next->in_force, limit);
     if (!wanted || wanted == in_force)
         return NULL;
@@ -42,7 +42,7 @@ static void warn_of_limit(const struct cli *cli, const struct outlook *o, const 
     const struct outlook_mailbox *first = NULL;
     size_t others = 0;
     for (const struct outlook_mailbox *m = o->mailboxes; m; m = m->hh.next) {
-        if (!m->prospect || !obstacle(p, m, limit))
+        if (!m->planned || !obstacle(p, m, limit))
             continue;
         if (first)
             others++;

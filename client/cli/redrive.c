@@ -34,6 +34,14 @@ static bool agreed(const mr_origin_list *list) {
     return fgets(answer, sizeof answer, stdin) && (answer[0] == 'y' || answer[0] == 'Y');
 }
 
+static const char *hint(const struct options *o, const mr_error *error) {
+    if (error->code == MR_EUNSAFE)
+        return " (see --allow-drops)";
+    if (error->code == MR_EINVALID && !o->to && !o->unverified)
+        return " (see --to and --unverified)";
+    return "";
+}
+
 /* trusted: NULL without --unverified. */
 static int move(struct cli *cli, struct options *o, const mr_origin_list *trusted) {
     const char *names[MR_ORIGINS_MAX];
@@ -49,8 +57,7 @@ static int move(struct cli *cli, struct options *o, const mr_origin_list *truste
     if (!trusted || (!o->dry_run && agreed(trusted)))
         mr_mailbox_redrive_with(cli->client, o->from, &how, MR_TIMEOUT_DEFAULT, &moved, &error);
     if (error.code)
-        print_line(stderr, "mailroom mailbox redrive: %s%s", error.text,
-                   error.code == MR_EINVALID && !o->to && !trusted ? " (see --to and --unverified)" : "");
+        print_line(stderr, "mailroom mailbox redrive: %s%s", error.text, hint(o, &error));
     if (cli->json)
         json_print(json_pack("{s:I, s:o*, s:o*}", "moved", (json_int_t)moved, "origins",
                              trusted ? json_origins(trusted, &o->names) : NULL, "error",

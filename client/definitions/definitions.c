@@ -139,7 +139,7 @@ static void run_pass(struct apply *a) {
     a->defined_exchanges = exchanges;
     a->exchanges = (struct exchanges){0};
     if (!a->existing.by_name)
-        exchanges_fetch(a->client, &a->exchanges, &a->error);
+        internal_exchanges(a->client, NULL, MR_TIMEOUT_DEFAULT, &a->exchanges, &a->error);
     price_plan_exchanges(a->result->price, &a->exchanges);
     vhosts_apply(a);
     policies_apply(a);

@@ -66,7 +66,4 @@ extern const char *const user_limit_keys[]; /* by enum user_limit_kind */
 json_t *rabbitmq_tags(bool admin, bool observe, uint64_t flags, const char *names);
 json_t *rabbitmq_policy_export(const struct policy *p);
 
-/* Fills an empty table with the cluster's. True: some exchange routes by headers. */
-bool exchanges_fetch(mr_client *client, struct exchanges *table, mr_error *error);
-
 #endif

@@ -8,14 +8,13 @@
 #define MAILROOM_DEFINITIONS_EXISTING_H
 
 #include "client/definitions/definitions.h"
+#include "client/lib/view.h"
 
 struct apply;
 
 struct existing { /* starts as 0 */
     bool by_name;
-    const mr_mailbox_list *mailboxes; /* NULL: not listed */
-    struct asked_mailbox *asked;
-    size_t asked_count, asked_capacity;
+    struct cluster_view view;
     json_t *totals; /* vhosts.c: by prefix and limit, with what the document adds; the document owns it */
 };
 

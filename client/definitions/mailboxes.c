@@ -419,7 +419,7 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
 void mailboxes_apply(struct apply *a) {
     const char *name;
     json_t *mailbox;
-    const mr_mailbox_list *listed = a->existing.by_name ? NULL : a->existing.mailboxes;
+    const mr_mailbox_list *listed = a->existing.by_name ? NULL : a->existing.view.all;
     size_t count = listed ? listed->count : 0, partitions = 0;
     for (size_t i = 0; i < count; i++)
         partitions += listed->mailboxes[i]->settings->partitions;

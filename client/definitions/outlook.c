@@ -6,13 +6,11 @@
 #include <string.h>
 
 #include "base/expression.h"
+#include "base/hash.h"
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "client/json/arguments.h"
 #include "client/lib/internal.h"
-#include "client/lib/settings_public.h"
-
-enum { SHOWN_MAX = 4 }; /* then all mailboxes are listed, which does not wait for leaders */
 
 /* ---- policies ---- */
 
@@ -53,7 +51,7 @@ static bool fetch_policies(struct outlook *o, const char *vhost, mr_error *error
     struct err_detail unused;
     if (o->has_all_policies)
         return true;
-    if (internal_policies(o->client, vhost, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
+    if (internal_policies(o->view.client, vhost, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
         return false;
     o->typed = list->keeps_definitions;
     o->lowest_counts = !list->lengthens_streams;
@@ -66,11 +64,6 @@ static bool fetch_policies(struct outlook *o, const char *vhost, mr_error *error
 }
 
 /* ---- mailboxes ---- */
-
-static void keep_info(struct outlook *o, const void *info) {
-    xgrow(&o->infos, &o->infos_capacity, o->infos_count + 1, sizeof *o->infos);
-    o->infos[o->infos_count++] = info;
-}
 
 static struct outlook_mailbox *find(const struct outlook *o, const char *name) {
     struct outlook_mailbox *m;
@@ -96,12 +89,11 @@ static void add_mailbox(struct outlook *o, const mr_mailbox_info *info) {
     h->mailboxes = m;
 }
 
-/* vhost NULL: all. */
+/* Uses the list of all mailboxes, if the view has it. */
 static bool list_mailboxes(struct outlook *o, const char *vhost, mr_error *error) {
-    const mr_mailbox_list *list;
-    if (mr_mailboxes_in(o->client, vhost, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
+    const mr_mailbox_list *list = o->view.all ? o->view.all : view_list(&o->view, vhost, error);
+    if (!list)
         return false;
-    keep_info(o, list);
     for (size_t i = 0; i < list->count; i++) {
         add_mailbox(o, list->mailboxes[i]);
         host_of(o, list->mailboxes[i]->name)->has_mailboxes = true;
@@ -119,15 +111,25 @@ struct outlook_host *outlook_host(struct outlook *o, const char *vhost, mr_error
     return error->code ? NULL : h;
 }
 
-struct outlook_mailbox *outlook_mailbox(struct outlook *o, const char *name, mr_error *error) {
-    const mr_mailbox_info *info;
-    if (!find(o, name) && o->shown++ == SHOWN_MAX && !list_mailboxes(o, NULL, error))
+/* If the list lacks a mailbox, a lookup tells whether it is new, missing or hidden. */
+static const mr_mailbox_info *fetch_mailbox(struct outlook *o, const char *name, mr_error *error) {
+    const mr_mailbox_info *info = view_find(&o->view, name, error);
+    if (info || error->code)
+        return info;
+    const struct view_mailbox *shown = view_show(&o->view, name, error);
+    if (!shown)
         return NULL;
+    *error = shown->absence;
+    return shown->info;
+}
+
+struct outlook_mailbox *outlook_mailbox(struct outlook *o, const char *name, mr_error *error) {
     if (!find(o, name)) {
-        if (mr_mailbox_show(o->client, name, MR_TIMEOUT_DEFAULT, &info, error) != MR_OK)
+        const mr_mailbox_info *info = fetch_mailbox(o, name, error);
+        if (!info)
             return NULL;
-        keep_info(o, info);
         add_mailbox(o, info);
+        name = info->name;
     }
     struct outlook_mailbox *m = find(o, name);
     bool needs_policies = !m->info || m->info->declared->policy[0] || m->info->declared->operator_policy[0];
@@ -140,33 +142,24 @@ struct outlook_mailbox *outlook_mailbox(struct outlook *o, const char *name, mr_
     return error->code ? NULL : m;
 }
 
+static void free_mailbox(struct outlook_mailbox *m) {
+    free(m->arguments);
+    free(m->planned);
+    free(m);
+}
+
 void outlook_free(struct outlook *o) {
-    struct outlook_mailbox *m = o->mailboxes;
-    struct outlook_host *h = o->hosts;
-    HASH_CLEAR(hh, o->mailboxes);
-    HASH_CLEAR(hh, o->hosts);
-    for (struct outlook_mailbox *next; m; m = next) {
-        next = m->hh.next;
-        free(m->arguments);
-        free(m->prospect);
-        free(m);
-    }
-    for (struct outlook_host *next; h; h = next) {
-        next = h->hh.next;
-        free(h);
-    }
-    for (size_t i = 0; i < o->infos_count; i++)
-        mr_info_free(o->infos[i]);
-    free(o->infos);
+    HASH_FREE_ALL(o->mailboxes, free_mailbox);
+    HASH_FREE_ALL(o->hosts, free);
     policies_free(&o->policies);
-    exchanges_free(&o->exchanges);
+    view_close(&o->view);
 }
 
 /* ---- settings in force ---- */
 
 static const char *policy_name(const struct outlook_mailbox *m, enum policy_layer layer) {
-    if (m->prospect)
-        return m->prospect->policies[layer];
+    if (m->planned)
+        return m->planned->policies[layer];
     return layer == POLICY_ORDINARY ? m->info->declared->policy : m->info->declared->operator_policy;
 }
 
@@ -193,7 +186,7 @@ bool outlook_concerns(const struct outlook_mailbox *m, const struct tried_policy
 }
 
 void outlook_choose(const struct outlook *o, const struct outlook_mailbox *m,
-                    const struct tried_policy *tried, struct prospect *p) {
+                    const struct tried_policy *tried, struct planned_mailbox *p) {
     const struct policy_scope *scope = policies_of_host(&o->policies, m->name);
     const struct policy *best[POLICY_LAYERS] = {0},
                         *setting = tried && !tried->deleted ? &tried->policy : NULL;
@@ -217,11 +210,12 @@ void outlook_choose(const struct outlook *o, const struct outlook_mailbox *m,
 /* A policy that the user may not read shows in the settings that it decides. */
 static const struct policy *hidden_policy(const mr_mailbox_info *info, enum policy_layer layer,
                                           struct policy *out) {
-    struct mailbox_settings own;
-    settings_from_public(info->declared->own, &own, NULL);
+    const struct mailbox_settings own = internal_declaration(info->declared).own;
     *out = (struct policy){.fields = layer == POLICY_ORDINARY ? info->declared->policy_fields
                                                               : info->declared->operator_fields};
-    settings_from_public(info->settings, &out->settings, NULL);
+    out->settings = internal_in_force(info->declared);
+    out->said.has_strategy = true;
+    out->said.at_least_once = out->settings.keeps_unrouted;
     if (out->settings.retain_time > own.retain_time && own.retain_time)
         out->replacing.age_us = (uint64_t)out->settings.retain_time;
     if (out->settings.retain_bytes > own.retain_bytes && own.retain_bytes)
@@ -230,17 +224,17 @@ static const struct policy *hidden_policy(const mr_mailbox_info *info, enum poli
 }
 
 void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
-                    const struct tried_policy *tried, struct prospect *p) {
+                    const struct tried_policy *tried, struct planned_mailbox *p) {
     const struct policy *policies[POLICY_LAYERS];
     struct policy hidden[POLICY_LAYERS];
     struct declaration d = {
         .own = p->own, .chosen = p->chosen, .lowest_counts = o->lowest_counts || p->lowest_counts};
-    struct encoder room = {0};
+    struct encoder scratch = {0};
     const char *arguments = m->info ? m->info->declared->arguments : m->arguments;
     if (m->info && !mr_declared_complete(m->info->declared))
         declaration_set_text(&d, arguments);
-    else if (arguments && arguments_from_text(arguments, &room))
-        declaration_set_arguments(&d, arguments_in(&room));
+    else if (arguments && arguments_from_text(arguments, &scratch))
+        declaration_set_arguments(&d, arguments_in(&scratch));
     for (int i = 0; i < POLICY_LAYERS; i++) {
         policies[i] = policies_find(&o->policies, m->name, i, p->policies[i]);
         if (is_tried(tried, i, p->policies[i]))
@@ -251,26 +245,24 @@ void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
     settings_in_force(policies, m->name, &d, &p->in_force);
     p->lowest_counts = d.lowest_counts;
     p->replacing = policies[POLICY_ORDINARY] ? policies[POLICY_ORDINARY]->replacing : (struct retention){0};
-    encoder_free(&room);
+    encoder_free(&scratch);
 }
 
-void outlook_prospect(const struct outlook *o, const struct outlook_mailbox *m, struct prospect *out) {
-    if (m->prospect) {
-        *out = *m->prospect;
+void outlook_planned(const struct outlook *o, const struct outlook_mailbox *m, struct planned_mailbox *out) {
+    if (m->planned) {
+        *out = *m->planned;
         return;
     }
-    *out = (struct prospect){.chosen = mr_declared_chosen(m->info->declared)};
-    settings_from_public(m->info->declared->own, &out->own, NULL);
+    *out = (struct planned_mailbox){.chosen = mr_declared_chosen(m->info->declared)};
+    out->own = internal_declaration(m->info->declared).own;
     for (int i = 0; i < POLICY_LAYERS; i++)
         snprintf(out->policies[i], sizeof out->policies[i], "%s", policy_name(m, i));
     outlook_derive(o, m, NULL, out);
-    struct mailbox_settings now;
-    settings_from_public(m->info->settings, &now, NULL);
+    const struct mailbox_settings now = internal_in_force(m->info->declared);
     if (now.stream && settings_retain_less(&out->in_force, &now)) { /* an upgrade has kept the retention */
         out->lowest_counts = true;
         outlook_derive(o, m, NULL, out);
     }
     out->lowest_counted_before = out->lowest_counts;
     out->replacing_before = out->replacing;
-    out->kept_unrouted = out->in_force.keeps_unrouted;
 }

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-/* A copy of the mailboxes and policies that changes concern, on which price.c tries the changes. It fetches
- * only the virtual hosts that it needs. */
+/* The changes that price.c has planned for mailboxes and policies, on top of a view of the cluster. The
+ * outlook fetches only the virtual hosts that it needs. */
 #ifndef MAILROOM_DEFINITIONS_OUTLOOK_H
 #define MAILROOM_DEFINITIONS_OUTLOOK_H
 
 #include <uthash.h>
 
-#include "client/include/mailroom.h"
+#include "client/lib/view.h"
 #include "model/policy_table.h"
 #include "model/route.h"
 
 /* The state of a mailbox that changes alter. */
-struct prospect {
+struct planned_mailbox {
     struct mailbox_settings own, in_force;
     uint32_t chosen;
     char policies[POLICY_LAYERS][POLICY_NAME_BYTES_MAX + 1];
@@ -19,7 +19,6 @@ struct prospect {
     char crowded[NAME_BYTES_MAX + 1]; /* a target of the dead letters that has drop-oldest; "": none */
     bool deleted;
     bool loses_route, route_unsure; /* dead letters had a route, and get none or an uncertain one */
-    bool kept_unrouted;             /* before all changes; mr_settings lacks this setting */
 
     /* Of a stream. "Before" means before all changes. */
     bool lowest_counts, lowest_counted_before;    /* see struct declaration */
@@ -29,9 +28,9 @@ struct prospect {
 
 struct outlook_mailbox {
     char name[NAME_BYTES_MAX + 1];
-    const mr_mailbox_info *info; /* NULL: it is new */
-    char *arguments;             /* of a new one; may be NULL */
-    struct prospect *prospect;   /* NULL: no change concerns it */
+    const mr_mailbox_info *info;     /* NULL: it is new */
+    char *arguments;                 /* of a new one; may be NULL */
+    struct planned_mailbox *planned; /* NULL: no change concerns it */
     struct outlook_mailbox *next_in_host;
     UT_hash_handle hh;
 };
@@ -43,21 +42,16 @@ struct outlook_host {
     UT_hash_handle hh;
 };
 
-/* Starts as 0, but for `client`. */
+/* Starts as 0, but for `view`. */
 struct outlook {
-    mr_client *client;
+    struct cluster_view view;
     struct outlook_mailbox *mailboxes;
     struct outlook_host *hosts;
     struct policies policies;
-    struct exchanges exchanges;
     const struct exchanges *planned_exchanges; /* see price_plan_exchanges */
-    bool has_exchanges, exchanges_hidden;
-    bool has_all_policies, policies_hidden; /* the user may not list them */
-    bool typed;                             /* the cluster keeps the definitions of policies */
-    bool lowest_counts;                     /* for all streams, because the upgrade is not finished */
-    size_t shown;                           /* mailboxes that were fetched singly */
-    const void **infos;                     /* for mr_info_free */
-    size_t infos_count, infos_capacity;
+    bool has_all_policies, policies_hidden;    /* the user may not list them */
+    bool typed;                                /* the cluster keeps the definitions of policies */
+    bool lowest_counts;                        /* for all streams, because the upgrade is not finished */
 };
 
 /* These two return NULL after an error. */
@@ -76,15 +70,15 @@ struct tried_policy {
 };
 
 /* The mailbox after the changes so far. */
-void outlook_prospect(const struct outlook *o, const struct outlook_mailbox *m, struct prospect *out);
+void outlook_planned(const struct outlook *o, const struct outlook_mailbox *m, struct planned_mailbox *out);
 /* Whether the pattern matches a mailbox that exists. */
 bool outlook_matches(const struct outlook_mailbox *m, const struct policy *p);
 /* Whether the policy has the mailbox, or matches it. */
 bool outlook_concerns(const struct outlook_mailbox *m, const struct tried_policy *tried);
 /* The first sets the names of the policies, the second the settings in force. tried may be NULL. */
 void outlook_choose(const struct outlook *o, const struct outlook_mailbox *m,
-                    const struct tried_policy *tried, struct prospect *p);
+                    const struct tried_policy *tried, struct planned_mailbox *p);
 void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
-                    const struct tried_policy *tried, struct prospect *p);
+                    const struct tried_policy *tried, struct planned_mailbox *p);
 
 #endif

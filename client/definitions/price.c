@@ -6,12 +6,14 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "client/definitions/fate.h"
+#include "client/definitions/outlook.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
-#include "client/lib/settings_public.h"
+#include "model/dead_letter_key.h"
+#include "model/forecast.h"
 #include "model/removal.h"
 
+enum { LOOKUPS_MAX = 4 };   /* then all mailboxes are listed, which does not wait for leaders */
 enum { ASKED_SINGLY = 64 }; /* then the statistics tell which mailboxes need no question */
 
 struct price {
@@ -29,14 +31,15 @@ struct attempt {
     bool refused;
     struct altered {
         struct outlook_mailbox *mailbox;
-        struct prospect *prospect;
+        struct planned_mailbox *planned;
     } * items;
     size_t count, capacity;
 };
 
 struct price *price_new(mr_client *client) {
     struct price *p = xcalloc(1, sizeof *p);
-    p->outlook.client = client;
+    p->outlook.view =
+        (struct cluster_view){.client = client, .timeout_ms = MR_TIMEOUT_DEFAULT, .lookups_max = LOOKUPS_MAX};
     return p;
 }
 
@@ -57,12 +60,6 @@ static bool exceeds(const mr_price *price, enum price_limit limit) {
     return limit != PRICE_ANY && (price->removed || price->at_risk || price->incomplete || soon);
 }
 
-static void settings_now(const struct outlook_mailbox *m, const struct prospect *p,
-                         struct mailbox_settings *out) {
-    settings_from_public(m->info->settings, out, NULL);
-    out->keeps_unrouted = p->kept_unrouted;
-}
-
 /* ---- the result ---- */
 
 static void add_difference(json_t *all, const char *setting, const char *from, const char *to) {
@@ -71,12 +68,11 @@ static void add_difference(json_t *all, const char *setting, const char *from, c
                                              "to", json_name(to)));
 }
 
-static json_t *differences(const struct outlook_mailbox *m, const struct prospect *p) {
+static json_t *differences(const struct outlook_mailbox *m, const struct planned_mailbox *p) {
     static const char *const strategies[] = {"at-most-once", "at-least-once"};
     char from[SETTING_EXPECTED_BYTES], to[SETTING_EXPECTED_BYTES];
-    struct mailbox_settings now;
+    const struct mailbox_settings now = internal_in_force(m->info->declared);
     json_t *all = json_array();
-    settings_now(m, p, &now);
     add_difference(all, "policy", m->info->declared->policy, p->policies[POLICY_ORDINARY]);
     add_difference(all, "operator-policy", m->info->declared->operator_policy,
                    p->policies[POLICY_OF_OPERATOR]);
@@ -90,7 +86,7 @@ static json_t *differences(const struct outlook_mailbox *m, const struct prospec
     return all;
 }
 
-static json_t *mailbox_json(const struct outlook_mailbox *m, const struct prospect *p) {
+static json_t *mailbox_json(const struct outlook_mailbox *m, const struct planned_mailbox *p) {
     const mr_price *price = &p->price;
     json_t *out = json_pack("{s:s, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:b, s:b}", "mailbox", m->name,
                             "settings", differences(m, p), "deleted", p->deleted, "loses_messages",
@@ -111,21 +107,21 @@ json_t *price_json(const struct price *p) {
     json_t *all = json_array();
     uint64_t removed = 0;
     for (const struct outlook_mailbox *m = p->outlook.mailboxes; m; m = m->hh.next) {
-        if (!m->info || !m->prospect)
+        if (!m->info || !m->planned)
             continue;
-        json_t *one = mailbox_json(m, m->prospect);
-        if (m->prospect->deleted || m->prospect->price.removed ||
+        json_t *one = mailbox_json(m, m->planned);
+        if (m->planned->deleted || m->planned->price.removed ||
             json_array_size(json_object_get(one, "settings")))
             json_array_append(all, one);
         json_decref(one);
-        removed += m->prospect->price.removed;
+        removed += m->planned->price.removed;
     }
     return json_pack("{s:I, s:o}", "removed", (json_int_t)removed, "mailboxes", all);
 }
 
 bool price_concerns_messages(const struct price *p) {
     for (const struct outlook_mailbox *m = p->outlook.mailboxes; m; m = m->hh.next)
-        if (m->prospect && exceeds(&m->prospect->price, PRICE_KEEPS_LIVES))
+        if (m->planned && exceeds(&m->planned->price, PRICE_KEEPS_LIVES))
             return true;
     return false;
 }
@@ -183,7 +179,7 @@ static int by_name(const void *name, const void *item) {
 /* False: the mailbox's leaders have to be asked. Each question would wait for a missing leader. */
 static bool known_from_stats(struct price *p, const char *name, bool retains, mr_price *out) {
     if (p->asked++ == ASKED_SINGLY)
-        mr_stats_get(p->outlook.client, NULL, MR_TIMEOUT_DEFAULT, &p->stats, NULL);
+        mr_stats_get(p->outlook.view.client, NULL, MR_TIMEOUT_DEFAULT, &p->stats, NULL);
     const mr_mailbox_stats *const *found =
         p->stats ? bsearch(name, p->stats->mailboxes, p->stats->count, sizeof(void *), by_name) : NULL;
     if (!found)
@@ -193,54 +189,82 @@ static bool known_from_stats(struct price *p, const char *name, bool retains, mr
     return out->incomplete || (p->stats->complete && !out->removed && !retains);
 }
 
+/* Returns NULL if the dead letters need no exchange, or if the user may not list the exchanges. */
+static const struct exchanges *exchanges_for(struct price *p, const struct mailbox_settings *s) {
+    return s->dead_letter_exchange[0] ? view_exchanges(&p->outlook.view, NULL) : NULL;
+}
+
+/* Tells whether every dead letter reaches a target or waits for one, by the present or the planned bindings.
+ */
+static enum forecast_answer route_answer(struct price *p, const struct mailbox_settings *s) {
+    const char *key = dead_letter_key_fixed(s->dead_letter_key);
+    const struct exchanges *present = exchanges_for(p, s);
+    struct routes unused = {0};
+    enum forecast_cause now = forecast_targets(present, s, key, &unused);
+    enum forecast_cause planned = forecast_targets(p->outlook.planned_exchanges, s, key, &unused);
+    routes_free(&unused);
+    if (now == FORECAST_NO_TARGET)
+        return FORECAST_LOST;
+    if (now == FORECAST_NO_CAUSE || planned == FORECAST_NO_CAUSE || s->keeps_unrouted)
+        return FORECAST_KEPT;
+    if (now == FORECAST_BY_MESSAGE || planned == FORECAST_BY_MESSAGE || !present)
+        return FORECAST_UNKNOWN;
+    bool waits_for_exchange = now == FORECAST_NO_EXCHANGE && planned == FORECAST_NO_EXCHANGE;
+    return waits_for_exchange ? FORECAST_KEPT : FORECAST_LOST;
+}
+
 /* A leader assumes that dead letters have a route. So a new route that may drop them counts as no target. */
-static void judge_route(struct price *p, const struct outlook_mailbox *m, struct prospect *next) {
-    struct mailbox_settings now;
+static void judge_route(struct price *p, const struct outlook_mailbox *m, struct planned_mailbox *next) {
+    const struct mailbox_settings now = internal_in_force(m->info->declared);
     const struct mailbox_settings *after = &next->in_force;
-    settings_now(m, next, &now);
     bool same_route = strcmp(now.dead_letter_exchange, after->dead_letter_exchange) == 0 &&
                       strcmp(now.dead_letter_key, after->dead_letter_key) == 0;
     next->loses_route = next->route_unsure = false;
-    if (same_route || fate_of_dead_letters(&p->outlook, &now, NULL) == FATE_DROPPED)
+    if (same_route || route_answer(p, &now) == FORECAST_LOST)
         return;
-    enum fate fate = fate_of_dead_letters(&p->outlook, after, NULL);
-    next->loses_route = fate != FATE_KEPT;
-    next->route_unsure = fate == FATE_UNSURE;
+    enum forecast_answer answer = route_answer(p, after);
+    next->loses_route = answer != FORECAST_KEPT;
+    next->route_unsure = answer == FORECAST_UNKNOWN;
 }
 
-static void follow_dead_letters(struct price *p, struct prospect *next) {
+static void find_crowded_target(struct price *p, const struct exchanges *table,
+                                struct planned_mailbox *next) {
     struct routes targets = {0};
     struct mailbox_settings s;
     mr_error unknown_target;
-    if (fate_of_dead_letters(&p->outlook, &next->in_force, &targets) == FATE_DROPPED)
-        next->price.dead_letters = 0;
+    forecast_targets(table, &next->in_force, dead_letter_key_fixed(next->in_force.dead_letter_key), &targets);
     for (size_t i = 0; i < targets.count && !next->crowded[0]; i++) {
-        const mr_resolved *target = NULL;
-        mr_mailbox_resolve(p->outlook.client, targets.items[i].mailbox, MR_TIMEOUT_DEFAULT, &target, NULL);
-        if (target && price_settings(p, target->mailbox, &s, &unknown_target) && settings_drop_oldest(&s))
-            name_copy(next->crowded, target->mailbox);
-        mr_info_free(target);
+        const char *target = view_resolve(&p->outlook.view, targets.items[i].mailbox, &unknown_target);
+        if (!target || !price_settings(p, target, &s, &unknown_target))
+            continue;
+        if (settings_drop_oldest(&s))
+            name_copy(next->crowded, target);
     }
     routes_free(&targets);
 }
 
-static mr_price count(struct price *p, const struct outlook_mailbox *m, const struct prospect *next,
+static void follow_dead_letters(struct price *p, struct planned_mailbox *next) {
+    if (route_answer(p, &next->in_force) == FORECAST_LOST)
+        next->price.dead_letters = 0;
+    find_crowded_target(p, exchanges_for(p, &next->in_force), next);
+    find_crowded_target(p, p->outlook.planned_exchanges, next);
+}
+
+static mr_price count(struct price *p, const struct outlook_mailbox *m, const struct planned_mailbox *next,
                       mr_error *error) {
-    struct mailbox_settings now, asked = next->in_force;
-    mr_settings after;
+    const struct mailbox_settings now = internal_in_force(m->info->declared);
+    struct mailbox_settings asked = next->in_force;
     mr_price price = {0};
     const mr_price *reply;
-    settings_now(m, next, &now);
     if (next->loses_route)
         asked.dead_letter_exchange[0] = asked.dead_letter_key[0] = 0;
     bool retains = settings_retain(&now);
     if ((!next->deleted && !settings_may_remove(&now, &asked)) ||
         known_from_stats(p, m->name, retains, &price))
         return price;
-    settings_to_public(&asked, &after);
-    unsigned flags = now.keeps_unrouted && !next->in_force.keeps_unrouted ? MR_PRICE_DROPS_UNROUTED : 0;
-    int code = mr_mailbox_price(p->outlook.client, m->name, next->deleted ? NULL : &after, flags,
-                                MR_TIMEOUT_DEFAULT, &reply, error);
+    bool drops_unrouted = now.keeps_unrouted && !next->in_force.keeps_unrouted;
+    int code = internal_mailbox_price(p->outlook.view.client, m->name, next->deleted ? NULL : &asked,
+                                      drops_unrouted, MR_TIMEOUT_DEFAULT, &reply, error);
     price = reply ? *reply : (mr_price){.incomplete = code != MR_ENOTFOUND};
     if (code == MR_ENOTFOUND || code == MR_EDENIED)
         error->code = MR_OK;
@@ -254,8 +278,8 @@ static mr_price count(struct price *p, const struct outlook_mailbox *m, const st
 }
 
 /* A later change does not bring back what an earlier one has removed, so the highest price stays. */
-static void alter(struct attempt *a, struct outlook_mailbox *m, const struct prospect *next) {
-    struct prospect *copy = memcpy(xmalloc(sizeof *copy), next, sizeof *copy);
+static void alter(struct attempt *a, struct outlook_mailbox *m, const struct planned_mailbox *next) {
+    struct planned_mailbox *copy = memcpy(xmalloc(sizeof *copy), next, sizeof *copy);
     char text[PRICE_TEXT_BYTES];
     xgrow(&a->items, &a->capacity, a->count + 1, sizeof *a->items);
     a->items[a->count++] = (struct altered){m, copy};
@@ -277,7 +301,7 @@ static void alter(struct attempt *a, struct outlook_mailbox *m, const struct pro
 }
 
 bool price_is_transient(struct price *p, const struct outlook_mailbox *stream, mr_error *error) {
-    const struct prospect *last = stream->prospect;
+    const struct planned_mailbox *last = stream->planned;
     if (!last->price.removed || !retention_shrinks(retention_of(&last->in_force), last->costliest))
         return false;
     return count(p, stream, last, error).removed < last->price.removed;
@@ -293,14 +317,14 @@ bool price_has_risen(struct price *p) {
     p->stats = NULL;
     p->asked = 0;
     for (const struct outlook_mailbox *m = p->outlook.mailboxes; m; m = m->hh.next) {
-        if (!m->info || !m->prospect)
+        if (!m->info || !m->planned)
             continue;
-        mr_price *shown = &m->prospect->price, now = count(p, m, m->prospect, &(mr_error){0});
+        mr_price *shown = &m->planned->price, now = count(p, m, m->planned, &(mr_error){0});
         before += losses(shown);
         if (now.removed >= shown->removed)
             *shown = now;
         if (shown->dead_letters)
-            follow_dead_letters(p, m->prospect);
+            follow_dead_letters(p, m->planned);
         after += losses(shown);
     }
     return after > before + before / 10;
@@ -326,7 +350,7 @@ static void try_policy(struct attempt *a, const struct change *c) {
     struct outlook *o = &a->price->outlook;
     struct tried_policy tried = {.deleted = c->kind == CHANGE_POLICY_DELETE};
     struct err_detail detail;
-    struct prospect next;
+    struct planned_mailbox next;
     struct outlook_host *h = outlook_host(o, c->policy.vhost, a->error);
     if (!h)
         return;
@@ -334,7 +358,7 @@ static void try_policy(struct attempt *a, const struct change *c) {
     for (struct outlook_mailbox *m = h->mailboxes; m && goes_on(a); m = m->next_in_host) {
         if (!outlook_concerns(m, &tried))
             continue;
-        outlook_prospect(o, m, &next);
+        outlook_planned(o, m, &next);
         outlook_choose(o, m, &tried, &next);
         outlook_derive(o, m, &tried, &next);
         alter(a, m, &next);
@@ -348,10 +372,10 @@ static void try_update(struct attempt *a, const struct change *c) {
     struct outlook *o = &a->price->outlook;
     struct outlook_mailbox *m = outlook_mailbox(o, c->name, a->error);
     struct err_detail detail;
-    struct prospect next;
+    struct planned_mailbox next;
     if (!m)
         return;
-    outlook_prospect(o, m, &next);
+    outlook_planned(o, m, &next);
     if (c->fields & SETTINGS_DISPATCH)
         check(a, settings_check_switch(next.own.dispatch, c->settings.dispatch, &detail), &detail);
     if (a->error->code)
@@ -371,12 +395,12 @@ static void try_deletion(struct attempt *a, const char *vhost) {
     if (strcmp(vhost, "/") == 0)
         check(a, err_set(&detail, ERR_INVALID, "the virtual host / cannot be deleted"), &detail);
     else
-        mr_vhosts(a->price->outlook.client, vhost, MR_TIMEOUT_DEFAULT, &found, a->error);
+        mr_vhosts(a->price->outlook.view.client, vhost, MR_TIMEOUT_DEFAULT, &found, a->error);
     struct outlook_host *h = found ? outlook_host(&a->price->outlook, vhost, a->error) : NULL;
     mr_info_free(found);
-    struct prospect next;
+    struct planned_mailbox next;
     for (struct outlook_mailbox *m = h ? h->mailboxes : NULL; m && goes_on(a); m = m->next_in_host) {
-        outlook_prospect(&a->price->outlook, m, &next);
+        outlook_planned(&a->price->outlook, m, &next);
         next.deleted = true;
         alter(a, m, &next);
     }
@@ -393,9 +417,9 @@ bool price_add(struct price *p, const struct change *c, enum price_limit limit, 
         try_policy(&a, c);
     bool added = goes_on(&a);
     for (size_t i = 0; i < a.count; i++) {
-        free(added ? a.items[i].mailbox->prospect : a.items[i].prospect);
+        free(added ? a.items[i].mailbox->planned : a.items[i].planned);
         if (added)
-            a.items[i].mailbox->prospect = a.items[i].prospect;
+            a.items[i].mailbox->planned = a.items[i].planned;
     }
     free(a.items);
     return added;
@@ -404,23 +428,23 @@ bool price_add(struct price *p, const struct change *c, enum price_limit limit, 
 void price_create(struct price *p, const char *mailbox, const struct mailbox_settings *own,
                   const char *arguments, unsigned chosen) {
     struct outlook_mailbox *m = outlook_create(&p->outlook, mailbox, arguments);
-    m->prospect = xcalloc(1, sizeof *m->prospect);
-    m->prospect->chosen = chosen;
-    m->prospect->own = *own;
+    m->planned = xcalloc(1, sizeof *m->planned);
+    m->planned->chosen = chosen;
+    m->planned->own = *own;
 }
 
 bool price_settings(struct price *p, const char *mailbox, struct mailbox_settings *out, mr_error *error) {
-    struct prospect prospect;
+    struct planned_mailbox planned;
     *error = (mr_error){0};
     const struct outlook_mailbox *m = outlook_mailbox(&p->outlook, mailbox, error);
     if (!m)
         return false;
-    outlook_prospect(&p->outlook, m, &prospect);
+    outlook_planned(&p->outlook, m, &planned);
     if (!m->info) {
-        outlook_choose(&p->outlook, m, NULL, &prospect);
-        outlook_derive(&p->outlook, m, NULL, &prospect);
+        outlook_choose(&p->outlook, m, NULL, &planned);
+        outlook_derive(&p->outlook, m, NULL, &planned);
     }
-    *out = prospect.in_force;
+    *out = planned.in_force;
     return true;
 }
 

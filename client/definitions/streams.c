@@ -14,7 +14,7 @@ static bool is_repetition(const struct apply *a) {
 /* Applying a cluster's own export must change nothing, so only RabbitMQ's format counts. */
 bool streams_await_policy(struct apply *a, const struct policy *p) {
     struct outlook *o = price_outlook(a->result->price);
-    struct prospect prospect;
+    struct planned_mailbox planned;
     if (!a->of_rabbitmq || is_repetition(a) || !a->policies->lengthens_streams)
         return false;
     if (p->flags & POLICY_OPERATOR || !(p->fields & (SETTINGS_RETAIN | SETTINGS_MAX_BYTES)))
@@ -23,14 +23,15 @@ bool streams_await_policy(struct apply *a, const struct policy *p) {
     for (const struct outlook_mailbox *m = h ? h->mailboxes : NULL; m; m = m->next_in_host) {
         if (!internal_is_stream(m->info->declared) || strcmp(m->info->declared->policy, p->name) != 0)
             continue;
-        outlook_prospect(o, m, &prospect);
-        if (prospect.lowest_counted_before)
+        outlook_planned(o, m, &planned);
+        if (planned.lowest_counted_before)
             return true;
     }
     return false;
 }
 
-static void report_outranked(struct apply *a, const struct outlook_mailbox *m, const struct prospect *p) {
+static void report_outranked(struct apply *a, const struct outlook_mailbox *m,
+                             const struct planned_mailbox *p) {
     const char *policy = p->policies[POLICY_ORDINARY];
     bool on_trial = price_outlook(a->result->price)->lowest_counts;
     bool asks_for_more =
@@ -47,9 +48,9 @@ static void report_outranked(struct apply *a, const struct outlook_mailbox *m, c
 void streams_check(struct apply *a) {
     struct outlook *o = price_outlook(a->result->price);
     for (const struct outlook_mailbox *m = o->mailboxes; m && !a->error.code; m = m->hh.next) {
-        if (!m->prospect || !m->prospect->own.stream)
+        if (!m->planned || !m->planned->own.stream)
             continue;
-        struct prospect p = *m->prospect;
+        struct planned_mailbox p = *m->planned;
         document_place(a->document, "stream", m->name);
         if (!m->info && outlook_mailbox(o, m->name, &a->error)) {
             outlook_choose(o, m, NULL, &p);

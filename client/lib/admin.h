@@ -67,4 +67,8 @@ int peek_held(mr_client *c, Mr__MailboxPeek what, const Mr__HoldState *held, mr_
 int held_check(const Mr__HoldState *begun, const Mr__HoldState *now, mr_error *error);
 void peeked_attributes(struct info *info, const Mr__PeekedMessage *in, mr_peeked *out);
 
+struct exchanges;
+/* Replaces *table, which may be zeroed, unless it has the version of the cluster's exchanges. */
+int exchanges_update(mr_client *c, int64_t timeout_ms, struct exchanges *table, mr_error *error);
+
 #endif

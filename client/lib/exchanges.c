@@ -120,6 +120,16 @@ int internal_exchanges(mr_client *c, const struct exchange_change *only, int64_t
     return table_read(c, &what, timeout_ms, table, &is_new, error);
 }
 
+int exchanges_update(mr_client *c, int64_t timeout_ms, struct exchanges *table, mr_error *error) {
+    struct exchanges current = {0};
+    bool is_new = false;
+    int code = table_read(c, NEW(exchange_list, .version = table->version), timeout_ms, &current, &is_new, error);
+    exchanges_free(is_new ? table : &current);
+    if (is_new)
+        *table = current;
+    return code;
+}
+
 static int exchanges_list(mr_client *c, Mr__ExchangeList *what, int64_t timeout_ms,
                           const mr_exchange_list **list, mr_error *error) {
     struct exchanges table = {0};

@@ -1,6 +1,6 @@
 mailroom_sources = files(
   'abi.c', 'broadcast.c', 'seal.c', 'pacing.c', 'drain.c', 'flush.c', 'notices.c', 'connections.c', 'fork.c', 'host.c',
-  'attributes.c', 'fetch.c', 'lease.c', 'mailboxes.c', 'origins.c', 'redrive.c', 'target_room.c', 'mailbox_room.c', 'set_aside.c', 'reply.c', 'router.c', 'temporary.c', 'turns.c',
+  'attributes.c', 'fetch.c', 'lease.c', 'mailboxes.c', 'origins.c', 'redrive.c', 'redrive_guard.c', 'capacity.c', 'view.c', 'set_aside.c', 'reply.c', 'router.c', 'temporary.c', 'turns.c',
   'admin.c', 'client.c', 'connect.c', 'consumer.c', 'credentials.c', 'credit.c', 'surplus.c',
   'declared.c', 'delivery.c', 'ensure.c', 'error.c', 'find.c', 'traffic.c',
   'exchanges.c', 'explain.c', 'explain_partitions.c', 'holders.c', 'peek.c', 'policies.c', 'price.c', 'vhosts.c', 'publish.c', 'requests.c', 'restore.c',

@@ -394,6 +394,8 @@ struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, cons
     struct batch *b = lane->batches ? lane->batches->prev : NULL;
     /* A batch is resent unchanged, which must not include a patient message that has timed out. */
     bool may_join = b && (!e->account || b->earliest == e->deadline) && batch_pack(b) == e->pack;
+    if (may_join && b->built.count)
+        may_join = b->entries[0].never_drops == e->never_drops;
     if (may_join && b->built.size + bytes <= PUBLISH_BATCH_BYTES && b->built.count < BATCH_MESSAGES_MAX &&
         !b->asked && !b->restored && !b->shared && !b->rank && batch_takes(&b->built, a))
         return b;

@@ -25,6 +25,7 @@ struct entry { /* the outcome of one message of a batch */
     bool known;            /* it was left out, because its id is known */
     bool inner;            /* a copy or an attempt: its callback completes the program's message */
     bool drops_unroutable; /* see proxy_account */
+    bool never_drops;      /* see Publish; the same for all entries of a batch */
     uint32_t round;        /* in client.backlog */
     uint32_t pack;         /* a batch has messages of one pack (broadcast.c); 0: of none */
     bool has_twins;        /* it is one of at least SHARED_COPIES_MIN copies */

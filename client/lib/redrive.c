@@ -14,7 +14,7 @@
 
 #include "client/lib/origins.h"
 #include "client/lib/publish.h"
-#include "client/lib/target_room.h"
+#include "client/lib/redrive_guard.h"
 
 enum { REDRIVE_STEP = 256, REDRIVE_STEP_BYTES = 8 << 20, PASSED_MAX = 1024, PASSED_BYTES_MAX = 32 << 20 };
 
@@ -25,7 +25,7 @@ struct redrive {
     int64_t timeout_ms;
     struct origin_finder finder;
     char target[NAME_BYTES_MAX + 1]; /* of the last message */
-    struct target_rooms rooms;
+    struct redrive_guard guard;
     struct {
         mr_message *message;
         struct waiter *waiter;
@@ -77,14 +77,14 @@ static void await_receipts(struct redrive *r) {
 }
 
 /* Before it asks the target again, the messages in flight must have arrived there. */
-static int take_room(struct redrive *r, const mr_message *m, const struct outgoing *o) {
+static int reserve_capacity(struct redrive *r, const mr_message *m, const struct outgoing *o) {
     mr_error why = {0};
-    int code = target_rooms_take(&r->rooms, r->target, o, &why);
+    int code = redrive_guard_reserve(&r->guard, r->target, o, &why);
     if (code == MR_EFULL || code == MR_EUNSAFE) {
         await_receipts(r);
         if (r->error.code)
             return r->error.code;
-        code = target_rooms_look_and_take(&r->rooms, r->target, o, &why);
+        code = redrive_guard_look_and_reserve(&r->guard, r->target, o, &why);
     }
     if (code != MR_OK) {
         r->error = why;
@@ -105,11 +105,12 @@ static int publish(struct redrive *r, mr_message *m) {
         if (fields[i].name_size < strlen(DEAD_PREFIX) ||
             memcmp(fields[i].name, DEAD_PREFIX, strlen(DEAD_PREFIX)) != 0)
             o.headers[o.headers_count++] = fields[i];
-    if (take_room(r, m, &o) != MR_OK)
+    if (reserve_capacity(r, m, &o) != MR_OK)
         return r->error.code;
     struct waiter *w = waiter_new();
     o.entry.published = publish_waited;
     o.entry.ctx = w;
+    o.entry.never_drops = !r->guard.may_drop;
     client_lock(r->client);
     int code = router_publish(r->client, NULL, r->target, &o, false, &r->error);
     client_unlock(r->client);
@@ -199,7 +200,7 @@ static void move_all(struct redrive *r, uint64_t most) {
         mr_message *m;
         step = least(step, least(total - before, most - r->moved));
         ready = fetch(r, (uint32_t)step);
-        target_rooms_outdate(&r->rooms);
+        redrive_guard_outdate(&r->guard);
         while (step-- && !r->error.code && mr_consumer_next(r->consumer, 0, &m, NULL) == MR_OK)
             move(r, m);
         await_receipts(r);
@@ -242,13 +243,13 @@ int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redriv
         .struct_size = sizeof passive, .flags = MR_CONSUMER_PASSIVE, .renew_ms = INT64_MAX};
     if (options_read(&r, options) && consumer_open_with(client, from, &passive, SUBSCRIBE_ONLY_MOVES,
                                                         timeout_ms, &r.consumer, &r.error) == MR_OK) {
-        r.rooms = (struct target_rooms){
-            .client = client, .timeout_ms = timeout_ms, .may_drop = r.options.flags & MR_REDRIVE_ALLOW_DROPS};
+        r.guard.view = (struct cluster_view){.client = client, .timeout_ms = timeout_ms};
+        r.guard.may_drop = r.options.flags & MR_REDRIVE_ALLOW_DROPS;
         move_all(&r, r.options.most ? r.options.most : UINT64_MAX);
         mr_consumer_close(r.consumer, timeout_ms, r.error.code ? NULL : &r.error);
-        target_rooms_settle(&r.rooms);
+        redrive_guard_settle(&r.guard);
     }
-    target_rooms_free(&r.rooms);
+    redrive_guard_free(&r.guard);
     free(r.finder.known);
     if (moved)
         *moved = r.moved;

@@ -184,6 +184,7 @@ static void batch_send(struct batch *b, usec_t now) {
     m.mailbox_id = b->mailbox->id;
     m.partition = b->partition->number;
     m.exchange = b->mailbox->exchange;
+    m.never_drops = b->entries[0].never_drops;
     m.return_after_ms = batch_return_after_ms(b);
     m.may_move = !b->first_sent && !b->partition->down_since && reroute_is_allowed(b);
     struct body *bodies[] = {b->joined ? b->joined : b->body, batch_is_joined(b) ? NULL : b->shared};
@@ -654,7 +655,7 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
         if (!partition_stalls(b))
             partition_pause(p);
     } else {
-        if (full) {
+        if (full && !b->entries[0].never_drops) { /* otherwise later batches may push out messages */
             p->full = (enum err)r->code;
             p->full_until = p->queue->prev->sequence;
             p->full_bytes = b->built.size;

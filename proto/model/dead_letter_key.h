@@ -14,6 +14,22 @@ static inline const char *dead_letter_key_read(const char *setting) {
     return strcmp(setting, DEAD_LETTER_KEY_EMPTY) == 0 ? "" : setting;
 }
 
+/* Returns the routing key that the setting gives to all dead letters, or NULL if each keeps its own. */
+static inline const char *dead_letter_key_fixed(const char *setting) {
+    return setting[0] ? dead_letter_key_read(setting) : NULL;
+}
+
+/* Returns the routing key of a dead letter: the setting's, else the message's own, else its queue's name.
+ * own_key is NULL if the message has none. */
+static inline const char *dead_letter_key_choose(const char *setting, const char *own_key,
+                                                 const char *declared_name, const char *mailbox) {
+    if (setting[0])
+        return dead_letter_key_read(setting);
+    if (own_key)
+        return own_key;
+    return declared_name[0] ? declared_name : mailbox;
+}
+
 /* The properties of an AMQP 0-9-1 message. If they start with a zero byte, `subject` is not its routing key.
  */
 #define PROPERTIES_HEADER "amqp-0-9-1"

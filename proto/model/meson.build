@@ -8,6 +8,7 @@ model_sources = files(
   'exchange_news.c',
   'exchange_table.c',
   'exchanges.c',
+  'forecast.c',
   'policies.c',
   'policy_table.c',
   'queue_arguments.c',

@@ -31,6 +31,11 @@ static inline bool settings_drop_oldest(const struct mailbox_settings *s) {
     return settings_limit_length(s) && s->overflow == OVERFLOW_DROP_OLDEST;
 }
 
+/* Returns true if the length limit is 0. */
+static inline bool settings_hold_none(const struct mailbox_settings *s) {
+    return s->limit_zero && s->limit_ready && !s->max_messages && !s->max_bytes;
+}
+
 static inline bool settings_refuse_when_full(const struct mailbox_settings *s) {
     return settings_limit_length(s) && s->overflow != OVERFLOW_DROP_OLDEST;
 }

@@ -70,11 +70,15 @@ class Bench(harness.Case):
         self.assertIn('order', self.bodies())
 
     def test_dead_letters(self):
+        dies = '--ttl 1ms --dead-letter-on expired'
         self.do('mailbox create @.small --max-messages 5 --overflow drop-oldest', 'publish @.small order',
-                'mailbox create @.between --ttl 1ms --dead-letter @.small', 'mailbox create @.large')
+                f'mailbox create @.between {dies} --dead-letter @.small', 'mailbox create @.large',
+                'exchange create @.x --type fanout', 'exchange bind @.x @.large')
         for i, target in enumerate(('--dead-letter @.small', '--dead-letter @.between', '--dead-letter-exchange x')):
-            self.refused(f'bench publish @{i} --count 20 --ttl 1ms {target}', 'dead letters')
-        self.do('bench publish @.a --count 20 --ttl 1ms --dead-letter @.large',
+            self.refused(f'bench publish @{i} --count 20 {dies} {target}', 'dead letters')
+        self.do(f'bench publish @.a --count 20 {dies} --dead-letter @.large',
+                f'bench publish @.routed --count 20 {dies} --dead-letter-exchange @.x',
+                'bench publish @.drops --count 20 --ttl 1ms --dead-letter @.small',
                 'bench both @.b --count 20 --dead-letter @.small')
         self.assertEqual(self.bodies('@.small'), ['order'])
 

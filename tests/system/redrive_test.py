@@ -114,7 +114,7 @@ class Redrive(harness.Case):
         code, result = self.redrive('--to bodies')
         self.assertEqual((code, result['moved'], self.counts('bodies')['dropped']), (1, 200, 0))
 
-    def test_held_and_delayed_messages_keep_their_room(self):
+    def test_delayed_messages_keep_their_capacity_and_held_ones_need_none(self):
         with self.cluster['n1'].pika() as connection:
             channel = connection.channel()
             channel.queue_declare('held', durable=True, arguments={'x-max-length': 20})
@@ -123,7 +123,7 @@ class Redrive(harness.Case):
             tags = [channel.basic_get('held')[0].delivery_tag for _ in range(10)]
             channel.basic_nack(tags[4], multiple=True)
             harness.until(lambda: self.counts('held')['delayed'] == 5, 'the delays')
-            self.assertEqual(self.redrive('--to held')[1]['moved'], 10)
+            self.assertEqual(self.redrive('--to held')[1]['moved'], 15)
 
     def test_scheduled_messages_get_room_to_grow(self):
         self.do('mailbox create @ --no-default --retain 40KiB', 'publish @ x --count 200 --delay 5s',

@@ -7,6 +7,7 @@
 
 #include "base/xalloc.h"
 #include "client/cli/backup/lines.h"
+#include "client/lib/internal.h"
 
 #define IMPORT_WINDOW_BYTES (2 * MIB)
 
@@ -110,10 +111,10 @@ static int check_mailbox(const struct importer *im) {
     mr_error error;
     if (mr_mailbox_show(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &mailbox, &error) != MR_OK)
         return cli_fail(im->cli, &error);
-    if (!mailbox->settings->retain_ms && !mailbox->settings->retain_bytes &&
-        mailbox->settings->no_default != MR_STREAM &&
-        mr_subscriptions(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &list, NULL) == MR_OK &&
-        !list->count)
+    const struct mailbox_settings settings = internal_in_force(mailbox->declared);
+    if (!settings_retain(&settings))
+        mr_subscriptions(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &list, NULL);
+    if (list && !list->count)
         cli_warn(im->cli, "mailbox '%s' has no subscription and no --retain, so it keeps no message",
                  im->mailbox);
     if (im->skips_known && !mailbox->settings->dedup_window_ms)

@@ -113,21 +113,26 @@ static uint64_t count_lost(const mr_mailbox_info *live) {
 }
 
 /* True: the messages are to be stored. */
-static bool check_room(struct restore *r, const char *name, int64_t rest_ms, mr_error *error) {
-    if (room_suffices(&r->room, &r->missing, rest_ms, error) || error->code)
-        return !error->code;
-    if (!r->accepts_loss && r->room.remedy) {
-        mailbox_failed(r, name, MR_EUNSAFE, "left out: %s; %s", r->room.obstacle, r->room.remedy);
+static bool may_store(struct restore *r, const char *name, int64_t rest_ms, mr_error *error) {
+    bool is_safe = restore_guard_check(&r->guard, &r->missing, rest_ms, error);
+    if (is_safe && r->guard.warning[0]) {
+        progress_end(&r->progress);
+        cli_warn(r->cli, "mailbox %s: %s", name, r->guard.warning);
+    }
+    if (is_safe || error->code)
+        return is_safe;
+    if (!r->accepts_loss && r->guard.remedy) {
+        mailbox_failed(r, name, MR_EUNSAFE, "left out: %s; %s", r->guard.obstacle, r->guard.remedy);
         return false;
     }
     if (!r->accepts_loss) {
         mailbox_failed(r, name, MR_EUNSAFE,
                        "left out: %s; change that and restore it with --mailbox %s, or add --accept-loss",
-                       r->room.obstacle, name);
+                       r->guard.obstacle, name);
         return false;
     }
     progress_end(&r->progress);
-    cli_warn(r->cli, "mailbox %s: %s", name, r->room.obstacle);
+    cli_warn(r->cli, "mailbox %s: %s", name, r->guard.obstacle);
     if (r->dry_run || !cli_may_ask(r->cli, r->yes) || cli_ask("Restore it all the same?"))
         return true;
     mailbox_failed(r, name, MR_EUNSAFE, "left out: not confirmed");
@@ -148,12 +153,12 @@ static void restore_mailbox(struct restore *r, struct target *t, int64_t rest_ms
     mr_error error = {0};
     struct missing *m = &r->missing;
     *m = (struct missing){&t->saved, show(r, &t->saved, &error), json_object_size(r->only), r->again};
-    m->planned = json_object_get(r->room.planned, name);
+    m->planned = json_object_get(r->guard.planned, name);
     missing_find(m, r->folder.id, &error);
     if (m->known && m->live && !error.code)
-        room_reserve(&r->room, m, rest_ms, &error);
-    bool stores = m->count && !error.code && check_room(r, name, rest_ms, &error);
-    room_settle(&r->room, stores);
+        restore_guard_reserve(&r->guard, m, rest_ms, &error);
+    bool stores = m->count && !error.code && may_store(r, name, rest_ms, &error);
+    restore_guard_settle(&r->guard, stores);
     if (stores && m->doubled)
         cli_warn(r->cli, "mailbox %s: this doubles %s that it still holds; --again adds only what it lacks",
                  name, counted((int64_t)m->doubled, "message", text));
@@ -196,7 +201,7 @@ static void restore_stream(struct restore *r, struct target *t) {
     note_error(r, t, &error);
 }
 
-/* The restore may have been slower than expected, or publishers may have taken the room. */
+/* The restore may have been slower than expected, or publishers may have used the capacity. */
 static void check_losses(struct restore *r, struct target *t) {
     char text[COUNTED_BYTES];
     mr_error error = {0};
@@ -254,7 +259,7 @@ static void survey(struct restore *r, struct target *t) {
     if (t->done && !r->dry_run)
         return;
     bool answered = !error.code || error.code == MR_ENOTFOUND;
-    if (!answered || !price_settings(r->room.price, s->name, &settings, &error)) {
+    if (!answered || !price_settings(r->guard.price, s->name, &settings, &error)) {
         note_error(r, t, &error);
         t->done = true;
         return;
@@ -262,7 +267,7 @@ static void survey(struct restore *r, struct target *t) {
     s->partitions_count = settings.partitions;
     saved_survey(s, &r->progress);
     report_damage(r, s);
-    t->ttl_ms = room_ttl_ms(&settings, s->ttl_ms);
+    t->ttl_ms = restore_ttl_ms(&settings, s->ttl_ms);
     t->retain_us = settings.retain_time;
     t->lacks_policy = lacks_policy(r, s, retention_of(&settings));
     t->drops_oldest = settings_drop_oldest(&settings);
@@ -345,10 +350,12 @@ static int restore_messages(struct restore *r) {
     int code = EXIT_DONE;
     do {
         r->repeats = false;
-        room_free(&r->room);
-        r->room =
-            (struct room){r->cli->client, r->definitions.price,
-                          json_object_size(r->only) ? r->untargeted : NULL, r->dry_run ? r->revived : NULL};
+        restore_guard_free(&r->guard);
+        r->guard = (struct restore_guard){.view = {r->cli->client, MR_TIMEOUT_DEFAULT},
+                                          .price = r->definitions.price,
+                                          .untargeted = json_object_size(r->only) ? r->untargeted : NULL,
+                                          .planned = r->dry_run ? r->revived : NULL,
+                                          .subscriptions = r->subscriptions};
         struct keeper *keeper = keeper_start(r->cli->client, json_incref(r->expiring));
         if (++r->round == 1)
             survey_all(r);
@@ -490,6 +497,7 @@ static int run_restore(struct cli *cli, char **argv) {
                         .only = json_object(),
                         .crowded = json_object(),
                         .taken = json_object(),
+                        .subscriptions = json_object(),
                         .untargeted = json_object(),
                         .expiring = json_object(),
                         .conflicts = json_object(),
@@ -515,7 +523,7 @@ static int run_restore(struct cli *cli, char **argv) {
     for (size_t i = 0; i < r.targets_count; i++)
         saved_free(&r.targets[i].saved);
     free(r.targets);
-    room_free(&r.room);
+    restore_guard_free(&r.guard);
     definitions_result_free(&r.definitions);
     json_decref(r.conflicts);
     json_decref(r.revived);
@@ -526,6 +534,7 @@ static int run_restore(struct cli *cli, char **argv) {
     json_decref(r.only);
     json_decref(r.crowded);
     json_decref(r.taken);
+    json_decref(r.subscriptions);
     json_decref(r.untargeted);
     json_decref(r.intact);
     json_decref(r.failed);

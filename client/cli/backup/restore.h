@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "client/cli/backup/room.h"
+#include "client/cli/backup/restore_guard.h"
 #include "client/cli/definitions.h"
 
 struct target { /* a mailbox with messages in the backup */
@@ -31,7 +31,8 @@ struct restore {
     json_t *expiring;             /* for the keeper */
     json_t *crowded, *untargeted; /* see scope.h */
     json_t *taken;                /* see stream_is_taken */
-    struct room room;
+    json_t *subscriptions;        /* see struct restore_guard */
+    struct restore_guard guard;
     struct target *targets;
     size_t targets_count;
     unsigned round;

@@ -91,6 +91,14 @@ static void note_expiring(struct restore *r, struct document *d, struct price *p
     }
 }
 
+static void note_subscriptions(struct restore *r, struct document *d) {
+    json_t *all = document_named(d, d->root, "mailboxes"), *mailbox;
+    const char *name;
+    json_object_foreach(all, name, mailbox) {
+        json_object_set(r->subscriptions, name, document_named(d, mailbox, "subscriptions"));
+    }
+}
+
 /* The index remembers the answer, because both passes over the definitions must get the same. */
 static bool too_tight(void *restore, const char *name, const struct mailbox_settings *settings) {
     struct restore *r = restore;
@@ -100,8 +108,9 @@ static bool too_tight(void *restore, const char *name, const struct mailbox_sett
         const mr_mailbox_info *live = NULL;
         mr_mailbox_show(r->cli->client, name, MR_TIMEOUT_DEFAULT, &live, NULL);
         bool gets_messages = live && (json_object_size(r->only) || !missing_is_original(&s, live));
-        json_object_set_new(entry, "too_tight",
-                            json_boolean(gets_messages && room_may_lack(&r->folder, &s, live, settings)));
+        json_object_set_new(
+            entry, "too_tight",
+            json_boolean(gets_messages && restore_guard_may_drop(&r->folder, &s, live, settings)));
         mr_info_free(live);
     }
     return json_is_true(json_object_get(entry, "too_tight"));
@@ -143,6 +152,8 @@ int restore_definitions(struct restore *r, json_t *only, struct definitions_resu
         cli_warn(r->cli, "--accept-loss also restores the definitions that remove messages or limit a host");
     if (code == EXIT_DONE && !r->dry_run)
         note_expiring(r, &d, result->price);
+    if (code == EXIT_DONE && r->dry_run)
+        note_subscriptions(r, &d);
     document_free(&d);
     return code;
 }

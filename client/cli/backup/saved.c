@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 
 enum { DAMAGES_PRINTED_MAX = 100 };
@@ -113,6 +114,7 @@ static void count_line(struct saved *s, const struct record *line) {
         p->last_time_us = line->time_us;
     }
     s->ttl_ms = ttl_shorter(s->ttl_ms, line->message.ttl_ms);
+    s->settled_most = MAX(s->settled_most, line->settled_count);
 }
 
 void saved_survey(struct saved *s, struct progress *progress) {

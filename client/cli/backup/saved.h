@@ -25,8 +25,9 @@ struct saved {
     /* from saved_survey */
     struct saved_partition *partitions;
     uint64_t lines, scheduled_lines;
-    int damage;     /* the code of the latest; 0: none */
-    int64_t ttl_ms; /* the shortest that a message has; 0: none */
+    int damage;          /* the code of the latest; 0: none */
+    int64_t ttl_ms;      /* the shortest that a message has; 0: none */
+    size_t settled_most; /* the most subscriptions that have settled one message */
     int64_t read_ms;
 };
 

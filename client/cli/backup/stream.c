@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/lineage.h"
+#include "client/lib/internal.h"
 
 struct attempt {
     struct stream_restore *restore;
@@ -41,7 +42,7 @@ static void attempt_begin(struct attempt *a, mr_error *error) {
     second[0] ^= 1;
     if (mr_mailbox_show(s->cli->client, s->name, MR_TIMEOUT_DEFAULT, &live, error) != MR_OK)
         return;
-    if (live->settings->no_default != MR_STREAM || live->partitions_count != 1)
+    if (!internal_is_stream(live->declared) || live->partitions_count != 1)
         *error = (mr_error){.code = MR_ENOTFOUND, .text = "it is not a stream"};
     uint64_t next = error->code ? 0 : stream_next_offset(s->cli->client, s->name, error);
     a->reached = resume(s, r->backup, &a->history, error);

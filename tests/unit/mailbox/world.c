@@ -165,6 +165,8 @@ static void trace_effect(struct world *w, const struct mailbox_effect *e) {
         break;
     case MAILBOX_DEAD_LETTER:
         trace_dead_letter(w, e);
+        if (w->on_letter)
+            w->on_letter(w, e);
         break;
     case MAILBOX_LOST:
         trace(w, "lost %llu-%llu\n", (unsigned long long)e->lost.first, (unsigned long long)e->lost.end - 1);
@@ -245,8 +247,9 @@ struct mailbox_settings world_settings(void) {
 }
 
 static struct mailbox *make(const struct world *w) {
-    struct mailbox *m = mailbox_new(&(struct mailbox_options){
-        .id = 7, .name = "jobs", .partition = w->partition, .settings = w->settings});
+    struct mailbox_options options = {.id = w->id ? w->id : 7, .partition = w->partition, .settings = w->settings};
+    name_copy(options.name, w->name ? w->name : "jobs");
+    struct mailbox *m = mailbox_new(&options);
     mailbox_use_level(m, w->level);
     return m;
 }
@@ -328,7 +331,7 @@ void world_publish_bytes(struct world *w, const void *data, size_t size) {
     struct mailbox_refusal refusal = {w->disk_full              ? ERR_DISK_FULL
                                       : w->pressure.memory_full ? ERR_NO_MEMORY
                                                                 : ERR_OK};
-    mailbox_publish(w->leader, (struct mailbox_origin){1, 1}, body, w->now, &refusal, &w->fx);
+    mailbox_publish(w->leader, (struct mailbox_origin){1, 1, w->never_drops}, body, w->now, &refusal, &w->fx);
     body_drop(body);
     world_run(w);
 }

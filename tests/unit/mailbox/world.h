@@ -16,6 +16,8 @@
 struct world {
     struct mailbox *leader, *follower;
     struct mailbox_settings settings;
+    const char *name; /* NULL: "jobs" */
+    uint64_t id;      /* of the partition; 0: 7 */
     uint32_t partition; /* number of the partition */
     struct mailbox_effects fx;
     struct entry *log; /* log[i] has index i + 1 */
@@ -38,6 +40,9 @@ struct world {
     uint64_t sequence;   /* of PUBLISH */
     struct body *letter; /* the last batch of dead letters */
     uint64_t intent;
+    void (*on_letter)(struct world *w, const struct mailbox_effect *e); /* for each such batch; may be NULL */
+    void *ctx;
+    bool never_drops; /* of publishes */
     char *trace;
     size_t trace_size, trace_capacity;
 };
