@@ -3,9 +3,18 @@
 #include <string.h>
 
 #include "client/lib/admin.h"
-#include "client/lib/exchanges_public.h"
 #include "client/lib/publish.h"
+#include "model/exchange_arguments.h"
 #include "model/queue_names.h"
+
+static struct as_declared declared_from_public(const mr_as_declared *d) {
+    return d->recorded ? (struct as_declared){true, d->transient, d->name, declared_arguments(d)}
+                       : (struct as_declared){0};
+}
+
+static mr_as_declared declared_to_public(const struct as_declared *d) {
+    return (mr_as_declared){d->recorded, d->transient, d->name, d->arguments.data, d->arguments.size};
+}
 
 static const char *bytes_text(struct info *info, const char *data, size_t size) {
     return data ? memcpy(info_piece(info, size + 1), data, size) : NULL;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Converts between mr_settings and the table's struct. Inline, because the library exports only mr_*. */
+/* Converts between mr_settings and the table's struct. Our tools use internal.h instead. */
 #ifndef MAILROOM_CLIENT_SETTINGS_PUBLIC_H
 #define MAILROOM_CLIENT_SETTINGS_PUBLIC_H
 
