@@ -11,6 +11,7 @@
 #include "base/xalloc.h"
 #include "client/json/arguments.h"
 #include "client/lib/internal.h"
+#include "model/consumer_timeout.h"
 
 /* ---- policies ---- */
 
@@ -223,6 +224,14 @@ static const struct policy *hidden_policy(const mr_mailbox_info *info, enum poli
     return out;
 }
 
+/* Returns the node's amqp.consumer_timeout if the mailbox's settings reveal it, otherwise 0. */
+static usec_t configured_timeout(const mr_declared *mailbox) {
+    const struct declaration d = internal_declaration(mailbox);
+    if (d.own.ack_timeout != QUEUE_ACK_TIMEOUT_US || settings_from_policies(&d) & SETTINGS_ACK_TIMEOUT)
+        return 0;
+    return internal_in_force(mailbox).ack_timeout;
+}
+
 void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
                     const struct tried_policy *tried, struct planned_mailbox *p) {
     const struct policy *policies[POLICY_LAYERS];
@@ -243,6 +252,8 @@ void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
             policies[i] = hidden_policy(m->info, i, &hidden[i]);
     }
     settings_in_force(policies, m->name, &d, &p->in_force);
+    if (m->info)
+        consumer_timeout_apply(configured_timeout(m->info->declared), &p->in_force);
     p->lowest_counts = d.lowest_counts;
     p->replacing = policies[POLICY_ORDINARY] ? policies[POLICY_ORDINARY]->replacing : (struct retention){0};
     encoder_free(&scratch);

@@ -10,7 +10,7 @@ WARNING = 'oldest messages instead of rejecting'
 
 
 class Shown(harness.Case):
-    shared = dict(count=1)
+    shared = dict(count=1, config={'amqp': {'consumer_timeout': '5m'}})
 
     def declare(self, name=None, **arguments):
         arguments = {'x-' + key.replace('_', '-'): value for key, value in arguments.items()}
@@ -32,6 +32,7 @@ class Shown(harness.Case):
         plain = self.cluster.json(f'mailbox show {self.name}.plain')
         self.assertEqual((plain['overflow'], list(plain['setting_notes'])), ('reject', ['overflow']))
         self.assertRegex(self.cli('policy set @ ^@ --max-messages 1').stderr, f'2 mailboxes.*{WARNING}')
+        self.assertIn('AMQP queues drop their oldest', self.cli('policy list').stdout)
         for end, text in shown.items():
             self.cli(f'publish @.{end} first')
             refused = self.cli(f'publish @.{end} second', check=False).returncode
@@ -60,6 +61,13 @@ class Shown(harness.Case):
             self.do(f'mailbox create @.{i} --{setting} {alone}', f'mailbox create @.{i}b --{setting} {alone} {partner}')
             self.assertIn(note, self.shown(setting, f'@.{i}'))
             self.assertEqual(self.shown(setting, f'@.{i}b'), alone.split()[0])
+
+    def test_the_ack_timeout_of_the_configuration_is_shown_and_is_no_change(self):
+        self.declare()
+        for line in 'policy set @ ^@ --ttl 1h', 'mailbox update @ --ttl 2h', 'policy delete @':
+            self.assertNotIn('ack-timeout', self.cli(f'{line} --dry-run').stdout)
+            self.cli(line)
+            self.assertEqual(self.shown('ack-timeout'), '5m')
 
     def test_the_dead_letter_strategy_is_shown(self):
         self.declare(queue_type='quorum', dead_letter_exchange='amq.topic', dead_letter_strategy='at-least-once')
