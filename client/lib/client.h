@@ -237,7 +237,7 @@ struct mr_client {
     struct batch *requests; /* those sent, by request */
     struct batch *done;     /* completed, callbacks not yet called */
     size_t buffered;        /* sent in this session, no receipt yet */
-    struct tally unreceipted; /* the batches in flight in this session */
+    struct window_tally unreceipted; /* the batches in flight in this session */
     uint32_t completing;    /* batches in done, or whose callbacks are running */
     bool ended;             /* the loop is ending: turns do nothing */
 

@@ -107,10 +107,10 @@ struct pacing_line { /* the batches of one publisher's broadcasts that wait to b
 
 struct pacing {
     uint32_t last_pack;
-    struct pacing_line *lines; /* those with batches, in the order of their turns */
-    struct batch *admitted;    /* oldest first */
-    size_t count;              /* of these */
-    struct tally bodies;       /* likewise */
+    struct pacing_line *lines;  /* those with batches, in the order of their turns */
+    struct batch *admitted;     /* oldest first */
+    size_t count;               /* of these */
+    struct window_tally bodies; /* likewise */
     struct patience patience;
 };
 

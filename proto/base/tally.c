@@ -13,7 +13,7 @@ struct tally_tail {
     UT_hash_handle hh;
 };
 
-static struct tally_tail *find(const struct tally *t, const struct body *tail) {
+static struct tally_tail *find(const struct window_tally *t, const struct body *tail) {
     struct tally_tail *found = NULL;
     if (tail)
         HASH_FIND_PTR(t->tails, &tail, found);
@@ -25,11 +25,11 @@ static size_t price_of(size_t size, bool has_others) {
     return has_others && size >= SHARED_BYTES_MIN ? size / TALLY_COPY_PART : size;
 }
 
-size_t tally_price(const struct tally *t, size_t size, const struct body *tail) {
+size_t tally_price(const struct window_tally *t, size_t size, const struct body *tail) {
     return price_of(size, find(t, tail) != NULL);
 }
 
-size_t tally_add(struct tally *t, size_t size, const struct body *tail) {
+size_t tally_add(struct window_tally *t, size_t size, const struct body *tail) {
     struct tally_tail *known = find(t, tail);
     size_t price = price_of(size, known != NULL);
     if (known) {
@@ -43,7 +43,7 @@ size_t tally_add(struct tally *t, size_t size, const struct body *tail) {
     return price;
 }
 
-size_t tally_remove(struct tally *t, size_t size, const struct body *tail) {
+size_t tally_remove(struct window_tally *t, size_t size, const struct body *tail) {
     struct tally_tail *known = find(t, tail);
     size_t price = price_of(size, known && known->batches > 1);
     if (known && --known->batches == 0) {

@@ -14,15 +14,15 @@ struct body;
 enum { TALLY_COPY_PART = 16 };
 
 /* Initially zeroed. A tally without batches holds no memory. */
-struct tally {
+struct window_tally {
     size_t bytes;
     struct tally_tail *tails;
 };
 
 /* Each function returns by how much the batch changes `bytes`. size: of the whole batch. tail: NULL, or the
  * batch's shared body, which the caller keeps until it removes the batch. */
-size_t tally_price(const struct tally *t, size_t size, const struct body *tail);
-size_t tally_add(struct tally *t, size_t size, const struct body *tail);
-size_t tally_remove(struct tally *t, size_t size, const struct body *tail);
+size_t tally_price(const struct window_tally *t, size_t size, const struct body *tail);
+size_t tally_add(struct window_tally *t, size_t size, const struct body *tail);
+size_t tally_remove(struct window_tally *t, size_t size, const struct body *tail);
 
 #endif

@@ -101,7 +101,7 @@ struct publish_queue {
 struct publish_owner {
     uint64_t number;
     struct publish *first;
-    struct tally bodies; /* without a receipt */
+    struct window_tally bodies; /* without a receipt */
     UT_hash_handle hh;
 };
 

@@ -47,7 +47,7 @@ Test(shared, only_equal_bytes_in_use_are_united) {
 
 Test(shared, a_window_counts_the_bytes_until_the_last_copy_leaves) {
     enum { SIZE = SHARED_BYTES_MIN, PART = SIZE / TALLY_COPY_PART };
-    struct tally t = {0};
+    struct window_tally t = {0};
     struct body tail = {0};
     cr_assert_eq(tally_add(&t, SIZE, &tail), SIZE);
     cr_assert_eq(tally_price(&t, SIZE, NULL), SIZE);
