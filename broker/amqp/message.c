@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/lib/proxy.h"
 #include "front/stream_start.h"
 
 #define USER_HEADER     "user-id"
@@ -458,24 +459,70 @@ void message_annotations(const mr_message *m, struct annotations *out) {
     out->count = kept;
 }
 
+/* RabbitMQ counts the returns of a message in the first annotation, and from 4.3 on in the second. */
+static const char *const count_names[] = {"x-delivery-count", "x-acquired-count"};
+enum { COUNT_NAMES = sizeof count_names / sizeof *count_names };
+
+static bool is_count(const void *name, size_t size) {
+    return amqp_text_equals(name, size, count_names[0]) || amqp_text_equals(name, size, count_names[1]);
+}
+
+static void write_text_pair(struct encoder *e, const char *name, const void *text, size_t size) {
+    amqp_write_symbol(e, name);
+    amqp_write_bytes(e, amqp_is_utf8(text, size) ? AMQP_STRING8 : AMQP_BINARY8, text, size);
+}
+
+/* False: no client of AMQP 0-9-1 has published the message. */
+static bool write_route_of_091(const mr_message *m, struct encoder *e) {
+    size_t size;
+    const void *head = mr_message_header_get(m, MESSAGE_091_HEADER, &size);
+    if (!head)
+        return false;
+    struct decoder d = decoder_of(head, size);
+    size_t exchange_size = decode_u8(&d);
+    const void *exchange = decode_raw(&d, exchange_size);
+    size_t key_size = decode_u8(&d);
+    const void *key = decode_raw(&d, key_size);
+    if (d.failed)
+        return false;
+    write_text_pair(e, "x-exchange", exchange, exchange_size);
+    write_text_pair(e, "x-routing-key", key, key_size);
+    return true;
+}
+
+static void write_route(const mr_message *m, const char *queue, struct encoder *e) {
+    char text[ROUTE_NAME_BYTES], exchange[ROUTE_NAME_BYTES];
+    const char *key = queue;
+    exchange[0] = 0;
+    if (mr_message_header_get(m, EXCHANGE_HEADER, NULL)) {
+        header_text(m, EXCHANGE_HEADER, text);
+        route_exchange_declared(text, exchange);
+        header_text(m, "subject", text);
+        key = text;
+    } else if (write_route_of_091(m, e)) {
+        return;
+    }
+    write_text_pair(e, "x-exchange", exchange, strlen(exchange));
+    write_text_pair(e, "x-routing-key", key, strlen(key));
+}
+
 /* Those of the publisher and of consumers, and how the message came here. False: there is nothing to add. */
 static bool write_annotations(const mr_message *m, const struct amqp_value *old, bool of_stream,
-                              struct encoder *e) {
-    char text[ROUTE_NAME_BYTES], exchange[ROUTE_NAME_BYTES];
+                              const char *queue, struct encoder *e) {
     struct amqp_value key, v;
     size_t size;
-    uint32_t pairs = 0, deaths = 0;
+    uint32_t pairs = 0, deaths = 0, returns = proxy_returns(m);
     bool dead = mr_message_death(m, 0), routed = mr_message_header_get(m, EXCHANGE_HEADER, &size);
     struct annotations noted;
     message_annotations(m, &noted);
-    if (!dead && !routed && !noted.count && !of_stream)
+    if (!queue && !dead && !routed && !noted.count && !of_stream)
         return false;
     amqp_write_descriptor(e, MESSAGE_ANNOTATIONS);
     size_t map = amqp_begin(e, AMQP_MAP32);
     struct amqp_cursor c = old->code ? amqp_elements(old) : (struct amqp_cursor){0};
     for (const uint8_t *from = c.at; from && amqp_read(&c, &key) && amqp_read(&c, &v); from = c.at)
         if (!is_replaced(key.data, key.size, dead) && !is_offset(key.data, key.size, of_stream) &&
-            !annotations_have(&noted, key.data, key.size)) {
+            !annotations_have(&noted, key.data, key.size) && !(returns && is_count(key.data, key.size))) {
             encode_raw(e, from, (size_t)(c.at - from));
             pairs++;
         }
@@ -491,15 +538,16 @@ static bool write_annotations(const mr_message *m, const struct amqp_value *old,
         amqp_write_wide(e, AMQP_LONG, mr_message_offset(m));
         pairs++;
     }
-    if (routed) {
-        header_text(m, EXCHANGE_HEADER, text);
-        route_exchange_declared(text, exchange);
-        amqp_write_symbol(e, "x-exchange");
-        amqp_write_string(e, exchange);
-        header_text(m, "subject", text);
-        amqp_write_symbol(e, "x-routing-key");
-        amqp_write_string(e, text);
+    if (routed || queue) {
+        write_route(m, queue, e);
         pairs += 2;
+    }
+    for (size_t i = 0; returns && i < COUNT_NAMES; i++) {
+        if (annotations_have(&noted, count_names[i], strlen(count_names[i]))) /* a consumer counts by itself */
+            continue;
+        amqp_write_symbol(e, count_names[i]);
+        amqp_write_wide(e, AMQP_LONG, returns);
+        pairs++;
     }
     if (dead) {
         amqp_write_symbol(e, "x-opt-deaths");
@@ -608,7 +656,7 @@ static void write_application_properties(const mr_message *m, bool of_stream, st
         e->size = before;
 }
 
-void outgoing_head(const mr_message *m, int64_t wall, bool of_stream, struct encoder *e) {
+void outgoing_head(const mr_message *m, int64_t wall, bool of_stream, const char *queue, struct encoder *e) {
     size_t size, payload_size;
     struct stored s;
     const uint8_t *head = mr_message_header_get(m, MESSAGE_AMQP_HEADER, &size);
@@ -618,12 +666,12 @@ void outgoing_head(const mr_message *m, int64_t wall, bool of_stream, struct enc
         bool dead = mr_message_death(m, 0); /* a dead letter has lost its ttl */
         write_header(e, &s.header, dead ? TTL : FIRST_ACQUIRER, m, of_stream ? 0 : wall);
         const uint8_t *rest =
-            write_annotations(m, &s.annotations, of_stream, e) ? s.behind_annotations : s.behind_header;
+            write_annotations(m, &s.annotations, of_stream, queue, e) ? s.behind_annotations : s.behind_header;
         encode_raw(e, rest, size - (size_t)(rest - head));
         return;
     }
     write_new_header(m, e);
-    write_annotations(m, &(struct amqp_value){0}, of_stream, e);
+    write_annotations(m, &(struct amqp_value){0}, of_stream, queue, e);
     write_properties(m, e);
     write_application_properties(m, of_stream, e);
     amqp_write_descriptor(e, DATA);

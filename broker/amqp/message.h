@@ -79,7 +79,8 @@ const char *incoming_parse(struct incoming *in, const void *data, size_t size);
 void incoming_free(struct incoming *in);
 
 /* Write everything before the payload into `head`, whose old contents are lost. `wall`: the time now.
- * A message `of_stream` gets its offset as an annotation, and its ttl does not run. */
-void outgoing_head(const mr_message *m, int64_t wall, bool of_stream, struct encoder *head);
+ * A message `of_stream` gets its offset as an annotation, and its ttl does not run.
+ * `queue` is the routing key of a message that has passed no exchange; NULL: such a message gets none. */
+void outgoing_head(const mr_message *m, int64_t wall, bool of_stream, const char *queue, struct encoder *head);
 
 #endif

@@ -262,7 +262,7 @@ bool reading_selects(const struct reading *r, const mr_message *m, struct encode
         return false;
     if (!r->properties.size && !r->application.size)
         return true;
-    outgoing_head(m, 0, false, scratch);
+    outgoing_head(m, 0, false, NULL, scratch);
     struct message_sections s = message_sections(scratch->data, scratch->size);
     bool untyped = !mr_message_header_get(m, MESSAGE_AMQP_HEADER, NULL);
     return has_all(&s.properties, &r->properties, untyped) &&

@@ -11,6 +11,7 @@
 #include "base/shared.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
+#include "client/lib/proxy.h"
 #include "client/lib/reader.h"
 #include "model/settings.h"
 
@@ -359,6 +360,10 @@ uint32_t mr_message_attempt(const mr_message *m) {
 
 int mr_message_redelivered(const mr_message *m) {
     return m->run->redelivered;
+}
+
+uint32_t proxy_returns(const mr_message *m) {
+    return m->run->redelivered ? m->run->delivery_number : 0;
 }
 
 int64_t mr_message_time_us(const mr_message *m) {

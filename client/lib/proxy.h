@@ -148,6 +148,9 @@ struct body;
 MR_API int proxy_settle(mr_message *message, int kind, int64_t delay_ms, struct body *annotations,
                         mr_settled settled, void *ctx, mr_error *error);
 
+/* How often the message has returned to its queue, also by a release. 0 if no consumer has seen it. */
+MR_API uint32_t proxy_returns(const mr_message *message);
+
 /* The payload of a message that is not trimmed, as a body (base/body.h) that may outlive the message. */
 MR_API struct body *proxy_payload(const mr_message *message);
 /* The memory that such a payload keeps, counted as in struct proxy_memory. */

@@ -218,7 +218,9 @@ static mr_verdict of_failing(const struct hearing *h) {
              s->failing_partition, s->failing_offset, s->failing_returns, others),
         line(h,
              "Take it out of the way with 'mailroom mailbox set-aside %s'. For the next one, set a delivery "
-             "limit (--max-deliveries, with --dead-letter) or a back-off (--retry-backoff)",
+             "limit (--max-deliveries, with --dead-letter) or a back-off (--retry-backoff). Neither counts a "
+             "release, "
+             "such as an AMQP 1.0 requeue: let the consumer nack (modified with delivery-failed) or reject",
              arguments_of(h, place, "")));
 }
 

@@ -24,7 +24,7 @@ static void check_message(const uint8_t *data, size_t size) {
     if (incoming_parse(&in, data, size))
         return;
     deliver(&d, &in.publication, 2);
-    outgoing_head(&d.message, 0, size % 2, &head);
+    outgoing_head(&d.message, 0, size % 2, "orders", &head);
     encoder_free(&head);
     batch_builder_free(&d.batch);
 }
@@ -37,7 +37,7 @@ static void check_annotations(const uint8_t *data, size_t size) {
     struct encoder out = {0};
     struct content c;
     deliver(&d, &(mr_publication){.headers = &header, .headers_count = 1}, 1);
-    outgoing_head(&d.message, 0, size % 2, &out);
+    outgoing_head(&d.message, 0, size % 2, "orders", &out);
     EXPECT(!incoming_parse(&in, out.data, out.size));
     recycle_amqp_pool(&pool);
     content_of(&d.message, &reader, &pool, &out, &c);
@@ -63,6 +63,7 @@ static void check_content(const uint8_t *properties, size_t size) {
     reader.of_stream = true;
     content_of(&d.message, &reader, &pool, &scratch, &c);
     EXPECT(size > FRAME_MAX - 64 || memmem(c.properties, c.size, STREAM_OFFSET, strlen(STREAM_OFFSET)));
+    outgoing_head(&d.message, 0, false, "orders", &scratch);
     d.run.attempt = 2; /* the properties are written anew */
     content_of(&d.message, &reader, &pool, &scratch, &c);
     encoder_free(&scratch);

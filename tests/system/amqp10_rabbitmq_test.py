@@ -46,6 +46,29 @@ class Clients(harness.Case):
             receiver.close()
         return noted(message)
 
+    def test_a_requeue_is_counted_but_not_limited(self):
+        self.create('--max-deliveries 2')
+        client = self.connect()
+        client.send(f'/queues/{self.name}', 'job')
+        receiver = client.receiver(f'/queues/{self.name}')
+        for returns in range(14):
+            message = receiver.receive()
+            counts = {'x-delivery-count': returns, 'x-acquired-count': returns} if returns else {}
+            self.assertEqual(message.annotations, {'x-exchange': '', 'x-routing-key': self.name, **counts})
+            self.assertEqual(message.delivery_count, 0)
+            receiver.settle(Delivery.RELEASED if returns % 2 else Delivery.MODIFIED)
+        self.assertIn('delivery-failed', self.cluster.json('explain', self.name, check=False)['verdict']['advice'])
+
+    def test_a_message_of_amqp_091_names_its_route(self):
+        self.create()
+        receiver = self.connect().receiver(self.name)
+        channel = self.enterContext(self.cluster['n1'].pika()).channel()
+        channel.queue_bind(self.name, 'amq.direct', 'köln')
+        for exchange, key in ('amq.direct', 'köln'), ('', self.name):
+            channel.basic_publish(exchange, key, 'job')
+            self.assertEqual(receiver.receive().annotations, {'x-exchange': exchange, 'x-routing-key': key})
+            receiver.accept()
+
     def test_annotations_follow_their_message(self):
         self.cluster.cli('mailbox create morgue')
         self.create('--dead-letter morgue')

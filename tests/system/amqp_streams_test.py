@@ -141,7 +141,9 @@ class Streams(harness.Case):
         self.assertEqual((first.headers, first.expiration, last.content_type, last.message_id),
                          ({OFFSET: 0, 'n': 1}, '1', 'a/b', 'm'))
         got = [link.receive() for _ in range(3)]
-        self.assertEqual([m.annotations for m in got], [{OFFSET: 0}, {OFFSET: 1, 'x-n': 1}, {OFFSET: 2}])
+        route = {'x-exchange': '', 'x-routing-key': self.name}
+        self.assertEqual([m.annotations for m in got],
+                         [{OFFSET: 0, **route}, {OFFSET: 1, 'x-n': 1, **route}, {OFFSET: 2, **route}])
         self.assertNotIn(OFFSET, got[0].properties)
         self.assertEqual(got[1].ttl, 0.002)
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A connection's consumers, for a list of connections. As in RabbitMQ, sessions are not listed as channels.
  */
+#include <stdio.h>
+
 #include <proton/transport.h>
 
 #include "amqp/arguments.h"
@@ -25,15 +27,14 @@ void engine_describe(const struct connection *c, Mr__Connection *out, struct ros
     if (roster_asked(page)->detail != MR__CONNECTION_DETAIL__CONSUMERS)
         return;
     for (const struct consumer *k = e->consumers; k; k = k->next) {
-        struct queue_names names;
+        char queue[sizeof k->address.name + sizeof k->address.part];
         if (!k->consumer || !roster_wants_part(page, k->serial))
             continue;
-        const char *queue = route_candidates(k->address.name, &names)
-                                ? names.declared
-                                : k->address.name + route_prefix_size(k->address.name);
+        bool is_subscription = k->of_stream && k->address.part[0];
+        snprintf(queue, sizeof queue, is_subscription ? "%s/%s" : "%s", terminus_queue(&k->address),
+                 k->address.part);
         roster_add_consumer(page, k->serial,
-                            NEW(connection_consumer, .tag = (char *)pn_link_name(k->link),
-                                .queue = (char *)queue, .acks = !k->settled,
-                                .id = proxy_consumer_id(k->consumer)));
+                            NEW(connection_consumer, .tag = (char *)pn_link_name(k->link), .queue = queue,
+                                .acks = !k->settled, .id = proxy_consumer_id(k->consumer)));
     }
 }

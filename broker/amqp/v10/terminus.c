@@ -62,3 +62,8 @@ bool terminus_parse(const char *prefix, const char *text, size_t size, struct te
         name_copy(out->name, name);
     return !slash || name_valid(out->part);
 }
+
+const char *terminus_queue(const struct terminus *t) {
+    const char *name = t->name + route_prefix_size(t->name);
+    return route_is_address(t->name) ? name + 1 : name;
+}

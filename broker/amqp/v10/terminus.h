@@ -26,6 +26,8 @@ struct terminus {
 bool terminus_parse(const char *prefix, const char *text, size_t size, struct terminus *out);
 /* The same for the plain name of a queue. */
 bool terminus_of_queue(const char *prefix, const char *name, struct terminus *out);
+/* Returns the name of the queue or mailbox, without its virtual host. */
+const char *terminus_queue(const struct terminus *t);
 /* Replace each %XX. False: the result is too long or has a NUL. */
 bool terminus_decode(const char *text, size_t size, char out[ROUTE_NAME_BYTES]);
 
