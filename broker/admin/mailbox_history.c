@@ -9,7 +9,8 @@
 
 #include "base/xalloc.h"
 
-static const char *const names[] = {"published_per_s", "delivered_per_s", "acked_per_s", "ready", "unacked"};
+static const char *const names[] = {"published_per_s", "delivered_per_s", "acked_per_s",
+                                    "ready",           "unacked",         "reader_lag"};
 enum { RATES = 3, SERIES = sizeof names / sizeof *names };
 
 struct point {
@@ -26,7 +27,7 @@ struct track {
     char name[];
 };
 
-static const struct point unknown = {0, {NAN, NAN, NAN, NAN, NAN}};
+static const struct point unknown = {0, {NAN, NAN, NAN, NAN, NAN, NAN}};
 
 static bool same_values(const struct point *a, const struct point *b) {
     for (size_t i = 0; i < SERIES; i++)
@@ -78,7 +79,8 @@ static struct point point_of(const struct tally_mailbox *m) {
     bool known = !m->stats->without_leader; /* only a leader knows */
     return (struct point){0,
                           {(float)m->published_per_s, (float)m->delivered_per_s, (float)m->acked_per_s,
-                           known ? (float)m->ready : NAN, known ? (float)m->unacked : NAN}};
+                           known ? (float)m->ready : NAN, known ? (float)m->unacked : NAN,
+                           known ? (float)m->reader_lag : NAN}};
 }
 
 static struct track *track_of(struct mailbox_history *h, const char *name) {

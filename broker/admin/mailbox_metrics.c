@@ -56,7 +56,8 @@ enum {
 };
 
 enum { WORD_BYTES = 24 }; /* of a state or reason */
-enum mailbox_gauge { SCHEDULED, RETAINED, READERS, REFUSING, MAILBOX_GAUGES };
+enum mailbox_gauge { SCHEDULED, RETAINED, READERS, READER_LAG, REFUSING, MAILBOX_GAUGES };
+enum stream_count { APPENDED, READ, SKIPPED, STREAM_COUNTS };
 
 struct subscription_counters {
     uint64_t seen[COUNTS_COUNT]; /* in the last complete statistics */
@@ -82,6 +83,8 @@ struct metered_mailbox {
     unsigned look; /* the last one that listed the mailbox */
     uint32_t without_leader;
     uint64_t gauges[MAILBOX_GAUGES];
+    struct shown_traffic seen; /* the last known one */
+    uint64_t exported[STREAM_COUNTS];
     char reason[WORD_BYTES];
     char *declared; /* NULL: none */
     UT_hash_handle hh;
@@ -89,6 +92,12 @@ struct metered_mailbox {
 };
 
 /* ---- updates ---- */
+
+static uint64_t increase(const mr_mailbox_stats *m, uint64_t now, uint64_t seen) {
+    if (now >= seen)
+        return now - seen;
+    return m->partitions == 1 ? now : 0;
+}
 
 /* A counter may decrease. If it is replicated, the mailbox was recreated. Others restart at 0 with each
  * leader; the earlier value has been exported already. */
@@ -100,8 +109,7 @@ static uint64_t count(struct subscription_counters *c, const mr_mailbox_stats *m
     uint64_t traffic = 0;
     c->known = true;
     for (int i = 0; i < COUNTS_COUNT; i++) {
-        bool fell = now[i] < c->seen[i];
-        uint64_t more = !fell ? now[i] - c->seen[i] : m->partitions == 1 ? now[i] : 0;
+        uint64_t more = increase(m, now[i], c->seen[i]);
         c->exported[i] = i < COUNT_REPLICATED ? now[i] : c->exported[i] + more;
         c->seen[i] = now[i];
         traffic += more;
@@ -151,6 +159,19 @@ static void drop_first_subscription(struct metered_mailbox *box) {
     free(s);
 }
 
+static void update_traffic(struct metered_mailbox *to, const mr_mailbox_stats *box) {
+    const struct shown_traffic *now = &shown_mailbox_of(box)->traffic;
+    to->gauges[READER_LAG] = now->lag;
+    if (!now->known) {
+        to->seen.known &= box->without_leader || box->unanswered; /* otherwise its retention has ended */
+        return;
+    }
+    to->exported[APPENDED] = now->appended;
+    to->exported[READ] += increase(box, now->read, to->seen.read);
+    to->exported[SKIPPED] += increase(box, now->skipped, to->seen.skipped);
+    to->seen = *now;
+}
+
 static void update_mailbox(struct metered_mailbox *to, const mr_mailbox_stats *box, bool complete) {
     free(to->declared);
     to->declared = box->declared_name && box->declared_name[0] ? xstrdup(box->declared_name) : NULL;
@@ -160,6 +181,7 @@ static void update_mailbox(struct metered_mailbox *to, const mr_mailbox_stats *b
     to->gauges[RETAINED] = box->retained;
     to->gauges[READERS] = box->readers_count;
     to->gauges[REFUSING] = to->reason[0] != 0;
+    update_traffic(to, box);
     for (struct metered_subscription *s = to->subscriptions; s; s = s->next)
         s->listed = false;
     for (size_t i = 0; i < box->subscriptions_count; i++)
@@ -379,6 +401,7 @@ static void add_gauge(struct text *out, enum mailbox_gauge gauge, struct best_ro
     } gauges[] = {[SCHEDULED] = {"mailroom_mailbox_scheduled_messages", "messages whose delay is not over"},
                   [RETAINED] = {"mailroom_mailbox_retained_messages", "messages that only retention keeps"},
                   [READERS] = {"mailroom_mailbox_readers", "consumers without a subscription"},
+                  [READER_LAG] = {"mailroom_mailbox_reader_lag_messages", "the greatest lag of a reader"},
                   [REFUSING] = {"mailroom_mailbox_refusing", "1 while publishes fail, with the reason"}};
     const char *name = gauges[gauge].name;
     metrics_head(out, name, "gauge", gauges[gauge].help);
@@ -392,8 +415,32 @@ static void add_gauge(struct text *out, enum mailbox_gauge gauge, struct best_ro
         text_add(out, "} %" PRIu64 "\n", box->gauges[gauge]);
         sum -= box->gauges[gauge];
     }
-    if (sum && gauge != REFUSING)
+    if (sum && gauge != REFUSING && gauge != READER_LAG)
         text_add(out, "%s{mailbox=\"(others)\"} %" PRIu64 "\n", name, sum);
+}
+
+/* The counters of mailboxes with retention. Those whose readers skip or lag come first. */
+static void add_stream_counts(struct text *out, const struct mailbox_metrics *m) {
+    static const struct {
+        const char *name, *help;
+    } counts[] = {[APPENDED] = {"mailroom_mailbox_appended_messages_total", "messages published to a history"},
+                  [READ] = {"mailroom_mailbox_read_messages_total", "messages sent to readers"},
+                  [SKIPPED] = {"mailroom_mailbox_skipped_messages_total", "messages that readers lost to retention"}};
+    struct best_rows *best = xcalloc(1, sizeof *best);
+    for (const struct metered_mailbox *box = m->mailboxes; box; box = box->hh.next)
+        if (box->seen.known)
+            best_offer(best, (struct row){box, NULL, box->exported[SKIPPED] > 0, box->seen.lag, box->seen.appended});
+    best_sort(best);
+    for (enum stream_count k = 0; k < STREAM_COUNTS; k++) {
+        metrics_head(out, counts[k].name, "counter", counts[k].help);
+        for (size_t i = 0; i < best->count; i++) {
+            const struct metered_mailbox *box = best->rows[i].box;
+            text_add(out, "%s{mailbox=\"%s\"", counts[k].name, box->name);
+            add_declared(out, box->name, box->declared);
+            text_add(out, "} %" PRIu64 "\n", box->exported[k]);
+        }
+    }
+    free(best);
 }
 
 void mailbox_metrics_write(const struct mailbox_metrics *m, int64_t now_us, struct text *out) {
@@ -405,7 +452,7 @@ void mailbox_metrics_write(const struct mailbox_metrics *m, int64_t now_us, stru
         for (enum mailbox_gauge k = 0; k < MAILBOX_GAUGES; k++) {
             sums[k] += box->gauges[k];
             if (box->gauges[k])
-                best_offer(&mailboxes[k], (struct row){.box = box});
+                best_offer(&mailboxes[k], (struct row){.box = box, .unsettled = k == READER_LAG ? box->gauges[k] : 0});
         }
         for (const struct metered_subscription *s = box->subscriptions; s; s = s->next)
             if (s->listed)
@@ -414,6 +461,7 @@ void mailbox_metrics_write(const struct mailbox_metrics *m, int64_t now_us, stru
     add_totals(out, HASH_COUNT(m->mailboxes), without_leader);
     for (enum mailbox_gauge k = 0; k < MAILBOX_GAUGES; k++)
         add_gauge(out, k, &mailboxes[k], sums[k]);
+    add_stream_counts(out, m);
     add_subscriptions(out, m, subscriptions, now_us);
     free(subscriptions);
     free(mailboxes);

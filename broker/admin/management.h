@@ -116,6 +116,9 @@ void totals_set_messages(json_t *object, const struct totals *t);
 json_t *totals_message_stats(const struct totals *t);
 bool stats_get(struct inquiry *q, const mr_stats **stats); /* fails if they are not complete */
 bool is_listed_queue(const char *mailbox, const char *declared_name);
+/* Writes STREAM/NAME. False: that name is too long, or means an ordinary queue among `all`. */
+bool subscription_queue_name(const mr_mailbox_list *all, const char *stream, const char *subscription,
+                             char name[ROUTE_NAME_BYTES]);
 management_route queues_list, queues_detailed, queue_get, queue_put, queue_remove, queue_empty;
 
 /* management_exchanges.c */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "admin/provisioning.h"
+#include "base/minmax.h"
 #include "client/json/arguments.h"
 #include "client/json/vhost.h"
 #include "client/lib/internal.h"
@@ -61,6 +62,35 @@ static json_t *exported_arguments(const mr_declared *declared) {
     return all;
 }
 
+static json_t *start_of(const mr_subscription_info *s) {
+    char time[TIME_TEXT_BYTES];
+    if (s->from == MR_FROM_OFFSET)
+        return json_integer((json_int_t)MIN(s->value, INT64_MAX));
+    if (s->from == MR_FROM_TIME)
+        return json_string(time_text((int64_t)s->value, 6, time));
+    return json_string(s->from == MR_FROM_FIRST ? "first" : "next");
+}
+
+/* An import tells these queues from ordinary ones by their x-stream-offset. The node reads them, because
+ * whoever sees a stream in a list also sees its subscriptions there. */
+static void list_subscriptions(struct inquiry *q, const mr_mailbox_list *all, const char *stream) {
+    const mr_subscription_list *list = NULL;
+    char name[ROUTE_NAME_BYTES];
+    mr_error error;
+    int code = mr_subscriptions(q->all->client, stream, MANAGEMENT_CALL_MS, &list, &error);
+    if (code != MR_OK && code != MR_ENOTFOUND)
+        q->by.error = error;
+    for (size_t i = 0; list && i < list->count; i++) {
+        const mr_subscription_info *s = list->subscriptions[i];
+        if (subscription_queue_name(all, stream, s->name, name))
+            listing_add(q,
+                        json_pack("{s:s, s:o, s:s, s:b, s:b, s:b, s:{s:o}}", "name", name, "vhost",
+                                  inquiry_vhost(q, stream), "type", "classic", "durable", true, "auto_delete",
+                                  false, "exclusive", false, "arguments", STREAM_OFFSET, start_of(s)));
+    }
+    mr_info_free(list);
+}
+
 static bool list_queues(struct inquiry *q) {
     const mr_mailbox_list *list;
     mr_mailboxes(q->by.client, list_budget_queues_ms(), &list, &q->by.error);
@@ -75,6 +105,8 @@ static bool list_queues(struct inquiry *q) {
                                   queue_type_name(internal_is_stream(m->declared), s->quorum), "durable",
                                   s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive",
                                   m->settings->owner[0] != 0, "arguments", exported_arguments(m->declared)));
+        if (internal_is_stream(m->declared) && inquiry_covers(q, m->name) && !q->by.error.code)
+            list_subscriptions(q, list, m->name);
     }
     mr_info_free(list);
     return !q->by.error.code;

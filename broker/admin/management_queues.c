@@ -1,19 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The routes of the management API for queues. A queue is the subscription "default" of a mailbox. */
+/* The routes of the management API for queues. A queue is the subscription "default" of a mailbox, a stream
+ * with its readers, or a subscription STREAM/NAME. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "admin/errors.h"
 #include "admin/management.h"
+#include "base/states.h"
 #include "client/json/arguments.h"
 #include "client/json/json.h"
 #include "client/json/policy.h"
+#include "client/lib/internal.h"
+#include "client/lib/show_private.h"
 #include "model/policies.h"
 
 enum {
-    COUNT_ATTEMPTS = 3,  /* for a slow leader; the gateway waits at least a second each time */
-    COUNT_CALL_MS = 5000 /* more than the gateway gives a slow leader */
+    COUNT_ATTEMPTS = 3,   /* for a slow leader; the gateway waits at least a second each time */
+    NAMES_CALL_MS = 1000, /* for the subscriptions of a stream without a leader */
+    COUNT_CALL_MS = 5000  /* more than the gateway gives a slow leader */
 };
 
 /* ---- numbers ---- */
@@ -47,32 +52,89 @@ bool is_listed_queue(const char *mailbox, const char *declared_name) {
     return !bytes_start_with(bytes_text(route_queue_declared(mailbox, declared_name)), QUEUE_REPLY_TO);
 }
 
-void totals_add(struct totals *t, struct management *m, const mr_mailbox_stats *stats) {
-    struct rate rate = rates_get(&m->rates, stats->name);
-    struct queue_counts *n = &t->counts;
-    t->queues++;
-    t->rate.published += rate.published;
-    t->rate.delivered += rate.delivered;
-    t->rate.acked += rate.acked;
-    t->rate.redelivered += rate.redelivered;
-    t->rate.ready += rate.ready;
-    t->rate.unacked += rate.unacked;
-    n->incomplete |= stats->without_leader > 0;
-    if (stats->stream) {
-        n->messages += stats->messages + stats->retained;
-        n->consumers += (uint32_t)stats->readers_count;
-        return;
-    }
+static int by_mailbox_name(const void *name, const void *info) {
+    return strcmp(name, (*(const mr_mailbox_info *const *)info)->name);
+}
+
+static bool is_declared_as(const mr_mailbox_list *all, const char *mailbox, const char *queue) {
+    const mr_mailbox_info *const *found =
+        bsearch(mailbox, all->mailboxes, all->count, sizeof *all->mailboxes, by_mailbox_name);
+    return found && strcmp((*found)->settings->declared_name, queue) == 0;
+}
+
+bool subscription_queue_name(const mr_mailbox_list *all, const char *stream, const char *subscription,
+                             char name[ROUTE_NAME_BYTES]) {
+    char prefix[ROUTE_PREFIX_BYTES], address[ROUTE_ADDRESS_BYTES];
+    struct queue_names names;
+    size_t prefix_size = route_prefix_size(stream);
+    if (snprintf(name, ROUTE_NAME_BYTES, "%s/%s", stream + prefix_size, subscription) >= ROUTE_NAME_BYTES)
+        return false;
+    snprintf(prefix, sizeof prefix, "%.*s", (int)prefix_size, stream);
+    route_address(prefix, name, address);
+    if (!route_candidates(address, &names))
+        return false;
+    return !is_declared_as(all, names.escaped, name) && !is_declared_as(all, names.hashed, name);
+}
+
+static struct totals totals_of_subscription(const mr_subscription_stats *s, struct rate rate) {
+    return (struct totals){.counts = {.messages = s->ready + s->delayed,
+                                      .unacked = s->leased,
+                                      .published = s->published,
+                                      .delivered = s->delivered,
+                                      .acked = s->acked,
+                                      .consumers = s->consumers},
+                           .rate = rate,
+                           .redelivered = s->redelivered};
+}
+
+/* A reader has nothing to settle, so its messages count as acknowledged. */
+static void count_traffic(struct queue_counts *n, const struct shown_traffic *traffic) {
+    n->published = traffic->appended;
+    n->delivered = n->acked = traffic->read;
+}
+
+static struct totals totals_of_mailbox(struct management *m, const mr_mailbox_stats *stats) {
     const mr_subscription_stats *s = queue_stats_of(stats);
-    if (!s)
-        return;
-    n->messages += s->ready + s->delayed;
-    n->unacked += s->leased;
-    n->published += s->published;
-    n->delivered += s->delivered;
-    n->acked += s->acked;
-    n->consumers += s->consumers;
-    t->redelivered += s->redelivered;
+    struct totals t = {.rate = rates_get(&m->rates, stats->name)};
+    if (stats->stream) {
+        t.counts.messages = stats->messages + stats->retained;
+        t.counts.consumers = (uint32_t)stats->readers_count;
+        count_traffic(&t.counts, &shown_mailbox_of(stats)->traffic);
+    } else if (s) {
+        t = totals_of_subscription(s, t.rate);
+    }
+    t.counts.incomplete = stats->without_leader > 0;
+    return t;
+}
+
+static void add_queue(struct totals *t, const struct totals *queue) {
+    t->queues++;
+    t->redelivered += queue->redelivered;
+    t->rate.published += queue->rate.published;
+    t->rate.delivered += queue->rate.delivered;
+    t->rate.acked += queue->rate.acked;
+    t->rate.redelivered += queue->rate.redelivered;
+    t->rate.ready += queue->rate.ready;
+    t->rate.unacked += queue->rate.unacked;
+    t->counts.incomplete |= queue->counts.incomplete;
+    t->counts.messages += queue->counts.messages;
+    t->counts.unacked += queue->counts.unacked;
+    t->counts.published += queue->counts.published;
+    t->counts.delivered += queue->counts.delivered;
+    t->counts.acked += queue->counts.acked;
+    t->counts.consumers += queue->counts.consumers;
+}
+
+void totals_add(struct totals *t, struct management *m, const mr_mailbox_stats *stats) {
+    struct totals queue = totals_of_mailbox(m, stats);
+    add_queue(t, &queue);
+    for (size_t i = 0; stats->stream && i < stats->subscriptions_count; i++) {
+        const mr_subscription_stats *s = stats->subscriptions[i];
+        queue = totals_of_subscription(s, rates_of_subscription(&m->rates, stats->name, s->name));
+        queue.counts.published = 0; /* the stream has counted them */
+        queue.rate.published = 0;
+        add_queue(t, &queue);
+    }
 }
 
 /* The details of a single queue. */
@@ -80,8 +142,10 @@ struct figures {
     struct totals totals;
     const char *node; /* "": none */
     uint64_t bytes, memory_bytes;
-    int64_t oldest_us; /* 0: it is empty */
-    bool starved;      /* messages wait for the credit of its consumers */
+    int64_t oldest_us;            /* 0: it is empty */
+    bool starved;                 /* messages wait for the credit of its consumers */
+    bool of_subscription;         /* the queue is STREAM/NAME */
+    struct shown_traffic traffic; /* of a stream */
 };
 
 static struct figures figures_in_list(struct management *m, const mr_mailbox_stats *stats) {
@@ -91,9 +155,24 @@ static struct figures figures_in_list(struct management *m, const mr_mailbox_sta
                         .memory_bytes = stats->memory_bytes,
                         .oldest_us = s ? s->oldest_us : 0,
                         .starved = s && waits_for_credit(s->reason)};
-    totals_add(&f.totals, m, stats);
-    f.totals.rate = rates_get(&m->rates, stats->name);
+    f.totals = totals_of_mailbox(m, stats);
+    if (stats->stream) {
+        f.traffic = shown_mailbox_of(stats)->traffic;
+        f.bytes = shown_mailbox_of(stats)->disk_bytes;
+    }
     return f;
+}
+
+static struct figures figures_of_subscription(struct management *m, const mr_mailbox_stats *stream,
+                                              const mr_subscription_stats *s) {
+    struct rate rate = rates_of_subscription(&m->rates, stream->name, s->name);
+    return (struct figures){.totals = totals_of_subscription(s, rate),
+                            .node = stream->leader,
+                            .bytes = stream->bytes,
+                            .memory_bytes = stream->memory_bytes,
+                            .oldest_us = s->oldest_us,
+                            .starved = waits_for_credit(s->reason),
+                            .of_subscription = true};
 }
 
 static struct figures figures_of(struct management *m, const mr_mailbox_info *info,
@@ -113,6 +192,16 @@ static struct figures figures_of(struct management *m, const mr_mailbox_info *in
             if (s->oldest_us && (!f.oldest_us || s->oldest_us < f.oldest_us))
                 f.oldest_us = s->oldest_us;
         }
+    }
+    if (!internal_is_stream(info->declared))
+        return f;
+    f.of_subscription = queue->subscription[0];
+    if (f.of_subscription) {
+        f.totals.rate = rates_of_subscription(&m->rates, info->name, queue->subscription);
+    } else if (info->partitions_count) {
+        f.traffic = shown_partition_of(info->partitions[0])->traffic;
+        f.bytes = info->partitions[0]->disk_bytes;
+        count_traffic(&f.totals.counts, &f.traffic);
     }
     return f;
 }
@@ -245,6 +334,8 @@ static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char 
         "arguments", arguments_of(m->declared), "policy", name_or_null(m->declared->policy),
         "operator_policy", name_or_null(m->declared->operator_policy), "state",
         t->counts.incomplete ? "down" : "running");
+    if (f->of_subscription) /* as a client declares it */
+        json_object_update_new(json, json_pack("{s:s, s:{}}", "type", "classic", "arguments"));
     json_object_set_new(json, "effective_policy_definition", effective_definition(q, m));
     if (s->dispatch == MR_DISPATCH_LEAST_LOADED)
         json_object_set_new(json, "mailroom_dispatch", json_string(mr_dispatch_name(s->dispatch)));
@@ -266,7 +357,40 @@ static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char 
     totals_set_messages(json, t);
     json_object_set_new(json, "message_stats", totals_message_stats(t));
     json_object_set_new(json, "idle_since", json_time(t->rate.idle_since_us));
+    if (f->traffic.known) {
+        set_count(json, "mailroom_reader_lag", f->traffic.lag);
+        set_count(json, "mailroom_skipped", f->traffic.skipped);
+    }
     return json;
+}
+
+static void add_member(json_t *queue, const char *node, bool online) {
+    if (!json_object_get(queue, "members"))
+        json_object_update_new(queue, json_pack("{s:O*, s:[], s:[]}", "leader",
+                                                json_object_get(queue, "node"), "members", "online"));
+    json_array_append_new(json_object_get(queue, "members"), json_name(node));
+    if (online)
+        json_array_append_new(json_object_get(queue, "online"), json_name(node));
+}
+
+static void set_listed_members(json_t *queue, const struct shown_mailbox *m) {
+    for (size_t i = 0; i < m->members_count; i++)
+        add_member(queue, m->members[i], i < m->online_count);
+}
+
+/* Adds the members of a single stream or quorum queue, and the readers of a stream. */
+static void set_details(json_t *queue, const mr_mailbox_info *m) {
+    bool is_stream = internal_is_stream(m->declared);
+    if (!m->partitions_count || !(is_stream || m->settings->quorum))
+        return;
+    const mr_partition_info *p = m->partitions[0];
+    for (size_t i = 0; i < p->copies_count; i++) {
+        const mr_replica_info *copy = p->copies[i];
+        if (!state_is(copy->state, STATE_LEARNER))
+            add_member(queue, copy->node, !state_is(copy->state, STATE_UNREACHABLE));
+    }
+    if (is_stream)
+        json_object_set_new(queue, "mailroom_readers", json_readers(p));
 }
 
 /* ---- routes ---- */
@@ -275,7 +399,43 @@ static int by_name(const void *name, const void *stats) {
     return strcmp(name, (*(const mr_mailbox_stats *const *)stats)->name);
 }
 
+static bool wants_queue(struct inquiry *q, const char *name) {
+    json_t *shown = json_name(name);
+    bool wanted = listing_wants(q, json_string_value(shown));
+    json_decref(shown);
+    return wanted;
+}
+
+static void list_subscription(struct inquiry *q, const mr_mailbox_list *all, const mr_mailbox_info *stream,
+                              const char *subscription, const struct figures *f) {
+    char name[ROUTE_NAME_BYTES];
+    if (subscription_queue_name(all, stream->name, subscription, name) && wants_queue(q, name))
+        listing_keep(q, describe(q, stream, name, f));
+}
+
+static void list_subscriptions(struct inquiry *q, const mr_mailbox_list *all, const mr_mailbox_info *stream,
+                               const mr_mailbox_stats *stats) {
+    for (size_t i = 0; i < stats->subscriptions_count; i++) {
+        struct figures f = figures_of_subscription(q->all, stats, stats->subscriptions[i]);
+        list_subscription(q, all, stream, stats->subscriptions[i]->name, &f);
+    }
+}
+
+/* Without a leader, only the controller knows the subscriptions. False: the controller has not told them. */
+static bool list_subscriptions_as_down(struct inquiry *q, const mr_mailbox_list *all,
+                                       const mr_mailbox_info *stream) {
+    const struct figures down = {.totals.counts.incomplete = true, .node = "", .of_subscription = true};
+    const mr_subscription_list *list;
+    if (mr_subscriptions(q->all->client, stream->name, NAMES_CALL_MS, &list, NULL) != MR_OK)
+        return false;
+    for (size_t i = 0; i < list->count; i++)
+        list_subscription(q, all, stream, list->subscriptions[i]->name, &down);
+    mr_info_free(list);
+    return true;
+}
+
 bool queues_list(struct inquiry *q) {
+    bool controller_answers = true;
     const mr_mailbox_list *list = NULL;
     const mr_stats *stats = NULL;
     bool done = mr_mailboxes(q->by.client, list_budget_queues_ms(), &list, &q->by.error) == MR_OK &&
@@ -287,12 +447,18 @@ bool queues_list(struct inquiry *q) {
         if (!found || !inquiry_covers(q, m->name) || !is_listed_queue(m->name, m->settings->declared_name))
             continue;
         const char *name = route_queue_declared(m->name, m->settings->declared_name);
-        json_t *shown = json_name(name);
-        if (listing_wants(q, json_string_value(shown))) {
+        if (wants_queue(q, name)) {
             struct figures f = figures_in_list(q->all, *found);
-            listing_keep(q, describe(q, m, name, &f));
+            json_t *queue = describe(q, m, name, &f);
+            set_listed_members(queue, shown_mailbox_of(*found));
+            listing_keep(q, queue);
         }
-        json_decref(shown);
+        if (!(*found)->stream)
+            continue;
+        if (!(*found)->without_leader)
+            list_subscriptions(q, list, m, *found);
+        else if (controller_answers)
+            controller_answers = list_subscriptions_as_down(q, list, m);
     }
     mr_info_free(list);
     mr_info_free(stats);
@@ -334,6 +500,8 @@ bool queue_get(struct inquiry *q) {
         inquiry_not_found(q);
     else
         q->object = describe(q, m, queue.name, &f);
+    if (q->object && !f.of_subscription)
+        set_details(q->object, m);
     mr_info_free(m);
     return q->object;
 }

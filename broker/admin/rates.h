@@ -10,12 +10,13 @@
 struct queue_sample {
     bool known, starved;
     uint64_t redelivered, ready, unacked;
+    uint64_t published, delivered, acked;
 };
 
 struct rate {
     double published, delivered, acked; /* per second */
     double redelivered, ready,
-        unacked; /* likewise, of the subscription "default"; the last two can be negative */
+        unacked; /* likewise, of the queue's subscription; the last two can be negative */
     struct queue_sample last;
     unsigned samples;      /* recent collections in a row at which it had consumers */
     double starved;        /* the share of those at which messages waited for credit */
@@ -36,7 +37,9 @@ void rates_forget(struct rates *r, const char *mailbox);
 const mr_subscription_stats *queue_stats_of(const mr_mailbox_stats *stats);
 /* reason: why a subscription's messages are not delivered. */
 bool waits_for_credit(const char *reason);
-/* An unknown mailbox has just become idle. */
+/* An unknown mailbox has just become idle. The deliveries of a stream are those to its readers. */
 struct rate rates_get(struct rates *r, const char *mailbox);
+/* The same for the queue STREAM/NAME. */
+struct rate rates_of_subscription(struct rates *r, const char *stream, const char *subscription);
 
 #endif

@@ -194,6 +194,7 @@ void on_attach_reply(void *ctx, struct link *link, const void *header, struct bo
         return;
     if (m->code == ERR_OK && (!c->starts || position_started(c, p->number, m->position, m->epoch))) {
         consumer_attached(&g->consumers, c, p->number);
+        reader_report_later(g, c);
         if (p->number == 0 || c->starts) {
             c->newcomer = false;
             answer_subscribe(g, c, p->mailbox);
@@ -544,6 +545,7 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
     }
     answer_subscribe(g, c, p->mailbox);
     consumer_measure(c, MEASURED_DELIVERY, p->number, &run, loop_now(g->loop));
+    reader_report_later(g, c);
     c->fetch.got += d->count;
     d->partition = p->number;
     d->consumer = c->handle;

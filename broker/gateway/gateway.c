@@ -214,6 +214,8 @@ void gateway_free(struct gateway *g) {
     inflight_free(&g->inflight);
     pending_acks_free(&g->pending_acks);
     consumers_free(&g->consumers);
+    loop_timer_stop(g->loop, &g->reader_reports.timer);
+    free(g->reader_reports.consumers);
     map_free(&g->map);
     vhosts_free(&g->vhosts);
     passwords_free(g);

@@ -288,6 +288,11 @@ struct gateway {
     struct loop_timer list_timer;
     bool match_pending, match_limited; /* since rights_begin */
     struct loop_timer rights_timer;    /* see rights_check_later */
+    struct reader_reports {            /* see reader_report_later */
+        struct loop_timer timer;
+        uint64_t *consumers; /* their numbers */
+        size_t count, capacity;
+    } reader_reports;
     struct session *strangers[STRANGERS_MAX];
     unsigned strangers_count;
     unsigned failures[1 << LOGIN_COUNTERS_BITS]; /* wrong logins since failures_since, by network */

@@ -89,18 +89,22 @@ static void merge(const struct gateway *g, const struct map_partition *p, const 
     add_copies(g, p, reply, out);
 }
 
-/* For a user who may only count the consumers, except those of its own subscriptions. */
+static void hide_names(Mr__ConsumerShow *const *consumers, size_t count) {
+    for (size_t i = 0; i < count; i++) {
+        char *texts[] = {consumers[i]->client, consumers[i]->host, consumers[i]->user};
+        for (size_t t = 0; t < sizeof texts / sizeof *texts; t++)
+            if (texts[t][0]) /* an empty one may be a constant */
+                texts[t][0] = 0;
+    }
+}
+
+/* For a user who may only count the readers and consumers, except those of its own subscriptions. */
 static void hide_consumers(const struct session *s, const char *mailbox, Mr__PartitionShow *show) {
+    hide_names(show->readers, show->n_readers);
     for (size_t i = 0; i < show->n_subscriptions; i++) {
-        if (rights_on_subscription(s, MAY_SEE, mailbox, show->subscriptions[i]->name, NULL))
-            continue;
-        for (size_t k = 0; k < show->subscriptions[i]->n_consumers; k++) {
-            Mr__ConsumerShow *c = show->subscriptions[i]->consumers[k];
-            char *texts[] = {c->client, c->host, c->user};
-            for (size_t t = 0; t < sizeof texts / sizeof *texts; t++)
-                if (texts[t][0]) /* an empty one may be a constant */
-                    texts[t][0] = 0;
-        }
+        const Mr__SubscriptionShow *subscription = show->subscriptions[i];
+        if (!rights_on_subscription(s, MAY_SEE, mailbox, subscription->name, NULL))
+            hide_names(subscription->consumers, subscription->n_consumers);
     }
 }
 

@@ -6,6 +6,8 @@
 
 #include "base/xalloc.h"
 
+#define REPORT_DELAY_US (500 * USEC_MS)
+
 static const char *request_conflict(const struct map_mailbox *box, const Mr__Subscribe *m) {
     if (m->flags & SUBSCRIBE_SOLE)
         return "a reader cannot be exclusive";
@@ -71,6 +73,40 @@ void reader_fill_subscribed(const struct consumer *c, Mr__Subscribed *m) {
     }
 }
 
+static void report_unsettled(struct gateway *g, struct consumer *c) {
+    c->report_due = false;
+    for (uint32_t i = 0; i < c->group->partitions; i++) {
+        struct part *part = &c->parts[i];
+        uint32_t before = part->reported_unacked;
+        part->reported_unacked = (uint32_t)unacked_total(&part->unacked);
+        if (part->state == PART_ATTACHED && (before || part->reported_unacked))
+            consume_lend(g, part, NEW(lend, .more = 0));
+    }
+}
+
+static void on_reports_due(struct loop_timer *timer) {
+    struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, reader_reports.timer));
+    struct reader_reports *due = &g->reader_reports;
+    for (size_t i = 0; i < due->count; i++) {
+        struct consumer *c = consumers_numbered(&g->consumers, due->consumers[i]);
+        if (c)
+            report_unsettled(g, c);
+    }
+    due->count = 0;
+}
+
+void reader_report_later(struct gateway *g, struct consumer *c) {
+    struct reader_reports *due = &g->reader_reports;
+    if (!c->starts || c->report_due)
+        return;
+    c->report_due = true;
+    xgrow(&due->consumers, &due->capacity, due->count + 1, sizeof *due->consumers);
+    due->consumers[due->count++] = c->number;
+    due->timer.fire = on_reports_due;
+    if (!loop_timer_started(&due->timer))
+        loop_timer_start(g->loop, &due->timer, loop_now(g->loop) + REPORT_DELAY_US);
+}
+
 void reader_settle(struct session *s, const Mr__Settle *m, struct consumer *c,
                    const struct settlement *items) {
     uint8_t *results = xmalloc(m->n_items + 1);
@@ -79,6 +115,7 @@ void reader_settle(struct session *s, const Mr__Settle *m, struct consumer *c,
         if (settlement_ends(items[i].kind))
             consumer_settled(&s->gateway->consumers, c, items[i].partition, &items[i].range);
     }
+    reader_report_later(s->gateway, c);
     SEND(s->link, settled, .request = m->request, .results = {m->n_items, results});
     free(results);
 }

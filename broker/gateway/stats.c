@@ -199,6 +199,15 @@ static Mr__SubscriptionShow *find_or_add_subscription(Mr__PartitionShow *sum, si
     return sum->subscriptions[sum->n_subscriptions++] = s;
 }
 
+static void add_traffic(Mr__StreamTraffic *to, const Mr__StreamTraffic *t) {
+    to->appended += t->appended;
+    to->read += t->read;
+    to->skipped += t->skipped;
+    to->partitions += t->partitions;
+    if (t->lag > to->lag)
+        to->lag = t->lag;
+}
+
 static void add_partition(struct stats_request *r, const struct map_partition *p,
                           const Mr__PartitionShow *show) {
     struct sum *sum = sum_of(r, p->mailbox);
@@ -219,6 +228,8 @@ static void add_partition(struct stats_request *r, const struct map_partition *p
     if (show->reader_count > sum->show->reader_count) /* each partition has all readers */
         sum->show->reader_count = show->reader_count;
     sum->show->scheduled += show->scheduled;
+    if (sum->show->traffic && show->traffic)
+        add_traffic(sum->show->traffic, show->traffic);
     for (size_t i = 0; i < show->n_subscriptions; i++)
         add_subscription(find_or_add_subscription(sum->show, i, show->subscriptions[i]->name),
                          show->subscriptions[i]);
@@ -263,6 +274,7 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
     if (sum) {
         out->retained = sum->show->retained;
         out->reader_count = sum->show->reader_count;
+        out->traffic = sum->show->traffic;
         out->reason = sum->show->reason;
         out->wall = loop_wall(g->loop);
         out->messages = sum->show->messages;
@@ -338,6 +350,24 @@ static void add_deleted(const struct stats_request *r, const struct session *s, 
     }
 }
 
+static void add_members(const struct map *map, const struct map_partition *p, bool alive, Mr__MailboxStats *out) {
+    for (size_t i = 0; i < p->replica_count; i++) {
+        const struct map_shard *shard = map_find_shard(map, p->replicas[i]);
+        if (shard && shard->alive == alive)
+            out->members[out->n_members++] = (char *)(uintptr_t)shard->node;
+    }
+}
+
+/* The caller frees out->members. */
+static void fill_members(const struct map *map, const struct map_partition *p, Mr__MailboxStats *out) {
+    if (!p)
+        return;
+    out->members = xcalloc(p->replica_count + 1, sizeof *out->members);
+    add_members(map, p, true, out);
+    out->online = (uint32_t)out->n_members;
+    add_members(map, p, false, out);
+}
+
 static enum err send_piece(void *ctx, const struct session *s, Mr__Response *m, const struct map_mailbox **boxes,
                            size_t count) {
     struct stats_request *r = ctx;
@@ -349,6 +379,8 @@ static enum err send_piece(void *ctx, const struct session *s, Mr__Response *m, 
         if (!stats[i].partitions)
             continue;
         roles_tell(r->roles, boxes[i], &stats[i]);
+        if (boxes[i]->settings.stream || boxes[i]->settings.quorum)
+            fill_members(&r->gateway->map, boxes[i]->partitions[0], &stats[i]);
         if (!r->incomplete) { /* these have got their leader since look_at */
             stats[i].without_leader += stats[i].unanswered;
             stats[i].unanswered = 0;
@@ -364,8 +396,10 @@ static enum err send_piece(void *ctx, const struct session *s, Mr__Response *m, 
     enum err e = frame_send_response(s->link, m, NULL, 0);
     r->answered = !e && !m->code && !m->more;
     free(m->deleted);
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         forget_sum(r, boxes[i]);
+        free(stats[i].members);
+    }
     free(m->stats);
     free(stats);
     return e;

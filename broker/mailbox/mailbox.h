@@ -637,7 +637,7 @@ struct consumer_stats {
     uint32_t credit; /* over all partitions */
     uint64_t leased, delivered;
     int64_t holds_since; /* log time of its oldest lease; 0: none */
-    uint64_t position;   /* of a reader */
+    uint64_t position, lag, skipped; /* of a reader */
     bool hung;
 };
 struct stored_amount {

@@ -14,6 +14,7 @@
 
 #include <utlist.h>
 
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 #include "proto/batch_body.h"
 
@@ -25,6 +26,9 @@ enum {
     AHEAD_BATCHES = 32,
     AHEAD_BYTES = 1 << 20
 };
+
+#define GENERATION_OFFSETS (UINT64_C(1) << GENERATION_OFFSET_BITS)
+#define REPORT_PAUSE_US    (60 * USEC_S)
 
 struct mailbox_reader {
     struct consumer_id id;
@@ -39,7 +43,13 @@ struct mailbox_reader {
     uint64_t awaited;  /* in readers.reading: the log index */
     uint64_t ahead;    /* the batches below this offset were asked for */
     uint64_t credit_bytes, delivered;
+    struct skips {
+        uint64_t messages;
+        uint64_t counted_below; /* an offset */
+        usec_t next_report;
+    } skips;
     uint32_t credit, total_credit, drains;
+    uint32_t unsettled; /* as its gateway has last reported */
     bool started, passive, keeps_credit, announced;
     char *client, *host, *user;
 };
@@ -50,11 +60,9 @@ struct readers {
     struct mailbox_reader *near, *far; /* to be visited; by their distance from the end */
     struct heap at_end;
     size_t passive;
+    uint64_t delivered, skipped; /* also of readers that have left */
+    uint64_t first_offset;       /* of the ledger, at the last search for overtaken readers */
 };
-
-static uint64_t lower(uint64_t a, uint64_t b) {
-    return a < b ? a : b;
-}
 
 /* ---- lists ---- */
 
@@ -147,6 +155,7 @@ enum err readers_attach(struct mailbox *m, const struct reader_attach *a, usec_t
         e->detached.subscription = READERS_GROUP;
         e->detached.reason = ERR_EXISTS;
     }
+    struct skips skips = r ? r->skips : (struct skips){0};
     if (r)
         reader_free(all, r);
     r = xmalloc(sizeof *r);
@@ -154,6 +163,7 @@ enum err readers_attach(struct mailbox *m, const struct reader_attach *a, usec_t
                                  .place = a->place,
                                  .start = a->start,
                                  .attached_at = now,
+                                 .skips = skips,
                                  .passive = a->passive,
                                  .total_credit = a->total_credit,
                                  .client = xstrdup(a->client),
@@ -194,6 +204,82 @@ void readers_free(struct dispatcher *d) {
     free(d->readers);
 }
 
+/* ---- lag and skipped messages ---- */
+
+static uint64_t first_stored(const struct ledger *l) {
+    const struct stored_batch *oldest = batches_from(&l->batches, 0);
+    return oldest ? oldest->base : l->next_offset;
+}
+
+/* Returns the number of stored messages from this offset on, without the gaps that promotions leave. */
+static uint64_t lag_at(const struct ledger *l, uint64_t offset) {
+    const struct batches *all = &l->batches;
+    uint64_t lag = 0;
+    for (const struct stored_batch *b; (b = batches_from(all, offset));) {
+        uint64_t first = MAX(offset, b->base);
+        size_t later = batches_position(all, batch_end(b) | (GENERATION_OFFSETS - 1));
+        offset = batch_end(batches_item(all, later - 1));
+        lag += offset - first;
+    }
+    return MIN(lag, l->stored_messages);
+}
+
+static uint64_t lag_of(const struct ledger *l, const struct mailbox_reader *r) {
+    if (!r->started || r->passive)
+        return 0;
+    return r->unsettled + (r->from < l->next_offset ? lag_at(l, r->from) : 0);
+}
+
+static struct consumer_stats stats_of(const struct ledger *l, const struct mailbox_reader *r) {
+    return (struct consumer_stats){.id = r->id,
+                                   .client = r->client,
+                                   .host = r->host,
+                                   .user = r->user,
+                                   .credit = r->total_credit,
+                                   .delivered = r->delivered,
+                                   .position = r->from - MIN(r->unsettled, r->from % GENERATION_OFFSETS),
+                                   .lag = lag_of(l, r),
+                                   .skipped = r->skips.messages};
+}
+
+/* The offsets that a promotion leaves out never had messages here, nor did those before a restored history.
+ */
+static bool is_overtaken(const struct ledger *l, uint64_t position, uint64_t first) {
+    bool unused = (position == 0 && l->settings.stream) || first % GENERATION_OFFSETS == 0;
+    return first < position || (first > position && (position < l->release_below || !unused));
+}
+
+/* Counts the messages that the reader misses because its next stored one has the offset `next`. Across a
+ * promotion, only those of the newest generation are known. */
+static void count_skipped(struct dispatcher *d, struct mailbox_reader *r, const struct readers_log *log,
+                          uint64_t next) {
+    uint64_t from = MAX(r->from, r->skips.counted_below);
+    if (from >= next)
+        return;
+    r->skips.counted_below = next;
+    uint64_t count = MIN(next - from, next % GENERATION_OFFSETS);
+    if (!count || !is_overtaken(d->ledger, from, next))
+        return;
+    r->skips.messages += count;
+    d->readers->skipped += count;
+    if (!log->overtaken || d->now < r->skips.next_report)
+        return;
+    r->skips.next_report = d->now + REPORT_PAUSE_US;
+    struct consumer_stats stats = stats_of(d->ledger, r);
+    log->overtaken(log->ctx, &stats);
+}
+
+/* A reader without credit gets no visit, but its loss must show at once. */
+static void find_overtaken(struct dispatcher *d, const struct readers_log *log) {
+    uint64_t first = first_stored(d->ledger);
+    if (first == d->readers->first_offset)
+        return;
+    d->readers->first_offset = first;
+    for (struct mailbox_reader *r = d->readers->all; r; r = r->hh.next)
+        if (r->started && !r->passive)
+            count_skipped(d, r, log, first);
+}
+
 /* ---- the start ---- */
 
 /* An offset from which on all messages are newer than this earlier epoch. A reader of that epoch can only be
@@ -210,7 +296,7 @@ static uint64_t end_of_epoch(const struct dispatcher *d, const struct readers_lo
             high = middle;
     }
     const struct stored_batch *newer = batches_from(all, low);
-    return newer ? lower(newer->base, d->led_from) : d->led_from;
+    return newer ? MIN(newer->base, d->led_from) : d->led_from;
 }
 
 /* Sets the position. False: the reader waits for a batch. */
@@ -227,7 +313,7 @@ static bool resolve(struct dispatcher *d, struct mailbox_reader *r, const struct
             last--;
         r->position = batches_item(all, last)->base;
     } else if (r->start.from == READER_TIME) {
-        int64_t stamp = time_shifted((int64_t)lower(value, INT64_MAX), -d->skew);
+        int64_t stamp = time_shifted((int64_t)MIN(value, INT64_MAX), -d->skew);
         struct mailbox_seek at = mailbox_seek(d->mailbox, stamp);
         const struct body *merged = at.index ? body_or_wait(d, r, log, batches_at(all, at.offset)) : NULL;
         if (at.index && !merged)
@@ -245,7 +331,9 @@ static bool start(struct dispatcher *d, struct mailbox_reader *r, const struct r
     r->started = true;
     r->from = r->position;
     if (r->start.resolved && r->start.epoch && r->start.epoch < d->epoch && !MUTATED(reused_offsets_unread))
-        r->from = lower(r->position, end_of_epoch(d, log, r->start.epoch));
+        r->from = MIN(r->position, end_of_epoch(d, log, r->start.epoch));
+    if (!r->passive)
+        count_skipped(d, r, log, first_stored(d->ledger));
     struct mailbox_effect *e = effect_add(d->fx, MAILBOX_STARTED);
     e->started.consumer = r->id;
     e->started.place = r->place;
@@ -281,12 +369,13 @@ void readers_lend(struct mailbox *m, struct mailbox_reader *r, struct reader_cre
     }
     if (cancels && r->credit)
         return_credit(d, r);
+    r->unsettled = credit.unsettled;
     r->drains += (credit.terms & LEND_DRAIN) != 0;
     r->total_credit = credit.total ? credit.total : r->total_credit;
     if (credit.more) {
-        r->credit = (uint32_t)lower((uint64_t)r->credit + credit.more, UINT32_MAX);
-        r->credit_bytes = lower(r->credit_bytes + (uint64_t)credit.more * credit.message_bytes,
-                                (uint64_t)r->credit * credit.message_bytes);
+        r->credit = (uint32_t)MIN((uint64_t)r->credit + credit.more, UINT32_MAX);
+        r->credit_bytes = MIN(r->credit_bytes + (uint64_t)credit.more * credit.message_bytes,
+                              (uint64_t)r->credit * credit.message_bytes);
         r->announced = false;
     }
     if (!r->list || (cancels && r->started))
@@ -301,7 +390,7 @@ static uint32_t message_bytes(const struct stored_batch *b) {
 static void rest(struct dispatcher *d, struct mailbox_reader *r, const struct stored_batch *b) {
     const struct ledger *l = d->ledger;
     uint64_t ready =
-        b ? lower(l->next_offset - (r->from > b->base ? r->from : b->base), l->stored_messages) : 0;
+        b ? MIN(l->next_offset - (r->from > b->base ? r->from : b->base), l->stored_messages) : 0;
     for (; r->drains; r->drains--) {
         struct mailbox_effect *e = return_credit(d, r);
         e->credit_back.drained = true;
@@ -313,7 +402,7 @@ static void rest(struct dispatcher *d, struct mailbox_reader *r, const struct st
         return;
     if (!b) {
         uint64_t next = r->from > l->next_offset ? r->from : l->next_offset;
-        heap_put(&d->readers->at_end, &r->at_end, (int64_t)lower(next, INT64_MAX));
+        heap_put(&d->readers->at_end, &r->at_end, (int64_t)MIN(next, INT64_MAX));
     } else if (!r->announced) {
         struct mailbox_effect *e = effect_add(d->fx, MAILBOX_READY);
         e->ready.gateway = r->place.gateway;
@@ -342,14 +431,6 @@ static void read_ahead(const struct ledger *l, struct mailbox_reader *r, const s
     }
 }
 
-/* The offsets that a promotion leaves out never had messages here, nor did those before a restored history.
- */
-static bool is_overtaken(const struct ledger *l, uint64_t position, uint64_t first) {
-    bool unused =
-        (position == 0 && l->settings.stream) || first % (UINT64_C(1) << GENERATION_OFFSET_BITS) == 0;
-    return first < position || (first > position && (position < l->release_below || !unused));
-}
-
 /* Delivers one run, or lets the reader wait. Returns the bytes of the run. */
 static size_t visit(struct dispatcher *d, struct mailbox_reader *r, const struct readers_log *log) {
     move_to(d->readers, r, NULL);
@@ -357,7 +438,7 @@ static size_t visit(struct dispatcher *d, struct mailbox_reader *r, const struct
         return 0;
     const struct stored_batch *b = batches_from(&d->ledger->batches, r->from);
     uint64_t allowed =
-        b && (!r->passive || r->drains) ? lower(r->credit, r->credit_bytes / message_bytes(b)) : 0;
+        b && (!r->passive || r->drains) ? MIN(r->credit, r->credit_bytes / message_bytes(b)) : 0;
     if (!allowed) {
         rest(d, r, b);
         return 0;
@@ -367,8 +448,8 @@ static size_t visit(struct dispatcher *d, struct mailbox_reader *r, const struct
     read_ahead(d->ledger, r, log, b, first + 2 * allowed);
     if (!body)
         return 0;
-    uint64_t most = lower(MAILBOX_RUN_BYTES_MAX / message_bytes(b), MAILBOX_RUN_MESSAGES_MAX);
-    uint32_t count = (uint32_t)lower(lower(batch_end(b) - first, allowed), most ? most : 1);
+    uint64_t most = MIN(MAILBOX_RUN_BYTES_MAX / message_bytes(b), MAILBOX_RUN_MESSAGES_MAX);
+    uint32_t count = (uint32_t)MIN(MIN(batch_end(b) - first, allowed), most ? most : 1);
     size_t bytes = (size_t)count * message_bytes(b);
     *effect_add(d->fx, MAILBOX_DELIVER) =
         (struct mailbox_effect){.type = MAILBOX_DELIVER,
@@ -387,10 +468,12 @@ static size_t visit(struct dispatcher *d, struct mailbox_reader *r, const struct
                                             .skipped = first - r->position,
                                             .stamp = b->stamp,
                                             .body = body_keep(body)}};
+    count_skipped(d, r, log, first);
     r->from = r->position = first + count;
     r->credit -= count;
     r->credit_bytes -= bytes;
     r->delivered += count;
+    d->readers->delivered += count;
     d->mailbox->delivered += count;
     d->mailbox->traffic_bytes += bytes;
     if (r->from == batch_end(b))
@@ -407,6 +490,7 @@ void readers_turn(struct mailbox *m, const struct readers_log *log, usec_t now, 
     struct readers *all = d->readers;
     if (!all || now >= d->allowed_until)
         return;
+    find_overtaken(d, log);
     while (all->unconfirmed && log->led_at(log->ctx, all->unconfirmed->attached_at))
         make_due(d, all->unconfirmed);
     for (struct heap_node *n; (n = heap_first(&all->at_end)) && (uint64_t)n->key < d->ledger->next_offset;)
@@ -448,12 +532,20 @@ bool readers_stats(const struct mailbox *m, const struct mailbox_reader **at, st
     if (!r)
         return false;
     *at = r;
-    *out = (struct consumer_stats){.id = r->id,
-                                   .client = r->client,
-                                   .host = r->host,
-                                   .user = r->user,
-                                   .credit = r->total_credit,
-                                   .delivered = r->delivered,
-                                   .position = r->from};
+    *out = stats_of(&m->ledger, r);
     return true;
+}
+
+struct stream_traffic readers_traffic(const struct mailbox *m) {
+    struct stream_traffic t = {.appended = m->ledger.next_offset % GENERATION_OFFSETS};
+    const struct readers *all = m->dispatcher ? m->dispatcher->readers : NULL;
+    if (!all)
+        return t;
+    for (const struct mailbox_reader *r = all->all; r; r = r->hh.next) {
+        uint64_t lag = lag_of(&m->ledger, r);
+        t.lag = MAX(t.lag, lag);
+    }
+    t.read = all->delivered;
+    t.skipped = all->skipped;
+    return t;
 }

@@ -24,6 +24,8 @@ struct readers_log {
     void (*passed)(void *ctx, uint64_t index);       /* a reader has had the last message of the batch */
     bool (*led_at)(void *ctx, usec_t at);            /* a majority has confirmed the leader since then */
     uint64_t (*epoch_at)(void *ctx, uint64_t index); /* 0: the entry is too old */
+    /* Reports a reader that has lost messages to retention, at most once a minute. May be NULL. */
+    void (*overtaken)(void *ctx, const struct consumer_stats *reader);
 };
 
 struct reader_attach {
@@ -46,6 +48,7 @@ void readers_detach(struct mailbox *m, struct mailbox_reader *r, usec_t now, str
 struct reader_credit { /* see mailbox_lend, mailbox_lend_terms and mailbox_total_credit */
     uint32_t more, message_bytes, total;
     unsigned terms;
+    uint32_t unsettled; /* only for statistics */
 };
 void readers_lend(struct mailbox *m, struct mailbox_reader *r, struct reader_credit credit, usec_t now,
                   struct mailbox_effects *fx);
@@ -59,6 +62,11 @@ size_t readers_memory(const struct mailbox *m);
 size_t readers_count(const struct mailbox *m); /* without the passive ones */
 /* Statistics of the next reader after *at (NULL: the first), which becomes *at. False: there is none. */
 bool readers_stats(const struct mailbox *m, const struct mailbox_reader **at, struct consumer_stats *out);
+
+struct stream_traffic { /* see StreamTraffic in client.proto */
+    uint64_t appended, read, skipped, lag;
+};
+struct stream_traffic readers_traffic(const struct mailbox *m);
 
 /* for the files of this folder */
 void readers_gateway_lost(struct dispatcher *d, uint64_t gateway);

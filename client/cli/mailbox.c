@@ -240,6 +240,24 @@ static void subscription_text(const mr_subscription_state *s) {
     }
 }
 
+static void readers_text(const struct shown_partition *p) {
+    const struct shown_traffic *t = &p->traffic;
+    if (t->known)
+        printf("    appended %" PRIu64 ", read %" PRIu64 ", greatest lag %" PRIu64 ", skipped %" PRIu64 "\n",
+               t->appended, t->read, t->lag, t->skipped);
+    for (size_t i = 0; i < p->listed_readers; i++) {
+        const struct shown_reader *r = &p->readers[i];
+        const mr_consumer_info *k = &r->info;
+        char lag[64] = "";
+        if (t->known)
+            snprintf(lag, sizeof lag, ", lag %" PRIu64 ", skipped %" PRIu64, r->lag, r->skipped);
+        print_line(stdout, "      reader %.8s %s at %s%s%s: offset %" PRIu64 "%s, delivered %" PRIu64, k->id,
+                   k->client, k->host, k->user[0] ? " as user " : "", k->user, r->offset, lag, k->delivered);
+    }
+    if (p->info.readers_count > p->listed_readers)
+        printf("      and %zu more\n", p->info.readers_count - p->listed_readers);
+}
+
 static void print_replica(const mr_replica_info *r) {
     printf(" %s", r->node);
     if (!state_is(r->state, STATE_LEADER) && !state_is(r->state, STATE_FOLLOWER))
@@ -279,6 +297,7 @@ static int show_text(const mr_mailbox_info *m) {
             printf("    retained %" PRIu64 ", first offset %" PRIu64 ", next offset %" PRIu64
                    ", readers %zu, %" PRIu64 " bytes on disk\n",
                    p->retained, p->first_offset, p->next_offset, p->readers_count, p->disk_bytes);
+        readers_text(shown_partition_of(p));
         if (p->ids)
             printf("    %" PRIu64 " ids in the dedup window\n", p->ids);
         for (size_t s = 0; s < p->subscriptions_count; s++)

@@ -22,6 +22,7 @@
 #include "client/cli/explain.h"
 #include "client/json/json.h"
 #include "client/json/tally.h"
+#include "client/lib/show_private.h"
 
 enum {
     TOP_EVERY_MS_DEFAULT = 2000,
@@ -38,6 +39,7 @@ struct picture {
     const mr_cluster_info *cluster;
     const mr_stats *stats;
     struct tally tally;
+    bool has_readers; /* or messages that readers have skipped */
     int64_t at_ms;
     int name_width, trouble_width,
         vhost_width; /* of the longest ones; 0: all are in the default virtual host, or in --vhost */
@@ -93,8 +95,9 @@ static const struct column {
     int width, rank;
 } table[] = {{"MAILBOX", -24, 0}, {"READY", 10, 1},     {"UNACKED", 9, 2},
              {"DELAYED", 8, 7},   {"PUB/s", 9, 5},      {"ACK/s", 9, 4},
-             {"OLDEST", 7, 3},    {"CONSUMERS", 10, 6}, {" TROUBLE", 0, 0}};
-enum { TABLE_COLUMNS = sizeof table / sizeof *table, TABLE_RANK_MAX = 7 };
+             {"OLDEST", 7, 3},    {"CONSUMERS", 10, 6}, {"LAG", 9, 8},
+             {"SKIPPED", 8, 9},   {" TROUBLE", 0, 0}};
+enum { TABLE_COLUMNS = sizeof table / sizeof *table, TABLE_RANK_USUAL = 7, TABLE_RANK_MAX = 9 };
 enum { CELL_BYTES = 32, TROUBLE_WIDTH_MIN = 14 };
 
 struct layout {
@@ -114,7 +117,7 @@ static int within(int value, int least, int most) {
 
 /* Names get the room that the numbers leave. */
 static struct layout layout_of(const struct picture *p, int screen) {
-    struct layout l = {TABLE_RANK_MAX};
+    struct layout l = {p->has_readers ? TABLE_RANK_MAX : TABLE_RANK_USUAL};
     l.vhost = p->vhost_width ? within(p->vhost_width, (int)strlen("VHOST"), screen / 8) : 0;
     screen -= (l.vhost ? l.vhost + 1 : 0) + within(p->trouble_width, TROUBLE_WIDTH_MIN, CELL_BYTES);
     while (l.rank && table_width(l.rank) > screen)
@@ -162,11 +165,10 @@ static void row_text(const struct tally_mailbox *m, struct layout l, char out[TO
     char cells[TABLE_COLUMNS][CELL_BYTES], (*cell)[CELL_BYTES] = cells + 1, age[32] = "-",
                                            vhost[ROUTE_NAME_BYTES];
     unsigned long long leased = 0, delayed = m->stats->scheduled;
-    unsigned consumers = 0;
+    const struct shown_traffic *traffic = &shown_mailbox_of(m->stats)->traffic;
     for (size_t i = 0; i < m->stats->subscriptions_count; i++) {
         leased += m->stats->subscriptions[i]->leased;
         delayed += m->stats->subscriptions[i]->delayed;
-        consumers += m->stats->subscriptions[i]->consumers;
     }
     if (m->oldest_us)
         age_text(m->oldest_us, age);
@@ -176,7 +178,9 @@ static void row_text(const struct tally_mailbox *m, struct layout l, char out[TO
     rate_text(m->published_per_s, *cell++);
     rate_text(m->acked_per_s, *cell++);
     snprintf(*cell++, CELL_BYTES, "%s", age);
-    snprintf(*cell++, CELL_BYTES, "%u", consumers);
+    snprintf(*cell++, CELL_BYTES, "%llu", (unsigned long long)m->consumers);
+    snprintf(*cell++, CELL_BYTES, traffic->known ? "%llu" : "-", (unsigned long long)traffic->lag);
+    snprintf(*cell++, CELL_BYTES, traffic->known ? "%llu" : "-", (unsigned long long)traffic->skipped);
     trouble_text(m->stats->verdict, *cell);
     route_vhost(m->stats->name, vhost);
     table_line(l, route_queue_declared(m->stats->name, m->stats->declared_name), vhost, cells, out);
@@ -284,6 +288,10 @@ static void show(struct top *t, struct picture p) {
     free(before);
     tally_keep(&p.tally, t->cli->vhost);
     measure_names(&p, !t->cli->vhost);
+    for (size_t i = 0; i < p.tally.count; i++) {
+        const mr_mailbox_stats *m = p.tally.mailboxes[i].stats;
+        p.has_readers |= m->readers_count || shown_mailbox_of(m)->traffic.skipped;
+    }
     picture_free(&t->shown);
     t->shown = p;
     sort(t);
@@ -600,6 +608,8 @@ const struct command command_top = {
     "  --once        measure once, for --every, and print the result as text, or with --json as JSON\n"
     "READY messages wait for a consumer, UNACKED ones are held by a consumer. PUB and ACK\n"
     "count messages per second. DELAYED counts scheduled messages and those that wait for a retry.\n"
+    "Readers count as CONSUMERS, and their messages under ACK. With readers, LAG shows how many\n"
+    "messages the slowest is behind, and SKIPPED how many they have lost to retention.\n"
     "TROUBLE is the state that 'mailroom explain' names; one in parentheses needs no attention.\n"
     "Arrows choose a row, and Enter explains it. A narrow terminal shows fewer columns.\n"
     "Queues have the names that their clients declared. With --vhost, only its queues are listed.\n",

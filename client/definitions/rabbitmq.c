@@ -7,9 +7,11 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "base/now.h"
 #include "client/definitions/rabbitmq_policies.h"
 #include "client/definitions/vhosts.h"
 #include "client/json/arguments.h"
+#include "client/lib/internal.h"
 #include "model/exchange_arguments.h"
 #include "model/policies.h"
 #include "model/queue_arguments.h"
@@ -26,6 +28,7 @@ struct translation {
     json_t *mailboxes, *exchanges; /* of the new document */
     json_t *queues;                /* their mailboxes, by address; null: left out */
     json_t *default_types;         /* of queues, by virtual host */
+    json_t *implied;               /* streams of which the file has only subscriptions, as a set */
     json_t *left_out;              /* exchanges, as a set */
 };
 
@@ -256,6 +259,106 @@ static void read_queue(struct translation *t, json_t *queue) {
     json_object_set_new(t->mailboxes, mailbox, settings);
 }
 
+/* ---- queues that are subscriptions of streams ---- */
+
+#define START_ARGUMENT "x-stream-offset"
+
+/* Returns the subscription's `from`, or NULL if the argument is not valid. */
+static json_t *start_of(const json_t *given) {
+    char moment[TIME_TEXT_BYTES];
+    const char *text = given ? json_string_value(given) : "next";
+    json_int_t offset = json_integer_value(given);
+    usec_t value;
+    if (json_is_integer(given))
+        return offset > 0 ? json_sprintf("%lld", (long long)offset) : json_string("first");
+    if (!text)
+        return NULL;
+    if (strcmp(text, "next") == 0)
+        return json_string("new");
+    if (strcmp(text, "first") == 0 || instant_parse(text, &value))
+        return json_string(text);
+    if (!queue_age_parse(text, strlen(text), &value))
+        return NULL;
+    usec_t since = wall_us() - value;
+    return json_string(since > 0 ? time_text(since, 6, moment) : "first");
+}
+
+/* Whether a queue named STREAM/NAME means a subscription. RabbitMQ may have an ordinary queue of that name
+ * beside the stream, so a file with both needs a start to ask for a new subscription. */
+static bool means_subscription(struct translation *t, const char *address, const struct queue_names *names,
+                               bool has_start) {
+    const mr_resolved *found;
+    if (route_prefix_size(names->older) != route_prefix_size(address))
+        return false;
+    if (mr_mailbox_resolve(t->apply->client, address, MR_TIMEOUT_DEFAULT, &found, &t->apply->error) != MR_OK)
+        return false;
+    json_t *in_file = json_object_get(t->mailboxes, names->older);
+    bool result = false;
+    if (!found->settings)
+        result = has_start && in_file && document_flag(t->d, in_file, "stream", false);
+    else if (found->subscription[0] && internal_is_stream(found->declared))
+        result = has_start || !internal_resolution(found).lacks_subscription || !in_file ||
+                 json_object_get(t->implied, names->older);
+    mr_info_free(found);
+    return result;
+}
+
+/* Returns the object under this key, which is added if it is missing. */
+static json_t *object_at(json_t *parent, const char *key) {
+    if (!json_object_get(parent, key))
+        json_object_set_new(parent, key, json_object());
+    return json_object_get(parent, key);
+}
+
+static void read_subscription(struct translation *t, json_t *arguments, const struct queue_names *names) {
+    json_t *from = start_of(json_object_get(arguments, START_ARGUMENT));
+    if (!from) {
+        document_invalid(t->d, arguments, START_ARGUMENT,
+                         "first, next, an offset, a time, or an age such as 7D");
+        return;
+    }
+    if (!json_object_get(t->mailboxes, names->older))
+        json_object_set_new(t->implied, names->older, json_true());
+    json_t *all = object_at(object_at(t->mailboxes, names->older), "subscriptions");
+    json_object_set_new(all, names->subscription, json_pack("{s:o}", "from", from));
+    const char *key;
+    json_t *value;
+    json_object_foreach(arguments, key, value) {
+        if (strcmp(key, START_ARGUMENT) != 0 && strcmp(key, "x-queue-type") != 0)
+            skip(t, "%s, because a subscription of a stream has no settings of its own", key);
+    }
+}
+
+static bool has_slash(json_t *queue) {
+    const char *name = json_string_value(json_object_get(queue, "name"));
+    return name && strchr(name, '/');
+}
+
+static void read_plain_queue(struct translation *t, json_t *queue) {
+    if (!has_slash(queue))
+        read_queue(t, queue);
+}
+
+/* Runs after the file's other queues, because one of those may be the stream. */
+static void read_queue_with_slash(struct translation *t, json_t *queue) {
+    char prefix[ROUTE_PREFIX_BYTES], address[ROUTE_ADDRESS_BYTES];
+    struct queue_names names;
+    if (!has_slash(queue))
+        return;
+    const char *name = begin(t, "queue", queue, "name", prefix);
+    if (!name[0])
+        return;
+    route_address(prefix, name, address);
+    json_t *arguments = arguments_of(t, queue);
+    bool has_two_parts = route_candidates(address, &names) && names.subscription[0];
+    if (has_two_parts && means_subscription(t, address, &names, json_object_get(arguments, START_ARGUMENT))) {
+        read_subscription(t, arguments, &names);
+        json_object_set_new(t->queues, address, json_string(names.older));
+    } else if (!t->apply->error.code) {
+        read_queue(t, queue);
+    }
+}
+
 /* ---- exchanges and bindings ---- */
 
 /* Some tools write no arguments as an empty list. */
@@ -348,9 +451,13 @@ void rabbitmq_translate(struct apply *a) {
     static const struct {
         const char *key;
         void (*read)(struct translation *t, json_t *item);
-    } sections[] = {
-        {"policies", read_policy}, {"parameters", read_parameter}, {"global_parameters", read_parameter},
-        {"queues", read_queue},    {"exchanges", read_exchange},   {"bindings", read_binding}};
+    } sections[] = {{"policies", read_policy},
+                    {"parameters", read_parameter},
+                    {"global_parameters", read_parameter},
+                    {"queues", read_plain_queue},
+                    {"queues", read_queue_with_slash},
+                    {"exchanges", read_exchange},
+                    {"bindings", read_binding}};
     struct document *d = a->document;
     struct translation t = {.apply = a,
                             .d = d,
@@ -363,6 +470,7 @@ void rabbitmq_translate(struct apply *a) {
                             .exchanges = json_object(),
                             .queues = document_keep(d, json_object(), 0),
                             .default_types = document_keep(d, json_object(), 0),
+                            .implied = document_keep(d, json_object(), 0),
                             .left_out = document_keep(d, json_object(), 0)};
     a->of_api = json_object_get(d->root, DEFINITIONS_OF_API);
     a->of_rabbitmq = true;

@@ -127,7 +127,7 @@ static enum event_object object_of_earlier(const mr_event *e) {
 enum event_object event_object(const mr_event *e, char name[NAME_BYTES_MAX + 1]) {
     static const char *const of_mailboxes[] = {
         "mailbox-full",  "mailbox-ended", "dead-letter-dropped", "ack-timeout", "consumer-replaced",
-        "annotations-dropped",
+        "annotations-dropped", "reader-overtaken",
         "name-mismatch", "no-progress",   "data-loss",           "quarantine",  NULL};
     static const char *const objects[] = {[ABOUT_OTHER] = "other", [ABOUT_MAILBOX] = "mailbox", [ABOUT_EXCHANGE] = "exchange", NULL};
     size_t size = strcspn(e->subject, "/"); /* "orders/0" */

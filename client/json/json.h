@@ -25,6 +25,7 @@ json_t *json_sites(const mr_site_info *sites); /* null for NULL */
 json_t *json_promotion(const char *site, const mr_promotion *promotion);
 json_t *json_mailboxes(const mr_mailbox_list *list, const char *vhost); /* NULL: of all virtual hosts */
 json_t *json_mailbox(const mr_mailbox_info *mailbox);
+json_t *json_readers(const mr_partition_info *partition);
 json_t *json_mailbox_stats(const mr_mailbox_stats *mailbox);
 /* As json_line. It converts one binding at a time, because each takes 1 KiB as a json_t. */
 char *json_exchanges_line(const mr_exchange_list *list, const mr_traffic_list *traffic, const char *vhost,

@@ -112,6 +112,30 @@ static json_t *replica_json(const mr_replica_info *r) {
                      r->lag < 0 ? json_null() : json_integer(r->lag));
 }
 
+static void set_traffic(json_t *object, const struct shown_traffic *t) {
+    if (t->known)
+        json_object_update_new(object, json_pack("{s:I, s:I, s:I, s:I}", "appended", (json_int_t)t->appended,
+                                                 "read", (json_int_t)t->read, "reader_lag", (json_int_t)t->lag,
+                                                 "skipped", (json_int_t)t->skipped));
+}
+
+json_t *json_readers(const mr_partition_info *partition) {
+    const struct shown_partition *p = shown_partition_of(partition);
+    json_t *all = json_array();
+    for (size_t i = 0; i < p->listed_readers; i++) {
+        const struct shown_reader *r = &p->readers[i];
+        const mr_consumer_info *k = &r->info;
+        json_t *one = json_pack("{s:s, s:o, s:o, s:o, s:I, s:I, s:I}", "id", k->id, "client", json_name(k->client),
+                                "host", json_name(k->host), "user", json_name(k->user), "credit",
+                                (json_int_t)k->credit, "delivered", (json_int_t)k->delivered, "offset",
+                                (json_int_t)(r->offset < INT64_MAX ? r->offset : INT64_MAX));
+        json_object_set_new(one, "lag", p->traffic.known ? json_integer((json_int_t)r->lag) : json_null());
+        json_object_set_new(one, "skipped", p->traffic.known ? json_integer((json_int_t)r->skipped) : json_null());
+        json_array_append_new(all, one);
+    }
+    return all;
+}
+
 static json_t *partition_json(const mr_partition_info *p) {
     json_t *replicas = json_array(), *copies = json_array(), *subscriptions = json_array();
     for (size_t i = 0; i < p->replicas_count; i++)
@@ -132,6 +156,9 @@ static json_t *partition_json(const mr_partition_info *p) {
     json_object_set_new(all, "first_offset", json_integer((json_int_t)p->first_offset));
     json_object_set_new(all, "next_offset", json_integer((json_int_t)p->next_offset));
     json_object_set_new(all, "disk_bytes", json_integer((json_int_t)p->disk_bytes));
+    set_traffic(all, &shown_partition_of(p)->traffic);
+    if (shown_partition_of(p)->traffic.known || p->readers_count)
+        json_object_set_new(all, "reader_list", json_readers(p));
     return all;
 }
 
@@ -175,6 +202,7 @@ json_t *json_mailbox_stats(const mr_mailbox_stats *m) {
         json_object_set_new(all, "retained", json_integer((json_int_t)m->retained));
         json_object_set_new(all, "readers", json_integer((json_int_t)m->readers_count));
     }
+    set_traffic(all, &shown_mailbox_of(m)->traffic);
     json_set_queue(all, m->name, route_queue_declared(m->name, m->declared_name));
     return all;
 }

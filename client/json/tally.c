@@ -10,6 +10,7 @@
 #include "base/xalloc.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
+#include "client/lib/show_private.h"
 
 /* ---- counters and rates ---- */
 
@@ -23,6 +24,12 @@ struct tally_sums tally_sums_of(const mr_mailbox_stats *m) {
         s.delivered += k->delivered;
         s.acked += k->acked;
         s.leased += k->leased;
+    }
+    const struct shown_traffic *traffic = &shown_mailbox_of(m)->traffic;
+    if (traffic->known) {
+        s.of_partitions = true;
+        s.published = traffic->appended;
+        s.read = traffic->read;
     }
     return s;
 }
@@ -49,10 +56,29 @@ static double rate(uint64_t now, uint64_t before, double seconds) {
     return now >= before ? (double)(now - before) / seconds : NAN;
 }
 
+static void add_stream_rates(struct tally_mailbox *m, struct tally_sums now, struct tally_sums then,
+                             double seconds) {
+    if (now.of_partitions != then.of_partitions)
+        m->published_per_s = NAN;
+    if (!now.of_partitions || !then.of_partitions)
+        return;
+    uint64_t stored = m->stats->messages + m->stats->retained;
+    if (!then.published && stored && now.published > stored) /* a restored history begins above offset 0 */
+        m->published_per_s = rate(stored, 0, seconds);
+    if (now.read >= then.read)
+        m->read_per_s = rate(now.read, then.read, seconds);
+    else if (m->stats->partitions == 1) /* a new leader counts from 0 */
+        m->read_per_s = rate(now.read, 0, seconds);
+    m->delivered_per_s += m->read_per_s;
+    m->acked_per_s += m->read_per_s;
+}
+
 static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const struct tally_marks *before,
                                        double seconds) {
     struct tally_mailbox m = {
         .stats = stats, .published_per_s = NAN, .delivered_per_s = NAN, .acked_per_s = NAN};
+    m.consumers = stats->readers_count;
+    m.reader_lag = shown_mailbox_of(stats)->traffic.lag;
     for (size_t i = 0; i < stats->subscriptions_count; i++) {
         const mr_subscription_stats *s = stats->subscriptions[i];
         m.ready += s->ready;
@@ -72,6 +98,7 @@ static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const stru
         double least = rate(now.acked + now.leased, then.acked + then.leased, seconds);
         if (isnan(m.delivered_per_s) || least > m.delivered_per_s)
             m.delivered_per_s = least;
+        add_stream_rates(&m, now, then, seconds);
     }
     return m;
 }

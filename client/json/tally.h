@@ -11,7 +11,8 @@
 struct tally_mailbox {
     const mr_mailbox_stats *stats;
     double published_per_s, delivered_per_s, acked_per_s; /* NAN: unknown */
-    uint64_t ready, unacked, consumers;
+    double read_per_s; /* the readers' part of the last two; a reader has nothing to settle */
+    uint64_t ready, unacked, consumers, reader_lag;
     int64_t oldest_us;
 };
 
@@ -23,6 +24,8 @@ struct tally {
 
 struct tally_sums {
     uint64_t published, delivered, acked, leased;
+    uint64_t read;
+    bool of_partitions; /* the partitions have counted `published` and `read`; else the subscriptions `published` */
 };
 
 struct tally_marks {

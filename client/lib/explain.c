@@ -465,6 +465,8 @@ static const mr_explanation *explain(struct explain *x, const Mr__MailboxStats *
             explain_retention(x, &x->sums[i]);
         explain_hung(x, &x->sums[i]);
     }
+    if (m->traffic)
+        explain_readers(x, m->traffic);
     explain_scheduled(x);
     explain_replicas(x);
     explain_client_memory(x, &everywhere);

@@ -59,4 +59,9 @@ void explain_all_partitions(struct explain *x);
 /* Adds notes about replicas, which hold up no message. */
 void explain_replicas(struct explain *x);
 
+/* ---- explain_readers.c ---- */
+
+/* Adds notes about readers that lag, or have skipped messages. */
+void explain_readers(struct explain *x, const Mr__StreamTraffic *traffic);
+
 #endif

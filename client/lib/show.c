@@ -92,14 +92,35 @@ static char *hex(struct info *info, const ProtobufCBinaryData *data) {
     .delivered = (in)->delivered, .redelivered = (in)->redelivered, .oldest_us = (in)->oldest,               \
     .paused = (in)->paused, .timed_out = (in)->timed_out, .overdue = (in)->overdue
 
+static mr_consumer_info consumer_read(struct info *info, const Mr__ConsumerShow *k) {
+    return (mr_consumer_info){hex(info, &k->id), k->client, k->credit,      k->leased,
+                              k->delivered,      k->host,   k->holds_since, k->user};
+}
+
+static struct shown_traffic stream_traffic_read(const Mr__StreamTraffic *in, uint32_t partitions) {
+    if (!in || in->partitions != partitions)
+        return (struct shown_traffic){0};
+    return (struct shown_traffic){true, in->appended, in->read, in->skipped, in->lag};
+}
+
+static void partition_readers_read(struct info *info, const Mr__PartitionShow *in, struct shown_partition *p) {
+    struct shown_reader *list = info_piece(info, in->n_readers * sizeof *list);
+    for (size_t i = 0; i < in->n_readers; i++) {
+        const Mr__ConsumerShow *k = in->readers[i];
+        list[i] = (struct shown_reader){consumer_read(info, k), k->position, k->lag, k->skipped};
+    }
+    p->traffic = stream_traffic_read(in->traffic, 1);
+    p->listed_readers = in->n_readers;
+    p->readers = list;
+}
+
 static void subscription_read(struct info *info, const Mr__SubscriptionShow *in, mr_subscription_state *s) {
     *s = (mr_subscription_state){SUBSCRIPTION_FIELDS(in), .consumers_count = in->n_consumers,
                                  .delayed_until_us = in->delayed_until, .dying_reason = in->dying_reason};
     mr_consumer_info **list = info_list(info, in->n_consumers, sizeof(struct shown_consumer));
     for (size_t i = 0; i < in->n_consumers; i++) {
         const Mr__ConsumerShow *k = in->consumers[i];
-        *list[i] = (mr_consumer_info){hex(info, &k->id), k->client, k->credit,      k->leased,
-                                      k->delivered,      k->host,   k->holds_since, k->user};
+        *list[i] = consumer_read(info, k);
         ((struct shown_consumer *)list[i])->hung = k->hung;
     }
     s->consumers = (const mr_consumer_info *const *)list;
@@ -146,13 +167,14 @@ static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_pa
     for (size_t i = 0; i < in->n_subscriptions; i++)
         subscription_read(info, in->subscriptions[i], list[i]);
     p->subscriptions = (const mr_subscription_state *const *)list;
+    partition_readers_read(info, in, (struct shown_partition *)p);
 }
 
 static bool mailbox_show_read(struct info *info, const Mr__Response *response, void *out) {
     if (!response->mailbox_show)
         return false;
     const Mr__MailboxShow *in = response->mailbox_show;
-    mr_partition_info **list = info_list(info, in->n_partitions, sizeof **list);
+    mr_partition_info **list = info_list(info, in->n_partitions, sizeof(struct shown_partition));
     for (size_t i = 0; i < in->n_partitions; i++) {
         shown_partition_move(in->partitions[i], wall_now());
         partition_read(info, in->partitions[i], list[i]);
@@ -195,6 +217,12 @@ static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr
                             .bytes = in->bytes,
                             .subscriptions_count = in->n_subscriptions,
                             .subscriptions = (const mr_subscription_stats *const *)list};
+    struct shown_mailbox *shown = (struct shown_mailbox *)m;
+    shown->traffic = stream_traffic_read(in->traffic, in->partitions);
+    shown->disk_bytes = in->disk_bytes;
+    shown->members = (const char *const *)in->members;
+    shown->members_count = in->n_members;
+    shown->online_count = in->online;
 }
 
 /* for structs whose first field is their name */
@@ -239,7 +267,7 @@ static bool peeked_list_read(struct info *info, const Mr__Response *response, vo
 }
 
 static bool stats_read(struct info *info, const Mr__Response *response, void *out) {
-    mr_mailbox_stats **list = info_list(info, response->n_stats, sizeof **list);
+    mr_mailbox_stats **list = info_list(info, response->n_stats, sizeof(struct shown_mailbox));
     for (size_t i = 0; i < response->n_stats; i++)
         mailbox_stats_read(info, response->stats[i], list[i]);
     if (response->n_stats)

@@ -28,6 +28,32 @@ struct shown_subscription {
     bool exceeds_retention;
 };
 
+struct shown_traffic { /* see StreamTraffic in client.proto */
+    bool known;        /* false: the mailbox retains nothing, or a leader has not reported */
+    uint64_t appended, read, skipped, lag;
+};
+
+struct shown_reader {
+    mr_consumer_info info;
+    uint64_t offset;
+    uint64_t lag, skipped; /* only if the partition's traffic is known */
+};
+
+struct shown_partition {
+    mr_partition_info info;
+    struct shown_traffic traffic;
+    size_t listed_readers;
+    const struct shown_reader *readers; /* the greatest lag first */
+};
+
+struct shown_mailbox {
+    mr_mailbox_stats stats;
+    struct shown_traffic traffic;
+    uint64_t disk_bytes;
+    size_t members_count, online_count; /* see MailboxStats in client.proto */
+    const char *const *members;
+};
+
 struct shown_verdict {
     mr_verdict verdict;
     int64_t lasts_us;
@@ -36,6 +62,14 @@ struct shown_verdict {
 /* For how long the subscription's state and level hold at least, if nothing happens; INT64_MAX: for ever. */
 static inline int64_t shown_verdict_lasts_us(const mr_subscription_stats *stats) {
     return ((const struct shown_verdict *)stats->verdict)->lasts_us;
+}
+
+static inline const struct shown_partition *shown_partition_of(const mr_partition_info *info) {
+    return (const struct shown_partition *)info;
+}
+
+static inline const struct shown_mailbox *shown_mailbox_of(const mr_mailbox_stats *stats) {
+    return (const struct shown_mailbox *)stats;
 }
 
 static inline bool shown_is_hung(const mr_consumer_info *info) {

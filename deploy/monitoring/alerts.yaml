@@ -226,6 +226,12 @@ groups:
         annotations:
           summary: "Stream {{ $labels.mailbox }} exceeds its retention, because subscription {{ $labels.subscription }} is behind"
           action: "Run 'mailroom explain {{ $labels.mailbox }}'. Let the subscription's consumers catch up: the stream grows, or its publishers wait."
+      - alert: MailroomReaderOvertaken
+        expr: max without (instance) (increase(mailroom_mailbox_skipped_messages_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Retention removed messages of {{ $labels.mailbox }} before a reader got them"
+          action: "'mailroom explain {{ $labels.mailbox }}' names the reader. Retain more, or read faster."
       - alert: MailroomMessageKeepsFailing
         expr: max without (state, level) (mailbox:mailroom_mailbox_state:max{state="failing"})
         for: 2m

@@ -78,6 +78,20 @@ tests:
               summary: "Stream events exceeds its retention, because subscription old is behind"
               action: "Run 'mailroom explain events'. Let the subscription's consumers catch up: the stream grows, or its publishers wait."
 
+  - name: retention passes a reader; another stream has only an old loss
+    interval: 1m
+    input_series:
+      - {series: 'mailroom_mailbox_skipped_messages_total{instance="n1",mailbox="events"}', values: '0 0 7x5'}
+      - {series: 'mailroom_mailbox_skipped_messages_total{instance="n1",mailbox="audit"}', values: '9x7'}
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: MailroomReaderOvertaken
+        exp_alerts:
+          - exp_labels: {severity: warning, mailbox: events}
+            exp_annotations:
+              summary: "Retention removed messages of events before a reader got them"
+              action: "'mailroom explain events' names the reader. Retain more, or read faster."
+
   - name: a job keeps outlasting its lease
     interval: 30s
     input_series:

@@ -58,6 +58,7 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(MESSAGES_REMOVED, "messages-removed", LOG_LINES, LOG_PERIOD_S)                                         \
     X(CONSUMER_REPLACED, "consumer-replaced", 2, 60)                                                         \
     X(ACK_TIMEOUT, "ack-timeout", 2, 600)                                                                    \
+    X(READER_OVERTAKEN, "reader-overtaken", 2, 600)                                                          \
     X(SITE, "site", LOG_LINES, LOG_PERIOD_S)                                                                 \
     X(PROMOTION, "promotion", LOG_LINES, LOG_PERIOD_S)                                                       \
     X(SUPERSEDED, "superseded", LOG_LINES, LOG_PERIOD_S)                                                     \

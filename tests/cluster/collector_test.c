@@ -96,6 +96,22 @@ STORY_WITH_CLIENT(collector, mailboxes_at_rest_are_left_out, .nodes = 3) {
     close_consumer(consumer);
 }
 
+STORY_WITH_CLIENT(collector, a_reader_is_a_change_only_while_it_gets_on, .nodes = 1) {
+    mr_consumer_options options = {
+        .struct_size = sizeof options, .flags = MR_CONSUMER_READER, .from = MR_FROM_FIRST, .credit = 1};
+    mr_consumer *reader;
+    views_open();
+    SHELL(c, 0, "mailroom mailbox create log --stream && seq 3 | mailroom publish log --lines");
+    cr_assert_eq(mr_consumer_open(client, "log", &options, CLUSTER_WAIT_MS, &reader, NULL), MR_OK);
+    UNTIL(c, both_show("reader_lag_messages{mailbox=\"log\"} 3"));
+    UNTIL(c, count_changes() == 0);
+    settle(next_message(reader), MR_ACK, 0);
+    UNTIL(c, both_show("reader_lag_messages{mailbox=\"log\"} 2"));
+    close_consumer(reader);
+    UNTIL(c, views_agree() && !strstr(of_all.text.data, "reader_lag"));
+    views_close();
+}
+
 STORY_WITH_CLIENT(collector, states_change_without_an_event_of_their_mailbox, .nodes = 1) {
     views_open();
     SHELL(c, 0, "for m in held target; do mailroom mailbox create $m && mailroom publish $m x || exit; done");

@@ -89,6 +89,7 @@ struct part {
     uint64_t want;               /* messages for which credit is still to be lent */
     uint32_t last_want;          /* the value that `want` was last set to; 0: the partition has enough */
     struct unacked unacked;
+    uint32_t reported_unacked; /* of a reader: see Lend.unsettled */
     uint32_t guessed; /* messages that the leader is likely to deliver: see favourites.h */
     uint32_t drains; /* Lend.drain without a reply */
     bool keeps;      /* the leader keeps the lent credit */
@@ -173,6 +174,7 @@ struct consumer {
     struct fetch fetch;
     struct reader_start *starts; /* of a reader, one per partition (positions.h); otherwise NULL */
     uint32_t unresolved;         /* of these; no credit is lent before all are positions */
+    bool report_due;             /* a reader in gateway.reader_reports */
     bool replays;                /* a reader that is far behind */
     uint32_t credit;
     bool credit_changed; /* not yet sent to all partitions */

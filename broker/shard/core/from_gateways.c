@@ -286,7 +286,7 @@ static void on_lend(struct shard_link *l, struct hosted_partition *h, const void
     struct mailbox_reader *reader = reader_here(l, h, &m->consumer_id, m->subscription);
     if (reader)
         readers_lend(h->partition->mailbox, reader,
-                     (struct reader_credit){m->more, message_bytes, m->total_credit, terms},
+                     (struct reader_credit){m->more, message_bytes, m->total_credit, terms, m->unsettled},
                      shard_now(l->shard), &h->partition->mailbox_effects);
     if (reader || !attached_here(l, h, &m->consumer_id, m->subscription, &id))
         return;

@@ -57,6 +57,13 @@ static void drop(struct replay_batch *b) {
 
 /* ---- struct readers_log ---- */
 
+static void on_overtaken(void *ctx, const struct consumer_stats *reader) {
+    struct hosted_partition *h = ctx;
+    shard_event(h->shard, LOG_WARN, EVENT_READER_OVERTAKEN, h->name,
+                "retention of %s has passed the reader %s at %s; skipped messages so far: %llu", h->name,
+                reader->client, reader->host, (unsigned long long)reader->skipped);
+}
+
 static struct body *on_batch(void *ctx, uint64_t index, uint32_t bytes, bool urgent) {
     struct hosted_partition *h = ctx;
     struct shard_replay *all = &h->shard->replay;
@@ -116,7 +123,7 @@ void replay_pump(struct hosted_partition *h) {
         replay_forget(h);
         return;
     }
-    struct readers_log log = {h, on_batch, on_passed, on_led_at, on_epoch_at};
+    struct readers_log log = {h, on_batch, on_passed, on_led_at, on_epoch_at, on_overtaken};
     readers_turn(p->mailbox, &log, shard_now(h->shard), &p->mailbox_effects);
     set_unconfirmed(h, readers_unconfirmed(p->mailbox));
     partition_run(p, shard_now(h->shard));

@@ -35,6 +35,7 @@ static void free_show(Mr__PartitionShow *show) {
     free(show->copies);
     free(show->standby);
     free(show->shortage);
+    free(show->traffic);
 }
 
 static Mr__ConsumerShow *show_consumer(const struct mailbox *m, const struct consumer_stats *consumer) {
@@ -51,17 +52,45 @@ static Mr__ConsumerShow *show_consumer(const struct mailbox *m, const struct con
     c->user = (char *)(uintptr_t)consumer->user;
     c->holds_since = mailbox_wall_time(m, consumer->holds_since);
     c->position = consumer->position;
+    c->lag = consumer->lag;
+    c->skipped = consumer->skipped;
     c->hung = consumer->hung;
     return c;
 }
 
+static int greatest_lag_first(const void *left, const void *right) {
+    const struct consumer_stats *a = left, *b = right;
+    if (a->lag != b->lag)
+        return a->lag > b->lag ? -1 : 1;
+    if (a->skipped != b->skipped)
+        return a->skipped > b->skipped ? -1 : 1;
+    return memcmp(&a->id, &b->id, sizeof a->id);
+}
+
 static void show_readers(const struct mailbox *m, Mr__PartitionShow *show) {
-    size_t most = show->reader_count < SHOWN_READERS_MAX ? show->reader_count : SHOWN_READERS_MAX;
+    struct consumer_stats *all = xcalloc(show->reader_count + 1, sizeof *all);
     const struct mailbox_reader *at = NULL;
-    struct consumer_stats reader;
-    show->readers = xcalloc(most, sizeof *show->readers);
-    while (show->n_readers < most && readers_stats(m, &at, &reader))
-        show->readers[show->n_readers++] = show_consumer(m, &reader);
+    size_t count = 0;
+    while (count < show->reader_count && readers_stats(m, &at, &all[count]))
+        count++;
+    qsort(all, count, sizeof *all, greatest_lag_first);
+    show->n_readers = count < SHOWN_READERS_MAX ? count : SHOWN_READERS_MAX;
+    show->readers = xcalloc(show->n_readers, sizeof *show->readers);
+    for (size_t i = 0; i < show->n_readers; i++)
+        show->readers[i] = show_consumer(m, &all[i]);
+    free(all);
+}
+
+static Mr__StreamTraffic *show_traffic(const struct mailbox *m) {
+    struct stream_traffic t = readers_traffic(m);
+    Mr__StreamTraffic *out = xmalloc(sizeof *out);
+    mr__stream_traffic__init(out);
+    out->appended = t.appended;
+    out->read = t.read;
+    out->skipped = t.skipped;
+    out->lag = t.lag;
+    out->partitions = 1;
+    return out;
 }
 
 static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h, size_t i, bool consumers) {
@@ -216,6 +245,8 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
            (sub = show_subscription(h, show->n_subscriptions, details)))
         show->subscriptions[show->n_subscriptions++] = sub;
     show->reader_count = (uint32_t)readers_count(m);
+    if (settings_retain(&h->settings))
+        show->traffic = show_traffic(m);
     if (details) {
         if (!obstacle || peers_memory_full(h))
             show->shortage = shares_show(h);

@@ -12,7 +12,7 @@ enum { MANY = MAILBOX_METRICS_MAX + 100 };
 static struct mailbox_metrics metrics;
 static struct shown_subscription subscriptions[MANY];
 static const mr_subscription_stats *lists[MANY];
-static mr_mailbox_stats mailboxes[MANY];
+static struct shown_mailbox mailboxes[MANY];
 static const mr_mailbox_stats *all[MANY];
 static char names[MANY][24];
 
@@ -27,14 +27,14 @@ static mr_stats stats_of(size_t count) {
         subscriptions[i].stats.reason = "";
         subscriptions[i].stats.verdict = &fine;
         lists[i] = &subscriptions[i].stats;
-        mailboxes[i] = (mr_mailbox_stats){.name = names[i],
+        mailboxes[i].stats = (mr_mailbox_stats){.name = names[i],
                                           .partitions = 2,
                                           .verdict = &fine,
                                           .state = "ok",
                                           .reason = "",
                                           .subscriptions_count = 1,
                                           .subscriptions = &lists[i]};
-        all[i] = &mailboxes[i];
+        all[i] = &mailboxes[i].stats;
     }
     return (mr_stats){count, all, 1};
 }
@@ -59,10 +59,10 @@ Test(mailbox_metrics, counters_do_not_decrease_when_a_leader_is_missing_or_chang
     subscriptions[0].stats.published = subscriptions[0].stats.delivered = 1000;
     cr_assert_eq(read_value(&s, "published_messages_total", "m0000"), 1000);
     subscriptions[0].stats.published = subscriptions[0].stats.delivered = 500; /* one of two partitions has no leader */
-    mailboxes[0].without_leader = 1;
+    mailboxes[0].stats.without_leader = 1;
     cr_assert_eq(read_value(&s, "published_messages_total", "m0000"), 1000);
     cr_assert_eq(read_value(&s, "delivered_messages_total", "m0000"), 1000);
-    mailboxes[0].without_leader = 0;
+    mailboxes[0].stats.without_leader = 0;
     subscriptions[0].stats.published = 1100;
     subscriptions[0].stats.delivered = 520; /* the new leader of this partition counts from 0 */
     cr_assert_eq(read_value(&s, "published_messages_total", "m0000"), 1100);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Readers: their starts, their credit, and what they wait for. */
+#include "mailbox/dispatcher.h"
 #include "mailbox/readers.h"
 
 #include <criterion/criterion.h>
@@ -109,6 +110,22 @@ STORY(readers, starts_wait_for_a_majority, STREAM) {
     TURN(w, "");
     host.cut_off = false;
     TURN(w, "F at 0; F lacks 6; L at 4; L lacks 2; N at 6; T at 2; T lacks 4; U at 6; ");
+}
+
+STORY(readers, the_lag_leaves_out_the_gap_of_a_promotion, STREAM) {
+    publish(w, 3, 2);
+    ATTACH(w, 'A', READER_OFFSET, .value = 1);
+    ATTACH(w, 'B', READER_OFFSET, .value = UINT64_MAX);
+    turn(w);
+    struct ledger *l = &w->leader->ledger;
+    struct stored_batch *last = batches_at(&l->batches, 4);
+    last->base = UINT64_C(1) << GENERATION_OFFSET_BITS;
+    l->next_offset = batch_end(last);
+    struct stream_traffic traffic = readers_traffic(w->leader);
+    last->base = 4;
+    l->next_offset = batch_end(last);
+    cr_assert_eq(traffic.lag, 5);
+    cr_assert_eq(traffic.appended, 2);
 }
 
 STORY(readers, a_high_offset_waits_for_its_message, STREAM) {
