@@ -25,7 +25,8 @@ TAKE_LONG = ('system:installed', 'cluster:packages',  # these two compile or ins
              'cluster:sizes', 'cluster:small_disk', 'cluster:tls', 'cluster:upgrade', 'cluster:year',
              'cluster:collector', 'system:password_cores', 'system:amqp10_memory', 'system:fan_out_bytes',
              'system:balance', 'system:broadcast', 'system:containers', 'system:generations', 'system:holding',
-             'system:hung_workers', 'system:keyless', 'system:memory_backstop', 'system:pacing', 'system:stream_traffic',
+             'system:hung_workers', 'system:keyless', 'system:memory_backstop', 'system:pacing',
+             'system:stream_traffic',
              'system:http_crowd', 'system:readiness', 'system:saving', 'system:shares', 'system:storage')
 NEED_IDLE_CORES = ('shared_core_test.py',)
 RECENT_RELEASES = '0.3.0 0.4.0'  # their nodes can run beside those of this release
