@@ -14,7 +14,7 @@
 
 #define EXPIRY_LATE_US (60 * USEC_S) /* more than clocks and a failover explain */
 
-struct hearing {
+struct verdict_input {
     struct info *info;
     const Mr__MailboxStats *mailbox;
     const Mr__SubscriptionShow *subscription;
@@ -46,23 +46,23 @@ const char *info_arguments(struct info *info, const char *names, const char *opt
     return info_format(info, "%s%s-- %s", options[0] ? options + 1 : "", options[0] ? " " : "", names);
 }
 
-#define line(h, ...) info_format((h)->info, __VA_ARGS__)
+#define line(in, ...) info_format((in)->info, __VA_ARGS__)
 
-static const char *number_of(const struct hearing *h, uint64_t n, const char *verb) {
+static const char *number_of(const struct verdict_input *in, uint64_t n, const char *verb) {
     char text[40];
-    return info_text(h->info, messages_text(n, verb, text));
+    return info_text(in->info, messages_text(n, verb, text));
 }
 
 /* The mailbox and its subscription in an advised command, with these options before and after the latter. */
-static const char *arguments_of(const struct hearing *h, const char *before, const char *after) {
-    const char *name = h->subscription->name;
-    const char *subscription = strcmp(name, "default") == 0 ? "" : line(h, " --subscription %s", name);
-    return info_arguments(h->info, h->mailbox->name, line(h, "%s%s%s", before, subscription, after));
+static const char *arguments_of(const struct verdict_input *in, const char *before, const char *after) {
+    const char *name = in->subscription->name;
+    const char *subscription = strcmp(name, "default") == 0 ? "" : line(in, " --subscription %s", name);
+    return info_arguments(in->info, in->mailbox->name, line(in, "%s%s%s", before, subscription, after));
 }
 
-static const char *time_of(const struct hearing *h, int64_t span) {
+static const char *time_of(const struct verdict_input *in, int64_t span) {
     char text[32];
-    return info_text(h->info, duration_about(MAX(span, 0), text));
+    return info_text(in->info, duration_about(MAX(span, 0), text));
 }
 
 static mr_verdict fine(const char *state, const char *summary) {
@@ -127,79 +127,80 @@ mr_verdict verdict_of_partitions(const char *state) {
 
 /* Compares a value that grows with time. Every such decision goes through here, so that the verdict knows
  * when it may change without an event. */
-static bool is_below(const struct hearing *h, uint64_t growing, int64_t limit) {
+static bool is_below(const struct verdict_input *in, uint64_t growing, int64_t limit) {
     if (limit <= 0 || growing >= (uint64_t)limit)
         return false;
-    if (limit - (int64_t)growing < *h->lasts_us)
-        *h->lasts_us = limit - (int64_t)growing;
+    if (limit - (int64_t)growing < *in->lasts_us)
+        *in->lasts_us = limit - (int64_t)growing;
     return true;
 }
 
-static bool is_polled(const struct hearing *h) {
-    return h->subscription->fetched && is_below(h, h->subscription->idle_us, BLOCKED_US);
+static bool is_polled(const struct verdict_input *in) {
+    return in->subscription->fetched && is_below(in, in->subscription->idle_us, BLOCKED_US);
 }
 
 /* For how long nothing was delivered or settled, although there were messages. 0 if the node does not tell.
  */
-static int64_t idle_of(const struct hearing *h) {
-    const Mr__SubscriptionShow *s = h->subscription;
-    int64_t age = s->oldest > 0 && s->oldest < h->now ? h->now - s->oldest : 0;
+static int64_t idle_of(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    int64_t age = s->oldest > 0 && s->oldest < in->now ? in->now - s->oldest : 0;
     return s->idle_us < (uint64_t)age ? (int64_t)s->idle_us : age;
 }
 
-static mr_verdict of_dead_letters(const struct hearing *h) {
-    uint64_t n = h->subscription->ready;
-    mr_verdict v = fine("dead-letters", line(h, "holds %" PRIu64 " dead letter%s", n, n == 1 ? "" : "s"));
+static mr_verdict of_dead_letters(const struct verdict_input *in) {
+    uint64_t n = in->subscription->ready;
+    mr_verdict v = fine("dead-letters", line(in, "holds %" PRIu64 " dead letter%s", n, n == 1 ? "" : "s"));
     v.level = MR_LEVEL_NOTE;
-    v.advice = line(h,
+    v.advice = line(in,
                     "See why they died with 'mailroom mailbox peek %s'. When the cause is fixed, send "
                     "them back with 'mailroom mailbox redrive %s'",
-                    arguments_of(h, "", " --format json"), info_arguments(h->info, h->mailbox->name, ""));
+                    arguments_of(in, "", " --format json"), info_arguments(in->info, in->mailbox->name, ""));
     return v;
 }
 
-static mr_verdict of_expiring(const struct hearing *h) {
-    const Mr__SubscriptionShow *s = h->subscription;
-    const char *waiting = number_of(h, s->ready, " wait");
-    if (!is_below(h, h->now - EXPIRY_LATE_US, s->expires))
+static mr_verdict of_expiring(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    const char *waiting = number_of(in, s->ready, " wait");
+    if (!is_below(in, in->now - EXPIRY_LATE_US, s->expires))
         return stuck("expiry-overdue",
-                     line(h, "%s, and the oldest should have expired %s ago", waiting,
-                          time_of(h, s->expires > 0 ? h->now - s->expires : 0)),
+                     line(in, "%s, and the oldest should have expired %s ago", waiting,
+                          time_of(in, s->expires > 0 ? in->now - s->expires : 0)),
                      "Check the nodes with 'mailroom cluster status', and the dead-letter target");
-    return fine("expiring", line(h, "%s to expire and move on; the next expiry is in about %s", waiting,
-                                 time_of(h, s->expires - h->now)));
+    return fine("expiring", line(in, "%s to expire and move on; the next expiry is in about %s", waiting,
+                                 time_of(in, s->expires - in->now)));
 }
 
-static mr_verdict of_paused(const struct hearing *h) {
-    const Mr__SubscriptionShow *s = h->subscription;
-    const char *summary = line(h, "deliveries are paused; %s", number_of(h, s->ready, " wait"));
+static mr_verdict of_paused(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    const char *summary = line(in, "deliveries are paused; %s", number_of(in, s->ready, " wait"));
     mr_verdict v = s->ready ? stuck("paused", summary, "") : fine("paused", summary);
-    v.advice = line(h, "Resume them with 'mailroom subscription resume %s'",
-                    info_arguments(h->info, line(h, "%s %s", h->mailbox->name, s->name), ""));
+    v.advice = line(in, "Resume them with 'mailroom subscription resume %s'",
+                    info_arguments(in->info, line(in, "%s %s", in->mailbox->name, s->name), ""));
     return v;
 }
 
-static mr_verdict of_unattended(const struct hearing *h) {
-    const Mr__SubscriptionShow *s = h->subscription;
-    return stuck("no-consumer", line(h, "%s, and no consumer is connected", number_of(h, s->ready, " wait")),
-                 line(h, "Start the program that processes them. 'mailroom mailbox peek %s' shows them",
-                      arguments_of(h, "", "")));
+static mr_verdict of_unattended(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    return stuck("no-consumer",
+                 line(in, "%s, and no consumer is connected", number_of(in, s->ready, " wait")),
+                 line(in, "Start the program that processes them. 'mailroom mailbox peek %s' shows them",
+                      arguments_of(in, "", "")));
 }
 
 /* Consumers have all that they take. That is normal for a while. */
-static mr_verdict of_held(const struct hearing *h) {
-    const Mr__SubscriptionShow *s = h->subscription;
+static mr_verdict of_held(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
     const char *state = !s->reason[0]                            ? "in-progress"
                         : state_is(s->reason, STATE_KEY_BLOCKED) ? "key-blocked"
                                                                  : "no-credit";
-    int64_t idle = idle_of(h);
-    const char *summary = line(h, "consumers hold %s and have settled none for %s",
-                               number_of(h, s->leased, ""), time_of(h, idle));
+    int64_t idle = idle_of(in);
+    const char *summary = line(in, "consumers hold %s and have settled none for %s",
+                               number_of(in, s->leased, ""), time_of(in, idle));
     if (s->reason[0])
-        summary = line(h, "%s; %s", number_of(h, s->ready, " wait"),
+        summary = line(in, "%s; %s", number_of(in, s->ready, " wait"),
                        s->leased ? summary : "no consumer has credit");
-    int64_t held_us = MAX(h->mailbox->ack_timeout_us, HELD_US);
-    if (is_below(h, idle, s->reason[0] ? BLOCKED_US : held_us))
+    int64_t held_us = MAX(in->mailbox->ack_timeout_us, HELD_US);
+    if (is_below(in, idle, s->reason[0] ? BLOCKED_US : held_us))
         return fine(state, summary);
     return stuck(state, summary,
                  s->reason[0] ? "Check why these programs do not ack, or start more consumers"
@@ -207,68 +208,72 @@ static mr_verdict of_held(const struct hearing *h) {
                                 "--ack-timeout");
 }
 
-static mr_verdict of_failing(const struct hearing *h) {
-    const Mr__SubscriptionShow *s = h->subscription;
-    const char *place = line(h, " --partition %u --offset %" PRIu64, s->failing_partition, s->failing_offset);
+static mr_verdict of_failing(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    const char *place =
+        line(in, " --partition %u --offset %" PRIu64, s->failing_partition, s->failing_offset);
     const char *others =
-        s->failing > 1 ? line(h, ", and %" PRIu64 " more keep coming back", s->failing - 1) : "";
+        s->failing > 1 ? line(in, ", and %" PRIu64 " more keep coming back", s->failing - 1) : "";
+    const char *limit = "The mailbox has a delivery limit, which";
+    if (!in->mailbox->limits_deliveries)
+        limit = "For the next one, set a delivery limit (--max-deliveries, with --dead-letter) or a back-off "
+                "(--retry-backoff). A limit";
     return stuck(
         "failing",
-        line(h, "message %u/%" PRIu64 " fails again and again: it has come back %u times%s",
+        line(in, "message %u/%" PRIu64 " fails again and again: it has come back %u times%s",
              s->failing_partition, s->failing_offset, s->failing_returns, others),
-        line(h,
-             "Take it out of the way with 'mailroom mailbox set-aside %s'. For the next one, set a delivery "
-             "limit (--max-deliveries, with --dead-letter) or a back-off (--retry-backoff). Neither counts a "
-             "release, "
-             "such as an AMQP 1.0 requeue: let the consumer nack (modified with delivery-failed) or reject",
-             arguments_of(h, place, "")));
+        line(in,
+             "Take it out of the way with 'mailroom mailbox set-aside %s'. %s does not count a release, such "
+             "as an AMQP 1.0 requeue: let the consumer nack (modified with delivery-failed) or reject",
+             arguments_of(in, place, ""), limit));
 }
 
-static mr_verdict of_messages(const struct hearing *h) {
-    const Mr__SubscriptionShow *s = h->subscription;
+static mr_verdict of_messages(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
     uint64_t unsettled = s->ready + s->leased + s->delayed + s->dying;
     bool unattended = s->ready && !s->consumer_count && s->reason[0];
     if (s->dying && s->dying_reason[0])
         return stuck("dead-letter",
-                     line(h, "%s cannot be moved to the dead-letter target", number_of(h, s->dying, "")),
+                     line(in, "%s cannot be moved to the dead-letter target", number_of(in, s->dying, "")),
                      "Check that the target exists and has room");
     if (s->overdue)
         return stuck(
-            "ack-timeout", line(h, "%s outlasting the ack timeout", number_of(h, s->overdue, " keep")),
+            "ack-timeout", line(in, "%s outlasting the ack timeout", number_of(in, s->overdue, " keep")),
             "Raise --ack-timeout, extend the lease while a job runs, or lower the consumers' credit");
-    if (unattended && h->mailbox->delays && s->expires)
-        return of_expiring(h);
-    if (unattended && h->mailbox->collects)
-        return of_dead_letters(h);
+    if (unattended && in->mailbox->delays && s->expires)
+        return of_expiring(in);
+    if (unattended && in->mailbox->collects)
+        return of_dead_letters(in);
     if (s->paused)
-        return of_paused(h);
+        return of_paused(in);
     if (!unsettled)
         return fine("empty", "no messages wait");
     /* a worker that crashes is back sooner */
-    bool given_up = s->failing && unattended && !is_below(h, s->idle_us, HELD_US);
+    bool given_up = s->failing && unattended && !is_below(in, s->idle_us, HELD_US);
     if (s->failing && !given_up && !state_is(s->reason, STATE_RETRY_LIMIT))
-        return of_failing(h);
-    if (state_is(s->reason, STATE_NO_CONSUMER) && !is_polled(h))
-        return of_unattended(h);
+        return of_failing(in);
+    if (state_is(s->reason, STATE_NO_CONSUMER) && !is_polled(in))
+        return of_unattended(in);
     if (state_is(s->reason, STATE_RETRY_LIMIT))
-        return stuck("retry-limit",
-                     line(h, "%s for a retry, so new ones are held back", number_of(h, s->delayed, " wait")),
-                     "Find out why the consumers fail");
-    bool moves = is_below(h, idle_of(h), MOVING_US) || (unattended && is_polled(h));
+        return stuck(
+            "retry-limit",
+            line(in, "%s for a retry, so new ones are held back", number_of(in, s->delayed, " wait")),
+            "Find out why the consumers fail");
+    bool moves = is_below(in, idle_of(in), MOVING_US) || (unattended && is_polled(in));
     bool blocked = s->reason[0] && (s->leased || !state_is(s->reason, STATE_KEY_BLOCKED));
     if (!moves && (blocked || s->leased))
-        return of_held(h);
+        return of_held(in);
     if (s->delayed && !blocked && !s->leased)
         return fine("delayed",
-                    line(h, "%s for a retry; the next is due in %s", number_of(h, s->delayed, " wait"),
-                         time_of(h, s->delayed_until > h->now ? s->delayed_until - h->now : 0)));
-    if (s->ready && !moves && !is_below(h, idle_of(h), BLOCKED_US))
+                    line(in, "%s for a retry; the next is due in %s", number_of(in, s->delayed, " wait"),
+                         time_of(in, s->delayed_until > in->now ? s->delayed_until - in->now : 0)));
+    if (s->ready && !moves && !is_below(in, idle_of(in), BLOCKED_US))
         return stuck("no-leader",
                      "the leader does not deliver: it has just become the leader, or cannot reach the other "
                      "replicas",
                      "If this lasts, see 'mailroom cluster status'");
     return fine("moving",
-                line(h, "messages are being delivered; %s not settled yet", number_of(h, unsettled, "")));
+                line(in, "messages are being delivered; %s not settled yet", number_of(in, unsettled, "")));
 }
 
 static mr_verdict *kept(struct info *info, mr_verdict v) {
@@ -279,7 +284,7 @@ const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxSt
                                           const Mr__SubscriptionShow *s, int64_t now) {
     struct shown_verdict *shown = info_piece(info, sizeof *shown);
     shown->lasts_us = INT64_MAX;
-    mr_verdict v = of_messages(&(struct hearing){info, m, s, now, &shown->lasts_us});
+    mr_verdict v = of_messages(&(struct verdict_input){info, m, s, now, &shown->lasts_us});
     v.subscription = info_text(info, s->name);
     v.failing = s->failing;
     v.failing_partition = s->failing_partition;
@@ -298,20 +303,20 @@ static bool only_retains(const Mr__MailboxStats *m) {
     return !m->n_subscriptions && (m->stream || m->reader_count);
 }
 
-static mr_verdict without_messages(const struct hearing *h) {
-    const Mr__MailboxStats *m = h->mailbox;
+static mr_verdict without_messages(const struct verdict_input *in) {
+    const Mr__MailboxStats *m = in->mailbox;
     if (only_retains(m))
-        return fine("retaining", line(h, "%s retained for readers", number_of(h, m->retained, "")));
+        return fine("retaining", line(in, "%s retained for readers", number_of(in, m->retained, "")));
     if (!m->n_subscriptions)
         return (mr_verdict){"no-subscription",
                             MR_LEVEL_NOTE,
                             0,
                             m->retained ? "the mailbox has no subscription"
                                         : "the mailbox has no subscription: nobody can consume its messages",
-                            line(h, "Create one with 'mailroom subscription create %s NAME'",
-                                 info_arguments(h->info, m->name, "")),
+                            line(in, "Create one with 'mailroom subscription create %s NAME'",
+                                 info_arguments(in->info, m->name, "")),
                             ""};
-    return m->scheduled ? fine("scheduled", line(h, "%s scheduled", number_of(h, m->scheduled, "")))
+    return m->scheduled ? fine("scheduled", line(in, "%s scheduled", number_of(in, m->scheduled, "")))
                         : fine("empty", "no messages wait");
 }
 
@@ -320,33 +325,33 @@ const char *full_stream_text(struct info *info, bool has_scheduled) {
                        has_scheduled ? "and scheduled " : "");
 }
 
-static const char *full_stream_summary(const struct hearing *h) {
-    const Mr__MailboxStats *m = h->mailbox;
-    const char *summary = full_stream_text(h->info, m->scheduled);
+static const char *full_stream_summary(const struct verdict_input *in) {
+    const Mr__MailboxStats *m = in->mailbox;
+    const char *summary = full_stream_text(in->info, m->scheduled);
     for (size_t i = 0; i < m->n_subscriptions; i++)
         if (m->subscriptions[i]->exceeds_retention)
-            return line(h, "%s; subscription '%s' is behind", summary, m->subscriptions[i]->name);
+            return line(in, "%s; subscription '%s' is behind", summary, m->subscriptions[i]->name);
     return summary;
 }
 
 const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *m, int64_t now) {
     const char *trouble = !state_is(m->state, STATE_OK) ? m->state : m->unanswered ? "no-leader" : m->reason;
-    const struct hearing *h = &(struct hearing){info, m, NULL, now};
-    mr_verdict v = without_messages(h);
+    const struct verdict_input *in = &(struct verdict_input){info, m, NULL, now};
+    mr_verdict v = without_messages(in);
     for (size_t i = 0; i < m->n_subscriptions; i++) {
         const mr_verdict *other = verdict_of_subscription(info, m, m->subscriptions[i], now);
         if (weight(other) > (v.subscription[0] ? weight(&v) : 0))
             v = *other;
     }
     if (m->retained && !only_retains(m))
-        v.summary = line(h, "%s; %s retained for readers", v.summary, number_of(h, m->retained, ""));
+        v.summary = line(in, "%s; %s retained for readers", v.summary, number_of(in, m->retained, ""));
     if (trouble[0]) {
         int also_stuck = v.stuck;
         v = verdict_of_partitions(info_text(info, trouble));
         if (state_is(trouble, STATE_MAILBOX_FULL) && m->partitions > 1)
             v.summary = "at least one partition is full: publishes that no other can take are refused";
         if (state_is(trouble, STATE_MAILBOX_FULL) && m->stream)
-            v.summary = full_stream_summary(h);
+            v.summary = full_stream_summary(in);
         v.stuck |= also_stuck;
     }
     return kept(info, v);

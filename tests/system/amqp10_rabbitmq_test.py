@@ -57,7 +57,9 @@ class Clients(harness.Case):
             self.assertEqual(message.annotations, {'x-exchange': '', 'x-routing-key': self.name, **counts})
             self.assertEqual(message.delivery_count, 0)
             receiver.settle(Delivery.RELEASED if returns % 2 else Delivery.MODIFIED)
-        self.assertIn('delivery-failed', self.cluster.json('explain', self.name, check=False)['verdict']['advice'])
+        advice = self.cluster.json('explain', self.name, check=False)['verdict']['advice']
+        self.assertIn('delivery-failed', advice)
+        self.assertNotIn('set a delivery limit', advice)
 
     def test_a_message_of_amqp_091_names_its_route(self):
         self.create()
