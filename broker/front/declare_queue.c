@@ -204,7 +204,7 @@ bool queue_read(struct declarer *d, const amqp_queue_declare_t *m, amqp_pool_t *
     r->exclusive = m->exclusive;
     if (m->passive)
         return true;
-    r->has_start = stream_start_read(table_get(&m->arguments, STREAM_OFFSET), time(NULL) * USEC_S, &r->start);
+    r->has_start = stream_start_read(table_get(&m->arguments, STREAM_OFFSET), wall_us(), &r->start);
     r->declaration = arguments_read(m, pool);
     struct wrong_argument wrong = read_settings(d, r);
     if (wrong.name)

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "model/dead_letter_key.h"
 #include "model/forecast.h"
@@ -42,7 +44,7 @@ struct source {
 static bool is_consumed(const Mr__MailboxStats *m) {
     for (size_t i = 0; i < m->n_subscriptions; i++) {
         const Mr__SubscriptionShow *s = m->subscriptions[i];
-        uint64_t taken = s->acked > s->delivered ? s->acked : s->delivered;
+        uint64_t taken = MAX(s->acked, s->delivered);
         if (s->consumer_count || taken > s->dead / 2)
             return true;
     }
@@ -143,14 +145,13 @@ void roles_update(struct roles *all, const struct map_mailbox *box, const Mr__Ma
     r->consumed = is_consumed(stats);
 }
 
+static void way_free(struct way *w) {
+    free(w->name);
+    free(w);
+}
+
 static void clear_ways(struct roles *all) {
-    struct way *w = all->ways;
-    HASH_CLEAR(hh, all->ways);
-    for (struct way *next; w; w = next) {
-        next = w->hh.next;
-        free(w->name);
-        free(w);
-    }
+    HASH_FREE_ALL(all->ways, way_free);
 }
 
 static unsigned flags_of(const struct role *r) {
@@ -193,12 +194,7 @@ bool roles_review(struct roles *all, const struct map *map, const struct exchang
 }
 
 void roles_clear(struct roles *all) {
-    struct role *r = all->by_id;
     clear_ways(all);
-    HASH_CLEAR(hh, all->by_id);
+    HASH_FREE_ALL(all->by_id, free);
     *all = (struct roles){0};
-    for (struct role *next; r; r = next) {
-        next = r->hh.next;
-        free(r);
-    }
 }

@@ -6,6 +6,7 @@
  * only some states count (limit_ready; dying messages under drop-oldest), each queue is limited by itself,
  * and trimmed after its consumers had their turn.
  */
+#include "base/minmax.h"
 #include "base/search.h"
 #include "mailbox/dispatcher.h"
 #include "mailbox/stream_cap.h"

@@ -389,8 +389,7 @@ static uint32_t message_bytes(const struct stored_batch *b) {
 /* The reader can get nothing now. b: its next batch, or NULL. */
 static void rest(struct dispatcher *d, struct mailbox_reader *r, const struct stored_batch *b) {
     const struct ledger *l = d->ledger;
-    uint64_t ready =
-        b ? MIN(l->next_offset - (r->from > b->base ? r->from : b->base), l->stored_messages) : 0;
+    uint64_t ready = b ? MIN(l->next_offset - MAX(r->from, b->base), l->stored_messages) : 0;
     for (; r->drains; r->drains--) {
         struct mailbox_effect *e = return_credit(d, r);
         e->credit_back.drained = true;
@@ -401,7 +400,7 @@ static void rest(struct dispatcher *d, struct mailbox_reader *r, const struct st
     if (r->passive)
         return;
     if (!b) {
-        uint64_t next = r->from > l->next_offset ? r->from : l->next_offset;
+        uint64_t next = MAX(r->from, l->next_offset);
         heap_put(&d->readers->at_end, &r->at_end, (int64_t)MIN(next, INT64_MAX));
     } else if (!r->announced) {
         struct mailbox_effect *e = effect_add(d->fx, MAILBOX_READY);
@@ -443,7 +442,7 @@ static size_t visit(struct dispatcher *d, struct mailbox_reader *r, const struct
         rest(d, r, b);
         return 0;
     }
-    uint64_t first = r->from > b->base ? r->from : b->base;
+    uint64_t first = MAX(r->from, b->base);
     struct body *body = body_or_wait(d, r, log, b);
     read_ahead(d->ledger, r, log, b, first + 2 * allowed);
     if (!body)

@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "base/codec.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "client/lib/capacity.h"
 #include "model/removal.h"

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/now.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "base/minmax.h"
 #include "base/utf8.h"
 #include "client/json/vhost.h"
 
@@ -87,7 +88,7 @@ static mr_vhost entry_read(struct document *d, const char *name, json_t *entry,
     int type = word ? choice_parse(word, vhost_type_words) : 0;
     if (type < 0)
         document_invalid(d, entry, "default-queue-type", VHOST_TYPES_EXPECTED);
-    v.default_queue_type = vhost_queue_types[type < 0 ? 0 : type];
+    v.default_queue_type = vhost_queue_types[MAX(type, 0)];
     v.fields = (v.description ? MR_VHOST_SET_DESCRIPTION : 0) | (given_tags ? MR_VHOST_SET_TAGS : 0) |
                (word ? MR_VHOST_SET_QUEUE_TYPE : 0);
     for (int i = 0; i < VHOST_LIMITS; i++) {

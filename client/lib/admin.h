@@ -31,7 +31,7 @@ struct info;
 struct info *info_new(Mr__Response *response, size_t size);
 void *info_public(struct info *info);
 const Mr__Response *info_response(const void *public);
-int64_t wall_now(void); /* usec since 1970; the times in statistics are by this clock */
+
 void *info_piece(struct info *info, size_t size);
 static inline const char *info_text(struct info *info, const char *text) {
     size_t size = strlen(text) + 1;

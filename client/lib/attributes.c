@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 #include "client/lib/publish.h"
@@ -61,7 +62,7 @@ int attributes_of_publication(struct outgoing *o, mr_error *error) {
     if (p->id && !p->id[0])
         return error_set(error, MR_EINVALID, "the id is empty, expected 1 to %d bytes",
                          ATTRIBUTE_ID_BYTES_MAX);
-    if (p->at_us && p->at_us > time(NULL) * USEC_S + ATTRIBUTE_US_MAX)
+    if (p->at_us && p->at_us > wall_us() + ATTRIBUTE_US_MAX)
         return error_set(error, MR_EINVALID, "the time of delivery is more than 10 years ahead");
     int code = deaths_write(p, &o->deaths, error);
     o->attributes = (struct batch_attributes){.delay = usec_of(p->delay_ms),

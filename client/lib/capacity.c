@@ -25,7 +25,7 @@ static double stored_bytes(struct capacity *c, const mr_partition_info *p) {
 /* A leader reports the size of scheduled messages only together with that of retained ones. */
 static double scheduled_bytes(struct capacity *c, const mr_partition_info *p) {
     double bytes = p->scheduled ? stored_bytes(c, p) - (double)p->bytes : 0;
-    return bytes > 0 ? bytes : 0;
+    return MAX(bytes, 0);
 }
 
 /* A limit may count only ready messages. Under drop-oldest, delayed and scheduled ones need capacity too,

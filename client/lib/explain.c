@@ -10,6 +10,7 @@
 
 #include <uthash.h>
 
+#include "base/now.h"
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/explain.h"
@@ -139,7 +140,7 @@ static void append_holders(const struct explain *x, const struct sum *sum, char 
                    h->consumer->host, h->consumer->user[0] ? " as user " : "", h->consumer->user,
                    messages_text(h->leased, "", number));
             if (h->since != INT64_MAX)
-                append(text, ", the oldest for %s", duration_about(wall_now() - h->since, age));
+                append(text, ", the oldest for %s", duration_about(wall_us() - h->since, age));
         }
         HASH_DEL(all, h);
         free(h);
@@ -184,7 +185,7 @@ static void explain_dying(struct explain *x, const struct sum *s) {
 
 static void explain_delayed(struct explain *x, const struct sum *s) {
     char text[TEXT_BYTES] = "", number[40], left[32];
-    int64_t wait = s->delayed_until - wall_now();
+    int64_t wait = s->delayed_until - wall_us();
     append(text, "%s until %s is over; the next is due in %s", messages_text(s->delayed, " wait", number),
            x->mailbox->settings->retry_min_ms ? "the back-off after a failed attempt" : "the delay of a nack",
            duration_about(wait > 0 ? wait : 0, left));
@@ -279,7 +280,7 @@ static void explain_subscription(struct explain *x, const struct sum *s, const M
         explain_overdue(x, s);
     Mr__SubscriptionShow rest = *counted; /* those two may hide another problem */
     rest.overdue = rest.dying = 0;
-    const mr_verdict *v = verdict_of_subscription(x->info, m, &rest, wall_now());
+    const mr_verdict *v = verdict_of_subscription(x->info, m, &rest, wall_us());
     if (is(v->state, "no-credit") || state_is(v->state, STATE_KEY_BLOCKED) || is(v->state, "in-progress"))
         explain_held(x, s, v);
     else if (is(v->state, "delayed"))
@@ -299,7 +300,7 @@ static void explain_scheduled(struct explain *x) {
         if (p->scheduled && p->next_due_us < scheduled.delayed_until)
             scheduled.delayed_until = p->next_due_us;
     }
-    int64_t wait = scheduled.delayed_until - wall_now();
+    int64_t wait = scheduled.delayed_until - wall_us();
     if (scheduled.delayed)
         add_finding(x, "scheduled",
                     fmt(x,
@@ -438,7 +439,7 @@ static Mr__MailboxStats *ask_stats(mr_client *c, const char *mailbox, int64_t ti
         Mr__MailboxStats *m = (*response)->stats[i];
         if (!is(m->name, mailbox))
             continue;
-        shown_subscriptions_move(m->subscriptions, m->n_subscriptions, m->wall, wall_now());
+        shown_subscriptions_move(m->subscriptions, m->n_subscriptions, m->wall, wall_us());
         return m;
     }
     if (*code == MR_OK)
@@ -448,7 +449,7 @@ static Mr__MailboxStats *ask_stats(mr_client *c, const char *mailbox, int64_t ti
 
 static const mr_explanation *explain(struct explain *x, const Mr__MailboxStats *m) {
     const struct sum everywhere = {.name = "", .partitions = (uint32_t)x->mailbox->partitions_count};
-    const mr_verdict *v = verdict_of_mailbox(x->info, m, wall_now());
+    const mr_verdict *v = verdict_of_mailbox(x->info, m, wall_us());
     explain_isolation(x, &everywhere);
     explain_all_partitions(x);
     for (size_t i = 0; i < x->sums_count; i++) {

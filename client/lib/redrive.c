@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "client/lib/origins.h"
 #include "client/lib/publish.h"
 #include "client/lib/redrive_guard.h"
@@ -188,17 +189,13 @@ static void move(struct redrive *r, mr_message *m) {
         await_receipts(r);
 }
 
-static uint64_t least(uint64_t a, uint64_t b) {
-    return a < b ? a : b;
-}
-
 static void move_all(struct redrive *r, uint64_t most) {
     uint64_t ready = fetch(r, 0), total = ready;
     while (!r->error.code && r->moved < most && r->moved + r->passed_count < total && ready) {
         uint64_t before = r->moved + r->passed_count;
-        uint64_t step = least(r->largest ? REDRIVE_STEP_BYTES / r->largest + 1 : 1, REDRIVE_STEP);
+        uint64_t step = MIN(r->largest ? REDRIVE_STEP_BYTES / r->largest + 1 : 1, REDRIVE_STEP);
         mr_message *m;
-        step = least(step, least(total - before, most - r->moved));
+        step = MIN(step, MIN(total - before, most - r->moved));
         ready = fetch(r, (uint32_t)step);
         redrive_guard_outdate(&r->guard);
         while (step-- && !r->error.code && mr_consumer_next(r->consumer, 0, &m, NULL) == MR_OK)

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 #include "client/lib/publish.h"
@@ -112,7 +113,7 @@ static void finish_built(mr_restore *r) {
     if (p->used)
         batch_finish_placed(&r->built, &r->backup, last, after, p->first_time);
     else
-        batch_finish(&r->built, &r->backup, last, after, wall_now(), BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID);
+        batch_finish(&r->built, &r->backup, last, after, wall_us(), BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID);
     r->list.size = p->parts.size = p->gap = 0;
 }
 

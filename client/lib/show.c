@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/now.h"
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
@@ -70,12 +71,6 @@ void *info_public(struct info *info) {
 }
 
 /* --- mailboxes -------------------------------------------------------------- */
-
-int64_t wall_now(void) {
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (int64_t)t.tv_sec * USEC_S + t.tv_nsec / 1000;
-}
 
 static char *hex(struct info *info, const ProtobufCBinaryData *data) {
     char *text = info_piece(info, 2 * data->len + 1);
@@ -176,7 +171,7 @@ static bool mailbox_show_read(struct info *info, const Mr__Response *response, v
     const Mr__MailboxShow *in = response->mailbox_show;
     mr_partition_info **list = info_list(info, in->n_partitions, sizeof(struct shown_partition));
     for (size_t i = 0; i < in->n_partitions; i++) {
-        shown_partition_move(in->partitions[i], wall_now());
+        shown_partition_move(in->partitions[i], wall_us());
         partition_read(info, in->partitions[i], list[i]);
     }
     const mr_settings *settings;
@@ -189,7 +184,7 @@ static bool mailbox_show_read(struct info *info, const Mr__Response *response, v
 
 static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr_mailbox_stats *m) {
     mr_subscription_stats **list = info_list(info, in->n_subscriptions, sizeof(struct shown_subscription));
-    int64_t now = wall_now();
+    int64_t now = wall_us();
     shown_subscriptions_move(in->subscriptions, in->n_subscriptions, in->wall, now);
     for (size_t i = 0; i < in->n_subscriptions; i++) {
         *list[i] = (mr_subscription_stats){SUBSCRIPTION_FIELDS(in->subscriptions[i]),

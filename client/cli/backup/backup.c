@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/now.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/cli/backup/copy.h"

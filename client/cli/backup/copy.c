@@ -8,6 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/hash.h"
+#include "base/minmax.h"
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/cli/backup/stream.h"
@@ -93,15 +95,14 @@ void source_discard(struct backup *b, struct source *s) {
     s->messages = s->next_offset = 0;
 }
 
+static void source_free(struct source *s) {
+    free(s->name);
+    free(s->offsets);
+    free(s);
+}
+
 void sources_free(struct backup *b) {
-    struct source *s = b->sources;
-    HASH_CLEAR(hh, b->sources);
-    for (struct source *next; s; s = next) {
-        next = s->hh.next;
-        free(s->name);
-        free(s->offsets);
-        free(s);
-    }
+    HASH_FREE_ALL(b->sources, source_free);
 }
 
 static int on_message(void *ctx, const mr_peeked *message) {
@@ -393,7 +394,7 @@ static void copy_without_holds(struct copy *c) {
         for (struct source *s = b->sources; s && goes_on(c); s = s->hh.next) {
             b->progress.mailbox += round == 1;
             enum missed missed = read_new(c, s);
-            worst = missed > worst ? missed : worst;
+            worst = MAX(missed, worst);
         }
         if (worst == MISSED_NOTHING || (worst == MISSED_SOME && round >= ROUNDS_FEW))
             break;

@@ -8,7 +8,9 @@
 #include <uthash.h>
 
 #include "base/backup_id.h"
+#include "base/hash.h"
 #include "base/lineage.h"
+#include "base/minmax.h"
 #include "base/states.h"
 #include "base/xalloc.h"
 
@@ -209,7 +211,7 @@ static void choose_by_counts(const struct missing *m, struct missing_partition *
     else if (rechecks || p->compared || p->has_other_backup || has_skipped_lines(saved))
         p->method = TAKE_COMPARED;
     if (!rechecks)
-        p->skipped = p->in_order < saved->early_lines ? p->in_order : saved->early_lines;
+        p->skipped = MIN(p->in_order, saved->early_lines);
 }
 
 /* A partition of the backup's mailbox, in a cluster that may have been recovered since. */
@@ -270,7 +272,7 @@ static void conclude(struct missing *m, struct missing_partition *p, const struc
     m->doubled += may_double(m, p) ? p->doubled : 0;
     if (p->has_other_backup && !is_source(m))
         stored = saved->lines - doubtful;
-    m->known += stored < saved->lines - p->absent ? stored : saved->lines - p->absent;
+    m->known += MIN(stored, saved->lines - p->absent);
 }
 
 void missing_find(struct missing *m, const uint8_t backup[MR_BACKUP_ID_BYTES], mr_error *error) {
@@ -317,12 +319,7 @@ void missing_close(struct missing *m, mr_error *error) {
     if (m->compared)
         mr_restore_close(m->compared, NULL, error->code ? NULL : error);
     for (uint32_t i = 0; i < m->saved->partitions_count; i++) {
-        struct held *h = m->partitions[i].held, *next;
-        HASH_CLEAR(hh, m->partitions[i].held);
-        for (; h; h = next) {
-            next = h->hh.next;
-            free(h);
-        }
+        HASH_FREE_ALL(m->partitions[i].held, free);
     }
     free(m->partitions);
 }

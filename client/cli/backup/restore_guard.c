@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/minmax.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "client/lib/capacity.h"
 #include "model/removal.h"
@@ -28,15 +29,15 @@ struct load { /* of a partition */
 };
 
 /* A mailbox is read once. Its `live` then grows by what the restore stores, or lets expire into it. */
-struct tally {
-    struct forecast_mailbox mailbox; /* is first, so that a pointer to it points to the tally */
+struct mailbox_usage {
+    struct forecast_mailbox mailbox; /* is first, so that a pointer to it points to the usage */
     const mr_mailbox_info *info;     /* NULL: a dry run has not created the mailbox */
     size_t planned;                  /* subscriptions that a dry run has not created */
     int64_t rest_ms;
     struct load *live, *added; /* for each partition; NULL until the mailbox is read */
     struct amount letters;     /* the dead letters that arrive in the current check */
     bool has_live, is_touched;
-    struct tally *next, *next_touched;
+    struct mailbox_usage *next, *next_touched;
 };
 
 /* The messages that have got one kind of forecast, with the reason for the first of them. */
@@ -50,7 +51,7 @@ struct check {
     struct restore_guard *guard;
     int64_t rest_ms;
     mr_error *error;
-    struct tally *source;
+    struct mailbox_usage *source;
     struct amount followed;   /* the messages that the forecast is following */
     uint64_t unwanted;        /* messages that neither a subscription nor retention takes */
     struct finding lost;      /* during the restore */
@@ -90,7 +91,7 @@ static void amount_merge(struct amount *a, struct amount more) {
 }
 
 /* False: the message is only retained. wait_ms: until it is due. */
-static bool load_add(const struct tally *t, struct load *l, const mr_publication *m, size_t settled,
+static bool load_add(const struct mailbox_usage *t, struct load *l, const mr_publication *m, size_t settled,
                      int64_t wait_ms) {
     bool retained = settled >= t->mailbox.subscriptions, due = wait_ms <= t->rest_ms;
     if (retained)
@@ -105,7 +106,7 @@ static int64_t wait_ms_of(const mr_publication *m) {
 }
 
 static int count_live(void *ctx, const mr_peeked *message) {
-    struct tally *t = ctx;
+    struct mailbox_usage *t = ctx;
     const mr_publication m = record_publication(message);
     if (message->partition < t->mailbox.settings.partitions)
         t->has_live |= load_add(t, &t->live[message->partition], &m, message->settled_count + t->planned,
@@ -114,7 +115,7 @@ static int count_live(void *ctx, const mr_peeked *message) {
 }
 
 /* The metadata gives the number, because a leader lists a new subscription only after some time. */
-static size_t count_subscriptions(const struct check *c, const struct tally *t) {
+static size_t count_subscriptions(const struct check *c, const struct mailbox_usage *t) {
     const struct restore_guard *g = c->guard;
     const mr_subscription_list *list = NULL;
     if (!t->info) {
@@ -129,7 +130,7 @@ static size_t count_subscriptions(const struct check *c, const struct tally *t) 
 }
 
 /* Returns NULL after an error, which is MR_ENOTFOUND if the mailbox is neither there nor planned. */
-static struct tally *tally_of(struct check *c, const char *address) {
+static struct mailbox_usage *usage_of(struct check *c, const char *address) {
     struct restore_guard *g = c->guard;
     struct view_mailbox *shown = view_show(&g->view, address, c->error);
     struct capacity now;
@@ -140,9 +141,9 @@ static struct tally *tally_of(struct check *c, const char *address) {
     capacity_measure(shown, &now);
     if (!price_settings(g->price, shown->name, &now.mailbox.settings, c->error))
         return NULL;
-    struct tally *t = xmalloc(sizeof *t);
-    *t = (struct tally){.mailbox = now.mailbox, .info = shown->info, .next = g->tallies};
-    g->tallies = t;
+    struct mailbox_usage *t = xmalloc(sizeof *t);
+    *t = (struct mailbox_usage){.mailbox = now.mailbox, .info = shown->info, .next = g->usages};
+    g->usages = t;
     t->planned = json_array_size(json_object_get(g->planned, shown->name));
     t->mailbox.subscriptions = count_subscriptions(c, t);
     if (!c->error->code)
@@ -150,7 +151,7 @@ static struct tally *tally_of(struct check *c, const char *address) {
     return shown->note;
 }
 
-static void count_contents(struct check *c, struct tally *t) {
+static void count_contents(struct check *c, struct mailbox_usage *t) {
     const struct mailbox_settings *s = &t->mailbox.settings;
     t->live = xcalloc(s->partitions, sizeof *t->live);
     t->added = xcalloc(s->partitions, sizeof *t->added);
@@ -166,7 +167,7 @@ static void count_contents(struct check *c, struct tally *t) {
 }
 
 /* Makes the mailbox part of the current check. */
-static void tally_touch(struct check *c, struct tally *t) {
+static void usage_touch(struct check *c, struct mailbox_usage *t) {
     if (t->is_touched)
         return;
     t->is_touched = true;
@@ -178,14 +179,14 @@ static void tally_touch(struct check *c, struct tally *t) {
 }
 
 /* Any one partition may get all dead letters. */
-static struct amount arriving(const struct tally *t, uint32_t partition) {
+static struct amount arriving(const struct mailbox_usage *t, uint32_t partition) {
     struct amount sum = t->added[partition].waiting;
     amount_merge(&sum, t->letters);
     return sum;
 }
 
 void restore_guard_settle(struct restore_guard *g, bool is_stored) {
-    for (struct tally *t = g->touched; t; t = t->next_touched) {
+    for (struct mailbox_usage *t = g->touched; t; t = t->next_touched) {
         for (uint32_t i = 0; is_stored && i < t->mailbox.settings.partitions; i++) {
             amount_merge(&t->live[i].waiting, arriving(t, i));
             amount_merge(&t->live[i].later, t->added[i].later);
@@ -199,14 +200,15 @@ void restore_guard_settle(struct restore_guard *g, bool is_stored) {
 
 /* ---- limits ---- */
 
-static uint64_t beyond_share(const struct tally *t, uint32_t partition, uint64_t used, uint64_t limit) {
+static uint64_t beyond_share(const struct mailbox_usage *t, uint32_t partition, uint64_t used,
+                             uint64_t limit) {
     uint64_t share = limit_share(&t->mailbox.settings, partition, limit);
     return limit && used > share ? used - share : 0;
 }
 
 /* Scheduled messages push out others when they are due. In an empty mailbox they meet only those that they
  * had beside them at the backup. */
-static struct amount demand(const struct tally *t, uint32_t partition) {
+static struct amount demand(const struct mailbox_usage *t, uint32_t partition) {
     const struct load *live = &t->live[partition], *added = &t->added[partition];
     struct amount sum = live->waiting;
     amount_merge(&sum, arriving(t, partition));
@@ -218,7 +220,7 @@ static struct amount demand(const struct tally *t, uint32_t partition) {
 }
 
 /* "messages" if only their bytes are too many. */
-static const char *dropped_text(const struct tally *t, char out[COUNTED_BYTES]) {
+static const char *dropped_text(const struct mailbox_usage *t, char out[COUNTED_BYTES]) {
     uint64_t sum = 0;
     for (uint32_t i = 0; settings_drop_oldest(&t->mailbox.settings) && i < t->mailbox.settings.partitions;
          i++)
@@ -227,7 +229,7 @@ static const char *dropped_text(const struct tally *t, char out[COUNTED_BYTES]) 
 }
 
 /* The setting that would remove messages; NULL: none. */
-static const char *exceeded_limit(const struct tally *t) {
+static const char *exceeded_limit(const struct mailbox_usage *t) {
     const struct mailbox_settings *s = &t->mailbox.settings;
     for (uint32_t i = 0; i < s->partitions; i++) {
         const struct amount all = demand(t, i);
@@ -249,7 +251,7 @@ static const char *exceeded_limit(const struct tally *t) {
 /* In release 0.3, messages from before a queue had max-bytes weigh more than their bodies. So the leaders are
  * asked whether the live ones fit into the capacity that the restore leaves them. */
 static bool displaces_live(const struct check *c) {
-    const struct tally *t = c->source;
+    const struct mailbox_usage *t = c->source;
     const mr_price *price = NULL;
     struct mailbox_settings rest = t->mailbox.settings;
     uint64_t added = 0;
@@ -277,7 +279,7 @@ static void judge_limits(const struct check *c, uint64_t messages) {
                limit, dropped_text(c->source, dropped));
         return;
     }
-    for (const struct tally *t = c->guard->touched; t; t = t->next_touched)
+    for (const struct mailbox_usage *t = c->guard->touched; t; t = t->next_touched)
         if (exceeded_limit(t))
             refuse(c->guard, "its messages would expire into %s, whose %s would then drop messages",
                    t->mailbox.name, exceeded_limit(t));
@@ -289,7 +291,7 @@ static struct forecast_mailbox *find_mailbox(void *check, const char *address) {
     struct check *c = check;
     if (c->error->code)
         return NULL;
-    struct tally *t = tally_of(c, address);
+    struct mailbox_usage *t = usage_of(c, address);
     if (c->error->code == MR_ENOTFOUND)
         c->error->code = MR_OK;
     return t ? &t->mailbox : NULL;
@@ -303,7 +305,7 @@ static const struct exchanges *find_exchanges(void *check) {
 /* A mailbox with the length limit 0 has nothing to push out. */
 static void count_letters(void *check, const struct forecast_arrival *a) {
     struct check *c = check;
-    struct tally *t = (struct tally *)a->mailbox;
+    struct mailbox_usage *t = (struct mailbox_usage *)a->mailbox;
     const struct amount *one = &c->followed;
     if (!a->deaths || !t->mailbox.subscriptions)
         return;
@@ -311,7 +313,7 @@ static void count_letters(void *check, const struct forecast_arrival *a) {
         return;
     uint64_t copies = (uint64_t)MIN(a->copies, (double)COPIES_MAX);
     uint64_t bytes = one->bytes + one->messages * a->deaths * DEATH_BYTES;
-    tally_touch(c, t);
+    usage_touch(c, t);
     amount_merge(&t->letters, (struct amount){copies * one->messages, copies * one->bodies, copies * bytes});
 }
 
@@ -342,7 +344,7 @@ static struct forecast_end obstacle_in(const struct check *c, const struct forec
     const struct forecast_end none = {0}, end = f->answer == FORECAST_LOST ? f->loss : f->doubt;
     if (f->answer == FORECAST_KEPT)
         return none;
-    const struct tally *last = (const struct tally *)end.mailbox;
+    const struct mailbox_usage *last = (const struct mailbox_usage *)end.mailbox;
     bool lacks_route = end.cause == FORECAST_NO_ROUTE || end.cause == FORECAST_NO_EXCHANGE;
     if (lacks_route && !last->info)
         return none;
@@ -376,7 +378,7 @@ static void forecast_message(struct check *c, const struct forecast_message *m, 
 
 static bool count_line(void *check, const struct record *line) {
     struct check *c = check;
-    struct tally *t = c->source;
+    struct mailbox_usage *t = c->source;
     struct route_header headers[MR_HEADERS_MAX];
     const mr_publication *m = &line->message;
     const struct forecast_message message = {.headers = headers,
@@ -521,7 +523,7 @@ void restore_guard_reserve(struct restore_guard *g, const struct missing *m, int
     }
     if (!c.followed.messages || !may_expire(&s, m->saved, rest_ms))
         return;
-    c.source = tally_of(&c, m->saved->name);
+    c.source = usage_of(&c, m->saved->name);
     if (c.source)
         follow(&c, &any, rest_ms + REMOVAL_SOON_MS, count_letters);
     restore_guard_settle(g, true);
@@ -547,10 +549,10 @@ bool restore_guard_check(struct restore_guard *g, struct missing *m, int64_t res
         return false;
     if (!may_lose(&s, m, rest_ms))
         return true;
-    c.source = tally_of(&c, m->saved->name);
+    c.source = usage_of(&c, m->saved->name);
     if (!c.source)
         return false;
-    tally_touch(&c, c.source);
+    usage_touch(&c, c.source);
     if (!error->code)
         missing_read(m, count_line, &c, &unreadable);
     if (!error->code)
@@ -566,7 +568,7 @@ bool restore_guard_check(struct restore_guard *g, struct missing *m, int64_t res
 }
 
 void restore_guard_free(struct restore_guard *g) {
-    for (struct tally *t = g->tallies, *next; t; t = next) {
+    for (struct mailbox_usage *t = g->usages, *next; t; t = next) {
         next = t->next;
         free(t->live);
         free(t->added);

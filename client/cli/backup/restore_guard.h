@@ -10,12 +10,12 @@
 
 struct restore_guard { /* the caller sets the first five fields */
     struct cluster_view view;
-    struct price *price;   /* of the restored definitions */
-    json_t *untargeted;    /* see scope_check_policies; NULL: all policies and routes are restored */
-    json_t *planned;       /* by mailbox, see struct missing; may be NULL */
-    json_t *subscriptions; /* by mailbox: those that the backup names, as keys; for a dry run */
-    struct tally *tallies; /* a list of all mailboxes that were met */
-    struct tally *touched; /* a list of those that the latest check has added to */
+    struct price *price;           /* of the restored definitions */
+    json_t *untargeted;            /* see scope_check_policies; NULL: all policies and routes are restored */
+    json_t *planned;               /* by mailbox, see struct missing; may be NULL */
+    json_t *subscriptions;         /* by mailbox: those that the backup names, as keys; for a dry run */
+    struct mailbox_usage *usages;  /* a list of all mailboxes that were met */
+    struct mailbox_usage *touched; /* a list of those that the latest check has added to */
 
     /* The results of the latest check. */
     char obstacle[2 * MR_ERROR_TEXT_BYTES];

@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "base/lineage.h"
+#include "base/minmax.h"
+#include "base/now.h"
 #include "client/lib/internal.h"
 
 struct attempt {
@@ -87,11 +89,11 @@ static bool add(struct stream_restore *r, mr_restore *to, const struct record *l
 static bool add_to_history(void *attempt, const struct record *line) {
     struct attempt *a = attempt;
     struct stream_restore *r = a->restore;
-    int64_t now = wall_us(), time_us = line->time_us < now ? line->time_us : now;
+    int64_t now = wall_us(), time_us = MIN(line->time_us, now);
     if (!line->has_offset)
         return true;
     bool begins_last = time_us > a->time_us && time_us == r->saved->partitions[0].last_time_us;
-    a->time_us = time_us > a->time_us ? time_us : a->time_us;
+    a->time_us = MAX(time_us, a->time_us);
     if (line->offset < a->reached) {
         r->known++;
         return true;
