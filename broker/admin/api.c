@@ -139,12 +139,7 @@ static json_t *get_exchanges(struct api *a, struct call *c, mr_error *error) {
 }
 
 static json_t *get_connections(struct api *a, struct call *c, mr_error *error) {
-    const mr_connection_list *list;
-    if (mr_connections(c->client, http_argument(c->request, "node"), API_CALL_MS, &list, error) != MR_OK)
-        return NULL;
-    json_t *json = json_connections(list);
-    mr_info_free(list);
-    return json;
+    return lists_connections(c, error);
 }
 
 static json_t *get_history(struct api *a, struct call *c, mr_error *error) {

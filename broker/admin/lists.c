@@ -12,6 +12,7 @@
 #include "client/json/json.h"
 #include "client/json/tally.h"
 #include "client/json/traffic.h"
+#include "client/lib/connections.h"
 #include "client/lib/proxy.h"
 
 /* ---- virtual hosts ---- */
@@ -162,5 +163,38 @@ json_t *lists_exchanges(const struct call *c, mr_error *error) {
     free(list);
     mr_info_free(traffic);
     mr_info_free(stored);
+    return json;
+}
+
+/* ---- connections ---- */
+
+static void set_target(json_t *traffic, const struct listed_connection *c) {
+    struct queue_names queue;
+    if (c->target_is_exchange)
+        json_object_set_new(traffic, "exchange", json_exchange_name(c->target));
+    else if (route_candidates(c->target, &queue))
+        json_object_set_new(traffic, "queue", json_name(queue.declared));
+    else if (c->target[0])
+        json_object_set_new(traffic, "mailbox", json_name(c->target));
+}
+
+json_t *lists_connections(const struct call *c, mr_error *error) {
+    const mr_connection_list *list;
+    if (mr_connections(c->client, http_argument(c->request, "node"), API_CALL_MS, &list, error) != MR_OK)
+        return NULL;
+    json_t *json = json_connections(list);
+    bool sees_targets = access_allows(c->client, MAY_SEE_ALL, "");
+    for (size_t i = 0; i < list->count; i++) {
+        const struct listed_connection *one = (const struct listed_connection *)list->connections[i];
+        if (!one->counted_at)
+            continue; /* a process of an earlier release */
+        json_t *traffic = json_pack("{s:o, s:I, s:I, s:I}", "at", json_time(one->counted_at), "published",
+                                    (json_int_t)one->published, "published_bytes",
+                                    (json_int_t)one->published_bytes, "delivered", (json_int_t)one->delivered);
+        if (sees_targets)
+            set_target(traffic, one);
+        json_object_set_new(json_array_get(json_object_get(json, "connections"), i), "traffic", traffic);
+    }
+    mr_info_free(list);
     return json;
 }

@@ -11,6 +11,7 @@ json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const struc
                         double seconds, mr_error *error);
 json_t *lists_vhosts(const struct call *c, mr_error *error);
 /* The result is a string with the text of the reply. */
+json_t *lists_connections(const struct call *c, mr_error *error);
 json_t *lists_exchanges(const struct call *c, mr_error *error);
 
 #endif

@@ -228,6 +228,7 @@ int transit_publish(struct connection *c, struct transit *t, struct destination 
                              post_decided, t, &t->held, error);
     if (code != MR_OK)
         return code;
+    listing_count_publish(c, to, message->payload_size);
     connection_keep(c);
     t->bytes = bytes + TRANSIT_BYTES;
     t->since = loop_now(loop);

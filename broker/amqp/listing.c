@@ -38,6 +38,16 @@ void listing_keep_properties(struct connection *c, const amqp_table_t *table) {
     c->properties = listing_table(table);
 }
 
+void listing_count_publish(struct connection *c, struct destination to, size_t bytes) {
+    const char *target = to.exchange ? to.exchange : to.name;
+    size_t size = strnlen(target, sizeof c->target - 1);
+    memcpy(c->target, target, size);
+    c->target[size] = 0;
+    c->target_is_exchange = to.exchange != NULL;
+    c->published++;
+    c->published_bytes += bytes;
+}
+
 static bool is_asked_for(const struct connection *c, const Mr__ConnectionsGet *m) {
     bool is_open = c->place.held > 0;
     return c->client && (is_open || !m->detail) && (!m->user[0] || strcmp(m->user, c->user) == 0) &&
@@ -70,7 +80,10 @@ static void list_connections(void *ctx, struct roster_page *page) {
             .protocol = (char *)(c->protocol == &protocol_091 ? "amqp-0-9-1" : "amqp-1.0"),
             .address = c->stream.peer, .name = c->name, .user = c->user, .since = c->since,
             .consumers = c->consumers, .tls = c->stream.tls != NULL, .of_node = access_of(c->client).of_node,
-            .vhost = c->vhost[0] ? c->vhost : (char *)"/", .blocked = (char *)c->blocked);
+            .vhost = c->vhost[0] ? c->vhost : (char *)"/", .blocked = (char *)c->blocked,
+            .counted_at = loop_wall(s->loop), .published = c->published,
+            .published_bytes = c->published_bytes, .delivered = c->delivered, .target = c->target,
+            .target_is_exchange = c->target_is_exchange);
         if (asked->detail == MR__CONNECTION_DETAIL__PROPERTIES)
             m->properties = c->properties;
         m = roster_add(page, m);

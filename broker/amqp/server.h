@@ -203,6 +203,9 @@ struct connection {
     uint64_t id;                     /* for `connection close` */
     usec_t since;                    /* wall clock */
     struct traffic older, newer;
+    uint64_t published, published_bytes, delivered;
+    char target[ROUTE_ADDRESS_BYTES]; /* of the last publish */
+    bool target_is_exchange;
     usec_t leaves_at;                /* see retire.c; 0: it stays */
     const char *blocked;             /* why its messages are held; NULL: none is */
     char user[256];                  /* of the login; without logins, the name given in SASL; "": none */
@@ -246,6 +249,7 @@ void admission_end(struct connection *c);
 /* The entries that fit into a bound, as a typed table. Free its data. */
 ProtobufCBinaryData listing_table(const amqp_table_t *table);
 void listing_keep_properties(struct connection *c, const amqp_table_t *table);
+void listing_count_publish(struct connection *c, struct destination to, size_t bytes);
 void listing_dial(struct server *s);
 void listing_peer_up(struct server *s, const struct child_peer *peer);
 

@@ -12,12 +12,15 @@ static void list_sessions(void *ctx, struct roster_page *page) {
     for (struct session *s = g->sessions; s; s = s->hh.next) {
         if (!s->greeted || !link_is_open(s->link))
             continue;
+        const struct map_mailbox *target = map_find_id(&g->map, s->last_target);
         roster_add(page, NEW(connection, .id = first_id(g) + 2 * s->number, .protocol = (char *)"native",
                              .address = (char *)link_peer(s->link), .name = s->name, .user = s->user,
                              .since = loop_wall(g->loop) - (loop_now(g->loop) - s->opened),
                              .consumers = HASH_CNT(hh_handle, s->consumers), .internal = s->internal,
                              .of_node = s->user[0] && !s->rights.of_cluster,
-                             .tls = link_identity(s->link) != NULL));
+                             .tls = link_identity(s->link) != NULL, .counted_at = loop_wall(g->loop),
+                             .published = s->published, .published_bytes = s->published_bytes,
+                             .delivered = s->delivered, .target = (char *)(target ? target->name : "")));
     }
 }
 

@@ -555,7 +555,10 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
     if (HASH_CNT(hh_handle, s->consumers) == 1) /* its client would keep the bytes for nobody */
         body = body_unshared(body);
     enum err e = frame_send_delivery(s->link, d, &body, 1);
-    counters_add(COUNTER_delivered_messages, e == ERR_OK ? d->count : 0);
+    if (e == ERR_OK) {
+        counters_add(COUNTER_delivered_messages, d->count);
+        s->delivered += d->count;
+    }
     if (e == ERR_TOO_LARGE)
         end_consumer(g, c, false, ERR_TOO_LARGE, "a message is larger than this client accepts");
     else

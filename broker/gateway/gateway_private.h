@@ -158,6 +158,8 @@ struct session {
     char name[CONSUMER_CLIENT_BYTES + 1];
     usec_t opened;
     usec_t pinged;
+    uint64_t published, published_bytes, delivered; /* for the list of connections */
+    uint64_t last_target;                           /* the id of the mailbox of the last publish */
     struct gate gate;           /* closed while it has too much to send */
     size_t queued;              /* bytes to be sent, at the last session_queue */
     struct consumer *consumers; /* by handle */

@@ -167,6 +167,9 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         free(receipt.known);
     }
     counters_add(COUNTER_published_messages, messages_in(body));
+    s->published += messages_in(body);
+    s->published_bytes += body->size;
+    s->last_target = box->id;
     if (box->id == m->mailbox_id)
         lookups_published(s, box);
 }

@@ -21,7 +21,14 @@ struct collected {
 static bool collect(void *ctx, const Mr__Connection *m) {
     struct collected *all = ctx;
     struct info *info = all->info;
-    mr_connection *k = info_piece(info, sizeof *k);
+    struct listed_connection *listed = info_piece(info, sizeof *listed);
+    *listed = (struct listed_connection){.counted_at = m->counted_at,
+                                         .published = m->published,
+                                         .published_bytes = m->published_bytes,
+                                         .delivered = m->delivered,
+                                         .target = info_text(info, m->target),
+                                         .target_is_exchange = m->target_is_exchange};
+    mr_connection *k = &listed->connection;
     *k = (mr_connection){.id = m->id,
                          .node = all->node,
                          .protocol = info_text(info, m->protocol),

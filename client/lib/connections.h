@@ -7,6 +7,15 @@
 #include "client/include/mailroom.h"
 #include "wire/frames.h"
 
+/* Each item of mr_connections is the start of this struct. Connection in client.proto explains the fields. */
+struct listed_connection {
+    mr_connection connection;
+    usec_t counted_at;
+    uint64_t published, published_bytes, delivered;
+    const char *target;
+    bool target_is_exchange;
+};
+
 /* Returns false to stop. A connection whose channels or consumers fill a page comes again with the next ones.
  */
 typedef bool (*connection_visit)(void *ctx, const Mr__Connection *connection);

@@ -37,6 +37,7 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
     content_of(m, &reader, &a->pool, &a->scratch, &c);
     prefetch_sending(k, m);
     ch->tag++;
+    a->connection->delivered++;
     if (k->gets) {
         amqp_basic_get_ok_t ok = {.delivery_tag = ch->tag,
                                   .redelivered = again,

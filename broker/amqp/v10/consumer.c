@@ -284,6 +284,7 @@ static bool send_message(struct consumer *k, mr_message *m) {
     pool_take(&k->engine->pool, &k->engine->pool.out);
     k->presettled += k->settled;
     k->tag++;
+    k->engine->connection->delivered++;
     pn_delivery_t *d = head->size + size > OUTLET_SMALL_BYTES ? begin_large(k, m) : send_small(k, m);
     if (!k->settled)
         await_outcome(k, m, d);
