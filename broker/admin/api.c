@@ -13,6 +13,7 @@
 #include "admin/management.h"
 #include "admin/messages.h"
 #include "admin/own_rights.h"
+#include "admin/setting_texts.h"
 #include "base/now.h"
 #include "base/xalloc.h"
 #include "client/json/events.h"
@@ -78,6 +79,14 @@ static json_t *get_mailbox(struct api *a, struct call *c, mr_error *error) {
     json_t *json = json_mailbox(info);
     mr_info_free(info);
     return json;
+}
+
+static json_t *get_settings_table(struct api *a, struct call *c, mr_error *error) {
+    return setting_texts_table();
+}
+
+static json_t *get_mailbox_settings(struct api *a, struct call *c, mr_error *error) {
+    return setting_texts_of_mailbox(c, error);
 }
 
 static json_t *get_explanation(struct api *a, struct call *c, mr_error *error) {
@@ -170,10 +179,12 @@ static const struct path {
     {"v1/events", {MAY_SEE_ALL}, get_events},
     {"v1/user", {MAY_ASK, WORK_AT_ONCE}, get_user}, /* the dashboard learns from it that the node is there */
     {"v1/rights", {MAY_ASK}, get_rights},
+    {"v1/settings", {MAY_ASK}, get_settings_table},
     {"v1/vhosts", {MAY_ASK, WORK_LIST}, get_vhosts},
     {"v1/mailboxes", {MAY_ASK, WORK_LIST}, get_mailboxes},
     {"v1/mailboxes/K", {MAY_ASK, WORK_ONE_MAILBOX}, get_mailbox},
     {"v1/mailboxes/K/explain", {MAY_ASK, WORK_ONE_MAILBOX}, get_explanation},
+    {"v1/mailboxes/K/settings", {MAY_ASK, WORK_ONE_MAILBOX}, get_mailbox_settings},
     {"v1/mailboxes/K/history", {MAY_ASK}, get_mailbox_history},
     {"v1/mailboxes/K/messages", {MAY_ASK, WORK_ONE_MAILBOX}, get_messages},
     {"v1/exchanges", {MAY_ASK, WORK_LIST}, get_exchanges},

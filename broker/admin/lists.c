@@ -188,9 +188,9 @@ json_t *lists_connections(const struct call *c, mr_error *error) {
         const struct listed_connection *one = (const struct listed_connection *)list->connections[i];
         if (!one->counted_at)
             continue; /* a process of an earlier release */
-        json_t *traffic = json_pack("{s:o, s:I, s:I, s:I}", "at", json_time(one->counted_at), "published",
-                                    (json_int_t)one->published, "published_bytes",
-                                    (json_int_t)one->published_bytes, "delivered", (json_int_t)one->delivered);
+        json_t *traffic = json_pack(
+            "{s:o, s:I, s:I, s:I}", "at", json_time(one->counted_at), "published", (json_int_t)one->published,
+            "published_bytes", (json_int_t)one->published_bytes, "delivered", (json_int_t)one->delivered);
         if (sees_targets)
             set_target(traffic, one);
         json_object_set_new(json_array_get(json_object_get(json, "connections"), i), "traffic", traffic);

@@ -60,6 +60,8 @@ struct listing {
     void *divert_arg;
 };
 
+struct policy;
+
 struct inquiry {
     struct declarer by; /* has the error */
     struct management *all;
@@ -74,7 +76,8 @@ struct inquiry {
     struct http_answer answer;
     json_t *object; /* the reply, unless it is a list or has no body */
     struct listing list;
-    json_t *policies; /* their definitions, for queues; NULL: not read */
+    const struct policy *policy_settings; /* see struct definitions_options */
+    json_t *policies;                     /* their definitions, for queues; NULL: not read */
 };
 
 /* Returns false if there is an error. Sets `object`, or a status other than 200, or adds to the list or body.

@@ -31,7 +31,8 @@ static bool is_off(const char *value) {
 
 static bool read_dry_run(const struct reading *r, const char *name, const char *value) {
     bool has_price = r->route == policy_put || r->route == policy_remove || r->route == vhost_remove ||
-                     r->route == definitions_post;
+                     r->route == definitions_post || r->route == policy_settings_put ||
+                     r->route == queue_settings_put || r->route == queue_settings_post;
     bool is_exact = value && strcmp(name, "dry-run") == 0;
     if (is_exact && strcmp(value, "false") == 0)
         return true;

@@ -2,6 +2,7 @@ page = ['index.html', 'style.css', 'icon.svg',
   'action.js', 'connections.js', 'exchanges.js', 'table.js', 'bindings.js', 'fields.js', 'limits.js',
   'mailbox_actions.js', 'pages.js', 'policies.js', 'price.js', 'request.js', 'users.js', 'vhosts.js',
   'main.js', 'chart.js', 'feed.js', 'format.js', 'health.js', 'html.js', 'mailbox.js', 'messages.js', 'overview.js',
+  'mailbox_list.js', 'mailbox_settings.js', 'mailbox_state.js', 'nodes.js', 'setting_fields.js',
   'place.js', 'section.js', 'timeline.js',
   'vendor/htm/htm.mjs', 'vendor/htm/LICENSE.txt', 'vendor/preact/preact.mjs', 'vendor/preact/LICENSE.txt',
   'vendor/uPlot/uPlot.iife.min.js', 'vendor/uPlot/uPlot.min.css', 'vendor/uPlot/LICENSE.txt']
@@ -24,6 +25,7 @@ admin = declare_dependency(
       'collector.c', 'own_rights.c', 'router.c', 'workers.c', 'management_messages.c', 'properties.c',
       'exchange_figures.c', 'exchange_metrics.c', 'charge.c', 'late_escapes.c', 'watched.c',
       'management_export.c', 'management_import.c', 'management_limits.c', 'management_policies.c', 'management_users.c',
+      'management_settings.c', 'setting_texts.c',
       include_directories: root, dependencies: admin_dependencies),
     libmailroom_internal],
   include_directories: root, dependencies: [admin_dependencies, amqp, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])

@@ -26,7 +26,11 @@ bool inquiry_each_user(struct inquiry *q, const char *name,
                        void (*visit)(struct inquiry *q, const mr_user *u));
 
 /* management_policies.c; the path tells the layer, except for the lists */
+bool policy_path_is_of_operator(const struct inquiry *q);
 management_route policies_list, operator_policies_list, policy_get, policy_put, policy_remove;
+
+/* management_settings.c */
+management_route queue_settings_post, queue_settings_put, policy_settings_put;
 
 /* management_limits.c */
 json_t *user_limits_json(const mr_user *u);

@@ -75,15 +75,15 @@ static void list_connections(void *ctx, struct roster_page *page) {
     for (struct connection *c = s->connections; c; c = c->next) {
         if (!roster_wants(page, c->id) || !is_asked_for(c, asked))
             continue;
-        Mr__Connection *m = NEW(
-            connection, .id = c->id,
-            .protocol = (char *)(c->protocol == &protocol_091 ? "amqp-0-9-1" : "amqp-1.0"),
-            .address = c->stream.peer, .name = c->name, .user = c->user, .since = c->since,
-            .consumers = c->consumers, .tls = c->stream.tls != NULL, .of_node = access_of(c->client).of_node,
-            .vhost = c->vhost[0] ? c->vhost : (char *)"/", .blocked = (char *)c->blocked,
-            .counted_at = loop_wall(s->loop), .published = c->published,
-            .published_bytes = c->published_bytes, .delivered = c->delivered, .target = c->target,
-            .target_is_exchange = c->target_is_exchange);
+        Mr__Connection *m =
+            NEW(connection, .id = c->id,
+                .protocol = (char *)(c->protocol == &protocol_091 ? "amqp-0-9-1" : "amqp-1.0"),
+                .address = c->stream.peer, .name = c->name, .user = c->user, .since = c->since,
+                .consumers = c->consumers, .tls = c->stream.tls != NULL,
+                .of_node = access_of(c->client).of_node, .vhost = c->vhost[0] ? c->vhost : (char *)"/",
+                .blocked = (char *)c->blocked, .counted_at = loop_wall(s->loop), .published = c->published,
+                .published_bytes = c->published_bytes, .delivered = c->delivered, .target = c->target,
+                .target_is_exchange = c->target_is_exchange);
         if (asked->detail == MR__CONNECTION_DETAIL__PROPERTIES)
             m->properties = c->properties;
         m = roster_add(page, m);

@@ -87,6 +87,8 @@ bool queue_open(struct declarer *d, struct queue_mailbox *q);
 /* mr_mailbox_show, repeated for 3 s while a leader is slow or changes. NULL: an error. */
 const mr_mailbox_info *queue_show(struct declarer *d, const struct queue_mailbox *q, int64_t timeout_ms);
 struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct queue_mailbox *q);
+/* Checks the name of a new queue, and the rights that its dead letters need. */
+bool queue_may_create(struct declarer *d, const struct queue_request *r);
 /* Create the mailbox of a resolved queue. */
 bool queue_create(struct declarer *d, struct queue_request *r);
 

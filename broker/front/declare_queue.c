@@ -336,7 +336,7 @@ bool queue_create(struct declarer *d, struct queue_request *r) {
     return r->created;
 }
 
-static bool may_create(struct declarer *d, const struct queue_request *r) {
+bool queue_may_create(struct declarer *d, const struct queue_request *r) {
     char exchange[ROUTE_NAME_BYTES];
     if (!r->server_named && bytes_start_with(bytes_text(r->queue.name), "amq."))
         return declare_fail(d, AMQP_ACCESS_REFUSED, "queue name '%s' contains reserved prefix 'amq.*'",
@@ -485,7 +485,7 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
         }
     } else if (r->passive || replies) {
         declare_not_found(d, "queue", q->name);
-    } else if (may_create(d, r)) {
+    } else if (queue_may_create(d, r)) {
         if (!check_dispatch(d, r, found) && r->settings.dispatch == DISPATCH_LEAST_LOADED)
             r->settings.dispatch = DISPATCH_ROUND_ROBIN;
         queue_create(d, r);

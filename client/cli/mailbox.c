@@ -25,12 +25,8 @@ static int settings_parse(struct cli *cli, char **argv, struct settings_args *s,
 }
 
 static void warn_of_missing_target(const struct cli *cli, const struct mailbox_settings *s) {
-    const mr_resolved *target;
-    if (!s->dead_letter[0] || mr_mailbox_resolve(cli->client, s->dead_letter, MR_TIMEOUT_DEFAULT, &target, NULL))
-        return;
-    if (!target->settings)
-        cli_warn(cli, "the dead-letter mailbox '%s' does not exist; dead letters wait for it", s->dead_letter);
-    mr_info_free(target);
+    if (declared_is_missing(cli->client, s->dead_letter))
+        cli_warn(cli, WARNING_MISSING_TARGET, s->dead_letter);
 }
 
 static int create(struct cli *cli, char **argv) {
@@ -47,14 +43,10 @@ static int create(struct cli *cli, char **argv) {
     const struct mailbox_creation creation = {p.items[0], &s.settings};
     if (internal_mailbox_create(cli->client, &creation, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
-    if (s.settings.dead_letter_on && !s.settings.dead_letter[0] && !s.settings.dead_letter_exchange[0])
-        cli_warn(cli, "--dead-letter-on has no effect without --dead-letter or --dead-letter-exchange");
-    if (s.settings.dead_letter_key[0] && !s.settings.dead_letter_exchange[0])
-        cli_warn(cli, "--dead-letter-key has no effect without --dead-letter-exchange");
-    if (s.settings.dispatch == DISPATCH_KEY && s.settings.partitions > 1 &&
-        s.settings.route != ROUTE_KEY)
-        cli_warn(cli,
-                 "without --route key, messages of one key go to several partitions and lose their order");
+    const char *warnings[SETTINGS_WARNINGS_MAX];
+    size_t count = settings_warnings(&s.settings, s.fields, warnings);
+    for (size_t i = 0; i < count; i++)
+        cli_warn(cli, "%s", warnings[i]);
     warn_of_missing_target(cli, &s.settings);
     return cli_done(cli, "created", p.items[0]);
 }

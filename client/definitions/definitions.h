@@ -27,6 +27,8 @@ struct definitions_options {
     const char *user; /* who is logged in; may be NULL. A RabbitMQ file changes this user last */
     bool exact;       /* a user or policy of RabbitMQ that cannot be carried over is an error */
     bool dry_run;
+    /* If not NULL, a policy of RabbitMQ gets these fields and settings in place of its earlier own ones. */
+    const struct policy *policy_settings;
     enum price_limit keeps; /* changes with a higher price are left out */
     bool keeps_declared;    /* a RabbitMQ file leaves existing queues and exchanges alone */
     bool (*agrees)(void *arg, struct price *price); /* before the first change; NULL: always */

@@ -166,7 +166,9 @@ static void translate(struct rabbitmq_policies *all, struct rabbitmq_policy *p, 
     snprintf(defined.pattern, sizeof defined.pattern, "%s", p->pattern);
     defined.priority = p->priority;
     defined.fields = p->kept;
-    if (p->old)
+    if (all->apply->options->policy_settings)
+        settings_merge(&defined.settings, &all->apply->options->policy_settings->settings, p->kept);
+    else if (p->old)
         settings_merge(&defined.settings, &p->old->settings, p->kept);
     p->unsupported[POLICY_TO_CLASSIC] = queue_policy_unfit_key(definition, QUEUE_CLASSIC);
     p->unsupported[POLICY_TO_QUORUM] = queue_policy_unfit_key(definition, QUEUE_QUORUM);
@@ -276,7 +278,9 @@ static void read_definition(struct rabbitmq_policies *all, struct rabbitmq_polic
     if (a->of_api && !a->error.code)
         internal_policies(a->client, p->vhost, MR_TIMEOUT_DEFAULT, &list, &a->error);
     p->old = policy_find(list, p->name, p->of_operator);
-    if (p->old)
+    if (a->options->policy_settings)
+        p->kept = a->options->policy_settings->fields;
+    else if (p->old)
         keep_own_settings(a->document, p);
     if (a->options->exact)
         check_keys(a->document, p);

@@ -9,6 +9,7 @@
 #include "base/now.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
+#include "model/setting_notes.h"
 
 static bool word_parse(const struct setting *row, const char *text, size_t size, uint64_t *out) {
     char word[64];
@@ -131,4 +132,22 @@ bool from_misleads(const struct from_arg *from, char out[VALUE_WARNING_BYTES]) {
     snprintf(out, VALUE_WARNING_BYTES, "%" PRIu64 " is an offset; write a date like %s", offset,
              is_date ? date : "2026-01-31T12:00:00Z");
     return is_date || offset >= 1000000000; /* seconds since 1970 */
+}
+
+size_t settings_warnings(const struct mailbox_settings *s, uint32_t fields,
+                         const char *out[SETTINGS_WARNINGS_MAX]) {
+    size_t count = 0;
+    const struct declaration d = {.own = *s};
+    SETTINGS_FOREACH(row) {
+        if (!(row->update & fields) || !setting_note(row, s, &d))
+            continue;
+        if (row->update == SETTINGS_DEAD_LETTER_ON)
+            out[count++] = "--dead-letter-on has no effect without --dead-letter or --dead-letter-exchange";
+        else if (row->update == SETTINGS_DEAD_LETTER_KEY)
+            out[count++] = "--dead-letter-key has no effect without --dead-letter-exchange";
+        else if (row->update == SETTINGS_DISPATCH)
+            out[count++] =
+                "without --route key, messages of one key go to several partitions and lose their order";
+    }
+    return count;
 }

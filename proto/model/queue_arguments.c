@@ -533,6 +533,25 @@ struct queue_choices queue_choices(struct arguments arguments) {
     return r.choices;
 }
 
+bool queue_argument_acts(const struct argument *a, struct arguments all, bool stream) {
+    const struct row *row = row_of(a, false);
+    if (!row)
+        return false;
+    const struct queue_declaration q = {.prefix = "", .from_file = true, .arguments = all};
+    struct mailbox_settings s;
+    struct reader r = {.queue = &q, .settings = &s};
+    read_rows(&r, false);
+    if (row->conversion == &as_dispatch)
+        return queue_asks_for_dispatch(all, s.dispatch);
+    if (row->conversion == &as_strategy)
+        return r.choices.has_strategy;
+    if (row->conversion == &as_locator)
+        return r.choices.locator != LOCATOR_DEFAULT;
+    if (setting_of(row)->update == SETTINGS_RETRY_BACKOFF)
+        return s.retry_min > 0;
+    return stream || row->only != QUEUE_STREAM;
+}
+
 bool queue_asks_for_dispatch(struct arguments arguments, enum dispatch mode) {
     struct argument a;
     return arguments_find(arguments, ARGUMENT_DISPATCH, &a) && argument_is(&a, dispatch_name(mode));

@@ -56,6 +56,8 @@ bool queue_age_parse(const char *text, size_t size, usec_t *out);
 
 /* Whether an argument, or a key of a policy, has an effect on queues. Only a->name is read. */
 bool queue_argument_known(const struct argument *a, bool of_policy);
+/* Whether an argument of a valid declaration has an effect with its value, on a stream or another queue. */
+bool queue_argument_acts(const struct argument *a, struct arguments all, bool stream);
 /* Whether the key of a policy gives a row of the table of settings. */
 bool queue_policy_key_is_setting(const struct argument *a);
 /* The settings that a key of a policy stands for, with those that only act together with them. False:

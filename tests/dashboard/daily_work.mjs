@@ -2,38 +2,15 @@
 // An administrator sets a tenant up in the dashboard, its user works there, and the administrator removes it again.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { background, endCluster, mailroom, startCluster, step } from './nodes.mjs';
-import { closeBrowser, complaints, open, photograph, press, row, visit } from './pages.mjs';
+import { background, endCluster, mailroom, startCluster } from './nodes.mjs';
+import { closeBrowser, complaints, follow, form, open, photograph, press, row, run, section, submit, unfold, visit } from './pages.mjs';
 
 const HOST = 'shop/eu', QUEUE = 'own <b>50%?', PASSWORD = 'a-long-password';
 
 const inHost = (...words) => mailroom('--vhost', HOST, ...words);
 const shown = async queue => JSON.parse(await inHost('--json', 'mailbox', 'show', queue));
 const waiting = async queue => (await shown(queue)).partitions[0].subscriptions[0].ready;
-const follow = (page, name) => page.getByRole('link', { name, exact: true }).first().click();
-const form = (page, name) => page.getByRole('form', { name, exact: true });
-const section = (page, name) => page.getByRole('region', { name, exact: true });
-const offered = page => page.locator('main .action button, main .folded summary').allInnerTexts();
-
-async function fill(within, fields) {
-    for (const [name, value] of Object.entries(fields)) {
-        const field = within.locator(`[name=${name}]`);
-        await (value === true ? field.check() : Array.isArray(value) ? field.selectOption(value) : field.fill(value));
-    }
-}
-
-async function submit(within, fields, button, result) {
-    await fill(within, fields);
-    await press(within, button);
-    if (result)
-        await within.getByText(result).waitFor();
-}
-
-async function unfold(page, label) {
-    const folded = page.locator('details.folded').filter({ hasText: label });
-    await folded.locator('summary').click();
-    return folded;
-}
+const offered = page => page.locator('main .action button, main .folded summary, main section > header a').allInnerTexts();
 
 // Returns the question.
 async function confirm(page, act) {
@@ -87,9 +64,9 @@ async function aUserGetsPermissionsAndLimits(page) {
 // ---- the tenant's user ----
 
 async function aMessageFindsItsWay(page) {
-    await submit(await unfold(page, 'New queue'), { name: QUEUE, args: 'x-max-length=500' }, 'Create', 'Created.');
+    await submit(await unfold(page, 'New mailbox'), { name: QUEUE, args: 'x-max-length=500' }, 'Create', 'Created.');
     assert.equal((await shown(QUEUE)).max_messages, 500);
-    assert.deepEqual(await page.locator('nav a').allInnerTexts(), ['Overview', 'Exchanges']);
+    assert.deepEqual(await page.locator('nav a').allInnerTexts(), ['Overview', 'Mailboxes', 'Exchanges']);
     await submit(page, { name: 'foreign' }, 'Create', /configure access .* refused/);
     await follow(page, 'Exchanges');
     await submit(await unfold(page, 'New exchange'), { name: 'own.events', type: ['topic'] }, 'Create', 'Created.');
@@ -110,7 +87,7 @@ async function aMessageFindsItsWay(page) {
 async function onlyWhatIsAllowedIsOffered(page) {
     await inHost('mailbox', 'create', 'foreign');
     await inHost('exchange', 'bind', 'amq.topic', 'foreign', '--key', 'k');
-    for (const [queue, expected] of [['foreign', []], [QUEUE, ['Pause', 'New binding', 'Switch dispatch', 'Purge', 'Delete']]]) {
+    for (const [queue, expected] of [['foreign', []], [QUEUE, ['Pause', 'Change settings', 'New binding', 'Purge', 'Delete']]]) {
         await follow(page, 'Overview');
         await follow(page, queue);
         await page.locator('.finding').waitFor(); // is asked for last
@@ -200,22 +177,9 @@ async function theTenantIsSavedAndRemoved(page) {
     assert.doesNotMatch(await mailroom('definitions', 'export'), /\bbea\b|shop\/eu/);
 }
 
-async function dispatchIsChosenAndSwitched(page) {
-    await visit(page, {});
-    const form = await unfold(page, 'New queue');
-    await submit(form, { name: 'tasks', args: 'dispatch=least-loaded' }, 'Create', 'in the field Dispatch');
-    await submit(form, { dispatch: ['least-loaded'], args: '' }, 'Create', 'Created.');
-    assert.match(await mailroom('mailbox', 'show', 'tasks'), /dispatch\W+least-loaded/);
-    await visit(page, { mailbox: 'tasks' });
-    await submit(section(page, 'Actions'), { dispatch: ['round-robin'] }, 'Switch dispatch', 'Switched to round-robin.');
-    assert.match(await mailroom('mailbox', 'show', 'tasks'), /dispatch\W+round-robin/);
-    await mailroom('policy', 'set', 'fair', '^tasks$', '--operator', '--dispatch', 'least-loaded');
-    await submit(section(page, 'Actions'), { dispatch: ['round-robin'] }, 'Switch dispatch', 'an operator policy keeps');
-}
-
 async function aStreamShowsItsHistory(page) {
     await visit(page, {});
-    await submit(await unfold(page, 'New queue'), { name: 'log', type: ['stream'], args: 'x-max-age=7D' }, 'Create', 'Created.');
+    await submit(await unfold(page, 'New mailbox'), { name: 'log', type: ['stream'], args: 'x-max-age=7D' }, 'Create', 'Created.');
     await mailroom('publish', 'log', 'first entry');
     await follow(page, 'Policies');
     const policy = await unfold(page, 'New policy');
@@ -228,21 +192,10 @@ async function aStreamShowsItsHistory(page) {
     assert.match(await confirm(page, () => press(page, 'Delete')), /1 stored message/);
 }
 
-async function run(page, checks) {
-    for (const check of checks) {
-        await check(page).catch(async error => {
-            await page.screenshot({ path: `failed-${check.name}.png`, fullPage: true });
-            throw error;
-        });
-        step(check.name);
-    }
-}
-
 let passed = false;
 try {
     await run(await open(await startCluster()), [aHostIsCreatedByKeyboard, aUserGetsPermissionsAndLimits, theUserWorks,
-        aPolicyShowsItsPriceFirst, aFailingMessageIsSetAside, theTenantIsSavedAndRemoved, aStreamShowsItsHistory,
-        dispatchIsChosenAndSwitched]);
+        aPolicyShowsItsPriceFirst, aFailingMessageIsSetAside, theTenantIsSavedAndRemoved, aStreamShowsItsHistory]);
     assert.deepEqual(complaints, [], 'the browser complains about nothing');
     passed = true;
 } finally {

@@ -44,7 +44,7 @@ async function aMailboxIsExplained(page) {
 }
 
 async function aMailboxCanBeChanged(page) {
-    await page.locator('.settings').filter({ hasText: /ttl\s*90 min/ }).waitFor();
+    await page.locator('.settings').filter({ hasText: /ttl\s*90m/ }).waitFor();
     await page.getByLabel('Body').fill('<b>one scone</b>');
     await page.getByLabel('Key').fill('table-7');
     await page.getByLabel('Headers').fill('note=<i>warm</i>');
@@ -159,7 +159,7 @@ async function declaredNamesAreShownAndFound(page) {
     await press(page, 'Redrive');
     await page.getByText('Moved 1 message.').waitFor();
     await mailroom(...host, 'policy', 'set', 'short', '^dead', '--ttl', '1h');
-    await page.locator('.settings').filter({ hasText: /ttl\s*1 h \(policy short\)/, hasNotText: 'object' }).waitFor();
+    await page.locator('.settings').filter({ hasText: /ttl\s*1h \(policy short\)/, hasNotText: 'object' }).waitFor();
     await photograph(page, 'declared');
     for (const name of [queue, 'dead\u202e'])
         await mailroom(...host, 'mailbox', 'delete', name);
@@ -221,7 +221,7 @@ async function aUserSeesItsOwn(admins) {
     const page = await open(await createUser('ann', '--consume', 'vh.shop.*')), refused = [];
     page.on('response', reply => reply.status() === 403 && refused.push(reply.url()));
     await sentence(page, /^1 mailbox needs attention\. *$/);
-    assert.deepEqual(await page.locator('nav a, h2, .mailboxes a').allInnerTexts(), ['Overview', 'Exchanges', 'Mailboxes', LONG]);
+    assert.deepEqual(await page.locator('nav a, h2, .mailboxes a').allInnerTexts(), ['Overview', 'Mailboxes', 'Exchanges', 'Mailboxes', LONG]);
     await page.screenshot({ path: 'user.png' });
     await row(page, LONG).getByRole('link').click();
     await page.locator('.finding').waitFor();

@@ -3,3 +3,5 @@ test('dashboard', run_node, args: [meson.project_build_root(), 'dashboard'],
   suite: 'cluster', timeout: 240, env: cluster_env, depends: [mailroomd, mailroom_cli])
 test('dashboard_daily_work', run_node, args: [meson.project_build_root(), 'dashboard', 'daily_work.mjs'],
   suite: 'cluster', timeout: 240, env: cluster_env, depends: [mailroomd, mailroom_cli])
+test('dashboard_settings_and_traffic', run_node, args: [meson.project_build_root(), 'dashboard', 'settings_and_traffic.mjs'],
+  suite: 'cluster', timeout: 240, env: cluster_env, depends: [mailroomd, mailroom_cli])

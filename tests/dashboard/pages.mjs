@@ -2,7 +2,7 @@
 // Opens, reads and photographs pages of the dashboard.
 import assert from 'node:assert/strict';
 import { launch } from './browser.mjs';
-import { mailroom } from './nodes.mjs';
+import { mailroom, step } from './nodes.mjs';
 
 const WAIT_MS = 60000;
 const OPEN_MS = 180000; // the first page also waits for the start of the browser's own services
@@ -66,3 +66,36 @@ export async function photograph(page, title) {
 }
 
 export const visit = (page, place) => page.evaluate(hash => { location.hash = hash; }, String(new URLSearchParams(place)));
+export const follow = (page, name) => page.getByRole('link', { name, exact: true }).first().click();
+export const form = (page, name) => page.getByRole('form', { name, exact: true });
+export const section = (page, name) => page.getByRole('region', { name, exact: true });
+
+async function fill(within, fields) {
+    for (const [name, value] of Object.entries(fields)) {
+        const field = within.locator(`[name=${name}]`);
+        await (value === true ? field.check() : Array.isArray(value) ? field.selectOption(value) : field.fill(value));
+    }
+}
+
+export async function submit(within, fields, button, result) {
+    await fill(within, fields);
+    await press(within, button);
+    if (result)
+        await within.getByText(result).waitFor();
+}
+
+export async function unfold(page, label) {
+    const folded = page.locator('details.folded').filter({ hasText: label });
+    await folded.locator('summary').click();
+    return folded;
+}
+
+export async function run(page, checks) {
+    for (const check of checks) {
+        await check(page).catch(async error => {
+            await page.screenshot({ path: `failed-${check.name}.png`, fullPage: true });
+            throw error;
+        });
+        step(check.name);
+    }
+}

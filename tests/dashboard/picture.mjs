@@ -22,7 +22,9 @@ const clients = [];
 let browser;
 try {
     await mailroom('mailbox', 'create', 'orders.dead');
-    const publishers = [];
+    await mailroom('mailbox', 'create', 'clicks', '--stream', '--retain', '1h');
+    clients.push(background('consume', 'clicks', '--from', 'first'), background('publish', 'clicks', '--lines'));
+    const publishers = [{ input: clients.at(-1).stdin, rate: 150, owed: 0 }];
     for (const [name, [partitions, rate, consumers, ...options]] of Object.entries(work)) {
         await mailroom('mailbox', 'create', name, '--partitions', String(partitions), ...name === 'orders' ? ['--dead-letter', 'orders.dead'] : []);
         clients.push(...Array.from({ length: consumers }, () => background('consume', name, ...options)), background('publish', name, '--lines'));
@@ -47,7 +49,7 @@ try {
 }
 
 async function photograph() {
-    const page = await browser.newPage({ ignoreHTTPSErrors: true, viewport: { width: 1500, height: 1010 }, reducedMotion: 'reduce' });
+    const page = await browser.newPage({ ignoreHTTPSErrors: true, viewport: { width: 1500, height: 900 }, reducedMotion: 'reduce' });
     await page.goto(url);
     await page.locator('.timeline').waitFor();
     await page.screenshot({ path });

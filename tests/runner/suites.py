@@ -20,7 +20,7 @@ SELECTIONS = {'--all': ALL, '--default': DEFAULT, '--quick': ['unit', 'short-sim
 NODE_SUITES = ('cluster', 'system', 'manual')
 TAKE_LONG = ('system:installed', 'cluster:packages',  # these two compile or install
              'cluster:admin_port', 'cluster:changes', 'cluster:dashboard', 'cluster:dashboard_daily_work',
-             'cluster:dispatch', 'cluster:durability',
+             'cluster:dashboard_settings_and_traffic', 'cluster:dispatch', 'cluster:durability',
              'cluster:garbage', 'cluster:identity', 'cluster:monitoring', 'cluster:processes', 'cluster:quarantine',
              'cluster:sizes', 'cluster:small_disk', 'cluster:tls', 'cluster:upgrade', 'cluster:year',
              'cluster:collector', 'system:password_cores', 'system:amqp10_memory', 'system:fan_out_bytes',

@@ -30,7 +30,7 @@ const targetName = b => b.target_declared_name || b.target;
 const target = b => html`${b.to_exchange && 'Exchange '}<a href=${link({ [b.to_exchange ? 'exchange' : 'mailbox']: b.target })}><${Name} text=${targetName(b)} /></a>${
     b.target_vhost !== b.vhost && html` <span class="quiet">in <${Name} text=${b.target_vhost} /></span>`}`;
 
-const unbind = b => b.may_unbind && html`<${Action} label="Unbind" question=${printable(`Unbind ${targetName(b)} from ${exchangeName(b)}?`)}
+const unbind = b => b.may_unbind && html`<${Action} danger label="Unbind" question=${printable(`Unbind ${targetName(b)} from ${exchangeName(b)}?`)}
     run=${() => send('DELETE', api`bindings/${b.vhost}/e/${exchangeName(b)}/${b.to_exchange ? 'e' : 'q'}/${targetName(b)}/${b.properties_key}`)} />`;
 
 const columns = [['Exchange', exchangeLink, 'name'], ['Type', kind], ['Matches', matches, 'name'], ['Goes to', target, 'name'], ['Action', unbind]];

@@ -6,12 +6,18 @@ import { clock, rate } from './format.js';
 const SPAN_S_MIN = 180;
 
 // In rem, as all text: the page grows with the screen.
-const HEIGHT = 9.5, AXIS_TEXT = 0.75, X_SIZE = 1.6, Y_SIZE = 3.6;
+const AXIS_TEXT = 0.8, X_SIZE = 1.6, Y_SIZE = 4.2;
 
 const pixels = rem => rem * parseFloat(getComputedStyle(document.documentElement).fontSize);
 const dark = matchMedia('(prefers-color-scheme: dark)');
 
 const colour = name => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
+
+// The distances between the labels of an axis, without those that the format would round away.
+function stepsFor(format) {
+    const powers = Array.from({ length: 20 }, (_, i) => 10 ** (i - 4));
+    return powers.filter(power => format(power) !== format(2 * power)).flatMap(power => [power, 2 * power, 5 * power]);
+}
 
 // A thin vertical line at each failure, so that a dip explains itself.
 function markFailures(plot, times) {
@@ -40,18 +46,20 @@ class Chart extends Component {
         const grid = { stroke: colour('--line'), width: 1 };
         return {
             width: this.frame.clientWidth,
-            height: pixels(HEIGHT),
+            height: this.frame.clientHeight,
+            padding: [8, pixels(X_SIZE), 0, 0],
             legend: { show: false },
             cursor: { y: false, drag: { x: false, y: false }, points: { size: 7 } },
             scales: { x: { range: (plot, low, high) => [Math.min(this.start, high - SPAN_S_MIN), high] },
-                y: { range: (plot, low, high) => [0, high > 0 ? high * 1.15 : 1] } },
+                y: { range: (plot, low, high) => [0, high > 0 ? Math.max(high * 1.15, stepsFor(this.props.format)[0]) : 1] } },
             axes: [
                 { ...axis, grid: { show: false }, space: 80, incrs: [60, 120, 300, 600], size: pixels(X_SIZE),
                     values: (plot, splits) => splits.map(s => clock(s * 1000).slice(0, 5)) },
-                { ...axis, grid, size: pixels(Y_SIZE), space: 38, values: (plot, splits) => splits.map(this.props.format) },
+                { ...axis, grid, size: pixels(Y_SIZE), space: 18, incrs: stepsFor(this.props.format),
+                    values: (plot, splits) => splits.map(this.props.format) },
             ],
-            series: [{}, ...this.props.lines.map(line => ({
-                stroke: colour(line.colour), width: 2, points: { show: false },
+            series: [{}, ...this.props.lines.map((line, i) => ({
+                stroke: colour(line.colour), fill: i ? undefined : `${colour(line.colour)}1c`, width: 2, points: { show: false },
             }))],
             hooks: {
                 draw: [plot => markFailures(plot, this.props.marks)],
@@ -78,7 +86,7 @@ class Chart extends Component {
     componentDidMount() {
         this.draw();
         dark.addEventListener('change', this.draw);
-        this.resizes = new ResizeObserver(() => this.plot.setSize({ width: this.frame.clientWidth, height: pixels(HEIGHT) }));
+        this.resizes = new ResizeObserver(() => this.plot.setSize({ width: this.frame.clientWidth, height: this.frame.clientHeight }));
         this.resizes.observe(this.frame);
     }
 

@@ -71,13 +71,13 @@ function Actions({ x, may, feed }) {
     const name = exchangeName(x), path = api`exchanges/${x.vhost}/${name}`;
     const publishes = may.publish && !x.internal, deletes = may.manage && !builtIn.has(name);
     return (publishes || deletes) && html`<${Section} title="Actions" feed=${feed} body=${() => html`<div class="actions">
-        ${publishes && html`<${Action} label="Publish" run=${fields => publish(path, fields)}>
+        ${publishes && html`<${Action} title="Publish a message" label="Publish" run=${fields => publish(path, fields)}>
             <${Field} label="Routing key" name="key" />
             <label>Body<textarea name="body" rows="2" /></label>
             <${Lines} label="Headers" name="headers" />
             <${Lines} label="Properties" name="properties" example="content_type=text/plain" />
         <//>`}
-        ${deletes && html`<${Action} label="Delete" run=${() => send('DELETE', path).then(() => leave({ page: 'exchanges' }))}
+        ${deletes && html`<${Action} danger title="Delete the exchange" label="Delete" run=${() => send('DELETE', path).then(() => leave({ page: 'exchanges' }))}
             question=${`Delete the exchange ${queueText(name, { vhost: x.vhost })} with ${plural(x.bindings.length && feed.value.total, 'binding')}?`}>
             <p>Delete the exchange and its bindings. Queues keep their messages.</p><//>`}
     </div>`} />`;

@@ -1,35 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The forms that create, change and delete a mailbox. `may` is the reply of api/v1/rights.
-import { Action, Folded } from './action.js';
-import { Choice, Field, HostChoice, Lines, pairsOf, tableOf } from './fields.js';
+// The forms that publish, move and delete messages, and delete a mailbox. `may` is the reply of api/v1/rights.
+import { Action } from './action.js';
+import { Choice, Field, Lines, pairsOf } from './fields.js';
 import { plural, queueText } from './format.js';
 import { html } from './html.js';
 import { leave } from './place.js';
-import { api, expectMissing, post, send } from './request.js';
-
-const SWITCHABLE = ['round-robin', 'least-loaded'];
-
-// The cluster accepts an x-dispatch that has no effect, so the form checks the argument and the result.
-async function create({ vhost, name, type, dispatch, args }) {
-    const path = api`queues/${vhost}/${name}`;
-    const table = { ...type && { 'x-queue-type': type }, ...dispatch && { 'x-dispatch': dispatch }, ...tableOf(args) };
-    const mode = table['x-dispatch'];
-    if ('dispatch' in table || (mode !== undefined && !SWITCHABLE.includes(mode)))
-        throw new Error('Choose round-robin or least-loaded in the field Dispatch.');
-    await expectMissing(path);
-    await send('PUT', path, { durable: true, arguments: table });
-    if (mode && mode !== ((await send('GET', path)).mailroom_dispatch ?? 'round-robin'))
-        throw new Error(`Created, but not ${mode}: an operator policy, a single active consumer or an unfinished upgrade prevents that.`);
-    return 'Created.';
-}
-
-export const NewQueue = ({ hosts, place }) => hosts?.length > 0 && html`<${Folded} label="New queue"><${Action} label="Create" run=${create}>
-    <${Field} label="Name" name="name" required />
-    <${HostChoice} hosts=${hosts} place=${place} />
-    <${Choice} label="Type" name="type" options=${[['', "the virtual host's default"], 'classic', 'quorum', 'stream']} />
-    <${Choice} label="Dispatch" name="dispatch" options=${[['', "the policy's, or round-robin"], ...SWITCHABLE]} />
-    <${Lines} label="Arguments" name="args" example="x-max-length=1000" />
-<//><//>`;
+import { api, post, send } from './request.js';
 
 export const SetAside = ({ mailbox, subscription, place }) => html`<${Action} label="Set aside"
     run=${() => post(api`v1/mailboxes/${mailbox}/set-aside`, { subscription, place }).then(({ target }) => leave({ mailbox: target }))} />`;
@@ -37,13 +13,6 @@ export const SetAside = ({ mailbox, subscription, place }) => html`<${Action} la
 async function publish(path, { body, key, headers }) {
     await post(`${path}/publish`, { body, key, headers: pairsOf(headers).map(([name, value]) => ({ name, value })) });
     return 'Published.';
-}
-
-async function switchDispatch(path, { dispatch }) {
-    const { dispatch: inForce } = await post(`${path}/dispatch`, { dispatch });
-    if (inForce !== dispatch)
-        throw new Error(`Stored, but an operator policy keeps the mailbox ${inForce}.`);
-    return `Switched to ${dispatch}.`;
 }
 
 // The origins that the user agrees to trust, after reading them.
@@ -75,24 +44,25 @@ async function remove(path) {
 }
 
 export const Actions = ({ path, mailbox, may }) => html`<div class="actions">
-    ${may.publish && html`<${Action} label="Publish" run=${fields => publish(path, fields)}>
+    ${may.publish && html`<${Action} title="Publish a message" label="Publish" run=${fields => publish(path, fields)}>
         <label>Body<textarea name="body" rows="2" /></label>
         <${Field} label="Key" name="key" />
         <${Lines} label="Headers" name="headers" />
     <//>`}
-    ${may.redrive && html`<${Action} label="Redrive" run=${fields => redrive(path, mailbox.vhost, fields)}>
+    ${may.redrive && html`<${Action} title="Move messages" label="Redrive" run=${fields => redrive(path, mailbox.vhost, fields)}>
         <p>Move the waiting messages to another mailbox.</p>
         <${Field} label="Target" name="to" placeholder="where each one died" />
         <${Field} label="At most" name="most" type="number" min="1" max="100000" placeholder="100000" />
         <${Choice} label="Unverified origins" name="unverified" options=${[['', 'stay here'], ['ask', 'list them, then move']]} />
     <//>`}
-    ${may.manage && SWITCHABLE.includes(mailbox.dispatch) && html`<${Action} label="Switch dispatch" run=${fields => switchDispatch(path, fields)}>
-        <p>Change how consumers share the messages. They stay attached.</p>
-        <${Choice} label="Dispatch" name="dispatch" options=${SWITCHABLE} value=${mailbox.dispatch} />
-    <//>`}
-    ${may.drain && !mailbox.stream && html`<${Action} label="Purge" run=${() => post(`${path}/purge`).then(() => 'Purged.')}
+</div>`;
+
+export const DestructiveActions = ({ path, mailbox, may }) => html`<div class="actions">
+    ${may.drain && html`<${Action} danger title="Purge the messages" label="Purge" run=${() => post(`${path}/purge`).then(() => 'Purged.')}
         question=${`Delete all unsettled messages of ${queueText(mailbox.name, mailbox)}? This cannot be undone.`}>
         <p>Delete all unsettled messages, also scheduled and retained ones, and those being processed.</p>
     <//>`}
-    ${may.manage && html`<${Action} label="Delete" run=${() => remove(path)}><p>Delete the mailbox with its messages and bindings.</p><//>`}
+    ${may.manage && html`<${Action} danger title=${mailbox.stream ? 'Delete the stream' : 'Delete the mailbox'} label="Delete" run=${() => remove(path)}>
+        <p>Its messages, subscriptions and bindings are deleted too.</p>
+    <//>`}
 </div>`;

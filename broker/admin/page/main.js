@@ -5,7 +5,7 @@ import { connected, Feed, repliedAt } from './feed.js';
 import { clock, duration, Name, printable, Text } from './format.js';
 import { health } from './health.js';
 import { html, render } from './html.js';
-import { mailboxesPath } from './overview.js';
+import { mailboxesPath } from './mailbox_list.js';
 import { lists, pageAt } from './pages.js';
 import { go, link, place } from './place.js';
 import { address, logOut } from './request.js';
@@ -18,11 +18,13 @@ const feeds = {
     cluster: new Feed('api/v1/cluster', 1000),
     vhosts: new Feed('api/v1/vhosts', 15000),
     creates: new Feed('api/v1/rights', 15000),
+    settingsTable: new Feed('api/v1/settings', 600000),
 };
-const frame = ['mailboxes', 'node', 'cluster', 'vhosts', 'creates']; // the feeds of all pages
+const frame = ['mailboxes', 'node', 'cluster', 'vhosts', 'creates', 'settingsTable']; // the feeds of all pages
 
 // What the user may not see is not asked for: each refusal would be an event. Only a user with a name has logged in.
-const needs = { node: 'observe', cluster: 'observe', history: 'observe', events: 'sees_all', creates: 'name', rights: 'name' };
+const needs = { node: 'observe', cluster: 'observe', history: 'observe', events: 'sees_all', creates: 'name', rights: 'name',
+    settingsTable: 'name' };
 const has = right => !right || feeds.user.value?.[right];
 const permitted = name => has(needs[name]);
 
@@ -43,7 +45,7 @@ function point(name, path, every, stays) {
 // Returns the names of the page's own feeds.
 function follow() {
     const page = pageAt(at), own = Object.entries(page.feeds(at, feeds));
-    point('mailboxes', mailboxesPath(page === lists[0] ? at : { vhost: at.vhost, limit: 1 }), 0, true);
+    point('mailboxes', mailboxesPath(page.listsMailboxes ? at : { vhost: at.vhost, limit: 1 }), 0, true);
     for (const [name, wanted] of own)
         if (wanted)
             point(name, ...wanted);
@@ -102,6 +104,8 @@ function moved() {
     const main = document.querySelector('main'), elsewhere = identity(place()) !== identity(at);
     if (elsewhere && main?.contains(document.activeElement))
         main.focus(); // the focused element goes with its page
+    if (elsewhere)
+        scrollTo(0, 0);
     at = place();
     const own = follow();
     if (elsewhere)
@@ -155,7 +159,7 @@ function summary() {
 // Also offers those of the shown list: they may be new, or have no mailbox.
 function VirtualHosts() {
     const list = pageAt(at).page ?? 'mailboxes';
-    const others = feeds[list].value?.[list];
+    const others = feeds[list]?.value?.[list];
     const names = [...new Set([...feeds.vhosts.value?.vhosts ?? [], ...(others ?? []).map(x => x.vhost), at.vhost].filter(Boolean))];
     return (at.vhost || names.length > 1) && html`
         <select aria-label="Virtual host" value=${at.vhost ?? ''} onChange=${e => go({ ...!pageAt(at).subject && at, vhost: e.target.value || undefined, limit: undefined })}>
@@ -171,17 +175,19 @@ const Page = () => {
     document.title = `${level === 'ok' ? '' : '! '}${text} ${cluster ?? 'mailroom'}`;
     return html`
         <a class="skip" href="#main" onClick=${e => { e.preventDefault(); document.querySelector('main').focus(); }}>Skip to content</a>
-        <header class=${`health ${level}`}>
-            <div class="cluster">${cluster ? `Cluster ${cluster}` : 'mailroom'}${user && html`
-                <span>User <${Name} text=${user} /></span><${Action} label="Log out" run=${leaveSession} />`}</div>
+        <header class="bar">
+            <div class="brand"><img src=${address('icon.svg')} alt="" /><b>mailroom</b>${cluster && html`<span title="Cluster">${cluster}</span>`}</div>
+            <nav>${lists.filter(p => has(p.needs)).map(p => html`
+                <a href=${link({ page: p.page })} aria-current=${p.page === (page.under ?? page.page) ? 'page' : undefined}>${p.label}</a>`)}</nav>
+            ${user && html`<div class="login"><span title="User"><${Name} text=${user} /></span><${Action} label="Log out" run=${leaveSession} /></div>`}
+        </header>
+        <div class=${`health ${level} ${page === lists[0] ? 'large' : ''}`}>
             <p class="sentence" role="status"><i class="light" aria-hidden="true"></i><span>${
                 text.split(/(?<=\.) /).map(part => html`<span>${part}</span> `)}</span></p>
             ${more && html`<p class="details"><${Text} text=${more} /></p>`}
+            <${VirtualHosts} />
             ${notes.map(note => html`<p class="details warning"><${Text} text=${note} /></p>`)}
-        </header>
-        <nav>${lists.filter(p => has(p.needs)).map(p => html`
-            <a href=${link({ page: p.page })} aria-current=${p === page ? 'page' : undefined}>${p.label}</a>`)}
-            <${VirtualHosts} /></nav>
+        </div>
         <main tabindex="-1">${has(page.needs) && html`<${page.Shown} key=${identity(at)} feeds=${feeds} place=${at} />`}</main>`;
 };
 

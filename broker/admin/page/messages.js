@@ -105,11 +105,12 @@ class Whole extends Component {
     });
 
     componentDidMount() {
+        this.card.scrollIntoView({ block: 'nearest' }); // the link may be a screen away
         this.show(1);
     }
 
     render({ back, children }, { message: m, at, body, binary, shown, factor, busy, error }) {
-        return html`<article class="card message">
+        return html`<article class="card message" ref=${element => { this.card = element; }}>
             <header><h3>Message ${m && html`${number(m)} <span class="quiet">as it was at ${clock(at)}</span>`}</h3>
                 <a href=${back}>Back to the list</a></header>
             ${error && html`<p class="failed" role="alert"><${Text} text=${error} /></p>`}
@@ -146,9 +147,9 @@ const columns = place => [
     ['Beginning', m => html`<div class=${m.deaths.length ? 'line' : ''}><${Text} text=${cut(m.body ?? 'Not text')} /></div>`, 'name'],
 ];
 
-const List = ({ place, page: { messages, next } }) => html`
+const List = ({ place, verb, page: { messages, next } }) => html`
     <${Table} caption="Messages" columns=${columns(place)} rows=${messages} id=${m => m.place}
-        empty=${place.from ? 'No further message waits.' : 'No message waits.'} />
+        empty=${place.from ? `No further message ${verb}.` : `No message ${verb}.`} />
     ${(place.from || next) && html`<p class="more">
         ${place.from && html`<a href=${link({ ...place, from: undefined })}>First page</a>`}
         ${next && html`<a href=${link({ ...place, from: next })}>Next page</a>`}</p>`}`;
@@ -167,5 +168,5 @@ export const Messages = ({ feed, may, ...which }) => {
     return html`<${Section} title="Messages" feed=${feed} aside=${html`<${Which} ...${which} />`} body=${() => (place.message
         ? html`<${Whole} key=${path()} path=${path} name=${`${place.mailbox}-${place.message}.bin`} back=${link({ ...place, message: undefined })}>
             ${may.set_aside && subscription && !which.stream && html`<${SetAside} mailbox=${place.mailbox} subscription=${subscription} place=${place.message} />`}<//>`
-        : html`<${List} place=${place} page=${feed.value} />`)} />`;
+        : html`<${List} place=${place} verb=${which.stream && subscription === 'default' ? 'is retained' : 'waits'} page=${feed.value} />`)} />`;
 };

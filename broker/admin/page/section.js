@@ -21,8 +21,9 @@ export const Search = ({ place, what }) => html`
         value=${place.search ?? ''} onInput=${e => go({ ...place, search: e.target.value || undefined, limit: undefined })} />`;
 
 // The heading of the page of one object, and the page if the object is there.
-export function Subject({ kind, name, vhost, remark, feed, missing, children }) {
+export function Subject({ kind, name, vhost, remark, feed, missing, aside, children }) {
     const gone = { NOT_FOUND: `There is no ${kind} with this name (any more).`, DENIED: `You may not see this ${kind}.` }[missing ? 'NOT_FOUND' : feed.error?.code];
-    return html`<h1 class="name"><${Name} text=${name} /><${Host} vhost=${vhost} />${remark && html` <span class="quiet">${remark}</span>`}</h1>
+    return html`<div class="subject"><h1 class="name"><${Name} text=${name} /><${Host} vhost=${vhost} />${remark && html` <span class="quiet">${remark}</span>`}</h1>
+            ${!gone && aside}</div>
         ${gone ? html`<p class="finding card warn">${gone}</p>` : children}`;
 }

@@ -2,15 +2,40 @@
 // A table whose headings are aligned like their values. In a narrow window, each row becomes a card.
 import { count, Text } from './format.js';
 import { html } from './html.js';
-import { query } from './place.js';
+import { go, query } from './place.js';
 
 const safe = value => (typeof value === 'string' ? html`<${Text} text=${value} />` : value);
 
-// columns: [label, row => cell, class]; the first one names the row. Only cells of the class "name" wrap.
-export const Table = ({ caption, columns, rows, id, empty }) => rows.length === 0 ? html`<p class="empty">${empty}</p>` : html`
+const directionOf = (place, natural) => ({ asc: 'ascending', desc: 'descending' })[place.order] ?? natural;
+
+// A heading that puts `sort` into the address. A second click reverses the `natural` direction.
+export function SortHeading({ label, sort, natural, kind, place }) {
+    const direction = place.sort === sort ? directionOf(place, natural) : undefined;
+    const reversed = natural === 'ascending' ? 'desc' : 'asc';
+    return html`<th scope="col" class=${kind} aria-sort=${direction}>
+        <button onClick=${() => go({ ...place, sort, order: direction === natural ? reversed : undefined })}>${label}</button></th>`;
+}
+
+const naturalFor = kind => (kind === 'number' ? 'descending' : 'ascending');
+const collator = new Intl.Collator('en', { numeric: true });
+
+// Returns the rows in the order that the address names.
+export function sorted(rows, columns, place) {
+    const [, , kind, field] = columns.find(column => column[3] === place.sort) ?? [];
+    const sign = directionOf(place, naturalFor(kind)) === 'ascending' ? 1 : -1;
+    const compare = kind === 'number' ? (a, b) => (a ?? -1) - (b ?? -1) : collator.compare;
+    return rows.toSorted((a, b) => sign * compare(a[field], b[field]));
+}
+
+const heading = place => ([label, , kind, field]) => (field
+    ? html`<${SortHeading} label=${label} sort=${field} natural=${naturalFor(kind)} kind=${kind} place=${place} />`
+    : html`<th scope="col" class=${kind}>${label}</th>`);
+
+// columns: [label, row => cell, class, field to sort by]; the first one names the row. Only cells of the class "name" wrap.
+export const Table = ({ caption, columns, rows, id, empty, place }) => rows.length === 0 ? html`<p class="empty">${empty}</p>` : html`
     <table class="details card">
         <caption class="hidden">${caption}</caption>
-        <thead><tr>${columns.map(([label, , kind]) => html`<th scope="col" class=${kind}>${label}</th>`)}</tr></thead>
+        <thead><tr>${columns.map(heading(place))}</tr></thead>
         <tbody>${rows.map((row, n) => html`<tr key=${id ? id(row) : n}>${columns.map(([label, cell, kind], i) => html`
             <${i ? 'td' : 'th'} scope=${i ? undefined : 'row'} data-label=${label} class=${kind}><div>${safe(cell(row))}</div><//>`)}
         </tr>`)}</tbody>

@@ -3,6 +3,7 @@
 import { nodeNow } from './feed.js';
 import { clock, Host, Name, Text } from './format.js';
 import { html } from './html.js';
+import { Section } from './section.js';
 
 const DAY_MS = 86400000;
 const levels = { error: 'bad', warn: 'warn' };
@@ -24,10 +25,18 @@ function About({ event: { queue, exchange, vhost, subject } }) {
         ? html` (${queue ? 'queue' : 'exchange'} <${Name} text=${name} /><${Host} vhost=${vhost} />)` : null;
 }
 
-export const Timeline = ({ events }) => events.length === 0 ? html`<p class="empty">Nothing has happened yet.</p>` : html`
+const Timeline = ({ events }) => events.length === 0 ? html`<p class="empty">Nothing has happened yet.</p>` : html`
     <ol class="timeline card">${events.toReversed().map(e => html`
         <li key=${`${e.node} ${e.time} ${e.text}`} class=${levels[e.level] ?? ''}>
             <time datetime=${e.time} title=${new Date(e.time).toLocaleString('en-GB')}>${when(e.time)}</time>
             <p><${Text} text=${e.text ?? ''} /><${About} event=${e} /><span class="quiet"> ${e.node}, ${e.process}</span></p>
         </li>`)}
     </ol>`;
+
+// Events about nodes belong to every virtual host.
+const eventsIn = (vhost, events) => events.filter(e => !vhost || !e.vhost || e.vhost === vhost);
+
+export const eventsFeed = ['api/v1/events?limit=100', 5000];
+
+export const Events = ({ feed, vhost }) => html`<${Section} title="Events" feed=${feed}
+    body=${() => html`<${Timeline} events=${eventsIn(vhost, feed.value.events)} />`} />`;

@@ -80,7 +80,7 @@ export const userPage = {
                     run=${fields => send('PUT', feed.path, bodyOf(fields, feed.value.tags)).then(() => 'Saved.')}>
                     <${UserFields} user=${feed.value} /><//>
                 <${Limits} feed=${userLimits} labels=${{ 'max-connections': 'Connections', 'max-channels': 'Channels' }} />
-                <${Action} title="Delete the user" label="Delete" question=${`Delete ${own ? 'your own' : 'the'} user ${printable(place.user)}?`}
+                <${Action} danger title="Delete the user" label="Delete" question=${`Delete ${own ? 'your own' : 'the'} user ${printable(place.user)}?`}
                     run=${() => send('DELETE', feed.path).then(() => leave({ page: 'users' }))}><p>Its connections are closed.</p><//>
             </div>`} />
         <//>`;

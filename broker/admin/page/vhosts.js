@@ -55,7 +55,7 @@ export const hostPage = {
                 <${HostFields} host=${feed.value} /><//>
             <${Limits} feed=${hostLimits} labels=${limitLabels} />
             <${Download} path=${api`definitions/${place.host}`} />
-            ${place.host !== '/' && html`<${Priced} title="Delete the virtual host" label="Delete" destroys change=${() => ['DELETE', feed.path]}
+            ${place.host !== '/' && html`<${Priced} danger title="Delete the virtual host" label="Delete" destroys change=${() => ['DELETE', feed.path]}
                 done=${() => leave({ page: 'hosts', vhost: undefined })}>
                 <p>Its queues, messages, exchanges, policies and permissions go with it.</p><//>`}
         </div>`} />
