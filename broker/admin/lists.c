@@ -183,7 +183,6 @@ json_t *lists_connections(const struct call *c, mr_error *error) {
     if (mr_connections(c->client, http_argument(c->request, "node"), API_CALL_MS, &list, error) != MR_OK)
         return NULL;
     json_t *json = json_connections(list);
-    bool sees_targets = access_allows(c->client, MAY_SEE_ALL, "");
     for (size_t i = 0; i < list->count; i++) {
         const struct listed_connection *one = (const struct listed_connection *)list->connections[i];
         if (!one->counted_at)
@@ -191,8 +190,7 @@ json_t *lists_connections(const struct call *c, mr_error *error) {
         json_t *traffic = json_pack(
             "{s:o, s:I, s:I, s:I}", "at", json_time(one->counted_at), "published", (json_int_t)one->published,
             "published_bytes", (json_int_t)one->published_bytes, "delivered", (json_int_t)one->delivered);
-        if (sees_targets)
-            set_target(traffic, one);
+        set_target(traffic, one);
         json_object_set_new(json_array_get(json_object_get(json, "connections"), i), "traffic", traffic);
     }
     mr_info_free(list);

@@ -81,6 +81,13 @@ static void hide_other_counts(const struct session *s, Mr__Census *m) {
     m->n_items = kept;
 }
 
+static void hide_targets(Mr__Connections *list) {
+    for (size_t i = 0; i < list->n_items; i++) {
+        list->items[i]->target = (char *)"";
+        list->items[i]->target_is_exchange = false;
+    }
+}
+
 void rewrite_response(const struct session *s, Mr__Response *m) {
     if (m->traffic)
         traffic_hide_others(s, m);
@@ -88,6 +95,8 @@ void rewrite_response(const struct session *s, Mr__Response *m) {
         hide_other_counts(s, m->census);
     if (m->what_case == MR__RESPONSE__WHAT_USERS && link_level(s->link) < LEVEL_SAFETY)
         hide_newer_rules(&m->users);
+    if (m->what_case == MR__RESPONSE__WHAT_CONNECTIONS && !rights_allow(s, MAY_SEE_ALL, ""))
+        hide_targets(m->connections);
     /* the text names nodes and mailboxes, and ids of operations can be guessed */
     if (m->what_case == MR__RESPONSE__WHAT_OPERATION_SHOW && !rights_allow(s, MAY_SEE_ALL, ""))
         m->operation_show->text = m->operation_show->state;
