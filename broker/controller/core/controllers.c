@@ -175,7 +175,7 @@ void controllers_name_taken(struct controller *c, const char *text) {
     const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
     const char *address = c->config->advertise_cluster.text;
     usec_t now = controller_now(c), wait = CONTROLLER_NAME_TAKEN_US + 3 * c->config->timeout;
-    if (now - c->name_taken_at > CONTROLLER_NAME_TAKEN_US)
+    if (!c->name_taken_at || now - c->name_taken_at > CONTROLLER_NAME_TAKEN_US)
         c->name_taken_since = now;
     c->name_taken_at = now;
     if (now - c->name_taken_since < wait)

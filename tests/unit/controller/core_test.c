@@ -201,6 +201,20 @@ Test(controller_core, a_node_can_reconnect_to_a_node_without_metadata) {
     world_free(w);
 }
 
+Test(controller_core, refusals_of_its_name_count_from_the_first_one_also_just_after_a_boot) {
+    struct world *w = world_new(2);
+    world_start(w, 0);
+    struct controller *c = &w->hosts[0].core;
+    usec_t first = CONTROLLER_NAME_TAKEN_US - USEC_MS;
+    usec_t wait = CONTROLLER_NAME_TAKEN_US + 3 * c->config->timeout;
+    for (w->now = first; w->now < first + wait; w->now += 100 * USEC_MS)
+        controllers_name_taken(c, "in use");
+    cr_expect_str_empty(w->hosts[0].failure);
+    controllers_name_taken(c, "in use");
+    cr_expect_str_not_empty(w->hosts[0].failure);
+    world_free(w);
+}
+
 /* Shards may wait before they reconnect to another shard. */
 Test(controller_core, shards_learn_at_once_that_another_shard_has_returned) {
     struct world *w = world_new(3);
