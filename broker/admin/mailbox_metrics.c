@@ -424,7 +424,7 @@ static void add_stream_counts(struct text *out, const struct mailbox_metrics *m)
     static const struct {
         const char *name, *help;
     } counts[] = {[APPENDED] = {"mailroom_mailbox_appended_messages_total", "messages published to a history"},
-                  [READ] = {"mailroom_mailbox_read_messages_total", "messages sent to readers"},
+                  [READ] = {"mailroom_mailbox_read_messages_total", "messages that readers have settled"},
                   [SKIPPED] = {"mailroom_mailbox_skipped_messages_total", "messages that readers lost to retention"}};
     struct best_rows *best = xcalloc(1, sizeof *best);
     for (const struct metered_mailbox *box = m->mailboxes; box; box = box->hh.next)

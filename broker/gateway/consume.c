@@ -29,6 +29,7 @@ enum { ATTACH_RANGES_MAX = FRAME_HEADER_BYTES_MAX / 48 };
 enum { SUBSCRIBE_RANGES_MAX = SESSION_HEADER_BYTES_MAX / 48 }; /* the same for the client library */
 
 #define TEXT_RECONNECTED "the consumer reconnected in another session"
+#define TEXT_NEEDS_READER ": read a stream with the flag MR_CONSUMER_READER, or name a subscription"
 #define SUBSCRIBE_WAIT_US (1 * USEC_S) /* for the leader, which may refuse a consumer */
 
 static ProtobufCBinaryData id_bytes(const uint8_t id[CONSUMER_ID_BYTES]) {
@@ -135,6 +136,7 @@ static void detach(struct gateway *g, struct consumer *c, bool clean) {
     m.clean = clean;
     m.planned = c->planned || g->stopping;
     m.unseen = c->unseen;
+    reader_report(g, c);
     for (size_t i = 0; box && i < box->partition_count; i++) {
         struct map_partition *p = box->partitions[i];
         struct shard_link *l = p ? shards_leader(g, p) : NULL;
@@ -445,6 +447,8 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
         return;
     }
     enum err code = map_missing(&s->gateway->map, name.mailbox, m->n_starts ? NULL : subscription, text);
+    if (code == ERR_NOT_FOUND && box && box->settings.stream && strcmp(subscription, "default") == 0)
+        snprintf(text, sizeof text, TEXT_NO_SUBSCRIPTION TEXT_NEEDS_READER, box->name, "default");
     if (!code && m->mailbox_id && m->mailbox_id != box->id) { /* its settlements would hit other messages */
         code = map_lacks(&s->gateway->map);
         snprintf(text, sizeof text, TEXT_MAILBOX_DELETED);

@@ -61,6 +61,7 @@ void reader_fill_attach(const struct consumer *c, uint32_t partition, Mr__Attach
     m->start = start;
     m->newcomer = !s->resolved;
     m->n_held = 0;
+    m->reports_progress = true;
 }
 
 void reader_fill_subscribed(const struct consumer *c, Mr__Subscribed *m) {
@@ -73,14 +74,23 @@ void reader_fill_subscribed(const struct consumer *c, Mr__Subscribed *m) {
     }
 }
 
-static void report_unsettled(struct gateway *g, struct consumer *c) {
+void reader_report(struct gateway *g, struct consumer *c) {
+    if (!c->report_due)
+        return;
     c->report_due = false;
     for (uint32_t i = 0; i < c->group->partitions; i++) {
         struct part *part = &c->parts[i];
-        uint32_t before = part->reported_unacked;
-        part->reported_unacked = (uint32_t)unacked_total(&part->unacked);
-        if (part->state == PART_ATTACHED && (before || part->reported_unacked))
-            consume_lend(g, part, NEW(lend, .more = 0));
+        bool has_news = part->settled || part->unacked.count || part->reported_unacked;
+        if (part->state != PART_ATTACHED || !has_news)
+            continue;
+        Mr__ReaderProgress progress = MR__READER_PROGRESS__INIT;
+        progress.settled = part->settled;
+        progress.unsettled = unacked_total(&part->unacked);
+        progress.oldest = progress.unsettled ? unacked_at(&part->unacked, 0)->first : 0;
+        if (!consume_lend(g, part, NEW(lend, .progress = &progress)))
+            continue;
+        part->settled = 0;
+        part->reported_unacked = progress.unsettled > 0;
     }
 }
 
@@ -90,7 +100,7 @@ static void on_reports_due(struct loop_timer *timer) {
     for (size_t i = 0; i < due->count; i++) {
         struct consumer *c = consumers_numbered(&g->consumers, due->consumers[i]);
         if (c)
-            report_unsettled(g, c);
+            reader_report(g, c);
     }
     due->count = 0;
 }
@@ -112,8 +122,11 @@ void reader_settle(struct session *s, const Mr__Settle *m, struct consumer *c,
     uint8_t *results = xmalloc(m->n_items + 1);
     for (size_t i = 0; i < m->n_items; i++) {
         results[i] = SETTLEMENT_DONE;
-        if (settlement_ends(items[i].kind))
-            consumer_settled(&s->gateway->consumers, c, items[i].partition, &items[i].range);
+        if (!settlement_ends(items[i].kind))
+            continue;
+        uint64_t count = consumer_settled(&s->gateway->consumers, c, items[i].partition, &items[i].range);
+        if (!items[i].unseen)
+            c->parts[items[i].partition].settled += (uint32_t)count;
     }
     reader_report_later(s->gateway, c);
     SEND(s->link, settled, .request = m->request, .results = {m->n_items, results});

@@ -49,8 +49,8 @@ struct mailbox_reader {
         usec_t next_report;
     } skips;
     uint32_t credit, total_credit, drains;
-    uint32_t unsettled; /* as its gateway has last reported */
-    bool started, passive, keeps_credit, announced;
+    uint64_t unsettled, oldest_unsettled; /* as its gateway has last reported */
+    bool started, passive, keeps_credit, announced, reports_progress;
     char *client, *host, *user;
 };
 
@@ -165,6 +165,7 @@ enum err readers_attach(struct mailbox *m, const struct reader_attach *a, usec_t
                                  .attached_at = now,
                                  .skips = skips,
                                  .passive = a->passive,
+                                 .reports_progress = a->reports_progress,
                                  .total_credit = a->total_credit,
                                  .client = xstrdup(a->client),
                                  .host = xstrdup(a->host),
@@ -204,7 +205,18 @@ void readers_free(struct dispatcher *d) {
     free(d->readers);
 }
 
-/* ---- lag and skipped messages ---- */
+/* ---- progress, lag and skipped messages ---- */
+
+static void count_read(struct readers *all, struct mailbox_reader *r, uint64_t count) {
+    r->delivered += count;
+    all->delivered += count;
+}
+
+void readers_progress(struct mailbox *m, struct mailbox_reader *r, struct reader_progress progress) {
+    count_read(m->dispatcher->readers, r, progress.settled);
+    r->unsettled = progress.unsettled;
+    r->oldest_unsettled = progress.oldest;
+}
 
 static uint64_t first_stored(const struct ledger *l) {
     const struct stored_batch *oldest = batches_from(&l->batches, 0);
@@ -237,7 +249,7 @@ static struct consumer_stats stats_of(const struct ledger *l, const struct mailb
                                    .user = r->user,
                                    .credit = r->total_credit,
                                    .delivered = r->delivered,
-                                   .position = r->from - MIN(r->unsettled, r->from % GENERATION_OFFSETS),
+                                   .position = r->unsettled ? r->oldest_unsettled : r->from,
                                    .lag = lag_of(l, r),
                                    .skipped = r->skips.messages};
 }
@@ -369,7 +381,6 @@ void readers_lend(struct mailbox *m, struct mailbox_reader *r, struct reader_cre
     }
     if (cancels && r->credit)
         return_credit(d, r);
-    r->unsettled = credit.unsettled;
     r->drains += (credit.terms & LEND_DRAIN) != 0;
     r->total_credit = credit.total ? credit.total : r->total_credit;
     if (credit.more) {
@@ -471,8 +482,8 @@ static size_t visit(struct dispatcher *d, struct mailbox_reader *r, const struct
     r->from = r->position = first + count;
     r->credit -= count;
     r->credit_bytes -= bytes;
-    r->delivered += count;
-    d->readers->delivered += count;
+    if (!r->reports_progress)
+        count_read(d->readers, r, count);
     d->mailbox->delivered += count;
     d->mailbox->traffic_bytes += bytes;
     if (r->from == batch_end(b))

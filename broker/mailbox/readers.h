@@ -32,7 +32,8 @@ struct reader_attach {
     struct consumer_id id, owner;
     struct mailbox_place place;
     struct reader_start start;
-    bool passive; /* as in consumer_role */
+    bool passive;          /* as in consumer_role */
+    bool reports_progress; /* false: each message counts as read when it is sent */
     uint32_t total_credit;
     const char *client, *host, *user; /* copied */
 };
@@ -48,7 +49,6 @@ void readers_detach(struct mailbox *m, struct mailbox_reader *r, usec_t now, str
 struct reader_credit { /* see mailbox_lend, mailbox_lend_terms and mailbox_total_credit */
     uint32_t more, message_bytes, total;
     unsigned terms;
-    uint32_t unsettled; /* only for statistics */
 };
 void readers_lend(struct mailbox *m, struct mailbox_reader *r, struct reader_credit credit, usec_t now,
                   struct mailbox_effects *fx);
@@ -62,6 +62,11 @@ size_t readers_memory(const struct mailbox *m);
 size_t readers_count(const struct mailbox *m); /* without the passive ones */
 /* Statistics of the next reader after *at (NULL: the first), which becomes *at. False: there is none. */
 bool readers_stats(const struct mailbox *m, const struct mailbox_reader **at, struct consumer_stats *out);
+
+struct reader_progress { /* see ReaderProgress in local.proto */
+    uint64_t settled, unsettled, oldest;
+};
+void readers_progress(struct mailbox *m, struct mailbox_reader *r, struct reader_progress progress);
 
 struct stream_traffic { /* see StreamTraffic in client.proto */
     uint64_t appended, read, skipped, lag;

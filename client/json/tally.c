@@ -60,8 +60,11 @@ static void add_stream_rates(struct tally_mailbox *m, struct tally_sums now, str
                              double seconds) {
     if (now.of_partitions != then.of_partitions)
         m->published_per_s = NAN;
-    if (!now.of_partitions || !then.of_partitions)
+    if (!now.of_partitions || !then.of_partitions) {
+        if (m->stats->stream && !m->stats->subscriptions_count) /* nothing has counted its traffic */
+            m->published_per_s = m->delivered_per_s = m->acked_per_s = NAN;
         return;
+    }
     uint64_t stored = m->stats->messages + m->stats->retained;
     if (!then.published && stored && now.published > stored) /* a restored history begins above offset 0 */
         m->published_per_s = rate(stored, 0, seconds);
@@ -78,7 +81,8 @@ static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const stru
     struct tally_mailbox m = {
         .stats = stats, .published_per_s = NAN, .delivered_per_s = NAN, .acked_per_s = NAN};
     m.consumers = stats->readers_count;
-    m.reader_lag = shown_mailbox_of(stats)->traffic.lag;
+    const struct shown_traffic *traffic = &shown_mailbox_of(stats)->traffic;
+    m.reader_lag = stats->readers_count && !traffic->known ? NAN : (double)traffic->lag;
     for (size_t i = 0; i < stats->subscriptions_count; i++) {
         const mr_subscription_stats *s = stats->subscriptions[i];
         m.ready += s->ready;

@@ -11,8 +11,9 @@
 struct tally_mailbox {
     const mr_mailbox_stats *stats;
     double published_per_s, delivered_per_s, acked_per_s; /* NAN: unknown */
-    double read_per_s; /* the readers' part of the last two; a reader has nothing to settle */
-    uint64_t ready, unacked, consumers, reader_lag;
+    double read_per_s; /* the readers' part of the last two */
+    double reader_lag; /* NAN: unknown */
+    uint64_t ready, unacked, consumers;
     int64_t oldest_us;
 };
 

@@ -31,12 +31,13 @@ class Case(harness.Case):
     def partition(self, **options):
         return self.node.json('mailbox show', self.name, **options)['partitions'][0]
 
-    def stalled_reader(self):
-        """Takes one message, and never settles it."""
+    def stalled_reader(self, count=1):
+        """Takes messages, and never settles them."""
         connection = self.enterContext(self.node.pika(client_properties={'connection_name': 'snail'}))
         channel = connection.channel()
-        channel.basic_qos(prefetch_count=1)
-        next(channel.consume(self.name, arguments={OFFSET: 'first'}))
+        channel.basic_qos(prefetch_count=count)
+        for _ in range(count):
+            next(channel.consume(self.name, arguments={OFFSET: 'first'}))
         return channel
 
     def findings(self):
@@ -96,11 +97,36 @@ class Traffic(Case):
         self.do('mailbox create @ --stream')
         self.publish(10)
         channel = self.stalled_reader()
-        self.await_reader(client='snail', offset=0, lag=10, skipped=0)
+        self.await_reader(client='snail', offset=0, lag=10, skipped=0, delivered=0)
         channel.basic_ack(1)
-        self.await_reader(offset=1, lag=9)
+        self.await_reader(offset=1, lag=9, delivered=1)
         self.assertRegex(self.do('mailbox show @').stdout, 'snail .*offset 1, lag 9')
         self.assertRegex(self.findings()['reader-behind'], 'snail .*lags by 9')
+
+    def test_messages_that_were_only_fetched_ahead_are_not_read(self):
+        self.do('mailbox create @ --stream')
+        self.publish(100)
+        self.do('consume @ --from first --count 3')
+        self.assertEqual(self.partition()['read'], 3)
+        self.stalled_reader().close()
+        until(lambda: self.partition()['read'] > 3, 'the message that the reader got')
+        self.assertIn(self.partition()['read'], (4, 5))  # pika's rejection of the first may bring a second
+
+    def test_the_offset_stays_before_a_gap(self):
+        self.do('mailbox create @ --stream')
+        self.publish(15_000)
+        channel = self.stalled_reader(3000)
+        self.do('mailbox update @ --retain 1ms --yes')
+        until(lambda: not self.partition()['retained'], 'an empty stream')
+        self.do('mailbox update @ --retain 1h')
+        until(lambda: self.do('publish @ last') and self.partition()['retained'], 'the longer retention')
+        channel.basic_ack(3000, multiple=True)  # the node fetches from beyond the gap
+        self.await_reader(offset=3000)
+
+    def test_a_plain_consumer_learns_how_to_read(self):
+        self.do('mailbox create @ --stream')
+        refusal = self.node.cli(f'consume {self.name} --subscription default', check=False)
+        self.assertRegex(refusal.stderr, "has no subscription 'default': .*MR_CONSUMER_READER")
 
     def test_a_reader_of_amqp_10(self):
         self.do('mailbox create @ --stream')
@@ -121,7 +147,9 @@ class Traffic(Case):
         channel = self.stalled_reader()
         self.do('mailbox update @ --retain 1ms --yes')
         until(lambda: not self.partition()['retained'], 'an empty stream')
-        lost = count - self.partition()['read']
+        until(lambda: (p := self.partition())['reader_lag'] + p['skipped'] == count, 'each message held or lost')
+        lost = self.partition()['skipped']
+        self.assertGreater(lost, 0)
         self.await_reader(skipped=lost)
         self.assertRegex(self.findings()['reader-overtaken'], f'snail .*has skipped {lost}')
         self.assertRegex(self.do('top --once --every 500ms').stdout, rf'(?s)LAG +SKIPPED.* 1 +\d+ +{lost} ')
@@ -214,6 +242,9 @@ class EarlierLeader(Case):
         reader, = self.partition()['reader_list']
         self.assertEqual((reader['client'][:5], reader['lag']), ('snail', None))
         self.assertNotIn('skipped', self.top())
+        self.do(f'subscription delete {self.name} billing')
+        until(lambda: self.top()['published_per_s'] is None, 'an unknown rate')
+        self.do(f'subscription create {self.name} billing')
         channel.close()
         self.cluster.leader(self.name).kill()
         until(lambda: [q['state'] for q in self.queues().values()] == ['down'] * 2, 'stream and subscription as down')

@@ -89,7 +89,8 @@ struct part {
     uint64_t want;               /* messages for which credit is still to be lent */
     uint32_t last_want;          /* the value that `want` was last set to; 0: the partition has enough */
     struct unacked unacked;
-    uint32_t reported_unacked; /* of a reader: see Lend.unsettled */
+    uint32_t settled;      /* by a reader, since its last ReaderProgress */
+    bool reported_unacked; /* that report had unsettled messages */
     uint32_t guessed; /* messages that the leader is likely to deliver: see favourites.h */
     uint32_t drains; /* Lend.drain without a reply */
     bool keeps;      /* the leader keeps the lent credit */

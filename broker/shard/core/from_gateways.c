@@ -163,6 +163,7 @@ static void attach_reader(struct shard_link *l, struct hosted_partition *h, cons
                               .owner = owner,
                               .place = {l->id, m->connection},
                               .start = {m->start->from, !m->newcomer, m->start->value, m->start->epoch},
+                              .reports_progress = m->reports_progress,
                               .passive = m->passive,
                               .total_credit = m->total_credit,
                               .client = m->client,
@@ -284,9 +285,13 @@ static void on_lend(struct shard_link *l, struct hosted_partition *h, const void
     terms |= m->keep ? LEND_KEEP : m->more ? LEND_RETURN : 0;
     uint32_t message_bytes = m->message_bytes ? m->message_bytes : MAILBOX_MESSAGE_BYTES_ANY;
     struct mailbox_reader *reader = reader_here(l, h, &m->consumer_id, m->subscription);
+    const Mr__ReaderProgress *progress = m->progress;
+    if (reader && progress)
+        readers_progress(h->partition->mailbox, reader,
+                         (struct reader_progress){progress->settled, progress->unsettled, progress->oldest});
     if (reader)
         readers_lend(h->partition->mailbox, reader,
-                     (struct reader_credit){m->more, message_bytes, m->total_credit, terms, m->unsettled},
+                     (struct reader_credit){m->more, message_bytes, m->total_credit, terms},
                      shard_now(l->shard), &h->partition->mailbox_effects);
     if (reader || !attached_here(l, h, &m->consumer_id, m->subscription, &id))
         return;
