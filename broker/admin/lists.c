@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/lists.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -53,6 +54,21 @@ json_t *lists_vhosts(const struct call *c, mr_error *error) {
 
 /* ---- mailboxes ---- */
 
+/* If the text is STREAM/NAME of a subscription, or its start up to the slash at least, returns STREAM. */
+static const char *stream_searched(const mr_stats *stats, const char *text) {
+    char queue[2 * ROUTE_NAME_BYTES];
+    for (size_t i = 0; i < stats->count; i++) {
+        const mr_mailbox_stats *m = stats->mailboxes[i];
+        const char *stream = m->name + route_prefix_size(m->name);
+        for (size_t k = 0; m->stream && k < m->subscriptions_count; k++) {
+            snprintf(queue, sizeof queue, "%s/%s", stream, m->subscriptions[k]->name);
+            if (strcasestr(queue, text) == queue)
+                return stream;
+        }
+    }
+    return text;
+}
+
 json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const struct tally_marks *before,
                         double seconds, mr_error *error) {
     struct tally_query query = {http_argument(c->request, "sort"), http_argument(c->request, "order"),
@@ -61,6 +77,8 @@ json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const struc
     struct host_filter host = {http_argument(c->request, "vhost")};
     if (!query.limit)
         return call_invalid(error, "limit", "1 to 10000");
+    if (query.search && strchr(query.search, '/'))
+        query.search = stream_searched(stats, query.search);
     const mr_mailbox_stats **items = xcalloc(stats->count + 1, sizeof(mr_mailbox_stats *));
     mr_stats kept = {.mailboxes = items, .complete = stats->complete};
     for (size_t i = 0; i < stats->count; i++)

@@ -91,6 +91,18 @@ static void list_subscriptions(struct inquiry *q, const mr_mailbox_list *all, co
     mr_info_free(list);
 }
 
+static json_t *exported_queue(struct inquiry *q, const mr_mailbox_info *m) {
+    const mr_settings *s = m->declared->own;
+    json_t *arguments = exported_arguments(m->declared);
+    return json_pack("{s:o, s:o, s:s, s:b, s:b, s:b, s:o, s:o*}", "name",
+                     json_name(route_queue_declared(m->name, s->declared_name)), "vhost",
+                     inquiry_vhost(q, m->name), "type",
+                     queue_type_name(internal_is_stream(m->declared), s->quorum), "durable",
+                     s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive",
+                     m->settings->owner[0] != 0, "arguments", arguments, "mailroom_settings",
+                     rabbitmq_queue_settings(m->name, m->declared, arguments));
+}
+
 static bool list_queues(struct inquiry *q) {
     const mr_mailbox_list *list;
     mr_mailboxes(q->by.client, list_budget_queues_ms(), &list, &q->by.error);
@@ -98,13 +110,7 @@ static bool list_queues(struct inquiry *q) {
         const mr_mailbox_info *m = list->mailboxes[i];
         const mr_settings *s = m->declared->own;
         if (inquiry_covers(q, m->name) && is_listed_queue(m->name, s->declared_name))
-            listing_add(q,
-                        json_pack("{s:o, s:o, s:s, s:b, s:b, s:b, s:o}", "name",
-                                  json_name(route_queue_declared(m->name, s->declared_name)), "vhost",
-                                  inquiry_vhost(q, m->name), "type",
-                                  queue_type_name(internal_is_stream(m->declared), s->quorum), "durable",
-                                  s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive",
-                                  m->settings->owner[0] != 0, "arguments", exported_arguments(m->declared)));
+            listing_add(q, exported_queue(q, m));
         if (internal_is_stream(m->declared) && inquiry_covers(q, m->name) && !q->by.error.code)
             list_subscriptions(q, list, m->name);
     }
@@ -164,7 +170,10 @@ static const struct section sections[] = {
     {"policies",
      policies_list,
      {"name", "pattern", "apply-to", "definition", "priority", "mailroom_settings"}},
-    {"queues", list_queues, {"name", "type", "durable", "auto_delete", "arguments"}, is_lasting_queue},
+    {"queues",
+     list_queues,
+     {"name", "type", "durable", "auto_delete", "arguments", "mailroom_settings"},
+     is_lasting_queue},
     {"exchanges",
      exchanges_list,
      {"name", "type", "durable", "auto_delete", "internal", "arguments"},

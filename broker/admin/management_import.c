@@ -145,9 +145,13 @@ static bool apply(struct inquiry *q, json_t *root, bool is_single) {
         json_object_set(q->object, "changes", r.changes);
         json_object_set(q->object, "not_carried_over", r.skipped);
         json_object_set(q->object, "left_out", r.left_out);
+        json_object_set_new(q->object, "warnings",
+                            q->policy_settings ? policy_settings_warnings(q, r.price)
+                                               : json_incref(r.warnings));
     } else if (code == MR_OK && (r.began || !is_single)) {
         log_notes(q, "not carried over", r.skipped);
         log_notes(q, "left out", r.left_out);
+        log_notes(q, "warning", r.warnings);
     }
     definitions_result_free(&r);
     document_free(&d);

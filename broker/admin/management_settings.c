@@ -9,10 +9,12 @@
 #include "admin/errors.h"
 #include "admin/provisioning.h"
 #include "admin/setting_texts.h"
+#include "client/definitions/policy_limits.h"
 #include "client/definitions/values.h"
 #include "client/json/declared.h"
 #include "client/json/policy.h"
 #include "client/lib/internal.h"
+#include "model/dead_letter_causes.h"
 
 /* ---- reading ---- */
 
@@ -61,6 +63,7 @@ static bool read_setting(struct inquiry *q, const struct setting *row, const cha
 static bool read_settings(struct inquiry *q, bool at_creation, struct mailbox_settings *s, uint32_t *fields) {
     json_t *texts = json_object_get(q->input, "settings"), *text;
     const char *label;
+    bool had_target = dead_letters_wanted(s);
     if (!json_is_object(texts))
         return inquiry_invalid(q, "wrong settings, expected a JSON object");
     json_object_foreach(texts, label, text) {
@@ -75,6 +78,11 @@ static bool read_settings(struct inquiry *q, bool at_creation, struct mailbox_se
             return false;
         *fields |= row->update;
     }
+    bool gets_target = !had_target && dead_letters_wanted(s);
+    if (gets_target && !(*fields & SETTINGS_DEAD_LETTER_ON) && causes_imply(s))
+        *fields |= SETTINGS_DEAD_LETTER_ON;
+    if (!s->retry_min != !s->retry_max || s->retry_min > s->retry_max)
+        return inquiry_invalid(q, "give both retry-min and retry-max, with retry-min at most retry-max");
     struct err_detail detail;
     if (settings_check(s, &detail) != ERR_OK)
         return inquiry_invalid(q, "%s", detail.text);
@@ -86,8 +94,9 @@ static bool read_settings(struct inquiry *q, bool at_creation, struct mailbox_se
 /* A form names a setting without the dashes that its option begins with. */
 static json_t *without_dashes(const char *warning) {
     struct text text = {0};
-    for (const char *option; (option = strstr(warning, "--")); warning = option + 2)
-        text_add(&text, "%.*s", (int)(option - warning), warning);
+    warning += strspn(warning, "-");
+    for (const char *option; (option = strstr(warning, " --")); warning = option + strlen(" --"))
+        text_add(&text, "%.*s ", (int)(option - warning), warning);
     text_add(&text, "%s", warning);
     json_t *json = json_stringn(text.data, text.size);
     text_free(&text);
@@ -238,6 +247,15 @@ static bool check_definition(struct inquiry *q, uint32_t own_fields) {
                                    key);
     }
     return true;
+}
+
+json_t *policy_settings_warnings(const struct inquiry *q, struct price *price) {
+    struct policy named;
+    policy_init(&named, q->vhost, q->path.parts[2], policy_path_is_of_operator(q));
+    json_t *warnings = policy_limit_warnings(price_outlook(price), &named);
+    for (size_t i = 0; i < json_array_size(warnings); i++)
+        json_array_set_new(warnings, i, without_dashes(json_string_value(json_array_get(warnings, i))));
+    return warnings;
 }
 
 /* Like policy_put. The policy keeps those of its own settings that the body does not name. */

@@ -31,6 +31,8 @@ management_route policies_list, operator_policies_list, policy_get, policy_put, 
 
 /* management_settings.c */
 management_route queue_settings_post, queue_settings_put, policy_settings_put;
+/* Returns the warnings about the request's policy, which the price includes. */
+json_t *policy_settings_warnings(const struct inquiry *q, struct price *price);
 
 /* management_limits.c */
 json_t *user_limits_json(const mr_user *u);

@@ -7,7 +7,9 @@
 #include "admin/api.h"
 #include "client/json/json.h"
 #include "client/lib/internal.h"
+#include "model/policies.h"
 #include "model/queue_arguments.h"
+#include "model/setting_notes.h"
 
 enum { HELP_BYTES = 512, WARNINGS_MAX = 20 };
 
@@ -51,8 +53,11 @@ json_t *setting_texts(const struct mailbox_settings *s, uint32_t fields) {
 /* ---- the table ---- */
 
 /* Returns the command line's help in one line. The option is left out, and so are the defaults, because a
- * queue has others. The end of a range has the help of its start. */
+ * queue has others. Some fields need other words than their option. */
 static json_t *help_of(const struct setting *row) {
+    if (row->update == SETTINGS_RETRY_BACKOFF)
+        return json_string(row->starts_range ? "the wait after the first failed delivery; needs retry-max"
+                                             : "the wait doubles after each further failure, up to this");
     char help[HELP_BYTES];
     size_t size = 0;
     const char *at = strstr(strstr(row->help[0] ? row->help : row[-1].help, "--"), "  ");
@@ -62,6 +67,10 @@ static json_t *help_of(const struct setting *row) {
         else if (*at != '\n' && strncmp(at, "  ", 2) != 0)
             help[size++] = *at;
     }
+    if (row->place.offset == offsetof(struct mailbox_settings, priorities))
+        return json_sprintf("%.*s; x-max-priority=4 means 5 here", (int)size, help);
+    if (row->update == SETTINGS_DEAD_LETTER_ON)
+        return json_sprintf("%.*s; a queue's new target gets both if this is empty", (int)size, help);
     return json_stringn(help, size);
 }
 
@@ -139,19 +148,6 @@ void warn_of_arguments(json_t *warnings, struct arguments all, bool stream) {
     }
 }
 
-/* Returns "policy NAME" or "operator policy NAME", or NULL if no policy decides the setting. */
-static json_t *origin_of(const struct setting *row, const struct declaration *d) {
-    char text[2 * ROUTE_NAME_BYTES];
-    for (int layer = POLICY_LAYERS; layer-- > 0;) {
-        if (!(d->policies[layer].fields & row->update))
-            continue;
-        snprintf(text, sizeof text, "%spolicy %.255s", layer == POLICY_OF_OPERATOR ? "operator " : "",
-                 d->policies[layer].name);
-        return json_name(text);
-    }
-    return NULL;
-}
-
 static bool is_shown(const struct setting *row, const struct mailbox_settings *s) {
     if (row->place.offset == offsetof(struct mailbox_settings, declared_name))
         return false; /* the page's title */
@@ -164,15 +160,19 @@ json_t *setting_texts_of_mailbox(const struct call *c, mr_error *error) {
         return NULL;
     const struct declaration d = internal_declaration(info->declared);
     struct mailbox_settings s = internal_in_force(info->declared);
+    s.overflow = settings_acting_overflow(&d, &s);
     json_t *in_force = json_object(), *origins = json_object(), *warnings = json_array();
     SETTINGS_FOREACH(row) {
         char label[SETTING_LABEL_BYTES];
         if (!is_shown(row, &s))
             continue;
         json_object_set_new(in_force, setting_label(row, label), text_of(row, &s));
-        json_t *origin = origin_of(row, &d);
-        if (origin)
-            json_object_set_new(origins, label, origin);
+        const struct setting_origin origin = setting_origin(row, &d);
+        if (!origin.kind)
+            continue;
+        char text[2 * ROUTE_NAME_BYTES];
+        snprintf(text, sizeof text, "%s %.255s", origin.kind, origin.name);
+        json_object_set_new(origins, label, json_name(text));
     }
     warn_of_arguments(warnings, d.arguments, s.stream);
     mr_info_free(info);

@@ -73,6 +73,7 @@ struct comparison arguments_compare(const char *prefix, struct arguments argumen
         settings_merge(&asked, &has, skipped);
         const char *changed = arguments_mismatch(&asked, &has);
         result.other_record = changed;
+        result.same_record = !changed;
         if (result.other_settings)
             result.differs = changed;
     }

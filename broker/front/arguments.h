@@ -24,6 +24,7 @@ struct comparison {
     const char *differs;
     bool other_settings; /* than the queue has now */
     bool other_record;   /* the queue is known to have been created with other settings */
+    bool same_record;    /* the queue is known to have been created with these */
 };
 
 /* wanted: the settings for `arguments`. skipped: the SETTINGS_* that may differ. */

@@ -17,6 +17,7 @@
 #include "client/lib/internal.h"
 #include "client/lib/proxy.h"
 #include "front/access.h"
+#include "model/dead_letter_causes.h"
 
 enum {
     DECLARE_ATTEMPTS = 8, /* others may create and delete the mailbox meanwhile */
@@ -407,6 +408,29 @@ static bool refuses_difference(const struct declarer *d, const struct queue_requ
     return rest.differs;
 }
 
+/* Some programs declare before each message, so only a new difference is stored. */
+static void store_ignored(struct declarer *d, const struct queue_mailbox *q,
+                          const struct mailbox_settings *wanted, const mr_resolved *found) {
+    const struct declaration stored = internal_declaration(found->declared);
+    if (!stored.has_ignored || arguments_mismatch(wanted, &stored.ignored))
+        proxy_note_ignored(d->client, q->mailbox, wanted, NOTE_MS);
+}
+
+/* Earlier releases accept such a declaration also in strict mode, so it is never refused. */
+static void report_ignored_causes(struct declarer *d, const struct queue_mailbox *q,
+                                  const struct mailbox_settings *wanted, const mr_resolved *found) {
+    const struct mailbox_settings in_force = internal_in_force(found->declared);
+    unsigned causes = causes_ignored(wanted, &in_force);
+    if (!causes)
+        return;
+    log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, q->mailbox,
+              "user '%s' declared queue '%s' with a dead-letter target, but dead-letter-on of mailbox %s "
+              "lacks '%s', so those messages are dropped",
+              d->user, q->name, q->mailbox, causes & DEAD_LETTER_ON_EXPIRED ? "expired" : "overflow");
+    counters_add(COUNTER_ignored_declarations, 1);
+    store_ignored(d, q, wanted, found);
+}
+
 static bool compare(struct declarer *d, const struct queue_request *r, const mr_resolved *found) {
     const struct queue_mailbox *q = &r->queue;
     if (q->subscription[0] && q->settings.stream)
@@ -428,6 +452,8 @@ static bool compare(struct declarer *d, const struct queue_request *r, const mr_
         arguments_compare(d->prefix, r->declaration.arguments, &wanted, found->declared, 0);
     const char *differs = result.differs;
     if (!differs) {
+        if (!result.same_record)
+            report_ignored_causes(d, q, &wanted, found);
         complete_record(d, r, found, result.other_record);
         return true;
     }
@@ -451,11 +477,8 @@ static bool compare(struct declarer *d, const struct queue_request *r, const mr_
               "durability %s",
               d->user, q->name, differs, q->mailbox, durability_name(q->settings.durability));
     counters_add(COUNTER_ignored_declarations, 1);
-    /* some programs declare before each message, so only a new difference is stored */
-    const struct declaration stored = internal_declaration(found->declared);
-    bool is_new = !stored.has_ignored || arguments_mismatch(&wanted, &stored.ignored);
-    if (result.other_settings && is_new)
-        proxy_note_ignored(d->client, q->mailbox, &wanted, NOTE_MS);
+    if (result.other_settings)
+        store_ignored(d, q, &wanted, found);
     complete_record(d, r, found, true);
     return true;
 }

@@ -44,7 +44,13 @@ static int create(struct cli *cli, char **argv) {
     if (internal_mailbox_create(cli->client, &creation, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
     const char *warnings[SETTINGS_WARNINGS_MAX];
-    size_t count = settings_warnings(&s.settings, s.fields, warnings);
+    struct mailbox_settings in_force = s.settings;
+    const mr_resolved *now = NULL;
+    if (s.fields && mr_mailbox_resolve(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &now, NULL) == MR_OK &&
+        now->declared)
+        in_force = internal_in_force(now->declared);
+    mr_info_free(now);
+    size_t count = settings_warnings(&in_force, s.fields, warnings);
     for (size_t i = 0; i < count; i++)
         cli_warn(cli, "%s", warnings[i]);
     warn_of_missing_target(cli, &s.settings);

@@ -5,7 +5,7 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "client/cli/policy_limits.h"
+#include "client/definitions/policy_limits.h"
 #include "client/json/declared.h"
 
 bool cli_may_ask(const struct cli *cli, bool yes) {
@@ -140,13 +140,28 @@ static bool is_refusal(int code) {
            code == MR_EFULL;
 }
 
+static void warn_of_change(const struct cli *cli, struct price *p, const struct change *c) {
+    struct mailbox_settings in_force;
+    mr_error unused;
+    if (c->kind == CHANGE_POLICY_SET) {
+        json_t *warnings = policy_limit_warnings(price_outlook(p), &c->policy);
+        for (size_t i = 0; i < json_array_size(warnings); i++)
+            cli_warn(cli, "%s", json_string_value(json_array_get(warnings, i)));
+        json_decref(warnings);
+    } else if (c->kind == CHANGE_MAILBOX_UPDATE && price_settings(p, c->name, &in_force, &unused)) {
+        const char *warning = settings_drop_warning(&in_force, c->fields);
+        if (warning)
+            cli_warn(cli, "%s", warning);
+    }
+}
+
 bool change_begin(struct cli *cli, const struct change *c, struct consent consent, struct price **p,
                   int *code) {
     mr_error error;
     *p = price_new(cli->client);
     bool added = price_add(*p, c, PRICE_ANY, &error);
-    if (added && c->kind == CHANGE_POLICY_SET)
-        policy_warn_of_idle_limits(cli, price_outlook(*p), &c->policy);
+    if (added)
+        warn_of_change(cli, *p, c);
     if (!added && (consent.dry_run || !is_refusal(error.code)))
         *code = cli_fail(cli, &error);
     else if (consent.dry_run)

@@ -84,11 +84,10 @@ static void note_policy(const struct setting *row, const struct declaration *d, 
     struct declaration alone = *d;
     memset(alone.policies, 0, sizeof alone.policies);
     alone.own.overflow = settings_acting_overflow(&alone, &d->own);
-    for (int i = 0; i < POLICY_LAYERS && !out[0]; i++)
-        if (row->update & d->policies[i].fields)
-            snprintf(out, NOTE_BYTES, " (from %spolicy '%s'%s%s)", i == POLICY_OF_OPERATOR ? "operator " : "",
-                     d->policies[i].name, has_own ? "; its own: " : "",
-                     has_own ? setting_format(row, &alone.own, text) : "");
+    const struct setting_origin origin = setting_origin(row, d);
+    if (origin.kind)
+        snprintf(out, NOTE_BYTES, " (from %s '%s'%s%s)", origin.kind, origin.name,
+                 has_own ? "; its own: " : "", has_own ? setting_format(row, &alone.own, text) : "");
 }
 
 void print_settings(const mr_declared *declared) {

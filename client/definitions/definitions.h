@@ -67,5 +67,7 @@ extern const char *const user_limit_keys[]; /* by enum user_limit_kind */
 /* The tags for these rights, as a list. names: as mr_user_tag_names. */
 json_t *rabbitmq_tags(bool admin, bool observe, uint64_t flags, const char *names);
 json_t *rabbitmq_policy_export(const struct policy *p);
+/* Returns a queue's "mailroom_settings": those that its exported arguments do not give. NULL: none. */
+json_t *rabbitmq_queue_settings(const char *mailbox, const mr_declared *declared, json_t *arguments);
 
 #endif

@@ -79,6 +79,51 @@ void settings_pin(json_t *mapping, uint32_t fields) {
     }
 }
 
+/* Whether the flags and arguments of an exported queue fail to give it this setting. */
+static bool is_beyond_arguments(const struct setting *row, const struct mailbox_settings *own,
+                                const struct mailbox_settings *implied) {
+    if (row->type == SETTING_FLAG || (setting_is_text(row) && !row->update))
+        return false;
+    return differs(row, own, implied);
+}
+
+json_t *rabbitmq_queue_settings(const char *mailbox, const mr_declared *declared, json_t *arguments) {
+    const struct declaration record = internal_declaration(declared);
+    const struct mailbox_settings *own = &record.own;
+    struct mailbox_settings implied;
+    struct encoder e = {0};
+    char prefix[ROUTE_PREFIX_BYTES] = "";
+    memcpy(prefix, mailbox, route_prefix_size(mailbox));
+    json_t *typed = json_copy(arguments), *beyond = json_object();
+    json_object_set_new(typed, "x-queue-type", json_string(queue_type_name(own->stream, own->quorum)));
+    bool valid = arguments_from_json(typed, &e);
+    const struct queue_declaration q = {.prefix = prefix,
+                                        .durable = own->durability == DURABILITY_SYNCED,
+                                        .auto_delete = own->auto_delete,
+                                        .from_file = true,
+                                        .arguments = valid ? arguments_in(&e) : (struct arguments){0}};
+    queue_settings(&q, &implied);
+    encoder_free(&e);
+    json_decref(typed);
+    /* Without a record, the arguments are made from the settings: they have the target, and need no undoing.
+     */
+    bool has_record = declared->arguments[0];
+    if (!has_record)
+        settings_merge(&implied, own, SETTINGS_DEAD_LETTER);
+    uint32_t pinned = settings_chosen_defaults(&record) & ~(uint32_t)SETTINGS_DISPATCH;
+    json_t *all = settings_export(own, has_record ? POLICY_FIELDS : pinned);
+    SETTINGS_FOREACH(row) {
+        if (row->update & pinned || is_beyond_arguments(row, own, &implied))
+            json_object_set(beyond, key_of(row), json_object_get(all, key_of(row)));
+    }
+    json_decref(all);
+    settings_pin(beyond, pinned);
+    if (json_object_size(beyond))
+        return beyond;
+    json_decref(beyond);
+    return NULL;
+}
+
 static bool has_inactive_strategy(const mr_declared *declared) {
     struct encoder e = {0};
     bool inactive = !mr_declared_complete(declared) && arguments_from_text(declared->arguments, &e) &&
@@ -371,6 +416,23 @@ static json_t *subscriptions_read(struct apply *a, json_t *mailbox) {
     return all;
 }
 
+/* The price must have the change, so that the policies count. */
+static void warn_of_drops(struct apply *a, const char *name, const struct mailbox_settings *has,
+                          const struct mailbox_settings *wanted) {
+    struct mailbox_settings in_force;
+    mr_error unused;
+    uint32_t changed = 0;
+    SETTINGS_FOREACH(row) {
+        if (differs(row, has, wanted))
+            changed |= row->update;
+    }
+    if (!changed || !price_settings(a->result->price, name, &in_force, &unused))
+        return;
+    const char *warning = settings_drop_warning(&in_force, changed);
+    if (warning)
+        apply_warn(a, "mailbox %s: %s", name, warning);
+}
+
 /* Returns the number of new partitions. */
 static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
     const mr_declared *existing = existing_mailbox(a, name);
@@ -410,6 +472,9 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
             internal_mailbox_update(a->client, name, chosen, &wanted, MR_TIMEOUT_DEFAULT, &a->error);
         apply_note(a, "create", "%s", "");
     }
+    bool may_drop = dead_letters_wanted(&wanted) || wanted.ttl || settings_drop_oldest(&wanted);
+    if (may_drop && !a->writes && !a->error.code)
+        warn_of_drops(a, name, &has, &wanted);
     bool is_left_out = a->options->restoring && json_object_get(a->options->restoring->conflicts, name);
     if (!a->error.code && !is_left_out)
         subscriptions_apply(a, name, subscriptions_read(a, mailbox), !existing && !wanted.no_default);

@@ -207,6 +207,41 @@ static uint32_t read_dispatch(struct translation *t, json_t *arguments, const mr
     return 0;
 }
 
+/* An entry that names no virtual host can be imported into any, and its dead letters stay in that host. */
+static void move_targets(struct translation *t, json_t *given, const char *prefix,
+                         struct mailbox_settings *s) {
+    char name[ROUTE_ADDRESS_BYTES];
+    if (s->dead_letter_exchange[0] && document_get(given, "dead-letter-exchange")) {
+        route_exchange_declared(s->dead_letter_exchange, name);
+        size_t size = route_prefix_size(s->dead_letter_exchange);
+        if (size != strlen(prefix) || strncmp(s->dead_letter_exchange, prefix, size) != 0)
+            route_exchange_name(prefix, name, s->dead_letter_exchange);
+    }
+    if (!s->dead_letter[0])
+        return;
+    if (snprintf(name, sizeof name, "%s%s", prefix, s->dead_letter + route_prefix_size(s->dead_letter)) >
+        NAME_BYTES_MAX)
+        document_invalid(t->d, given, "dead-letter", "a shorter name for this virtual host");
+    else
+        name_copy(s->dead_letter, name);
+}
+
+/* Adds the settings that rabbitmq_queue_settings has exported, and returns the pinned ones. */
+static uint32_t read_own_settings(struct translation *t, json_t *queue, const char *prefix,
+                                  struct mailbox_settings *s) {
+    json_t *given = document_get(queue, "mailroom_settings");
+    struct mailbox_settings all = *s;
+    if (given && !json_is_object(given))
+        document_invalid(t->d, queue, "mailroom_settings", "keys with values, like {\"ttl\": \"1h\"}");
+    if (!json_is_object(given) ||
+        !settings_read(t->apply, given, (const char *const[]){"name", NULL}, &all, NULL))
+        return 0;
+    *s = all;
+    if (!document_get(queue, "vhost"))
+        move_targets(t, given, prefix, s);
+    return settings_pinned(given, DECLARATION_CHOOSABLE);
+}
+
 static void read_queue(struct translation *t, json_t *queue) {
     char prefix[ROUTE_PREFIX_BYTES];
     const char *name = begin(t, "queue", queue, "name", prefix);
@@ -229,9 +264,9 @@ static void read_queue(struct translation *t, json_t *queue) {
         skip(t, "queues of type %s are not supported", type);
     if (!mailbox)
         return;
-    skip_other_keys(
-        t, queue,
-        (const char *const[]){"name", "vhost", "type", "durable", "auto_delete", "arguments", NULL});
+    skip_other_keys(t, queue,
+                    (const char *const[]){"name", "vhost", "type", "durable", "auto_delete", "arguments",
+                                          "mailroom_settings", NULL});
     const mr_declared *existing = existing_mailbox(t->apply, mailbox);
     struct mailbox_settings s;
     if (has_type || stream)
@@ -239,6 +274,7 @@ static void read_queue(struct translation *t, json_t *queue) {
     t->default_quorum = (is_open ? t->default_quorum : quorum) && (!existing || existing->own->quorum);
     read_settings(t, queue, prefix, arguments, &s);
     uint32_t named = read_dispatch(t, arguments, existing, &s);
+    uint32_t pinned = read_own_settings(t, queue, prefix, &s);
     bool limited = !stream && policies_note_queue(&t->policies, vhost_of(t, queue), name, s.quorum);
     if (s.quorum && t->limits_deliveries && !limited && !document_get(arguments, "x-delivery-limit"))
         skip_default_limit(t);
@@ -252,7 +288,8 @@ static void read_queue(struct translation *t, json_t *queue) {
         s.declared_name[0] = 0;
         s.limit_ready = false;
     }
-    json_t *settings = settings_export(&s, named), *declared = json_object_get(queue, "arguments");
+    json_t *settings = settings_export(&s, named | pinned), *declared = json_object_get(queue, "arguments");
+    settings_pin(settings, pinned);
     char *text = json_is_object(declared) ? json_dumps(declared, JSON_COMPACT) : NULL;
     json_object_set_new(settings, "arguments", json_string_nocheck(text ? text : "{}"));
     free(text);

@@ -9,6 +9,7 @@
 #include "base/now.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
+#include "model/dead_letter_causes.h"
 #include "model/setting_notes.h"
 
 static bool word_parse(const struct setting *row, const char *text, size_t size, uint64_t *out) {
@@ -134,6 +135,19 @@ bool from_misleads(const struct from_arg *from, char out[VALUE_WARNING_BYTES]) {
     return is_date || offset >= 1000000000; /* seconds since 1970 */
 }
 
+const char *settings_drop_warning(const struct mailbox_settings *s, uint32_t fields) {
+    static const char *const warnings[] = {
+        [DEAD_LETTER_ON_EXPIRED] =
+            "expired messages do not become dead letters; add expired to --dead-letter-on",
+        [DEAD_LETTER_ON_OVERFLOW] =
+            "messages dropped at the limit do not become dead letters; add overflow to --dead-letter-on",
+        [CAUSES_OF_QUEUES] = "expired messages and those dropped at the limit do not become dead letters; "
+                             "set --dead-letter-on to expired,overflow"};
+    const uint32_t relevant = SETTINGS_TTL | SETTINGS_MAX_MESSAGES | SETTINGS_MAX_BYTES | SETTINGS_OVERFLOW |
+                              SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_ON;
+    return fields & relevant ? warnings[causes_dropped(s)] : NULL;
+}
+
 size_t settings_warnings(const struct mailbox_settings *s, uint32_t fields,
                          const char *out[SETTINGS_WARNINGS_MAX]) {
     size_t count = 0;
@@ -149,5 +163,8 @@ size_t settings_warnings(const struct mailbox_settings *s, uint32_t fields,
             out[count++] =
                 "without --route key, messages of one key go to several partitions and lose their order";
     }
+    const char *drops = settings_drop_warning(s, fields);
+    if (drops)
+        out[count++] = drops;
     return count;
 }

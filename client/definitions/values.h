@@ -29,8 +29,11 @@ enum { VALUE_WARNING_BYTES = 160 };
 bool option_misleads(const struct setting *row, const char *text, char out[VALUE_WARNING_BYTES]);
 bool from_misleads(const struct from_arg *from, char out[VALUE_WARNING_BYTES]);
 
+/* Returns a warning if a change of `fields` leaves a time to live or a dropping limit beside a dead-letter
+ * target that does not get those messages, or else NULL. settings_warnings includes this warning. */
+const char *settings_drop_warning(const struct mailbox_settings *s, uint32_t fields);
 /* Gives a warning for each setting in `fields` that needs another one, and returns their number. */
-enum { SETTINGS_WARNINGS_MAX = 3 };
+enum { SETTINGS_WARNINGS_MAX = 4 };
 size_t settings_warnings(const struct mailbox_settings *s, uint32_t fields,
                          const char *out[SETTINGS_WARNINGS_MAX]);
 #define WARNING_MISSING_TARGET "the dead-letter mailbox '%s' does not exist; dead letters wait for it"

@@ -78,8 +78,11 @@ int declared_find_mailbox(mr_client *client, const char *vhost, const char *type
     if (r->settings || strcmp(r->mailbox, typed) != 0)
         strcpy(out->declared, r->settings ? r->settings->declared_name : typed);
     if (r->subscription[0]) /* a command would act on all subscriptions */
-        code = fail(error, MR_EINVALID, "'%.80s' stands for a subscription; name its mailbox '%.80s'", typed,
-                    r->mailbox);
+        code =
+            fail(error, MR_EINVALID,
+                 "this name stands for a subscription: use --subscription to read it, the dashboard to purge "
+                 "it, or 'mailroom subscription delete %s %s'",
+                 r->mailbox, r->subscription);
     else if (!declared_in_vhost(vhost, r->mailbox))
         code = fail(error, MR_EINVALID, "mailbox '%s' is not in virtual host '%.60s'", r->mailbox, vhost);
     else if (!r->settings && !may_be_missing)

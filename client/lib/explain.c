@@ -16,6 +16,7 @@
 #include "client/lib/explain.h"
 #include "client/lib/show_private.h"
 #include "client/lib/verdict.h"
+#include "model/dead_letter_causes.h"
 #include "model/queue_arguments.h"
 #include "model/queue_names.h"
 #include "wire/shown_times.h"
@@ -346,6 +347,11 @@ static void explain_ignored(struct explain *x, const struct sum *where) {
         char *list = names[!found[i].fields];
         append(list, "%s%s", list[0] ? ", " : "", found[i].name);
         fields |= found[i].fields;
+    }
+    const struct mailbox_settings in_force = internal_in_force(x->mailbox->declared);
+    if (!(fields & SETTINGS_DEAD_LETTER_ON) && causes_ignored(&wanted, &in_force)) {
+        append(names[0], "%sdead-letter-on (implied by x-dead-letter-exchange)", names[0][0] ? ", " : "");
+        fields |= SETTINGS_DEAD_LETTER_ON;
     }
     append_options(options, fields, &wanted, &own);
     for (int fixed = 0; fixed < 2; fixed++)

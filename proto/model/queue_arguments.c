@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/minmax.h"
+#include "model/dead_letter_causes.h"
 #include "model/dead_letter_key.h"
 
 /* An argument, in the ways in which it can be read. */
@@ -195,7 +196,7 @@ static const char *read_retry_max(struct reader *r) {
 
 static void send_dead_letters(struct reader *r, const char *exchange) {
     route_exchange_name(r->queue->prefix, exchange, r->settings->dead_letter_exchange);
-    r->settings->dead_letter_on = DEAD_LETTER_ON_EXPIRED | DEAD_LETTER_ON_OVERFLOW;
+    r->settings->dead_letter_on = CAUSES_OF_QUEUES;
 }
 
 static const char *read_exchange(struct reader *r) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "model/setting_notes.h"
 
+#include "model/dead_letter_causes.h"
 #include "model/policies.h"
 
 static const char *overflow_note(const struct mailbox_settings *s, const struct declaration *d) {
@@ -12,7 +13,7 @@ static const char *overflow_note(const struct mailbox_settings *s, const struct 
         return NULL;
     if (!settings_limit_length(s))
         return "no effect without max-messages or max-bytes";
-    if (dead_letters_wanted(s) && !(s->dead_letter_on & DEAD_LETTER_ON_OVERFLOW))
+    if (causes_dropped(s) & DEAD_LETTER_ON_OVERFLOW)
         return "dropped messages do not become dead letters; see dead-letter-on";
     if (s->overflow != d->own.overflow && !(settings_from_policies(d) & SETTINGS_OVERFLOW))
         return "as for any AMQP queue with a limit";
@@ -20,7 +21,7 @@ static const char *overflow_note(const struct mailbox_settings *s, const struct 
 }
 
 static const char *ttl_note(const struct mailbox_settings *s) {
-    if (dead_letters_wanted(s) && !(s->dead_letter_on & DEAD_LETTER_ON_EXPIRED))
+    if (causes_dropped(s) & DEAD_LETTER_ON_EXPIRED)
         return "expired messages do not become dead letters; see dead-letter-on";
     return NULL;
 }
@@ -57,4 +58,12 @@ const char *setting_note(const struct setting *row, const struct mailbox_setting
     default:
         return NULL;
     }
+}
+
+struct setting_origin setting_origin(const struct setting *row, const struct declaration *d) {
+    if (d->policies[POLICY_OF_OPERATOR].fields & row->update)
+        return (struct setting_origin){"operator policy", d->policies[POLICY_OF_OPERATOR].name};
+    if (d->policies[POLICY_ORDINARY].fields & row->update)
+        return (struct setting_origin){"policy", d->policies[POLICY_ORDINARY].name};
+    return (struct setting_origin){0};
 }

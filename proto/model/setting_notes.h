@@ -9,4 +9,11 @@
 const char *setting_note(const struct setting *row, const struct mailbox_settings *in_force,
                          const struct declaration *d);
 
+struct setting_origin {
+    const char *kind; /* "policy" or "operator policy"; NULL: no policy decides the setting */
+    const char *name; /* points into the declaration */
+};
+
+struct setting_origin setting_origin(const struct setting *row, const struct declaration *d);
+
 #endif

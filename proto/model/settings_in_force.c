@@ -2,6 +2,7 @@
 /* Derives the settings of a mailbox from its declaration, an operator's choices and its policies. */
 #include <string.h>
 
+#include "model/dead_letter_causes.h"
 #include "model/policies.h"
 #include "model/removal.h"
 
@@ -126,15 +127,13 @@ static void settle_dispatch(const struct policy *const policies[POLICY_LAYERS], 
 static void settle_dead_letters(const struct policy *const policies[POLICY_LAYERS], struct declaration *d,
                                 struct mailbox_settings *s) {
     uint32_t decided = settings_from_policies(d);
-    bool causes_open = s->limit_ready && !s->dead_letter_on && !(decided & SETTINGS_DEAD_LETTER_ON);
+    bool causes_open = !(decided & SETTINGS_DEAD_LETTER_ON);
     const struct queue_choices *strategy = &d->said;
     for (int i = 0; i < POLICY_LAYERS; i++) {
         if (!policies[i] || !policies[i]->typed)
             continue;
-        if (causes_open && d->policies[i].fields & FIELDS_TARGET) {
-            s->dead_letter_on = DEAD_LETTER_ON_EXPIRED | DEAD_LETTER_ON_OVERFLOW;
+        if (causes_open && d->policies[i].fields & FIELDS_TARGET && causes_imply(s))
             d->policies[i].fields |= SETTINGS_DEAD_LETTER_ON;
-        }
         if (!strategy->has_strategy)
             strategy = &policies[i]->said;
     }

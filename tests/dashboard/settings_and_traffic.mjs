@@ -48,7 +48,7 @@ async function aNewMailboxGetsItsSettings(page) {
     await submit(creation, {}, 'Create anyway', 'Created.');
     await expectSettings('tasks', { dispatch: 'least-loaded', max_deliveries: 3, dead_letter: 'tasks.dead', max_messages: 0 });
     assert.equal((await shown('tasks')).partitions.length, 2);
-    await submit(creation, { name: 'log', type: ['stream'], retain: '7d', args: '' }, 'Create', 'Created.');
+    await submit(creation, { name: 'log ', type: ['stream'], retain: '7d', args: '' }, 'Create', 'Created.');
     await expectSettings('log', { stream: true, retain_ms: 7 * 86400000 });
     await follow(page, 'tasks');
     await section(page, 'Settings').getByText("the argument '<b>x\\u202e' has no effect").waitFor();
@@ -93,6 +93,21 @@ async function aPolicyHasTheSameFields(page) {
     await submit(editor, { 'max-deliveries': '' }, 'Show the price', 'changes 1 mailbox');
     await submit(editor, {}, 'Save', 'Saved.');
     await expectSettings('tasks', { max_messages: 50000, max_deliveries: 0 });
+}
+
+async function oneSubscriptionIsPurgedAndDeleted(page) {
+    const waiting = async () => (await shown('audit')).partitions[0].subscriptions.map(s => `${s.name} ${s.ready}`).sort().join();
+    await mailroom('mailbox', 'create', 'audit', '--stream');
+    for (const name of ['five', 'six'])
+        await mailroom('subscription', 'create', 'audit', name);
+    await mailroom('publish', 'audit', 'entry', '--count', '3');
+    await visit(page, { page: 'mailboxes', search: 'audit/six' });
+    await follow(page, 'audit');
+    for (const [label, left] of [['Purge', 'five 3,six 0'], ['Delete', 'five 3']]) {
+        page.once('dialog', dialog => dialog.accept());
+        await submit(form(page, `${label} a subscription`), { subscription: ['six'] }, label, `${label}d six.`);
+        await eventually(left, async () => await waiting() === left);
+    }
 }
 
 // ---- traffic ----
@@ -158,7 +173,8 @@ async function aDeadNodeIsOnTheFirstScreen(page) {
 let passed = false;
 try {
     await run(await open(await startCluster()), [aNewMailboxGetsItsSettings, onlyChangedFieldsAreSent, aLossIsAskedForFirst, aPolicyHasTheSameFields,
-        theFloodComesFirst, aBusyMailboxFitsOneScreen, aStreamShowsItsReaders, noAxisRepeatsALabel, aDeadNodeIsOnTheFirstScreen]);
+        oneSubscriptionIsPurgedAndDeleted, theFloodComesFirst, aBusyMailboxFitsOneScreen, aStreamShowsItsReaders, noAxisRepeatsALabel,
+        aDeadNodeIsOnTheFirstScreen]);
     assert.deepEqual(complaints, [], 'the browser complains about nothing');
     passed = true;
 } finally {

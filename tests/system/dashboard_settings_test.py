@@ -2,6 +2,7 @@
 """The routes behind the dashboard's forms for settings, and the counts behind its rates of connections."""
 
 import json
+import re
 import types
 
 import proton
@@ -78,6 +79,98 @@ class Settings(harness.Case):
         self.assertRegex(' '.join(price['warnings']), "^dead-letter-key has no effect.*typo' does not exist")
         self.assertEqual(self.shown('q', 'dead_letter'), [''])
 
+    def cli(self, line, **options):
+        return self.cluster.cli(f'--vhost {self.name} {line}', **options)
+
+    def channel(self, suffix=''):
+        return self.enterContext(self.cluster['n1'].pika(virtual_host=self.name + suffix)).channel()
+
+    def test_a_new_target_gets_expired_messages(self):
+        retry, channel = {'ttl': '1ms', 'dead-letter': 'work'}, self.channel()
+        self.create('work', {})
+        self.assertEqual(self.create('new', retry)['warnings'], [])
+        self.create('changed', {})
+        self.done('PUT', 'queues/@/changed/settings', settings=retry)
+        for name in 'new', 'changed':
+            channel.basic_publish('', name, name)
+            self.assertEqual(harness.until(lambda: channel.basic_get('work', True)[2], name), name.encode())
+
+    def test_every_change_warns_of_drops_beside_a_target(self):
+        lost, target = 'do not become dead letters', {'dead-letter-exchange': 'amq.topic'}
+        self.assertIn(lost, self.create('q', {'ttl': '1s', 'dead-letter-on': 'overflow', **target})['warnings'][0])
+        self.assertIn(lost, self.done('PUT', 'queues/@/q/settings?dry-run=true', settings={'ttl': '2s'})['warnings'][0])
+        for line in ('mailbox create c --max-messages 1 --overflow drop-oldest --dead-letter q',
+                     'mailbox update q --ttl 1h', 'policy set p ^c --ttl 1h'):
+            self.assertIn(lost, self.cli(line).stderr)
+        self.assertNotIn(lost, self.cli('mailbox update q --dead-letter-on expired').stderr)
+        file = json.dumps({'mailboxes': {self.name: {'ttl': '1s', **target}}})
+        self.assertIn(lost, self.cluster.cli('definitions apply -', input=file).stderr)
+
+    def test_a_declaration_without_its_dead_letters_is_accepted_and_reported(self):
+        def advice(name):
+            findings = self.cluster.json(f'--vhost {self.name} explain', name)['findings']
+            return [f['advice'] for f in findings if f['code'] == 'declare-mismatch']
+
+        arguments, channel = {'x-message-ttl': 1000, 'x-dead-letter-exchange': 'amq.topic'}, self.channel()
+        self.create('creator', {}, arguments=arguments)
+        self.cli('mailbox update creator --dead-letter-on overflow')
+        self.create('q', {})
+        self.cli('mailbox update q --ttl 1s --dead-letter-exchange amq.topic')
+        for name in 'creator', 'q':
+            channel.queue_declare(name, durable=True, arguments=arguments)
+        command = re.search("'mailroom (.*--dead-letter-on.*)'", harness.until(lambda: advice('q'))[0])[1]
+        harness.until(lambda: self.cluster['n1'].metric('mailroom_ignored_declarations_total'))
+        self.assertEqual(advice('creator'), [])
+        self.cluster.cli(command)
+        harness.until(lambda: not advice('q'))
+
+    def test_the_policy_form_tells_how_to_lengthen_a_stream(self):
+        self.create('log', {'retain': '1h'}, arguments={'x-queue-type': 'stream'})
+        path, policy = 'policies/@/p/settings?dry-run=true', {'pattern': '', 'apply-to': 'streams'}
+        price = self.done('PUT', path, definition={}, settings={'retain': '30d'}, **policy)
+        self.assertRegex(price['warnings'][0], 'of retain has no effect.*max-age or max-length-bytes')
+        self.assertEqual(self.done('PUT', path, definition={'max-age': '30D'}, settings={}, **policy)['warnings'], [])
+
+    def test_definitions_keep_the_settings(self):
+        def settings(host):
+            mailboxes = self.cluster.json('definitions export')['mailboxes']
+            prefix = self.cluster.json(f'--vhost {host} mailbox show plain')['name'].removesuffix('plain')
+            own = {name: one for name, one in mailboxes.items() if name.startswith(prefix)}
+            return json.loads(json.dumps(own).replace(prefix, ''))
+
+        arguments = {'x-max-length': 100, 'x-message-ttl': 5000, 'x-dead-letter-exchange': 'amq.topic'}
+        self.create('plain', {}, arguments=arguments)
+        self.create('a', {'max-messages': '5', 'dead-letter': 'plain', 'partitions': '2', 'dispatch': 'key',
+                          'retry-min': '1s', 'retry-max': '1m', 'overflow': 'reject'})
+        self.create('b', {'ttl': '1s', 'dead-letter-exchange': 'amq.direct', 'priorities': '3'})
+        self.create('log', {'retain': '1h', 'retain-bytes': '1MiB'}, arguments={'x-queue-type': 'stream'})
+        self.create('c', {}, arguments=arguments)
+        self.cli('mailbox update c --max-messages 200')
+        self.done('PUT', 'queues/@/c/settings', settings={'ttl': '', 'dead-letter-exchange': '', 'dead-letter-on': ''})
+        exported = self.done('GET', 'definitions/@')
+        self.assertEqual([q['name'] for q in exported['queues'] if 'mailroom_settings' not in q], ['plain'])
+        self.done('PUT', 'vhosts/@2')
+        self.done('POST', 'definitions/@2', **exported)
+        self.assertEqual(settings(self.name + '2'), settings(self.name))
+        self.channel('2').queue_declare('c', durable=True, arguments=arguments)
+        for wrong in [1], {'ttl': 'soon'}, {'tll': '1s'}:
+            queue = dict(name='wrong', mailroom_settings=wrong)
+            self.assertEqual(self.ask('POST', 'definitions/@', queues=[queue])[0], 400)
+
+    def test_the_name_of_a_subscription_leads_to_its_command(self):
+        stream = self.create('log', {}, arguments={'x-queue-type': 'stream'})['mailbox']
+        self.create('log%2Ffive', {})
+        self.assertIn(f"'mailroom subscription delete {stream} five'",
+                      self.cli('mailbox delete log/five', check=False).stderr)
+
+    def test_the_page_and_the_command_show_the_same(self):
+        mailbox = self.create('q', {})['mailbox']
+        self.cli('policy set p ^q --ttl 1h')
+        self.cli('policy set cap ^q --operator --ttl 1s')
+        page, text = self.done('GET', f'v1/mailboxes/{mailbox}/settings'), self.cli('mailbox show q').stdout
+        self.assertRegex(text, f"overflow +{page['in_force']['overflow']} ")
+        self.assertIn(f"1s (from {page['origins']['ttl']})", text.replace("'", ''))
+
     def test_wrong_requests_are_refused(self):
         self.create('q', {})
         for method, name, settings, cause in (
@@ -85,7 +178,7 @@ class Settings(harness.Case):
                 ('POST', 'new', {'max-messages': '2'}, 'both'), ('POST', 'new', {'owner': '0' * 32}, 'no setting'),
                 ('PUT', 'q', {'partitions': '2'}, 'fixed'), ('PUT', 'q', {'dispatch': 'key'}, 'fixed'),
                 ('PUT', 'q', {'ttl': 5}, 'string'), ('PUT', 'q', {'ttl': '5'}, 'expected'),
-                ('PUT', 'q', {}, 'at least'),
+                ('PUT', 'q', {}, 'at least'), ('PUT', 'q', {'retry-min': '1s'}, 'retry-max'),
                 ('PUT', 'q', {'dead-letter-exchange': 'x' * 999}, '255'), ('PUT', 'new', {'ttl': '1s'}, 'Not Found')):
             _, reply = self.ask(method, f'queues/@/{name}/settings', settings=settings, arguments={'x-max-length': 1})
             self.assertIn(cause, reply['reason'])

@@ -63,7 +63,9 @@ function Mailbox({ feeds, place }) {
         return html`<${Subject} ...${subject} aside=${html`<a href=${link({ mailbox: place.mailbox })}>Back to the mailbox</a>`}>
             <${Editor} feeds=${feeds} /><//>`;
     }
-    const acts = may.publish || may.redrive, destroys = may.drain || may.manage;
+    const subscriptions = stream ? subscriptionsOf(feed.value).map(s => s.name).filter(name => name !== 'default') : [];
+    const [purgeable, deletable] = ['drain', 'manage'].map(right => subscriptions.filter(name => rightsOn(name, rightsOf(feeds))[right]));
+    const acts = may.publish || may.redrive, destroys = may.drain || may.manage || purgeable.length + deletable.length > 0;
     const below = [feeds.messages && 'Messages', 'Bindings', acts && 'Actions', destroys && 'Danger zone'].filter(Boolean);
     return html`<${Subject} ...${subject} aside=${html`<div class="shortcuts">${below.map(to => html`<${Shortcut} key=${to} to=${to} />`)}</div>`}>
         <${State} feeds=${feeds} name=${place.mailbox} may=${may} />
@@ -75,7 +77,7 @@ function Mailbox({ feeds, place }) {
             <${BindingTable} feed=${feeds.bindings} without=${['Goes to']} empty="No exchange is bound to this mailbox." />`} />
         ${acts && html`<${Section} title="Actions" feed=${feed} body=${() => html`<${Actions} path=${feed.path} mailbox=${feed.value} may=${may} />`} />`}
         ${destroys && html`<${Section} title="Danger zone" feed=${feed}
-            body=${() => html`<${DestructiveActions} path=${feed.path} mailbox=${feed.value} may=${may} />`} />`}
+            body=${() => html`<${DestructiveActions} path=${feed.path} mailbox=${feed.value} may=${may} purgeable=${purgeable} deletable=${deletable} />`} />`}
         ${feeds.user.value?.name === null && html`<p class="empty">Changes on this page need a login, and so a cluster with TLS.</p>`}
     <//>`;
 }

@@ -57,7 +57,33 @@ export const Actions = ({ path, mailbox, may }) => html`<div class="actions">
     <//>`}
 </div>`;
 
-export const DestructiveActions = ({ path, mailbox, may }) => html`<div class="actions">
+// Returns the route of the queue STREAM/NAME. An ordinary queue of that name would get the request instead.
+async function subscriptionPath({ name, vhost }, subscription) {
+    const queue = `${name.replace(/^vh\.[^.]+\./, '')}/${subscription}`;
+    const { mailboxes } = await send('GET', api`v1/mailboxes?vhost=${vhost}&search=${queue}&limit=10000`);
+    if (mailboxes.some(m => m.queue === queue))
+        throw new Error(`Another queue is named ${queue}. Use the command line for this subscription.`);
+    return api`queues/${vhost}/${queue}`;
+}
+
+// label: Purge or Delete. route: follows the path of the queue.
+function SubscriptionAction({ mailbox, names, label, route = '', children }) {
+    const run = async ({ subscription }) => {
+        if (!window.confirm(`${label} the subscription ${subscription} of ${queueText(mailbox.name, mailbox)}? This cannot be undone.`))
+            return '';
+        await send('DELETE', await subscriptionPath(mailbox, subscription) + route);
+        return `${label}d ${subscription}.`;
+    };
+    return names.length > 0 && html`<${Action} danger title=${`${label} a subscription`} label=${label} run=${run}>
+        <p>${children} The stream's history and its other subscriptions stay.</p>
+        <${Choice} label="Subscription" name="subscription" options=${names} />
+    <//>`;
+}
+
+// purgeable, deletable: names of a stream's subscriptions
+export const DestructiveActions = ({ path, mailbox, may, purgeable, deletable }) => html`<div class="actions">
+    <${SubscriptionAction} mailbox=${mailbox} names=${purgeable} label="Purge" route="/contents">It skips its waiting messages.<//>
+    <${SubscriptionAction} mailbox=${mailbox} names=${deletable} label="Delete">Its position is lost.<//>
     ${may.drain && html`<${Action} danger title="Purge the messages" label="Purge" run=${() => post(`${path}/purge`).then(() => 'Purged.')}
         question=${`Delete all unsettled messages of ${queueText(mailbox.name, mailbox)}? This cannot be undone.`}>
         <p>Delete all unsettled messages, also scheduled and retained ones, and those being processed.</p>

@@ -23,7 +23,7 @@ const defaults = row => ({ empty: row.choices ? 'default' : row.default || 'none
 // With warnings, the first press only shows them.
 class Creation extends Component {
     create = async fields => {
-        const path = api`queues/${fields.vhost}/${fields.name}/settings`;
+        const path = api`queues/${fields.vhost}/${fields.name.trim()}/settings`;
         const input = { settings: changedSettings(this.props.table, fields, defaults),
             arguments: { ...fields.type && { 'x-queue-type': fields.type }, ...tableOf(fields.args) } };
         if (!this.state.warnings) {

@@ -36,7 +36,7 @@ const bodyOf = (table, policy, fields) => ({ pattern: fields.pattern, 'apply-to'
     definition: tableOf(fields.definition), settings: changedSettings(table, fields, textsIn(policy)) });
 
 async function creation(table, fields) {
-    const path = pathOf(fields.operator, fields.vhost, fields.name);
+    const path = pathOf(fields.operator, fields.vhost, fields.name.trim());
     await expectMissing(path);
     return ['PUT', `${path}/settings`, bodyOf(table, {}, fields)];
 }

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/policy_limits.h"
+#include "client/definitions/policy_limits.h"
 
 #include <string.h>
+
+#include "client/definitions/values.h"
+#include "model/removal.h"
 
 enum limit { LIMIT_AGE, LIMIT_HISTORY, LIMIT_BYTES, LIMITS };
 
@@ -31,12 +34,15 @@ static const char *obstacle(const struct policy *p, const struct outlook_mailbox
         return NULL;
     if (in_force != value_of(&next->own, limit))
         return "a lower limit of a policy counts";
+    if (limit_is_lower(wanted, in_force) && next->own.stream && policy_layer(p) == POLICY_ORDINARY)
+        return "its own limit is lower; to lengthen a stream, use max-age or max-length-bytes in the "
+               "policy's definition (dashboard or HTTP), or 'mailroom mailbox update'";
     if (limit_is_lower(wanted, in_force))
         return "its own limit is lower; raise that with 'mailroom mailbox update'";
     return "its own setting goes first; change that with 'mailroom mailbox update'";
 }
 
-static void warn_of_limit(const struct cli *cli, const struct outlook *o, const struct policy *p,
+static void warn_of_limit(json_t *warnings, const struct outlook *o, const struct policy *p,
                           enum limit limit) {
     static const char *const options[LIMITS] = {"the age of --retain", "the size of --retain", "--max-bytes"};
     const struct outlook_mailbox *first = NULL;
@@ -50,15 +56,34 @@ static void warn_of_limit(const struct cli *cli, const struct outlook *o, const 
             first = m;
     }
     if (others)
-        cli_warn(cli, "%s has no effect on %zu mailboxes, such as %s: %s", options[limit], others + 1,
-                 first->name, obstacle(p, first, limit));
+        json_array_append_new(warnings, json_sprintf("%s has no effect on %zu mailboxes, such as %s: %s",
+                                                     options[limit], others + 1, first->name,
+                                                     obstacle(p, first, limit)));
     else if (first)
-        cli_warn(cli, "%s has no effect on mailbox %s: %s", options[limit], first->name,
-                 obstacle(p, first, limit));
+        json_array_append_new(warnings, json_sprintf("%s has no effect on mailbox %s: %s", options[limit],
+                                                     first->name, obstacle(p, first, limit)));
 }
 
-void policy_warn_of_idle_limits(const struct cli *cli, const struct outlook *o, const struct policy *given) {
+/* Names the first mailbox that the policy leaves with such a limit. */
+static void warn_of_drops(json_t *warnings, const struct outlook *o, const struct policy *p) {
+    for (const struct outlook_mailbox *m = o->mailboxes; m; m = m->hh.next) {
+        if (!m->planned || strcmp(m->planned->policies[policy_layer(p)], p->name) != 0)
+            continue;
+        const char *warning = settings_drop_warning(&m->planned->in_force, p->fields);
+        if (warning) {
+            json_array_append_new(warnings, json_sprintf("in mailboxes such as %s, %s", m->name, warning));
+            return;
+        }
+    }
+}
+
+json_t *policy_limit_warnings(const struct outlook *o, const struct policy *given) {
     const struct policy *p = policies_find(&o->policies, given->prefix, policy_layer(given), given->name);
-    for (enum limit limit = 0; p && limit < LIMITS; limit++)
-        warn_of_limit(cli, o, p, limit);
+    json_t *warnings = json_array();
+    if (!p)
+        return warnings;
+    for (enum limit limit = 0; limit < LIMITS; limit++)
+        warn_of_limit(warnings, o, p, limit);
+    warn_of_drops(warnings, o, p);
+    return warnings;
 }
