@@ -137,7 +137,8 @@ def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
                  timeout_s=900, environment=programs, rank=300, alone=path.name in NEED_IDLE_CORES)
              for path in sorted(ROOT.glob('tests/system/*_test.py'))]
     jobs += [Job(f'manual:{page.name}', ['tests/cluster/readme', folder, str(page)], timeout_s=600, rank=150)
-             for page in [ROOT / 'README.md', *sorted(ROOT.glob('docs/*.md'))] if '<!-- run -->' in page.read_text()]
+             for page in [ROOT / 'README.md', *sorted(ROOT.glob('docs/**/*.md'))]
+             if '<!-- run -->' in page.read_text()]
     jobs.append(Job('neighbours', ['tests/neighbours/run', '--scale', '0.1', '--rounds', '8'],
                     timeout_s=900, environment=programs, alone=True))
     jobs.append(Job('neighbours:memory', ['tests/neighbours/run', '--memory', 'workers10', 'readers', 'transactions'],

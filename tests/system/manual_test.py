@@ -7,7 +7,7 @@ import re
 import harness
 
 README = harness.ROOT / 'README.md'
-PAGES = [README, *sorted(harness.ROOT.glob('docs/*.md'))]
+PAGES = [README, *sorted(harness.ROOT.glob('docs/**/*.md'))]
 FOR_DEVELOPERS = [path for top in ('broker', 'client', 'proto', 'tests')
                   for path in harness.ROOT.glob(f'{top}/**/README.md') if 'node_modules' not in path.parts]
 
@@ -34,7 +34,8 @@ class Manual(harness.Case):
         harness.run([harness.ROOT / 'client/man/write-pages', '--check', harness.MAILROOM])
 
     def test_each_configuration_key_has_a_sentence(self):
-        rows = re.findall(r'^\| (`.*?`): .*? \| [^|]{20,}\. \|$', prose(harness.ROOT / 'docs/configuration.md'), re.M)
+        page = prose(harness.ROOT / 'docs/reference/configuration.md')
+        rows = re.findall(r'^\| (`.*?`): .*? \| [^|]{20,}\. \|$', page, re.M)
         self.assertCountEqual(re.findall(r'`(.*?)`', ''.join(rows)), keys(), 'see client/man/mailroomd.8')
 
     def test_links_lead_somewhere(self):
@@ -48,7 +49,8 @@ class Manual(harness.Case):
 
     def test_the_index_has_every_page(self):
         index = README.read_text().split('## Manual')[1]
-        self.assertEqual([page.name for page in PAGES[1:] if f'(docs/{page.name})' not in index], [])
+        names = [page.relative_to(harness.ROOT) for page in PAGES[1:]]
+        self.assertEqual([name for name in names if f'({name})' not in index], [])
 
     def test_only_upgrading_speaks_of_earlier_releases(self):
         current = re.escape(harness.run([harness.MAILROOM, '--version']).stdout.split()[1])
