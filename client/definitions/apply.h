@@ -82,8 +82,9 @@ json_t *settings_export(const struct mailbox_settings *s, uint32_t fields);
  * and it gets the settings that are given. False: there are errors. */
 bool settings_read(struct apply *a, json_t *mapping, const char *const *other_keys,
                    struct mailbox_settings *s, unsigned *fields);
-/* A pinned setting has its value in brackets, which release 0.3 reads as the value alone. docs/backup.md says
- * what a pin means. settings_pin pins those of `fields` that the mapping has. */
+/* A pinned setting has its value in brackets, which release 0.3 reads as the value alone.
+ * docs/reference/definitions.md says what a pin means.
+ * settings_pin pins those of `fields` that the mapping has. */
 void settings_pin(json_t *mapping, uint32_t fields);
 uint32_t settings_pinned(json_t *mapping, uint32_t fields);
 /* False: the cluster is known to lack LEVEL_RESILIENCE. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* A definitions file in memory: a JSON tree, whether the file was YAML or JSON. docs/backup.md has the keys.
- */
+/* A definitions file in memory: a JSON tree, whether the file was YAML or JSON.
+ * docs/reference/definitions.md has the keys. */
 #ifndef MAILROOM_DEFINITIONS_DOCUMENT_H
 #define MAILROOM_DEFINITIONS_DOCUMENT_H
 

@@ -55,7 +55,7 @@ struct outlook *price_outlook(struct price *p);
 bool price_is_transient(struct price *p, const struct outlook_mailbox *stream, mr_error *error);
 
 bool price_concerns_messages(const struct price *p); /* some go, may go, or go sooner */
-/* A new value; README.md has the fields. */
+/* A new value; docs/reference/definitions.md has the fields. */
 json_t *price_json(const struct price *p);
 
 enum { PRICE_TEXT_BYTES = 768 };
