@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -151,6 +152,8 @@ static int unknown_option(struct cli *cli, const struct arg *own, const struct a
     guess_option(&g, global, name);
     if (g.text[0])
         return args_wrong(cli, text, "unknown option, did you mean %s?", g.text);
+    if (strncmp(text, "--", 2) == 0 && isalpha((unsigned char)text[2]))
+        return args_wrong(cli, text, "unknown option for this command, so nothing was done");
     return args_wrong(cli, text, "unknown option; put -- before an argument that starts with a dash");
 }
 

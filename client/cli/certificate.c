@@ -102,6 +102,18 @@ static int read_authority(const struct cli *cli, const char *dir, struct certifi
 
 /* --- nodes ---------------------------------------------------------------------- */
 
+/* Turns "HOST:PORT" and "[IPV6]:PORT" into the host, which is what a client compares. */
+static void drop_port(char *address) {
+    char *bracket = strchr(address, ']'), *colon = strchr(address, ':');
+    uint64_t port;
+    if (address[0] == '[' && bracket) {
+        *bracket = 0;
+        memmove(address, address + 1, strlen(address));
+    } else if (colon && number_parse(colon + 1, &port)) {
+        *colon = 0;
+    }
+}
+
 /* "n1=10.0.0.1,n1.example" */
 static bool parse_node(void *out, const char *value) {
     struct nodes *nodes = out;
@@ -117,7 +129,10 @@ static bool parse_node(void *out, const char *value) {
         size = strcspn(at, ",");
         if (!size || size >= CERTIFICATE_HOST_BYTES || n->count == CERTIFICATE_HOSTS_MAX - 1)
             return false;
-        memcpy(n->hosts[n->count++], at, size);
+        memcpy(n->hosts[n->count], at, size);
+        drop_port(n->hosts[n->count]);
+        if (!n->hosts[n->count++][0])
+            return false;
         at += size;
         if (!*at)
             return name_valid(n->name);

@@ -327,8 +327,7 @@ static void fit_credit(struct consume *c, bool given) {
 static bool start_parse(void *from_arg, const char *value) {
     struct from_arg *f = from_arg;
     *f = (struct from_arg){choice_equal(value, "last") ? MR_FROM_LAST : MR_FROM_NEW, 0};
-    return f->from == MR_FROM_LAST || choice_equal(value, "next") ||
-           (from_parse(f, value) && f->value <= INT64_MAX);
+    return f->from == MR_FROM_LAST || (from_parse(f, value) && f->value <= INT64_MAX);
 }
 
 static int run(struct cli *cli, char **argv) {

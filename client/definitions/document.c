@@ -176,6 +176,9 @@ void document_invalid(struct document *d, json_t *object, const char *key, const
         document_error(d, object, "%s is missing, expected %s", key, expected);
     else if (json_is_array(value) || json_is_object(value))
         document_error(d, value, "%s is not valid, expected %s", key, expected);
+    else if (json_is_real(value) && !strpbrk(document_scalar(d, value, key, ""), ".e"))
+        document_error(d, value, "%s: '%.1f' is not valid, expected %s", key, json_real_value(value),
+                       expected);
     else
         document_error(d, value, "%s: '%.200s' is not valid, expected %s", key,
                        document_scalar(d, value, key, ""), expected);

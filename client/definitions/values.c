@@ -107,8 +107,12 @@ bool moment_parse(const char *text, int64_t *us) {
 
 bool from_parse(void *from_arg, const char *value) {
     struct from_arg *f = from_arg;
-    if (choice_equal(value, "new") || choice_equal(value, "first")) {
-        f->from = choice_equal(value, "new") ? MR_FROM_NEW : MR_FROM_FIRST;
+    if (choice_equal(value, "new") || choice_equal(value, "next")) {
+        f->from = MR_FROM_NEW;
+        return true;
+    }
+    if (choice_equal(value, "first")) {
+        f->from = MR_FROM_FIRST;
         return true;
     }
     if (number_parse(value, &f->value)) {

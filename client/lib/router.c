@@ -414,8 +414,10 @@ void router_free(mr_client *c) {
 /* --- calls of the program -------------------------------------------------------- */
 
 static int keys_check(const char *exchange, const char *key, const mr_publication *p, mr_error *error) {
-    if (p->more_keys_count > ROUTER_MORE_KEYS_MAX || (p->more_keys_count && !p->more_keys))
-        return error_set(error, MR_EINVALID, "more_keys is NULL, or has more than %d keys",
+    if (p->more_keys_count && !p->more_keys)
+        return error_set(error, MR_EINVALID, "more_keys is NULL");
+    if (p->more_keys_count > ROUTER_MORE_KEYS_MAX)
+        return error_set(error, MR_EINVALID, "the message has more than %d keys beside its routing key",
                          ROUTER_MORE_KEYS_MAX);
     for (size_t i = 0; i <= p->more_keys_count; i++) {
         const char *one = i ? p->more_keys[i - 1] : key;

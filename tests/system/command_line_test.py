@@ -48,6 +48,28 @@ class CommandLine(harness.Case):
         self.assertEqual(process.wait(), 0, seen)
         return seen.decode()
 
+    def test_an_option_of_another_command_changes_nothing(self):
+        self.do('mailbox create @', 'publish @ kept')
+        for line in 'mailbox delete Q --yes', 'mailbox purge Q --dry-run':
+            self.fails(2, 'nothing was done', line)
+        self.assertEqual(self.cluster.consume(self.name, 1)[0]['body'], 'kept')
+
+    def test_a_subscription_from_next_gets_only_new_messages(self):
+        self.do('mailbox create @ --stream', 'publish @ old', 'subscription create @ s --from next', 'publish @ new')
+        self.assertEqual(self.cluster.consume(self.name, 1, '--subscription', 's')[0]['body'], 'new')
+
+    def test_a_certificate_names_hosts_without_ports(self):
+        self.cli('certificate create --cluster c --node n1=127.0.0.1:7400,mq.example:7400,[::2]:7400,::1 Q')
+        file = self.cluster.folder / self.name / 'n1/admin.crt'
+        names = harness.run(['openssl', 'x509', '-noout', '-ext', 'subjectAltName', '-in', file]).stdout
+        self.assertIn('IP Address:127.0.0.1, DNS:mq.example, IP Address:0:0:0:0:0:0:0:2, IP Address:0:0:0:0:0:0:0:1',
+                      names)
+
+    def test_a_fraction_is_quoted_as_it_was_typed(self):
+        policy = dict(name='p', pattern='^$', vhost='/', definition={'max-length': 12000.0})
+        self.fails(1, "'12000.0' is not valid", 'definitions apply -',
+                   input=json.dumps(dict(rabbit_version='4', policies=[policy])))
+
     def test_huge_line_is_reported_and_not_buffered(self):
         self.cli('mailbox create Q')
         process = self.cluster.background('--json publish --lines', self.name, stdin=subprocess.PIPE)

@@ -50,6 +50,8 @@ STORY(arguments, of_a_publication) {
     refused(PUBLISH(.deaths = &(mr_dead){.mailbox = "q", .reason = "boredom"}, .deaths_count = 1),
             MR_EINVALID, "expected the reason");
     refused(ROUTE(.more_keys_count = 1), MR_EINVALID, "more_keys is NULL");
+    refused(ROUTE(.more_keys = (const char *[1025]){0}, .more_keys_count = 1025), MR_EINVALID,
+            "the message has more than 1024 keys");
     refused(ROUTE(.more_keys = (const char *[]){letters(256)}, .more_keys_count = 1), MR_EINVALID,
             "256 bytes");
     refused(mr_publish(client, "orders", &(mr_publication){sizeof(mr_publication)}, -7, NULL, &error),
