@@ -226,11 +226,15 @@ static int order_node(const char *file, unsigned kind, unsigned flags) {
 }
 
 static void print_first_steps(const struct config *c) {
-    printf("mailroom is ready: clients connect to %s\n"
-           "Data is kept in %s\n"
+    printf("mailroom is ready: clients connect to %s\n", c->listen_client.text);
+    if (c->listen_amqp.text[0])
+        printf("AMQP clients connect to %s\n", c->listen_amqp.text);
+    if (c->listen_admin.text[0])
+        printf("The dashboard is at %s://%s/\n", c->tls_folder[0] ? "https" : "http", c->listen_admin.text);
+    printf("Data is kept in %s\n"
            "Try in another terminal: mailroom mailbox create hello; mailroom publish hello hi; "
            "mailroom consume hello\n",
-           c->listen_client.text, data_folder(c));
+           data_folder(c));
     fflush(stdout);
 }
 

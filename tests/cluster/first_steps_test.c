@@ -34,9 +34,11 @@ STORY(first_steps, a_node_without_a_configuration_can_grow_into_a_cluster, .no_n
     begin();
     char expected[1024];
     pid_t n1 = shell_start(c, "exec $MAILROOMD > n1.output 2> n1.errors");
-    UNTIL(c, shell(c, "test $(wc -l < n1.output) = 3") == 0);
+    UNTIL(c, shell(c, "test $(wc -l < n1.output) = 5") == 0);
     snprintf(expected, sizeof expected,
              "mailroom is ready: clients connect to 127.0.0.1:7400\n"
+             "AMQP clients connect to 127.0.0.1:5672\n"
+             "The dashboard is at http://127.0.0.1:7480/\n"
              "Data is kept in %s/mailroom\n"
              "Try in another terminal: mailroom mailbox create hello; mailroom publish hello hi; mailroom "
              "consume hello\n",
