@@ -9,7 +9,7 @@ import uuid
 import pika
 from pika.exceptions import ChannelClosedByBroker, ConnectionClosedByBroker
 from proton import Described, Message, int32, symbol, timestamp, ulong
-from proton.reactor import AtMostOnce, Filter
+from proton.reactor import AtMostOnce, Copy, Filter
 from proton.utils import LinkDetached
 
 import harness
@@ -186,6 +186,19 @@ class Streams(harness.Case):
         clock.wait(lambda: len(clock.got) > 6)  # its leases have ended twice
         reader.channel.basic_ack(1)
         self.assertEqual(reader.offsets(2), [0, 1])
+
+    def test_a_link_may_ask_for_copies(self):
+        self.publish()
+        for _ in range(2):
+            self.assertEqual(drain(self.link({START: 0}, options=[Copy()])), [0])
+        self.do('subscription create @ s')
+        with self.assertRaisesRegex(LinkDetached, 'not-implemented.*browse'):
+            self.link(address=f'/queues/{self.name}%2Fs', options=[Copy()])
+
+    def test_a_refused_filter_is_logged(self):
+        with self.assertRaises(LinkDetached):
+            self.link({'amqp:sql-filter': 'a = 1'})
+        harness.until(lambda: any('SQL filters' in node.log() for node in self.cluster.nodes), 'the line')
 
     def test_filter_values(self):
         self.publish(headers={VALUE: 'a'})

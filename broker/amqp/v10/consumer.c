@@ -469,13 +469,24 @@ static void on_ready(void *consumer) {
 static void join(struct consumer *k);
 
 /* Only streams have readers here. Other mailboxes refuse the link for its filters or its subscription. */
+static bool asks_for_copies(const struct consumer *k) {
+    return pn_terminus_get_distribution_mode(pn_link_remote_source(k->link)) == PN_DIST_MODE_COPY;
+}
+
+/* Returns why a link that must be a reader cannot have another source than a stream. */
+static const char *needs_stream(const struct consumer *k) {
+    if (asks_for_copies(k))
+        return "links can browse (distribution-mode copy) only a stream: use a subscription, or 'mailroom mailbox peek'";
+    return ONLY_STREAMS;
+}
+
 static void check_reader(const struct consumer *k, struct reply *r) {
     bool no_stream =
         r->error.code ? r->error.code == MR_EINVALID || r->error.code == MR_EVERSION : !k->of_stream;
     if (!no_stream)
         return;
     r->error.code = k->not_found ? MR_ENOTFOUND : MR_EVERSION;
-    snprintf(r->error.text, sizeof r->error.text, "%s", k->not_found ? k->not_found : ONLY_STREAMS);
+    snprintf(r->error.text, sizeof r->error.text, "%s", k->not_found ? k->not_found : needs_stream(k));
 }
 
 /* A link with filters joins as a reader. Another one does so after it has found no default subscription. */
@@ -501,6 +512,8 @@ static void on_joined(struct loop_event *event) {
         if (k->reads) /* each filter is applied, or the link would have been refused */
             pn_data_copy(pn_terminus_filter(pn_link_source(k->link)),
                          pn_terminus_filter(pn_link_remote_source(k->link)));
+        if (asks_for_copies(k))
+            pn_terminus_set_distribution_mode(pn_link_source(k->link), PN_DIST_MODE_COPY);
         engine_grant(k->engine, k->link, &k->address);
     } else {
         mr_consumer_close_async(r->consumer);
@@ -559,14 +572,17 @@ static void on_created(struct loop_event *event) {
 static bool read_filters(struct consumer *k, pn_terminus_t *source) {
     struct amqp_value filters = engine_map(pn_terminus_filter(source)), name, v;
     bool unknown;
+    k->reads = asks_for_copies(k);
     for (struct amqp_cursor c = amqp_elements(&filters); amqp_read(&c, &name) && amqp_read(&c, &v);)
         k->reads |= v.code != AMQP_NULL;
     const char *wrong =
         reading_of_filters(&k->reading, &filters, loop_wall(k->engine->connection->server->loop), &unknown);
+    if (wrong) /* some clients do not report the end of a link */
+        log_warn("refused an AMQP receiver of %s: %s", k->engine->connection->stream.peer, wrong);
     if (wrong)
         engine_refuse(k->link, unknown ? "amqp:not-implemented" : "amqp:invalid-field", wrong);
     else if (k->reads && (k->address.part[0] || pn_terminus_is_dynamic(source)))
-        engine_refuse(k->link, "amqp:not-implemented", ONLY_STREAMS);
+        engine_refuse(k->link, "amqp:not-implemented", needs_stream(k));
     else
         return true;
     return false;
@@ -577,12 +593,6 @@ void consumer_open(struct engine *e, pn_link_t *link) {
     const char *name = pn_terminus_get_address(source);
     bool dynamic = pn_terminus_is_dynamic(source);
     struct terminus address = {0};
-    if (pn_terminus_get_distribution_mode(source) == PN_DIST_MODE_COPY) {
-        engine_refuse(
-            link, "amqp:not-implemented",
-            "links cannot browse (distribution-mode copy): use a subscription, or 'mailroom mailbox peek'");
-        return;
-    }
     if (!dynamic && (!name || !terminus_parse(e->prefix, name, strlen(name), &address) ||
                      address.kind == TERMINUS_EXCHANGE)) {
         engine_refuse(link, "amqp:not-found", "expected MAILBOX[/SUBSCRIPTION] or /queues/NAME as source");
