@@ -41,17 +41,17 @@ static json_t *describe_overview(const struct management *m, const struct totals
     const char *version = c->rabbitmq_version[0] ? c->rabbitmq_version : mailroom_release;
     json_t *messages = json_object();
     totals_set_messages(messages, t);
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:b, s:i, s:o, s:o, s:o, s:o, s:{s:I, "
-                     "s:I, s:I, s:I, s:I}, s:o}",
-                     "cluster_name", c->cluster, "node", c->node, "product_name", "mailroom",
-                     "product_version", mailroom_release, "rabbitmq_version", version, "management_version",
-                     version, "erlang_version", "", "erlang_full_version", "", "rates_mode", "basic",
-                     "disable_stats", false, "statistics_db_event_queue", 0, "churn_rates", churn_rates(),
-                     "listeners", listeners_of(m, NULL), "message_stats", totals_message_stats(t),
-                     "queue_totals", messages, "object_totals", "queues", (json_int_t)t->queues, "consumers",
-                     (json_int_t)t->counts.consumers, "exchanges", (json_int_t)exchanges, "connections",
-                     (json_int_t)connections, "channels", (json_int_t)channels, "exchange_types",
-                     describe_exchange_types());
+    return json_pack(
+        "{s:[], s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:b, s:i, s:o, s:o, s:o, s:o, s:{s:I, "
+        "s:I, s:I, s:I, s:I}, s:o}",
+        "contexts", "cluster_name", c->cluster, "node", c->node, "product_name", "mailroom",
+        "product_version", mailroom_release, "rabbitmq_version", version, "management_version", version,
+        "erlang_version", "", "erlang_full_version", "", "rates_mode", "basic", "disable_stats", false,
+        "statistics_db_event_queue", 0, "churn_rates", churn_rates(), "listeners", listeners_of(m, NULL),
+        "message_stats", totals_message_stats(t), "queue_totals", messages, "object_totals", "queues",
+        (json_int_t)t->queues, "consumers", (json_int_t)t->counts.consumers, "exchanges",
+        (json_int_t)exchanges, "connections", (json_int_t)connections, "channels", (json_int_t)channels,
+        "exchange_types", describe_exchange_types());
 }
 
 bool overview_get(struct inquiry *q) {

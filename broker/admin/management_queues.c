@@ -87,7 +87,7 @@ static struct totals totals_of_subscription(const mr_subscription_stats *s, stru
                            .redelivered = s->redelivered};
 }
 
-/* A reader has nothing to settle, so its messages count as acknowledged. */
+/* A reader's message counts as delivered and acknowledged when the reader settles it. */
 static void count_traffic(struct queue_counts *n, const struct shown_traffic *traffic) {
     n->published = traffic->appended;
     n->delivered = n->acked = traffic->read;

@@ -31,6 +31,18 @@ class Manners(harness.Case):
             reply = connection.getresponse()
             return types.SimpleNamespace(status=reply.status, headers=reply.headers, body=reply.read())
 
+    def test_definitions_may_begin_with_a_byte_order_mark(self):
+        text = json.dumps({'queues': [dict(name=self.name, vhost='/', durable=True)]})
+        status, reply = self.cluster['n1'].http('/api/definitions', headers={'Content-Type': 'application/json'},
+                                                data=text.encode('utf-8-sig'))
+        self.assertLess(status, 300, reply)
+        self.assertEqual(self.cluster.json('mailbox show', self.name)['name'], self.name)
+
+    def test_there_are_no_plugins_with_pages(self):
+        node = self.cluster['n1']
+        self.assertEqual(json.loads(node.http('/api/extensions')[1]), [])
+        self.assertEqual(json.loads(node.http('/api/overview')[1])['contexts'], [])
+
     def test_who_needs_a_listed_name(self):
         for name, options, elsewhere in ('app', '', 200), ('guest', '', 401), ('near', '--local', 401):
             self.cluster.cli(f'user create {name} --observe --password {options}', input=PASSWORD)
