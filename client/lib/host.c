@@ -95,6 +95,7 @@ static int nng_start(mr_error *error) {
 /* Threads outlive the last client, so dlclose must not unmap their code. This keeps the object that contains
  * the library, and with it nng: libmailroom.so, or a plugin that was linked with libmailroom.a. */
 static void stay_loaded(void) {
+#ifdef __GLIBC__ /* musl never unloads an object */
     Dl_info info;
     void *found = NULL;
     if (!dladdr1(&forked, &info, &found, RTLD_DL_LINKMAP))
@@ -102,6 +103,7 @@ static void stay_loaded(void) {
     const struct link_map *object = found;
     if (object->l_name[0]) /* the program itself has no name */
         dlopen(object->l_name, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE);
+#endif
 }
 
 int host_start(mr_error *error) {

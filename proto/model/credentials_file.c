@@ -138,6 +138,15 @@ void credentials_file_free(struct credentials_file *f) {
 
 /* ---- files and pipes ---- */
 
+/* Reads again if a signal interrupts the call. */
+static ssize_t read_retrying(int fd, void *buffer, size_t size) {
+    ssize_t n;
+    do
+        n = read(fd, buffer, size);
+    while (n < 0 && errno == EINTR);
+    return n;
+}
+
 /* Only `memory` and `size` are set: to the bytes, one more than allowed at most. Returns errno, or 0. */
 static int read_bytes(const char *path, struct credentials_file *raw, struct stat *st) {
     *raw = (struct credentials_file){.memory = xmalloc(CREDENTIALS_BYTES_MAX + 1)};
@@ -146,8 +155,7 @@ static int read_bytes(const char *path, struct credentials_file *raw, struct sta
         return errno;
     ssize_t n = fstat(fd, st);
     while (n >= 0 && (S_ISREG(st->st_mode) || S_ISFIFO(st->st_mode)) &&
-           (n = TEMP_FAILURE_RETRY(
-                read(fd, raw->memory + raw->size, CREDENTIALS_BYTES_MAX + 1 - raw->size))) > 0)
+           (n = read_retrying(fd, raw->memory + raw->size, CREDENTIALS_BYTES_MAX + 1 - raw->size)) > 0)
         raw->size += (size_t)n;
     int cause = n < 0 ? errno : 0;
     close(fd);

@@ -4,8 +4,8 @@
 #include <nng/nng.h>
 #include <pthread.h>
 #include <sched.h>
-#include <signal.h>
 #include <stdlib.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/minmax.h"
@@ -56,7 +56,7 @@ int trial_run(size_t count) {
     /* The kernel counts a thread against the limits for a moment after it was joined. */
     usec_t deadline = clock_now() + REAPED_USEC;
     for (size_t i = 0; i < started; i++)
-        while (tgkill(getpid(), probes[i].id, 0) == 0 && clock_now() < deadline)
+        while (syscall(SYS_tgkill, getpid(), probes[i].id, 0) == 0 && clock_now() < deadline)
             sched_yield();
     free(probes);
     pthread_mutex_destroy(&gate);
