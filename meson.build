@@ -29,12 +29,12 @@ if cc.get_define('NNG_MAJOR_VERSION', prefix: '#include <nng/nng.h>') != '1'
 endif
 dep_protobuf = dependency('libprotobuf-c')
 dep_isal = dependency('libisal')
-dep_xxhash = dependency('libxxhash')
-dep_sodium = dependency('libsodium')
+dep_xxhash = dependency('libxxhash', version: '>= 0.8.0')
+dep_sodium = dependency('libsodium', version: '>= 1.0.14')
 dep_gnutls = dependency('gnutls', version: '>= 3.7.2')
 dep_threads = dependency('threads')
 if with_broker or with_cli
-  dep_jansson = dependency('jansson')
+  dep_jansson = dependency('jansson', version: '>= 2.14')
 endif
 if with_cli
   dep_curses = dependency('ncursesw')
