@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * /api/v1/: the cluster as JSON, as `mailroom --json` prints it. README.md lists the routes.
+ * /api/v1/: the cluster as JSON, as `mailroom --json` prints it.
+ * docs/reference/json-api.md lists the routes.
  *
  * If the gateway does not reply, the response is {"error":{...}} with status 503 or 504,
  * never old data.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * /api/: the part of RabbitMQ's management API that tools use. docs/management-api.md lists the routes. Each
- * request runs on the connection of its user, and waits for the cluster.
+ * /api/: the part of RabbitMQ's management API that tools use.
+ * docs/reference/management-api.md lists the routes.
+ * Each request runs on the connection of its user, and waits for the cluster.
  */
 #ifndef MAILROOM_ADMIN_MANAGEMENT_H
 #define MAILROOM_ADMIN_MANAGEMENT_H

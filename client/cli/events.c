@@ -112,7 +112,7 @@ const struct command command_events = {
     "events", "[--follow] [--node NAME] [--mailbox MAILBOX] [--exchange X] [--count N]",
     "show what happened in the cluster: lost nodes, failovers, crashes, full disks\n"
     "Oldest first, from all nodes that are running. Each node keeps its last 10,000 events.\n"
-    "docs/monitoring.md lists the kinds. With --json one object per line:\n"
+    "docs/reference/states.md lists the kinds. With --json one object per line:\n"
     "{\"time\",\"node\",\"process\",\"level\",\"kind\",\"subject\",\"text\"}; those about a mailbox or "
     "exchange also\n"
     "have \"vhost\", and \"queue\" or \"exchange\". --vhost, --mailbox and --exchange search the last 1000.\n"

@@ -2,7 +2,7 @@
 """Random sequences of requests to the management API, by users of different rights.
 
 Statuses and the declared fields of replies are compared. `documented` and `other_refusal` have the differences of
-docs/management-api.md that a sequence can meet.
+docs/reference/management-api.md that a sequence can meet.
 """
 
 import base64

@@ -9,6 +9,7 @@ import types
 import harness
 
 MANUAL = 'docs/monitoring.md'
+EVENTS = 'docs/reference/states.md'
 
 
 def documented(page, heading):
@@ -34,7 +35,7 @@ class Monitoring(harness.Case):
             return (f'scheduled_messages{{mailbox="{self.name}"}} 2' in page and
                     f'paused{{mailbox="{self.name}",subscription="default"}} 1' in page and page)
         page = harness.until(complete_page)
-        listed = documented('deploy/monitoring/README.md', 'Metrics')
+        listed = documented('docs/reference/metrics.md', 'Metrics')
         self.assertEqual(set(re.findall(r'^# TYPE mailroom_(\w+)', page, re.M)), listed)
         self.assertEqual(set(re.findall(r'^# HELP mailroom_(\w+) \S', page, re.M)), listed)
         self.assertLessEqual(documented(MANUAL, 'Metrics'), listed)
@@ -43,11 +44,11 @@ class Monitoring(harness.Case):
 
     def test_every_event_and_route_is_documented(self):
         events = (harness.ROOT / 'proto/base/events.h').read_text()
-        self.assertEqual(set(re.findall(r'X\(\w+, "(.*?)"', events)), documented(MANUAL, 'Events'))
+        self.assertEqual(set(re.findall(r'X\(\w+, "(.*?)"', events)), documented(EVENTS, 'Events'))
         table = (harness.ROOT / 'broker/admin/api.c').read_text().split('routes[] = {')[1].split('};')[0]
         rows = re.findall(r'\{"v1/(.*?)", \{.*?\}, (\.post)?', table)
         routes = {f'{"POST" if post else "GET"} {path.replace("/K", "/NAME")}' for path, post in rows}
-        self.assertEqual(routes | {'GET node'}, documented('broker/admin/README.md', 'JSON API'))
+        self.assertEqual(routes | {'GET node'}, documented('docs/reference/json-api.md', 'JSON API'))
         self.cluster.cli('mailbox create n1')
         for method, path in map(str.split, routes):
             status = 200 if method == 'GET' else 405

@@ -191,7 +191,7 @@ typedef struct mr_event {
     int64_t at_us;       /* since 1970 */
     const char *level;   /* "info", "warn", "error" */
     const char *process; /* that reported it: "shard/0" */
-    const char *kind;    /* "failover", "disk-full", ...; docs/monitoring.md lists them */
+    const char *kind;    /* "failover", "disk-full", ...; docs/reference/states.md lists them */
     const char *subject; /* what it is about, such as a node or "orders/0"; "": nothing in particular */
     const char *text;    /* for people */
     const char *object;  /* for kinds with subjects of several sorts: "mailbox", "exchange" or "other". "":

@@ -303,7 +303,7 @@ MR_API const char *mr_level_name(int level);
 /* The state of a mailbox or subscription, as `mailroom explain`, `top`, the dashboard and the metrics show
  * it. */
 typedef struct mr_verdict {
-    const char *state;        /* "moving", "no-consumer", "dead-letters", and more (docs/monitoring.md) */
+    const char *state;        /* "moving", "no-consumer", and more (docs/reference/states.md) */
     int level;                /* MR_LEVEL_* */
     int stuck;                /* 1: it needs attention because messages are not processed */
     const char *summary;      /* for people */
@@ -319,7 +319,8 @@ typedef struct mr_finding {
     const char
         *code;          /* "no-consumer", "no-credit", "key-blocked", "delayed", "in-progress", "dead-letter",
                            "no-subscription", "no-majority", "no-leader", "quarantined", "damaged", "disk-full",
-                           "mailbox-full", and more (docs/monitoring.md); if nothing is wrong: "moving", "empty" */
+                           "mailbox-full", and more (docs/reference/states.md);
+                           if nothing is wrong: "moving", "empty" */
     const char *text;   /* what is wrong, for people */
     const char *advice; /* what to do; "": nothing */
     const char *subscription; /* "": it concerns all */
