@@ -113,9 +113,10 @@ const struct command command_node_reload = {
     "reload the configuration of a node\n"
     "Only the processes that use a changed setting are replaced, one by one. If the\n"
     "configuration is wrong, or a process does not start with it, the command prints the\n"
-    "reason and the node keeps its old configuration. Node name, folders, cluster name and\n"
-    "number of shards change only with a restart. A change of tls, sandbox or listen.client\n"
-    "closes the AMQP connections.\n",
+    "reason and the node keeps its old configuration. A change of tls, sandbox or\n"
+    "listen.client closes the AMQP connections. A change of data or run needs a restart.\n"
+    "The node's name, the cluster's name and the number of shards are fixed at the first\n"
+    "start: with other values, the node refuses its data folder.\n",
     reload};
 
 static int upgrade(struct cli *cli, char **argv) {

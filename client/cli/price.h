@@ -17,7 +17,7 @@ enum { CONSENT_ARGS_COUNT = 2 };
 #define CONSENT_USAGE " [--dry-run] [--yes]"
 #define CONSENT_HELP                                                                                         \
     "  --dry-run            only print what would change, and how many stored messages would go\n"           \
-    "  --yes                do not ask before removing messages; only a terminal is asked\n"
+    "  --yes                do not ask before removing messages (a script is never asked)\n"
 
 /* True: stdin and stdout are terminals, without --json or --yes. */
 bool cli_may_ask(const struct cli *cli, bool yes);

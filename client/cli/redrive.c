@@ -111,7 +111,9 @@ const struct command command_mailbox_redrive = {
     "  --dry-run     only list them\n"
     "  --count N     move at most N messages\n"
     "  --allow-drops\n"
-    "                go on if a target drops messages: its oldest, with drop-oldest or at the size\n"
-    "                limit of its retention; or all, if it has neither a subscription nor retention,\n"
-    "                or if its messages die at once and their dead letters have no place\n",
+    "                go on even if a target would drop messages. A target drops its oldest ones\n"
+    "                when it is full and has drop-oldest, or at the size limit of its retention.\n"
+    "                It drops the moved ones if it has neither a subscription nor retention.\n"
+    "                They are also lost if they die there at once, and no mailbox keeps their\n"
+    "                dead letters\n",
     run};

@@ -550,9 +550,9 @@ const struct command command_restore = {
     "A stream keeps its offsets and times, and is left out if it has had other messages.\n"
     "With --vhost, only that virtual host is restored, without users.\n"
     "  --mailbox NAME  only this mailbox and its bindings, also if it still exists; may be repeated\n"
-    "  --accept-loss   restore also what makes a limit or time to live remove messages\n"
-    "  --again         give each subscription all that it lacks now, even if consumers have had it\n"
+    "  --accept-loss   restore even if a limit or time to live then removes messages\n"
+    "  --again         also bring back messages that consumers have processed since the backup\n"
     "  --skip-damaged  go on after damaged or missing lines, and use edited definitions\n"
     "  --dry-run       change nothing, but check all files, and print what would change\n"
-    "  --yes           with --accept-loss: do not ask; only a terminal is asked\n",
+    "  --yes           with --accept-loss: do not ask (a script is never asked)\n",
     run_restore};
