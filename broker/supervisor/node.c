@@ -368,18 +368,17 @@ enum err node_open(struct config *config, int *lock, struct err_detail *detail) 
 
 enum err node_take_over(const struct config *now, struct config *next, struct err_detail *detail) {
     const struct {
-        const char *key, *now, *next;
+        const char *key, *now, *next, *needs;
     } fixed[] = {
-        {"node", now->node, next->node},
-        {"data", now->data, next->data},
-        {"run", now->run, next->run},
-        {"cluster.name", now->cluster, next->cluster},
+        {"node", now->node, next->node, "a restart with a new data folder"},
+        {"data", now->data, next->data, "a restart"},
+        {"run", now->run, next->run, "a restart"},
+        {"cluster.name", now->cluster, next->cluster, "a restart with a new data folder"},
     };
     for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++)
         if (strcmp(fixed[i].now, fixed[i].next) != 0)
-            return err_set(detail, ERR_INVALID,
-                           "%s: %.80s, but the running node has %.80s: this needs a restart", fixed[i].key,
-                           fixed[i].next, fixed[i].now);
+            return err_set(detail, ERR_INVALID, "%s: %.80s, but the running node has %.80s: this needs %s",
+                           fixed[i].key, fixed[i].next, fixed[i].now, fixed[i].needs);
     enum err e = node_check_level(next, detail);
     bool fresh;
     return e ? e : choose_shards(next, &fresh, detail);

@@ -98,7 +98,7 @@ class Reload(harness.Case):
         local(node, '--upgrade')
         self.assertFalse([role for role in ROLES if before[role][0] in node.pids(role) and role != 'gateway'])
         node.configure({'node': 'other', 'cluster': {'initial': {'n1': None, 'other': node.peer}}})
-        self.assertIn('needs a restart', local(node, '--reload', check=False).stderr)
+        self.assertIn('needs a restart with a new data folder', local(node, '--reload', check=False).stderr)
 
     def test_another_account_may_not(self):
         if os.geteuid():
