@@ -316,13 +316,9 @@ typedef struct mr_verdict {
 
 /* One reason why messages wait, or publishes are refused. */
 typedef struct mr_finding {
-    const char
-        *code;          /* "no-consumer", "no-credit", "key-blocked", "delayed", "in-progress", "dead-letter",
-                           "no-subscription", "no-majority", "no-leader", "quarantined", "damaged", "disk-full",
-                           "mailbox-full", and more (docs/reference/states.md);
-                           if nothing is wrong: "moving", "empty" */
-    const char *text;   /* what is wrong, for people */
-    const char *advice; /* what to do; "": nothing */
+    const char *code;         /* see docs/reference/states.md; if all is well: "moving", "empty" */
+    const char *text;         /* what is wrong, for people */
+    const char *advice;       /* what to do; "": nothing */
     const char *subscription; /* "": it concerns all */
     uint32_t partition;       /* the first partition that it concerns */
     uint32_t partitions;      /* and how many there are */
