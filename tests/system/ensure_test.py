@@ -27,8 +27,8 @@ class Ensure(harness.Case):
                     input=source)
         return program
 
-    def start_page(self, page):
-        source = re.search(r'```c\n(.*?)```', (harness.ROOT / page).read_text(), re.S)[1]
+    def start_page(self, page, file):
+        source = re.search(rf'<!-- write {file} -->\n```c\n(.*?)```', (harness.ROOT / page).read_text(), re.S)[1]
         return self.cluster.spawn([self.compile(self.name, source)], env=self.library, stderr=subprocess.PIPE)
 
     def ensure(self, kind, name=None, user=None, cluster=None):
@@ -75,7 +75,8 @@ class Ensure(harness.Case):
 
     def test_the_first_program_starts_after_an_update(self):
         for _ in range(2):
-            self.assertEqual(self.start_page('README.md').communicate(timeout=harness.PATIENCE), ('hello\n', ''))
+            hello = self.start_page('README.md', 'hello.c')
+            self.assertEqual(hello.communicate(timeout=harness.PATIENCE), ('hello\n', ''))
             self.do('mailbox update greetings --ack-timeout 5m')
 
     def expect_end_with(self, mailbox, program):
@@ -84,12 +85,12 @@ class Ensure(harness.Case):
         self.assertEqual(program.returncode, 1)
 
     def test_the_worker_ends_with_its_mailbox(self):
-        worker = self.start_page('docs/library.md')
+        worker = self.start_page('docs/library.md', 'mailer.c')
         harness.until(lambda: self.shown('mail')['partitions'][0]['subscriptions'][0]['consumers'])
         self.expect_end_with('mail', worker)
 
     def test_the_reader_creates_a_stream_and_ends_with_it(self):
-        reader = self.start_page('docs/streams.md')
+        reader = self.start_page('docs/library.md', 'reader.c')
         harness.until(lambda: self.shown('events')['stream'])
         self.do('publish events first')
         self.assertEqual(next(reader.stdout), 'first\n')

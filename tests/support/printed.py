@@ -1,0 +1,23 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Compares the output that the manual shows with real output.
+
+In a block after <!-- prints -->, "..." stands for any text within a line.
+After <!-- prints like -->, numbers and the widths of columns may differ too.
+"""
+
+import re
+
+
+def pattern(shown, exact):
+    expression = re.escape(shown).replace(re.escape('...'), '.*')
+    if not exact:
+        expression = re.sub(r'\d+', r'\\d+', expression)
+        expression = re.sub(r'(\\ )+', ' +', expression)
+    return '(?m)^' + expression
+
+
+def patterns(page):
+    blocks = re.findall(r'<!-- prints( like)? -->\n```text\n(.*?)```', page, re.S)
+    if len(blocks) != page.count('<!-- prints'):
+        raise ValueError('a mark "prints" has no block of text')
+    return [pattern(shown, exact=not like) for like, shown in blocks]
