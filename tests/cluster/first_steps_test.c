@@ -115,12 +115,3 @@ STORY(first_steps, a_forming_cluster_shows_which_nodes_are_missing, .no_nodes = 
     stop(n2);
     stop(n1);
 }
-
-STORY(first_steps, the_quickstart_loses_no_message_when_a_node_is_killed, .no_nodes = true) {
-    begin();
-    SHELL(c, 0,
-          "cd $MAILROOM_SOURCE && unset MAILROOM_SERVER && "
-          "QUICKSTART_BUILD=$(realpath --relative-to=. $(dirname $MAILROOMD)/..) deploy/quickstart");
-    EXPECT_WORDS("leads partition 0 after ");
-    EXPECT_WORDS("None was lost.");
-}

@@ -13,11 +13,13 @@ def pattern(shown, exact):
     if not exact:
         expression = re.sub(r'\d+', r'\\d+', expression)
         expression = re.sub(r'(\\ )+', ' +', expression)
-    return '(?m)^' + expression
+    return '(?m:^)' + expression
 
 
 def patterns(page):
+    """One pattern for each block. Programs in the background may print other lines between those of a block."""
     blocks = re.findall(r'<!-- prints( like)? -->\n```text\n(.*?)```', page, re.S)
     if len(blocks) != page.count('<!-- prints'):
         raise ValueError('a mark "prints" has no block of text')
-    return [pattern(shown, exact=not like) for like, shown in blocks]
+    return ['(?s:.*?)'.join(pattern(line, exact=not like) for line in shown.splitlines(keepends=True))
+            for like, shown in blocks]
