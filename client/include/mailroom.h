@@ -569,7 +569,8 @@ typedef void (*mr_fetched)(void *ctx, uint64_t ready, const mr_error *error);
 MR_API int mr_consumer_fetch_async(mr_consumer *consumer, uint32_t most, int64_t timeout_ms,
                                    mr_fetched fetched, void *ctx, mr_error *error);
 
-/* Make the consumer MR_CONSUMER_PASSIVE. You can still settle the messages that you have;
+/* Stop deliveries, but keep the consumer for fetching; to end it, use mr_consumer_close instead.
+ * The consumer becomes MR_CONSUMER_PASSIVE. You can still settle the messages that you have;
  * those that wait inside the library are released, except by a reader. */
 MR_API void mr_consumer_cancel(mr_consumer *consumer);
 

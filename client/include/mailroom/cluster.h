@@ -159,7 +159,8 @@ typedef struct mr_promotion {
 MR_API int mr_site_promote(mr_client *client, const char *site, int accept_loss, int64_t timeout_ms,
                            const mr_promotion **promotion, mr_error *error);
 
-/* How a process of a node died. Processes that were asked to stop are not listed. */
+/* How a process of a node died. Processes that were asked to stop are not listed.
+ * For the history of a dead letter, see mr_dead. */
 typedef struct mr_death {
     const char *role;       /* "shard/0" */
     const char *version;    /* of its binary */

@@ -117,7 +117,7 @@ typedef struct mr_redrive_options {
     uint64_t flags;
 } mr_redrive_options;
 enum { MR_REDRIVE_ALLOW_DROPS = 1 }; /* a target may drop messages, as it does for any publisher */
-/* mr_mailbox_redrive with options, which may be NULL. */
+/* The general form of mr_mailbox_redrive and mr_mailbox_redrive_trusting. options may be NULL. */
 MR_API int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redrive_options *options,
                                    int64_t timeout_ms, uint64_t *moved, mr_error *error);
 
@@ -223,7 +223,7 @@ MR_API int mr_mailbox_show(mr_client *client, const char *mailbox, int64_t timeo
                            const mr_mailbox_info **info, mr_error *error);
 /* List the mailboxes with their settings. */
 MR_API int mr_mailboxes(mr_client *client, int64_t timeout_ms, const mr_mailbox_list **list, mr_error *error);
-/* Only those of one virtual host; NULL: all. A node before release 0.4 lists all. */
+/* List the mailboxes of one virtual host; NULL: of all. A node before release 0.4 lists all. */
 MR_API int mr_mailboxes_in(mr_client *client, const char *vhost, int64_t timeout_ms,
                            const mr_mailbox_list **list, mr_error *error);
 
@@ -402,7 +402,7 @@ enum {
 };
 
 /* Settings for the mailboxes whose names match a pattern, also for later ones. Of several policies, the
- * one with the highest priority applies; among equals, the oldest. docs/policies.md says how it is
+ * one with the highest priority applies; among equals, the oldest. docs/reference/settings.md says how it is
  * merged with a mailbox's own settings. */
 typedef struct mr_policy {
     size_t struct_size;
@@ -422,13 +422,13 @@ typedef struct mr_policy_list {
 
 /* Create or replace a policy. Returns when all mailboxes have the result. */
 MR_API int mr_policy_set(mr_client *client, const mr_policy *policy, int64_t timeout_ms, mr_error *error);
-/* flags: MR_POLICY_OPERATOR or 0. MR_ENOTFOUND. */
+/* Delete a policy. flags: MR_POLICY_OPERATOR or 0. MR_ENOTFOUND. */
 MR_API int mr_policy_delete(mr_client *client, const char *vhost, const char *name, unsigned flags,
                             int64_t timeout_ms, mr_error *error);
-/* Leaves out the policies that apply to no queues. */
+/* List the policies, except those that apply to no queues. mr_policies_in lists all. */
 MR_API int mr_policies(mr_client *client, int64_t timeout_ms, const mr_policy_list **list, mr_error *error);
 
-/* The fields of mr_policy, and what else was said about the policy. */
+/* The fields of mr_policy, followed by what RabbitMQ's policies need. For settings alone, use mr_policy. */
 typedef struct mr_full_policy {
     size_t struct_size;
     const char *name, *vhost, *pattern;
