@@ -177,7 +177,7 @@ void publisher_wake(struct publisher *p); /* visit it in the next turn */
 void publisher_turn(struct publisher *p); /* outcomes and credit */
 void publisher_close(struct publisher *p);
 
-/* consumer.c: links on which the client receives */
+/* consumer_open.c and consumer.c: links on which the client receives */
 void consumer_open(struct engine *e, pn_link_t *link);
 void consumer_settle(struct consumer *k, pn_delivery_t *d); /* the client has sent an outcome */
 void consumer_wake(struct consumer *k);                     /* visit it in the next turn */

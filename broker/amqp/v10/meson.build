@@ -1,6 +1,7 @@
 v10_sources = files(
   'charges.c',
   'consumer.c',
+  'consumer_open.c',
   'describe.c',
   'echo.c',
   'engine.c',
