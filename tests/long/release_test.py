@@ -3,6 +3,8 @@
 """The files of a release, installed by the lines of README.md in minimal Debian systems. Needs root and debootstrap.
 
 usage: release_test.py [FOLDER] [TEST...]    FOLDER is the output of deploy/release; without it, that runs first
+
+The archive for arm64 runs under emulation, which needs qemu-user-static and Linux 6.7.
 """
 
 import contextlib
@@ -22,6 +24,8 @@ README = (harness.ROOT / 'README.md').read_text().replace('x86_64', platform.mac
 CHECK = re.search(r'`(sha256sum .*?)`', README)[1]
 GLIBC = re.compile(r'ld-linux.*|lib(c|m|dl|rt|pthread|resolv|nss_\w+|gcc_s)\.so.*')  # it loads libgcc_s for stacks
 IN_DEBIAN = harness.ROOT / 'tests/in_debian'
+ARCHIVE = f'*-linux-{platform.machine()}.tar.gz'
+ARM64 = '*-linux-aarch64.tar.gz'
 DONE = 'the script is done\n'
 CLUSTER = '''
 mailroom certificate create secure --cluster site --node n1=127.0.0.1 --node n2=127.0.0.1 --node n3=127.0.0.1
@@ -68,7 +72,11 @@ def one(folder, pattern):
     return path
 
 
-class Files(harness.Case):
+def binaries(archive):
+    return [*archive.glob('bin/*'), *archive.glob('lib/**/*.so.*')]
+
+
+class Unpacking(harness.Case):
     def unpacked(self, pattern):
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         file = one(RELEASE, pattern)
@@ -76,6 +84,8 @@ class Files(harness.Case):
                     ['tar', '-xf', file, '-C', folder, '--strip-components=1'])
         return folder
 
+
+class Files(Unpacking):
     def test_each_file_has_its_checksum(self):
         checked = harness.run(['sha256sum', '--check', '--strict', 'SHA256SUMS'], cwd=RELEASE).stdout
         self.assertCountEqual(re.findall(r'(.*): OK', checked) + ['SHA256SUMS'], os.listdir(RELEASE))
@@ -84,7 +94,7 @@ class Files(harness.Case):
         harness.run(['lintian', '--allow-root', '--fail-on', 'error,warning', *RELEASE.glob('*.deb')], timeout=900)
 
     def test_the_links_of_the_manual_lead_somewhere(self):
-        for manual in (self.unpacked('*-linux-*') / 'share/doc/mailroom',
+        for manual in (self.unpacked(ARCHIVE) / 'share/doc/mailroom',
                        self.unpacked('mailroom-server_*') / 'usr/share/doc/mailroom-server'):
             self.assertIn('## Manual', (manual / 'README.md').read_text())
             self.assertEqual([(page, name) for page in manual.rglob('*.md')
@@ -92,16 +102,26 @@ class Files(harness.Case):
                               if not (page.parent / name).exists()], [])
 
     def test_each_bundled_library_has_its_licence(self):
-        archive = self.unpacked('*-linux-*')
+        for file in RELEASE.glob('*-linux-*'):
+            self.check_licences(self.unpacked(file.name))
+
+    def check_licences(self, archive):
         licences = archive / 'share/doc/mailroom/licences'
         libraries = list((archive / 'lib/mailroom').iterdir())
         self.assertLessEqual({'libnng', 'libprotobuf-c'}, {library.name.split('.')[0] for library in libraries})
         for library in libraries:
-            package = harness.run(['dpkg-query', '--search', f'*/{library.name}']).stdout.split(':')[0]
+            path = f'*/lib/{platform.machine()}-linux-gnu/{library.name}'
+            package = harness.run(['dpkg-query', '--search', path]).stdout.split(':')[0]
             self.assertRegex((licences / 'README').read_text(), rf'\n{re.escape(package)} \S+ \S+\n')
             text = (licences / package / 'copyright').read_text()
             for name in re.findall(r'/usr/share/(common-licenses/[\w.-]*\w)', text):
                 self.assertEqual((licences / name).exists(), Path('/usr/share', name).exists(), name)
+
+    def test_the_archives_need_the_glibc_that_the_manual_states(self):
+        stated = re.search(r'glibc (2\.\d+)', (harness.ROOT / 'docs/reference/limits.md').read_text())[1]
+        self.assertIn(f'glibc {stated}', README)
+        for file in RELEASE.glob('*-linux-*'):
+            harness.run([harness.ROOT / 'deploy/check-glibc', stated, *binaries(self.unpacked(file.name))])
 
     def test_the_source_builds_without_git(self):
         source = self.unpacked('*-source.*')
@@ -168,7 +188,7 @@ class Installed(harness.Case):
                          ['amqp-0-9-1', 'amqp-1.0', 'native'])
 
     def archive(self, debian):
-        self.log_in([debian], '*-linux-*')
+        self.log_in([debian], ARCHIVE)
         self.type(block('install archive'))
         self.first_message()
         self.type('kill $!; wait $!')
@@ -205,10 +225,10 @@ class Installed(harness.Case):
     def test_the_archive_as_a_service(self):
         # No systemd runs here, so a function makes the unit's folders and runs its command.
         steps = block('archive as a service', page=(harness.ROOT / 'docs/operations.md').read_text())
-        self.log_in(['--sudo', '13'], '*-linux-*')
+        self.log_in(['--sudo', '13'], ARCHIVE)
         self.assertIn('one tea\n', self.type(f'''sudo bash -e <<'END'
-            trap 'kill $!; wait; userdel mailroom; rm -r /opt/mailroom /etc/mailroom /var/lib/mailroom /run/mailroom \\
-                /etc/systemd/system/mailroom.service' EXIT
+            trap 'kill $!; wait; userdel mailroom; rm -rf /opt/mailroom /etc/mailroom /var/lib/mailroom /run/mailroom \\
+                /etc/systemd/system/mailroom.service /etc/needrestart /usr/local/bin/mailroom*' EXIT
             mkdir -p /etc/systemd/system
             systemctl() {{
                 install -d -o mailroom /var/lib/mailroom /run/mailroom
@@ -233,7 +253,7 @@ class Installed(harness.Case):
 
     def test_a_program_with_the_library_of_the_archive(self):
         self.with_compiler('')
-        self.log_in(['--sudo', '13'], '*-linux-*')
+        self.log_in(['--sudo', '13'], ARCHIVE)
         self.type(block('install archive'))
         self.first_message()
         self.first_program()
@@ -248,14 +268,52 @@ class Installed(harness.Case):
         self.first_program()
 
 
+class Arm64(Unpacking):
+    def setUp(self):
+        super().setUp()
+        if ARCHIVE == ARM64 or not any(RELEASE.glob(ARM64)):
+            self.skipTest('the release has no cross-compiled archive')
+        self.archive = self.unpacked(ARM64)
+
+    def test_each_binary_is_for_arm64_with_any_page_size(self):
+        for file in binaries(self.archive):
+            headers = harness.run(['readelf', '--wide', '--file-header', '--segments', file]).stdout
+            self.assertIn('AArch64', headers, file)
+            segments = re.findall(r'LOAD +(\w+) (\w+)', headers)
+            self.assertEqual({(int(address, 16) - int(offset, 16)) % 65536 for offset, address in segments}, {0}, file)
+        self.assertIn('AArch64', harness.run(['readelf', '--file-header', self.archive / 'lib/libmailroom.a']).stdout)
+
+    def test_a_node_and_a_program_under_emulation(self):
+        # The emulator is registered only in this user namespace. Its prefix has glibc, but no bundled library.
+        # After fexecve, the emulator has no /proc/self/exe, so the loader needs LD_ORIGIN_PATH.
+        (self.archive / 'hello.c').write_text(block('write hello.c'))
+        script = f'''ip link set lo up
+            mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
+            cat /usr/lib/binfmt.d/qemu-aarch64.conf > /proc/sys/fs/binfmt_misc/register
+            export QEMU_LD_PREFIX=/usr/aarch64-linux-gnu LD_ORIGIN_PATH=$PWD/bin
+            export HOME=$PWD PATH=$PWD/bin:$PATH PKG_CONFIG_PATH=$PWD/lib/pkgconfig
+            cc() {{ aarch64-linux-gnu-gcc "$@"; }}
+            mailroom() {{ command mailroom --timeout 60s "$@"; }}
+            {block('run', 'mailroomd &')}
+            {block('run', 'cc -o hello')}
+            mailroom publish orders kept
+            kill $!; wait $!
+            mailroomd &
+            mailroom consume orders --count 1'''
+        output = harness.run(['unshare', '--map-root-user', '--net', '--pid', '--mount-proc', '--kill-child',
+                              'env', '-i', 'PATH=/usr/bin:/usr/sbin', 'bash', '-ec', script],
+                             cwd=self.archive, timeout=300).stdout
+        self.assertRegex(output, r'(?s)two coffees\none tea\n.*hello\n.*kept\n$')
+
+
 if __name__ == '__main__':
     if os.geteuid() != 0:
         print('skipped: only root can enter another system')
         sys.exit(harness.SKIPPED)
     with tempfile.TemporaryDirectory() as RELEASE:
-        if sys.argv[1:] and not sys.argv[1].startswith(('-', 'Files', 'Installed')):
+        if sys.argv[1:] and not sys.argv[1].startswith(('-', 'Files', 'Installed', 'Arm64')):
             RELEASE = sys.argv.pop(1)
         else:
-            subprocess.run([harness.ROOT / 'deploy/release', RELEASE], check=True)
+            subprocess.run([harness.ROOT / 'deploy/release', '--arm64', RELEASE], check=True)
         RELEASE = Path(RELEASE).resolve(strict=True)
         harness.main()
