@@ -165,6 +165,13 @@ static enum err open_keys(const struct config *c, struct keys *keys, struct err_
     return e;
 }
 
+static void warn_of_run_folder(const struct config *c) {
+    bool made_by_service = strcmp(c->run, "/run/mailroom") == 0;
+    if (!made_by_service && node_lacks_run_folder(c))
+        fprintf(stderr, "mailroomd: warning: this user cannot create the folder %s; it must exist at the start\n",
+                c->run);
+}
+
 static int check_config(const char *file) {
     struct config c;
     char *text;
@@ -175,6 +182,8 @@ static int check_config(const char *file) {
     struct err_detail d;
     struct keys keys;
     enum err e = node_check(&c, &d);
+    if (!e)
+        warn_of_run_folder(&c);
     if (!e)
         e = default_port_check(&c, &d);
     if (!e && (e = open_keys(&c, &keys, &d)) == ERR_OK)

@@ -298,7 +298,7 @@ enum err rescue_cluster(struct config *config, const char *keep, bool accept_los
     if (status.st_uid != geteuid()) /* the node could not read the new files */
         return err_set(detail, ERR_DENIED, "run this as the owner of %.150s (user %u)", config->data,
                        status.st_uid);
-    enum err err = node_open(config, &lock, detail);
+    enum err err = node_open_data(config, &lock, detail);
     if (err != ERR_OK)
         return err;
     err = rescue_open(config, &no_hooks, &j, &recovered, detail);

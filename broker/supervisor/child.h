@@ -99,7 +99,7 @@ enum child_order_kind {
 
 enum child_order_flag {
     CHILD_ORDER_CLOSES = 1, /* all AMQP connections, so that no old process stays */
-    CHILD_ORDER_IF_NEW = 2  /* an upgrade to the running binary is a reload */
+    CHILD_ORDER_IF_NEW = 2  /* an upgrade to the running binary and libraries is a reload */
 };
 
 struct child_ordered {

@@ -61,7 +61,7 @@ struct handover_head {
     int32_t config;     /* descriptors that the next supervisor uses */
     int32_t board;
     int32_t lock;
-    uint32_t reserved;
+    uint32_t old_libraries; /* 1: the children may use libraries that were replaced since their start */
     char refusal[HANDOVER_TEXT_BYTES]; /* written by --check-handover */
     struct handover_operation operation;
     /* 1: the writer can keep old processes and listeners. In the state for --check-handover, the next

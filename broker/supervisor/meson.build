@@ -12,6 +12,7 @@ supervisor = declare_dependency(
     'footprint.c',
     'handover.c',
     'keys.c',
+    'libraries.c',
     'local.c',
     'node.c', 'trial_file.c',
     'notify.c',

@@ -145,6 +145,19 @@ enum err node_write_file(const struct config *config, const char *name, const ch
     return write_file(config->data, name, text, detail);
 }
 
+static unsigned shards_by_cores(void) {
+    unsigned cores = machine_share("").cores;
+    return cores < CONFIG_SHARDS_AUTO_MAX ? cores : CONFIG_SHARDS_AUTO_MAX;
+}
+
+static void warn_of_few_shards(unsigned shards) {
+    unsigned fitting = shards_by_cores();
+    if (fitting >= 2 * shards)
+        log_warn("this machine has cores for %u shards, but the data folder was created with %u: replace the node "
+                 "to use them, or set 'shards: %u' to end this warning",
+                 fitting, shards, shards);
+}
+
 /* The number in the data folder, else that of the configuration. *fresh: the data folder is new. */
 static enum err choose_shards(struct config *config, bool *fresh, struct err_detail *detail) {
     char path[CONFIG_PATH_BYTES_MAX + 8], text[16] = "", *end;
@@ -153,11 +166,8 @@ static enum err choose_shards(struct config *config, bool *fresh, struct err_det
     *fresh = fd < 0 && errno == ENOENT;
     if (fd < 0 && !*fresh)
         return FAILED(detail, "cannot read", path);
-    if (*fresh && !config->shards) { /* auto */
-        config->shards = machine_share("").cores;
-        if (config->shards > CONFIG_SHARDS_AUTO_MAX)
-            config->shards = CONFIG_SHARDS_AUTO_MAX;
-    }
+    if (*fresh && !config->shards) /* auto */
+        config->shards = shards_by_cores();
     if (*fresh)
         return config_check_ports(config, config->shards, detail);
     ssize_t n = read(fd, text, sizeof text - 1);
@@ -310,10 +320,16 @@ static bool has_file(const struct config *config, const char *name) {
     return access(path, F_OK) == 0;
 }
 
+bool node_lacks_run_folder(const struct config *config) {
+    struct err_detail detail;
+    bool missing = access(config->run, F_OK) != 0 && errno == ENOENT;
+    return missing && check_makeable(config->run, &detail) != ERR_OK;
+}
+
 enum err node_check(struct config *config, struct err_detail *detail) {
     bool fresh;
     enum err e = check_makeable(config->data, detail);
-    if (!e)
+    if (!e && !node_lacks_run_folder(config))
         e = check_makeable(config->run, detail);
     if (!e)
         e = check_owner_file(config, detail);
@@ -332,13 +348,13 @@ enum err node_check(struct config *config, struct err_detail *detail) {
     return e;
 }
 
-enum err node_open(struct config *config, int *lock, struct err_detail *detail) {
+static enum err open_folders(struct config *config, bool with_run, int *lock, struct err_detail *detail) {
     enum err e = check_owner_file(config, detail);
     if (!e)
         e = node_check_level(config, detail);
     if (!e)
         e = make_folder(config->data, detail);
-    if (!e)
+    if (!e && with_run)
         e = make_folder(config->run, detail);
     if (!e)
         e = take_lock(config->data, lock, detail);
@@ -359,8 +375,21 @@ enum err node_open(struct config *config, int *lock, struct err_detail *detail) 
     if (e) {
         close(*lock);
         *lock = -1;
-        return e;
     }
+    return e;
+}
+
+enum err node_open_data(struct config *config, int *lock, struct err_detail *detail) {
+    return open_folders(config, false, lock, detail);
+}
+
+enum err node_open(struct config *config, int *lock, struct err_detail *detail) {
+    bool auto_shards = config->shards == 0;
+    enum err e = open_folders(config, true, lock, detail);
+    if (e)
+        return e;
+    if (auto_shards)
+        warn_of_few_shards(config->shards);
     warn_of_root(config->data);
     sweep_sockets(config->run);
     return ERR_OK;

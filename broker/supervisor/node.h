@@ -29,7 +29,12 @@ enum { NODE_LOCK_WAIT_MS = 5000 };
  * mailroomd uses the folder. ERR_INVALID: the folder belongs to another node, or shards or ports do
  * not match; nothing was changed. ERR_IO: everything else. */
 enum err node_open(struct config *config, int *lock, struct err_detail *detail);
+/* The same without the run folder, for a command that works on the data of a stopped node. */
+enum err node_open_data(struct config *config, int *lock, struct err_detail *detail);
 
+/* Whether the run folder is missing and only another account can create it. That is no error for node_check:
+ * a service manager creates this folder at each start, and removes it at each stop. */
+bool node_lacks_run_folder(const struct config *config);
 /* Run the checks of node_open without changing or locking anything, so that they can run beside the node. */
 enum err node_check(struct config *config, struct err_detail *detail);
 /* For a binary that takes over a running node, with its folders, lock and sockets. now: the

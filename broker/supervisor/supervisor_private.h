@@ -79,6 +79,7 @@ struct supervisor {
     struct ring deaths, events;
     int events_error; /* errno of an event that could not be stored; 0: none */
     struct upgrade upgrade;
+    bool old_libraries; /* see struct handover_head */
     struct renewal renewal;
     struct shared_core shared_core;
     int board_fd;

@@ -32,6 +32,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/states.h"
+#include "supervisor/libraries.h"
 #include "supervisor/node.h"
 #include "supervisor/spawn.h"
 #include "supervisor/supervisor_private.h"
@@ -78,11 +79,18 @@ static void close_files(struct upgrade *u) {
 static void end(struct supervisor *s, bool done) {
     struct upgrade *u = &s->upgrade;
     u->running = false;
+    if (done && u->op.kind == CHILD_ORDER_UPGRADE)
+        s->old_libraries = false;
     close_files(u);
     report(s, done ? LOG_INFO : LOG_ERROR, done ? state_word(STATE_DONE) : state_word(STATE_FAILED));
 }
 
 /* ---- the exec ---- */
+
+/* A reload gives the supervisor the new libraries, but not the children that it keeps. */
+static bool has_old_libraries(const struct supervisor *s) {
+    return s->old_libraries || libraries_replaced();
+}
 
 static struct handover state_of(const struct supervisor *s, int config) {
     struct handover h = {.head = {.children_count = s->o->children_count,
@@ -93,6 +101,7 @@ static struct handover state_of(const struct supervisor *s, int config) {
                                   .operation = s->upgrade.op,
                                   .closes = s->upgrade.closes,
                                   .keys_stamp = s->o->keys ? s->o->keys->stamp : 0}};
+    h.head.old_libraries = has_old_libraries(s);
     h.head.lacks_amqp = !config_amqp_port(s->o->config, AMQP_PORT_MAIN);
     for (unsigned port = 0; port < AMQP_PORTS; port++)
         if (s->upgrade.keeps_old && s->listeners[port] >= 0) {
@@ -317,7 +326,7 @@ static enum err start(struct supervisor *s, const struct control_order *o, struc
         e = open_binary(s, asked, detail);
     else if ((u->binary = fcntl(s->binary, F_DUPFD_CLOEXEC, 0)) < 0)
         e = err_set(detail, ERR_IO, "%s", strerror(errno));
-    if (!e && o->flags & CHILD_ORDER_IF_NEW && is_running_binary(s, u->binary)) {
+    if (!e && o->flags & CHILD_ORDER_IF_NEW && is_running_binary(s, u->binary) && !has_old_libraries(s)) {
         u->op.kind = CHILD_ORDER_RELOAD;
         u->path[0] = 0;
     }
@@ -580,6 +589,7 @@ void upgrade_open(struct supervisor *s, const struct handover *h) {
         return;
     inherit(h, -1, false); /* only its own children inherit it */
     u->op = h->head.operation;
+    s->old_libraries = h->head.old_libraries;
     u->kept = h->head.kept;
     u->closes = h->head.closes;
     u->keeps_old = h->head.keeps_old;

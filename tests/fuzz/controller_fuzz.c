@@ -21,7 +21,7 @@ static struct role controller = {
 };
 
 /* role.c replaces supervisor/node.c. Only --recover-cluster calls this. */
-enum err node_open(struct config *config, int *lock, struct err_detail *detail) {
+enum err node_open_data(struct config *config, int *lock, struct err_detail *detail) {
     return ERR_INVALID;
 }
 

@@ -2,6 +2,7 @@
 """A reload replaces only what its change needs. The node's own account needs no credentials for one."""
 
 import os
+import re
 import shutil
 import socket
 import ssl
@@ -99,6 +100,23 @@ class Reload(harness.Case):
         self.assertFalse([role for role in ROLES if before[role][0] in node.pids(role) and role != 'gateway'])
         node.configure({'node': 'other', 'cluster': {'initial': {'n1': None, 'other': node.peer}}})
         self.assertIn('needs a restart with a new data folder', local(node, '--reload', check=False).stderr)
+
+    def test_a_local_upgrade_takes_an_updated_library_also_after_a_reload(self):
+        cluster = self.start(start=False)
+        node = cluster['n1']
+        installed = re.search(r'=> (\S*/libgnutls\S*)', harness.run(['ldd', harness.MAILROOMD]).stdout)[1]
+        library = shutil.copy(installed, cluster.folder)
+        node.env['LD_LIBRARY_PATH'] = str(cluster.folder)
+        cluster.start()
+        for reloads in False, True:
+            before = node.pids('shard')
+            os.unlink(library)
+            shutil.copy(installed, library)
+            if reloads:
+                self.assertIn('no process was replaced', local(node, '--reload').stdout)
+            local(node, '--upgrade')
+            self.assertNotEqual(node.pids('shard'), before)
+            self.assertIn('no process was replaced', local(node, '--upgrade').stdout)
 
     def test_another_account_may_not(self):
         if os.geteuid():
