@@ -8,6 +8,7 @@ import harness
 
 README = harness.ROOT / 'README.md'
 PAGES = [README, *sorted(harness.ROOT.glob('docs/**/*.md'))]
+ABOUT_UPGRADES = 'upgrading.md', 'older-releases.md'
 FOR_DEVELOPERS = [path for top in ('broker', 'client', 'proto', 'tests')
                   for path in harness.ROOT.glob(f'{top}/**/README.md') if 'node_modules' not in path.parts]
 
@@ -52,13 +53,21 @@ class Manual(harness.Case):
         names = [page.relative_to(harness.ROOT) for page in PAGES[1:]]
         self.assertEqual([name for name in names if f'({name})' not in index], [])
 
+    def test_users_are_not_sent_to_the_pages_for_developers(self):
+        found = []
+        for page in PAGES:
+            text = re.sub(r'(?m)^\| change it \|.*', '', prose(page))
+            links = re.findall(r'\]\(([^)#\s]*README\.md)', '' if page.name == 'contributing.md' else text)
+            found += [f'{page.name}: {link}' for link in links if (page.parent / link).resolve() != README]
+        self.assertEqual(found, [], 'move that text to docs/reference')
+
     def test_only_upgrading_speaks_of_earlier_releases(self):
         current = re.escape(harness.run([harness.MAILROOM, '--version']).stdout.split()[1])
         history = re.compile(rf'(?<![\d.])(?!{current})0\.\d+\.\d+(?!\.?\d)|'
                              r'\b(releases?|before|until|since)\s+0\.\d\b(?! s)|'
                              r'\b(earlier|older|previous)\s+(release|librar|version)', re.I)
         measured = re.compile(r'^\| mailroom \| [\d.]+ \| synced', re.M)  # the benchmark names what it has run
-        found = [f'{page.name}: {match[0]}' for page in PAGES if page.name != 'upgrading.md'
+        found = [f'{page.name}: {match[0]}' for page in PAGES if page.name not in ABOUT_UPGRADES
                  for match in history.finditer(measured.sub('', page.read_text()))]
         self.assertEqual(found, [], 'move these remarks to docs/upgrading.md')
 
