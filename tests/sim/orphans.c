@@ -95,6 +95,7 @@ struct orphan { /* is attached to a leader without a link to its gateway */
     struct mailbox_place place;
     bool in_outage; /* a consumer whose leader has found itself without a majority */
     usec_t since, seen_at;
+    usec_t due_at, lease_until; /* the consumer's timer and the leader's lease, at the last poll */
 };
 
 static bool is_same(const struct orphan *a, const struct orphan *b) {
@@ -121,10 +122,14 @@ static void note_orphan(struct process *p, const struct partition *at, const cha
         LL_PREPEND(s->orphans, o);
     }
     o->seen_at = s->now;
-    /* A lapse of the lease can begin and end between two polls, so a new mark counts once by itself. */
-    if (seen.in_outage && (!o->in_outage || lacks_majority(p, at->mailbox->dispatcher)))
+    /* A lapse of the lease can begin and end between two polls, so a new mark counts once by itself. So does
+     * a timer that has fired after the end of the lease that the last poll saw. */
+    bool fired_in_lapse = seen.due_at != o->due_at && o->lease_until <= o->due_at;
+    if (seen.in_outage && (!o->in_outage || fired_in_lapse || lacks_majority(p, at->mailbox->dispatcher)))
         o->since = s->now + OUTAGE_US - ATTACHED_US;
     o->in_outage = seen.in_outage;
+    o->due_at = seen.due_at;
+    o->lease_until = at->mailbox->dispatcher->allowed_until;
     if (awake_since(p, o->since) > ATTACHED_US + SLACK_US)
         sim_violation(s, "released", "p%d: %s keeps %s that has had no gateway for %lld ms", (int)at->id,
                       p->name, what, (long long)((s->now - o->since) / USEC_MS));
@@ -154,7 +159,10 @@ static void check_attached(struct process *p, const struct partition *at) {
         for (const struct consumer *c = d->queues[i]->attached; c; c = c->next)
             if (!has_link(p, c->place.gateway))
                 note_orphan(p, at, "a consumer",
-                            (struct orphan){.id = c->id, .place = c->place, .in_outage = c->lost_in_outage});
+                            (struct orphan){.id = c->id,
+                                            .place = c->place,
+                                            .in_outage = c->lost_in_outage,
+                                            .due_at = c->timer.key});
     const struct mailbox_reader *reader = NULL;
     for (struct consumer_stats stats; readers_stats(at->mailbox, &reader, &stats);)
         if (!reader_has_link(p, at->mailbox, &stats.id))
