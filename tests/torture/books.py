@@ -145,6 +145,7 @@ class Reader:
     def check(self):
         for got in self.deliveries.values():
             got.sort(key=lambda d: d.time)
+        self.drop_overtaken()
         self.check_settled()
         self.check_again()
         if self.books.ordered:
@@ -166,12 +167,14 @@ class Reader:
                     for d in self.deliveries[key]))
 
     def was_under_way(self, key: tuple[int, int], late: Delivery) -> bool:
-        """An earlier delivery, which waited at a frozen or unplugged gateway while another consumer acked.
+        """An earlier delivery, which waited at a frozen or unplugged gateway while another consumer got the message.
 
         The logs lack the time of sending. A lower attempt shows that the delivery was earlier. With the same attempt,
         the message must have been published, or have come back from a nack, just as the gateway stalled."""
         acked = next((d for d in self.deliveries[key] if d.time == min(self.done[key])[1]), None)
         if acked is None or acked.consumer == late.consumer or late.attempt > acked.attempt:
+            return False
+        if late.time <= acked.time:
             return False
         stalls = [begin for begin, end, address in self.books.faults.stalled
                   if address in late.gateways and begin <= acked.time <= end and late.time <= end + AFTER_US]
@@ -180,6 +183,16 @@ class Reader:
         nacks = [d.until for d in self.deliveries[key] if d.kind == NACK]
         retried = any(abs(begin - nack) <= NACK_DELAY_US for begin in stalls for nack in nacks)
         return retried or (late.attempt == 1 and any(self.books.was_being_published(key, begin) for begin in stalls))
+
+    def drop_overtaken(self) -> None:
+        """The checks take the order of arrival for the order of sending, so they must not see an overtaken delivery.
+
+        The answer to its ack stays in the books."""
+        for key in self.done:
+            overtaken = next((d for d in self.deliveries[key] if self.was_under_way(key, d)), None)
+            if overtaken:
+                self.deliveries[key].remove(overtaken)
+                self.books.excused['arrived late from a stalled gateway'] += 1
 
     def check_settled(self):
         for key, answers in self.done.items():
@@ -195,8 +208,6 @@ class Reader:
             after = [d for d in self.deliveries[key] if d.time > min(times)]
             if after and self.taken_back(key):
                 self.books.excused['came again after an ack that a blackout took'] += 1
-            elif len(after) == 1 and self.was_under_way(key, after[0]):
-                self.books.excused['arrived late from a stalled gateway'] += 1
             elif after:
                 self.error(f'{key} was delivered again after its ack was confirmed at {min(times)}: {after[0]}')
 
