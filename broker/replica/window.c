@@ -184,8 +184,23 @@ bool window_wants_early_ping(const struct window *w) {
     return w->size <= WINDOW_PIECE_BYTES && !w->pings_count;
 }
 
+/* On a slow link, a whole piece may follow a short one. Its delay then shows no queue but their own. That
+ * piece fills the window, so the next round can begin with an early ping. */
+static bool follows_own_piece(const struct window *w) {
+    if (!w->piece_is_slow || w->size > WINDOW_PIECE_BYTES)
+        return false;
+    size_t ahead = w->in_flight - w->unpinged;
+    return ahead > 0 && ahead < WINDOW_PIECE_BYTES / 2 && w->unpinged >= WINDOW_PIECE_BYTES / 2;
+}
+
+static bool may_begin_round(const struct window *w) {
+    if (w->in_round || w->draining_bytes || follows_own_piece(w))
+        return false;
+    return w->unpinged || w->seated;
+}
+
 void window_pinged(struct window *w) {
-    bool ends_round = !w->in_round && !w->draining_bytes && (w->unpinged || w->seated);
+    bool ends_round = may_begin_round(w);
     xgrow(&w->pings, &w->pings_capacity, w->pings_count + 1, sizeof *w->pings);
     w->pings[w->pings_count++] = (struct window_ping){
         .bytes = w->unpinged, .alone = w->unpinged == w->in_flight, .ends_round = ends_round};

@@ -170,6 +170,24 @@ Test(window, pieces_grow_if_each_is_answered_before_the_next_turn) {
     cr_assert_eq(window_piece_bytes(&links->window), 1 << 20);
 }
 
+Test(window, a_piece_behind_a_short_one_on_a_slow_link_causes_no_pause) {
+    struct window *w = &links->window;
+    start(1, 2, 1);
+    window_pinged(w);
+    window_ponged(w, net.round_trip, 0);
+    deliver(&links->copy, PIECE, 260 * USEC_MS);
+
+    window_pinged(w);
+    window_sent(&links->copy, PIECE * 7 / 16, 0);
+    window_pinged(w);
+    window_ponged(w, net.round_trip, 0);
+    cr_assert(window_ask(&links->copy, 0));
+    deliver(&links->copy, PIECE, 115 * USEC_MS); /* the pong of the short piece */
+    window_ponged(w, 375 * USEC_MS, 0);
+    cr_assert_eq(w->size, PIECE);
+    cr_assert(window_ask(&links->copy, 0));
+}
+
 Test(window, few_copies_are_seated_and_a_short_one_passes_the_long_ones) {
     static struct window_claim many[1000], small;
     start(1, 20, 40);
