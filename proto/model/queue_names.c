@@ -8,6 +8,7 @@
 #include <xxhash.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "model/users.h"
 
 #define DEFAULT_EXCHANGE "amq.default"
@@ -36,7 +37,7 @@ static int hex_byte(const char *text) {
 
 static void append(char out[ESCAPED_BYTES], const char *text) {
     size_t used = strlen(out);
-    size_t size = strnlen(text, ESCAPED_BYTES - used - 1);
+    size_t size = MIN(strlen(text), ESCAPED_BYTES - used - 1);
     memcpy(out + used, text, size);
     out[used + size] = 0;
 }
