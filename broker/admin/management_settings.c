@@ -9,6 +9,7 @@
 #include "admin/errors.h"
 #include "admin/provisioning.h"
 #include "admin/setting_texts.h"
+#include "base/level.h"
 #include "client/definitions/policy_limits.h"
 #include "client/definitions/values.h"
 #include "client/json/declared.h"
@@ -146,12 +147,16 @@ static bool read_new_queue(struct inquiry *q, struct queue_request *r, uint32_t 
     return true;
 }
 
-/* Only an update records that a default value was chosen, and so keeps policies from replacing it. */
-static bool record_choices(struct inquiry *q, const struct queue_request *r, uint32_t fields) {
+static uint32_t chosen_defaults(const struct queue_request *r, uint32_t fields) {
     uint32_t chosen = settings_chosen_defaults(&(struct declaration){.own = r->settings, .chosen = fields});
-    mr_error error;
     if (r->settings.dispatch != DISPATCH_ROUND_ROBIN)
         chosen &= ~(uint32_t)SETTINGS_DISPATCH;
+    return chosen;
+}
+
+/* Only an update records that a default value was chosen, and so keeps policies from replacing it. */
+static bool record_choices(struct inquiry *q, const struct queue_request *r, uint32_t chosen) {
+    mr_error error;
     if (!chosen)
         return true;
     if (internal_mailbox_update(q->by.client, r->queue.mailbox, chosen, &r->settings, MR_TIMEOUT_DEFAULT,
@@ -168,9 +173,16 @@ static bool create(struct inquiry *q, struct queue_request *r, uint32_t fields) 
         return declare_queue(&q->by, r);
     if (!queue_may_create(&q->by, r))
         return false;
+    uint32_t chosen = chosen_defaults(r, fields);
+    if (chosen & SETTINGS_DISPATCH && !r->queue.switches_dispatch) {
+        error_of(&q->by.error, MR_EVERSION, "round-robin cannot be chosen yet: " TEXT_UNFINISHED);
+        return false;
+    }
+    if (!(fields & SETTINGS_DISPATCH))
+        queue_check_dispatch(&q->by, r);
     if (!queue_create(&q->by, r))
         return false;
-    return record_choices(q, r, fields);
+    return record_choices(q, r, chosen);
 }
 
 /* The queue records only the arguments. So for a program that declares it, the settings count as updates. */

@@ -28,6 +28,7 @@ struct queue_mailbox {
     bool owned;                       /* it is an exclusive queue of the declarer */
     struct mailbox_settings settings; /* without its policies */
     bool default_quorum;              /* in its virtual host */
+    bool switches_dispatch;           /* the cluster's level allows x-dispatch, and updates of the mode */
 };
 
 /* The client that sends a request, and why that has failed. */
@@ -89,6 +90,8 @@ const mr_mailbox_info *queue_show(struct declarer *d, const struct queue_mailbox
 struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct queue_mailbox *q);
 /* Checks the name of a new queue, and the rights that its dead letters need. */
 bool queue_may_create(struct declarer *d, const struct queue_request *r);
+/* Takes an x-dispatch that the cluster cannot follow out of a new queue's settings, and logs that. */
+void queue_check_dispatch(const struct declarer *d, struct queue_request *r);
 /* Create the mailbox of a resolved queue. */
 bool queue_create(struct declarer *d, struct queue_request *r);
 

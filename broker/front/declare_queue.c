@@ -78,6 +78,7 @@ static const mr_resolved *resolve(struct declarer *d, struct queue_mailbox *q) {
     name_copy(q->subscription, found->subscription);
     q->exists = found->settings;
     q->default_quorum = found->default_quorum;
+    q->switches_dispatch = internal_resolution(found).switches_dispatch;
     if (q->exists)
         q->settings = internal_declaration(found->declared).own;
     q->owned = d->owns && d->owns(d, q) && q->exists;
@@ -273,18 +274,22 @@ static void warn_of_dispatch(const struct declarer *d, const struct queue_reques
 
 /* Whether the declaration has an x-dispatch that the cluster can follow. Release 0.4 has accepted every
  * value, so any other is only logged. */
-static bool check_dispatch(const struct declarer *d, const struct queue_request *r,
-                           const mr_resolved *found) {
+static bool check_dispatch(const struct declarer *d, const struct queue_request *r) {
     struct argument unused;
     if (!arguments_find(r->declaration.arguments, ARGUMENT_DISPATCH, &unused))
         return false;
     if (!(queue_choices(r->declaration.arguments).fields & SETTINGS_DISPATCH))
         warn_of_dispatch(d, r, "expected " DISPATCH_SWITCHABLE_EXPECTED);
-    else if (!internal_resolution(found).switches_dispatch)
+    else if (!r->queue.switches_dispatch)
         warn_of_dispatch(d, r, TEXT_UNFINISHED);
     else
         return true;
     return false;
+}
+
+void queue_check_dispatch(const struct declarer *d, struct queue_request *r) {
+    if (!check_dispatch(d, r) && r->settings.dispatch == DISPATCH_LEAST_LOADED)
+        r->settings.dispatch = DISPATCH_ROUND_ROBIN;
 }
 
 /* No update, policy or earlier declaration has chosen the mode. */
@@ -303,7 +308,7 @@ static bool has_default_dispatch(const mr_declared *declared) {
 static void switch_dispatch(const struct declarer *d, const struct queue_request *r,
                             const mr_resolved *found) {
     mr_error error;
-    if (!check_dispatch(d, r, found) || r->settings.dispatch == internal_in_force(found->declared).dispatch)
+    if (!check_dispatch(d, r) || r->settings.dispatch == internal_in_force(found->declared).dispatch)
         return;
     if (r->queue.subscription[0])
         warn_of_dispatch(d, r, "a subscription has the mode of its mailbox");
@@ -509,8 +514,7 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
     } else if (r->passive || replies) {
         declare_not_found(d, "queue", q->name);
     } else if (queue_may_create(d, r)) {
-        if (!check_dispatch(d, r, found) && r->settings.dispatch == DISPATCH_LEAST_LOADED)
-            r->settings.dispatch = DISPATCH_ROUND_ROBIN;
+        queue_check_dispatch(d, r);
         queue_create(d, r);
     }
     /* A leader may still count a subscription that was just deleted. */

@@ -42,6 +42,14 @@ def on_short_stream(way):
     return use
 
 
+def new_by_form(**body):
+    """The form refuses a name that is taken, so the queue of an earlier try is deleted first."""
+    def use(node, name):
+        node.cli('mailbox delete', name, check=False)
+        return http('POST', '/api/queues/%2F/@/settings', **body)(node, name)
+    return use
+
+
 class Row(typing.NamedTuple):
     level: int
     use: typing.Callable
@@ -118,6 +126,8 @@ FEATURES = {
     'x-dispatch-amqp10': Row(7, amqp10('PUT', '/queues/@', arguments=BY_LOAD), IS_BY_LOAD),
     'x-dispatch-http': Row(7, http('PUT', '/api/queues/%2F/@', durable=True, arguments=BY_LOAD), IS_BY_LOAD),
     'x-dispatch-import': Row(7, apply(**rabbitmq(queues=[dict(STREAM_ENTRY, arguments=BY_LOAD)])), IS_BY_LOAD),
+    'x-dispatch-form': Row(7, new_by_form(arguments=BY_LOAD, settings={}), IS_BY_LOAD),
+    'round-robin-form': Row(7, new_by_form(settings={'dispatch': 'round-robin'}), EXISTS),
     'dispatch-policy-cli': Row(7, cli('policy set @ ^@$ --dispatch least-loaded'), IS_BY_LOAD, MAILBOX),
     'dispatch-policy-http': Row(7, http('PUT', '/api/policies/%2F/@', **LOAD_POLICY), IS_BY_LOAD, MAILBOX),
     'dispatch-policy-apply': Row(7, apply(policies={'@': LOAD_POLICY}), IS_BY_LOAD, MAILBOX),
