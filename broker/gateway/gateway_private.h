@@ -495,7 +495,7 @@ bool owner_lets_change(const struct session *s, const char *mailbox, char text[E
 
 /* ---- rewrite.c ---- */
 /* Completes the settings of a request in place. False: it needs a missing mailbox. */
-bool rewrite_request(const struct session *s, const Mr__Request *m, struct declaration *room);
+bool rewrite_request(const struct session *s, const Mr__Request *m, struct declaration *scratch);
 /* The settings for clients, without the owner's id. Strings point into the map. */
 void rewrite_settings(const struct map_mailbox *box, Mr__Settings *out);
 /* Removes what the session may not see from the controller's response, except from a list of mailboxes. */

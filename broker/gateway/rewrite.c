@@ -19,7 +19,7 @@ static void declare_in_host(const struct session *s, char *name, Mr__Settings *s
         settings->declared_name = queue;
 }
 
-bool rewrite_request(const struct session *s, const Mr__Request *m, struct declaration *room) {
+bool rewrite_request(const struct session *s, const Mr__Request *m, struct declaration *scratch) {
     const uint32_t pair = SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY;
     Mr__Settings *created =
         m->what_case == MR__REQUEST__WHAT_MAILBOX_CREATE ? m->mailbox_create->settings : NULL;
@@ -33,11 +33,11 @@ bool rewrite_request(const struct session *s, const Mr__Request *m, struct decla
         return true;
     struct map_mailbox *box = map_find(&s->gateway->map, u->name);
     if (box && u->fields & pair) { /* exchange and key are checked together, so they are set together */
-        declaration_decode(box->declaration, box->declaration_size, &box->settings, room);
+        declaration_decode(box->declaration, box->declaration_size, &box->settings, scratch);
         if (!(u->fields & SETTINGS_DEAD_LETTER_EXCHANGE))
-            u->settings->dead_letter_exchange = room->own.dead_letter_exchange;
+            u->settings->dead_letter_exchange = scratch->own.dead_letter_exchange;
         if (!(u->fields & SETTINGS_DEAD_LETTER_KEY))
-            u->settings->dead_letter_key = room->own.dead_letter_key;
+            u->settings->dead_letter_key = scratch->own.dead_letter_key;
         u->fields |= pair;
     }
     return box != NULL;

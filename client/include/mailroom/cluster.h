@@ -152,7 +152,7 @@ typedef struct mr_promotion {
     uint64_t unlisted; /* mailboxes for which the lists had no room */
 } mr_promotion;
 
-/* Make the standby site the active one after the loss of the other. What was confirmed after the
+/* Make the standby site the active one after the loss of the other. Messages confirmed after the
  * safe point may be lost. If accept_loss is 0, nothing changes, and *promotion tells what would
  * happen. Only a node of that site can answer: see mr_client_options.site. Free *promotion with
  * mr_info_free. */
