@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The folder of a backup (docs/reference/backup.md).
- * Its index, backup.json, names a folder inside it, which has all
- * other files. A new backup is written into another such folder, and counts from the moment when the index is
- * replaced.
+ * The folder of a backup (docs/reference/backup.md). Its index, backup.json, names a folder inside it, which
+ * has all other files. A new backup is written into another such folder, and counts from the moment when the
+ * index is replaced.
  */
 #ifndef MAILROOM_CLI_BACKUP_FOLDER_H
 #define MAILROOM_CLI_BACKUP_FOLDER_H
