@@ -102,6 +102,7 @@ def chart(runs: Runs) -> str:
                    f'fill="{"#2b6cb0" if ratio >= 1 else "#dd6b20"}"/>']
     grid = [f'<path d="M{x(tick)} 44V{y + 8}" stroke="{"#333" if tick == 1 else "#e4e4e4"}"/>' +
             text(x(tick), 38, f'{tick:g}', 'middle') for tick in (0.25, 0.5, 1, 2, 4, 8, 16, 32)]
-    return '\n'.join([f'<svg xmlns="http://www.w3.org/2000/svg" width="900" viewBox="0 0 900 {y + 16}" '
-                      'font-family="sans-serif" font-size="12">', '<rect width="100%" height="100%" fill="#fff"/>',
+    return '\n'.join([f'<svg xmlns="http://www.w3.org/2000/svg" width="1030" viewBox="-130 0 1030 {y + 16}" '
+                      'font-family="sans-serif" font-size="12">',
+                      '<rect x="-130" width="100%" height="100%" fill="#fff"/>',
                       *grid, *shapes, '</svg>\n'])
