@@ -110,6 +110,15 @@ async function oneSubscriptionIsPurgedAndDeleted(page) {
     }
 }
 
+async function typedTextOutlastsANewSubscription(page) {
+    const body = form(page, 'Publish a message').getByLabel('Body');
+    await body.fill('half typed');
+    const rights = page.waitForResponse(/rights.*seven/);
+    await mailroom('subscription', 'create', 'audit', 'seven');
+    await rights;
+    assert.equal(await body.inputValue(), 'half typed');
+}
+
 // ---- traffic ----
 
 async function theFloodComesFirst(page) {
@@ -173,8 +182,8 @@ async function aDeadNodeIsOnTheFirstScreen(page) {
 let passed = false;
 try {
     await run(await open(await startCluster()), [aNewMailboxGetsItsSettings, onlyChangedFieldsAreSent, aLossIsAskedForFirst, aPolicyHasTheSameFields,
-        oneSubscriptionIsPurgedAndDeleted, theFloodComesFirst, aBusyMailboxFitsOneScreen, aStreamShowsItsReaders, noAxisRepeatsALabel,
-        aDeadNodeIsOnTheFirstScreen]);
+        oneSubscriptionIsPurgedAndDeleted, typedTextOutlastsANewSubscription, theFloodComesFirst, aBusyMailboxFitsOneScreen, aStreamShowsItsReaders,
+        noAxisRepeatsALabel, aDeadNodeIsOnTheFirstScreen]);
     assert.deepEqual(complaints, [], 'the browser complains about nothing');
     passed = true;
 } finally {

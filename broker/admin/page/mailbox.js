@@ -28,11 +28,19 @@ const mayReadAny = may => [may, ...Object.values(may.subscriptions ?? {})].some(
 const RIGHTS_ASKED_MAX = 64;
 const subscriptionNames = mailbox => subscriptionsOf(mailbox).slice(0, RIGHTS_ASKED_MAX).map(s => s.name).filter(name => name !== 'default').join();
 
+// The path changes with a stream's subscriptions. The known rights stay meanwhile, or the forms would vanish with their input.
+function rightsFeed(name, mailbox, oldFeed) {
+    const start = `api/v1/rights?${query({ mailbox: name, queue: mailbox.queue })}`;
+    const subscriptions = mailbox.stream && subscriptionNames(mailbox);
+    const path = subscriptions ? `${start}&${query({ subscriptions })}` : start;
+    return [path, 4000, oldFeed?.path.startsWith(start)];
+}
+
 function feedsOf(place, feeds) {
     const { mailbox } = place, own = api`v1/mailboxes/${mailbox}`, known = feeds.mailbox?.path === own ? feeds.mailbox.value : null;
     return {
         mailbox: [own],
-        rights: known && [`api/v1/rights?${query({ mailbox, queue: known.queue, subscriptions: known.stream ? subscriptionNames(known) : '' })}`, 4000],
+        rights: known && rightsFeed(mailbox, known, feeds.rights),
         settings: [`${own}/settings`, 4000],
         chart: [`${own}/history`, 5000],
         messages: known && mayReadAny(rightsOf(feeds)) && [pagePath(place, shownSubscription(place, known)), 4000, place.from],
