@@ -168,7 +168,7 @@ class Move(Site):
                                               'the invoices')
 
     def celery(self, host):
-        return dict(CeleryPrograms.env, BROKERS=shop.url(host, 'celery', 'shop'))
+        return dict(CeleryPrograms.env, DEFAULTS='1', BROKERS=shop.url(host, 'celery', 'shop'))
 
     @contextlib.contextmanager
     def publishing(self, host):
