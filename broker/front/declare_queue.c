@@ -503,7 +503,9 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
     if (!r->passive && q->default_quorum)
         read_settings(d, r);
     if (q->exists) {
-        if (replies || (queue_unlocked(d, q) && (r->passive || compare(d, r, found))))
+        bool accepted = replies || (queue_unlocked(d, q) && (r->passive || compare(d, r, found)));
+        bool subscribes = !r->passive && internal_resolution(found).lacks_subscription;
+        if (accepted && !subscribes)
             count(d, r);
         if (!d->error.code && !replies && !r->passive)
             switch_dispatch(d, r, found);
@@ -517,9 +519,6 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
         queue_check_dispatch(d, r);
         queue_create(d, r);
     }
-    /* A leader may still count a subscription that was just deleted. */
-    if (internal_resolution(found).lacks_subscription && !r->passive)
-        r->counts = (struct queue_counts){0};
     mr_info_free(found);
     if (d->error.code || !q->subscription[0] || r->counts.subscribed)
         return;

@@ -509,12 +509,16 @@ static void propose_subscribe(struct dispatcher *d, const struct entry_subscribe
     dispatch_all(d);
 }
 
+bool mailbox_has_subscription(const struct mailbox *m, const char *subscription, uint64_t made) {
+    const struct subscription *s = ledger_subscription(&m->ledger, subscription);
+    return s && (s->made >= made || !s->made);
+}
+
 bool mailbox_subscribe(struct mailbox *m, const char *subscription, enum subscription_from from,
                        uint64_t value, uint64_t made, struct mailbox_effects *fx) {
     struct dispatcher *d = m->dispatcher;
     const struct subscription *s = ledger_subscription(&m->ledger, subscription);
-    bool known = s && (s->made >= made || !s->made);
-    if (!d || known || !name_valid(subscription))
+    if (!d || mailbox_has_subscription(m, subscription, made) || !name_valid(subscription))
         return true;
     if (!s && m->ledger.subscriptions_count + d->subscribing >= MAILBOX_SUBSCRIPTIONS_MAX)
         return false;

@@ -545,6 +545,8 @@ enum subscription_from { FROM_NEW, FROM_FIRST, FROM_OFFSET, FROM_TIME };
 bool mailbox_subscribe(struct mailbox *m, const char *subscription, enum subscription_from from,
                        uint64_t value, uint64_t made, struct mailbox_effects *fx);
 void mailbox_unsubscribe(struct mailbox *m, const char *subscription, struct mailbox_effects *fx);
+/* Whether the entry of such a mailbox_subscribe has been applied. */
+bool mailbox_has_subscription(const struct mailbox *m, const char *subscription, uint64_t made);
 /* Limits apply at once, all other settings when they are committed. */
 void mailbox_settings(struct mailbox *m, const struct mailbox_settings *settings, struct mailbox_effects *fx);
 struct mailbox_price { /* as mr_price */

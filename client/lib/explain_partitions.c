@@ -39,6 +39,8 @@ static const char *code_of(const struct explain *x, const mr_partition_info *p) 
     for (size_t i = 0; i < sizeof states / sizeof *states; i++)
         if (strcmp(p->state, states[i]) == 0)
             return states[i];
+    if (state_is(p->state, STATE_OK) && p->reason[0])
+        return p->reason; /* also from a leader that cannot commit a change of subscriptions */
     return p->no_reply ? "no-leader" : p->reason;
 }
 

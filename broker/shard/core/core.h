@@ -392,6 +392,9 @@ void controllers_report(struct hosted_partition *h, enum control_report_kind kin
                         member_t peer);
 struct shard_link *controllers_own(struct shard *s); /* of this node; NULL: down */
 void reconcile_subscriptions(struct hosted_partition *h);
+/* A leader has yet to apply a change of its subscriptions. The client that made the change may have its
+ * reply already, so queries must not be answered from the old subscriptions. */
+bool subscriptions_lag(const struct hosted_partition *h);
 void controllers_report_all(struct shard *s, enum control_report_kind kind); /* about the whole shard */
 
 /* ---- leaving.c ---- */

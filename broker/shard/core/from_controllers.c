@@ -125,6 +125,18 @@ void reconcile_subscriptions(struct hosted_partition *h) {
     h->desired_proposed = replica_last_index(p->replica);
 }
 
+bool subscriptions_lag(const struct hosted_partition *h) {
+    const struct mailbox *m = h->partition->mailbox;
+    if (!h->desired_due && h->partition->log->applied >= h->desired_proposed)
+        return false;
+    for (size_t i = 0; i < h->desired_count; i++)
+        if (!mailbox_has_subscription(m, h->desired[i].name, h->desired[i].made))
+            return true;
+    struct mailbox_stats stats;
+    mailbox_stats(m, &stats);
+    return stats.subscriptions > h->desired_count;
+}
+
 /* Only to the leading controller, which counts each new crash once. */
 static void report_crashes(struct hosted_partition *h) {
     if (!h->crashes || !leader_known(h->shard))

@@ -404,7 +404,7 @@ static void on_purge(struct shard_link *l, struct hosted_partition *h, const voi
     const Mr__PurgePartition *m = message;
     enum err code = !h ? ERR_NOT_LEADER : l->purges_count == PURGES_MAX ? ERR_BUSY : ERR_OK;
     uint64_t purged = 0;
-    if (h && mailbox_purging(h->partition->mailbox))
+    if (h && (mailbox_purging(h->partition->mailbox) || subscriptions_lag(h)))
         code = ERR_BUSY;
     if (m->expires && m->expires <= shard_now(l->shard))
         code = ERR_UNAVAILABLE;

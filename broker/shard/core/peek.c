@@ -4,7 +4,7 @@
  * gateway asks again from where the reply ended. Long values are truncated, unless they are wanted whole.
  *
  * A leader that is cut off does not know what its successor has stored. So a peek begins only when a majority has
- * confirmed the leader after the request arrived.
+ * confirmed the leader after the request arrived, and the leader has the current subscriptions.
  *
  * Batches are read in log order. Scheduled messages can be in any of them, so later ones may still displace
  * what was found. A message that a merge moves meanwhile is met again in a later batch.
@@ -267,7 +267,7 @@ void peeks_turn(struct shard *s) {
         struct hosted_partition *h = shard_leader(s, p->partition);
         if (h)
             shard_touch(h); /* reads the confirmations */
-        bool confirmed = h && replica_led_at(h->partition->replica, p->arrived);
+        bool confirmed = h && replica_led_at(h->partition->replica, p->arrived) && !subscriptions_lag(h);
         struct mailbox_stats stats;
         if (h && !confirmed && shard_now(s) - p->arrived < PEEK_CONFIRM_US)
             continue;

@@ -277,6 +277,8 @@ void on_show_partition(struct shard_link *l, struct hosted_partition *h, const v
     shown.code = h ? ERR_OK : ERR_NOT_LEADER;
     if (h && m->touch && !mailbox_touch(h->partition->mailbox, shard_now(l->shard)))
         shown.code = ERR_NOT_FOUND;
+    if (h && !m->touch && subscriptions_lag(h))
+        shown.code = ERR_BUSY; /* the gateway asks again, and shows these details only if its time runs out */
     if (known && known->partition) {
         shown.show = &details;
         show(known, h != NULL, !m->price, &details);

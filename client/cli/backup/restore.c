@@ -62,7 +62,7 @@ static void note_error(struct restore *r, struct target *t, const mr_error *erro
         folder_fail(&r->folder, error->code, "mailbox %s: %s", name, error->text);
 }
 
-/* A leader lists a subscription, or stops listing it, only some time after the command has returned. */
+/* A leader of release 0.4 or earlier shows a change of subscriptions only some time after the command. */
 static bool has_subscriptions(const mr_partition_info *p, const mr_subscription_list *defined) {
     size_t found = 0;
     for (size_t i = 0; i < defined->count; i++)
