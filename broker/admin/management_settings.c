@@ -167,17 +167,24 @@ static bool record_choices(struct inquiry *q, const struct queue_request *r, uin
     return false;
 }
 
+static bool may_create(struct inquiry *q, const struct queue_request *r, uint32_t fields) {
+    if (r->queue.subscription[0])
+        return !json_object_size(json_object_get(q->input, "settings")) ||
+               inquiry_invalid(q, "this name stands for a subscription, which has no settings of its own");
+    if (!queue_may_create(&q->by, r))
+        return false;
+    if (chosen_defaults(r, fields) & SETTINGS_DISPATCH && !r->queue.switches_dispatch) {
+        error_of(&q->by.error, MR_EVERSION, "round-robin cannot be chosen yet: " TEXT_UNFINISHED);
+        return false;
+    }
+    return true;
+}
+
 /* The name STREAM/NAME declares a subscription, as it does for a program. */
 static bool create(struct inquiry *q, struct queue_request *r, uint32_t fields) {
     if (r->queue.subscription[0])
         return declare_queue(&q->by, r);
-    if (!queue_may_create(&q->by, r))
-        return false;
     uint32_t chosen = chosen_defaults(r, fields);
-    if (chosen & SETTINGS_DISPATCH && !r->queue.switches_dispatch) {
-        error_of(&q->by.error, MR_EVERSION, "round-robin cannot be chosen yet: " TEXT_UNFINISHED);
-        return false;
-    }
     if (!(fields & SETTINGS_DISPATCH))
         queue_check_dispatch(&q->by, r);
     if (!queue_create(&q->by, r))
@@ -192,8 +199,8 @@ bool queue_settings_post(struct inquiry *q) {
     snprintf(r.queue.name, sizeof r.queue.name, "%.255s", q->path.parts[2]);
     if (!read_new_queue(q, &r, &fields))
         return false;
-    if (r.queue.subscription[0] && json_object_size(json_object_get(q->input, "settings")))
-        return inquiry_invalid(q, "this name stands for a subscription, which has no settings of its own");
+    if (!may_create(q, &r, fields))
+        return false;
     if (!q->dry_run && !create(q, &r, fields))
         return false;
     json_t *warnings = warnings_about(q, &r.settings, fields);

@@ -252,6 +252,14 @@ static void add_difference(char changes[DOCUMENT_TEXT_BYTES], const struct setti
              setting_format(row, has, from), setting_format(row, wanted, to));
 }
 
+/* False, with an error: the cluster's level does not allow an update of these fields. */
+static bool cluster_can_update(struct apply *a, json_t *mailbox, uint32_t fields) {
+    if (!(fields & SETTINGS_DISPATCH) || cluster_switches_dispatch(a))
+        return true;
+    document_error(a->document, mailbox, "for a switch of dispatch, " TEXT_UNFINISHED);
+    return false;
+}
+
 /* chosen: settings to update even if their values stay. */
 static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
                            const struct mailbox_settings *has, const struct mailbox_settings *wanted,
@@ -280,10 +288,8 @@ static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
     }
     if (!c.fields || (restoring && json_object_get(restoring->conflicts, name)))
         return;
-    if (c.fields & SETTINGS_DISPATCH && !cluster_switches_dispatch(a)) {
-        document_error(a->document, mailbox, "for a switch of dispatch, " TEXT_UNFINISHED);
+    if (!cluster_can_update(a, mailbox, c.fields))
         return;
-    }
     bool tightens = restoring && a->options->keeps && settings_may_remove(has, wanted);
     if (tightens && restoring->too_tight(restoring->arg, name, wanted))
         apply_leave(a, "update %s%s; restored messages could then be dropped", a->document->place, changes);
@@ -461,7 +467,7 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
     if (existing) {
         wanted.no_default = has.no_default; /* it only acts at creation */
         mailbox_update(a, name, mailbox, &has, &wanted, chosen & ~mr_declared_chosen(existing));
-    } else {
+    } else if (cluster_can_update(a, mailbox, chosen)) {
         bool incomplete = a->document->before_pins || settings_pinned(mailbox, SETTINGS_DEAD_LETTER_EXCHANGE);
         const struct mailbox_creation creation = {name, &wanted, arguments, incomplete};
         if (a->writes)
