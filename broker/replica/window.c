@@ -184,8 +184,8 @@ bool window_wants_early_ping(const struct window *w) {
     return w->size <= WINDOW_PIECE_BYTES && !w->pings_count;
 }
 
-/* On a slow link, a whole piece may follow a short one. Its delay then shows no queue but their own. That
- * piece fills the window, so the next round can begin with an early ping. */
+/* On a slow link, a whole piece may wait behind a short piece of the same copy. A round that began now would
+ * mistake that wait for congestion. The whole piece fills the window, so an early ping begins the round. */
 static bool follows_own_piece(const struct window *w) {
     if (!w->piece_is_slow || w->size > WINDOW_PIECE_BYTES)
         return false;

@@ -152,10 +152,10 @@ typedef struct mr_promotion {
     uint64_t unlisted; /* mailboxes for which the lists had no room */
 } mr_promotion;
 
-/* Make the standby site the active one after the loss of the other. Messages confirmed after the
- * safe point may be lost. If accept_loss is 0, nothing changes, and *promotion tells what would
- * happen. Only a node of that site can answer: see mr_client_options.site. Free *promotion with
- * mr_info_free. */
+/* Make the standby site the active one after the loss of the other. Messages, settlements and
+ * definitions confirmed after the safe point may be lost. If accept_loss is 0, nothing changes, and
+ * *promotion tells what would happen. Only a node of that site can answer: see
+ * mr_client_options.site. Free *promotion with mr_info_free. */
 MR_API int mr_site_promote(mr_client *client, const char *site, int accept_loss, int64_t timeout_ms,
                            const mr_promotion **promotion, mr_error *error);
 
