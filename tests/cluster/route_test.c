@@ -14,6 +14,7 @@
 #include "shell.h"
 
 enum { PARTITIONS = 4, MESSAGES = 4000, SLOW_RUN_MS = 5, SLOW_STOP_MS = 95, PAYLOAD = 256 };
+enum { MEASURED_MESSAGES = 50000 }; /* they take seconds, so one stall of a busy machine counts little */
 
 struct shape {
     uint64_t published[PARTITIONS];
@@ -44,6 +45,7 @@ STORY_WITH_CLIENT(route, round_robin_uses_all_partitions_evenly) {
 
 /* Starts a process that suspends another one for most of the time, until it is killed. */
 static pid_t slow_down(pid_t target) {
+    kill(target, SIGSTOP); /* the new process may start late */
     pid_t pid = fork();
     if (pid)
         return pid;
@@ -87,11 +89,11 @@ STORY_WITH_CLIENT(route, least_loaded_sends_less_to_a_slow_node) {
     int node = node_index(c, before.leader[slow]);
     pid_t shard = node_process(c, node, "shard/0");
     pid_t brake = slow_down(shard);
-    uint64_t before_known[PARTITIONS] = {0}, counts[PARTITIONS] = {0}, published = MESSAGES;
+    uint64_t before_known[PARTITIONS] = {0}, counts[PARTITIONS] = {0}, published = MEASURED_MESSAGES;
     mr_error error;
     for (; !__atomic_load_n(&before_known[slow], __ATOMIC_RELAXED); published += 10)
         publish_stream(10, before_known); /* the first receipt shows that the node is slow */
-    publish_stream(MESSAGES, counts);
+    publish_stream(MEASURED_MESSAGES, counts);
     cr_assert_eq(mr_client_flush(client, CLUSTER_WAIT_MS, &error), MR_OK, "%s", error.text);
     kill(brake, SIGKILL);
     waitpid(brake, NULL, 0);
