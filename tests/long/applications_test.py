@@ -83,23 +83,29 @@ class Shortages(Programs):
         self.assertNotIn('closing AMQP channel', self.nodes[0].log())
 
     def test_jobs_through_a_full_disk(self):
-        node = self.nodes[0]
+        majority = self.nodes[:2]  # one full disk would hold up no publisher
         unshare = ['unshare', '--mount', *(['--map-root-user'] if os.getuid() else [])]
         if harness.run([*unshare, 'true'], check=False).returncode:
             self.skipTest('mount namespaces cannot be made here')
-        node.stop()
-        node.prefix = [*unshare, 'sh', '-ec', f'cd {node.folder}; mv data old; mkdir data\n'
-                       'mount -t tmpfs -o size=400m,mode=700 none data; cp -a old/. data; exec "$@"', 'sh']
-        self.cluster.start()
+        for node in majority:
+            node.stop()
+            node.prefix = [*unshare, 'sh', '-ec', f'cd {node.folder}; mv data old; mkdir data\n'
+                           'mount -t tmpfs -o size=400m,mode=700 none data; cp -a old/. data; exec "$@"', 'sh']
+            self.cluster.start()
         self.cluster.cli('mailbox create probe')
-        filler = Path(f'/proc/{node.process.pid}/root{node.data}/filler')
+        fillers = [Path(f'/proc/{node.process.pid}/root{node.data}/filler') for node in majority]
 
         def fill():
-            space = os.statvfs(filler.parent)
-            with filler.open('wb') as file:
-                os.posix_fallocate(file.fileno(), 0, space.f_bavail * space.f_frsize - (8 << 20))
-            harness.until(lambda: 'disk' in node.cli('publish probe x', check=False).stderr, 'a full disk')
-        self.expect_no_loss(fill, filler.unlink, 5)
+            for filler in fillers:
+                space = os.statvfs(filler.parent)
+                with filler.open('wb') as file:
+                    os.posix_fallocate(file.fileno(), 0, space.f_bavail * space.f_frsize - (8 << 20))
+            harness.until(lambda: 'disk' in self.cluster.cli('publish probe x', check=False).stderr, 'full disks')
+
+        def make_room():
+            for filler in fillers:
+                filler.unlink()
+        self.expect_no_loss(fill, make_room, 5)
 
     def test_jobs_without_a_majority(self):
         others = self.nodes[1:]
