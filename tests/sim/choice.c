@@ -3,7 +3,7 @@
 #include "mailbox/dispatcher.h"
 #include "sim.h"
 
-bool choice_awaits_majority(struct process *leader, uint64_t partition, const char *subscription,
+bool choice_must_be_awaited(struct process *leader, uint64_t partition, const char *subscription,
                             const struct consumer_id *id) {
     const struct partition *first = shard_partition(leader, partition);
     const struct dispatcher *d = first ? first->mailbox->dispatcher : NULL;
@@ -11,8 +11,10 @@ bool choice_awaits_majority(struct process *leader, uint64_t partition, const ch
     const struct consumer *c = q ? consumer_find(q, id) : NULL;
     if (!d) /* it has restarted, and no longer leads */
         return true;
-    return c && !c->choice &&
-           (c->eligible_after > d->proposals.committed || process_now(leader) >= d->allowed_until);
+    if (!c || c->choice)
+        return false;
+    return recovering(d) || c->eligible_after > d->proposals.committed ||
+           process_now(leader) >= d->allowed_until;
 }
 
 const struct ledger *ledger_of(const struct partition *at) {

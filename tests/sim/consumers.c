@@ -214,7 +214,7 @@ static uint64_t paths_of(struct sim *s, const struct consumer *c) {
             return 0;
         struct process *leader = checker_leader(s, p, epoch);
         if (leader->frozen_until > s->now || wire_is_cut(&s->processes[c->session.gateway], leader) ||
-            (p == first && choice_awaits_majority(leader, p, b->subscriptions[c->subscription], &c->id)))
+            (p == first && choice_must_be_awaited(leader, p, b->subscriptions[c->subscription], &c->id)))
             return 0;
         paths = paths * 31 + path;
     }

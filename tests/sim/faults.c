@@ -385,6 +385,8 @@ static void on_resumed(struct sim *s, struct event *e) {
         process_schedule_turn(&s->processes[i]);
     for (int i = 0; i < s->clients->publishers_count; i++)
         publisher_abandon_batches(s, &s->clients->publishers[i]);
+    if (s->suspended + by >= MAILBOX_PRODUCER_IDLE_S * USEC_S)
+        network_reset_held_publishes(s); /* as in do_suspend: their producers may have expired */
     s->resumed_at = s->now;
     s->suspended += by;
     s->publishers_paused = false;

@@ -458,6 +458,24 @@ void network_forget(struct sim *s, int node) {
     }
 }
 
+static bool has_publish(const struct arrival *waiting) {
+    for (const struct arrival *a = waiting; a; a = a->next)
+        for (const struct packet *p = a->packets; p; p = p->next)
+            if (p->type == FRAME_SHARD_PUBLISH)
+                return true;
+    return false;
+}
+
+void network_reset_held_publishes(struct sim *s) {
+    struct stream *st, *next;
+    DL_FOREACH_SAFE(s->streams, st, next) {
+        if (!has_publish(st->waiting[1]))
+            continue;
+        sim_trace(s, "a publish of %s is lost with its connection", s->processes[st->process[0]].name);
+        stream_reset(st);
+    }
+}
+
 static void on_cut_timeout(struct sim *s, struct event *e) {
     struct stream *st = e->ptr;
     (void)s;

@@ -362,6 +362,7 @@ void network_reset(struct sim *s, struct process *a, struct process *b);
 void network_unplug(struct sim *s, int node); /* call it before the node's processes end */
 /* The node's present connections to other nodes carry nothing any more. New ones work. */
 void network_forget(struct sim *s, int node);
+void network_reset_held_publishes(struct sim *s); /* connections on which a cut holds up a publish */
 void network_cut(struct sim *s, enum sim_cut kind, int from, int to, bool cut);
 void network_shape(struct sim *s, int from, int to, struct sim_path path);
 void network_heal(struct sim *s);
@@ -457,8 +458,9 @@ void checker_subscription_deleted(struct sim *s, uint64_t partition, int subscri
 
 /* ---- choice.c ---- */
 const struct ledger *ledger_of(const struct partition *at);
-/* Partition 0 tells its choice again after each attach. True: it waits for a majority to do that. */
-bool choice_awaits_majority(struct process *leader, uint64_t partition, const char *subscription,
+/* Partition 0 tells its choice again after each attach. True: its leader first needs a majority, or is new
+ * and waits for the earlier consumers. */
+bool choice_must_be_awaited(struct process *leader, uint64_t partition, const char *subscription,
                             const struct consumer_id *id);
 
 /* ---- orphans.c: the invariant `released` ---- */
