@@ -93,7 +93,7 @@ export async function unfold(page, label) {
 export async function run(page, checks) {
     for (const check of checks) {
         await check(page).catch(async error => {
-            await page.screenshot({ path: `failed-${check.name}.png`, fullPage: true });
+            await page.screenshot({ path: `failed-${check.name}.png`, fullPage: true }).catch(console.error);
             throw error;
         });
         step(check.name);
