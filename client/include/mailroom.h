@@ -128,9 +128,9 @@ extern "C" {
 #define MR_API
 #endif
 
-#define MR_VERSION "0.5.0"
+#define MR_VERSION "0.6.0"
 
-/* The version of the library that is linked, "0.5.0". Static string. */
+/* The version of the library that is linked, "0.6.0". Static string. */
 MR_API const char *mr_version(void);
 
 /* ------------------------------------------------------------------ errors */

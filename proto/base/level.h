@@ -53,7 +53,8 @@ enum {
         5, /* release 0.3.0: ids of requests, leases on exchanges, log time, origins of dead letters */
     LEVEL_TENANTS = 6,    /* release 0.4.0 */
     LEVEL_RESILIENCE = 7, /* release 0.5.0 */
-    RELEASE_LEVEL = LEVEL_RESILIENCE,
+    LEVEL_RESTRAINT = 8,  /* release 0.6.0 */
+    RELEASE_LEVEL = LEVEL_RESTRAINT,
     /* The lowest level of a node that may run beside this release. Data and clients of all levels work. A
      * cluster with older data does nothing until its controllers have committed this level. */
     LEVEL_OLDEST = LEVEL_SAFETY

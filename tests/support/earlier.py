@@ -66,7 +66,8 @@ V0_1 = Release('0.1.0', '8c52574')
 V0_2 = Release('0.2.0', '245fcf9')
 V0_3 = Release('0.3.0', 'ed6234dd')
 V0_4 = Release('0.4.0', '4608831e')
-ALL = V0_1, V0_2, V0_3, V0_4
+V0_5 = Release('0.5.0', '054837f3')
+ALL = V0_1, V0_2, V0_3, V0_4, V0_5
 CHOSEN = tuple(release for release in ALL if release.chosen)
 
 if __name__ == '__main__':
