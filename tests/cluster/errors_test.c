@@ -58,8 +58,8 @@ static pid_t occupy(int port, int ms) {
         setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)); /* old connections may remain */
         for (int i = 0; bind(fd, (struct sockaddr *)&address, sizeof address) != 0 && i < 10000; i++)
             poll(NULL, 0, 1); /* the previous process is still ending */
-        if (listen(fd, 1) == 0)
-            write(ready[1], "", 1);
+        if (listen(fd, 1) != 0 || write(ready[1], "", 1) != 1)
+            _exit(1);
         close(ready[1]);
         poll(NULL, 0, ms ? ms : -1);
         _exit(0);

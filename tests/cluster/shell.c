@@ -52,8 +52,8 @@ static pid_t start_shell(const struct cluster *c, bool save_output) {
     snprintf(path, sizeof path, "%s:%s", dirname(tool), getenv("PATH"));
     setenv("PATH", path, 1);
     signal(SIGPIPE, SIG_DFL);
-    chdir(c->folder);
-    execl("/bin/sh", "sh", "-c", line, (char *)NULL);
+    if (chdir(c->folder) == 0)
+        execl("/bin/sh", "sh", "-c", line, (char *)NULL);
     _exit(127);
 }
 
