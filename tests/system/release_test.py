@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Release 0.1.0 keeps working: its data, its programs and its command line.
 
-release_0_2_test.py and release_0_3_test.py run most of these tests for their releases.
+release_0_2_test.py and the later ones run most of these tests for their releases.
 """
 
 import re
@@ -14,7 +14,7 @@ import earlier
 from earlier import NEW_LIBRARY, with_new_library
 from harness import bodies
 
-LEVEL = '7'
+LEVEL = '8'
 NUMBERS = [str(i) for i in range(300)]
 PROPERTIES = dict(delivery_mode=2, priority=5, expiration='86400000', headers={'n': 7, 'list': [1, 'two']})
 
@@ -163,8 +163,8 @@ class Programs(Case):
         self.assertEqual(old - new, set())
 
     def test_old_programs_run_with_both_libraries(self):
-        self.assertIn(str(NEW_LIBRARY),
-                      harness.run(['ldd', self.release.mailroom], env={'LD_LIBRARY_PATH': NEW_LIBRARY}).stdout)
+        example = self.release.built / 'client/examples/example-publish'
+        self.assertIn(str(NEW_LIBRARY), harness.run(['ldd', example], env={'LD_LIBRARY_PATH': NEW_LIBRARY}).stdout)
         for name, env in (('old', {}), ('new', with_new_library())):
             old = dict(self.old, env=env)
             self.cluster.cli(f'mailbox create {name} --max-messages 500', **old)
@@ -173,8 +173,7 @@ class Programs(Case):
             self.cluster.user(name, f'--consume {name}', **old)
             for _ in range(2):
                 self.cluster.cli(f'publish {name} --id once --priority 3 --ttl 1h --header a=b first')
-            harness.run([self.release.built / 'client/examples/example-publish', name, 50],
-                        env={**self.cluster.environment(), **env})
+            harness.run([example, name, 50], env={**self.cluster.environment(), **env})
             self.assertEqual(self.cluster.json('mailbox show', name, **old)['partitions'][0]['messages'], 51)
             for line in ('cluster status', 'mailbox list', f'mailbox show {name}', f'subscription list {name}',
                          f'explain {name}', 'user list', f'user show {name}', 'node deaths n1',

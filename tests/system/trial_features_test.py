@@ -228,6 +228,9 @@ class Features(harness.Case):
     def test_from_0_4(self):
         self.round_trip(earlier.V0_4, 6)
 
+    def test_from_0_5(self):
+        self.round_trip(earlier.V0_5, 7)
+
     def lead(self, node):
         def leads():
             leader = node.cluster.controller()

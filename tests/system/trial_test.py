@@ -18,7 +18,6 @@ from harness import bodies, until
 from logins import definitions, hashed, login
 
 PREVIOUS = earlier.V0_3
-PROGRAMS = {'next': harness.MAILROOMD, 'previous': PREVIOUS.mailroomd}
 ROUNDS = int(os.environ.get('ROUNDS', '1'))
 FINISH = 'cluster finish-upgrade'
 NEW_FEATURES = ('vhost create limited --max-queues 1', 'policy set rest ^x --alternate rest',
@@ -75,20 +74,20 @@ def wait_for_load(cluster):
 
 
 class Trial(harness.Case):
-    def old_cluster(self, count, **options):
-        PREVIOUS.build()
-        cluster = self.start(count, program=PREVIOUS.mailroomd, **options, config=lambda node: {
+    def old_cluster(self, count, release=PREVIOUS, **options):
+        release.build()
+        cluster = self.start(count, program=release.mailroomd, **options, config=lambda node: {
             'upgrade_from': node.cluster.folder, 'processes': {'gateway': 1, 'amqp': 1}})
-        for name, program in PROGRAMS.items():
+        for name, program in ('next', harness.MAILROOMD), ('previous', release.mailroomd):
             shutil.copy(program, cluster.folder / name)
         return cluster
 
     def refused(self, client, line, reason):
         until(lambda: reason in client.cli(line, check=False).stderr, reason)
 
-    def round_trip(self, count):
-        cluster = self.old_cluster(count, tls=True)
-        load = cluster.background('bench both load --partitions 3 --rate 40 --verify', program=PREVIOUS.mailroom)
+    def round_trip(self, count, release=PREVIOUS):
+        cluster = self.old_cluster(count, release, tls=True)
+        load = cluster.background('bench both load --partitions 3 --rate 40 --verify', program=release.mailroom)
         wait_for_load(cluster)
         for node in cluster.nodes:
             switch(node, 'next')
@@ -103,7 +102,7 @@ class Trial(harness.Case):
                 fault()
                 cluster.start()
                 wait_for_load(cluster)
-        defined = cluster.json('definitions export', program=PREVIOUS.mailroom)
+        defined = cluster.json('definitions export', program=release.mailroom)
         for node in cluster.nodes[1:]:
             restart(node, 'previous')
         cluster.cli('publish frames saved')
@@ -112,13 +111,16 @@ class Trial(harness.Case):
         load.send_signal(signal.SIGINT)
         result = json.loads(load.communicate(timeout=harness.PATIENCE)[0])
         self.assertEqual((result['failed'], result['lost']), (0, 0), result)
-        self.assertEqual(cluster.json('definitions export', program=PREVIOUS.mailroom), defined)
+        self.assertEqual(cluster.json('definitions export', program=release.mailroom), defined)
         publish_in_site(cluster['n1'], 'back')
         self.assertEqual(bodies(cluster.consume('job', 1, user=worker)), ['waits'])
         for name, texts in {'vh.site.in': ['on trial', 'back'], 'parked': ['fails'], 'frames': ['saved'],
                             'restored': ['kept']}.items():
             self.assertEqual(bodies(cluster.consume(name, len(texts))), texts)
-        self.assertIn('on trial', cluster.cli('events', program=PREVIOUS.mailroom).stdout)
+        self.assertIn('on trial', cluster.cli('events', program=release.mailroom).stdout)
+
+    def test_three_nodes_go_back_to_the_last_release_after_faults(self):
+        self.round_trip(3, earlier.ALL[-1])
 
     def test_three_nodes_go_back_after_faults(self):
         self.round_trip(3)
