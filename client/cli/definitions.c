@@ -34,12 +34,16 @@ static void print_warnings(const struct cli *cli, json_t *warnings) {
         cli_warn(cli, "%s", json_string_value(json_array_get(warnings, i)));
 }
 
-json_t *definitions_collect(const struct cli *cli, mr_error *error) {
+json_t *definitions_collect(const struct cli *cli, const mr_mailbox_list **exported, mr_error *error) {
     const struct definitions_options options = {.logged_in = cli_credentials(cli)};
     struct definitions_result result;
     json_t *root = definitions_export(cli->client, &options, &result);
     print_warnings(cli, result.warnings);
     *error = result.error;
+    if (exported) {
+        *exported = result.exported;
+        result.exported = NULL;
+    }
     definitions_result_free(&result);
     return root;
 }
@@ -50,7 +54,7 @@ static int run_export(struct cli *cli, char **argv) {
     int code = cli_begin(cli, NULL, argv, &p, "");
     if (code != EXIT_DONE)
         return code;
-    json_t *root = definitions_collect(cli, &error);
+    json_t *root = definitions_collect(cli, NULL, &error);
     if (error.code)
         code = cli_fail(cli, &error);
     else if (!definitions_write(stdout, root, cli->json))

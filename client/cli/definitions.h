@@ -11,8 +11,9 @@
 
 /* False: the user may not read and change all definitions, or the cluster is not upgraded. */
 bool definitions_all_reachable(const struct cli *cli, mr_error *error);
-/* After an error, the result is partial or NULL. */
-json_t *definitions_collect(const struct cli *cli, mr_error *error);
+/* After an error, the result is partial or NULL. Unless `exported` is NULL, it gets the list of mailboxes
+ * from which the result was made; the caller frees that list. */
+json_t *definitions_collect(const struct cli *cli, const mr_mailbox_list **exported, mr_error *error);
 /* False: a write error, or DEFINITIONS_NOT_UTF8. */
 bool definitions_write(FILE *to, json_t *root, bool json);
 

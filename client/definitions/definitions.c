@@ -27,6 +27,7 @@ void definitions_result_free(struct definitions_result *result) {
     json_decref(result->errors);
     json_decref(result->left_out);
     price_free(result->price);
+    mr_info_free(result->exported);
 }
 
 void apply_note(struct apply *a, const char *verb, const char *format, ...) {
@@ -111,7 +112,7 @@ static json_t *collect(struct apply *a, mr_error *error) {
             error->code = MR_OK;
         }
     }
-    mr_info_free(list);
+    a->result->exported = list;
     return root;
 }
 

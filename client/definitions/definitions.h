@@ -45,6 +45,7 @@ struct definitions_result {
     json_t *errors;   /* with their places in the document */
     json_t *left_out; /* because of `keeps` or `keeps_declared` */
     struct price *price;
+    const mr_mailbox_list *exported; /* the list from which an export was made */
     mr_error error; /* of the request that failed, or else the first error in the document */
     bool began;     /* false: the cluster is unchanged, also after an error */
 };

@@ -2,7 +2,10 @@
 """Policies that lengthen a stream's history: each way in, the price, backups, and the upgrade from release 0.4."""
 
 import json
+import shutil
+import signal
 import tempfile
+import time
 from pathlib import Path
 
 import harness
@@ -157,6 +160,34 @@ class Rules(Case):
 
 
 class Recovery(Case):
+    def backup_stopped_in_its_check(self, folder):
+        """None: the backup was too fast."""
+        shutil.rmtree(folder, ignore_errors=True)
+        backup = self.cluster.background('backup', folder)
+        while backup.poll() is None and not any(folder.glob('*/definitions*')):
+            time.sleep(0.002)
+        harness.freeze(backup)
+        if not (folder / 'backup.json').exists():
+            return backup
+        harness.end(backup)
+        return None
+
+    def test_deletion_while_the_backup_checks_its_files(self):
+        self.cluster = self.start(1)
+        folder = self.cluster.folder / 'backup'
+        self.lengthened(self.name)
+        self.do('publish @ m --count 20000')
+        backup = harness.until(lambda: self.backup_stopped_in_its_check(folder), 'the check of a backup')
+        self.do('mailbox delete @', 'policy delete @')
+        backup.send_signal(signal.SIGCONT)
+        self.assertEqual(backup.wait(harness.PATIENCE), 0)
+        with self.assertRaisesRegex(harness.Failed, 'a policy gave it a longer retention'):
+            self.do(f'restore {folder} --mailbox @')
+        self.do('mailbox delete @', check=False)
+        self.do(f'restore {folder}')
+        self.assertEqual(self.retention(self.name), LONG)
+        self.assertGreater(self.kept(self.name), COUNT)
+
     def test_restart_and_restore(self):
         self.cluster = self.start(1, tls=True)
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()), 'backup')

@@ -11,6 +11,7 @@
 #include "base/xalloc.h"
 #include "client/cli/backup/copy.h"
 #include "client/cli/definitions.h"
+#include "client/lib/internal.h"
 
 #define ANY_MESSAGE_BYTES (512 * MIB) /* a stored message may exceed the cluster's present limit */
 
@@ -25,8 +26,12 @@ static uint64_t cluster_id(mr_client *client) {
     const mr_mailbox_list *list = NULL;
     const mr_mailbox_info *info = NULL;
     uint64_t id = mr_client_cluster_id(client);
-    if (!id && mr_mailboxes(client, MR_TIMEOUT_DEFAULT, &list, NULL) == MR_OK && list->count &&
-        mr_mailbox_show(client, list->mailboxes[0]->name, MR_TIMEOUT_DEFAULT, &info, NULL) == MR_OK)
+    if (id || mr_mailboxes(client, MR_TIMEOUT_DEFAULT, &list, NULL) != MR_OK)
+        return id;
+    for (size_t i = 0; i < list->count; i++)
+        if (mr_mailbox_show(client, list->mailboxes[i]->name, MR_TIMEOUT_DEFAULT, &info, NULL) != MR_ENOTFOUND)
+            break;
+    if (info)
         id = info->cluster_id;
     mr_info_free(info);
     mr_info_free(list);
@@ -97,16 +102,15 @@ static json_t *left_out_names(const struct backup *b, const json_t *defined) {
 
 /* Adds to a stream's entry the limits that a policy has raised, so that a restore notices the lack of that
  * policy. */
-static void note_lengthened(const struct backup *b, const char *name, json_t *entry) {
-    const mr_resolved *now;
-    if (mr_mailbox_resolve(b->cli->client, name, MR_TIMEOUT_DEFAULT, &now, NULL) != MR_OK)
+static void note_lengthened(const mr_mailbox_info *mailbox, json_t *files) {
+    json_t *entry = json_object_get(files, mailbox->name);
+    if (!entry || !internal_is_stream(mailbox->declared))
         return;
-    const mr_settings *in_force = now->settings, *own = now->declared ? now->declared->own : in_force;
+    const mr_settings *in_force = mailbox->settings, *own = mailbox->declared->own;
     if (own->retain_ms && own->retain_ms < in_force->retain_ms)
         json_object_set_new(entry, "policy_retain_us", json_integer(in_force->retain_ms * USEC_MS));
     if (own->retain_bytes && own->retain_bytes < in_force->retain_bytes)
         json_object_set_new(entry, "policy_retain_bytes", json_integer((json_int_t)in_force->retain_bytes));
-    mr_info_free(now);
 }
 
 /* Returns the summary. */
@@ -130,10 +134,10 @@ static json_t *commit(struct backup *b, int64_t began_us) {
                             json_pack("{s:I, s:I, s:o*}", "id", (json_int_t)s->id, "messages",
                                       (json_int_t)s->messages, "next_offset",
                                       is_stream ? json_integer((json_int_t)s->next_offset) : NULL));
-        if (is_stream)
-            note_lengthened(b, s->name, json_object_get(files, s->name));
         messages += (json_int_t)s->messages;
     }
+    for (size_t i = 0; i < b->exported->count; i++)
+        note_lengthened(b->exported->mailboxes[i], files);
     json_t *summary =
         json_pack("{s:s, s:s, s:I, s:I, s:I}", "began", time_text(began_us, 6, began), "ended",
                   time_text(wall_us(), 6, ended), "mailboxes", (json_int_t)json_object_size(defined), "users",
@@ -185,6 +189,7 @@ static int report(const struct backup *b, json_t *summary) {
 static void backup_free(struct backup *b) {
     sources_free(b);
     json_decref(b->definitions);
+    mr_info_free(b->exported);
     json_decref(b->left_out);
     folder_close(&b->folder);
 }

@@ -138,7 +138,8 @@ static void read_source(struct copy *c, struct source *s, unsigned flags, mr_err
 
 static void collect_definitions(struct backup *b) {
     json_decref(b->definitions);
-    b->definitions = definitions_collect(b->cli, &b->folder.error);
+    mr_info_free(b->exported);
+    b->definitions = definitions_collect(b->cli, &b->exported, &b->folder.error);
 }
 
 /* ---- failures ---- */

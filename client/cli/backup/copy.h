@@ -36,11 +36,12 @@ struct backup {
     /* of the latest attempt */
     struct source *sources;
     json_t *definitions;
-    bool may_lack_moved; /* jobs that moved meanwhile; a warning has said why */
+    const mr_mailbox_list *exported; /* has the settings that were in force with `definitions` */
+    bool may_lack_moved;             /* jobs that moved meanwhile; a warning has said why */
 };
 
 bool backup_goes_on(struct backup *b);
-/* Sets `sources` and `definitions`, and writes the files of messages. */
+/* Sets `sources`, `definitions` and `exported`, and writes the files of messages. */
 void copy_cluster(struct backup *b);
 bool source_is_stream(const struct backup *b, const struct source *s); /* needs `definitions` */
 void source_discard(struct backup *b, struct source *s);               /* removes its file */
