@@ -131,8 +131,9 @@ void totals_add(struct totals *t, struct management *m, const mr_mailbox_stats *
     for (size_t i = 0; stats->stream && i < stats->subscriptions_count; i++) {
         const mr_subscription_stats *s = stats->subscriptions[i];
         queue = totals_of_subscription(s, rates_of_subscription(&m->rates, stats->name, s->name));
-        queue.counts.published = 0; /* the stream has counted them */
-        queue.rate.published = 0;
+        /* The stream has counted these messages. */
+        queue.counts.published = queue.counts.messages = queue.counts.unacked = 0;
+        queue.rate.published = queue.rate.ready = queue.rate.unacked = 0;
         add_queue(t, &queue);
     }
 }

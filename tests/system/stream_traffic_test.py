@@ -63,9 +63,19 @@ class Traffic(Case):
         self.assertEqual(listed, {'log': (5, 5, 5), 'log/a': (5, 5, 0), 'log/b': (5, 0, 5)})
         for name, expected in listed.items():
             self.assertEqual(counts(self.api(f'queues/{self.name}/{name.replace("/", "%2F")}')), expected)
-        self.assertEqual(counts(self.api(f'vhosts/{self.name}')), (5, 10, 10))
+        self.assertEqual(counts(self.api(f'vhosts/{self.name}')), (5, 10, 5))
         stranger = self.cluster.user('stranger', '--consume other')
         self.assertEqual(self.api('queues', user=stranger), [])
+
+    def test_subscriptions_add_no_messages_to_the_totals(self):
+        self.cluster = self.start()
+        self.node = self.cluster.nodes[0]
+        self.do('mailbox create @ --stream', 'subscription create @ a', 'subscription create @ b',
+                'mailbox create plain', 'publish plain m')
+        self.publish(5)
+        self.assertEqual(self.enterContext(self.node.pika()).channel().basic_get(f'{self.name}/a')[2], b'm')
+        for totals in self.api('overview')['queue_totals'], self.api('vhosts/%2F'), *self.api('vhosts'):
+            self.assertEqual([totals[f'messages{kind}'] for kind in ('', '_ready', '_unacknowledged')], [6, 6, 0])
 
     def test_rates(self):
         self.do('mailbox create @ --stream', 'mailbox create @.2 --stream', 'subscription create @.2 unread')
