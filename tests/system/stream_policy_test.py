@@ -173,7 +173,7 @@ class Recovery(Case):
         return None
 
     def test_deletion_while_the_backup_checks_its_files(self):
-        self.cluster = self.start(1)
+        self.cluster = self.start(1, tls=True)
         folder = self.cluster.folder / 'backup'
         self.lengthened(self.name)
         self.do('publish @ m --count 20000')
