@@ -108,7 +108,6 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     m.workload = &workload;
     m.priority = c->priority;
     m.relays_health = link_level(l->link) >= LEVEL_RESILIENCE;
-    m.shares_permit = m.relays_health && c->group->partitions > 1;
     m.hung = m.relays_health && c->hung;
     m.newcomer = c->newcomer;
     m.partial = c->partial || n < part->unacked.count;
@@ -121,7 +120,6 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     if (frame_send_attach(l->link, &m, NULL, 0) == ERR_OK)
         consumer_attaching(&g->consumers, c, p->number, p->epoch);
     forward_choice(c, p, l);
-    health_pass_permit(g, p->mailbox, c);
     free(m.held);
     free(held);
 }
@@ -612,8 +610,6 @@ void consume_retry(struct gateway *g) {
         const struct map_mailbox *box = map_find_id(&g->map, c->group->mailbox);
         if (box && c->parts_open < c->group->partitions)
             attach_everywhere(g, c, box);
-        if (box)
-            health_pass_permit(g, box, c); /* the partition that had the permit may have lost its leader */
         lending_send_credit(g, c);
         fetch_continue(g, c);
         if (box && !c->sole && c->answer_at <= loop_now(g->loop))

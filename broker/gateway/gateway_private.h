@@ -528,10 +528,6 @@ void fetch_begin(struct session *s, struct consumer *c, uint32_t most);
 void fetch_continue(struct gateway *g, struct consumer *c);
 void fetch_drained(struct gateway *g, struct consumer *c, uint32_t partition, uint64_t ready);
 
-/* ---- health.c ---- */
-/* If no partition has the consumer's permit, gives the permit to the next one that waits. */
-void health_pass_permit(struct gateway *g, const struct map_mailbox *box, struct consumer *c);
-
 /* ---- settle.c ---- */
 void settle_leader_found(struct gateway *g, const struct map_partition *p);
 void settle_mailbox_removed(struct gateway *g, const struct map_mailbox *box);

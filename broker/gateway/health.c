@@ -25,21 +25,6 @@ static void tell_leaders(struct gateway *g, const struct map_mailbox *box, const
         tell_leader(g, box, &c->parts[i], c->hung ? HEALTH_HUNG : HEALTH_SETTLED);
 }
 
-void health_pass_permit(struct gateway *g, const struct map_mailbox *box, struct consumer *c) {
-    if (!c->hung || c->parts[c->permit_partition].has_permit)
-        return;
-    for (uint32_t i = 1; i <= c->group->partitions; i++) {
-        struct part *part = &c->parts[(c->permit_partition + i) % c->group->partitions];
-        if (!part->wants_permit)
-            continue;
-        part->wants_permit = false;
-        part->has_permit = true;
-        c->permit_partition = part->number;
-        tell_leader(g, box, part, HEALTH_PERMIT_GRANTED);
-        return;
-    }
-}
-
 static void set_hung(struct gateway *g, const struct map_mailbox *box, struct consumer *c, bool hung) {
     if (c->hung == hung)
         return;
@@ -60,20 +45,7 @@ static void take_news(struct gateway *g, const struct map_mailbox *box, struct p
     case HEALTH_SETTLED:
         set_hung(g, box, c, false);
         break;
-    case HEALTH_PERMIT_WANTED:
-        part->wants_permit = true;
-        break;
-    case HEALTH_PERMIT_SPENT:
-        tell_leaders(g, box, c);
-        part->has_permit = false;
-        break;
-    case HEALTH_PERMIT_RETURNED:
-        part->wants_permit = part->has_permit = false;
-        break;
-    case HEALTH_PERMIT_GRANTED:
-        break;
     }
-    health_pass_permit(g, box, c);
 }
 
 void on_consumer_health(void *ctx, struct link *link, const void *header, struct body *body) {

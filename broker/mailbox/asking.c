@@ -173,7 +173,7 @@ void asking_update(struct consumer *c) {
         return;
     }
     c->ask_turn.tie = rotation_next_turn(c);
-    heap_put(&q->unasked, &c->ask_turn, -(int64_t)c->role.priority);
+    heap_put(&q->unasked, &c->ask_turn, -hung_priority(c));
 }
 
 void asking_reset(struct consumer *c) {
@@ -203,7 +203,7 @@ static const struct consumer *first_expected(struct queue *q, int64_t above) {
     while (q->expected && q->expected->expected_until <= q->dispatcher->now)
         stop_expecting(q->expected);
     const struct consumer *c = q->expected;
-    while (c && (c->role.priority <= above || !has_room(c)))
+    while (c && (hung_priority(c) <= above || !has_room(c)))
         c = c->expected_next;
     return c;
 }
@@ -258,8 +258,6 @@ void on_credit_timer(struct queue *q) {
     }
     struct consumer *c, *next;
     DL_FOREACH_SAFE2(q->lenders, c, next, lender_next) {
-        if (hung_awaits_probe(c))
-            continue;
         if (c->credit && !c->keeps_credit && !c->drains && c->eligible_after <= d->proposals.committed)
             credit_back(c);
         if (!c->credit || c->keeps_credit)

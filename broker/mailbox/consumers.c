@@ -382,12 +382,12 @@ static void credit_add(struct consumer *c, uint32_t more, uint32_t message_bytes
     c->credit_bytes = c->credit_bytes < most ? c->credit_bytes : most;
     if (more)
         hung_credit_offered(c);
-    if (c->credit && !consumer_served(c) && !hung_awaits_probe(c))
+    if (c->credit && !consumer_served(c))
         credit_back(c);
     else if (more)
         holder_record(c);
     consumer_reorder(c);
-    c->queue->dirty |= !c->credit || consumer_eligible(c) || hung_awaits_probe(c);
+    c->queue->dirty |= !c->credit || consumer_eligible(c);
 }
 
 /* A drain waits while messages are about to become deliverable, so that it finds a queue empty only if it is.

@@ -114,6 +114,7 @@ void deliver(struct consumer *c, const struct stored_batch *b, const struct rang
     e->deliver.body = body_keep(batch_extra(&d->ledger->batches, b)->body);
     if (!e->deliver.body && d->new_batch && d->new_batch->index == b->index)
         e->deliver.body = body_keep(d->new_batch->body);
+    hung_delivered(c, r);
     messages_lease(c, r, d->epoch, history->number);
     e->deliver.ack_may_wait = has_spare_consumers(q);
     q->delivered += count;
@@ -159,9 +160,8 @@ static enum wait_reason dispatch_runs(struct queue *q) {
             return WAIT_CREDIT;
         if (rotation_awaits_better(c))
             return WAIT_CREDIT;
-        enum wait_reason withheld = hung_correct_delivery(&c, &r, &b, &history);
-        if (withheld != WAIT_NOTHING)
-            return withheld;
+        if (c->health.hung && !hung_correct_delivery(&c, &r, &b, &history))
+            return WAIT_CREDIT;
         uint64_t count = r.end - r.first, most = run_messages_max(q),
                  fit = c->credit_bytes / q->message_bytes;
         count = count < most ? count : most;
@@ -240,6 +240,7 @@ static void dispatch(struct queue *q) {
         announce_all(q);
     if (!waits)
         asking_invite_refused(q);
+    hung_invite(q);
     if (!ordering)
         expiry_offered(q);
     limits_trim(q);

@@ -70,7 +70,6 @@ static struct queue *queue_new(struct dispatcher *d, const struct subscription *
     xgrow(&d->queues, &d->queues_capacity, d->queues_count + 1, sizeof(struct queue *));
     d->queues[d->queues_count++] = q;
     q->expected_timer.kind = TIMER_EXPECTED;
-    q->health.timer.kind = TIMER_HUNG;
     q->levels = xcalloc(d->ledger->settings.priorities + 1, sizeof *q->levels);
     q->offered = d->ledger->next_offset;
     q->paused = is_paused(d, s->name);
@@ -86,7 +85,6 @@ static void queue_free(struct queue *q) {
     for (size_t i = 0; i < q->delayed.count; i++)
         free(OWNER_OF(q->delayed.items[i], struct lease, timer));
     heap_remove(&q->dispatcher->timers, &q->expected_timer);
-    heap_remove(&q->dispatcher->timers, &q->health.timer);
     heap_remove(&q->dispatcher->timers, &q->delay_timer);
     heap_remove(&q->dispatcher->timers, &q->credit_timer);
     heap_free(&q->delayed);
@@ -465,9 +463,6 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
             break;
         case TIMER_EXPECTED:
             OWNER_OF(n, struct queue, expected_timer)->dirty = true;
-            break;
-        case TIMER_HUNG:
-            OWNER_OF(n, struct queue, health.timer)->dirty = true;
             break;
         case TIMER_SCHEDULE:
         case TIMER_MERGING:

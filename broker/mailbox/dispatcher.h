@@ -51,7 +51,6 @@ enum timer_kind {
     TIMER_DELAY,    /* struct queue: a delay ends */
     TIMER_CREDIT,   /* struct queue: return unused credit */
     TIMER_EXPECTED, /* struct queue: stop waiting for credit */
-    TIMER_HUNG,     /* struct queue: a probe is due, or a permit ends */
     TIMER_CONSUMER, /* struct consumer: lost, and has not attached again */
     TIMER_RECOVERY, /* struct dispatcher, like all below: stop waiting for gateways */
     TIMER_RECOVERY_STEP,
@@ -139,7 +138,6 @@ struct lease { /* for consecutive messages, delivered or delayed */
     uint64_t live; /* messages in the map that have this lease; the last one frees it */
     usec_t since;
     bool fetched; /* by a passive consumer; not one that has cancelled since */
-    bool last_attempt;
 };
 
 struct offsets { /* ascending */
@@ -205,14 +203,13 @@ struct consumer {
     struct key *blocked;  /* its keys whose first blocked message could be delivered */
 };
 
-enum wait_reason { WAIT_NOTHING, WAIT_CONSUMER, WAIT_CREDIT, WAIT_KEY, WAIT_PAUSED, WAIT_RETRIES, WAIT_HUNG };
+enum wait_reason { WAIT_NOTHING, WAIT_CONSUMER, WAIT_CREDIT, WAIT_KEY, WAIT_PAUSED, WAIT_RETRIES };
 
 struct ready_level { /* the READY messages of a priority */
     uint64_t count;
     uint64_t from; /* none is below this offset */
-    uint64_t spare_from;  /* those below this offset are on their last attempt, */
-    uint32_t spare_limit; /* if max-deliveries still has this value */
-    uint64_t probe_from;  /* no message below this offset becomes a probe (hung.h) */
+    uint64_t new_from;    /* no message below this offset is new (hung.h) */
+    uint64_t tried_below; /* no message from this offset on has gone to a demoted consumer */
 };
 
 struct gateway_count {

@@ -3,12 +3,12 @@
 
 #include <utlist.h>
 
+#include "base/minmax.h"
+
+enum { HEALTHY_AWAITED_US = 200000 };
+
 static const struct mailbox_settings *settings_of(const struct queue *q) {
     return &q->dispatcher->ledger->settings;
-}
-
-static usec_t after_ack_timeout(const struct queue *q) {
-    return time_after(q->dispatcher->now, settings_of(q)->ack_timeout);
 }
 
 static void review_soon(struct queue *q) {
@@ -26,36 +26,6 @@ static void report(const struct consumer *c, enum health_news news) {
     e->health.gateway = c->place.gateway;
     e->health.subscription = c->queue->name;
     e->health.news = news;
-}
-
-static void permit_ask(struct consumer *c) {
-    if (c->health.permit != PERMIT_NONE || !c->askable)
-        return;
-    if (c->role.shares_permit) {
-        c->health.permit = PERMIT_ASKED;
-        report(c, HEALTH_PERMIT_WANTED);
-    } else {
-        c->health.permit = PERMIT_GRANTED;
-        c->health.permit_until = USEC_NEVER;
-        c->announced = false;
-    }
-}
-
-static void permit_return(struct consumer *c) {
-    if (c->health.permit != PERMIT_NONE && c->role.shares_permit)
-        report(c, HEALTH_PERMIT_RETURNED);
-    c->health.permit = PERMIT_NONE;
-}
-
-static void on_permit_granted(struct consumer *c) {
-    if (c->health.permit == PERMIT_NONE)
-        report(c, HEALTH_PERMIT_RETURNED);
-    if (c->health.permit != PERMIT_ASKED)
-        return;
-    c->health.permit = PERMIT_GRANTED;
-    c->health.permit_until = after_ack_timeout(c->queue);
-    c->announced = false;
-    review_soon(c->queue);
 }
 
 /* ---- hung and healthy ---- */
@@ -84,8 +54,6 @@ static void set_resting(struct consumer *c, bool rests) {
 
 static void set_hung(struct consumer *c, bool hung) {
     struct queue *q = c->queue;
-    if (hung)
-        c->health.probe_at = after_ack_timeout(q);
     if (c->health.hung == hung || c->role.passive)
         return;
     c->health.hung = hung;
@@ -93,17 +61,16 @@ static void set_hung(struct consumer *c, bool hung) {
         DL_APPEND2(q->health.hung, c, health.prev, health.next);
     } else {
         DL_DELETE2(q->health.hung, c, health.prev, health.next);
-        permit_return(c);
         set_resting(c, false);
     }
     if (has_many_consumers(q)) /* the gateway may have passed this consumer over */
         q->reason = WAIT_NOTHING;
+    consumer_reorder(c);
     count_healthy(c);
     review_soon(q);
 }
 
 void hung_attached(struct consumer *c, bool known) {
-    c->health.permit = PERMIT_NONE;
     if (c->role.passive)
         hung_forget(c);
     else if (c->role.hung || (known && c->role.relays_health))
@@ -149,121 +116,115 @@ void mailbox_health(struct mailbox *m, const struct consumer_id *consumer, const
     struct consumer *c = q ? consumer_find(q, consumer) : NULL;
     if (!c)
         return;
-    if (news == HEALTH_PERMIT_GRANTED)
-        on_permit_granted(c);
-    else if (news == HEALTH_HUNG || news == HEALTH_SETTLED)
+    if (news == HEALTH_HUNG || news == HEALTH_SETTLED)
         set_hung(c, news == HEALTH_HUNG);
     dispatch_all(d);
 }
 
 /* ---- rests ---- */
 
+static bool is_exclusive(const struct queue *q) {
+    return settings_of(q)->dispatch == DISPATCH_EXCLUSIVE;
+}
+
 static bool should_rest(const struct consumer *c) {
     const struct queue *q = c->queue;
-    if (!q->health.healthy_count)
+    if (!hung_is_demoted(c))
         return false;
     /* Beside earlier releases, partition 0 may not know that its active consumer is hung. */
-    if (settings_of(q)->dispatch == DISPATCH_EXCLUSIVE && q->dispatcher->mailbox->options.partition != 0)
+    if (q->dispatcher->mailbox->options.partition != 0)
         return c->role.relays_health && has_level(q->dispatcher, LEVEL_RESILIENCE);
     return true;
 }
 
-static bool probe_is_due(const struct consumer *c) {
-    const struct mailbox_settings *s = settings_of(c->queue);
-    if (s->dispatch == DISPATCH_EXCLUSIVE || s->max_deliveries == 1)
-        return false;
-    return c->health.rests && !c->unsettled && c->health.probe_at <= c->queue->dispatcher->now;
-}
-
-bool hung_awaits_probe(const struct consumer *c) {
-    return c->health.rests && c->health.permit == PERMIT_GRANTED;
-}
-
-static bool may_keep_unused_permit(const struct consumer *c) {
-    const struct queue *q = c->queue;
-    if (c->health.permit_until <= q->dispatcher->now)
-        return false;
-    if (c->health.rests)
-        return probe_is_due(c);
-    return q->counts[MESSAGE_READY] || q->counts[MESSAGE_BLOCKED];
-}
-
-static void review_permit(struct consumer *c) {
-    uint64_t at_risk = c->health.rests ? c->unsettled : c->health.last_attempts;
-    if (c->health.permit == PERMIT_USED && !at_risk) {
-        c->health.probe_at = after_ack_timeout(c->queue);
-        report(c, HEALTH_PERMIT_SPENT);
-        c->health.permit = PERMIT_NONE;
-    }
-    if (c->health.permit == PERMIT_GRANTED && !may_keep_unused_permit(c))
-        permit_return(c);
-    /* An idle partition leaves the permit to the others. */
-    if (probe_is_due(c) && (c->queue->counts[MESSAGE_READY] || !c->role.shares_permit))
-        permit_ask(c);
-}
-
 void hung_review(struct queue *q) {
-    struct dispatcher *d = q->dispatcher;
-    usec_t next = USEC_NEVER;
+    if (!is_exclusive(q))
+        return;
     for (struct consumer *c = q->health.hung; c; c = c->health.next) {
         set_resting(c, should_rest(c));
-        review_permit(c);
-        if (hung_awaits_probe(c))
-            asking_invite(c);
-        else if (c->health.rests && c->credit)
+        if (c->health.rests && c->credit)
             credit_back(c);
-        usec_t at = c->health.permit == PERMIT_GRANTED ? c->health.permit_until : c->health.probe_at;
-        if (at > d->now && at < next)
-            next = at;
     }
-    if (next == USEC_NEVER)
-        heap_remove(&d->timers, &q->health.timer);
-    else
-        heap_put(&d->timers, &q->health.timer, next);
+}
+
+/* ---- credit ---- */
+
+void hung_invite(struct queue *q) {
+    if (is_exclusive(q) || q->paused)
+        return;
+    bool messages_wait = q->counts[MESSAGE_READY] || q->counts[MESSAGE_BLOCKED];
+    bool messages_flow = q->delivered_at == q->dispatcher->now;
+    for (struct consumer *c = q->health.hung; c; c = c->health.next)
+        if (messages_wait || (messages_flow && !c->unsettled))
+            asking_invite(c);
 }
 
 /* A gateway skips the consumers that it knows to be hung. One of an earlier release might ask only those. */
 bool hung_must_ask_all(const struct queue *q) {
     for (const struct consumer *c = q->health.hung; c; c = c->health.next)
-        if (!c->health.rests || !c->role.relays_health)
+        if (!hung_is_demoted(c) || !c->role.relays_health)
             return true;
     return false;
 }
 
-/* ---- messages that have an attempt to spare ---- */
-
-bool is_last_attempt(const struct queue *q, const struct returned *history) {
-    uint32_t most = settings_of(q)->max_deliveries;
-    return most && history->attempts + 1 >= most;
+bool hung_only_demoted_have_credit(const struct queue *q) {
+    struct heap_node *first = heap_first(&q->eligible);
+    return first && hung_is_demoted(OWNER_OF(first, struct consumer, turn));
 }
 
-static bool find_spare_of(struct queue *q, uint32_t priority, bool for_probe, struct range *r,
-                          struct returned *history) {
+/* A consumer that other partitions have filled always seems to have room, so the wait needs a deadline. */
+bool hung_awaits_healthy(const struct consumer *c, uint64_t offset) {
+    struct queue_health *h = &c->queue->health;
+    const struct dispatcher *d = c->queue->dispatcher;
+    if (c->drains || !credit_expected(c->queue, (int64_t)INT32_MIN - 1))
+        return false;
+    if (offset >= h->waiting_below && h->waiting_until <= d->now) {
+        h->waiting_below = d->ledger->next_offset;
+        h->waiting_until = d->now + HEALTHY_AWAITED_US;
+    }
+    return d->now < h->waiting_until;
+}
+
+/* ---- new messages ---- */
+
+/* The library of a hung program releases messages, which uses up no attempt. */
+bool hung_is_new(const struct ready_level *level, uint64_t offset, const struct returned *history) {
+    if (history->attempts)
+        return false;
+    return !history->number || offset >= level->tried_below;
+}
+
+void hung_delivered(const struct consumer *c, const struct range *r) {
+    struct queue *q = c->queue;
+    if (!hung_is_demoted(c))
+        return;
+    struct ready_level *level = state_of(r) == MESSAGE_BLOCKED ? &q->levels[0] : level_of(q, r);
+    level->tried_below = MAX(level->tried_below, r->end);
+}
+
+static bool find_new_of(struct queue *q, uint32_t priority, struct range *r, struct returned *history) {
     struct ready_level *level = &q->levels[priority];
-    uint64_t *from = for_probe ? &level->probe_from : &level->spare_from;
     const struct range *found;
-    if (level->spare_limit != settings_of(q)->max_deliveries)
-        level->spare_from = 0;
-    level->spare_limit = settings_of(q)->max_deliveries;
-    while (level->count && (found = ranges_find(&q->messages, *from, ready_kind(priority)))) {
+    while (level->count && (found = ranges_find(&q->messages, level->new_from, ready_kind(priority)))) {
         *r = *found;
-        if (r->first < *from)
-            r->first = *from;
+        r->first = MAX(r->first, level->new_from);
+        if (r->first < level->tried_below)
+            r->end = MIN(r->end, level->tried_below);
         r->end = returned_run(q->subscription, r->first, r->end, history);
-        if (!is_last_attempt(q, history))
+        if (hung_is_new(level, r->first, history))
             return true;
-        *from = r->end;
+        level->new_from = r->end;
     }
     return false;
 }
 
-/* Like next_ready, but passes messages on their last attempt, and drops expired ones. */
-static bool next_spare(struct queue *q, bool for_probe, struct range *r, const struct stored_batch **b,
-                       struct returned *history) {
+/* Like next_ready, but finds only new messages, and drops expired ones. */
+static bool next_new(struct queue *q, struct range *r, const struct stored_batch **b,
+                     struct returned *history) {
     struct dispatcher *d = q->dispatcher;
     int priority = (int)settings_of(q)->priorities;
     while (priority >= 0 && !turn_is_full(d)) {
-        if (!find_spare_of(q, (uint32_t)priority, for_probe, r, history)) {
+        if (!find_new_of(q, (uint32_t)priority, r, history)) {
             priority--;
             continue;
         }
@@ -284,18 +245,18 @@ static bool next_spare(struct queue *q, bool for_probe, struct range *r, const s
 static bool next_probe(struct queue *q, struct range *r, const struct stored_batch **b,
                        struct returned *history) {
     if (!ledger_by_key(q->dispatcher->ledger))
-        return next_spare(q, true, r, b, history);
-    if (!keys_next_free(q, r, b, history) || r->first < level_of(q, r)->probe_from)
+        return next_new(q, r, b, history);
+    if (!keys_next_free(q, r, b, history) || !hung_is_new(level_of(q, r), r->first, history))
         return false;
-    return !is_last_attempt(q, history) && !expiry_reached(q, *b, r) && !retries_full(q, history);
+    return !expiry_reached(q, *b, r) && !retries_full(q, history);
 }
 
-/* Whether a consumer of a higher priority has room for the next message. */
+/* Whether a healthy consumer of a higher priority has room for the next message. */
 static bool is_outranked(const struct consumer *c) {
     if (!c->queue->ranked)
         return false;
     const struct consumer *next = next_consumer(c->queue);
-    if (next && next->role.priority > c->role.priority)
+    if (next && hung_priority(next) > c->role.priority)
         return true;
     return credit_expected(c->queue, c->role.priority);
 }
@@ -304,70 +265,53 @@ void hung_send_probes(struct queue *q) {
     const struct stored_batch *b;
     struct returned history;
     struct range r;
+    if (!q->health.healthy_count || is_exclusive(q))
+        return;
     for (struct consumer *c = q->health.hung; c; c = c->health.next) {
-        if (!hung_awaits_probe(c) || !c->credit || c->eligible_after > q->dispatcher->proposals.committed)
+        if (c->unsettled || !consumer_eligible(c))
             continue;
         if (!next_probe(q, &r, &b, &history))
             return;
-        if (is_outranked(c))
+        if (is_outranked(c) || !credit_allows(c, 1))
             continue;
-        if (!credit_allows(c, 1)) {
-            asking_invite(c);
-            continue;
-        }
         r.end = r.first + 1;
-        level_of(q, &r)->probe_from = r.end;
-        c->health.permit = PERMIT_USED;
         deliver(c, b, &r, &history);
-        if (c->credit)
-            credit_back(c);
     }
 }
 
-/* ---- last attempts ---- */
+/* ---- messages that no healthy consumer takes ---- */
 
-/* Uses the consumer's permit for a last attempt. If the permit or credit is missing, asks for that. */
-static bool take_last_attempt(struct consumer *c) {
-    if (c->health.last_attempts || !consumer_served(c))
-        return false;
-    permit_ask(c);
-    if (c->health.permit != PERMIT_GRANTED)
-        return false;
-    if (!consumer_eligible(c) || !credit_allows(c, 1)) {
-        asking_invite(c);
-        return false;
-    }
-    c->health.permit = PERMIT_USED;
-    return true;
+bool is_last_attempt(const struct queue *q, const struct returned *history) {
+    uint32_t most = settings_of(q)->max_deliveries;
+    return most && history->attempts + 1 >= most;
 }
 
-struct consumer *hung_assign_last_attempt(struct consumer *c, bool or_other) {
-    const struct queue *q = c->queue;
-    if (take_last_attempt(c))
-        return c;
-    if (!or_other)
-        return NULL;
-    for (c = q->draining; c; c = c->drain_next)
-        if (c->role.passive && consumer_eligible(c) && credit_allows(c, 1))
-            return c;
-    for (c = q->health.hung; c; c = c->health.next)
-        if (take_last_attempt(c))
+static struct consumer *taker_of_last_retry(const struct queue *q) {
+    for (struct consumer *c = q->health.hung; c; c = c->health.next)
+        if (!c->unsettled && consumer_eligible(c) && credit_allows(c, 1))
             return c;
     return NULL;
 }
 
-enum wait_reason hung_correct_delivery(struct consumer **c, struct range *r, const struct stored_batch **b,
-                                       struct returned *history) {
+bool hung_correct_delivery(struct consumer **c, struct range *r, const struct stored_batch **b,
+                           struct returned *history) {
     struct queue *q = (*c)->queue;
-    if (!(*c)->health.hung || !is_last_attempt(q, history))
-        return WAIT_NOTHING;
-    *c = hung_assign_last_attempt(*c, true);
-    if (*c) {
+    bool demoted = hung_is_demoted(*c);
+    if (is_exclusive(q))
+        return true;
+    if (!demoted) {
+        if (!history->attempts || !is_last_attempt(q, history))
+            return true;
         r->end = r->first + 1;
-        return WAIT_NOTHING;
+        if ((*c)->unsettled)
+            *c = taker_of_last_retry(q);
+        if (*c)
+            return true;
     }
-    if (settings_of(q)->dispatch == DISPATCH_EXCLUSIVE || !next_spare(q, false, r, b, history))
-        return WAIT_HUNG;
-    *c = next_consumer(q);
-    return *c ? WAIT_NOTHING : WAIT_CREDIT;
+    if (!next_new(q, r, b, history))
+        return false;
+    *c = next_consumer(q); /* the new messages may be larger */
+    if (!*c)
+        return false;
+    return !demoted || !hung_awaits_healthy(*c, r->first);
 }

@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * "A hung worker harms only the jobs that it held."
+ * Keeps retries away from hung consumers, without starving a program that needs more messages to settle one.
  *
  * A consumer is hung from the time that one of its leases runs out until its program settles anything. Any
  * other consumer that has ever offered credit is healthy, however busy, and also during the grace after its
  * loss. Passive consumers are neither: they ask for each message.
  *
- * Beside a healthy consumer, a hung one rests: it gets no messages and no active role. After an ack timeout
- * without a lease it gets one message, the probe, which is not on its last attempt.
+ * Beside a healthy consumer, a hung one is demoted: it has the lowest priority, and gets only new messages.
+ * A message is new until it has used up an attempt, or has come back from a demoted consumer. A demoted
+ * consumer that holds nothing gets one new message out of turn: the probe. Under exclusive dispatch, a
+ * demoted consumer rests instead: it gets no messages and no active role.
  *
- * Without a healthy consumer, hung ones are served, but each holds only one message on its last attempt.
+ * Without a healthy consumer, hung ones are served. But a message's last retry waits for a consumer that
+ * holds nothing, while new messages pass. Ordered dispatch lets no message pass, so there nothing waits.
  *
- * A message is a probe at most once, so that hung consumers cannot pass it around among themselves.
- *
- * A probe or a last attempt needs the consumer's permit. The consumer's gateway gives the permit to one
- * partition at a time, and tells all partitions whether the consumer is hung (gateway/health.c).
+ * The consumer's gateway tells all partitions whether the consumer is hung (gateway/health.c).
  */
 #ifndef MAILROOM_MAILBOX_HUNG_H
 #define MAILROOM_MAILBOX_HUNG_H
@@ -29,23 +29,34 @@ void hung_credit_offered(struct consumer *c);
 void hung_forget(struct consumer *c); /* the consumer is freed, or has become passive */
 void hung_lease_ran_out(struct consumer *c);
 void hung_settled(struct consumer *c, const struct mailbox_settlement *item); /* whatever the result */
+void hung_delivered(const struct consumer *c, const struct range *r);
 
 /* ---- dispatch ---- */
 
-/* Begins and ends rests and permits. Each dispatch starts with this call. */
+static inline bool hung_is_demoted(const struct consumer *c) {
+    return c->health.hung && c->queue->health.healthy_count;
+}
+
+/* The priority that dispatch uses. That of a hung consumer is below INT32_MIN. */
+static inline int64_t hung_priority(const struct consumer *c) {
+    return c->health.hung ? (int64_t)c->role.priority - UINT32_MAX - 1 : c->role.priority;
+}
+
+/* Begins and ends rests. Each dispatch starts with this call. */
 void hung_review(struct queue *q);
 void hung_send_probes(struct queue *q);
-/* Whether the leader keeps the credit of this resting consumer for a probe. */
-bool hung_awaits_probe(const struct consumer *c);
-/* Whether READY for any consumer could miss those that are served. */
+/* Asks for the credit of hung consumers by name, because READY for any consumer skips them. */
+void hung_invite(struct queue *q);
+/* Whether READY for any consumer could miss the consumers that come first. */
 bool hung_must_ask_all(const struct queue *q);
+bool hung_only_demoted_have_credit(const struct queue *q);
 bool is_last_attempt(const struct queue *q, const struct returned *history);
-/* Returns the consumer that must now get one message on its last attempt: the hung consumer `c`, or with
- * `or_other` any eligible one. Returns NULL if the message has to wait. */
-struct consumer *hung_assign_last_attempt(struct consumer *c, bool or_other);
-/* Corrects a planned delivery that would give last attempts to a hung consumer: shortens the run, or replaces
- * the consumer or the run. Returns WAIT_NOTHING if there is something to deliver. */
-enum wait_reason hung_correct_delivery(struct consumer **c, struct range *r, const struct stored_batch **b,
-                                       struct returned *history);
+bool hung_is_new(const struct ready_level *level, uint64_t offset, const struct returned *history);
+/* Whether a new message waits for a healthy consumer's credit, instead of going to the demoted consumer. */
+bool hung_awaits_healthy(const struct consumer *c, uint64_t offset);
+/* Corrects a planned delivery to a hung consumer: shortens the run, or replaces the consumer or the run.
+ * Returns false if there is nothing to deliver now. */
+bool hung_correct_delivery(struct consumer **c, struct range *r, const struct stored_batch **b,
+                           struct returned *history);
 
 #endif

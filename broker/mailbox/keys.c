@@ -187,6 +187,7 @@ struct run { /* a delivery in preparation; its messages have not changed their s
     struct returned history;
     struct range range;
     size_t passed; /* see PASSED_MAX */
+    bool awaits_healthy;
 };
 
 static void run_deliver(struct run *run) {
@@ -212,7 +213,7 @@ static void run_add(struct run *run, struct consumer *c, uint64_t offset, enum m
 }
 
 static void ask_owner(struct consumer *c) {
-    if (!c->announced && c->askable && !c->health.rests)
+    if (!c->announced && c->askable)
         announce(c);
     c->announced = true;
 }
@@ -246,11 +247,16 @@ static struct consumer *candidate_for(struct run *run, uint32_t hash, uint64_t o
 /* The consumer that gets this message now; NULL: the message has to wait. */
 static struct consumer *consumer_for(struct run *run, uint32_t hash, uint64_t offset) {
     struct consumer *c = candidate_for(run, hash, offset);
-    if (!c || !c->health.hung || !is_last_attempt(run->q, &run->history))
+    if (!c || !hung_is_demoted(c))
         return c;
     run_deliver(run); /* the run may contain the key */
+    if (!hung_is_new(&run->q->levels[0], offset, &run->history))
+        return NULL;
     const struct key *k = hash ? key_find(run->q, hash) : NULL;
-    return hung_assign_last_attempt(c, !k || !k->owner);
+    if (k && k->owner)
+        return c;
+    run->awaits_healthy = hung_awaits_healthy(c, offset);
+    return run->awaits_healthy ? NULL : c;
 }
 
 bool keys_next_free(struct queue *q, struct range *r, const struct stored_batch **b, struct returned *history) {
@@ -325,10 +331,10 @@ static enum wait_reason deliver_or_block(struct run *run, uint64_t offset, uint3
         run_add(run, c, offset, MESSAGE_READY);
     else if (!next_consumer(q))
         return q->attached ? WAIT_CREDIT : WAIT_CONSUMER;
-    else if (!k && q->dispatcher->ledger->settings.max_deliveries == 1 && next_consumer(q)->health.hung)
-        return WAIT_HUNG; /* all later messages are on their last attempt too */
-    else if (!hash)       /* withheld from a hung consumer, and no key would unblock the message */
-        return ++run->passed < PASSED_MAX ? WAIT_NOTHING : WAIT_HUNG;
+    else if (run->awaits_healthy)
+        return WAIT_CREDIT;
+    else if (!hash) /* withheld from a hung consumer, and no key would unblock the message */
+        return ++run->passed < PASSED_MAX ? WAIT_NOTHING : WAIT_CREDIT;
     else if (q->counts[MESSAGE_BLOCKED] >= MAILBOX_BLOCKED_MAX)
         return WAIT_KEY;
     else
@@ -359,5 +365,7 @@ enum wait_reason keys_dispatch(struct queue *q) {
         dispatch_blocked(&run, ready_limit(q));
     if (reason == WAIT_NOTHING && q->counts[MESSAGE_BLOCKED])
         reason = q->eligible.count ? WAIT_KEY : q->attached ? WAIT_CREDIT : WAIT_CONSUMER;
+    if (run.passed || (reason == WAIT_KEY && hung_only_demoted_have_credit(q)))
+        return WAIT_CREDIT;
     return reason;
 }

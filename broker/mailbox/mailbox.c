@@ -388,8 +388,7 @@ void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out) {
 static void queue_stats(const struct queue *q, struct subscription_stats *out) {
     static const char *const reasons[] = {[WAIT_NOTHING] = "",         [WAIT_CONSUMER] = "no-consumer",
                                           [WAIT_CREDIT] = "no-credit", [WAIT_KEY] = "key-blocked",
-                                          [WAIT_PAUSED] = "",          [WAIT_RETRIES] = "retry-limit",
-                                          [WAIT_HUNG] = "no-credit"};
+                                          [WAIT_PAUSED] = "",          [WAIT_RETRIES] = "retry-limit"};
     const struct dispatcher *d = q->dispatcher;
     const struct heap_node *delay = heap_first(&q->delayed);
     const uint64_t *n = q->counts;

@@ -111,7 +111,6 @@ struct consumer_role {
     bool automatic;           /* its messages are acked when they are sent to it */
     bool only_moves;          /* the consumer does not try the messages, and uses up none of their attempts */
     bool relays_health;       /* its gateway takes MAILBOX_HEALTH */
-    bool shares_permit;       /* its gateway decides which partition has the permit (hung.h) */
     bool hung;                /* as far as its gateway knows */
 };
 

@@ -69,8 +69,8 @@ static void set_ready(struct queue *q, uint64_t at, uint64_t end) {
         ranges_set(&q->messages, at, stop, (struct range_value){ready_kind(priority), 0, 0});
         if (level->count == 0 || at < level->from)
             level->from = at;
-        if (at < level->spare_from)
-            level->spare_from = at;
+        if (at < level->new_from)
+            level->new_from = at;
         level->count += stop - at;
     }
 }
@@ -105,13 +105,11 @@ void messages_move(struct queue *q, const struct range *r, enum message_state to
     if (to == MESSAGE_DELIVERED) {
         q->fetched = lease->fetched;
         lease->consumer->unsettled += n;
-        lease->consumer->health.last_attempts += lease->last_attempt ? n : 0;
         q->passive_held += lease->fetched ? n : 0;
     }
     if (from == MESSAGE_DELIVERED) {
         q->passive_held -= before->fetched ? n : 0;
         before->consumer->unsettled -= n;
-        before->consumer->health.last_attempts -= before->last_attempt ? n : 0;
         consumer_reorder(before->consumer);
     }
     if (ledger_by_key(q->dispatcher->ledger))
@@ -143,11 +141,6 @@ struct lease *messages_lease(struct consumer *c, const struct range *r, uint64_t
     struct dispatcher *d = c->queue->dispatcher;
     struct lease *l = lease_new(c->queue, c, r, epoch);
     l->number = number;
-    if (d->ledger->settings.max_deliveries) {
-        struct returned history;
-        returned_run(c->queue->subscription, r->first, r->end, &history);
-        l->last_attempt = is_last_attempt(c->queue, &history);
-    }
     if (state_of(r) == MESSAGE_DELIVERED)
         l->fetched = lease_of(r)->fetched;
     else /* who has fetched a message from an earlier leader is not known */

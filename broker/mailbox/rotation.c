@@ -3,6 +3,7 @@
 
 #include "base/minmax.h"
 #include "mailbox/dispatcher.h"
+#include "mailbox/hung.h"
 
 enum {
     ROUND = 1 << 24,        /* seats */
@@ -70,7 +71,7 @@ void rotation_place(struct consumer *c, bool eligible) {
     struct rank rank = rank_of(c);
     c->seat.patience = rank.patience;
     c->turn.tie = rank.value;
-    heap_put(&q->eligible, &c->turn, -(int64_t)c->role.priority);
+    heap_put(&q->eligible, &c->turn, -hung_priority(c));
     if (rank.until == USEC_NEVER)
         heap_remove(&q->rotation.reviews, &c->seat.review);
     else

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A hung worker harms only the jobs that it held: in each dispatch mode, with each protocol, over all partitions."""
+"""A hung worker gets no retries, and a worker that works gets work: in each dispatch mode, over all partitions."""
 
 import itertools
 import json
 
 import proton
 
+import earlier
 import harness
 from harness import until
 
@@ -25,13 +26,12 @@ class Worker:
             channel.basic_ack(method.delivery_tag)
 
 
-class HungWorkers(harness.Case):
-    shared = {}
+class Case(harness.Case):
     keys = itertools.count()
 
-    def create(self, options):
+    def create(self, options, node='n1'):
         self.cluster.cli(f'mailbox create {self.name} --ack-timeout 1s --route key {options}')
-        self.node = self.cluster['n1']
+        self.node = self.cluster[node]
         self.connection = self.node.pika()
         self.addCleanup(self.connection.close)
 
@@ -62,6 +62,10 @@ class HungWorkers(harness.Case):
         self.wait(lambda: all(s['acked'] + s['dropped'] == s['published'] for s in self.states()), 'the last job')
         self.assertEqual(self.total('dropped'), 0)
 
+
+class HungWorkers(Case):
+    shared = {}
+
     def check_mode(self, mode, hung=1):
         self.create(f'--dispatch {mode} --partitions 3 --max-deliveries {hung + 1}')
         for _ in range(hung):
@@ -86,22 +90,37 @@ class HungWorkers(harness.Case):
     def test_one_healthy_worker_is_found_among_many(self):
         self.check_mode('round-robin', hung=12)
 
-    def test_a_lone_worker_risks_one_job_of_all_partitions(self):
-        self.create('--partitions 4 --max-deliveries 1')
+    def hang_for_long(self, options):
+        """Returns a worker that is hung, and whose further leases do not run out."""
+        self.create(f'--partitions 3 --max-deliveries 1 {options}')
         worker = self.hung_worker()
         self.publish(1)
         self.wait_for_hung(1)
-        self.publish(8, each=5)
+        self.do('mailbox update @ --ack-timeout 1h')
+        return worker
 
-        def has_lost_three():
-            received = len(worker.tags)
-            timed_out = self.total('timed_out')
-            self.assertLessEqual(received, timed_out + 1)
-            return timed_out >= 3
-        self.wait(has_lost_three, 'three jobs, one by one')
-        worker.works = True
-        self.wait(lambda: not self.total('ready'), 'the other jobs')
+    def expect_batch(self, worker):
+        self.wait(lambda: len(worker.tags) > 20, 'a batch')
+        worker.channel.basic_ack(worker.tags[-1], multiple=True)
         self.wait_for_hung(0)
+
+    def test_a_lone_worker_fills_its_batch(self):
+        worker = self.hang_for_long('--dispatch exclusive')
+        self.publish(4, each=5)
+        self.expect_batch(worker)
+
+    def check_batch_beside_full_workers(self, mode):
+        worker = self.hang_for_long(f'--dispatch {mode}')
+        for _ in range(9):  # too many for a leader to ask them all
+            Worker(self.connection, self.name, prefetch=1)
+        self.publish(13, each=5)
+        self.expect_batch(worker)
+
+    def test_a_batch_fills_beside_full_workers(self):
+        self.check_batch_beside_full_workers('round-robin')
+
+    def test_a_batch_fills_beside_full_workers_by_key(self):
+        self.check_batch_beside_full_workers('key')
 
     def test_a_worker_that_retries_by_timeout_gets_jobs_again(self):
         self.create('--partitions 3')
@@ -151,6 +170,26 @@ class HungWorkers(harness.Case):
                 self.node.kill(role)
             self.wait_for_hung(1)
         self.assertEqual(len(worker.tags), 1)
+
+
+class BesideRelease05(Case):
+    """A leader of 0.5.0 can wait for a gateway's permit before it gives a hung worker a last attempt."""
+
+    def test_no_node_waits_for_a_permit(self):
+        earlier.V0_5.build()
+        self.cluster = self.start(3, program=earlier.V0_5.mailroomd)
+        self.cluster['n1'].program = harness.MAILROOMD
+        self.cluster['n1'].restart()
+        self.cluster.wait()
+        for gateway in 'n1', 'n2':
+            self.name = f'through-{gateway}'
+            self.create('--partitions 3 --replicas 1 --max-deliveries 1', gateway)
+            self.assertEqual({self.cluster.leader(self.name, p).name for p in range(3)}, {'n1', 'n2', 'n3'})
+            self.hung_worker()
+            self.publish(1)
+            self.wait_for_hung(1)
+            self.wait(lambda: self.publish(1) or all(s['published'] > 1 for s in self.states()), 'jobs for all leaders')
+            self.wait(lambda: all(s['timed_out'] > 1 for s in self.states()), 'jobs from all leaders')
 
 
 if __name__ == '__main__':

@@ -355,7 +355,6 @@ static void part_set_state(struct consumers *t, struct part *p, enum part_state 
     part_guess(p, 0);
     p->drains = 0;
     p->keeps = p->declines = false;
-    p->wants_permit = p->has_permit = false;
     p->want = 0;
     p->last_want = 0;
     p->next_message_bytes = 0;

@@ -95,7 +95,6 @@ struct part {
     uint32_t drains; /* Lend.drain without a reply */
     bool keeps;      /* the leader keeps the lent credit */
     bool declines;   /* it has returned such credit: lend no more until it asks */
-    bool wants_permit, has_permit; /* see gateway/health.c */
     /* in consumer.wanting, if the partition wants credit; prev_wanting NULL: it does not */
     struct part *next_wanting, *prev_wanting;
     struct part *next_in_line, *prev_in_line; /* prev_in_line NULL: it is asked, or not attached */
@@ -167,7 +166,6 @@ struct consumer {
     bool unseen, planned;                 /* see Detach */
     bool any_order;                       /* see Subscribed */
     bool hung;                            /* see gateway/health.c */
-    uint32_t permit_partition;            /* the last one that got the permit */
     int32_t priority;
     uint64_t unanswered; /* its Subscribe, which waits for the leader of partition 0, */
     usec_t answer_at;    /* until then; 0: it is answered */

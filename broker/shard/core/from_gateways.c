@@ -210,7 +210,6 @@ static void on_attach(struct shard_link *l, struct hosted_partition *h, const vo
                                  .passive = m->passive,
                                  .only_moves = m->only_moves,
                                  .relays_health = m->relays_health,
-                                 .shares_permit = m->shares_permit,
                                  .hung = m->hung,
                                  .automatic = m->automatic,
                                  .newcomer = m->newcomer,

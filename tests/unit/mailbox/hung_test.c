@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* A hung consumer harms only the messages that it held. */
+/* A hung consumer is kept from retries, but not from new messages. */
 #include <string.h>
 
 #include <criterion/criterion.h>
@@ -61,7 +61,7 @@ static void hang(struct world *w, unsigned count) {
 static const enum dispatch modes[] = {DISPATCH_ROUND_ROBIN, DISPATCH_LEAST_LOADED, DISPATCH_KEY,
                                       DISPATCH_EXCLUSIVE};
 
-Test(hung, messages_wait_for_a_busy_consumer_whatever_the_priority) {
+Test(hung, retries_wait_for_a_busy_consumer_whatever_the_priority) {
     for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
         struct world *w = WITH(.dispatch = modes[i]);
         hang_as(w, 4, (struct consumer_role){.priority = 5});
@@ -77,15 +77,15 @@ Test(hung, messages_wait_for_a_busy_consumer_whatever_the_priority) {
     }
 }
 
-Test(hung, a_lone_consumer_holds_one_last_attempt_and_only_order_stops_later_messages) {
-    static const uint64_t held[] = {4, 4, 3, 1}; /* by key, one new message waits behind message 1 */
+Test(hung, a_lone_consumer_holds_one_last_retry_unless_order_forbids_that) {
+    static const uint64_t held[] = {1, 1, 2, 2};
     for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
         struct world *w = WITH(.dispatch = modes[i], .max_deliveries = 2);
         hang(w, 2);
         lend(w, 'A', 20);
-        HOLDS('A', 1);
-        world_publish_next(w, 3);
         HOLDS('A', held[i]);
+        world_publish_next(w, 3);
+        HOLDS('A', held[i] + 3);
         world_settle(w, 'A', SETTLE_ACK, 0, 1, 1);
         HOLDS('A', 4);
         world_close(w);
@@ -115,60 +115,79 @@ STORY(hung, a_late_ack_takes_no_role_back, WITH(.dispatch = DISPATCH_EXCLUSIVE))
     HOLDS('B', 2);
 }
 
-STORY(hung, a_probe_is_one_message_and_no_last_attempt, WITH(.max_deliveries = 2)) {
-    hang(w, 2);
-    attach_busy(w, 'B');
-    world_publish_next(w, 3);
-    world_wait(w, TIMEOUT);
-    lend(w, 'A', 9);
-    SAW("A gets 2\n");
-    lend(w, 'A', 9);
-    HOLDS('A', 1);
-    world_wait(w, TIMEOUT);
-    lend(w, 'A', 9);
-    HOLDS('A', 0);
-    world_wait(w, TIMEOUT);
-    lend(w, 'A', 9);
-    SAW("A gets 3\n");
+/* A is hung and holds nothing. B has acked A's message, and has room for so many more. */
+static struct world *hung_beside_healthy(enum dispatch mode, uint32_t room) {
+    struct world *w = WITH(.dispatch = mode);
+    hang(w, 1);
+    ATTACH('B', 0);
+    lend(w, 'B', 1 + room);
+    world_settle(w, 'B', SETTLE_ACK, 0, 1, 1);
+    lend(w, 'A', 20);
+    return w;
 }
 
-Test(hung, a_message_is_a_probe_only_once) {
+Test(hung, new_messages_come_as_a_probe_or_when_no_healthy_consumer_has_room) {
     for (size_t i = 0; modes[i] != DISPATCH_EXCLUSIVE; i++) {
-        struct world *w = WITH(.dispatch = modes[i]);
-        hang(w, 1);
-        attach_busy(w, 'B');
-        world_wait(w, TIMEOUT);
-        lend(w, 'A', 9);
+        struct world *w = hung_beside_healthy(modes[i], 2);
+        world_publish_next(w, 3);
         HOLDS('A', 1);
-        world_wait(w, TIMEOUT);
-        world_wait(w, TIMEOUT);
-        lend(w, 'A', 9);
-        HOLDS('A', 0);
+        HOLDS('B', 2);
+        world_publish_next(w, 3);
+        HOLDS('A', modes[i] == DISPATCH_KEY ? 2 : 4); /* B holds two of the three keys */
         world_close(w);
     }
+}
+
+Test(hung, a_message_that_the_library_releases_does_not_come_back) {
+    for (size_t i = 0; modes[i] != DISPATCH_EXCLUSIVE; i++) {
+        struct world *w = hung_beside_healthy(modes[i], 0);
+        struct mailbox_settlement release = {
+            .kind = SETTLE_RELEASE, .first_offset = 1, .count = 2, .epoch = 1, .unseen = true};
+        world_publish_next(w, 2);
+        HOLDS('A', 2);
+        world_settle_with(w, 'A', release);
+        HOLDS('A', 0);
+        lend(w, 'B', 9);
+        HOLDS('B', 2);
+        world_close(w);
+    }
+}
+
+/* B seems to have room all the time, but other partitions use most of its credit. */
+STORY(hung, a_backlog_waits_only_briefly_for_healthy_credit, WITH(.max_deliveries = 1)) {
+    struct consumer_id healthy = world_consumer('B');
+    hang(w, 1);
+    ATTACH('B', 0);
+    mailbox_total_credit(w->leader, &healthy, "default", 100);
+    lend(w, 'A', 9);
+    world_publish_next(w, 30);
+    HOLDS('A', 1);
+    for (int i = 0; i < 10; i++) {
+        world_wait(w, 50 * USEC_MS);
+        lend(w, 'B', 1);
+    }
+    HOLDS('A', 9);
 }
 
 STORY(hung, a_probe_has_a_key_that_nobody_holds, WITH(.dispatch = DISPATCH_KEY)) {
     hang(w, 1);
     attach_busy(w, 'B');
-    world_wait(w, TIMEOUT);
     lend(w, 'B', 1);
     world_publish_next(w, 3);
-    lend(w, 'A', 9);
+    lend(w, 'A', 1);
     SAW("A gets 2\n");
-    HOLDS('A', 1);
 }
 
-STORY(hung, consumers_that_take_nothing_are_not_healthy, WITH(.max_deliveries = 1)) {
-    hang(w, 1);
+STORY(hung, consumers_that_take_nothing_are_not_healthy, WITH(.max_deliveries = 2)) {
+    hang(w, 3);
     ATTACH('B', 0);
     ATTACH('G', .passive = true);
-    lend_with(w, 'G', 1, LEND_DRAIN);
     lend(w, 'A', 9);
-    world_publish_next(w, 3);
     HOLDS('A', 1);
-    lend_with(w, 'G', 2, LEND_DRAIN);
-    HOLDS('G', 2);
+    lend_with(w, 'G', 1, LEND_DRAIN);
+    HOLDS('G', 1);
+    world_wait(w, TIMEOUT);
+    HOLDS('A', 1);
 }
 
 STORY(hung, a_lost_consumer_is_healthy_until_its_grace_ends, WITH(0)) {
@@ -182,17 +201,11 @@ STORY(hung, a_lost_consumer_is_healthy_until_its_grace_ends, WITH(0)) {
     HOLDS('A', 2);
 }
 
-STORY(hung, a_last_attempt_waits_for_the_permit, WITH(.max_deliveries = 2)) {
-    hang_as(w, 3, (struct consumer_role){.relays_health = true, .shares_permit = true});
+STORY(hung, a_settlement_in_another_partition_ends_the_state, WITH(.max_deliveries = 2)) {
+    hang_as(w, 3, (struct consumer_role){.relays_health = true});
     SAW("A: hung\n");
     lend(w, 'A', 9);
-    SAW("A: permit wanted\n");
-    HOLDS('A', 0);
-    tell(w, 'A', HEALTH_PERMIT_GRANTED);
     HOLDS('A', 1);
-    world_wait(w, TIMEOUT);
-    SAW("A: permit spent\n");
-    HOLDS('A', 0);
     tell(w, 'A', HEALTH_SETTLED);
-    HOLDS('A', 2);
+    HOLDS('A', 3);
 }

@@ -150,11 +150,7 @@ static void trace_effect(struct world *w, const struct mailbox_effect *e) {
               (unsigned long long)e->detached.gateway, err_name(e->detached.reason));
         break;
     case MAILBOX_HEALTH: {
-        static const char *const news[] = {[HEALTH_HUNG] = "hung",
-                                           [HEALTH_SETTLED] = "settled",
-                                           [HEALTH_PERMIT_WANTED] = "permit wanted",
-                                           [HEALTH_PERMIT_RETURNED] = "permit returned",
-                                           [HEALTH_PERMIT_SPENT] = "permit spent"};
+        static const char *const news[] = {[HEALTH_HUNG] = "hung", [HEALTH_SETTLED] = "settled"};
         trace(w, "%c: %s\n", e->health.consumer.bytes[0], news[e->health.news]);
         break;
     }
