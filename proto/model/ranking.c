@@ -8,9 +8,9 @@ enum {
     RECOVERY_MEMORY = 32, /* the same for recoveries */
     IDLE_JOBS = 8,        /* an idle consumer's wait counts after the time of so many of its jobs */
     OVERDUE_PART = 4,     /* of the time of an overdue job is expected for each further one */
-    SPREAD_PART = 3,      /* of the pool's spread is added to every pace, so that chance counts less */
     TAIL_FACTOR = 8,      /* with a long tail, the time of a job so far counts so many times */
     SILENT_JOBS = 8,
+    TRY_JOBS = 6,     /* a message waits for so many jobs elsewhere, for each unanswered try of a consumer */
     FAILING = 2,      /* unusual failures in a row */
     EXCUSED_MAX = 16, /* failures in a row that are usual if every ack follows one */
     REST_JOBS_MAX = 8,
@@ -18,7 +18,8 @@ enum {
     LOAD_MAX = MILLION,
     RUN_US = 10000, /* of work */
     PATIENCE_PART = 8,
-    PATIENCE_US_MAX = 20000
+    PATIENCE_US_MAX = 20000,
+    SILENT_PATIENCE_US_MAX = 100000
 };
 #define JOB_US_UNKNOWN (600 * USEC_S) /* before the pool's first ack */
 #define RANK_IDLE      (INT64_MIN / 2)
@@ -56,17 +57,18 @@ static int64_t unusual_failures(const struct workload *w, const struct usual *po
     return workload_clamp(w->failures - excused, 0, REST_JOBS_MAX);
 }
 
-/* A silent consumer is either stuck, or has set its messages aside. Only a further message can tell which.
- * Each such try doubles the time until the next. */
+static usec_t rest_of(const struct workload *w, const struct usual *pool) {
+    return unusual_failures(w, pool) * MAX(pool_job(pool), REST_US_MIN);
+}
+
+/* A consumer that is known to set messages aside is expected to have done so with one overdue message. */
 static usec_t idle_from(const struct workload *w, uint64_t load, const struct usual *pool) {
-    usec_t rest = unusual_failures(w, pool) * MAX(pool_job(pool), REST_US_MIN);
     if (!load)
-        return w->since + rest;
+        return w->since + rest_of(w, pool);
+    if (load > 1 || !w->overtakes)
+        return USEC_NEVER;
     usec_t job = MAX(own_job(w, pool), pool_job(pool));
-    usec_t silence = SILENT_JOBS * MAX(job, pool->round);
-    if (w->overtakes && load == 1)
-        silence = job + job / 2;
-    return w->took_at + rest + MAX(silence, w->took_at - w->since);
+    return w->took_at + rest_of(w, pool) + job + job / 2;
 }
 
 /* Returns the first of step, 2 * step, 4 * step and so on that is longer than the time. */
@@ -85,8 +87,7 @@ static struct rank busy_rank(const struct workload *w, int64_t load, const struc
                              usec_t known_at) {
     usec_t job = own_job(w, pool), elapsed = known_at - w->since;
     usec_t current = doubled_beyond(job, elapsed);
-    usec_t further =
-        MAX(job, current / OVERDUE_PART) + pool->pace.spread_ns / WORKLOAD_NS_PER_US / SPREAD_PART;
+    usec_t further = MAX(job, current / OVERDUE_PART);
     struct rank r = {.value = w->since + current + load * further,
                      .until = w->since + current,
                      .patience = workload_clamp(job / PATIENCE_PART, 0, PATIENCE_US_MAX)};
@@ -98,13 +99,41 @@ static struct rank busy_rank(const struct workload *w, int64_t load, const struc
     return r;
 }
 
+/* Returns how many messages a consumer has got while it was overdue, at most. They count as one whenever the
+ * silence has doubled, so that no load is too high for a further try. */
+static int64_t unanswered_tries(const struct workload *w, int64_t load, usec_t job, usec_t silence,
+                                usec_t now) {
+    usec_t tried_after = w->took_at - w->since;
+    if (tried_after <= job)
+        return 0;
+    bool has_doubled = now - w->took_at >= MAX(silence, tried_after);
+    return has_doubled ? MIN(load - 1, 1) : load - 1;
+}
+
+/* A silent consumer is in a long job, or has set its messages aside. Only a further message can tell which.
+ * The first such try needs all other consumers to be busy, and later ones need long queues there. */
+static void allow_tries(struct rank *r, const struct workload *w, int64_t load, const struct usual *pool,
+                        usec_t now) {
+    usec_t job = WORKLOAD_NOISE_US + pool_job(pool);
+    usec_t silence = rest_of(w, pool) + SILENT_JOBS * MAX(own_job(w, pool), MAX(job, pool->round));
+    if (now < w->since + silence) {
+        r->until = MIN(r->until, w->since + silence);
+        return;
+    }
+    int64_t tries = unanswered_tries(w, load, job, silence, now);
+    r->value = MIN(r->value, now + tries * TRY_JOBS * job);
+    r->until = MIN(r->until, now + job);
+    r->patience = MIN((now - w->since) / PATIENCE_PART, SILENT_PATIENCE_US_MAX);
+}
+
 struct rank ranking_of(const struct workload *w, uint64_t load, const struct usual *pool, usec_t known_at,
                        usec_t now) {
     usec_t idle_at = idle_from(w, load, pool);
     if (idle_at <= now)
         return (struct rank){RANK_IDLE + idle_at + IDLE_JOBS * own_job(w, pool), USEC_NEVER, 0};
     int64_t failures = unusual_failures(w, pool);
-    struct rank r = busy_rank(w, (load < LOAD_MAX ? (int64_t)load : LOAD_MAX) + failures, pool, known_at);
+    int64_t jobs = load < LOAD_MAX ? (int64_t)load : LOAD_MAX;
+    struct rank r = busy_rank(w, jobs + failures, pool, known_at);
     if (failures >= FAILING) {
         r.value += RANK_FAILING;
         r.patience = PATIENCE_US_MAX;
@@ -113,6 +142,8 @@ struct rank ranking_of(const struct workload *w, uint64_t load, const struct usu
         r.patience = 0;
     if (r.until <= now || r.until > idle_at)
         r.until = idle_at;
+    if (load)
+        allow_tries(&r, w, jobs, pool, now);
     return r;
 }
 

@@ -6,8 +6,8 @@
  * consumers follow, by when each would have finished one more message. That time comes from the consumer's
  * load and pace (workload.h), and grows while an ack is overdue, sooner if jobs vary widely. A new consumer
  * has the pace of its pool. A failure beyond what is usual in the pool counts as one more job to do, and two
- * in a row put the consumer last. No verdict is final: a failing or silent consumer counts as idle again
- * after a while, for one job.
+ * in a row put the consumer last. No verdict is final: a failing consumer counts as idle again after a
+ * while, for one job. A silent consumer is tried with one job when no consumer is idle.
  *
  * Pure: no clock.
  */

@@ -55,7 +55,7 @@ static void draw_jobs(struct drawn *d, struct rng *r) {
     double capacity = 0;
     for (unsigned i = d->troubled; i < p->worker_count; i++)
         capacity += p->workers[i].threads / p->workers[i].slowness;
-    d->lengths = ONE_OF(r, EQUAL, EXPONENTIAL, MIXED);
+    d->lengths = ONE_OF(r, EQUAL, EXPONENTIAL, MIXED, RARELY_LONG);
     d->length_ms = ONE_OF(r, 5, 50, 390, 390, 5000, 120000);
     d->load_percent = ONE_OF(r, 30, 50, 70, 85);
     d->burst = ONE_OF(r, 1, 1, 1, 6, 40);
@@ -90,7 +90,7 @@ static void draw_trouble(struct drawn *d, struct rng *r) {
 
 static void draw(struct drawn *d, unsigned seed) {
     static const char *const acks[] = {"late", "start", "auto", "various"};
-    static const char *const lengths[] = {"equal", "exponential", "mixed"};
+    static const char *const lengths[] = {"equal", "exponential", "mixed", "rarely-long"};
     static const char *const troubles[] = {"trouble", "nacking", "rejecting",
                                            "hanging", "joining", "recovering"};
     struct pool *p = &d->pool;
@@ -128,7 +128,7 @@ static void check_jobs(const struct drawn *d, const struct outcome *o, const cha
     cr_expect(!o->stranded, "%s strands %u jobs: %s", mode, o->stranded, text);
     cr_expect(!o->repeated, "%s repeats %u jobs: %s", mode, o->repeated, text);
     cr_expect(!o->lost || may_lose_jobs(d), "%s loses jobs: %s", mode, text);
-    cr_expect(!o->wrongly_to_hung, "%s gives hung workers %u jobs too many: %s", mode, o->wrongly_to_hung,
+    cr_expect(!o->wrongly_to_hung, "%s gives hung workers %u retries: %s", mode, o->wrongly_to_hung,
               text);
 }
 

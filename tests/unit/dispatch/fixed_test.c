@@ -52,7 +52,78 @@ IN_EACH_LAYOUT(hung_worker_loses_no_job) {
     struct comparison c = with_faulty_worker(&p, HANGS, __func__);
     cr_expect(!c.round_robin.lost && !c.least_loaded.lost, "%s", c.text);
     cr_expect(!c.round_robin.wrongly_to_hung && !c.least_loaded.wrongly_to_hung,
-              "the hung worker is still served: %s", c.text);
+              "the hung worker gets retries: %s", c.text);
+}
+
+static void expect_work_for_all(const struct pool *p, const struct comparison *c, double longest_wait) {
+    unsigned least = (p->job_count - p->measured_from) / p->worker_count / 4;
+    for (unsigned i = 0; i < p->worker_count; i++)
+        cr_expect(c->round_robin.shares[i] >= least && c->least_loaded.shares[i] >= least,
+                  "worker %u got %u and %u: %s", i, c->round_robin.shares[i], c->least_loaded.shares[i],
+                  c->text);
+    cr_expect(c->round_robin.wait < longest_wait && c->least_loaded.wait < longest_wait, "%s", c->text);
+}
+
+static void check_skipping_workers(struct pool p, unsigned count, const char *name) {
+    unsigned skipped = count - 1;
+    p.max_deliveries = 1;
+    p.ack_timeout = 4 * USEC_S;
+    pool_add_workers(&p, count, unlimited);
+    pool_add_jobs(&p, skipped, 0.1, 0.2);
+    for (unsigned i = 0; i < skipped; i++)
+        p.jobs[i].skipped = true;
+    pool_add_jobs(&p, 1, 7, 0.2);
+    pool_add_jobs(&p, 60 * count, 0.25 / count, 0.2);
+    struct comparison c = pool_compare(&p, name);
+    expect_work_for_all(&p, &c, 0.3);
+    cr_expect(c.round_robin.lost == skipped && c.least_loaded.lost == skipped, "%s", c.text);
+}
+
+IN_EACH_LAYOUT(workers_that_skip_a_job_get_more) {
+    check_skipping_workers(p, 3, __func__);
+    check_skipping_workers(p, 20, __func__);
+}
+
+/* All workers but one hold a part of a batch during a lull. Afterwards, all are needed. */
+static void check_batching_workers(struct pool p, unsigned count, unsigned attempts, const char *name) {
+    p.max_deliveries = attempts;
+    p.ack_timeout = 8 * USEC_S;
+    pool_add_workers(&p, count, (struct worker){.prefetch = 40, .batch = 20});
+    p.workers[0].batch = 0;
+    pool_add_jobs(&p, 3 * count, 0.01, 0.05);
+    p.measured_from = p.job_count;
+    pool_add_jobs(&p, 1, 9, 0.05);
+    pool_add_jobs(&p, 2400, 0.05 / count / 0.97, 0.05);
+    struct comparison c = pool_compare(&p, name);
+    expect_work_for_all(&p, &c, 3);
+}
+
+IN_EACH_LAYOUT(workers_that_batch_get_more_after_a_lull) {
+    check_batching_workers(p, 4, 0, __func__);
+    check_batching_workers(p, 4, 1, __func__);
+    check_batching_workers(p, 10, 0, __func__);
+}
+
+/* Jobs take 50 ms, and one takes two minutes. Only jobs that arrive while that one is overdue count. */
+static void check_long_job(struct pool p, unsigned count, unsigned prefetch, double load, const char *name) {
+    enum { LONG_JOB = 300 };
+    unsigned parked = 0;
+    pool_add_workers(&p, count, (struct worker){.prefetch = prefetch});
+    pool_draw_jobs(&p, 1500, 1, 0.05 / count / load, EQUAL, 0.05);
+    p.jobs[LONG_JOB].length = 120 * USEC_S;
+    struct comparison c = pool_compare(&p, name);
+    for (unsigned i = LONG_JOB; i < p.job_count; i++)
+        if (p.jobs[i].at > c.least_loaded.jobs[LONG_JOB].start + 100 * USEC_MS)
+            parked += c.least_loaded.jobs[i].start - p.jobs[i].at > 3 * USEC_S;
+    cr_expect(parked <= 1, "%u jobs at load %.1f, prefetch %u: %s", parked, load, prefetch, c.text);
+}
+
+IN_EACH_LAYOUT(one_job_at_most_waits_behind_a_long_one) {
+    for (unsigned count = 4; count <= 16; count *= 2) {
+        check_long_job(p, count, 4, 0.1, __func__);
+        check_long_job(p, count, 4, 0.5, __func__);
+        check_long_job(p, count, PREFETCH_AMPLE, 0.5, __func__);
+    }
 }
 
 IN_EACH_LAYOUT(new_worker_is_not_flooded) {

@@ -54,6 +54,8 @@ void pool_draw_jobs(struct pool *p, unsigned count, unsigned burst, double pause
             factor = exponential(&p->rng);
         if (lengths == MIXED)
             factor = (rng_below(&p->rng, 10) ? 1 : 30) / 3.9;
+        if (lengths == RARELY_LONG)
+            factor = (rng_below(&p->rng, 500) ? 1 : 600) / 2.2;
         pool_add_jobs(p, 1, i % burst ? 0 : burst * pause * exponential(&p->rng), factor * length);
     }
 }
@@ -72,7 +74,7 @@ struct task {
 /* What one leader has delivered to a worker since the worker hangs. */
 struct hung_leases {
     uint64_t epoch;
-    usec_t first_ends, trial_ends;
+    usec_t first_ends;
 };
 
 struct process {
@@ -134,6 +136,13 @@ static void ack_late(void *data) {
     settle(*(struct step *)data, SETTLE_ACK);
 }
 
+static void ack_full_batch(struct step last, unsigned batch) {
+    if ((last.task + 1) % batch)
+        return;
+    for (size_t task = last.task + 1 - batch; task <= last.task; task++)
+        settle((struct step){.worker = last.worker, .task = task}, SETTLE_ACK);
+}
+
 static void finish(void *data) {
     const struct step *s = data;
     run->processes[s->worker].busy--;
@@ -146,6 +155,8 @@ static void finish(void *data) {
     }
     if (run->pool->jobs[task_of(s)->delivery.job].set_aside)
         AFTER(100 * run->mean_length, ack_late, *s);
+    else if (run->pool->workers[s->worker].batch)
+        ack_full_batch(*s, run->pool->workers[s->worker].batch);
     else
         settle(*s, s->kind);
     start_tasks(s->worker);
@@ -174,11 +185,8 @@ static void judge_delivery_to_hung(const struct delivery *d) {
     usec_t now = events_now(), ends = now + run->pool->ack_timeout;
     if (h->epoch != d->epoch)
         *h = (struct hung_leases){.epoch = d->epoch, .first_ends = ends};
-    if (now < h->first_ends + LEASE_MARGIN_US)
-        return;
-    bool holds_another = now < h->trial_ends - LEASE_MARGIN_US;
-    run->outcome.wrongly_to_hung += holds_another || d->attempt == run->pool->max_deliveries;
-    h->trial_ends = ends;
+    if (now >= h->first_ends + LEASE_MARGIN_US)
+        run->outcome.wrongly_to_hung += d->attempt > 1;
 }
 
 static void receive(void *data) {
@@ -188,12 +196,15 @@ static void receive(void *data) {
         judge_delivery_to_hung(d);
         return;
     }
+    if (run->pool->jobs[d->job].skipped && d->attempt == 1)
+        return;
     struct step s = {.worker = d->worker, .task = p->received++};
     xgrow(&p->tasks, &p->capacity, p->received, sizeof *p->tasks);
     *task_of(&s) = (struct task){.delivery = *d};
     if (run->pool->workers[d->worker].acks == ACKS_AUTOMATIC)
         settle(s, SETTLE_ACK);
-    AFTER(run->pool->ack_timeout / 2, renew, s);
+    if (!run->pool->workers[d->worker].batch)
+        AFTER(run->pool->ack_timeout / 2, renew, s);
     start_tasks(d->worker);
 }
 

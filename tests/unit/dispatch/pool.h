@@ -14,13 +14,19 @@ enum { PREFETCH_AMPLE = 256, FIRST_JOB_US = 2000000 };
 
 enum acks { ACKS_LATE, ACKS_AT_START, ACKS_AUTOMATIC };
 enum fault { HEALTHY, NACKS, REJECTS, HANGS };
-enum lengths { EQUAL, EXPONENTIAL, MIXED /* one job in ten takes 30 times as long as the others */ };
+enum lengths {
+    EQUAL,
+    EXPONENTIAL,
+    MIXED,      /* one job in ten takes 30 times as long as the others */
+    RARELY_LONG /* one job in 500 takes 600 times as long: two minutes beside jobs of 0.2 s */
+};
 
-/* A worker renews its leases unless it hangs. Worker n uses gateway n, modulo their number. */
+/* A worker renews its leases unless it hangs or batches. Worker n uses gateway n, modulo their number. */
 struct worker {
     unsigned threads, prefetch;
     double slowness; /* multiplies the length of each job */
     enum acks acks;
+    unsigned batch;   /* acks only when it has done so many jobs; needs one thread and ACKS_LATE */
     enum fault fault; /* only with ACKS_LATE */
     usec_t fault_at, joins_at;
     usec_t slow_until; /* jobs that start earlier take 20 times as long */
@@ -29,6 +35,7 @@ struct worker {
 struct job {
     usec_t at, length;
     bool poison;    /* every worker nacks it */
+    bool skipped;   /* on the first attempt, its worker goes on with other jobs and never answers */
     bool set_aside; /* its worker goes on with other jobs, and acks it after the time of a hundred */
 };
 
@@ -51,9 +58,7 @@ struct outcome {
     unsigned lost;     /* jobs that were rejected, or have used up their attempts */
     unsigned stranded; /* jobs that were still in the mailbox long after the last publish */
     unsigned repeated; /* jobs that were done more than once */
-    /* Deliveries to a worker whose lease the same leader has seen run out: on a job's last attempt, or while
-     * the worker had another such job. */
-    unsigned wrongly_to_hung;
+    unsigned wrongly_to_hung; /* retries for a worker whose lease the same leader has seen run out */
     unsigned shares[WORKERS_MAX];
     struct work {
         unsigned worker;

@@ -122,7 +122,8 @@ static void on_attach(const struct frame *f) {
 static void send_attach(struct consumer *c, unsigned partition) {
     const struct unacked *unacked = &c->parts[partition].unacked;
     struct frame f = frame_of(worker_of(c->key.id), partition);
-    f.attach.role = (struct consumer_role){.newcomer = c->newcomer, .automatic = c->automatic};
+    f.attach.role = (struct consumer_role){
+        .newcomer = c->newcomer, .automatic = c->automatic, .relays_health = true, .hung = c->hung};
     f.workload = favourites_report(&c->parts[partition], now());
     f.attach.total_credit = c->credit;
     f.attach.count = unacked->count;
@@ -232,6 +233,25 @@ static void on_delivery(const struct frame *f) {
     }
 }
 
+/* ---- ConsumerHealth ---- */
+
+static void on_health_relayed(const struct frame *f) {
+    struct leader *l = &net->leaders[f->partition];
+    if (f->epoch == l->epoch)
+        mailbox_health(l->box, ID(f->worker), SUBSCRIPTION, f->effect.health.news, now(), &l->fx);
+}
+
+static void on_health_reported(const struct frame *f) {
+    struct frame relayed = *f;
+    bool hung = f->effect.health.news == HEALTH_HUNG;
+    relayed.worker = worker_of(f->effect.health.consumer.bytes);
+    if (net->consumers[relayed.worker]->hung == hung)
+        return;
+    consumer_set_hung(net->consumers[relayed.worker], hung);
+    for (relayed.partition = 0; relayed.partition < net->pool->partitions; relayed.partition++)
+        to_leader(relayed, on_health_relayed);
+}
+
 /* ---- turns of a gateway ---- */
 
 static void gateway_turn(void *data) {
@@ -334,6 +354,8 @@ static void run_effects(unsigned partition) {
             send_effect(partition, e->credit_back.gateway, e, on_credit_back);
         else if (e->type == MAILBOX_DELIVER)
             send_effect(partition, e->deliver.gateway, e, on_delivery);
+        else if (e->type == MAILBOX_HEALTH)
+            send_effect(partition, e->health.gateway, e, on_health_reported);
         else if (e->type == MAILBOX_SETTLED)
             to_gateway(net->settles[e->settled.origin.request],
                        e->settled.results[0] == SETTLE_UNKNOWN ? send_settle : on_settled);
