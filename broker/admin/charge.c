@@ -60,17 +60,13 @@ static void set_reserve(struct charge *c, size_t bytes) {
     c->reserve = bytes;
 }
 
-static int64_t spare_bytes(void) {
-    return hosts.root.limit - (int64_t)hosts.root.account.used;
-}
-
-/* Further bytes count twice: the account grows by them, and the room of its parent shrinks. */
 static bool fits_share(const struct charge *c, size_t more) {
-    return account_room(&c->host->account) >= 2 * (int64_t)more;
+    return account_fits(&c->host->account, more);
 }
 
+/* Requests that wait for a reserve lose nothing, so a host's reserves leave as much again to the others. */
 static bool fits_reserve(const struct charge *c, size_t bytes) {
-    return bytes <= CHARGE_SMALL_BYTES || fits_share(c, bytes + (reserved + payer_of(c)->reserved) / 2);
+    return bytes <= CHARGE_SMALL_BYTES || fits_share(c, bytes + reserved + payer_of(c)->reserved);
 }
 
 static bool may_have_turn(const struct charge *c, enum direction direction) {
@@ -102,7 +98,7 @@ static enum fit fit_of(const struct charge *c, enum direction direction, size_t 
         return FITS_SHARE;
     if (!may_have_turn(c, direction))
         return fits_beside_turns(c, bytes - has) ? FITS_SHARE : FITS_NOT;
-    bool node_has_room = bytes <= TURN_BYTES || (int64_t)(bytes - has) <= spare_bytes();
+    bool node_has_room = bytes <= TURN_BYTES || (int64_t)(bytes - has) <= account_spare(&hosts.root);
     return node_has_room ? FITS_TURN : FITS_NOT;
 }
 
@@ -251,8 +247,9 @@ void charge_refusal(const struct charge *c, mr_error *error) {
 
 struct charges charges_now(void) {
     pthread_mutex_lock(&lock);
-    struct charges now = {
-        .counted = hosts.root.account.used, .spare = spare_bytes(), .has_requests = hosts.by_prefix};
+    struct charges now = {.counted = hosts.root.account.used,
+                          .spare = account_spare(&hosts.root),
+                          .has_requests = hosts.by_prefix};
     for (const struct host *host = hosts.by_prefix; host; host = host->hh.next)
         now.overshoot += bytes_in_turns(host->context);
     pthread_mutex_unlock(&lock);

@@ -14,10 +14,10 @@
 #include "amqp/server.h"
 
 #define STUCK_USEC   (2 * USEC_S)
+#define STALL_USEC   (30 * USEC_S)
 #define TEXT_STALLED "a message has stopped arriving for 30 s, while others wait for its memory"
 
-enum { LEVELS = 3 };        /* a charge lowers the room of a use in the root, the host and the use */
-enum { MODEST_PART = 32 };  /* of the host's room */
+enum { MODEST_PART = 4 };   /* of the host's room */
 enum { UNROUTED_MAX = 32 }; /* the library looks at all that wait in each pass */
 
 static void wake_line(const struct overdraft *o) {
@@ -47,7 +47,7 @@ static void close_stalled(const struct tenant *t, usec_t now) {
         bool is_awaited = h->incomplete > CONNECTION_FRAME_BYTES && !h->unread_since && !c->prev_in_line;
         if (c != t->overdraft.holder && !is_awaited)
             continue;
-        if (c->planned || now - h->arrived_at < MEMORY_STALL_USEC)
+        if (c->planned || now - h->arrived_at < STALL_USEC)
             continue;
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "memory",
                   "closed the AMQP connection of %s in virtual host '%s': " TEXT_STALLED, c->stream.peer,
@@ -109,7 +109,8 @@ static bool has_memory(struct connection *c, size_t bytes) {
         return true;
     if (c->holding.flowing)
         return false;
-    bool fits = account_room(flowing) >= LEVELS * (int64_t)bytes;
+    /* the overdraft, and the copy that publishing makes of it, must not take the room of modest messages */
+    bool fits = account_fits(flowing, bytes + 2 * c->server->config->message_bytes_max);
     return fits || is_modest(c, bytes) || gets_overdraft(c);
 }
 

@@ -6,6 +6,7 @@
 
 #include "amqp/server.h"
 #include "base/counters.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "supervisor/footprint.h"
 
@@ -13,6 +14,7 @@
 
 enum {
     HELD_RESERVES = 3,  /* times a host's least room */
+    GROWTH_PART = 4,    /* of the room: after so much growth, the node is measured at once */
     NEGLIGIBLE_PART = 8 /* of a host's least room: below this, all accounts are ample on any node */
 };
 
@@ -34,14 +36,16 @@ void memory_look(struct server *s) {
     size_t counted = s->hosts.root.account.used + s->input_bytes;
     counters_set(COUNTER_memory_counted_bytes, counted);
     bool negligible = (int64_t)counted < s->hosts.root.least_room / NEGLIGIBLE_PART;
-    if (!s->child || now - s->measured_at < FOOTPRINT_USEC)
+    bool is_due = now - s->measured_at >= FOOTPRINT_USEC || counted > s->measure_above;
+    if (!s->child || !is_due)
         return;
     if (negligible && s->measured_at && !s->over_since)
         return;
     s->measured_at = now;
     counters_set(COUNTER_memory_overshoot_bytes, backstop_overshoot(s));
     struct footprint node = footprint_for_accounts(s->child, counted, now);
-    hosts_set_spare(&s->hosts, node.spare + (int64_t)s->input_bytes, node.assured);
+    hosts_set_spare(&s->hosts, node.room + (int64_t)s->input_bytes, node.assured);
+    s->measure_above = counted + (size_t)MAX(node.room, node.assured) / GROWTH_PART;
     backstop_check(s, &node);
     plan_look(s, now);
 }
@@ -85,7 +89,6 @@ void memory_enter(struct connection *c, const char *prefix) {
     c->tenant = c->host->context;
     DL_APPEND2(c->tenant->connections, c, prev_in_host, next_in_host);
     c->tenant->connections_count++;
-    c->supply.level = c->tenant->supply;
     for (enum use use = 0; use < USES; use++)
         account_move(&c->memory[use], &c->host->uses[use]);
 }
@@ -132,7 +135,7 @@ bool connection_has_room(const struct connection *c, enum use use, size_t bytes)
     const struct account *a = &c->memory[use];
     if (a->used + bytes <= MEMORY_ASSURED_BYTES)
         return true;
-    return account_room(a) >= (int64_t)bytes || connection_has_reserve(c, use, bytes);
+    return account_fits(a, bytes) || connection_has_reserve(c, use, bytes);
 }
 
 void connection_count_input(struct connection *c, size_t bytes) {

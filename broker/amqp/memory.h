@@ -14,7 +14,6 @@
 #define MEMORY_ASSURED_BYTES  (128 * KIB)     /* one frame: a connection needs no room for so much */
 #define MEMORY_CONSUMER_BYTES (2 * KIB)       /* the library's part of a consumer */
 #define MEMORY_LOOK_USEC      (250 * USEC_MS) /* a connection without room asks again */
-#define MEMORY_STALL_USEC     (30 * USEC_S)   /* a client that keeps its host waiting for so long is closed */
 
 struct connection;
 struct server;
@@ -29,7 +28,11 @@ struct overdraft {
 };
 
 /* How freely a host's consumers get messages: supply.c */
-enum supply_level { SUPPLY_AMPLE, SUPPLY_TIGHT, SUPPLY_SMALL_ONLY };
+struct supply_terms {
+    bool tight;
+    /* How often limits.message is halved for the largest message that a connection gets. */
+    unsigned halvings, halvings_if_silent;
+};
 
 /* A virtual host's connections in this process: the context of its struct host. */
 struct tenant {
@@ -38,23 +41,25 @@ struct tenant {
     struct connection *connections; /* the open ones */
     size_t connections_count, consumers_count;
     struct overdraft overdraft;
-    enum supply_level supply;
+    struct supply_terms supply;
     size_t stuck_bytes;             /* the sum of its connections' supply.stuck_bytes */
-    struct loop_timer supply_timer; /* runs unless the supply is ample */
+    size_t stuck_fetched_bytes;     /* the same for the connections that fetch */
+    struct loop_timer supply_timer; /* runs while the supply is tight */
     usec_t short_at;                /* when the lack of room last stopped a client; 0: it has recovered */
 };
 
 /* The deliveries that wait for one connection. */
 struct supply {
-    struct bell *bells; /* of its consumers */
-    enum supply_level level;
-    bool withheld;       /* its consumers get nothing until the client has caught up */
-    bool awaits_fetch;   /* see connection_may_fetch */
-    bool has_large;      /* a large message was begun since nothing waited */
-    size_t output_bytes; /* as charged */
-    size_t stuck_bytes;  /* of large messages that wait until the client reads */
-    uint64_t sent_bytes; /* of the stream, */
-    usec_t sent_at;      /* and since when; without stuck bytes, the time of the last turn */
+    struct bell *bells;      /* of its consumers */
+    bool withheld;           /* its consumers get nothing until the client has caught up */
+    bool silent;             /* the client has sent nothing since its last large message was written */
+    bool fetches;            /* the client has asked for messages with basic.get or a drain */
+    bool awaits_fetch;       /* see connection_may_fetch */
+    bool has_large;          /* a large message was begun since nothing waited */
+    bool writes_large;       /* the same, since the output was empty */
+    size_t output_bytes;     /* as charged */
+    size_t stuck_bytes;      /* of large messages that wait until the client reads */
+    uint64_t received_bytes; /* of the stream, when the last large message was written */
 };
 
 /* memory.c */
@@ -111,8 +116,8 @@ void intake_review(struct connection *c);
 void connection_review_supply(struct connection *c, size_t output_bytes, bool full, bool behind);
 /* The protocol begins to write a message with a payload of this size. */
 void connection_delivers(struct connection *c, size_t size);
-/* Is there memory for another delivery to a consumer that holds so many? */
-bool connection_may_deliver(struct connection *c, size_t unacked);
+/* Has this use room for another delivery to a consumer that holds so many? */
+bool connection_may_deliver(struct connection *c, enum use use, size_t unacked);
 /* False: consumers get only the credit that their client has given, and little output is prepared. */
 bool connection_fetches_ahead(const struct connection *c);
 /* False: a fetch has to wait, because it could bring a large message. */

@@ -156,6 +156,7 @@ struct server {
     size_t input_bytes; /* of all connections */
     struct loop_timer memory_timer, login_timer;
     usec_t measured_at; /* 0: the next memory_look measures in any case */
+    size_t measure_above; /* counted bytes that make the next measurement due */
     usec_t over_since;  /* backstop.c; 0: the node is within its limit */
 };
 

@@ -3,15 +3,18 @@
  * Decides how many messages the cluster sends for a host's consumers. The process learns only by writing
  * whether a client reads, so credit is not charged. The limits follow the host's account of deliveries:
  *
- *   AMPLE        consumers have buffers, and readers fetch ahead of their clients' credit
- *   TIGHT        buffers fit the room, readers do not fetch ahead, and lagging connections get nothing
- *   SMALL_ONLY   unread large messages have overdrawn the account, so further large ones wait in the cluster
+ *   ample   consumers have buffers, and readers fetch ahead of their clients' credit
+ *   tight   buffers fit the room, readers do not fetch ahead, and lagging connections get nothing
  *
- * The level rises at once, and falls only at a timer, because each change is sent for every consumer.
+ * While several connections leave large messages unread, a message that is too large for the remaining room
+ * waits in the cluster. A client that has been silent since its last large message is probably working on
+ * that one, and would not read the next. So the last of the room is for the other clients.
+ *
+ * The terms tighten at once, but in steps, and loosen only at a timer: each change is sent for every
+ * consumer.
  */
 #include "amqp/bell.h"
 #include "amqp/server.h"
-#include "base/log.h"
 #include "base/minmax.h"
 
 enum {
@@ -22,13 +25,20 @@ enum {
     BUFFER_BYTES_MAX = 4 << 20
 };
 
+/* The largest message is a part of the room, because several may be on their way. */
+enum {
+    MESSAGE_PART = 2,        /* of the host's room */
+    SILENT_MESSAGE_PART = 4, /* of the room for its deliveries */
+    MODEST_MESSAGE_PART = 32 /* of the spare memory: such a message needs no room */
+};
+
 /* ---- one connection ---- */
 
 /* A consumer's first delivery needs no room, so that the connection's other consumers cannot stop it. */
-bool connection_may_deliver(struct connection *c, size_t unacked) {
+bool connection_may_deliver(struct connection *c, enum use use, size_t unacked) {
     if (c->leaves_at)
         return false;
-    if (!unacked || connection_has_room(c, USE_UNACKED, 1))
+    if (!unacked || connection_has_room(c, use, 1))
         return true;
     tenant_report_short(c->tenant);
     connection_wake(c, loop_now(c->server->loop) + MEMORY_LOOK_USEC);
@@ -36,16 +46,23 @@ bool connection_may_deliver(struct connection *c, size_t unacked) {
 }
 
 void connection_delivers(struct connection *c, size_t size) {
-    c->supply.has_large |= size > CONNECTION_FRAME_BYTES;
+    if (size > CONNECTION_FRAME_BYTES)
+        c->supply.has_large = c->supply.writes_large = true;
 }
 
 bool connection_fetches_ahead(const struct connection *c) {
-    return c->supply.level == SUPPLY_AMPLE;
+    return !c->tenant || !c->tenant->supply.tight;
 }
 
+/* A fetch brings a message of any size. Its client waits for the answer, and so nearly always reads it. */
 bool connection_may_fetch(struct connection *c) {
-    c->supply.awaits_fetch = c->supply.level == SUPPLY_SMALL_ONLY;
-    return !c->supply.awaits_fetch;
+    struct supply *own = &c->supply;
+    struct tenant *t = c->tenant;
+    if (!own->fetches)
+        t->stuck_fetched_bytes += own->stuck_bytes;
+    own->fetches = true;
+    own->awaits_fetch = t->supply.halvings && t->stuck_fetched_bytes > t->server->config->message_bytes_max;
+    return !own->awaits_fetch;
 }
 
 static size_t tight_buffer_bytes(const struct tenant *t) {
@@ -66,11 +83,17 @@ static size_t buffer_bytes(const struct connection *c) {
     return MAX(bytes, BUFFER_BYTES_MIN);
 }
 
+/* 0: no limit. */
+static uint32_t message_bytes(const struct connection *c) {
+    const struct supply_terms *terms = &c->tenant->supply;
+    unsigned halvings = c->supply.silent ? terms->halvings_if_silent : terms->halvings;
+    size_t bytes = MAX(c->server->config->message_bytes_max >> halvings, CONNECTION_FRAME_BYTES);
+    return halvings ? (uint32_t)bytes : 0;
+}
+
 struct proxy_supply supply_limits(const struct connection *c) {
-    bool small_only = c->supply.level == SUPPLY_SMALL_ONLY;
-    return (struct proxy_supply){.withheld = c->supply.withheld,
-                                 .buffer_bytes = buffer_bytes(c),
-                                 .message_bytes = small_only ? CONNECTION_FRAME_BYTES : 0};
+    return (struct proxy_supply){
+        .withheld = c->supply.withheld, .buffer_bytes = buffer_bytes(c), .message_bytes = message_bytes(c)};
 }
 
 /* A stuck connection gets nothing more, so it counts for at most one message and cannot stop its host alone.
@@ -79,12 +102,19 @@ static void set_stuck(struct connection *c, size_t bytes) {
     struct supply *own = &c->supply;
     if (bytes > c->server->config->message_bytes_max)
         bytes = c->server->config->message_bytes_max;
-    if (!own->stuck_bytes || own->sent_bytes != c->stream.sent_bytes) {
-        own->sent_bytes = c->stream.sent_bytes;
-        own->sent_at = loop_now(c->server->loop);
-    }
+    if (own->fetches)
+        c->tenant->stuck_fetched_bytes = c->tenant->stuck_fetched_bytes - own->stuck_bytes + bytes;
     c->tenant->stuck_bytes = c->tenant->stuck_bytes - own->stuck_bytes + bytes;
     own->stuck_bytes = bytes;
+}
+
+static void review_silence(struct connection *c) {
+    struct supply *own = &c->supply;
+    if (own->writes_large)
+        own->received_bytes = c->stream.received_bytes;
+    if (!own->output_bytes)
+        own->writes_large = false;
+    own->silent = own->received_bytes == c->stream.received_bytes;
 }
 
 void connection_review_supply(struct connection *c, size_t output_bytes, bool full, bool behind) {
@@ -99,7 +129,9 @@ void connection_review_supply(struct connection *c, size_t output_bytes, bool fu
     set_stuck(c, lags && own->has_large ? unsent->used : 0);
     supply_check(c->tenant);
     bool withheld = lags && !connection_fetches_ahead(c);
-    if (withheld == own->withheld)
+    uint32_t message_bytes_before = message_bytes(c);
+    review_silence(c);
+    if (withheld == own->withheld && message_bytes(c) == message_bytes_before)
         return;
     own->withheld = withheld;
     bells_limit(c);
@@ -112,45 +144,36 @@ void supply_end(struct connection *c) {
 
 /* ---- the host ---- */
 
-/* Only bytes that a client could read may stop large messages: the others might wait for ever. */
-static enum supply_level level_of(const struct tenant *t) {
-    const struct account *unsent = &t->host->uses[USE_DELIVERIES];
-    if (account_is_ample(unsent))
-        return SUPPLY_AMPLE;
-    bool overdrawn = account_room(unsent) <= 0 && t->stuck_bytes > t->server->config->message_bytes_max;
-    return overdrawn ? SUPPLY_SMALL_ONLY : SUPPLY_TIGHT;
+static unsigned halvings_to_fit(const struct tenant *t, int64_t bytes) {
+    int64_t modest = MAX(account_spare(&t->server->hosts.root) / MODEST_MESSAGE_PART, CONNECTION_FRAME_BYTES);
+    size_t fitting = (size_t)MAX(bytes, modest);
+    unsigned halvings = 0;
+    while (t->server->config->message_bytes_max >> halvings > fitting)
+        halvings++;
+    return halvings;
 }
 
-static void set_level(struct tenant *t, enum supply_level level) {
-    t->supply = level;
+/* Only bytes that a client could read may stop large messages: the others might wait for ever. */
+static struct supply_terms terms_of(const struct tenant *t) {
+    const struct account *unsent = &t->host->uses[USE_DELIVERIES];
+    struct supply_terms terms = {.tight = !account_is_ample(unsent)};
+    if (terms.tight && t->stuck_bytes > t->server->config->message_bytes_max) {
+        terms.halvings = halvings_to_fit(t, account_room(&t->host->account) / MESSAGE_PART);
+        terms.halvings_if_silent = halvings_to_fit(t, account_room(unsent) / SILENT_MESSAGE_PART);
+    }
+    return terms;
+}
+
+static bool is_stricter(struct supply_terms a, struct supply_terms b) {
+    return a.tight > b.tight || a.halvings > b.halvings || a.halvings_if_silent > b.halvings_if_silent;
+}
+
+static void set_terms(struct tenant *t, struct supply_terms terms) {
+    t->supply = terms;
     for (struct connection *c = t->connections; c; c = c->next_in_host) {
-        c->supply.level = level;
         bells_limit(c);
         bells_ring(c);
-        if (c->supply.awaits_fetch)
-            connection_dirty(c);
     }
-}
-
-/* Closes the largest connection whose client has stopped reading, if another one could use the memory. */
-static void close_stalled(struct tenant *t, usec_t now) {
-    struct connection *largest = NULL;
-    bool wanted = false;
-    for (struct connection *c = t->connections; c; c = c->next_in_host) {
-        const struct supply *own = &c->supply;
-        wanted |= own->awaits_fetch || (c->consumers && !own->withheld);
-        if (!own->stuck_bytes || now - own->sent_at < MEMORY_STALL_USEC)
-            continue;
-        if (!largest || c->memory[USE_DELIVERIES].used > largest->memory[USE_DELIVERIES].used)
-            largest = c;
-    }
-    if (!largest || !wanted)
-        return;
-    log_event(LOG_WARN, EVENT_LIMIT_REACHED, "memory",
-              "closed the AMQP connection of %s: it has read nothing for 30 s, and left no memory for large "
-              "messages to the other consumers of virtual host '%s'; set a prefetch limit",
-              largest->stream.peer, largest->vhost);
-    connection_dismiss(largest, "the client has read nothing for 30 s, and other consumers lack its memory");
 }
 
 /* A connection's part of a shared body grows when the other connections have written it. */
@@ -158,31 +181,28 @@ static void recount(const struct tenant *t) {
     for (struct connection *c = t->connections; c; c = c->next_in_host) {
         if (c->memory[USE_DELIVERIES].used)
             bells_recount(c);
-        if (c->supply.stuck_bytes)
+        if (c->supply.stuck_bytes || c->supply.awaits_fetch)
             connection_dirty(c);
     }
 }
 
 static void on_timer(struct loop_timer *timer) {
     struct tenant *t = (struct tenant *)((char *)timer - offsetof(struct tenant, supply_timer));
-    usec_t now = loop_now(t->server->loop);
     recount(t);
-    enum supply_level level = level_of(t);
-    if (level != t->supply)
-        set_level(t, level);
-    if (level != SUPPLY_AMPLE)
-        loop_timer_start(t->server->loop, timer, now + MEMORY_LOOK_USEC);
-    if (level != SUPPLY_SMALL_ONLY)
-        return;
-    tenant_report_short(t);
-    close_stalled(t, now);
+    struct supply_terms terms = terms_of(t);
+    if (is_stricter(terms, t->supply) || is_stricter(t->supply, terms))
+        set_terms(t, terms);
+    if (terms.tight)
+        loop_timer_start(t->server->loop, timer, loop_now(t->server->loop) + MEMORY_LOOK_USEC);
+    if (terms.halvings_if_silent)
+        tenant_report_short(t);
 }
 
 void supply_check(struct tenant *t) {
-    enum supply_level level = level_of(t);
-    if (level <= t->supply)
+    struct supply_terms terms = terms_of(t);
+    if (!is_stricter(terms, t->supply))
         return;
-    set_level(t, level);
+    set_terms(t, terms);
     t->supply_timer.fire = on_timer;
     loop_timer_start(t->server->loop, &t->supply_timer, loop_now(t->server->loop) + MEMORY_LOOK_USEC);
 }

@@ -2,8 +2,13 @@
 #include "front/account.h"
 
 #include "base/check.h"
+#include "base/minmax.h"
 
-enum { AMPLE_TIMES = 4 }; /* an ample account has room for so many times its bytes */
+enum {
+    TOP_RESERVE_PART = 8,    /* of its bytes: what a child of the root leaves to its siblings */
+    LOWER_RESERVE_PART = 16, /* the same for the accounts below */
+    AMPLE_TIMES = 5          /* an ample account has room for so many times its bytes */
+};
 
 void account_charge(struct account *a, size_t bytes) {
     for (; a; a = a->parent)
@@ -35,15 +40,28 @@ void account_move(struct account *a, struct account *parent) {
     a->parent = parent;
 }
 
-int64_t account_room(const struct account *a) {
-    int64_t below_root = 0;
-    for (; a->parent; a = a->parent)
-        below_root += (int64_t)a->used;
+int64_t account_spare(const struct account_root *root) {
+    return root->limit - (int64_t)root->account.used;
+}
+
+/* The least room is small, so of that, each account leaves as much as it holds. */
+static int64_t room_after(const struct account *a, size_t bytes) {
+    int64_t reserves = 0, below_root = 0;
+    for (; a->parent; a = a->parent) {
+        int64_t used = (int64_t)(a->used + bytes);
+        reserves += used / (a->parent->parent ? LOWER_RESERVE_PART : TOP_RESERVE_PART);
+        below_root += used;
+    }
     const struct account_root *root = (const struct account_root *)a;
-    int64_t room = root->limit - (int64_t)a->used;
-    if (room < root->least_room)
-        room = root->least_room;
-    return room - below_root;
+    return MAX(account_spare(root) - (int64_t)bytes - reserves, root->least_room - below_root);
+}
+
+int64_t account_room(const struct account *a) {
+    return room_after(a, 0);
+}
+
+bool account_fits(const struct account *a, size_t bytes) {
+    return room_after(a, bytes) >= 0;
 }
 
 bool account_is_ample(const struct account *a) {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * A tree of accounts for memory. An account may hold as much as it leaves to the others:
+ * A tree of accounts for memory. A charge also counts in all parents. An account may take the free memory,
+ * except for a reserve that grows with its bytes:
  *
- *     room(account) = room(parent) - account.used
+ *     room(account) = room(parent) - account.used / part
  *
- * A charge also counts in all parents. So an account that only grows takes half of the room that it found,
- * and there is always room for the next one. A charge never fails: callers ask for the room first. Pure, and
- * without a lock.
+ * So a full account leaves room for its siblings. A charge never fails: callers ask for the room first. Pure,
+ * and without a lock.
  */
 #ifndef MAILROOM_FRONT_ACCOUNT_H
 #define MAILROOM_FRONT_ACCOUNT_H
@@ -36,6 +36,10 @@ void account_move(struct account *a, struct account *parent);
 
 /* Negative if the account is overdrawn. */
 int64_t account_room(const struct account *a);
+/* False: a charge of so many bytes would leave the account overdrawn. */
+bool account_fits(const struct account *a, size_t bytes);
+/* The bytes below the limit, with all reserves. Negative above the limit. */
+int64_t account_spare(const struct account_root *root);
 /* Is the account far from full? Only then should it hold bytes that could also wait elsewhere. */
 bool account_is_ample(const struct account *a);
 

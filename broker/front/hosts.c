@@ -49,7 +49,8 @@ const char *host_holdings(const struct host *host, char out[HOST_TEXT_BYTES]) {
                                             [USE_HELD] = "held messages",
                                             [USE_TRANSACTIONS] = "open transactions",
                                             [USE_DELIVERIES] = "unsent deliveries",
-                                            [USE_UNACKED] = "unacked deliveries (AMQP 1.0: at their peak)",
+                                            [USE_UNACKED] = "unacked deliveries",
+                                            [USE_POOLS] = "AMQP 1.0 deliveries at their peak",
                                             [USE_OBJECTS] = "connections, channels, links and consumers"};
     size_t at = 0;
     snprintf(out, HOST_TEXT_BYTES, "nothing");

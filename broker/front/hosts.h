@@ -13,6 +13,7 @@ enum use {
     USE_TRANSACTIONS, /* messages before their commit */
     USE_DELIVERIES,   /* messages and replies that the client has not read */
     USE_UNACKED,      /* the records of deliveries */
+    USE_POOLS,        /* the deliveries that libqpid-proton keeps for reuse */
     USE_OBJECTS,      /* connections, channels, sessions, links and consumers */
     USES
 };

@@ -22,7 +22,7 @@ extern size_t sanitizer_heap_bytes(void) __asm__("__sanitizer_get_heap_size") __
 
 struct sums {
     struct footprint all;
-    int64_t excused, backlog, amqp_processes;
+    int64_t excused, backlog, amqp_processes, amqp_counted;
 };
 
 uint64_t footprint_of(int pid) {
@@ -57,6 +57,7 @@ static int64_t add_process(struct sums *s, const struct child *child, const char
     if (strcmp(role, "shard") == 0)
         s->backlog += (int64_t)counters_read(rows, COUNTER_backlog_memory_bytes);
     s->amqp_processes += child_is_amqp(role);
+    s->amqp_counted += child_is_amqp(role) ? counted : 0;
     s->all.bytes += bytes;
     if (bytes > s->all.largest_bytes) {
         child_name(role, index, s->all.largest);
@@ -71,13 +72,17 @@ struct footprint footprint_measure(const struct child *child) {
     unsigned position = 0;
     int own_pid = getpid();
     s.all.own = add_process(&s, child, child_role(child), child_index(child), own_pid);
+    int64_t own_counted = s.amqp_counted;
     for (const struct child_peer *p; (p = child_next_peer(child, &position));)
         if (p->pid != own_pid)
             add_process(&s, child, p->role, p->index, p->pid);
     int64_t limit = (int64_t)child_config(child)->memory_bytes_max;
     int64_t sharers = child_is_amqp(child_role(child)) && s.amqp_processes ? s.amqp_processes : 1;
     s.all.excess = s.all.bytes - limit - s.excused;
-    s.all.spare = (limit - s.all.bytes - s.backlog / CHECKPOINT_PART) / sharers;
+    int64_t spare = limit - s.all.bytes - s.backlog / CHECKPOINT_PART;
+    int64_t own_percent = 100 * own_counted / MAX(s.amqp_counted, 1);
+    s.all.spare = spare / sharers;
+    s.all.room = spare > 0 ? MAX(s.all.spare, spare / 100 * own_percent) : s.all.spare;
     s.all.assured = limit / ASSURED_PART / sharers;
     return s.all;
 }

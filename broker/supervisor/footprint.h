@@ -8,11 +8,12 @@
 #define FOOTPRINT_USEC (100 * USEC_MS) /* between two measurements of a busy process */
 
 struct footprint {
-    int64_t bytes;   /* of all processes, without one password check in each */
-    int64_t own;     /* of this process */
-    int64_t excess;  /* beyond the limit and the overshoot that the manual allows; negative: none */
-    int64_t spare;   /* further bytes for this process's clients; negative: they hold too much */
-    int64_t assured; /* for its clients, however full the node is */
+    int64_t bytes;  /* of all processes, without one password check in each */
+    int64_t own;    /* of this process */
+    int64_t excess; /* beyond the limit and the overshoot that the manual allows; negative: none */
+    int64_t spare;  /* further bytes for this process's clients; negative: they hold too much */
+    int64_t room; /* `spare`, or more for an amqp process whose clients hold more than those of the others */
+    int64_t assured;                /* for its clients, however full the node is */
     char largest[CHILD_NAME_BYTES]; /* the process with the most memory */
     int64_t largest_bytes, largest_counted;
 };

@@ -61,7 +61,8 @@ class Hosts(harness.Case):
         until(lambda: f'MiB of {holding}' in self.explained(), holding)
         self.assertIn("virtual host 'a' have used up", self.explained())
         self.expect_service('b')
-        self.assertLess(self.node.memory('amqp'), LIMIT * 0.7)
+        self.assertLess(self.node.memory('amqp'), LIMIT * 0.9)
+        until(lambda: self.node.memory() < LIMIT + 2 * LARGEST, 'a node within its limit and overshoot')
         self.assertNotIn('exceeds limits.memory', self.node.log())
 
     def fill_host(self):

@@ -253,20 +253,20 @@ class HeldPublishers(FullHost):
         for address in ['/queues/q', None] * 12:
             threading.Thread(target=self.publisher(address).socket.sendall, args=[message], daemon=True).start()
         self.await_blocked(24)
-        self.assertLess(self.node.metric('mailroom_memory_counted_bytes'), 40 * MIB)
+        self.assertLess(self.node.metric('mailroom_memory_counted_bytes'), 56 * MIB)
         self.fill(3 * MIB)
         self.lift_limit_and_expect(24)
 
     def test_each_message_of_a_client_that_has_gone_is_stored_or_counted(self):
         messages = b''.join(presettled_transfers(n, 20000) for n in range(4))
-        for _ in range(400):
+        for _ in range(700):
             peer = self.publisher()
             peer.socket.sendall(messages)
             peer.socket.shutdown(socket.SHUT_WR)
         harness.until(lambda: self.node.metric('mailroom_amqp_connections') == 1, 'the end of the connections')
         dropped = self.node.metric('mailroom_amqp_dropped_total')
         self.assertGreater(dropped, 0)
-        self.lift_limit_and_expect(1600 - dropped)
+        self.lift_limit_and_expect(2800 - dropped)
 
 
 class HeldWorker(FullHost):

@@ -26,7 +26,7 @@ class Publishers(Hosts):
 
     def test_each_message_of_a_client_that_has_gone_is_stored_or_counted(self):
         self.fill_host()
-        for _ in range(500):
+        for _ in range(900):
             connection = self.connect('a')
             connection.publish('', 'q', 2, bytes(50000))
             connection.drop()
@@ -35,7 +35,7 @@ class Publishers(Hosts):
         self.assertGreater(dropped, 0)
         until(lambda: 'message-dropped' in self.node.cli('events --json').stdout, 'the event')
         self.node.cli('vhost update a --max-messages none')
-        until(lambda: self.stored() == 1000 - dropped, 'the other messages')
+        until(lambda: self.stored() == 1800 - dropped, 'the other messages')
 
     def test_open_transactions(self):
         self.store('a', 'q', 0, 0).drop()
@@ -75,7 +75,10 @@ class Consumers(Hosts):
     def test_clients_that_do_not_read_large_messages(self):
         frozen = self.freeze_consumers(25)
         self.expect_shortage('unsent deliveries')
-        self.expect_service('a', 1000)
+        self.expect_service('a', 100000)
+        getter = self.store('a', 'polled', 1, 1000)
+        self.assertIsInstance(getter.call(spec.Basic.Get(queue='polled')), spec.Basic.GetOk)
+        self.assertEqual(self.connect('a').call(spec.Queue.Declare(queue='q', passive=True)).consumer_count, 25)
         for connection in frozen:
             connection.drop()
         self.expect_service('a')
@@ -104,7 +107,7 @@ class Consumers(Hosts):
     def test_leaked_channels(self):
         self.store('a', 'q', 0, 0).drop()
         with self.assertRaisesRegex(harness.Failed, "506.*vhost 'a' has no room.*another channel"):
-            for _ in range(40):
+            for _ in range(120):
                 connection = self.connect('a')
                 for number in range(2, 1000):
                     connection.call(spec.Channel.Open(), number)

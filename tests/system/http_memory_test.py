@@ -132,7 +132,7 @@ class Memory(harness.Case):
     def test_unfinished_bodies_use_up_only_their_hosts_share(self):
         large, links = message('x' * 2000000), []
         data = compact(large) + b' ' * 1000
-        for _ in range(40):
+        for _ in range(64):
             links.append(self.begin('a', PUBLISH % 'a', data, withheld=1000))
             for link in links:  # an idle connection would be closed
                 link.sendall(b' ')

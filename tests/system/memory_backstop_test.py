@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Connections that are closed for memory: above the node's limit, and after they have stalled their host."""
+"""Connections that are closed for memory: above the node's limit, and publishers that stall their host."""
 
 from pika import spec
 
@@ -47,19 +47,13 @@ class Closes(Hosts):
             connection.call(spec.Basic.Qos())
 
     def test_a_publisher_that_stalls_in_a_message(self):
-        stalled = self.send_halves(10)
+        stalled = self.send_halves(25)
         until(lambda: blocked(self.node), 'a blocked connection')
         in_background(self.connect('a').socket.sendall, frames('q', bytes(LARGE)))
         until(lambda: 'has stopped arriving' in self.node.log(), 'the close', timeout=30 + harness.PATIENCE)
         for connection in stalled:
             connection.drop()
         until(self.stored, 'the complete message')
-
-    def test_consumers_that_stall_in_a_message(self):
-        self.freeze_consumers(12)
-        until(lambda: 'unsent deliveries' in self.explained(), 'the shortage')
-        self.expect_service('a')
-        self.assertIn('has read nothing', self.node.log())
 
 
 if __name__ == '__main__':

@@ -60,7 +60,7 @@ static bool may_send(struct subscriber *k) {
         ch->all->congested = true;
         return false;
     }
-    if (!connection_may_deliver(ch->all->connection, k->unacked) || !prefetch_has_place(k))
+    if (!connection_may_deliver(ch->all->connection, USE_UNACKED, k->unacked) || !prefetch_has_place(k))
         return false;
     if (!prefetch_gives_way(k))
         return true;
@@ -218,7 +218,7 @@ void basic_consume_turn(struct channels *a) {
             if (ch->subscribers_count > FEW_CONSUMERS && connection_yields(a->connection))
                 more = false;
         }
-        if (k->readable && (a->congested || !connection_may_deliver(a->connection, k->unacked)))
+        if (k->readable && (a->congested || !connection_may_deliver(a->connection, USE_UNACKED, k->unacked)))
             add_due(k);
     }
 }

@@ -270,7 +270,7 @@ static bool transaction_has_room(const struct connection *c, size_t bytes) {
     const struct account *all = &c->host->uses[USE_TRANSACTIONS];
     if (all->used + bytes <= c->server->config->message_bytes_max + MEMORY_ASSURED_BYTES)
         return true;
-    return account_room(all) >= (int64_t)bytes || connection_has_room(c, USE_TRANSACTIONS, bytes);
+    return account_fits(all, bytes) || connection_has_room(c, USE_TRANSACTIONS, bytes);
 }
 
 /* Fails the channel if its transaction cannot take so many more bytes. */

@@ -30,7 +30,7 @@ static bool delivery_must_wait(const struct engine *e) {
     if (e->pool.in.used < ASSURED_PUBLICATIONS || pool_has_spare(&e->pool.in))
         return false;
     bool some_will_end = e->publications || e->pool.in.settled;
-    return some_will_end && !connection_has_room(e->connection, USE_UNACKED, POOL_DELIVERY_BYTES);
+    return some_will_end && !connection_has_room(e->connection, USE_POOLS, POOL_DELIVERY_BYTES);
 }
 
 bool charges_admit_transfer(void *engine, const struct gate_transfer *transfer) {

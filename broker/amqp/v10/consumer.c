@@ -317,13 +317,17 @@ static bool session_is_taken(const struct consumer *k) {
     return other && has_credit_for_queued(other);
 }
 
+static bool has_memory(const struct consumer *k) {
+    struct connection *c = k->engine->connection;
+    if (!connection_may_deliver(c, USE_UNACKED, deliveries_of(k)))
+        return false;
+    return pool_has_spare(&k->engine->pool.out) || connection_may_deliver(c, USE_POOLS, deliveries_of(k));
+}
+
 static bool has_room(const struct consumer *k) {
     if (k->sending || pn_link_credit(k->link) <= 0 || pn_link_queued(k->link) >= BATCH_MESSAGES)
         return false;
-    if (session_is_taken(k) || !engine_can_send(k->engine))
-        return false;
-    bool needs_room = !pool_has_spare(&k->engine->pool.out);
-    return connection_may_deliver(k->engine->connection, needs_room ? deliveries_of(k) : 0);
+    return !session_is_taken(k) && engine_can_send(k->engine) && has_memory(k);
 }
 
 bool consumer_can_send(const struct consumer *k) {
@@ -383,6 +387,8 @@ static uint32_t credit_of(const struct consumer *k) {
     pn_link_t *link = k->link;
     int64_t unsettled = pn_link_unsettled(link), credit = pn_link_credit(link) + unsettled;
     credit -= pn_link_current(link) != NULL; /* a message that is being sent counts in both */
+    if (credit > unsettled && !has_memory(k))
+        credit = unsettled; /* further messages go to other consumers */
     int64_t most = (unsettled / STEP + 2) * STEP;
     bool ahead = k->reads && connection_fetches_ahead(k->engine->connection);
     credit = ahead ? most + READING_WINDOW : credit < most ? credit : most;

@@ -581,7 +581,7 @@ static void on_log(intptr_t ctx, pn_log_subsystem_t subsystem, pn_log_level_t le
 
 static void *engine_open(struct connection *c) {
     struct engine *e = xcalloc(1, sizeof *e);
-    e->pool.account = &c->memory[USE_UNACKED];
+    e->pool.account = &c->memory[USE_POOLS];
     e->gate.admits = charges_admit_transfer;
     e->gate.context = e;
     e->gate.phase = c->protocol == &protocol_1_sasl ? GATE_SASL : GATE_OPEN;

@@ -19,17 +19,43 @@ static void forget(struct hosts *all) {
     cr_assert_eq(all->root.account.used, 0);
 }
 
-Test(account, each_full_host_leaves_as_much_as_it_holds) {
+Test(account, one_connection_may_take_most_of_the_memory_for_any_use) {
+    for (enum use use = 0; use < USES; use++) {
+        struct hosts all = {0};
+        hosts_set_spare(&all, 10000, 600);
+        struct account connection = {.parent = &hosts_acquire(&all, "")->uses[use]};
+        cr_assert(account_fits(&connection, 8000));
+        cr_assert_not(account_fits(&connection, 8100));
+        fill(&connection);
+        cr_assert_eq(connection.used, 8000);
+        cr_assert_eq(account_room(connection.parent), 500);
+        forget(&all);
+    }
+}
+
+Test(account, a_full_use_and_a_full_host_leave_room_for_the_next) {
     struct hosts all = {0};
-    hosts_set_spare(&all, 60000, 0);
-    for (char name[] = "a"; name[0] <= 'd'; name[0]++) {
+    hosts_set_spare(&all, 600000, 0);
+    for (char name[] = "a"; name[0] <= 'c'; name[0]++) {
         struct host *h = hosts_acquire(&all, name);
-        for (enum use use = 0; use < USES; use++) {
+        for (enum use use = 0; use <= USE_TRANSACTIONS; use++) {
             cr_assert_gt(account_room(&h->uses[use]), 0);
             fill(&h->uses[use]);
         }
-        cr_assert_geq(account_room(&all.root.account) + 1, (int64_t)h->account.used);
+        cr_assert_geq(account_spare(&all.root) + 1, (int64_t)h->account.used / 8);
     }
+    forget(&all);
+}
+
+Test(account, on_a_full_node_a_host_takes_no_more_than_its_assured_room) {
+    struct hosts all = {0};
+    struct host *h = hosts_acquire(&all, "");
+    hosts_set_spare(&all, 0, 800);
+    for (enum use use = 0; use < USES; use++) {
+        cr_assert_gt(account_room(&h->uses[use]), 0);
+        fill(&h->uses[use]);
+    }
+    cr_assert_leq(h->account.used, 800);
     forget(&all);
 }
 
