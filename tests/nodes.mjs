@@ -1,12 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Three real nodes with TLS, which support/remote.py runs. They end with this process.
 import { execFile, spawn } from 'node:child_process';
+import { subscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 
 let harness, ended, lines, cluster;
+
+// The harness learns at the end which programs a signal has ended, wherever the test has started them.
+const signalled = [];
+subscribe('child_process', ({ process: child }) => child.on('exit', (code, signal) => {
+    if (signal)
+        signalled.push(`signalled ${signal} ${JSON.stringify(child.spawnargs)}\n`);
+}));
 
 const reply = async () => JSON.parse((await lines.next()).value);
 
@@ -17,6 +25,8 @@ function order(line) {
 
 export const startNode = name => order(`start ${name}`);
 export const killNode = name => order(`kill ${name}`);
+// Without this, endCluster fails after a crash, an erasure or a quarantine (support/mishaps.py).
+export const allow = mishap => order(`allow ${mishap}`);
 
 // A command that runs until it is killed. Its output is dropped.
 export const background = (...parameters) => spawn('setpriv', ['--pdeathsig', 'KILL', process.env.MAILROOM, '--server', cluster.server, ...parameters],
@@ -69,7 +79,7 @@ export async function startCluster() {
 }
 
 export async function endCluster(passed) {
-    harness.stdin.end(passed ? '' : 'logs\n');
+    harness.stdin.end(signalled.join('') + (passed ? '' : 'logs\n'));
     const [code] = await ended;
     if (code !== 0)
         throw new Error('the harness has failed');

@@ -201,6 +201,9 @@ void node_kill(struct cluster *c, int i, int signal_number) {
     if (signal_number == SIGTERM)
         cr_assert(WIFEXITED(status) && WEXITSTATUS(status) == 0, "%s: SIGTERM: status %x, expected exit 0",
                   n->name, status);
+    else
+        cr_assert(status == 0 || (WIFSIGNALED(status) && WTERMSIG(status) == signal_number),
+                  "%s had ended by itself: status %x", n->name, status);
     UNTIL(c, all_processes_ended(n));
 }
 
@@ -349,8 +352,16 @@ void node_wipe(struct cluster *c, int i) {
     remove_folder(c->nodes[i].data);
 }
 
+void cluster_allow(struct cluster *c, const char *mishap) {
+    size_t used = strlen(c->allowed), room = sizeof c->allowed - used;
+    cr_assert_lt((size_t)snprintf(c->allowed + used, room, " '%s'", mishap), room);
+}
+
 void cluster_end(struct cluster *c) {
     nodes_kill(c, SIGTERM);
+    shell_reap();
+    int code = shell(c, "/usr/bin/python3 -IS \"$MAILROOM_SOURCE/tests/support/mishaps.py\" .%s", c->allowed);
+    cr_assert_eq(code, 0, "%s(the folder %s was not deleted)", shell_errors(), c->folder);
     remove_folder(c->folder);
     free(c);
 }

@@ -33,6 +33,7 @@ struct cluster {
     int count;       /* nodes of `initial` */
     int nodes_count; /* including nodes that joined later */
     struct cluster_node nodes[CLUSTER_NODES_MAX];
+    char allowed[512]; /* of cluster_allow, as words for the shell */
 };
 
 struct cluster_options {
@@ -51,8 +52,11 @@ struct cluster *cluster_start(const struct cluster_options *options);
 void cluster_certify(struct cluster *c);
 /* Whether later clients and commands use TLS and credentials. */
 void cluster_credentials(struct cluster *c, bool use);
-/* Stops all nodes with SIGTERM, which must end with exit code 0, and deletes the folder. */
+/* Stops all nodes with SIGTERM, which must end with exit code 0, and deletes the folder. Fails if a process
+ * has crashed, or a replica was erased or quarantined. */
 void cluster_end(struct cluster *c);
+/* This mishap does not fail the test: a regular expression for a name of support/mishaps.py. */
+void cluster_allow(struct cluster *c, const char *mishap);
 /* Waits until every node reports all nodes as alive. */
 void cluster_wait_alive(struct cluster *c);
 void node_start(struct cluster *c, int i);

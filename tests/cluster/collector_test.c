@@ -176,6 +176,7 @@ static void open_or_close(mr_consumer **consumer, const char *mailbox) {
 static void disturb(int step) {
     if (step == STEPS / 4) {
         pid_t shard = node_process(c, 1, "shard/0");
+        cluster_allow(c, "n2 shard/0 watchdog");
         kill(shard, SIGSTOP);
         UNTIL(c, views_agree());
         kill(shard, SIGKILL);

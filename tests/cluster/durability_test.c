@@ -81,6 +81,7 @@ STORY_WITH_CLIENT(durability, a_single_replica_waits_for_its_node) {
 
 /* Damages one of 20 batches of the only replica. All others must survive. */
 static void recover_damaged(void) {
+    cluster_allow(c, "n1 a/0 damaged");
     node_kill(c, 0, SIGTERM);
     SHELL(c, 0, "grep -rl message-12 '%s' | xargs perl -pi -e 's/message-12/massage-12/'", c->nodes[0].data);
     node_start(c, 0);

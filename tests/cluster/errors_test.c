@@ -102,6 +102,7 @@ STORY(errors, a_node_that_loses_a_port_ends_with_the_reason, .nodes = 1) {
     const struct cluster_node *n = &c->nodes[0];
     char expected[128];
     pid_t gateway = node_process(c, 0, "gateway"), supervisor = n->pid;
+    cluster_allow(c, "n1 gateway exit 69");
     kill(supervisor, SIGSTOP); /* so that it does not restart the gateway first */
     kill(gateway, SIGKILL);
     pid_t pid = occupy(n->client_port, 0);

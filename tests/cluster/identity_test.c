@@ -120,6 +120,7 @@ STORY(identity, a_replaced_node_reports_that_and_ends) {
     strcpy(c->nodes[3].name, "n2");
     node_join(c);
     UNTIL(c, n2_is_at(c->nodes[3].client_port)); /* the new n2 replaces the old one */
+    cluster_allow(c, "n2 controller exit 78");
     signal_all(pids, SIGCONT);
     cr_assert_eq(node_exit(c, 1), 78);
     SHELL(c, 0, "cat n2.log >&2");

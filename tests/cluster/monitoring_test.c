@@ -227,6 +227,7 @@ STORY_WITH_CLIENT(monitoring, events_report_failures_and_restarts, .extra = "fai
     EXPECT_ERROR("no reply from n2");
     node_start(c, 1);
     UNTIL(c, is_followed("node n2 is back"));
+    cluster_allow(c, "n1 admin SIGSEGV");
     kill(node_process(c, 0, "admin"), SIGSEGV);
     SHELL(c, 0, "mailroom mailbox list"); /* the cluster must still work */
     UNTIL(c, is_followed("n1 supervisor .* admin"));

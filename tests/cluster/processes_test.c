@@ -41,7 +41,7 @@ static void expect_obituary(const struct death *d, pid_t pid, int signal_number)
 
 /* Sends the signal to a process while a steady load runs through all nodes. */
 static pid_t signal_under_load(const struct death *d, int signal_number) {
-    char event[64];
+    char event[64], mishap[64];
     pid_t pids[ROLES];
     struct load load = load_begin(c, "--partitions 6"); /* every node leads some partitions */
     UNTIL(c, is_balanced(client, 3));
@@ -49,6 +49,9 @@ static pid_t signal_under_load(const struct death *d, int signal_number) {
     cr_assert_gt(output_number("nodes.0.leaders"), 0);
     for (int i = 0; i < ROLES; i++)
         pids[i] = node_process(c, 0, roles[i]);
+    snprintf(mishap, sizeof mishap, "n1 %s %s", roles[d->role],
+             signal_number == SIGSTOP ? "watchdog" : "SIGSEGV");
+    cluster_allow(c, mishap);
     cr_assert_eq(kill(pids[d->role], signal_number), 0);
     UNTIL(c, is_back(d));
     snprintf(event, sizeof event, "SIG%s of %s", sigabbrev_np(signal_number), roles[d->role]);

@@ -21,6 +21,8 @@ enum { REPLICAS_CRASHES_MAX = 3 + 2 * NODES };
 static void expect_quarantine(const char *fault, const char *line, int crashes_max) {
     setenv("MAILROOM_FAULT", fault, 1);
     c = cluster_start(&(struct cluster_options){.nodes = NODES, .extra = "limits: { segment: 256KiB }\n"});
+    cluster_allow(c, "n. shard/0 SIGABRT");
+    cluster_allow(c, "n. poison/0 quarantined");
     SHELL(c, 0, "mailroom mailbox create poison && mailroom mailbox create healthy");
     struct load load = {.cluster = c};
     load.pid =
@@ -67,6 +69,8 @@ Test(quarantine, a_mailbox_that_crashes_its_shard_at_each_settlement_is_quaranti
 Test(quarantine, a_released_mailbox_continues) {
     setenv("MAILROOM_FAULT", "settle:poison", 1);
     c = cluster_start(&(struct cluster_options){.nodes = 1});
+    cluster_allow(c, "n. shard/0 SIGABRT");
+    cluster_allow(c, "n. poison/0 quarantined");
     SHELL(c, 0, "mailroom mailbox create poison && mailroom publish poison x");
     pid_t consumer = shell_start(c, "mailroom consume poison --count 1 --wait 10s");
     UNTIL(c, mailbox_is(c, "poison", "quarantined"));

@@ -28,6 +28,7 @@ enum { SLOW_MS = 2000 }; /* slower commands are printed */
 static char line[8192];
 static char *output, *errors;
 static json_t *value;
+static int all_errors = -1; /* a file with the standard error of all commands, for support/mishaps.py */
 
 static int file_of(const struct cluster *c, const char *name, int flags) {
     char path[256];
@@ -37,6 +38,9 @@ static int file_of(const struct cluster *c, const char *name, int flags) {
 
 static pid_t start_shell(const struct cluster *c, bool save_output) {
     char path[4096], tool[1024];
+    if (all_errors >= 0)
+        close(all_errors);
+    all_errors = file_of(c, "programs.errors", O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC);
     pid_t pid = fork();
     cr_assert(pid >= 0);
     if (pid)
@@ -46,7 +50,7 @@ static pid_t start_shell(const struct cluster *c, bool save_output) {
     dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
     int flags = O_WRONLY | O_CREAT | O_TRUNC;
     dup2(save_output ? file_of(c, "output", flags) : open("/dev/null", O_WRONLY), STDOUT_FILENO);
-    dup2(save_output ? file_of(c, "errors", flags) : open("/dev/null", O_WRONLY), STDERR_FILENO);
+    dup2(save_output ? file_of(c, "errors", flags) : all_errors, STDERR_FILENO);
     setenv("MAILROOM_SERVER", cluster_servers(c, -1), 1);
     snprintf(tool, sizeof tool, "%s", getenv("MAILROOM"));
     snprintf(path, sizeof path, "%s:%s", dirname(tool), getenv("PATH"));
@@ -62,6 +66,18 @@ pid_t shell_start(struct cluster *c, const char *format, ...) {
     return start_shell(c, false);
 }
 
+/* Reports a signal as a shell would, if the command had not replaced it. */
+static void note_end(pid_t pid, int status) {
+    if (WIFSIGNALED(status))
+        dprintf(all_errors, "\n%s (pid %d)\n", strsignal(WTERMSIG(status)), pid);
+}
+
+void shell_reap(void) {
+    int status;
+    for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;)
+        note_end(pid, status);
+}
+
 int shell_wait(pid_t pid) {
     int status;
     int64_t end = clock_ms() + 2 * CLUSTER_WAIT_MS;
@@ -72,6 +88,7 @@ int shell_wait(pid_t pid) {
         }
         poll(NULL, 0, 1);
     }
+    note_end(pid, status);
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
 
@@ -105,6 +122,9 @@ int shell(struct cluster *c, const char *format, ...) {
     value = NULL;
     output = read_file(c, "output");
     errors = read_file(c, "errors");
+    dprintf(all_errors, "%s\n", errors);
+    if (code > 128) /* the command may have redirected the shell's report */
+        dprintf(all_errors, "%s: %s\n", strsignal(code - 128), line);
     return code;
 }
 

@@ -17,6 +17,8 @@ int shell(struct cluster *c, const char *format, ...) __attribute__((format(prin
 pid_t shell_start(struct cluster *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
 int shell_wait(pid_t pid);
 int shell_stop(pid_t pid, int signal); /* the same after a signal */
+/* Notes the end of the commands that nobody has waited for. */
+void shell_reap(void);
 
 const char *shell_output(void); /* standard output of the last command */
 const char *shell_errors(void); /* its standard error */

@@ -76,6 +76,7 @@ Test(upgrade, a_single_node_can_be_upgraded) {
 Test(upgrade, an_upgrade_to_a_broken_release_is_reverted) {
     begin(3, "MAILROOMD");
     load = load_begin(c, "--partitions 6");
+    cluster_allow(c, "n2 gateway exit 1");
     SHELL(c, 1, "mailroom node upgrade n2 --binary broken");
     EXPECT_ERROR("gateway/0 died 3 times");
     EXPECT_ERROR("this release is broken");
@@ -89,6 +90,7 @@ Test(upgrade, an_upgrade_to_a_broken_release_is_reverted) {
 Test(upgrade, an_upgrade_to_a_release_that_hangs_is_reverted) {
     begin(1, "MAILROOMD");
     SHELL(c, 0, "mailroom mailbox create orders");
+    cluster_allow(c, "n1 (shard/.|admin) watchdog");
     SHELL(c, 1, "mailroom --timeout 60s node upgrade n1 --binary hangs");
     EXPECT_ERROR("was not ready in time");
     EXPECT_ERROR("the previous version runs again");
@@ -215,6 +217,7 @@ Test(upgrade, a_node_can_return_to_the_earlier_release_until_all_are_upgraded) {
  * the file with the release level is missing at first. */
 Test(upgrade, a_downgrade_after_all_nodes_were_upgraded_is_reverted) {
     begin(1, "MAILROOMD");
+    cluster_allow(c, "n1 shard/. exit 78");
     SHELL(
         c, 1,
         "mv n1/level level; (tail -n +1 -f n1.log | grep -m 1 'replacing shard/1'; mv level n1/level) > log "

@@ -7,7 +7,7 @@ import threading
 import time
 
 from accounts import LARGE, SMALL, Queue, Stream, expect
-from harness import until
+from harness import allow, until
 from lab import disk_use
 
 LINK, LINK_BYTES, ROUND_TRIP_MS = '20mbit', 2_500_000, 40
@@ -111,6 +111,7 @@ def rolling_restart(lab, disk, kind, replaced, checked=3, patient=False):
     """`replaced` has the part of the large mailbox that each node misses. Afterwards, `checked` nodes are read.
     A `patient` load does not outrun the reclaiming of space, for which a tiny disk leaves less than a second.
     Returns the publishes' waits in seconds; fails if a publish does."""
+    allow(r'n. large/\d+ erased')  # a returning node may need the room of its outdated copy
     cluster = lab.start_cluster(disk=disk)
     large, small = kind(cluster, 'large'), Stream(cluster, 'small', SMALL)
     step = 8 * LARGE
@@ -136,6 +137,7 @@ def rolling_restart(lab, disk, kind, replaced, checked=3, patient=False):
 
 def full_standby(lab, disk, kept):
     """Returns the bytes that the standby receives after the stream's retention is cut to `kept`."""
+    allow('n2 events/0 erased')  # for the room of its outdated copy
     sites = lab.start_sites(west_disk=disk)
     stream, host = Stream(sites, 'events'), sites.west.nodes[0].host
     lab.await_standby()

@@ -2,7 +2,6 @@
 """After the last fault: compares the history with what the cluster holds and has counted."""
 
 import collections
-import signal
 
 import harness
 from accounting import Account
@@ -120,12 +119,6 @@ class Checks:
         self.expect('short', 'short or fallen', {*self.seen['short'], *self.seen['fallen']})
         self.equal('dead in short and stored in fallen', self.counter('short', 'dead'), len(self.seen['fallen']))
 
-    def check_processes(self):
-        for node in self.cluster.nodes:
-            for death in self.cluster.json('node deaths', node.name)['deaths']:
-                if death.get('signal') != signal.SIGKILL:
-                    self.violate('crash', f'{node}: {death}')
-
     def check_all(self):
         stored = {name: self.history.ids(messages_of(self.cluster.cli('mailbox export', name))) for name in STORES}
         for mailbox, subscriptions in self.counters.items():
@@ -143,7 +136,6 @@ class Checks:
         self.check_ids_and_delays()
         self.check_order()
         self.check_dead_letters(stored)
-        self.check_processes()
 
     def check_lifetimes(self):
         def left():

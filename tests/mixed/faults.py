@@ -8,6 +8,7 @@ import subprocess
 import time
 
 import clocks
+import harness
 import small_disks
 import watch
 from history import log, now
@@ -163,6 +164,7 @@ class Faults:
         self._step(nodes)
 
     def disk_full(self, nodes, seconds):
+        harness.allow(f'{nodes[0]} .* erased')  # a follower may make room in this way
         filler, space = nodes[0].data / 'filler', os.statvfs(nodes[0].data)
         with filler.open('wb') as file:
             os.posix_fallocate(file.fileno(), 0, space.f_bavail * space.f_frsize - NEARLY_FULL_BYTES)

@@ -18,6 +18,9 @@
 MAILROOMD and MAILROOM name the programs; the default is build/. KEEP=1 keeps the folders.
 network.py puts nodes on hosts of their own.
 
+A test fails if a process crashes, or a replica is erased or quarantined. mishaps.py names these events, and a test
+that causes one says so: harness.allow('n1 shard/0 SIGSEGV').
+
 tests/system/harness.py links to this file. Import it first: that makes the rest of tests/support importable.
 """
 
@@ -51,6 +54,14 @@ PORTS = range(10000, 19000, 20)  # blocks, below the ports that the kernel hands
 SKIPPED = 77  # exit code
 
 sys.path.append(str(ROOT / 'tests/support'))
+import mishaps  # noqa: E402
+import witnesses  # noqa: E402
+
+witness = witnesses.Witness()
+
+# A sanitizer's report ends its program with a signal, which is seen wherever the program's output goes.
+for _variable in 'ASAN_OPTIONS', 'UBSAN_OPTIONS':
+    os.environ[_variable] = os.environ.get(_variable, '') + ':halt_on_error=1:abort_on_error=1'
 
 # The kernel kills a child when the thread that started it ends, so one lasting thread starts them all.
 _parent = concurrent.futures.ThreadPoolExecutor(1)
@@ -76,11 +87,21 @@ def until(check, what='the condition', timeout=PATIENCE):
         pause = min(pause * 1.5, 0.3)
 
 
-def spawn(command, **options):
-    """subprocess.Popen in a process group of its own. The process dies with this program."""
+def allow(*names):
+    """These mishaps do not fail the current test. Each is a regular expression for a whole name of mishaps.py."""
+    witness.allowed += names
+
+
+def spawn(command, node=None, **options):
+    """subprocess.Popen in a process group of its own. The process dies with this program.
+
+    `node` is the name of the node whose supervisor the process is.
+    """
     words = ['setpriv', '--pdeathsig', 'KILL', *map(str, command)]
     options.setdefault('stdin', subprocess.DEVNULL)
-    return _parent.submit(subprocess.Popen, words, start_new_session=True, **options).result()
+    process = _parent.submit(subprocess.Popen, words, start_new_session=True, **options).result()
+    witness.watch_process(process, node)
+    return process
 
 
 def end(process):
@@ -102,6 +123,7 @@ def run(command, check=True, input=None, binary=False, timeout=2 * PATIENCE, **o
     finally:
         end(process)
     err = err.decode(errors='replace')
+    witness.note(mishaps.in_errors(err))
     if check and process.returncode:
         raise Failed(f'{shlex.join(map(str, command))}: exit {process.returncode}\n'
                      f'{out[-3000:].decode(errors="replace")}{err[-3000:]}')
@@ -118,10 +140,13 @@ def merged(base, changes):
     return {key: value for key, value in result.items() if value is not None}
 
 
+def _state(pid):
+    return Path(f'/proc/{pid}/stat').read_text().rsplit(')', 1)[1].split()[0]
+
+
 def _alive(pid):
     try:
-        state = Path(f'/proc/{pid}/stat').read_text().rsplit(')', 1)[1].split()[0]
-        return state != 'Z' or len(os.listdir(f'/proc/{pid}/task')) > 1
+        return _state(pid) != 'Z' or len(os.listdir(f'/proc/{pid}/task')) > 1
     except OSError:
         return False
 
@@ -226,7 +251,9 @@ class Node(Client):
         self.configure({})
         command = [*(self.host.prefix if self.host else []), *self.prefix, self.program, '--config', self.config_file]
         with self.log_file.open('ab') as log:
-            self.process = spawn(command, env=merged(self.cluster.plain_environment, self.env), stdout=log, stderr=log)
+            self.process = spawn(command, self.name, env=merged(self.cluster.plain_environment, self.env),
+                                 stdout=log, stderr=log)
+        witness.watch_log(self.log_file, self.name)
         if wait:
             until(self.listening, f'the ports of {self.name}')
 
@@ -278,6 +305,21 @@ class Node(Client):
 
     def log(self):
         return self.log_file.read_text(errors='replace') if self.log_file.exists() else ''
+
+    def clear_log(self):
+        """For a node that does not run."""
+        witness.release_log(self.log_file)
+        self.log_file.write_text('')
+
+    def await_obituaries(self):
+        """A client can notice the death of a process before the supervisor has logged it."""
+        def logged():
+            if not self.running() or _state(self.process.pid) == 'T':
+                return True
+            none_dying = all(Path(f'/proc/{pid}/cmdline').read_bytes() for pid in self.pids())
+            return none_dying and _state(self.process.pid) == 'S'
+        with contextlib.suppress(Failed):  # a test may have frozen the node or its disk
+            until(logged, timeout=2)
 
     def memory(self, role=None):
         """Resident bytes that no file backs."""
@@ -475,25 +517,28 @@ class Cluster(Client):
     def ssl_context(self):
         return ssl.create_default_context(cafile=self.secure / 'ca.crt') if self.tls else None
 
+    def await_obituaries(self):
+        for node in self.nodes:
+            node.await_obituaries()
+
     def last_words(self):
         return ''.join(f'\n---- {n.log_file}\n' + '\n'.join(n.log().splitlines()[-15:]) for n in self.nodes)
 
     def close(self):
-        """Fails if a process has broken an invariant or a sanitizer has reported an error."""
+        """Fails after a mishap that the test has not allowed."""
         if self not in Cluster.current:
             return
         Cluster.current.remove(self)
+        self.await_obituaries()
         self.kill()
         self.cleanup.close()
-        logs = [node.log() for node in self.nodes]
-        if os.environ.get('KEEP'):
-            print(f'kept {self.folder}', file=sys.stderr)
-        else:
-            shutil.rmtree(self.folder, ignore_errors=True)
-        for log in logs:
-            for sign in ('broken invariant', 'Sanitizer:', 'runtime error:'):
-                if sign in log:
-                    raise Failed('a node reported a bug:\n' + log[max(0, log.index(sign) - 500):][:4000])
+        try:
+            witness.judge()
+        finally:
+            if os.environ.get('KEEP'):
+                print(f'kept {self.folder}', file=sys.stderr)
+            else:
+                shutil.rmtree(self.folder, ignore_errors=True)
 
 
 class Case(unittest.TestCase):
@@ -503,6 +548,18 @@ class Case(unittest.TestCase):
     def setUpClass(cls):
         if cls.shared is not None:
             cls.cluster = cls.enterClassContext(Cluster(**cls.shared))
+
+    def run(self, result=None):
+        self.addCleanup(self._judge)  # the first cleanup runs last
+        return super().run(result)
+
+    def _judge(self):
+        try:
+            for cluster in Cluster.current:
+                cluster.await_obituaries()
+            witness.judge()
+        finally:
+            witness.allowed.clear()
 
     def setUp(self):
         self.name = self.id().rsplit('.test_', 1)[-1][:60]  # for a mailbox that no other test uses
@@ -516,17 +573,6 @@ class Case(unittest.TestCase):
     def do(self, *lines, **options):
         """Run commands on self.cluster, with self.name for each @. Returns the last result."""
         return [self.cluster.cli(line.replace('@', self.name), **options) for line in lines][-1]
-
-
-class NoCrashCase(Case):
-    """A test on self.node, which fails if a process of that node has died."""
-
-    def setUp(self):
-        super().setUp()
-        self.node = self.cluster['n1']
-
-    def tearDown(self):
-        self.assertEqual(self.node.json('node deaths n1')['deaths'], [])
 
 
 def bodies(messages):
@@ -547,6 +593,7 @@ def main():
     finally:
         for cluster in list(Cluster.current):
             cluster.close()
+    witness.judge()
     if not result.wasSuccessful():
         sys.exit(1)
     ran = result.testsRun - sum(isinstance(test, unittest.TestCase) for test, _ in result.skipped)

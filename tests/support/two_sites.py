@@ -116,6 +116,13 @@ def await_safe_point(site):
     harness.until(lambda: site.cluster.await_state('following', site)['safe_point_us'] > now, 'the safe point')
 
 
+def allow_promotion(site):
+    """A promotion chooses one copy of each partition, and erases the site's others."""
+    if len(site.nodes) > 1:
+        harness.allow(*(f'{node} .* erased' for node in site.nodes))
+
+
 def promote(site, words='--accept-loss', **options):
     """Repeats the command while the other site has not been silent for long enough."""
+    allow_promotion(site)
     return harness.until(lambda: site.json(f'site promote {site.name} {words}', **options), 'the promotion')

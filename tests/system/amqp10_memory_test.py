@@ -10,7 +10,6 @@ import threading
 from proton import Message, ubyte, uint
 
 import harness
-from harness import NoCrashCase
 from held_publishers import blocked, stored
 from lean10 import (ACCEPTED, ATTACH, BEGIN, CLOSE, DETACH, DISPOSITION, END, FLOW, HEADER, MANY, MIB, OPEN, OPENING,
                     SOURCE, TRANSFER, ZERO, Peer, attach, begin, credit, described, flags, frame, transfer)
@@ -47,9 +46,10 @@ def presettled_transfers(number, size, to=None):
                           payload=message[at:at + piece]) for at in range(0, len(message), piece))
 
 
-class WithQueue(NoCrashCase):
+class WithQueue(harness.Case):
     def setUp(self):
         super().setUp()
+        self.node = self.cluster['n1']
         self.other = self.enterContext(self.node.pika()).channel()
         self.other.confirm_delivery()
         self.other.queue_declare(self.name)

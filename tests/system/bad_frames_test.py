@@ -8,18 +8,18 @@ import pika
 from proton import symbol, uint, ushort
 
 import harness
-from harness import NoCrashCase
 from lean import guest, closing
 from lean10 import (ACCEPTED, ATTACH, BEGIN, CLOSE, DETACH, DISPOSITION, END, ERROR, FLOW, HEADER, MANY, MIB, OPEN,
                     OPENING, REJECTED, SASL_HEADER, SASL_INIT, ZERO, Peer, attach, begin, credit, described, flags,
                     frame, transfer)
 
 
-class Amqp10(NoCrashCase):
+class Amqp10(harness.Case):
     shared = dict(count=1, config={'limits': {'memory': '128MiB'}})
 
     def setUp(self):
         super().setUp()
+        self.node = self.cluster['n1']
         self.other = self.enterContext(self.node.pika()).channel()
         self.other.confirm_delivery()
         self.other.queue_declare(self.name)
@@ -101,8 +101,12 @@ class Amqp10(NoCrashCase):
         self.assertLess(self.node.memory('amqp') - before, 20 * MIB)
 
 
-class Amqp091(NoCrashCase):
+class Amqp091(harness.Case):
     shared = dict(count=1)
+
+    def setUp(self):
+        super().setUp()
+        self.node = self.cluster['n1']
 
     def test_tables_that_consumers_could_not_read(self):
         def sized(data):

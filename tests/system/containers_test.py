@@ -3,6 +3,7 @@
 node is process 1 of its own namespaces, with the image's user and a read-only root."""
 
 import base64
+import itertools
 import json
 import os
 import re
@@ -42,12 +43,12 @@ class Engine(harness.Case):
         shutil.copy(harness.MAILROOM, self.folder)
         shutil.copytree(DEPLOY / 'image', self.folder / 'image', symlinks=True)
         self.paths = [f'PATH={self.folder}/image:{self.folder}:/usr/bin:/bin']
-        self.hosts, self.running = {}, {}
+        self.hosts, self.running, self.starts = {}, {}, itertools.count()
         (self.folder / 'hosts').touch(0o644)
         network.sh(f'mount --bind {self.folder}/hosts /etc/hosts')
         self.addCleanup(network.sh, 'umount /etc/hosts')
 
-    def run_container(self, name, environment, aliases='', mounts=(), host=None, etc=None, log=sys.stderr,
+    def run_container(self, name, environment, aliases='', mounts=(), host=None, etc=None,
                       root=False, command=COMMAND):
         """Each start gets a new address. etc: a folder with more files for /etc. root: the target rabbitmq."""
         host, data = host or self.net.host(), self.folder / name
@@ -62,6 +63,10 @@ class Engine(harness.Case):
                   'mount -o remount,bind,ro /', 'exec "$@"']
         environment = {**IMAGE_ENV, **(RABBITMQ_ENV if root else {}), **environment}
         variables = [f'{k}={v}' for k, v in environment.items()] + self.paths
+        self.log = self.place.folder / f'{name}-{next(self.starts)}.log'
+        log = self.enterContext(self.log.open('w'))
+        harness.witness.watch_log(self.log, name)
+        self.place.cleanup.callback(lambda path: sys.stderr.write(path.read_text()), self.log)
         self.running[name] = self.place.spawn(
             [*host.prefix, 'unshare', '--uts', '--pid', '--kill-child', '--mount-proc', 'sh', '-ec', '\n'.join(script),
              'sh', 'setpriv', *([] if root else [f'--reuid={self.uid}', f'--regid={self.gid}']), '--clear-groups',
@@ -168,10 +173,8 @@ class InPlaceOfRabbitMQ(Engine):
         for path, text in (files or {}).items():
             (etc / path).parent.mkdir(parents=True, exist_ok=True)
             (etc / path).write_text(text)
-        self.log = self.folder / 'log'
-        with self.log.open('w') as log:
-            self.host = self.run_container('mq', {'MAILROOMD_SHARDS': 1, **environment}, mounts=mounts,
-                                           etc=files and etc, log=log, **options)
+        self.host = self.run_container('mq', {'MAILROOMD_SHARDS': 1, **environment}, mounts=mounts,
+                                       etc=files and etc, **options)
 
     def is_open(self, port):
         self.assertIsNone(self.running['mq'].poll(), self.log.read_text())

@@ -47,6 +47,7 @@ class Service(harness.Case):
         other_broker(port=port).close()
 
     def expect_failed_start(self, code, text):
+        harness.allow(f'n1 supervisor exit {code}')
         self.node.start(wait=False)
         self.assertEqual(self.node.process.wait(harness.PATIENCE), code)
         self.assertIn(text, self.node.log().splitlines()[-1])
@@ -94,6 +95,7 @@ class FirstStart(Service):
         self.expect_amqp()
 
     def test_undoing_a_reload_does_not_take_the_port(self):
+        harness.allow('n1 amqp (exit 69|watchdog)')
         with other_broker():
             self.boot()
         with other_broker(port=5673):

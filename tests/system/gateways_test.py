@@ -90,6 +90,7 @@ class Gateways(harness.Case):
         until(lambda: seats(node, 'amqp') == [0, 1, 2, 3], 'one on each')
 
     def test_a_second_node_does_not_share_the_port(self):
+        harness.allow('n1 supervisor exit 1')
         first = self.start(config={'processes': {'gateway': 2}})['n1']
         second = self.start(config={'processes': {'gateway': 2}, 'listen': {'client': first.server}}, start=False)['n1']
         second.start(wait=False)

@@ -113,6 +113,7 @@ class ManyCpus(harness.Case):
 
 class WrongClock(harness.Case):
     def test_a_new_certificate_is_worth_another_start(self):
+        harness.allow('n1 supervisor exit 1')
         cluster = self.start(tls=True, start=False)
         node = cluster['n1']
         clock = clocks.Clock(node, ahead=-2 * 86400)

@@ -23,9 +23,6 @@ class Patterns(harness.Case):
         self.cluster = self.start(tls=True)
         self.node = self.cluster['n1']
 
-    def tearDown(self):
-        self.assertNotIn(' died: ', self.node.log())
-
     def permit(self, name, expressions, tags=''):
         user = dict(name=name, password='secret', tags=tags)
         self.cluster.cli('definitions apply -', input=definitions([user], [(name, '/', *expressions)]))

@@ -14,14 +14,17 @@ from proton.reactor import AtMostOnce
 from proton.utils import LinkDetached
 
 import harness
-from harness import NoCrashCase
 from lean import stranger, guest, closing, reply
 
 Basic, Channel, Connection = spec.Basic, spec.Channel, spec.Connection
 
 
-class Amqp091(NoCrashCase):
+class Amqp091(harness.Case):
     shared = dict(count=1)
+
+    def setUp(self):
+        super().setUp()
+        self.node = self.cluster['n1']
 
     def expect(self, pattern, *frames, kind=guest):
         """A method without a frame goes to channel 1, or to 0 before the login."""
@@ -97,11 +100,12 @@ class Amqp091(NoCrashCase):
         harness.until(lambda: self.cluster.json('mailbox show', queues[0])['partitions'][0]['messages'] == 0, 'the ack')
 
 
-class Amqp10(NoCrashCase):
+class Amqp10(harness.Case):
     shared = dict(count=1)
 
     def setUp(self):
         super().setUp()
+        self.node = self.cluster['n1']
         self.cluster.cli('mailbox create', self.name + '-dead')
         self.cluster.cli('mailbox create', self.name, '--dead-letter', self.name + '-dead')
         self.client = self.enterContext(contextlib.closing(self.node.proton()))
@@ -148,8 +152,12 @@ class Amqp10(NoCrashCase):
             self.assertIn(cause, delivery.remote.condition.description)
 
 
-class WithLogins(NoCrashCase):
+class WithLogins(harness.Case):
     shared = dict(count=1, tls=True)
+
+    def setUp(self):
+        super().setUp()
+        self.node = self.cluster['n1']
 
     def test_amqplain_checks_the_secret(self):
         admin = self.cluster.admin

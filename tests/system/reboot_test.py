@@ -20,7 +20,7 @@ def new_boot(node):
     boot.write_text(f'{uuid.uuid4()}\n')
     script = 'mount --bind "$0" /proc/sys/kernel/random/boot_id; exec "$@"'
     node.prefix = ['unshare', '--mount', 'sh', '-ec', script, boot]
-    node.log_file.write_text('')
+    node.clear_log()
 
 
 def boot(node):
@@ -75,6 +75,7 @@ class Single(Machines):
         self.expect_suspect(node)
 
     def test_failed_start_after_a_clean_reboot(self):
+        harness.allow('n1 supervisor exit 1')
         node, = self.form(1)
         self.fill()
         node.stop()

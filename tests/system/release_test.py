@@ -120,11 +120,13 @@ class Data(Case):
         harness.until(lambda: known <= metrics(), f'the metrics {known - metrics()}')
         node.stop()
         node.program = self.release.mailroomd
+        harness.allow('n1 supervisor exit .*')
         node.start(wait=False)
         self.assertNotEqual(node.process.wait(harness.PATIENCE), 0)
         self.assertIn('too old for data folder', node.log())
 
     def test_a_rolling_upgrade_is_refused_and_a_stop_of_all_works(self):
+        harness.allow('n1 (supervisor|controller) exit 78')
         advice = 'upgrade all nodes to 0.3.0 first, or stop all nodes'
         cluster = self.old_cluster(3)
         self.store(cluster)

@@ -51,6 +51,7 @@ class Reload(harness.Case):
             channel.connection.sleep(harness.PATIENCE)
 
     def test_the_amqp_port_opens_moves_and_closes(self):
+        harness.allow('n1 amqp (exit 69|watchdog)')
         node = self.start(config={'listen': {'amqp': None}})['n1']
         with socket.create_server((node.address, node.amqp_port)):
             node.configure({'listen': {'amqp': f'{node.address}:{node.amqp_port}'}})
@@ -67,6 +68,7 @@ class Reload(harness.Case):
             self.assertRaises(ConnectionRefusedError, socket.create_connection, (node.address, port))
 
     def test_a_port_that_is_in_use_leaves_several_processes_serving(self):
+        harness.allow('n1 amqp (exit 69|watchdog)')  # a process that waits for its port does not stop on request
         node = self.start(config={'processes': {'amqp': 8}})['n1']
         channel = node.pika().channel()
         with socket.create_server((node.address, node.amqp_port + 10)):

@@ -100,6 +100,7 @@ class Rescue(harness.Case):
         self.assertEqual(sorted(m['body'][0] for m in lost[0].consume('orders', 132)), ['x'] * 120 + ['y'] * 12)
 
     def test_bad_byte_in_a_single_nodes_metadata(self):
+        harness.allow('n1 metadata damaged')
         cluster = self.start(1)
         node = cluster['n1']
         places = [b'box-0', b'box-0', b'box-2', None]  # an entry, the checkpoint, the last entry, a file's head
@@ -118,6 +119,7 @@ class Rescue(harness.Case):
         cluster.cli('mailbox create precious --partitions 2')
         cluster.cli('publish precious kept --count 4')
         voter = cluster.controller()
+        harness.allow(f'{voter} metadata damaged')
         voter.kill()
         flip(voter.data / 'controller', b'precious')
         cluster.start()
@@ -127,6 +129,7 @@ class Rescue(harness.Case):
         self.assertEqual(len(cluster.consume('precious', 4)), 4)
 
     def test_bad_byte_in_the_spare_copy(self):
+        harness.allow('n1 metadata damaged')
         cluster = self.start(1)
         node = cluster['n1']
         node.cli('mailbox create precious')

@@ -69,6 +69,7 @@ class SharedOnDisk(harness.Case):
         until(lambda: stored(node, fan_out(node)) == 1, 'a shared body')
 
     def test_replicas_repair_a_damaged_body(self):
+        harness.allow('n3 .*/0 (damaged|erased)')
         cluster = self.start(3, config={'limits': {'segment': '4MiB'}})
         node = cluster['n3']
         declare(node)

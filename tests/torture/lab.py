@@ -141,6 +141,7 @@ class Node(harness.Node):
             pass
 
     def fill_disk(self, leave=0):
+        harness.allow(f'{self} supervisor exit .*', f'{self} .* erased')  # a follower may make room in this way
         stat = os.statvfs(self.disk)
         free = stat.f_bavail * stat.f_frsize - leave
         try:

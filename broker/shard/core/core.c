@@ -34,6 +34,13 @@ static const char *shard_name(const struct hosted_partition *h, char out[NAME_BY
     return out;
 }
 
+#define DAMAGED_HERE "%s: the replica on this node is damaged"
+
+void shard_report_erased(struct hosted_partition *h, const char *why) {
+    char name[NAME_BYTES_MAX + 16];
+    shard_say(h->shard, LOG_WARN, "%s: the replica on this node is erased: %s", shard_name(h, name), why);
+}
+
 /* index 0: the checkpoint. */
 static void on_too_old(void *host, struct partition *p, uint64_t index, uint32_t level) {
     struct shard *s = host;
@@ -212,10 +219,14 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
             controllers_report(h, CONTROL_PROMISE_LOST, replica_damage(h->partition->replica), 0);
         break;
     case REPLICA_EMPTY:
-        shard_event(h->shard, LOG_WARN, EVENT_NONE, shard_name(h, name),
-                    "%s: the replica on this node deletes its outdated messages, to make room for those that it "
-                    "has missed",
-                    name);
+        shard_report_erased(h, "it deletes its outdated messages, to make room for those that it has missed");
+        break;
+    case REPLICA_MARK_DAMAGED:
+        if (e->damage.everything)
+            shard_report_erased(h, "it needs a new copy from the leader");
+        else
+            shard_say(h->shard, LOG_WARN, DAMAGED_HERE " from log entry %" PRIu64 " on", shard_name(h, name),
+                      e->damage.from);
         break;
     case REPLICA_REPORT_MENDED:
         controllers_report(h, CONTROL_MENDED, h->record.epoch, 0);
@@ -377,8 +388,7 @@ void shard_open_partition(struct hosted_partition *h, bool only_copy) {
                                                   .user = h});
     if (!h->partition) {
         shard_event(s, LOG_ERROR, EVENT_DAMAGE, shard_name(h, name),
-                    "%s: cannot read its checkpoint; the replica on this node is out of service until it is "
-                    "rebuilt",
+                    DAMAGED_HERE ": cannot read its checkpoint; it is out of service until it is rebuilt",
                     name);
         shard_working_on(s, 0);
         return;
@@ -392,7 +402,7 @@ void shard_open_partition(struct hosted_partition *h, bool only_copy) {
         shard_event(s, LOG_ERROR, EVENT_DAMAGE, shard_name(h, name),
                     only_copy
                         ? "%s: the only replica is damaged; 'mailbox recover' continues with what can be read"
-                        : "%s: the replica on this node is damaged; repairing it from the others",
+                        : DAMAGED_HERE "; repairing it from the others",
                     name);
     windows_attach(h);
     shard_work_weigh(h);

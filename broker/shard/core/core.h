@@ -337,6 +337,8 @@ void shard_touch(struct hosted_partition *h);
 void shard_forget(struct hosted_partition *h);
 void shard_activate(struct hosted_partition *h); /* see shard.active */
 void shard_not_leading(struct hosted_partition *h);
+/* For every replica that is emptied, unless the cluster has deleted or moved it. */
+void shard_report_erased(struct hosted_partition *h, const char *why);
 const struct partition_host *shard_partition_host(void);
 void shard_event(struct shard *s, enum log_level level, enum event_kind event, const char *subject,
                  const char *format, ...) __attribute__((format(printf, 5, 6)));

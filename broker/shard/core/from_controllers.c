@@ -303,10 +303,12 @@ static void meet_promotion(struct hosted_partition *h, const struct replica_reco
     bool chosen = record->leader == h->shard->self;
     if (record->version <= h->record.version || replica_last_epoch(r) >= record->promoted_epoch)
         return;
-    if (chosen && replica_damaged(r) && record->promoted_epoch > h->record.promoted_epoch)
+    if (chosen && replica_damaged(r) && record->promoted_epoch > h->record.promoted_epoch) {
         close_partition(h);
-    else if (!chosen && replica_last_index(r))
+    } else if (!chosen && replica_last_index(r)) {
+        shard_report_erased(h, "a promotion has chosen another copy");
         drop(h, record->promoted_epoch);
+    }
     if (!h->partition)
         shard_open_partition(h, chosen);
 }

@@ -1,0 +1,156 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The harness notices real faults. If a node words a log line in another way, these tests fail."""
+import os
+import signal
+import socket
+import sys
+import unittest
+
+import harness
+import mishaps
+
+
+def files_with(folder, text):
+    for path in folder.rglob('*'):
+        if path.is_file() and text in (content := path.read_bytes()):
+            yield path, content
+
+
+def spoil(folder, text):
+    for path, content in files_with(folder, text):
+        path.write_bytes(content.replace(text, text.upper()))
+
+
+class Signs(harness.Case):
+    def expect(self, *names):
+        """Waits for these mishaps. Any other fails the test."""
+        found = []
+
+        def all_seen():
+            found.extend(harness.witness.take())
+            return {mishap.name for mishap in found} >= set(names)
+        harness.allow(*names)
+        self.addCleanup(harness.witness.note, found)
+        harness.until(all_seen, names)
+
+    def test_deaths_of_processes(self):
+        node = self.start(config={'log': {'format': 'json'}})['n1']
+        node.kill('gateway')
+        node.signal(signal.SIGSYS, 'shard')
+        self.expect('n1 shard/0 SIGSYS')
+        node.signal(signal.SIGABRT, 'supervisor')
+        self.expect('n1 supervisor SIGABRT')
+
+    def test_fatal_exits(self):
+        node = self.start()['n1']
+        node.signal(signal.SIGSTOP, 'supervisor')
+        node.kill('gateway')
+        with socket.create_server((node.address, node.client_port)):
+            node.signal(signal.SIGCONT, 'supervisor')
+            self.expect('n1 gateway exit 69', 'n1 supervisor exit 1')
+
+    def test_the_watchdog(self):
+        node = self.start(config={'failure': {'watchdog': '6s'}})['n1']
+        node.signal(signal.SIGSTOP, 'gateway')
+        self.expect('n1 gateway watchdog')
+
+    def test_a_quarantine(self):
+        cluster = self.start(start=False)
+        cluster['n1'].env = {'MAILROOM_FAULT': 'publish:q'}
+        cluster.start()
+        cluster.cli('mailbox create q')
+        cluster.background('publish q x')
+        self.expect('n1 shard/0 SIGABRT', 'n1 q/0 quarantined')
+
+    def spoil_a_message(self, count):
+        cluster = self.start(count, {'limits': {'segment': '256KiB'}})
+        node = cluster['n1']
+        cluster.cli('mailbox create precious')
+        for other in cluster.nodes[2:]:
+            other.stop()  # so that every receipt needs n1
+        cluster.cli('publish precious fragile')
+        first = harness.until(lambda: [path for path, _ in files_with(node.data, b'fragile')], 'the segment')
+        cluster.cli('mailbox create later')
+
+        def behind_a_checkpoint():
+            cluster.cli('bench both later --size 10000 --count 100')
+            return not any(path.exists() for path in first)
+        harness.until(behind_a_checkpoint, 'the reclaiming of the first segment')
+        cluster.kill()
+        spoil(node.data, b'fragile')
+        for up in cluster.nodes[::2]:  # of these, only n1 has the message, so n1 must read it
+            up.start(wait=False)
+        cluster.background('consume precious --no-ack')
+        return node
+
+    def expect_damaged_metadata(self, node):
+        node.kill()
+        spoil(node.data / 'controller', b'precious')
+        node.start(wait=False)
+        self.expect('n1 metadata damaged')
+
+    def test_damage_to_the_only_copies(self):
+        node = self.spoil_a_message(1)
+        self.expect('n1 precious/0 damaged')
+        self.expect_damaged_metadata(node)
+
+    def test_damage_beside_other_copies(self):
+        harness.allow('n1 precious/0 damaged')
+        node = self.spoil_a_message(3)
+        self.expect('n1 precious/0 erased')
+        self.expect_damaged_metadata(node)
+
+    def test_crashes_of_programs(self):
+        cluster = self.start(0, start=False)
+        for script, name in (('kill -SEGV $$', 'SIGSEGV'), ('sh -c "kill -BUS \\$$" | cat', 'SIGBUS'),
+                             ('exec 2>&-; sh -c "kill -ILL \\$$"; exit', 'SIGILL')):
+            harness.run(['sh', '-c', script], check=False, cwd=cluster.folder)
+            self.expect(f'program {name}')
+        cluster.spawn(['sh', '-c', 'kill -ABRT $$'])  # nobody waits for this one
+        self.expect('program SIGABRT')
+
+
+class Verdicts(unittest.TestCase):
+    def test_only_the_tests_fail_that_have_not_allowed_their_crash(self):
+        class Inner(harness.Case):
+            shared = dict(count=1)
+
+            def crash(self, cluster):
+                with cluster['n1'].pika() as connection, self.assertRaises(Exception):
+                    cluster['n1'].signal(signal.SIGABRT, 'amqp')
+                    connection.sleep(harness.PATIENCE)
+
+            def test_1_allowed(self):
+                harness.allow('n1 amqp SIGABRT')
+                self.crash(self.cluster)
+
+            def test_2_allowed_only_before(self):
+                self.crash(self.cluster)
+
+            def test_3_innocent(self):
+                self.cluster.restart()
+
+            def test_4_another_is_allowed(self):
+                harness.allow('n1 amqp', 'n1 amqp SIGSEGV')
+                self.crash(self.start())
+
+        result = unittest.defaultTestLoader.loadTestsFromTestCase(Inner).run(unittest.TestResult())
+        self.assertEqual(result.errors, [])
+        self.assertEqual([test.name for test, _ in result.failures], ['2_allowed_only_before', '4_another_is_allowed'])
+        for _, text in result.failures:
+            self.assertIn('does not allow "n1 amqp SIGABRT"', text)
+
+    def test_the_folder_of_a_test_in_c(self):
+        with harness.Cluster(1) as cluster:
+            node = cluster['n1']
+            node.signal(signal.SIGABRT, 'shard')
+            harness.until(harness.witness.take, 'the crash')
+            os.link(node.log_file, cluster.folder / 'n1.log')
+            (cluster.folder / 'programs.errors').touch()
+            judge = [sys.executable, mishaps.__file__, cluster.folder]
+            self.assertRaisesRegex(harness.Failed, 'n1 shard/0 SIGABRT', harness.run, judge)
+            harness.run([*judge, 'n1 shard/0 SIGABRT'])
+
+
+if __name__ == '__main__':
+    harness.main()
