@@ -102,8 +102,6 @@ uint32_t prefetch_credit(const struct subscriber *k) {
     uint32_t credit = ch->prefetch, shared = prefetch_shared(ch);
     if (k->gets)
         return MR_CREDIT_NONE;
-    if (k->readable && !k->reads && !connection_may_deliver(ch->all->connection, USE_UNACKED, k->unacked))
-        return MIN(k->unacked, k->credit); /* further messages go to other consumers */
     bool ahead = k->reads && connection_fetches_ahead(ch->all->connection);
     if (!credit || k->no_ack || ahead) /* grows in steps, so that it does not change with each message */
         credit = (k->unacked / k->window + 2) * k->window;
@@ -112,6 +110,8 @@ uint32_t prefetch_credit(const struct subscriber *k) {
         if (credit > k->unacked + left)
             credit = k->unacked + left;
     }
+    if (k->readable && !k->reads && !connection_may_deliver(ch->all->connection, USE_UNACKED, k->unacked))
+        credit = MIN(credit, k->unacked); /* further messages go to other consumers */
     return credit == 0 ? MR_CREDIT_NONE : MIN(credit, MR_CREDIT_MAX);
 }
 
