@@ -128,8 +128,7 @@ static void check_jobs(const struct drawn *d, const struct outcome *o, const cha
     cr_expect(!o->stranded, "%s strands %u jobs: %s", mode, o->stranded, text);
     cr_expect(!o->repeated, "%s repeats %u jobs: %s", mode, o->repeated, text);
     cr_expect(!o->lost || may_lose_jobs(d), "%s loses jobs: %s", mode, text);
-    cr_expect(!o->wrongly_to_hung, "%s gives hung workers %u retries: %s", mode, o->wrongly_to_hung,
-              text);
+    cr_expect(!o->wrongly_to_hung, "%s gives hung workers %u retries: %s", mode, o->wrongly_to_hung, text);
 }
 
 /* Returns a difference in waits, in seconds, that is small beside a job and a few round trips. */

@@ -55,9 +55,9 @@ struct pool {
 struct outcome {
     double wait; /* seconds from the publish to the start of the work: the mean of the jobs that were done */
     double work; /* likewise, from the start of the work to its end */
-    unsigned lost;     /* jobs that were rejected, or have used up their attempts */
-    unsigned stranded; /* jobs that were still in the mailbox long after the last publish */
-    unsigned repeated; /* jobs that were done more than once */
+    unsigned lost;            /* jobs that were rejected, or have used up their attempts */
+    unsigned stranded;        /* jobs that were still in the mailbox long after the last publish */
+    unsigned repeated;        /* jobs that were done more than once */
     unsigned wrongly_to_hung; /* retries for a worker whose lease the same leader has seen run out */
     unsigned shares[WORKERS_MAX];
     struct work {
