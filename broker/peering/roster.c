@@ -68,6 +68,7 @@ void roster_add_consumer(struct roster_page *page, uint64_t place, const Mr__Con
     if (!takes_part(page, place, &consumer->base))
         return;
     page->consumers[page->parts] = *consumer;
+    page->consumers[page->parts].queue = xstrdup(consumer->queue);
     c->consumer_list[c->n_consumer_list++] = &page->consumers[page->parts++];
 }
 
@@ -79,6 +80,8 @@ void roster_answer(const struct roster *roster, void *ctx, struct link *link, co
         SEND(link, response, .request = m->request, .what_case = MR__RESPONSE__WHAT_CONNECTIONS,
              .connections = NEW(connections, .items = page->list, .n_items = page->count, .next = page->next,
                                 .next_part = page->next_part));
+        for (size_t i = 0; i < page->parts; i++)
+            free(page->consumers[i].queue);
         free(page);
     } else {
         bool closes =

@@ -32,6 +32,7 @@ Mr__Connection *roster_add(struct roster_page *page, const Mr__Connection *conne
  * rising place. A part keeps its place, so a list has it once, however others come and go between pages. */
 bool roster_wants_part(const struct roster_page *page, uint64_t place);
 void roster_add_channel(struct roster_page *page, uint64_t place, const Mr__ConnectionChannel *channel);
+/* The page keeps its own copy of the queue's name. */
 void roster_add_consumer(struct roster_page *page, uint64_t place, const Mr__ConnectionConsumer *consumer);
 
 void roster_answer(const struct roster *roster, void *ctx, struct link *link, const Mr__Request *m);

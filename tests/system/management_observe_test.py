@@ -102,6 +102,14 @@ class Observed(harness.Case):
         self.assertEqual(len({channel['name'] for channel in self.get('channels')}), 11)
         until(lambda: self.get('overview')['object_totals']['channels'] == 11, 'the total')
 
+    def test_each_amqp10_consumer_is_listed_with_its_own_queue(self):
+        self.do('mailbox create left', 'mailbox create right')
+        connection = self.cluster['n1'].proton()
+        self.addCleanup(connection.close)
+        links = [connection.create_receiver(queue, name=queue) for queue in ('left', 'right')]
+        listed = {k['consumer_tag']: k['queue']['name'] for k in self.get('consumers')}
+        self.assertEqual([listed.get(link.name) for link in links], ['left', 'right'])
+
     def test_single_active_consumer(self):
         def activity():
             return {k['consumer_tag']: (k['active'], k['activity_status']) for k in self.get('consumers')}
