@@ -377,7 +377,9 @@ static int check_handover(const char *file, int fd) {
     struct config next = {0};
     struct err_detail d = {0};
     struct keys keys;
-    if (prepare(file, fd, &h, &next, &keys, &d) != ERR_OK) {
+    enum err e = prepare(file, fd, &h, &next, &keys, &d);
+    config_free(&next);
+    if (e != ERR_OK) {
         handover_refuse(fd, d.text);
         return EXIT_REFUSED;
     }
