@@ -31,6 +31,10 @@ class Hosts(harness.Case):
         super().setUp()
         self.node = self.start(config=SMALL)['n1']
 
+    def limit(self, memory):
+        self.node.configure({'limits': {'memory': memory}})
+        self.node.cli('node reload n1')
+
     def connect(self, vhost, *methods):
         connection = lean.Connection((self.node.address, self.node.amqp_port), vhost=vhost)
         self.addCleanup(connection.drop)

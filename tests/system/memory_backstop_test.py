@@ -11,10 +11,6 @@ from small_hosts import LARGE, MIB, Hosts, in_background
 
 
 class Closes(Hosts):
-    def limit(self, memory):
-        self.node.configure({'limits': {'memory': memory}})
-        self.node.cli('node reload n1')
-
     def test_above_the_limit_the_largest_host_loses_its_largest_connections(self):
         self.limit('1GiB')
         small = self.store('a', 'q', 1, 10)

@@ -48,10 +48,11 @@ class Room(Hosts):
         self.expect_service('a')
 
     def test_consumers_that_do_not_read_stop_no_large_message_that_fits(self):
-        frozen = self.freeze_consumers(8)
-        until(lambda: self.node.metric('mailroom_memory_counted_bytes', role='amqp') > 7 * LARGE, 'unread messages')
+        self.limit('192MiB')
+        frozen = self.freeze_consumers(18)
+        until(lambda: self.node.metric('mailroom_memory_counted_bytes', role='amqp') > 17 * LARGE, 'unread messages')
         self.expect_service('a')
-        self.assertEqual([len(connection.reply().body) for connection in frozen], [LARGE] * 8)
+        self.assertEqual([len(connection.reply().body) for connection in frozen], [LARGE] * 18)
 
     def test_each_worker_gets_a_job_although_the_prefetched_ones_do_not_fit(self):
         count, workers = 22, []
