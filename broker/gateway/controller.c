@@ -287,7 +287,9 @@ static void apply_node(struct gateway *g, const Mr__MapNode *in) {
         return;
     for (size_t i = 0; i < in->n_shards; i++) {
         const Mr__MemberAddress *a = in->shards[i];
-        map_shard_put(&g->map, a->member, *a->node ? a->node : in->name, a->index, a->address, a->alive);
+        struct map_shard *s =
+            map_shard_put(&g->map, a->member, *a->node ? a->node : in->name, a->index, a->address, a->alive);
+        s->reached_elsewhere = a->reached_elsewhere;
     }
 }
 

@@ -62,7 +62,7 @@ enum {
 #define GATEWAY_RETRY_US        (200 * USEC_MS) /* retry Attach and settlements */
 #define GATEWAY_SCAN_US         (1 * USEC_S)    /* look for silent sessions and connections */
 #define GATEWAY_UNREACHABLE_US  (500 * USEC_MS) /* if a leader is unreachable for longer, redirect clients */
-#define GATEWAY_REDIRECT_US     (5 * USEC_S)    /* how often to redirect clients, at most */
+#define GATEWAY_REDIRECT_US     (5 * USEC_S)    /* the longest pause between two redirects */
 #define GATEWAY_STOP_US         (800 * USEC_MS) /* for clients to leave after GOAWAY; a node stops within 2 s */
 #define SESSION_MAP_WAIT_US     (2 * USEC_S)    /* how long a HELLO waits for the first map */
 #define SESSION_CONFIRM_US      (1 * USEC_S)    /* how long a frame waits until the map is confirmed */
@@ -123,6 +123,7 @@ struct session {
     struct link *link;
     uint64_t number; /* never reused */
     bool greeted;
+    bool sent_away; /* by sessions_goaway */
     enum { VISIT_NONE, VISIT_CURRENT, VISIT_OUTDATED, VISIT_ENDING } visit; /* site.h */
     bool held;        /* its large frame waits for memory */
     bool owes_answer; /* to a ping; its consumers get nothing meanwhile */
@@ -185,6 +186,7 @@ struct shard_link {
     struct dialer *dialer;
     struct link *link; /* NULL: no WELCOME yet */
     usec_t down_since; /* since when `link` is NULL */
+    usec_t runs_since; /* since when any node reaches the shard; USEC_NEVER: none does */
     unsigned silences; /* links in a row that have ended by silence, all but the first after a short time */
     uint64_t member;
     uint32_t generation;
@@ -321,6 +323,7 @@ struct gateway {
     usec_t next_retry, next_scan;
     usec_t next_redirect; /* earliest time to send clients to other nodes again */
     bool cut_off; /* from a leading shard, at the last scan */
+    usec_t cut_off_since;
     bool stopping;
     bool stopped;
 };

@@ -353,6 +353,9 @@ void sessions_goaway(struct gateway *g, const char *why) {
     Mr__Goaway m = MR__GOAWAY__INIT;
     m.text = (char *)(uintptr_t)why;
     HASH_ITER(hh, g->sessions, s, tmp) {
+        if (s->sent_away)
+            continue; /* the client would skip an address for each further GOAWAY */
+        s->sent_away = true;
         if (s->greeted)
             frame_send_goaway(s->link, &m, NULL, 0);
         else

@@ -12,6 +12,7 @@
 
 #include "base/counters.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 #include "testing/mutation.h"
@@ -206,10 +207,10 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
 }
 
 /* Other gateways may reach the shard. Clients connect to them, or to this one again if they have no choice. */
-static void redirect_clients(const struct shard_link *l) {
+static void redirect_clients(const struct shard_link *l, usec_t pause) {
     struct gateway *g = l->gateway;
     char why[ERR_DETAIL_BYTES];
-    g->next_redirect = loop_now(g->loop) + GATEWAY_REDIRECT_US;
+    g->next_redirect = loop_now(g->loop) + pause;
     snprintf(why, sizeof why, "this node cannot reach node %s, shard/%u", l->node, l->index);
     log_warn("%s: sending clients to other nodes", why);
     sessions_goaway(g, why);
@@ -229,7 +230,7 @@ static void count_silence(struct shard_link *l, const struct link_end *end) {
               "connections to node %s fall silent again and again: large packets may be lost; check the MTU",
               l->node);
     if (may_redirect(g))
-        redirect_clients(l);
+        redirect_clients(l, GATEWAY_REDIRECT_US);
 }
 
 static void on_down(void *ctx, struct dialer *dialer, const struct link_end *end, bool was_up) {
@@ -319,6 +320,10 @@ static void remove_link(struct gateway *g, struct shard_link *l) {
     free(l);
 }
 
+static bool runs(const struct map_shard *s) {
+    return s->alive || (s->reached_elsewhere && !MUTATED(own_view_trusted));
+}
+
 void shards_follow_map(struct gateway *g) {
     struct shard_link *l, *tmp;
     char url[MAP_ADDRESS_BYTES + 8];
@@ -328,7 +333,8 @@ void shards_follow_map(struct gateway *g) {
         l = find_or_add_shard(g, s->node, s->index);
         snprintf(url, sizeof url, "tcp://%s", s->address);
         connect_to(l, url);
-        if (s->alive && !l->link && l->dialer)
+        l->runs_since = runs(s) ? MIN(l->runs_since, loop_now(g->loop)) : USEC_NEVER;
+        if (runs(s) && !l->link && l->dialer)
             dialer_hurry(l->dialer); /* it is alive again: do not wait for the back-off */
     }
     DL_FOREACH_SAFE(g->shards, l, tmp) {
@@ -342,8 +348,8 @@ void shards_follow_map(struct gateway *g) {
     }
 }
 
-/* A shard that the map names as a leader, but that is unreachable from this node. No other gateway would reach
- * a shard that the cluster knows to be dead. */
+/* A shard that the map names as a leader, but that is unreachable from this node. Clients gain nothing by moving
+ * if no node reaches the shard, or if it has just returned and is being dialled. */
 static const struct shard_link *unreachable_leader(const struct gateway *g, usec_t now) {
     const struct shard_link *down = g->shards;
     while (down && down->link)
@@ -352,8 +358,8 @@ static const struct shard_link *unreachable_leader(const struct gateway *g, usec
         if (p->leader == 0 || p->led)
             continue;
         const struct map_shard *s = map_find_shard(&g->map, p->leader);
-        const struct shard_link *l = s && s->alive ? find_shard(g, s->node, s->index) : NULL;
-        if (l && !l->link && now - l->down_since > GATEWAY_UNREACHABLE_US)
+        const struct shard_link *l = s && runs(s) ? find_shard(g, s->node, s->index) : NULL;
+        if (l && !l->link && now - MAX(l->down_since, l->runs_since) > GATEWAY_UNREACHABLE_US)
             return l;
     }
     return NULL;
@@ -375,12 +381,15 @@ static const struct shard_link *unreachable_successor(const struct gateway *g, u
 
 void shards_scan(struct gateway *g) {
     usec_t now = loop_now(g->loop) - loop_late(g->loop);
-    const struct shard_link *unreachable = unreachable_leader(g, now);
-    if (!unreachable)
-        unreachable = unreachable_successor(g, now);
+    const struct shard_link *leader = unreachable_leader(g, now);
+    const struct shard_link *unreachable = leader ? leader : unreachable_successor(g, now);
+    if (!g->cut_off)
+        g->cut_off_since = now;
     g->cut_off = unreachable != NULL;
+    /* The first pauses are short, because the other end of a broken path sends its clients here. */
+    usec_t pause = leader ? MIN(now - g->cut_off_since, GATEWAY_REDIRECT_US) : GATEWAY_REDIRECT_US;
     if (unreachable && may_redirect(g))
-        redirect_clients(unreachable);
+        redirect_clients(unreachable, pause);
 }
 
 void shards_close(struct gateway *g) {

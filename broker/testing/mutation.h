@@ -51,6 +51,7 @@
     X(set_back_ignored, "a disk that was set back counts")                                                   \
     X(long_lease_not_waited, "a seal does not wait for an extended lease")                                   \
     X(stuck_not_reported, "a leader without progress does not report it")                                    \
+    X(own_view_trusted, "a gateway takes a leader for dead that other nodes reach: its clients stand still")  \
     X(memory_not_limited, "shards ignore limits.memory")                                                     \
     X(lease_not_waited, "a new leader waits until the old one's lease has ended: two consumers have the same message") \
     X(lease_unconfirmed, "a leader delivers only while a majority confirms it: an isolated leader continues to deliver") \

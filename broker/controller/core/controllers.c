@@ -279,6 +279,7 @@ Mr__Heartbeat *heartbeat_new(struct controller *c) {
     m->no_lease_after = c->no_lease_after;
     m->initial = (uint32_t)c->config->initial_count;
     pings_vouch(c, m);
+    reach_add_missed(c, m);
     fence_add(c, m);
     promotion_add(c, m);
     c->calls->processes(c->host, m);

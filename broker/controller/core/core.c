@@ -222,6 +222,7 @@ void controller_on_timer(struct controller *c) {
     node_events_tick(c);
     warnings_tick(c);
     readiness_tick(c);
+    reach_tick(c);
     rlogs_reclaim(&c->logs);
     detector_plan_tick(c->detector, controller_beat_interval(c));
 }

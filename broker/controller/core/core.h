@@ -26,6 +26,7 @@
 #include "config/key_texts.h"
 #include "controller/core/pings.h"
 #include "controller/core/promotion.h"
+#include "controller/core/reach.h"
 #include "controller/core/readiness.h"
 #include "controller/core/safe_point.h"
 #include "controller/core/sites.h"
@@ -144,6 +145,7 @@ struct shard_peer {
     member_t member; /* from the metadata; for own shards, from WELCOME */
     uint32_t level;  /* release level of the latest link; 0: never connected */
     struct shard_pings pings;
+    bool reached_elsewhere;                /* this node misses the shard, but another does not (reach.h) */
     char url[320];                         /* where to dial it; "": do not dial */
     char numeric_address[LINK_PEER_BYTES]; /* of the latest link; "": the same as in url */
     struct outbox seals;                   /* sent at the end of the turn */

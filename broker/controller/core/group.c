@@ -447,6 +447,8 @@ void group_detected(struct controller *c) {
         c->map_changed |= d->is_node || d->index != DETECTOR_CONTROLLER;
         if (!d->is_node && d->index != DETECTOR_CONTROLLER && d->to == DETECTOR_UP)
             c->members_changed = true; /* own shards can dial it again at once */
+        if (!d->is_node && d->index != DETECTOR_CONTROLLER && !detector_usable(d->to))
+            c->beat_wanted = true; /* or other nodes would send their clients here for that shard (reach.h) */
         node_events_detected(c, d);
         if (d->is_node && d->to == DETECTOR_UP)
             controller_say(c, LOG_DEBUG, "node %s: %s -> %s", n ? n->info.name : "?",

@@ -170,6 +170,7 @@ Mr__MemberAddress *shards_member_address(struct controller *c, const struct meta
         snprintf(address, ADDRESS_BYTES, "%s", s && s->link.link ? link_peer(s->link.link) : "");
     return PART(c, member_address, .member = n->info.shards[index], .node = (char *)n->info.name,
                 .index = index, .address = address, .distant = sites_distant(c, n),
+                .reached_elsewhere = s && s->reached_elsewhere,
                 .alive = detector_usable(detector_process(c->detector, n->id, (int)index)));
 }
 

@@ -121,8 +121,8 @@ void map_node_put(struct map *m, const char *name, const char *state, const char
     }
 }
 
-void map_shard_put(struct map *m, uint64_t member, const char *node, uint32_t index, const char *address,
-                   bool alive) {
+struct map_shard *map_shard_put(struct map *m, uint64_t member, const char *node, uint32_t index,
+                                const char *address, bool alive) {
     struct map_shard *s, *tmp;
     if (member == 0)
         return;
@@ -145,6 +145,7 @@ void map_shard_put(struct map *m, uint64_t member, const char *node, uint32_t in
         for (struct map_mailbox *box = m->by_id; box; box = box->hh_id.next)
             map_loads_change(m, box);
     s->alive = alive;
+    return s;
 }
 
 /* ---- partitions ---- */

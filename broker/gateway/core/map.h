@@ -86,7 +86,8 @@ struct map_shard {
     char node[CONFIG_NAME_BYTES_MAX + 1];
     uint32_t index;
     char address[MAP_ADDRESS_BYTES]; /* for other nodes */
-    bool alive;
+    bool alive;             /* as this node sees it */
+    bool reached_elsewhere; /* not alive for this node, but for another one */
     UT_hash_handle hh;
 };
 
@@ -145,8 +146,8 @@ void map_end(struct map *m, void (*removed)(void *ctx, struct map_mailbox *box),
 void map_node_put(struct map *m, const char *name, const char *state, const char *client_address,
                   bool stands_by);
 /* Adds or updates a shard. Removes a member that had the same node and index before. */
-void map_shard_put(struct map *m, uint64_t member, const char *node, uint32_t index, const char *address,
-                   bool alive);
+struct map_shard *map_shard_put(struct map *m, uint64_t member, const char *node, uint32_t index,
+                                const char *address, bool alive);
 /* Adds or updates a mailbox; its partitions and subscriptions follow. NULL: invalid name or number of
  * partitions; nothing has changed. */
 struct map_mailbox *map_mailbox_put(struct map *m, uint64_t id, const char *name,
