@@ -186,6 +186,8 @@ struct shard_link {
     struct dialer *dialer;
     struct link *link; /* NULL: no WELCOME yet */
     usec_t down_since; /* since when `link` is NULL */
+    usec_t up_since;   /* of the latest WELCOME */
+    uint64_t instance; /* of the process that sent that WELCOME */
     usec_t runs_since; /* since when any node reaches the shard; USEC_NEVER: none does */
     unsigned silences; /* links in a row that have ended by silence, all but the first after a short time */
     uint64_t member;

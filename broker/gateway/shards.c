@@ -120,6 +120,10 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
         mark_down(other);
         link_close(old, ERR_CLOSED, TEXT_NEWER_LINK);
     }
+    if (l->instance != m->identity->instance)
+        l->silences = 0; /* the process has ended the previous link, not the path */
+    l->instance = m->identity->instance;
+    l->up_since = loop_now(g->loop);
     l->link = link;
     l->member = m->identity->member;
     l->owner = gateway_next_number(g);
@@ -220,10 +224,19 @@ static bool may_redirect(const struct gateway *g) {
     return !g->stopping && !g->site.refusal[0] && g->sessions && loop_now(g->loop) >= g->next_redirect;
 }
 
+/* If only this end's bytes are lost, the shard notices the silence, and closes the link without a reason. */
+static bool may_be_silence(const struct shard_link *l, const struct link_end *end) {
+    const struct gateway *g = l->gateway;
+    if (end->cause != LINK_END_PEER)
+        return end->cause == LINK_END_TIMEOUT;
+    bool remote = strcmp(l->node, g->config->node) != 0;
+    return remote && loop_now(g->loop) - l->up_since >= link_silent_for(g->config->timeout);
+}
+
 static void count_silence(struct shard_link *l, const struct link_end *end) {
     struct gateway *g = l->gateway;
     bool soon = loop_now(g->loop) - l->down_since < 3 * link_silent_for(g->config->timeout);
-    l->silences = end->cause != LINK_END_TIMEOUT ? 0 : soon ? l->silences + 1 : 1;
+    l->silences = !may_be_silence(l, end) ? 0 : soon ? l->silences + 1 : 1;
     if (l->silences < 2)
         return;
     log_event(LOG_WARN, EVENT_CONNECTION_FAILED, l->node,
