@@ -46,8 +46,8 @@ struct definitions_result {
     json_t *left_out; /* because of `keeps` or `keeps_declared` */
     struct price *price;
     const mr_mailbox_list *exported; /* the list from which an export was made */
-    mr_error error; /* of the request that failed, or else the first error in the document */
-    bool began;     /* false: the cluster is unchanged, also after an error */
+    mr_error error;                  /* of the request that failed, or else the first error in the document */
+    bool began;                      /* false: the cluster is unchanged, also after an error */
 };
 
 /* Both calls fill *result; free it in any case. After an error, the export is partial or NULL. */

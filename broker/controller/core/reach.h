@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Tells a broken path from a dead shard. The failure detector knows only this node's paths, and the leading
- * controller's paths may break too. So each heartbeat lists the shards of its site that the sender misses. If a
- * live node of the site does not list a shard that this node misses, the gateway can send its clients there.
+ * controller's paths may break too. So each heartbeat lists the shards of its site that the sender misses. If
+ * a live node of the site does not list a shard that this node misses, the gateway can send its clients
+ * there.
  *
- * Nodes below LEVEL_RESTRAINT send no list, but their leader's vouchers say the same (pings.h). If no live node
- * says anything, they are assumed to reach a silent shard, but not one whose port refuses.
+ * Nodes below LEVEL_RESTRAINT send no list, but their leader's vouchers say the same (pings.h). If no live
+ * node says anything, they are assumed to reach a silent shard, but not one whose port refuses.
  */
 #ifndef MAILROOM_CONTROLLER_REACH_H
 #define MAILROOM_CONTROLLER_REACH_H

@@ -29,7 +29,8 @@ static uint64_t cluster_id(mr_client *client) {
     if (id || mr_mailboxes(client, MR_TIMEOUT_DEFAULT, &list, NULL) != MR_OK)
         return id;
     for (size_t i = 0; i < list->count; i++)
-        if (mr_mailbox_show(client, list->mailboxes[i]->name, MR_TIMEOUT_DEFAULT, &info, NULL) != MR_ENOTFOUND)
+        if (mr_mailbox_show(client, list->mailboxes[i]->name, MR_TIMEOUT_DEFAULT, &info, NULL) !=
+            MR_ENOTFOUND)
             break;
     if (info)
         id = info->cluster_id;
