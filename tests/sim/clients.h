@@ -41,7 +41,8 @@ struct session { /* of one client */
 
 void session_start(struct session *c, struct sim *s, const struct session_calls *calls, void *owner);
 void session_tick(struct session *c);   /* connects if necessary, and checks that the gateway is alive */
-void session_choose(struct session *c); /* chooses a gateway for the next connection */
+void session_choose(struct session *c); /* the next connection goes to a random gateway */
+void session_advance(struct session *c); /* the same, to the next one in the list of all nodes */
 void session_close(struct session *c);  /* sends queued frames first */
 /* Breaks the connection. The gateway notices it only after this time; with USEC_NEVER, it is not told. */
 void session_break(struct session *c, usec_t notices);

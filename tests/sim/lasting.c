@@ -19,6 +19,7 @@ enum {
     PAUSE_US = 3000000,
     SILENT_NODE_PAUSE_US = 4000000,
     FORGOTTEN_PAUSE_US = 5000000,
+    MTU_PAUSE_US = 7000000, /* a hand-over, then two silent links until the gateway sends clients away */
     BACKUP = 1,
     HOLD_US = 21000000, /* the manual's 20 s, and a resting shard's pause */
     EPOCHS_MAX = 4,
@@ -102,6 +103,8 @@ static usec_t longest_pause(const struct lasting *l) {
         return 2 * FAR_TIMEOUT_US;
     if (l->failure == FORGOTTEN)
         return FORGOTTEN_PAUSE_US;
+    if (l->failure == LARGE_FRAMES_LOST)
+        return MTU_PAUSE_US;
     return l->silent == NO_NODE ? PAUSE_US : SILENT_NODE_PAUSE_US;
 }
 
@@ -182,42 +185,17 @@ static void on_poll(struct sim *s, struct event *e) {
 
 /* ---- clients ---- */
 
-static void stay_at(struct session *c, int node) {
-    int gateway = sim_gateway(c->sim, node)->id;
-    if (c->gateway != gateway)
-        session_break(c, 0);
-    c->gateway = gateway;
-    c->stays = true;
-}
-
-/* Nobody rescues a consumer from a silent failure. It moves by itself as the library does, or stays as an
- * AMQP client may, or dies with its node's host. */
-static void leave_in_place(struct sim *s, struct consumer *c) {
+/* A consumer at the silent node moves by itself as the library does, or stays as an AMQP client may, or dies
+ * with the node's host. */
+static void draw_fate(struct sim *s, struct consumer *c) {
     struct lasting *l = s->lasting;
-    int node = s->processes[c->session.gateway].node;
-    c->session.stays = node == l->well || sim_chance(&s->rng, 7000);
-    if (node != l->silent || !c->session.stays)
+    if (s->processes[c->session.gateway].node != l->silent || !sim_chance(&s->rng, 7000))
         return;
+    c->session.stays = true;
     l->stranded[l->stranded_count++] = c->id;
     if (l->failure == POWER_LOST && sim_chance(&s->rng, 5000)) {
         session_break(&c->session, USEC_NEVER);
         end_consumer(s, c, false);
-    }
-}
-
-static void place_clients(struct sim *s) {
-    const struct lasting *l = s->lasting;
-    bool in_place = is_silent(l->failure) || l->failure <= LEADER_CUT; /* no gateway has a bad path */
-    for (int i = 0; i < s->clients->publishers_count; i++) {
-        struct session *c = &s->clients->publishers[i].session;
-        int node = s->processes[c->gateway].node;
-        stay_at(c, in_place && node != l->silent ? node : l->well);
-    }
-    for (int i = 0; i < s->clients->consumers_count; i++) {
-        if (in_place)
-            leave_in_place(s, &s->clients->consumers[i]);
-        else
-            stay_at(&s->clients->consumers[i].session, l->well);
     }
 }
 
@@ -282,7 +260,8 @@ static void on_begin(struct sim *s, struct event *e) {
         backups_step(shard_find(&leader->shard->shard, 1), BACKUP, MR__HOLD_STEP__HOLD_BEGIN);
     if (is_silent(l->failure))
         fail_silently(s);
-    place_clients(s);
+    for (int i = 0; i < s->clients->consumers_count; i++)
+        draw_fate(s, &s->clients->consumers[i]);
     if (l->failure == LEADER_STALLS || l->failure == FOLLOWER_STALLS) {
         int node = l->failure == LEADER_STALLS ? l->leader : (l->well + 1) % s->nodes_count;
         sim_shard(s, node, 0)->stalled_until = sim_controller(s, node)->stalled_until = s->now + LASTS_US;

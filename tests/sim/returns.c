@@ -145,19 +145,6 @@ static struct process *leader_of(struct sim *s) {
     return checker_leader(s, id, check_log(s, id)->active_epoch);
 }
 
-static void move_session(struct session *c, int node) {
-    session_break(c, 0);
-    c->gateway = sim_gateway(c->sim, node)->id;
-    c->stays = true;
-}
-
-static void move_clients(struct sim *s, int node) {
-    for (int i = 0; i < s->clients->publishers_count; i++)
-        move_session(&s->clients->publishers[i].session, node);
-    for (int i = 0; i < s->clients->consumers_count; i++)
-        move_session(&s->clients->consumers[i].session, node);
-}
-
 static void publish(const struct story *t, uint64_t bytes) {
     struct sim *s = t->sim;
     uint64_t goal = s->committed_bytes + bytes;
@@ -234,7 +221,6 @@ static void narrow_return(struct story *t) {
     space_unlimit(s, t->node);
     stay_away(t, 60, 100);
     int leader = leader_of(s)->node;
-    move_clients(s, leader);
     uint64_t before = s->append_bytes;
     pass(t, USEC_S);
     uint64_t load = 2 * (s->append_bytes - before); /* for two followers */
@@ -290,7 +276,6 @@ static void leaderless_return(struct story *t) {
     node_lose(s, leader);
     for (int i = 0; i < s->shards_per_node; i++)
         mem_disk_wipe(sim_shard(s, leader, i)->disk);
-    move_clients(s, t->node);
     /* The majority needs the replica now, and its files grow by whole segments. */
     t->free_bytes_min = space_reserve(s) / 2 - SEGMENT_BYTES;
     t->excused_bytes += ATTEMPT_BYTES;
@@ -366,7 +351,6 @@ void returns_run(struct sim *s) {
     struct story t = {.sim = s, .node = (int)rng_below(&s->rng, (uint64_t)s->nodes_count)};
     t.free_bytes_min = space_reserve(s);
     set_up_clients(s);
-    move_clients(s, (t.node + 1) % s->nodes_count);
     publish(&t, HISTORY_BYTES);
     for (int node = 0; node < s->nodes_count; node++)
         space_limit(s, node,

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * A simulated client's connection to a gateway, like that of the client library: HELLO, then WELCOME. If the
- * gateway fails, sends GOAWAY or does not reply, the client connects to another one.
+ * gateway fails, sends GOAWAY or does not reply, the client tries the next one. It does not know which ones
+ * run.
  */
 #include <stdio.h>
 
@@ -11,16 +12,16 @@
 
 enum { CONNECT_US_MAX = 20000, PING_US = 500000, REPLY_US = 1000000 };
 
-/* A random gateway; the previous one if that is down. */
 void session_choose(struct session *c) {
     struct sim *s = c->sim;
-    if (c->stays && !s->faults_over)
-        return;
-    struct process *p = sim_gateway(s, (int)rng_below(&s->work, (uint64_t)s->gateways_count));
-    for (int i = 0; s->sites && !p->up && i < s->gateways_count; i++) /* whole sites are down */
-        p = sim_gateway(s, (p->node + 1) % s->gateways_count);
-    if (p->up)
-        c->gateway = p->id;
+    if (!c->stays || s->faults_over)
+        c->gateway = sim_gateway(s, (int)rng_below(&s->work, (uint64_t)s->gateways_count))->id;
+}
+
+void session_advance(struct session *c) {
+    struct sim *s = c->sim;
+    if (!c->stays || s->faults_over)
+        c->gateway = sim_gateway(s, (s->processes[c->gateway].node + 1) % s->gateways_count)->id;
 }
 
 static void disconnected(struct session *c) {
@@ -64,7 +65,7 @@ static void on_welcome(struct session *c, const struct frame *frame) {
         return;
     if (m->identity->generation < c->generation) {
         session_close(c);
-        session_choose(c);
+        session_advance(c);
         return;
     }
     c->generation = m->identity->generation;
@@ -80,7 +81,7 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
         on_welcome(c, frame);
     } else if (frame->type == FRAME_GOAWAY) {
         session_close(c);
-        session_choose(c);
+        session_advance(c);
     } else if (frame->type == FRAME_PING) {
         SEND(link, pong, .sent_at = frame_read_ping(link, frame)->sent_at);
     } else if (frame->type != FRAME_PONG && frame->type != FRAME_LOADS && c->open) {
@@ -96,7 +97,7 @@ static void on_closed(void *ctx, struct link *link, const struct link_end *end) 
     if (end->cause == LINK_END_PROTOCOL)
         sim_violation(c->sim, "live", "a gateway broke the protocol: %s", end->text);
     disconnected(c);
-    session_choose(c);
+    session_advance(c);
 }
 
 static const struct link_handlers handlers = {.opened = on_opened, .frame = on_frame, .closed = on_closed};
@@ -123,7 +124,7 @@ void session_tick(struct session *c) {
         frame_send_ping(c->link, &ping, NULL, 0);
     } else if (c->pinged > received_at && now - c->pinged > REPLY_US) {
         session_break(c, 0);
-        session_choose(c);
+        session_advance(c);
     }
 }
 

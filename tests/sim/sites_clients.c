@@ -284,7 +284,7 @@ static void move_on(struct site_client *c, const char *reason) {
     sim_trace(c->session.sim, "a client leaves %s: %s", c->session.sim->processes[c->session.gateway].name,
               reason);
     session_break(&c->session, 0);
-    session_choose(&c->session);
+    session_advance(&c->session);
 }
 
 static void on_frame(struct session *session, const struct frame *frame) {

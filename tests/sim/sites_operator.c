@@ -30,7 +30,7 @@ static void leave_gateway(struct call *c) {
     struct sim *s = c->session.sim;
     session_break(&c->session, 0);
     if (c->site == ANY_SITE)
-        session_choose(&c->session);
+        session_advance(&c->session);
     else
         c->session.gateway = sim_gateway(s, site_some_node(s, c->site))->id;
 }

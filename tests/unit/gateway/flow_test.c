@@ -227,7 +227,7 @@ static bool is_cut_off_from_second_shard(struct gateway *g, bool alive) {
     map_shard_put(&g->map, 12, "n2", 0, "127.0.0.1:1", alive);
     g->lease_until = USEC_NEVER;
     for (struct shard_link *l = g->shards; l; l = l->next)
-        l->down_since = 0;
+        l->down_since = l->runs_since = 0;
     shards_scan(g);
     return g->cut_off;
 }
@@ -239,6 +239,8 @@ STORY(flow, a_leader_that_is_known_to_be_dead_sends_no_clients_away, world_ready
           map_find_partition(&w->gateway->map, WORLD_P0)->leader == 12 && !shards_connected(w->gateway, 12));
     cr_expect_not(is_cut_off_from_second_shard(w->gateway, false));
     cr_expect(is_cut_off_from_second_shard(w->gateway, true));
+    map_shard_put(&w->gateway->map, 12, "n2", 0, "127.0.0.1:1", false)->reached_elsewhere = true;
+    cr_expect(is_cut_off_from_second_shard(w->gateway, false));
 }
 
 STORY(flow, a_late_order_to_drop_spares_a_new_copy, world_new()) {
