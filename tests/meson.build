@@ -1,7 +1,11 @@
 if get_option('b_sanitize').contains('thread')
   subdir('threads')
 else
-  dep_criterion = dependency('criterion', required: get_option('tests'))
+  # A test's own code runs once, so optimising it would take longer than it saves. At -Og, gcc does not know the
+  # ranges of numbers, and sees truncations where there are none. gold links twice as fast as the default linker.
+  dep_criterion = declare_dependency(dependencies: dependency('criterion', required: get_option('tests')),
+    compile_args: cc.get_supported_arguments('-Og', '-Wno-format-truncation'),
+    link_args: get_option('b_sanitize') == 'none' ? cc.get_supported_link_arguments('-fuse-ld=gold') : [])
 endif
 
 include_directions = find_program('include_directions')

@@ -33,6 +33,8 @@ NICE = '10'  # of the jobs that compute
 DEADLINE_S = 80 * 60
 EXIT_SKIPPED = 77
 REASON_LINES = 50
+SILENCE_S = 15  # after so long without a result, the running jobs are named
+NINJA_STEP = re.compile(r'^\[(\d+/\d+)\] .*\n?', re.M)
 # A skipped case, as criterion, unittest and our scripts print it.
 SKIP = re.compile(r'^(?:\[SKIP\] .*|.*\bskipped [\'"].*|skipped: .*)$', re.M)
 LEFT_OUT = 'left to --all'  # in the reason of a case that is skipped to save time
@@ -50,6 +52,15 @@ class Job:
     rank: int = 0  # within a lane, the highest starts first
     then: Callable[[], list[Job]] | None = None  # a build: the jobs that its success makes possible
     process: subprocess.Popen[bytes] | None = None
+
+    @property
+    def log(self) -> Path:
+        return LOGS / (re.sub(r'\W', '_', self.name) + '.log')
+
+    def progress(self) -> str:
+        """The name, and for a build the number of its finished steps."""
+        steps = NINJA_STEP.findall(self.log.read_text(errors='replace')) if self.then and self.process else []
+        return f'{self.name} ({steps[-1]})' if steps else self.name
 
     def signal(self, number: int) -> None:
         if self.process:
@@ -69,12 +80,11 @@ class Result:
 def environment_of(job: Job, home: str) -> dict[str, str]:
     """A test sees neither the user's home folder nor the user's cluster. Only installers keep their settings."""
     inherited = {k: v for k, v in os.environ.items() if not k.startswith(('MAILROOM', 'XDG_'))}
-    inherited |= {'TEST_CACHE': str(CACHE), **CCACHE}
+    inherited |= {'TEST_CACHE': str(CACHE), 'NINJA_STATUS': '[%f/%t] ', **CCACHE}
     if job.then:
         return {**inherited, **job.environment}
     return {'npm_config_userconfig': str(Path.home() / '.npmrc'), **inherited, 'HOME': home,
-            'PYTHONDONTWRITEBYTECODE': '1', 'CRITERION_VERBOSITY_LEVEL': '1', 'MALLOC_PERTURB_': '165',
-            **job.environment}
+            'PYTHONDONTWRITEBYTECODE': '1', 'CRITERION_VERBOSITY_LEVEL': '1', **job.environment}
 
 
 def ends_within(process: subprocess.Popen[bytes], seconds: float) -> bool:
@@ -97,8 +107,7 @@ def start(job: Job, home: str, output: BinaryIO) -> subprocess.Popen[bytes]:
 
 def run(job: Job, deadline: float) -> Result:
     started = time.monotonic()
-    log = LOGS / (re.sub(r'\W', '_', job.name) + '.log')
-    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as home, log.open('wb', buffering=0) as output:
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as home, job.log.open('wb', buffering=0) as output:
         job.process = start(job, home, output)
         in_time = ends_within(job.process, min(job.timeout_s, deadline - started))
         if not in_time:
@@ -109,7 +118,7 @@ def run(job: Job, deadline: float) -> Result:
         _, status, usage = os.wait4(job.process.pid, 0)
         code = job.process.returncode = os.waitstatus_to_exitcode(status) if in_time else 1
     state = {0: 'ok', EXIT_SKIPPED: 'skipped'}.get(code, 'FAILED')
-    return Result(job.name, state, log.read_text(errors='replace'), time.monotonic() - started,
+    return Result(job.name, state, NINJA_STEP.sub('', job.log.read_text(errors='replace')), time.monotonic() - started,
                   usage.ru_utime + usage.ru_stime)
 
 
@@ -118,6 +127,11 @@ def has_place(job: Job, running: list[Job]) -> bool:
     if job.alone or any(other.alone for other in running):
         return not running
     return sum(other.lane in (job.lane, 'computes') for other in running) < LANE_WIDTHS[job.lane]
+
+
+def report(started: float, state: str, text: str) -> None:
+    minutes, seconds = divmod(int(time.monotonic() - started), 60)
+    print(f'{minutes:2}:{seconds:02}  {state:8}{text}', flush=True)
 
 
 def run_all(waiting: list[Job]) -> list[Result]:
@@ -134,12 +148,14 @@ def run_all(waiting: list[Job]) -> list[Result]:
                     if has_place(job, list(running.values())):
                         waiting.remove(job)
                         running[threads.submit(run, job, started + DEADLINE_S)] = job
-                for future in wait(running, return_when=FIRST_COMPLETED).done:
+                done = wait(running, SILENCE_S, FIRST_COMPLETED).done
+                if not done:
+                    report(started, 'running', ', '.join(job.progress() for job in running.values()))
+                for future in done:
                     job, result = running.pop(future), future.result()
                     results.append(result)
-                    minutes, seconds = divmod(int(time.monotonic() - started), 60)
-                    print(f'{minutes:2}:{seconds:02}  {result.state:8}{job.name} '
-                          f'({result.seconds:.0f} s, CPU {result.cpu_seconds:.0f} s)', flush=True)
+                    report(started, result.state,
+                           f'{job.name} ({result.seconds:.0f} s, CPU {result.cpu_seconds:.0f} s)')
                     if job.then and result.state == 'ok':
                         waiting += job.then()
         finally:

@@ -14,11 +14,13 @@ from typing import Any
 from .jobs import CORES, ROOT, Job
 
 ALL = ['unit', 'sim', 'cluster', 'system', 'manual', 'torture', 'neighbours', 'lint', 'clang', 'asan', 'tsan', 'fuzz']
-DEFAULT = ['unit', 'short-sim', 'nodes', 'short-lint']
-SELECTIONS = {'--all': ALL, '--default': DEFAULT, '--quick': ['unit', 'short-sim', 'cluster:story']}
+DEFAULT = ['unit', 'short-sim', 'nodes']
+STRICT = '--strict'
+SELECTIONS = {'--all': [*ALL, STRICT], '--default': DEFAULT, '--quick': ['unit', 'short-sim', 'cluster:story']}
 # "nodes" has the tests of these suites, except the tests that take long, and the cases that need an earlier release.
 NODE_SUITES = ('cluster', 'system', 'manual')
-TAKE_LONG = ('system:installed', 'cluster:packages',  # these two compile or install
+USE_THE_BUILD = ('system:installed', 'cluster:packages')  # they compile or install
+TAKE_LONG = (*USE_THE_BUILD,
              'cluster:admin_port', 'cluster:changes', 'cluster:dashboard', 'cluster:dashboard_daily_work',
              'cluster:dashboard_settings_and_traffic', 'cluster:dispatch', 'cluster:durability',
              'cluster:garbage', 'cluster:identity', 'cluster:monitoring', 'cluster:processes', 'cluster:quarantine',
@@ -29,13 +31,16 @@ TAKE_LONG = ('system:installed', 'cluster:packages',  # these two compile or ins
              'system:stream_traffic',
              'system:http_crowd', 'system:readiness', 'system:saving', 'system:shares', 'system:storage')
 NEED_IDLE_CORES = ('shared_core_test.py',)
-RECENT_RELEASES = '0.3.0 0.4.0'  # their nodes can run beside those of this release
+LAST_RELEASE = '0.5.0'
 NEW_SEED = os.environ.get('TEST_SEED') or str(random.randrange(10 ** 4, 10 ** 9))
 TAKE_A_SEED = ('torture', 'mixed', 'library_threads', 'neighbours')
 READ_SOURCES = ('clang', 'lint', 'short-lint')  # they need the main build's generated files
 MUTATED = 'tests/sim/sim_mutated'
-LINES_ONLY = ['-Ddebug=false', '-Dc_args=-g1']  # more debug information takes a quarter longer to compile
-LIGHT = [*LINES_ONLY, '-Db_lundef=false']
+LIGHT = ['-Ddebug=false', '-Dc_args=-g1', '-Db_lundef=false']
+# glibc then fills new and freed memory, which shows reads of both. Real nodes take a tenth more time with it.
+FILLED_MEMORY = {'MALLOC_PERTURB_': '165'}
+# Otherwise each AMQP 1.0 client would parse all certificate authorities of the machine.
+NO_AUTHORITIES = {'SSL_CERT_FILE': os.devnull}
 SANITIZERS = {
     'asan': ('address,undefined', {'ASAN_OPTIONS': 'detect_stack_use_after_return=1',
                                    'UBSAN_OPTIONS': 'halt_on_error=1:print_stacktrace=1'}),
@@ -45,6 +50,9 @@ THREADED = ('tests/unit/wire/', 'journal_thread', 'journal_stress', 'tests/unit/
 ELSEWHERE = ('client_cli',)  # drives the command line tool, a process of its own
 WITH_NODES = ('library_threads', 'library_worker')  # their programs have the sanitizer; nodes are the main build's
 NODES = ['broker/mailroomd', 'client/cli/mailroom']
+PACKAGES: dict[str, list[str]] = {
+    'unit': [], 'sim': [], 'short-sim': [], 'more-sim': [], 'nodes': ['nodes'], 'lint': ['lint'],
+    'short-lint': ['lint'], 'clang': ['clang'], 'fuzz': ['clang', 'ccache']}
 SLOWER = 5  # multiplies the timeouts of meson.build: they only end a test that hangs
 BUILDS_FIRST = 10_000
 
@@ -84,18 +92,20 @@ def targets_of(folder: str) -> dict[str, dict[str, Any]]:
 
 
 def ninja(folder: str, targets: list[str]) -> list[str]:
-    return ['ninja', '-C', folder, '--quiet', f'-j{CORES}', '-k', '10', *targets]
+    return ['ninja', '-C', folder, f'-j{CORES}', '-k', '10', *targets]
 
 
-def build(folder: str, options: list[str], then: Callable[[], list[Job]], compiler: str = 'cc',
-          targets: Callable[[], list[str]] = list) -> Job:
-    """Configure, then compile `targets` (none: everything)."""
-    def compile_job() -> list[Job]:
-        return [Job(f'compile {folder}', ninja(folder, targets()), 'computes', rank=BUILDS_FIRST + 1, then=then)]
+def compilation(name: str, command: list[str], then: Callable[[], list[Job]], rank: int = BUILDS_FIRST + 2) -> Job:
+    return Job(f'compile {name}', command, 'computes', rank=rank, then=then)
 
+
+def build(folder: str, options: list[str], then: Callable[[], list[Job]], targets: Callable[[], list[str]],
+          environment: dict[str, str] | None = None) -> Job:
+    """Configure, then compile `targets`. meson reads `environment` only for a new folder, and finds ccache itself."""
     again = ['--reconfigure'] if (ROOT / folder / 'build.ninja').exists() else []
-    return Job(f'configure {folder}', ['meson', 'setup', *again, folder, '-Dwerror=true', '-Dtests=enabled', *options],
-               'computes', environment={'CC': f'ccache {compiler}'}, rank=BUILDS_FIRST, then=compile_job)
+    return Job(f'configure {folder}', ['meson', 'setup', *again, folder, '-Dtests=enabled', *options],
+               'computes', environment=environment or {}, rank=BUILDS_FIRST,
+               then=lambda: [compilation(folder, ninja(folder, targets()), then, BUILDS_FIRST + 1)])
 
 
 def unknown(name: str) -> Job:
@@ -104,6 +114,8 @@ def unknown(name: str) -> Job:
 
 
 def needs_releases(job: Job) -> bool:
+    if job.environment.get('TEST_RELEASES') == '':
+        return False
     return job.name.startswith('system:') and '\nimport earlier\n' in Path(job.command[-1]).read_text()
 
 
@@ -114,7 +126,7 @@ def with_releases(job: Job, versions: str) -> Job:
 def after_build(jobs: list[Job], needs: Callable[[Job], bool], name: str, command: list[str]) -> list[Job]:
     """The jobs that need a further build wait for it without holding a place in their lane."""
     later = [job for job in jobs if needs(job)]
-    first = [Job(f'compile {name}', command, 'computes', rank=BUILDS_FIRST + 2, then=lambda: later)] if later else []
+    first = [compilation(name, command, lambda: later)] if later else []
     return first + [job for job in jobs if job not in later]
 
 
@@ -125,7 +137,7 @@ def short_suites(jobs: list[Job], folder: str) -> dict[str, list[Job]]:
     return {'short-sim': [Job('sim:short', [f'{folder}/tests/sim/sim', '--seeds', '200'], 'computes')],
             'more-sim': simulations(folder, 'more', '201'),
             'nodes': [with_releases(job, '') for job in nodes],
-            'recent-releases': [with_releases(job, RECENT_RELEASES) for job in nodes if needs_releases(job)],
+            'last-release': [with_releases(job, LAST_RELEASE) for job in nodes if needs_releases(job)],
             'short-torture': [replace(torture, command=[*torture.command, '--seconds', '30', '--seed', '1'])]}
 
 
@@ -134,7 +146,7 @@ def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
     programs = {name: str(ROOT / folder / path) for name, path in zip(('MAILROOMD', 'MAILROOM'), NODES)}
     jobs = [test_job(folder, test, test['suite'], {}) for test in tests_of(folder)]
     jobs += [Job(f'system:{path.name.removesuffix("_test.py")}', ['/usr/bin/python3', str(path)],
-                 timeout_s=900, environment=programs, rank=300, alone=path.name in NEED_IDLE_CORES)
+                 timeout_s=900, environment=programs | NO_AUTHORITIES, rank=300, alone=path.name in NEED_IDLE_CORES)
              for path in sorted(ROOT.glob('tests/system/*_test.py'))]
     jobs += [Job(f'manual:{page.name}', ['tests/cluster/readme', folder, str(page)], timeout_s=600, rank=150)
              for page in [ROOT / 'README.md', *sorted(ROOT.glob('docs/**/*.md'))]
@@ -161,20 +173,45 @@ def releases_command(jobs: list[Job]) -> list[str]:
     return ['env', 'TEST_RELEASES=' + ' '.join({one['TEST_RELEASES'] for one in environments}), *command]
 
 
-def main_build(names: list[str], others: list[Job]) -> Job:
-    def tests() -> list[Job]:
-        jobs = main_tests(names)
-        jobs = after_build(jobs, needs_releases, 'releases', releases_command(jobs))
-        return after_build(jobs, lambda job: job.name == 'sim:mutate', 'mutations', ninja('build', [MUTATED])) + others
+def is_test_program(target: str) -> bool:
+    """The other targets are the product, and the small programs that scripts use."""
+    return target.endswith('_test') or target.startswith(('tests/unit/', 'tests/sim/', 'tests/disk/', 'tests/world/'))
 
+
+def test_programs_of(job: Job) -> set[str]:
+    paths = (os.path.relpath(job.folder / word, ROOT / 'build') for word in job.command)
+    return {path for path in paths if not path.startswith('..') and is_test_program(path)}
+
+
+def with_filled_memory(job: Job) -> Job:
+    return replace(job, environment=FILLED_MEMORY | job.environment)
+
+
+def main_build(names: list[str], others: list[Job], strict: bool) -> Job:
+    """Builds the product first. The tests that are scripts then run while the others are compiled."""
     def targets() -> list[str]:
         return [name for name, target in targets_of('build').items() if target['build_by_default'] and name != MUTATED]
 
-    configured = (ROOT / 'build/build.ninja').exists()  # then it keeps its options
-    return build('build', [] if configured else LINES_ONLY, tests, targets=targets)
+    def tests() -> list[Job]:
+        jobs = [with_filled_memory(job) if strict or job.name.startswith(('unit:', 'sim:')) else job
+                for job in main_tests(names)]
+        needed = {program for job in jobs for program in test_programs_of(job)}
+        programs = [name for name in targets() if strict or name in needed]
+        later = [job for job in jobs if test_programs_of(job) or job.name in USE_THE_BUILD]
+        scripts = [job for job in jobs if job not in later]
+        later = after_build(later, lambda job: job.name == 'sim:mutate', 'mutations', ninja('build', [MUTATED]))
+        scripts = after_build(scripts, needs_releases, 'releases', releases_command(scripts))
+        return [compilation('tests', ninja('build', NODES + programs), lambda: later), *scripts, *others]
+
+    # A new folder gets the options of deploy/build. An existing one keeps its options, and so its objects.
+    options = [] if (ROOT / 'build/build.ninja').exists() else ['-Ddebug=false']
+    if strict:
+        options.append('-Dwerror=true')
+    return build('build', options, tests, lambda: [name for name in targets() if not is_test_program(name)],
+                 {'CFLAGS': f'-g1 {os.environ.get("CFLAGS", "")}'})
 
 
-def sanitized(kind: str, names: list[str]) -> Job:
+def sanitized(kind: str, names: list[str], options: list[str]) -> Job:
     folder = f'build-{kind}'
     sanitizer, environment = SANITIZERS[kind]
 
@@ -200,36 +237,49 @@ def sanitized(kind: str, names: list[str]) -> Job:
         return found + [unknown(name) for name in names if name not in known]
 
     # At -Og, gcc does not know the ranges of numbers, and sees truncations where the main build proves none.
-    options = ['-Doptimization=g', '-Dc_args=-g1 -Wno-format-truncation', f'-Db_sanitize={sanitizer}']
-    return build(folder, [*LIGHT, *options], jobs, targets=targets)
+    own = ['-Doptimization=g', '-Dc_args=-g1 -Wno-format-truncation', f'-Db_sanitize={sanitizer}']
+    return build(folder, [*LIGHT, *own, *options], jobs, targets)
 
 
-def fuzz() -> Job:
+def fuzz(options: list[str]) -> Job:
     """The targets run for a fixed time, so they do not get the lower priority.
 
     For so short a run, optimising the instrumented code would take longer than the fuzzing.
     """
     names = sorted(path.name.removesuffix('_fuzz.c') for path in ROOT.glob('tests/fuzz/*_fuzz.c'))
-    return build('build-fuzz', [*LIGHT, '-Doptimization=0', '-Dfuzz=true', '-Db_sanitize=address,undefined'],
+    return build('build-fuzz', [*LIGHT, '-Doptimization=0', '-Dfuzz=true', '-Db_sanitize=address,undefined', *options],
                  lambda: [Job(f'fuzz:{name}', ['tests/fuzz/run', '--built', name], timeout_s=600) for name in names],
-                 'clang', lambda: [f'tests/fuzz/{name}_fuzz' for name in names])
+                 lambda: [f'tests/fuzz/{name}_fuzz' for name in names], {'CC': 'ccache clang'})
 
 
-def plan(names: list[str]) -> list[Job]:
+def packages(names: list[str], strict: bool) -> list[str]:
+    """The groups of deploy/packages that these suites and tests need."""
+    def groups(name: str) -> list[str]:
+        if name in PACKAGES:
+            return PACKAGES[name]
+        test = name.split(':')[-1]
+        takes_long = any(test in long.split(':') for long in TAKE_LONG)
+        return ['nodes', 'history', 'long'] if takes_long else ['nodes', 'history']
+
+    always = ['unit', 'ccache'] if strict else ['unit']
+    return sorted({*always, *(group for name in names for group in groups(name))})
+
+
+def plan(names: list[str], strict: bool) -> list[Job]:
     """The first jobs for these suites and tests. The main build runs alone, because most tests wait for it."""
-    others = [sanitized(kind, named) for kind in SANITIZERS
+    options = ['-Dwerror=true'] if strict else []
+    others = [sanitized(kind, named, options) for kind in SANITIZERS
               if (named := [name for name in names if name.split(':')[0] == kind])]
     if 'fuzz' in names:
-        others.append(fuzz())
+        others.append(fuzz(options))
     if 'clang' in names:
         others.append(Job('clang', [sys.executable, 'tests/runner/syntax.py'], 'computes'))
     if 'lint' in names or 'short-lint' in names:
-        options = [] if 'lint' in names else ['--changed']
-        others.append(Job('lint', [sys.executable, 'tests/lint', *options], 'computes'))
+        which = [] if 'lint' in names else ['--changed']
+        others.append(Job('lint', [sys.executable, 'tests/lint', *which], 'computes'))
         others.append(Job('lint:planted', [sys.executable, 'tests/linters/planted_test.py'], 'computes'))
     main = [name for name in names if name not in ('fuzz', *READ_SOURCES) and name.split(':')[0] not in SANITIZERS]
-    if main or any(name in READ_SOURCES for name in names):
-        return [main_build(main, others)]
-    if any(name in SANITIZERS or name.split(':')[-1] in WITH_NODES for name in names):
-        return [build('build', [], lambda: others, targets=lambda: NODES)]
+    needs_nodes = any(name in SANITIZERS or name.split(':')[-1] in WITH_NODES for name in names)
+    if main or needs_nodes or any(name in READ_SOURCES for name in names):
+        return [main_build(main, others, strict)]
     return others

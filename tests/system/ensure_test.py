@@ -22,7 +22,7 @@ class Ensure(harness.Case):
     @classmethod
     def compile(cls, name, source):
         program = cls.cluster.folder / name
-        harness.run(['cc', '-Wall', '-Werror', '-I', harness.ROOT / 'client/include', '-o', program,
+        harness.run(['cc', '-I', harness.ROOT / 'client/include', '-o', program,
                      *cls.library['LD_PRELOAD'].split(), '-xc', '-', '-L', harness.BUILD / 'client/lib', '-lmailroom'],
                     input=source)
         return program

@@ -4,10 +4,14 @@
 
 import re
 import shutil
+import sys
 import tempfile
 from pathlib import Path
 
 import harness
+
+sys.path.append(str(harness.ROOT / 'tests'))
+from runner import suites  # noqa: E402
 
 PACKAGES = harness.ROOT / 'deploy/packages'
 PROGRAMS = 'cc ninja pkg-config python3 protoc protoc-gen-c'
@@ -71,7 +75,7 @@ class WithoutDpkg(System):
         self.assertEqual([line.split(':')[0] for line in self.unmet()], ['compiler cc', 'program pkg-config'])
 
     def test_the_tests_need_more_programs(self):
-        unmet = self.unmet('tests')
+        unmet = self.unmet('unit', 'nodes')
         self.assertIn('program promtool: missing (Debian calls it prometheus)', unmet)
         self.assertEqual({line.split()[0] for line in unmet}, {'program'})
 
@@ -106,6 +110,15 @@ class WithDpkg(System):
         self.service.write_text('enabled\n')
         self.assertEqual(self.packages('tests').returncode, 0)
         self.assertEqual(self.service.read_text(), 'enabled\n')
+
+    def test_the_two_commands_do_not_need_the_tools_of_ci_and_releases(self):
+        self.program('id', 'echo 1000')
+        self.program('dpkg-query', 'case $3 in debhelper | chromium | clang* | mypy) ;; *) echo installed ;; esac')
+        for groups in ['build'], suites.packages(suites.DEFAULT, strict=False):
+            result = self.packages(*groups)
+            self.assertEqual((result.returncode, result.stderr), (0, ''))
+        self.assertCountEqual(self.packages(*suites.packages(suites.ALL, strict=True)).stderr.split(':')[-1].split(),
+                              ['debhelper', 'chromium', 'clang', 'clang-format', 'clang-tidy', 'mypy'])
 
     def test_an_old_library_is_named(self):
         self.library('jansson', '2.13.1')

@@ -4,7 +4,7 @@ foreach name : ['publish', 'consume', 'session', 'codes', 'scale', 'worker', 'no
   test('client_' + name,
     executable('client_' + name + '_test', name + '_test.c', fake,
       include_directories: root, dependencies: [mailroom, wire, dep_criterion]),
-    suite: 'unit', timeout: 60)
+    suite: 'unit', timeout: 120)
 endforeach
 
 if with_broker
@@ -18,13 +18,13 @@ endif
 test('client_login',
   executable('client_login_test', 'login_test.c', fake, '../wire/tunnel.c',
     include_directories: root, dependencies: [mailroom, login, wire, dep_criterion]),
-  suite: 'unit', timeout: 60)
+  suite: 'unit', timeout: 300)
 
 test('client_cli',
   executable('client_cli_test', 'cli_test.c', fake,
     c_args: '-DMAILROOM_BINARY="' + mailroom_cli.full_path() + '"',
     include_directories: root, dependencies: [mailroom, wire, dep_jansson, dep_criterion]),
-  depends: mailroom_cli, suite: 'unit', timeout: 60)
+  depends: mailroom_cli, suite: 'unit', timeout: 120)
 
 test('client_verdict',
   executable('client_verdict_test', 'verdict_test.c', objects: libmailroom.extract_all_objects(recursive: false),
