@@ -98,6 +98,14 @@ static bool is_unused(void *ctx) {
 static const struct dialer_handlers dialer_calls = {
     .up = on_dialer_up, .frame = on_dialer_frame, .down = on_dialer_down, .unused = is_unused};
 
+static void stop_dialling(struct process_peer *p) {
+    if (p->dialled) /* a freed dialer does not report the end of its link */
+        links_remove(p->dialled);
+    dialer_free(p->dialer);
+    p->dialled = NULL;
+    p->dialer = NULL;
+}
+
 /* Another disk answers at this address now. Each HELLO that is meant for an earlier one would replace its
  * link. */
 static void stop_dialling_others(struct shard *s, member_t current, const char *url) {
@@ -105,11 +113,7 @@ static void stop_dialling_others(struct shard *s, member_t current, const char *
         struct process_peer *p = process_peer_of(peer);
         if (peer->member == current || strcmp(p->url, url) != 0)
             continue;
-        if (p->dialled)
-            links_remove(p->dialled);
-        dialer_free(p->dialer);
-        p->dialled = NULL;
-        p->dialer = NULL;
+        stop_dialling(p);
         p->url[0] = 0;
     }
 }
@@ -163,11 +167,8 @@ void peer_links_members(struct shard_process *p, const Mr__Members *m) {
 
 void peer_links_close(struct shard_process *process) {
     for (struct peer *peer = process->shard.peers; peer; peer = peer->hh.next) {
-        struct process_peer *p = process_peer_of(peer);
         peer->link = NULL;
-        if (p->dialer)
-            dialer_free(p->dialer);
-        p->dialer = NULL;
+        stop_dialling(process_peer_of(peer));
     }
 }
 
