@@ -28,7 +28,7 @@ TAKE_LONG = (*USE_THE_BUILD,
              'cluster:collector', 'system:password_cores', 'system:amqp10_memory', 'system:fan_out_bytes',
              'system:balance', 'system:broadcast', 'system:containers', 'system:generations', 'system:holding',
              'system:hung_workers', 'system:keyless', 'system:memory_backstop', 'system:pacing',
-             'system:stream_traffic',
+             'system:stream_traffic', 'system:memory_room', 'system:random_clients',
              'system:http_crowd', 'system:readiness', 'system:saving', 'system:shares', 'system:storage')
 NEED_IDLE_CORES = ('shared_core_test.py',)
 LAST_RELEASE = '0.5.0'
@@ -49,6 +49,7 @@ SANITIZERS = {
 THREADED = ('tests/unit/wire/', 'journal_thread', 'journal_stress', 'tests/unit/client/')
 ELSEWHERE = ('client_cli',)  # drives the command line tool, a process of its own
 WITH_NODES = ('library_threads', 'library_worker')  # their programs have the sanitizer; nodes are the main build's
+SANITIZED_NODES = 'asan:random_clients'
 NODES = ['broker/mailroomd', 'client/cli/mailroom']
 PACKAGES: dict[str, list[str]] = {
     'unit': [], 'sim': [], 'short-sim': [], 'more-sim': [], 'nodes': ['nodes'], 'lint': ['lint'],
@@ -141,13 +142,20 @@ def short_suites(jobs: list[Job], folder: str) -> dict[str, list[Job]]:
             'short-torture': [replace(torture, command=[*torture.command, '--seconds', '30', '--seed', '1'])]}
 
 
+def programs_in(folder: str) -> dict[str, str]:
+    return {name: str(ROOT / folder / path) for name, path in zip(('MAILROOMD', 'MAILROOM'), NODES)}
+
+
+def system_test(path: Path, folder: str) -> Job:
+    return Job(f'system:{path.name.removesuffix("_test.py")}', ['/usr/bin/python3', str(path)], timeout_s=900,
+               environment=programs_in(folder) | NO_AUTHORITIES, rank=300, alone=path.name in NEED_IDLE_CORES)
+
+
 def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
     """A test that several names choose runs once, in the form of the last name."""
-    programs = {name: str(ROOT / folder / path) for name, path in zip(('MAILROOMD', 'MAILROOM'), NODES)}
+    programs = programs_in(folder)
     jobs = [test_job(folder, test, test['suite'], {}) for test in tests_of(folder)]
-    jobs += [Job(f'system:{path.name.removesuffix("_test.py")}', ['/usr/bin/python3', str(path)],
-                 timeout_s=900, environment=programs | NO_AUTHORITIES, rank=300, alone=path.name in NEED_IDLE_CORES)
-             for path in sorted(ROOT.glob('tests/system/*_test.py'))]
+    jobs += [system_test(path, folder) for path in sorted(ROOT.glob('tests/system/*_test.py'))]
     jobs += [Job(f'manual:{page.name}', ['tests/cluster/readme', folder, str(page)], timeout_s=600, rank=150)
              for page in [ROOT / 'README.md', *sorted(ROOT.glob('docs/**/*.md'))]
              if '<!-- run -->' in page.read_text()]
@@ -211,9 +219,16 @@ def main_build(names: list[str], others: list[Job], strict: bool) -> Job:
                  {'CFLAGS': f'-g1 {os.environ.get("CFLAGS", "")}'})
 
 
+def random_clients(folder: str, environment: dict[str, str]) -> Job:
+    job = system_test(ROOT / 'tests/system/random_clients_test.py', folder)
+    return replace(job, name=SANITIZED_NODES,
+                   environment=job.environment | environment | {'TEST_SEED': NEW_SEED, 'TEST_SECONDS': '60'})
+
+
 def sanitized(kind: str, names: list[str], options: list[str]) -> Job:
     folder = f'build-{kind}'
     sanitizer, environment = SANITIZERS[kind]
+    with_nodes = 'asan' in names or SANITIZED_NODES in names
 
     def wanted(test: Test) -> bool:
         program = test['cmd'][0]
@@ -229,10 +244,13 @@ def sanitized(kind: str, names: list[str], options: list[str]) -> Job:
 
     def targets() -> list[str]:
         needed = {target for test in filter(wanted, tests_of(folder)) for target in test['depends']}
-        return [name for name, target in targets_of(folder).items() if target['id'] in needed]
+        found = [name for name, target in targets_of(folder).items() if target['id'] in needed]
+        return found + NODES if with_nodes else found
 
     def jobs() -> list[Job]:
         found = [with_new_seed(test_job(folder, test, kind, environment)) for test in filter(wanted, tests_of(folder))]
+        if with_nodes:
+            found.append(random_clients(folder, environment))
         known = (kind, f'{kind}:unit', *(job.name for job in found))
         return found + [unknown(name) for name in names if name not in known]
 
