@@ -289,7 +289,8 @@ static void apply_node(struct gateway *g, const Mr__MapNode *in) {
         const Mr__MemberAddress *a = in->shards[i];
         struct map_shard *s =
             map_shard_put(&g->map, a->member, *a->node ? a->node : in->name, a->index, a->address, a->alive);
-        s->reached_elsewhere = a->reached_elsewhere;
+        if (s)
+            s->reached_elsewhere = a->reached_elsewhere;
     }
 }
 

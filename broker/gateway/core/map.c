@@ -125,7 +125,7 @@ struct map_shard *map_shard_put(struct map *m, uint64_t member, const char *node
                                 const char *address, bool alive) {
     struct map_shard *s, *tmp;
     if (member == 0)
-        return;
+        return NULL;
     /* a shard whose disk was replaced has a new member id: remove the old one */
     HASH_ITER(hh, m->shards, s, tmp) {
         if (s->member == member || s->index != index || strcmp(s->node, node) != 0)

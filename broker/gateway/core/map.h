@@ -145,7 +145,7 @@ void map_end(struct map *m, void (*removed)(void *ctx, struct map_mailbox *box),
 /* State "left": the node was removed from the cluster, and its shards with it. */
 void map_node_put(struct map *m, const char *name, const char *state, const char *client_address,
                   bool stands_by);
-/* Adds or updates a shard. Removes a member that had the same node and index before. */
+/* Adds or updates a shard. Removes a member that had the same node and index before. NULL: member is 0. */
 struct map_shard *map_shard_put(struct map *m, uint64_t member, const char *node, uint32_t index,
                                 const char *address, bool alive);
 /* Adds or updates a mailbox; its partitions and subscriptions follow. NULL: invalid name or number of
