@@ -392,6 +392,17 @@ static void transmit_slowly(struct stream *st, int to, struct packet *p, usec_t 
     }
 }
 
+static void count_relayed(const struct stream *st, int to, const struct packet *packets) {
+    struct sim *s = st->sim;
+    int sender = network_node_of(s, st->process[!to]), receiver = network_node_of(s, st->process[to]);
+    if (sender < 0 || receiver < 0 || sender == receiver)
+        return;
+    if (s->processes[st->process[0]].kind != PROCESS_GATEWAY)
+        return;
+    for (const struct packet *p = packets; p; p = p->next)
+        s->nodes[sender].relayed_bytes += packet_bytes(p);
+}
+
 void stream_transmit(struct stream *st, int to, struct packet *packets) {
     struct sim *s = st->sim;
     if (st->broken) {
@@ -413,6 +424,7 @@ void stream_transmit(struct stream *st, int to, struct packet *packets) {
     }
     for (const struct packet *p = packets; p; p = p->next)
         s->append_bytes += p->type == FRAME_APPENDS ? packet_bytes(p) : 0;
+    count_relayed(st, to, packets);
     usec_t at = s->now + stream_trip_time(st, to);
     packets = apply_faults(st, to, packets, at);
     if (!packets)

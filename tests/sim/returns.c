@@ -215,15 +215,16 @@ static void interrupted_return(struct story *t) {
     interrupt(t);
 }
 
-/* All that the leader's node sends passes one queue, of which the publishers take LOAD_PERCENT. */
+/* All that the leader's node sends passes one queue, of which the clients take LOAD_PERCENT. */
 static void narrow_return(struct story *t) {
     struct sim *s = t->sim;
     space_unlimit(s, t->node);
     stay_away(t, 60, 100);
     int leader = leader_of(s)->node;
-    uint64_t before = s->append_bytes;
+    uint64_t before = s->append_bytes, relayed_before = s->nodes[leader].relayed_bytes;
     pass(t, USEC_S);
     uint64_t load = 2 * (s->append_bytes - before); /* for two followers */
+    load += s->nodes[leader].relayed_bytes - relayed_before;
     struct sim_path path = {.bytes_per_s = load * 100 / LOAD_PERCENT, .queue = QUEUE_OUT};
     sim_trace(s, "COPIES: %s can send %llu B/s", s->nodes[leader].name, (unsigned long long)path.bytes_per_s);
     for (int other = 0; other < s->nodes_count; other++) {
