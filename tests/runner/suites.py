@@ -182,8 +182,8 @@ def releases_command(jobs: list[Job]) -> list[str]:
 
 
 def is_test_program(target: str) -> bool:
-    """The other targets are the product, and the small programs that scripts use."""
-    return target.endswith('_test') or target.startswith(('tests/unit/', 'tests/sim/', 'tests/disk/', 'tests/world/'))
+    """The other targets are the product, and the small programs and libraries that tests use."""
+    return target.endswith('_test') or target.startswith('tests/sim/')
 
 
 def test_programs_of(job: Job) -> set[str]:
