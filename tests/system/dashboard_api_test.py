@@ -84,17 +84,21 @@ class Api(harness.Case):
             headers={**headers, 'nested': {'list': [str(1 << 60), 'two']}}))
 
     def test_a_native_client_may_write_any_amqp_properties(self):
-        nested = b''
-        while len(nested) < 65000:
-            nested = b'A' + struct.pack('>I', len(nested)) + nested
-        heads = b'\0\0\x20\0' + struct.pack('>I', len(nested) + 2) + b'\1n' + nested, b'\xff', b'\0\0\xff\xff\1'
+        def arrays(depth):
+            nested = b''
+            for _ in range(depth):
+                nested = b'A' + struct.pack('>I', len(nested)) + nested
+            return b'\0\0\x20\0' + struct.pack('>I', len(nested) + 2) + b'\1n' + nested
+        heads = arrays(40), b'\xff', b'\0\0\xff\xff\1', arrays(13000)
         self.cluster.cli('mailbox create', self.name)
         for head in heads:
             record = dict(body='x', headers=[dict(name='amqp-0-9-1', value_base64=base64.b64encode(head).decode())])
             self.assertEqual(self.node.http(f'/api/v1/mailboxes/{self.name}/publish', data=json.dumps(record).encode(),
                                             headers={'Content-Type': 'application/json'})[0], 200)
         whole = [self.messages(at=m['place'])['messages'][0] for m in self.messages()['messages']]
-        self.assertEqual(['amqp_0_9_1' in m for m in whole], [True, False, False])
+        self.assertEqual(len(whole), len(heads))
+        # Whether the deepest one is decoded depends on librabbitmq: later versions stop at a depth of 100.
+        self.assertEqual(['amqp_0_9_1' in m for m in whole[:3]], [True, False, False])
 
     def test_lists_are_filtered_by_the_name_of_a_virtual_host_as_it_is_shown(self):
         for vhost in 'plain', 'long ' * 30:

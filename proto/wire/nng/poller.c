@@ -29,7 +29,7 @@ static void polled_each(int epoll_fd, void (*visit)(const struct polled *p, void
     if (fd < 0)
         return;
     size_t kept = 0;
-    for (ssize_t n; (n = read(fd, text + kept, sizeof text - 1 - kept)) > 0;) {
+    for (ssize_t n; kept < sizeof text - 1 && (n = read(fd, text + kept, sizeof text - 1 - kept)) > 0;) {
         char *line = text;
         text[kept + (size_t)n] = 0;
         for (char *end; (end = strchr(line, '\n')); line = end + 1) {
