@@ -225,7 +225,9 @@ void rotation_delivered(struct consumer *c, const struct range *messages) {
     struct rotation *r = &q->rotation;
     const struct dispatcher *d = q->dispatcher;
     struct workload_run run = run_of(messages);
-    workload_took(&c->seat.workload, run, held_by(c) - run.count, d->now);
+    uint64_t held_before = held_by(c) - run.count;
+    ranking_learn_load(&r->pool, workload_load(&c->seat.workload, held_before));
+    workload_took(&c->seat.workload, run, held_before, d->now);
     if (r->delivered_at) {
         usec_t each = (d->now - r->delivered_at) / run.count / d->ledger->settings.partitions;
         ranking_learn_round(&r->pool, each * HASH_COUNT(q->consumers));

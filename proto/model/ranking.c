@@ -6,6 +6,8 @@ enum {
     MILLION = 1000000,
     POOL_MEMORY = 16,     /* measurements that make up what is usual */
     RECOVERY_MEMORY = 32, /* the same for recoveries */
+    QUEUE_MEMORY = 64,    /* and for the load that a delivery finds, */
+    QUEUED_MAX = 3,       /* which counts only up to this, so that a single burst changes little */
     IDLE_JOBS = 8,        /* an idle consumer's wait counts after the time of so many of its jobs */
     OVERDUE_PART = 4,     /* of the time of an overdue job is expected for each further one */
     TAIL_FACTOR = 8,      /* with a long tail, the time of a job so far counts so many times */
@@ -34,6 +36,10 @@ void ranking_learn_ack(struct usual *pool, const struct workload *w, bool after_
     pool->pace.mean_ns += (w->pace.mean_ns - pool->pace.mean_ns) / memory;
     pool->pace.spread_ns += (w->pace.spread_ns - pool->pace.spread_ns) / memory;
     pool->recoveries += ((after_failure ? MILLION : 0) - pool->recoveries) / RECOVERY_MEMORY;
+}
+
+void ranking_learn_load(struct usual *pool, uint64_t load) {
+    pool->queued += ((int64_t)MIN(load, QUEUED_MAX) * MILLION - pool->queued) / QUEUE_MEMORY;
 }
 
 /* One long pause, such as a night, changes little. */
@@ -99,19 +105,28 @@ static struct rank busy_rank(const struct workload *w, int64_t load, const struc
     return r;
 }
 
-/* Returns how many messages a consumer has got while it was overdue, at most. They count as one whenever the
- * silence has doubled, so that no load is too high for a further try. */
-static int64_t unanswered_tries(const struct workload *w, int64_t load, usec_t job, usec_t silence,
-                                usec_t now) {
+/* A try may make one message wait for long. That is no worse if nearly every message waits anyway. */
+static bool is_short_of_workers(const struct usual *pool) {
+    return pool->queued >= MILLION - MILLION / 10;
+}
+
+/* Returns how many messages a consumer has got while it was overdue, at most. Whenever the silence has
+ * doubled, they count as one or none, so that no load is too high for a further try. */
+static int64_t unanswered_tries(const struct workload *w, int64_t load, const struct usual *pool,
+                                usec_t silence, usec_t now) {
     usec_t tried_after = w->took_at - w->since;
-    if (tried_after <= job)
+    if (tried_after <= WORKLOAD_NOISE_US + pool_job(pool))
         return 0;
     bool has_doubled = now - w->took_at >= MAX(silence, tried_after);
-    return has_doubled ? MIN(load - 1, 1) : load - 1;
+    if (!has_doubled)
+        return load - 1;
+    if (w->overtakes || is_short_of_workers(pool))
+        return 0;
+    return MIN(load - 1, 1);
 }
 
 /* A silent consumer is in a long job, or has set its messages aside. Only a further message can tell which.
- * The first such try needs all other consumers to be busy, and later ones need long queues there. */
+ * The first such try needs all other consumers to be busy, and later ones need queues there. */
 static void allow_tries(struct rank *r, const struct workload *w, int64_t load, const struct usual *pool,
                         usec_t now) {
     usec_t job = WORKLOAD_NOISE_US + pool_job(pool);
@@ -120,7 +135,7 @@ static void allow_tries(struct rank *r, const struct workload *w, int64_t load, 
         r->until = MIN(r->until, w->since + silence);
         return;
     }
-    int64_t tries = unanswered_tries(w, load, job, silence, now);
+    int64_t tries = unanswered_tries(w, load, pool, silence, now);
     r->value = MIN(r->value, now + tries * TRY_JOBS * job);
     r->until = MIN(r->until, now + job);
     r->patience = MIN((now - w->since) / PATIENCE_PART, SILENT_PATIENCE_US_MAX);

@@ -248,6 +248,22 @@ IN_EACH_LAYOUT(workers_that_have_set_all_jobs_aside_get_more) {
     cr_expect(c.least_loaded.wait < 1, "%s", c.text);
 }
 
+/* One worker sets aside a job and the try that follows. The other one alone is just fast enough. */
+IN_EACH_LAYOUT(worker_that_has_set_its_try_aside_relieves_a_busy_pool) {
+    pool_add_workers(&p, 2, (struct worker){.prefetch = 16});
+    pool_add_jobs(&p, 2, 3, 0.5);
+    p.jobs[0].skipped = p.jobs[1].skipped = true;
+    p.ack_timeout = 900 * USEC_S;
+    p.workers[1].joins_at = pool_last_publish(&p) + USEC_S;
+    for (unsigned burst = 0; burst < 240; burst++) {
+        pool_add_jobs(&p, 1, 3, 0.5);
+        pool_add_jobs(&p, 4, 0.001, 0.5);
+    }
+    p.measured_from = 100 + 60 * p.partitions; /* each leader learns from its own jobs */
+    struct comparison c = pool_compare(&p, __func__);
+    expect_work_for_all(&p, &c, 0.8);
+}
+
 static void check_unequal_threads(struct pool *p, double length, const char *name) {
     pool_add_workers(p, 2, (struct worker){.prefetch = 32});
     pool_add_workers(p, 1, (struct worker){.prefetch = 32, .threads = 8});
