@@ -5,6 +5,7 @@
 #include "base/minmax.h"
 
 enum {
+    ROOT_RESERVE_PART = 8,   /* of all bytes: what the root leaves to the rest of the node */
     TOP_RESERVE_PART = 8,    /* of its bytes: what a child of the root leaves to its siblings */
     LOWER_RESERVE_PART = 16, /* the same for the accounts below */
     AMPLE_TIMES = 5          /* an ample account has room for so many times its bytes */
@@ -53,6 +54,7 @@ static int64_t room_after(const struct account *a, size_t bytes) {
         below_root += used;
     }
     const struct account_root *root = (const struct account_root *)a;
+    reserves += (int64_t)(a->used + bytes) / ROOT_RESERVE_PART;
     return MAX(account_spare(root) - (int64_t)bytes - reserves, root->least_room - below_root);
 }
 

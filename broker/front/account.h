@@ -5,8 +5,9 @@
  *
  *     room(account) = room(parent) - account.used / part
  *
- * So a full account leaves room for its siblings. A charge never fails: callers ask for the room first. Pure,
- * and without a lock.
+ * So a full account leaves room for its siblings. The root's reserve is for the buffers and caches of other
+ * processes, which grow when the charged messages move on. A charge never fails: callers ask for the room
+ * first. Pure, and without a lock.
  */
 #ifndef MAILROOM_FRONT_ACCOUNT_H
 #define MAILROOM_FRONT_ACCOUNT_H

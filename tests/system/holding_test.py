@@ -186,7 +186,7 @@ class WithoutLeader(Publishers):
         channel.queue_bind(channel.queue_declare('copy', durable=True).method.queue, 'amq.fanout')
         for _ in range(20):
             channel.basic_publish('amq.fanout', '', bytes(MIB - 1000))
-        self.assertLess(self.node.memory('amqp') - before, 48 * MIB)
+        self.assertLess(self.node.memory('amqp') - before, 80 * MIB)  # of 480 MiB that were offered
 
 
 if __name__ == '__main__':

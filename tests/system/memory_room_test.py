@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What fits into limits.memory runs, and a client without room keeps nothing from the others."""
 
+import concurrent.futures
 import contextlib
 import socket
 
@@ -10,7 +11,7 @@ from proton import uint
 import harness
 import lean10
 from harness import until
-from small_hosts import LARGE, LIMIT, MIB, Hosts, in_background
+from small_hosts import LARGE, LARGEST, LIMIT, MIB, Hosts, in_background
 
 
 class Room(Hosts):
@@ -42,10 +43,36 @@ class Room(Hosts):
     def test_one_use_gets_most_of_the_free_memory_and_leaves_workers_enough(self):
         self.fill('q', 4000)
         free = LIMIT - self.node.memory()
-        self.assertGreater(self.use_up_the_room()[1], 0.7 * free)
+        self.assertGreater(self.use_up_the_room()[1], 0.6 * free)
         self.assertLess(self.node.memory(), LIMIT)
         self.expect_batch('q', 4000)
         self.expect_service('a')
+
+    def full_transactions(self):
+        """Three hosts take all the room. Returns the connections, each with 8 messages for its queue q."""
+        connections = []
+        for vhost in 'abc' * 8:
+            with contextlib.suppress(harness.Failed):
+                connection = self.connect(vhost, spec.Queue.Declare(queue='q', durable=True), spec.Tx.Select())
+                connection.publish('', 'q', 8, bytes(MIB // 2))
+                connection.call(spec.Basic.Qos())
+                connections.append(connection)
+        self.assertIn(len(connections), range(12, 24))
+        return connections
+
+    def stored(self):
+        return sum(self.node.json(f'mailbox show vh.{vhost}.q')['partitions'][0]['messages'] for vhost in 'abc')
+
+    def test_transactions_that_commit_together_stay_within_the_overshoot(self):
+        connections = self.full_transactions()
+        peak = self.node.memory()
+        with concurrent.futures.ThreadPoolExecutor(len(connections)) as pool:
+            commits = [pool.submit(connection.call, spec.Tx.Commit()) for connection in connections]
+            while concurrent.futures.wait(commits, 0.002).not_done:
+                peak = max(peak, self.node.memory())
+        self.assertEqual({commit.result().NAME for commit in commits}, {'Tx.CommitOk'})
+        self.assertEqual(self.stored(), 8 * len(connections))
+        self.assertLess(peak, LIMIT + 3 * LARGEST)
 
     def test_consumers_that_do_not_read_stop_no_large_message_that_fits(self):
         self.limit('192MiB')

@@ -22,7 +22,7 @@ static void forget(struct hosts *all) {
 Test(account, one_connection_may_take_most_of_the_memory_for_any_use) {
     for (enum use use = 0; use < USES; use++) {
         struct hosts all = {0};
-        hosts_set_spare(&all, 10000, 600);
+        hosts_set_spare(&all, 11000, 600);
         struct account connection = {.parent = &hosts_acquire(&all, "")->uses[use]};
         cr_assert(account_fits(&connection, 8000));
         cr_assert_not(account_fits(&connection, 8100));
@@ -42,7 +42,7 @@ Test(account, a_full_use_and_a_full_host_leave_room_for_the_next) {
             cr_assert_gt(account_room(&h->uses[use]), 0);
             fill(&h->uses[use]);
         }
-        cr_assert_geq(account_spare(&all.root) + 1, (int64_t)h->account.used / 8);
+        cr_assert_geq(account_spare(&all.root) + 2, (int64_t)(h->account.used + all.root.account.used) / 8);
     }
     forget(&all);
 }
