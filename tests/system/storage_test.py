@@ -158,13 +158,14 @@ class Traffic(harness.Case):
         self.assertLess(self.node.memory('amqp'), 30 * MIB)
 
     def test_amqp_consumer_of_many_small_messages_waits_for_its_acks(self):
-        self.node.cli('bench publish q --durability written --ack-timeout 1h --size 1 --count 70000')
+        self.node.cli('bench publish q --durability written --ack-timeout 1h --size 1 --count 200000')
         channel = self.node.pika().channel()
         messages = channel.consume('q', inactivity_timeout=0.5)
         count = 0
         while next(messages)[0]:
             count += 1
-        self.assertLessEqual(count, 65536)
+        self.assertLess(count, 200000)
+        self.assertLess(self.node.memory(), 64 * MIB)
         channel.basic_ack(0, multiple=True)
         until(lambda: next(messages)[0], 'more messages')
 
