@@ -41,6 +41,15 @@ void shard_report_erased(struct hosted_partition *h, const char *why) {
     shard_say(h->shard, LOG_WARN, "%s: the replica on this node is erased: %s", shard_name(h, name), why);
 }
 
+static void report_damage(struct hosted_partition *h, const struct replica_effect *e) {
+    char name[NAME_BYTES_MAX + 16];
+    if (e->damage.everything)
+        shard_report_erased(h, "it needs a new copy from the leader");
+    else
+        shard_say(h->shard, LOG_WARN, DAMAGED_HERE " from log entry %" PRIu64 " on", shard_name(h, name),
+                  e->damage.from);
+}
+
 /* index 0: the checkpoint. */
 static void on_too_old(void *host, struct partition *p, uint64_t index, uint32_t level) {
     struct shard *s = host;
@@ -222,11 +231,7 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
         shard_report_erased(h, "it deletes its outdated messages, to make room for those that it has missed");
         break;
     case REPLICA_MARK_DAMAGED:
-        if (e->damage.everything)
-            shard_report_erased(h, "it needs a new copy from the leader");
-        else
-            shard_say(h->shard, LOG_WARN, DAMAGED_HERE " from log entry %" PRIu64 " on", shard_name(h, name),
-                      e->damage.from);
+        report_damage(h, e);
         break;
     case REPLICA_REPORT_MENDED:
         controllers_report(h, CONTROL_MENDED, h->record.epoch, 0);
