@@ -17,7 +17,7 @@ mailbox create by-policy
 policy set loaded ^by-policy --dispatch least-loaded
 mailbox create lengthened --stream --retain 1d
 policy set longer ^lengthened --apply-to streams --retain 30d
-policy set bounded ^lengthened --apply-to streams --operator --retain-bytes 1GiB --yes
+policy set bounded ^lengthened --apply-to streams --operator --retain 1GiB --yes
 """
 COPIES = [f'copy{i}' for i in range(4)]
 SHARED_BODY = random.Random(1).randbytes(50_000)  # large enough for a shard to store only one copy
