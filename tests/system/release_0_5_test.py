@@ -2,6 +2,7 @@
 """Release 0.5.0 keeps working: the tests of the earlier releases, its shared bodies, switched dispatch and policies of
 streams. Its nodes also run beside those of this release."""
 
+import json
 import random
 
 import pika
@@ -16,9 +17,9 @@ mailbox update switched --dispatch least-loaded
 mailbox create by-policy
 policy set loaded ^by-policy --dispatch least-loaded
 mailbox create lengthened --stream --retain 1d
-policy set longer ^lengthened --apply-to streams --retain 30d
 policy set bounded ^lengthened --apply-to streams --operator --retain 1GiB --yes
 """
+LONGER = {'pattern': '^lengthened', 'apply-to': 'streams', 'definition': {'max-age': '30D'}}
 COPIES = [f'copy{i}' for i in range(4)]
 SHARED_BODY = random.Random(1).randbytes(50_000)  # large enough for a shard to store only one copy
 
@@ -29,6 +30,9 @@ class Release(release_0_4_test.Release):
     def store(self, cluster):
         for line in SETUP.strip().splitlines():
             cluster.cli(line, **self.old)
+        status, text = cluster.nodes[0].http('/api/policies/%2F/longer', method='PUT', data=json.dumps(LONGER).encode(),
+                                             headers={'Content-Type': 'application/json'})
+        self.assertEqual(status, 201, text)
         with cluster.nodes[0].pika() as connection:
             channel = connection.channel()
             channel.confirm_delivery()
