@@ -134,6 +134,7 @@ Test(small_disk, a_follower_does_not_fill_its_disk) {
     cr_expect_eq(publish_much(), 0);
     UNTIL(c, shell(c, "mailroom explain a | grep 'node n2 waits for room'") == 0);
     cr_expect_gt(free_bytes(data), 4u << 20);
+    cluster_allow(c, "n2 a/0 erased"); /* the follower may need the room of its outdated copy */
     consume_all();
     UNTIL(c, free_bytes(data) > 100u << 20);
     UNTIL(c, shell(c, "mailroom --timeout 1s publish a more") == 0);

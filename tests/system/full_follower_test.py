@@ -53,6 +53,7 @@ class FullFollower(harness.Case):
         cluster.cli('mailbox create q --partitions 3')
         small_disks.publish(cluster, 'q', 60)
         await_no_room(cluster, 'q', cluster['n3'])
+        harness.allow(r'n3 q/\d erased')  # n3 may need the room of its outdated copies
         cluster.cli('bench consume q --count 960')
         await_caught_up(cluster, 'q', cluster['n3'])
         until(lambda: small_disks.free(cluster['n3']) > 20 * MIB, 'free space')

@@ -70,6 +70,7 @@ class FullNode(harness.Case):
         until(lambda: small_disks.free(node) < 2 * MIB, 'the copy to fill the disk')
         node.kill()
         small_disks.fill(node)
+        harness.allow('n3 events/0 erased')  # n3 may need the room of its outdated copy
         node.program = harness.MAILROOMD
         node.start()
         small_disks.await_caught_up(cluster, 'events', node)
