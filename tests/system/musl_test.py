@@ -30,8 +30,8 @@ class Musl(harness.Case):
         for name in DEPENDENCIES.split():
             (headers / name).symlink_to(Path('/usr/include', name))
         folders = [harness.ROOT, harness.ROOT / 'proto', harness.ROOT / 'client/include', harness.BUILD / 'proto']
-        harness.run(['musl-gcc', '-fsyntax-only', '-std=gnu11', '-D_GNU_SOURCE', '-Werror=implicit-function-declaration',
-                     '-Werror=int-conversion', '-Werror=incompatible-pointer-types', '-Werror=format',
+        harness.run(['musl-gcc', '-fsyntax-only', '-std=gnu11', '-D_GNU_SOURCE', '-Werror=format',
+                     '-Werror=implicit', '-Werror=int-conversion', '-Werror=incompatible-pointer-types',
                      '-isystem', headers, *(f'-I{folder}' for folder in folders), *sources],
                     cwd=harness.BUILD, timeout=600)
 
