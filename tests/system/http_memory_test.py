@@ -31,6 +31,15 @@ def json_of(link):
         return json.load(response)
 
 
+def is_read(link):
+    """Neither end of the connection has bytes in the kernel on their way to the node."""
+    own, peer = (f'0100007F:{address[1]:04X}' for address in (link.getsockname(), link.getpeername()))
+    rows = map(str.split, Path('/proc/net/tcp').read_text().splitlines()[1:])
+    queues = {(row[1], row[2]): [int(size, 16) for size in row[4].split(':')] for row in rows}
+    sending, receiving = queues.get((own, peer)), queues.get((peer, own))
+    return sending and receiving and sending[0] + receiving[1] == 0
+
+
 class Memory(harness.Case):
     def setUp(self):
         super().setUp()
@@ -131,12 +140,19 @@ class Memory(harness.Case):
 
     def test_unfinished_bodies_use_up_only_their_hosts_share(self):
         large, links = message('x' * 2000000), []
-        data = compact(large) + b' ' * 1000
-        for _ in range(64):
-            links.append(self.begin('a', PUBLISH % 'a', data, withheld=1000))
+
+        def keep_open():
             for link in links:  # an idle connection would be closed
                 link.sendall(b' ')
-        status, text = self.post('a', PUBLISH % 'a', large)
+        for size in [2000000] * 56 + [300000] * 8:  # the small ones take the rest of the room
+            links.append(self.begin('a', PUBLISH % 'a', compact(message('x' * size)) + b' ' * 1000, withheld=1000))
+            # Bodies that arrive together would be refused together, and leave room.
+            harness.until(lambda: is_read(links[-1]), 'the node to read the body')
+            keep_open()
+        refusal = self.pool.submit(self.post, 'a', PUBLISH % 'a', large)
+        while concurrent.futures.wait([refusal], 0.5).not_done:  # if its body has just fitted, it waits for more room
+            keep_open()
+        status, text = refusal.result()
         self.assertEqual((status, "virtual host 'a' has no room" in text), (503, True), text)
         self.assertEqual(self.post('b', PUBLISH % 'b', large)[0], 200)
         self.assertEqual(self.post('a', PUBLISH % 'a', message())[0], 200)
