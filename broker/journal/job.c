@@ -21,6 +21,7 @@ static bool write_turn(struct journal_job *job, uint32_t *dirty) {
             return false;
         *dirty = w->segment;
     }
+    job->store->written_ticket = job->ticket;
     if (job->hooks->written)
         job->hooks->written(job->hooks->ctx, job->ticket);
     return true;

@@ -400,6 +400,14 @@ uint64_t journal_measured_space(const struct journal *j) {
     return atomic_load(&j->store.free_bytes);
 }
 
+uint64_t journal_unmeasured(const struct journal *j) {
+    uint64_t measured_ticket = atomic_load(&j->store.measured_ticket);
+    uint64_t bytes = journal_unwritten(j);
+    for (const struct turn *t = j->in_flight; t && t->ticket <= measured_ticket; t = t->next)
+        bytes -= t->bytes;
+    return bytes;
+}
+
 uint64_t journal_space(const struct journal *j) {
     uint64_t measured = journal_measured_space(j), shared = journal_shared_on_disk(j);
     return measured > shared ? measured - shared : 0;

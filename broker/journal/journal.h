@@ -316,6 +316,9 @@ uint64_t journal_shared_on_disk(const struct journal *j);             /* the sum
 /* Free bytes on the disk, as measured when a segment was created or removed, or in one of the last ten
  * journal_reclaim calls (if the disk is full: in the last one). */
 uint64_t journal_measured_space(const struct journal *j);
+/* The part of journal_unwritten that the measured space does not show yet. Call this before
+ * journal_measured_space, so that a measurement between the two calls leaves no turn uncounted. */
+uint64_t journal_unmeasured(const struct journal *j);
 
 /* journal_space: the measured space minus journal_shared_on_disk. journal_reserve: the
  * reserved bytes. journal_full: free space is below the reserve, and has not exceeded it by a quarter

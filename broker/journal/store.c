@@ -495,6 +495,7 @@ void store_measure(struct store *s) {
     if (s->disk->space(s->disk, s->folder, &bytes, &total) == 0) {
         uint64_t reserve = s->reserve_bytes ? s->reserve_bytes : store_reserve_of(total);
         atomic_store(&s->free_bytes, bytes);
+        atomic_store(&s->measured_ticket, s->written_ticket);
         atomic_store(&s->disk_bytes, total);
         atomic_store(&s->reserve, reserve);
         atomic_store(&s->full, s->refused || s->over_quota || bytes < reserve + (s->full ? reserve / 4 : 0));

@@ -72,6 +72,8 @@ struct store {
     bool frees_in_steps;   /* somebody calls store_free_step */
     bool refused;          /* a write is waiting for space */
     bool over_quota;       /* there is no spare because of a quota, which the free space does not show */
+    uint64_t written_ticket;          /* of the last turn that is written */
+    _Atomic uint64_t measured_ticket; /* free_bytes was measured after this turn was written */
     _Atomic uint64_t free_bytes, disk_bytes;
     _Atomic uint64_t reserve; /* the actual one for this disk */
     _Atomic bool full; /* free space fell below the reserve and has not exceeded it by a quarter since */

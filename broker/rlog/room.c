@@ -10,8 +10,8 @@
 
 uint64_t rlogs_lack(const struct rlogs *s, uint64_t bytes, bool needed) {
     uint64_t reserve = journal_reserve(s->journal);
+    uint64_t wanted = bytes + journal_unmeasured(s->journal) + (needed ? reserve / 2 : reserve + reserve / 4);
     uint64_t space = journal_measured_space(s->journal);
-    uint64_t wanted = bytes + journal_unwritten(s->journal) + (needed ? reserve / 2 : reserve + reserve / 4);
     if (journal_full(s->journal) &&
         journal_space(s->journal) >= reserve + reserve / 4) /* a quota refuses writes */
         space = reserve;

@@ -65,6 +65,27 @@ STORY(full, what_opening_has_found_survives_a_power_failure) {
     expect_all(r);
 }
 
+/* A disk is measured on the journal's thread, often before the owner has learned that a turn is complete. */
+STORY(full, a_turn_counts_once_while_its_completion_is_on_the_way) {
+    enum { FREE_BYTES = 1 << 20, TURN_BYTES = ENTRIES * ENTRY_BYTES };
+    leave_free(r, FREE_BYTES);
+    for (uint64_t i = 1; i <= ENTRIES; i++)
+        rig_entry(r, 1, 1, i, ENTRY_BYTES);
+    journal_flush(r->journal);
+    journal_measure(r->journal);
+    cr_assert_geq(journal_unmeasured(r->journal), TURN_BYTES);
+
+    journal_run(r->jobs);
+    r->jobs = NULL;
+    cr_assert_geq(journal_unwritten(r->journal), TURN_BYTES);
+    cr_assert_leq(journal_measured_space(r->journal), FREE_BYTES - TURN_BYTES);
+    cr_assert_eq(journal_unmeasured(r->journal), 0);
+
+    rig_entry(r, 1, 1, ENTRIES + 1, ENTRY_BYTES);
+    cr_assert_geq(journal_unmeasured(r->journal), ENTRY_BYTES);
+    rig_sync(r);
+}
+
 /* The oldest segment has more live bytes than fit. The later ones have none. */
 STORY(full, reclaiming_starts_with_segments_whose_copies_fit) {
     enum { SEGMENT_BYTES = 64 << 10, KEPT_BYTES = 25000 };
