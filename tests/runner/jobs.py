@@ -84,7 +84,7 @@ def environment_of(job: Job, home: str) -> dict[str, str]:
     if job.then:
         return {**inherited, **job.environment}
     return {'npm_config_userconfig': str(Path.home() / '.npmrc'), **inherited, 'HOME': home,
-            'PYTHONDONTWRITEBYTECODE': '1', 'CRITERION_VERBOSITY_LEVEL': '1', **job.environment}
+            'CRITERION_VERBOSITY_LEVEL': '1', **job.environment}
 
 
 def ends_within(process: subprocess.Popen[bytes], seconds: float) -> bool:

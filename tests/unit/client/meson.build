@@ -1,27 +1,28 @@
-fake = files('fake.c')
+fake = static_library('fake', 'fake.c', include_directories: root, dependencies: [mailroom, wire, dep_criterion])
+fake = fake.extract_all_objects(recursive: false)
 foreach name : ['publish', 'consume', 'session', 'codes', 'scale', 'worker', 'notices', 'flush', 'borrow', 'arguments', 'sites',
   'reader', 'refusal', 'order', 'reroute']
   test('client_' + name,
-    executable('client_' + name + '_test', name + '_test.c', fake,
+    executable('client_' + name + '_test', name + '_test.c', objects: fake,
       include_directories: root, dependencies: [mailroom, wire, dep_criterion]),
     suite: 'unit', timeout: 120)
 endforeach
 
 if with_broker
   test('client_proxy',
-    executable('client_proxy_test', 'proxy_test.c', fake, link_with: libmailroom_internal,
+    executable('client_proxy_test', 'proxy_test.c', objects: fake, link_with: libmailroom_internal,
       include_directories: root,
       dependencies: [wire, batch, dep_criterion, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls]),
     suite: 'unit', timeout: 60)
 endif
 
 test('client_login',
-  executable('client_login_test', 'login_test.c', fake, '../wire/tunnel.c',
+  executable('client_login_test', 'login_test.c', objects: fake, link_with: tunnel,
     include_directories: root, dependencies: [mailroom, login, wire, dep_criterion]),
   suite: 'unit', timeout: 300)
 
 test('client_cli',
-  executable('client_cli_test', 'cli_test.c', fake,
+  executable('client_cli_test', 'cli_test.c', objects: fake,
     c_args: '-DMAILROOM_BINARY="' + mailroom_cli.full_path() + '"',
     include_directories: root, dependencies: [mailroom, wire, dep_jansson, dep_criterion]),
   depends: mailroom_cli, suite: 'unit', timeout: 120)

@@ -8,5 +8,6 @@ foreach name : ['basic', 'once', 'settle', 'dispatch', 'limits', 'deadletter', '
   test('mailbox_' + name, executable('mailbox_' + name + '_test', name + '_test.c', dependencies: mailbox_world),
     suite: 'unit', timeout: 60)
 endforeach
-test('mailbox_random', executable('mailbox_random_test', 'random_test.c', 'model.c', dependencies: mailbox_world),
+test('mailbox_random', executable('mailbox_random_test', 'random_test.c', 'model.c', c_args: optimised,
+  dependencies: mailbox_world),
   suite: 'unit', timeout: 300)
