@@ -9,6 +9,18 @@ import unittest
 import harness
 import mishaps
 
+CRASHING_PAGE = """<!-- run -->
+<!-- expect done -->
+```sh
+echo '{shards: 1}' > n1.yaml
+mailroomd --config n1.yaml 2> n1.log &
+mailroom cluster status --wait
+pkill -SYS -P $! -x mr-shard/0
+until grep -q died n1.log; do sleep 0.02; done
+echo done
+```
+"""
+
 
 def files_with(folder, text):
     for path in folder.rglob('*'):
@@ -150,6 +162,17 @@ class Verdicts(unittest.TestCase):
             judge = [sys.executable, mishaps.__file__, cluster.folder]
             self.assertRaisesRegex(harness.Failed, 'n1 shard/0 SIGABRT', harness.run, judge)
             harness.run([*judge, 'n1 shard/0 SIGABRT'])
+
+    def test_a_page_of_the_manual(self):
+        with harness.Cluster(0, start=False) as cluster:
+            page = cluster.folder / 'page.md'
+            page.write_text(CRASHING_PAGE)
+            result = harness.run([harness.ROOT / 'tests/cluster/readme', harness.BUILD, page], check=False,
+                                 env={**os.environ, 'TMPDIR': cluster.folder})
+        if result.returncode == harness.SKIPPED:
+            self.skipTest('a network namespace is not permitted here')
+        self.assertIn('does not allow "n1 shard/0 SIGSYS"', result.stderr)
+        self.assertEqual(result.returncode, 1)
 
 
 if __name__ == '__main__':
