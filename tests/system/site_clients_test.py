@@ -152,7 +152,7 @@ class Changes(harness.Case):
         self.sites.cli('exchange bind amq.direct q --key k')
         publisher = self.east.background('publish k --exchange amq.direct --lines', stdin=subprocess.PIPE)
         output = self.sites.folder / 'consumed'
-        self.east.background('consume q', stdout=self.enterContext(output.open('w')))
+        self.east.background('consume q --format json', stdout=self.enterContext(output.open('w')))
         sent, done = [], threading.Event()
         self.addCleanup(done.set)
 
@@ -171,8 +171,10 @@ class Changes(harness.Case):
         thread.join()
         publisher.stdin.close()
         self.assertEqual(publisher.wait(harness.PATIENCE), 0)
-        harness.until(lambda: sent[-1] in output.read_text().split())
-        self.assertEqual(output.read_text().split(), sent)
+        harness.until(lambda: output.read_text().count('\n') >= len(sent))
+        # A delivery that is lost with the old connection is repeated, and under round-robin, later ones may pass it.
+        consumed = sorted(map(json.loads, output.read_text().splitlines()), key=lambda message: message['offset'])
+        self.assertEqual(harness.bodies(consumed), sent)
 
     def test_amqp_connections_finish_their_work_after_a_switch(self):
         self.sites.cli('exchange bind amq.direct q --key k')
