@@ -9,6 +9,7 @@
 #include "base/crc.h"
 #include "base/log.h"
 #include "base/xalloc.h"
+#include "journal/holes.h"
 #include "journal/internal.h"
 
 static void exit_on_disk_error(void *ctx, const char *text) {
@@ -312,7 +313,9 @@ bool journal_describe(const struct journal *j, uint64_t partition, uint64_t inde
 
 enum err journal_locate(const struct journal *j, uint64_t partition, uint64_t index,
                         struct journal_location *out) {
-    return journal_describe(j, partition, index, out) ? journal_prepare_read(j, out) : ERR_NOT_FOUND;
+    if (!journal_describe(j, partition, index, out))
+        return ERR_NOT_FOUND;
+    return journal_is_hole(j, partition, index) ? ERR_DAMAGED : journal_prepare_read(j, out);
 }
 
 enum err journal_prepare_read(const struct journal *j, struct journal_location *at) {
@@ -444,6 +447,7 @@ bool journal_full(const struct journal *j) {
 
 void journal_statistics(const struct journal *j, struct journal_statistics *out) {
     *out = j->statistics;
+    out->holes_found = j->state.holes_found;
     out->total_bytes = j->store.trash.bytes;
     out->live_bytes = j->state.shared_bytes;
     out->segments = j->state.segments_count;

@@ -173,15 +173,15 @@ struct journal_location {
                                if you do not read, drop it */
 };
 
-/* Find an entry: one after the base, or a live batch up to it. ERR_NOT_FOUND. ERR_DAMAGED: its bytes
- * are lost (index and epoch are set). */
+/* Find an entry: one after the base, or a live batch up to it. ERR_NOT_FOUND. ERR_DAMAGED: it is a hole
+ * (holes.h; index and epoch are set). */
 enum err journal_locate(const struct journal *j, uint64_t partition, uint64_t index,
                         struct journal_location *out);
 /* The same for an entry that is not going to be read. False: not found. */
 bool journal_describe(const struct journal *j, uint64_t partition, uint64_t index, struct journal_location *out);
 /* Read its body; the caller gets a reference. Any thread; blocks on the disk. ERR_STALE: it was moved
- * or reclaimed since journal_locate: locate it again. ERR_DAMAGED: a CRC is wrong; the owner's thread
- * must then call journal_write_damage. ERR_IO: the disk failed. A body that was written as a joined one
+ * or reclaimed since journal_locate: locate it again. ERR_DAMAGED: a CRC is wrong. ERR_IO: the disk
+ * failed. After these two, the owner's thread calls journal_note_hole. A body that was written as a joined one
  * (base/shared.h) may be returned as such. */
 enum err journal_read(struct journal *j, const struct journal_location *location, struct body **out);
 /* Read the owner's bytes of the latest checkpoint. ERR_NOT_FOUND, ERR_DAMAGED, ERR_IO. */
@@ -227,6 +227,7 @@ struct journal_checkpoint {
      * replaces everything. Then the log ends at the base, which can be any index. With `runs`, all staged
      * batches become live (staging.h). Without, no batch is live, and the staged ones stay. */
     bool install;
+    bool keeps_log; /* with `install`: the log has the base, and the entries after the base stay */
     /* Work that was done beforehand, if any: the live batches (from journal_list_live; with `install`, staged
      * ones), and the checksum of the body's last bytes. */
     struct live_runs *runs;
@@ -349,6 +350,7 @@ struct journal_statistics {
     uint64_t moved_bytes; /* copied forward */
     uint64_t reclaimed;   /* deleted segments */
     uint64_t shared_writes, shared_moves; /* new and copied batches whose tail was in the segment already */
+    uint64_t holes_found, holes_closed;   /* holes.h; those that have left their log are not counted as closed */
 };
 void journal_statistics(const struct journal *j, struct journal_statistics *out);
 

@@ -14,7 +14,8 @@ enum {
     SLOT_DEAD = 1,
     SLOT_CHECKED = 2, /* staged: written or read since the start */
     SLOT_JOINED = 4,
-    SLOT_LENT = 8 /* joined: a staged slot has the same record, and counts as the tail's user */
+    SLOT_LENT = 8, /* joined: a staged slot has the same record, and counts as the tail's user */
+    SLOT_BAD = 16  /* of a log: the last read has failed (holes.h) */
 };
 
 struct slot {
@@ -28,6 +29,10 @@ struct slot {
     uint8_t flags;
     uint16_t above; /* in a live_list: its index minus that of its span */
 };
+
+static inline bool slot_is_hole(const struct slot *slot) {
+    return !slot->segment || slot->flags & SLOT_BAD;
+}
 
 struct live_span {
     uint64_t index, epoch;

@@ -1,7 +1,7 @@
 journal_sources = files(
   'journal.c', 'write.c', 'reclaim.c', 'recover.c', 'recover_files.c', 'recover_table.c', 'replay.c', 'scan.c',
   'recover_space.c', 'carry.c', 'pruning.c', 'runs.c', 'staging.c', 'sharing.c',
-  'state.c', 'live.c', 'turn.c', 'job.c', 'commit_thread.c', 'store.c', 'trash.c', 'format.c', 'disk_posix.c')
+  'state.c', 'live.c', 'turn.c', 'holes.c', 'job.c', 'commit_thread.c', 'store.c', 'trash.c', 'format.c', 'disk_posix.c')
 journal = declare_dependency(
   link_with: static_library('journal', journal_sources,
     include_directories: root, dependencies: [base, dep_threads]),

@@ -91,7 +91,7 @@ void prune_to(struct state *s, struct partition *p, uint64_t base, struct body *
     advance(s, g);
 }
 
-void prune_all(struct state *s, struct partition *p) {
+void prune_all(struct state *s, struct partition *p, uint64_t to) {
     struct pruning *g = p->pruning;
     if (g) {
         g->partition = NULL;
@@ -102,7 +102,7 @@ void prune_all(struct state *s, struct partition *p) {
         live_free(&p->live);
     }
     g = take_list(s, &p->live);
-    take_entries(g, p, p->count);
+    take_entries(g, p, (size_t)(to - p->base_index));
     advance(s, g);
 }
 

@@ -15,7 +15,7 @@ void journal_stage_begin(struct journal *j, uint64_t partition) {
 
 static bool is_batch(const struct state *s, const struct slot *slot, uint64_t epoch,
                      const struct journal_location *batch) {
-    if (!slot || !slot->segment || MUTATED(nothing_reused))
+    if (!slot || slot_is_hole(slot) || MUTATED(nothing_reused))
         return false;
     if (MUTATED(reuse_ignores_epoch))
         return true;

@@ -133,7 +133,8 @@ void slot_place(struct slot *slot, struct slot place) {
     slot->segment = place.segment;
     slot->offset = place.offset;
     slot->bytes = place.bytes;
-    slot->flags = (uint8_t)((slot->flags & ~SLOT_JOINED) | (place.flags & SLOT_JOINED));
+    enum { OF_RECORD = SLOT_JOINED | SLOT_BAD };
+    slot->flags = (uint8_t)((slot->flags & ~OF_RECORD) | (place.flags & OF_RECORD));
 }
 
 static uint32_t own_bytes(const struct slot *slot) {
@@ -177,6 +178,7 @@ void slot_hold(struct state *s, const struct slot *slot) {
     struct segment *g = segment_find(s, slot->segment);
     CHECK(g);
     g->refs++;
+    g->holes += slot_is_hole(slot);
     g->held += own_bytes(slot);
     if (slot->flags & SLOT_JOINED && g->tails[slot->tail].refs++ == 0)
         g->held += g->tails[slot->tail].bytes;
@@ -189,6 +191,7 @@ void slot_release(struct state *s, const struct slot *slot) {
     struct segment *g = segment_find(s, slot->segment);
     CHECK(g && g->refs > 0 && g->held >= own_bytes(slot));
     g->refs--;
+    g->holes -= slot_is_hole(slot);
     g->held -= own_bytes(slot);
     if (slot->flags & SLOT_JOINED && --g->tails[slot->tail].refs == 0)
         g->held -= g->tails[slot->tail].bytes;
@@ -281,6 +284,7 @@ void state_free(struct state *s) {
     for (size_t i = 0; i < s->segments_count; i++)
         segment_free(s->segments[i]);
     free(s->segments);
+    free(s->with_holes);
 }
 
 uint64_t partition_last(const struct partition *p) {
@@ -331,7 +335,7 @@ void partition_forget_staged(struct state *s, struct partition *p) {
 }
 
 void partition_drop(struct state *s, struct partition *p, uint64_t promise) {
-    prune_all(s, p);
+    prune_all(s, p, partition_last(p));
     partition_forget_staged(s, p);
     p->base_index = p->base_epoch = 0;
     checkpoint_count(s, p, -1);
@@ -392,7 +396,7 @@ bool partition_resolve(const struct partition *p, const struct journal_checkpoin
 }
 
 static void install(struct state *s, struct partition *p, const struct journal_checkpoint *c) {
-    prune_all(s, p);
+    prune_all(s, p, c->keeps_log ? c->base_index : partition_last(p));
     if (!c->runs)
         return;
     p->live = p->staging.batches;

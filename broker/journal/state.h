@@ -39,6 +39,12 @@ struct stray {
     struct slot slot;
 };
 
+/* All holes of a partition lie in this range of indexes. */
+struct hole_range {
+    uint64_t first, last; /* first 0: there is none */
+    bool announced;       /* the partition is in state.with_holes */
+};
+
 struct partition {
     uint64_t id;
     uint64_t promise;
@@ -50,6 +56,7 @@ struct partition {
     size_t count, capacity;
     struct live_list live;
     struct staging staging;
+    struct hole_range holes;
     struct stray *strays;
     size_t strays_count, strays_capacity;
     struct pruning *pruning; /* not NULL: `live` is not complete yet */
@@ -81,6 +88,7 @@ struct segment {
     uint64_t held;        /* bytes of everything that is referenced */
     uint64_t checkpoints; /* bytes of the partitions' latest checkpoints; no slots reference them */
     uint32_t refs;
+    uint32_t holes;              /* those of `refs` that cannot be read */
     uint64_t release;            /* ticket of the turn in which the last reference ended */
     struct position wants_after; /* newer checkpoints than this are requested; 0: none */
     bool not_worthwhile;         /* copying it forward was not worthwhile; from now on, `held` decides */
@@ -100,6 +108,9 @@ struct state {
     size_t step;            /* see journal_set_step */
     struct pruning *prunings;
     uint64_t shared_bytes; /* see journal_shared */
+    uint64_t *with_holes;  /* see journal_next_with_holes */
+    size_t with_holes_count, with_holes_capacity;
+    uint64_t holes_found;
     uint8_t batch_type, saved_type;
 };
 
@@ -166,6 +177,8 @@ bool partition_promise(struct partition *p, uint64_t epoch, uint64_t candidate);
 void partition_drop(struct state *s, struct partition *p, uint64_t promise);
 void partition_damage(struct partition *p, uint64_t from_index, bool promise_lost);
 void partition_mend(struct partition *p);
+/* holes.c: the slot with this index has become a hole. */
+void partition_note_hole(struct state *s, struct partition *p, uint64_t index);
 
 /* Adds the live batches of a checkpoint to `out`. False: one is missing. */
 bool partition_resolve(const struct partition *p, const struct journal_checkpoint *c, struct live_runs *out);
@@ -177,7 +190,7 @@ void partition_rebase(struct state *s, struct partition *p, const struct journal
 
 /* Moves the base. Of the slots up to there, those in the runs form the new live list. */
 void prune_to(struct state *s, struct partition *p, uint64_t base, struct body *runs);
-void prune_all(struct state *s, struct partition *p); /* its entries and live batches */
+void prune_all(struct state *s, struct partition *p, uint64_t to); /* its live batches, and entries up to there */
 void prune_list(struct state *s, struct live_list *l);
 void prune_step(struct state *s);
 void prune_finish(struct state *s, struct partition *p);

@@ -122,7 +122,7 @@ static size_t encode_prefix(struct encoder *e, const struct partition *p, const 
                                        .damaged_from = p->damaged_from,
                                        .live_bytes = runs_bytes,
                                        .live_count = runs,
-                                       .last_index = c->install ? c->base_index : partition_last(p)};
+                                       .last_index = c->install && !c->keeps_log ? c->base_index : partition_last(p)};
     if (c->base_epoch > prefix.promise)
         prefix.promise = c->base_epoch;
     size_t capacity = 0;

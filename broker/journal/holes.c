@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "journal/holes.h"
+
+#include "base/minmax.h"
+#include "base/xalloc.h"
+#include "journal/internal.h"
+
+void partition_note_hole(struct state *s, struct partition *p, uint64_t index) {
+    p->holes.first = p->holes.first ? MIN(p->holes.first, index) : index;
+    p->holes.last = MAX(p->holes.last, index);
+    s->holes_found++;
+    if (p->holes.announced)
+        return;
+    p->holes.announced = true;
+    xgrow(&s->with_holes, &s->with_holes_capacity, s->with_holes_count + 1, sizeof *s->with_holes);
+    s->with_holes[s->with_holes_count++] = p->id;
+}
+
+/* NULL: the log does not use this record. */
+static struct slot *slot_at(const struct journal *j, const struct journal_location *at) {
+    const struct partition *p = partition_find(&j->state, at->partition);
+    struct slot *slot = p && at->segment ? partition_slot(p, at->index, NULL) : NULL;
+    return slot && slot->segment == at->segment && slot->offset == at->offset ? slot : NULL;
+}
+
+bool journal_note_hole(struct journal *j, const struct journal_location *at) {
+    struct slot *slot = slot_at(j, at);
+    if (!slot || slot_is_hole(slot))
+        return false;
+    slot->flags |= SLOT_BAD;
+    segment_find(&j->state, slot->segment)->holes++;
+    sharing_distrust(&j->sharing);
+    partition_note_hole(&j->state, partition_find(&j->state, at->partition), at->index);
+    return true;
+}
+
+bool journal_next_with_holes(struct journal *j, uint64_t *partition) {
+    struct state *s = &j->state;
+    if (!s->with_holes_count)
+        return false;
+    *partition = s->with_holes[--s->with_holes_count];
+    struct partition *p = partition_find(s, *partition);
+    if (p)
+        p->holes.announced = false;
+    return true;
+}
+
+bool journal_is_hole(const struct journal *j, uint64_t partition, uint64_t index) {
+    const struct partition *p = partition_find(&j->state, partition);
+    const struct slot *slot = p && p->holes.first ? partition_slot(p, index, NULL) : NULL;
+    return slot && slot_is_hole(slot);
+}
+
+static uint64_t search(const struct partition *p, uint64_t from, uint64_t to) {
+    for (struct live_cursor c = live_from(&p->live, from); c.slot && c.index <= to; live_next(&p->live, &c))
+        if (slot_is_hole(c.slot))
+            return c.index;
+    for (uint64_t index = MAX(from, p->base_index + 1); index <= MIN(to, partition_last(p)); index++)
+        if (slot_is_hole(partition_slot(p, index, NULL)))
+            return index;
+    return 0;
+}
+
+uint64_t journal_hole_from(struct journal *j, uint64_t partition, uint64_t index) {
+    struct partition *p = partition_find(&j->state, partition);
+    if (!p || !p->holes.first)
+        return 0;
+    prune_finish(&j->state, p);
+    uint64_t hole = search(p, MAX(index, p->holes.first), p->holes.last);
+    if (index <= p->holes.first)
+        p->holes.first = hole;
+    if (!hole && index)
+        p->holes.last = MIN(p->holes.last, index - 1);
+    return hole;
+}
+
+bool journal_hole_was_read(struct journal *j, const struct journal_location *at) {
+    struct slot *slot = slot_at(j, at);
+    if (!slot || !slot_is_hole(slot))
+        return false;
+    slot->flags &= (uint8_t)~SLOT_BAD;
+    segment_find(&j->state, slot->segment)->holes--;
+    j->statistics.holes_closed++;
+    return true;
+}
+
+bool journal_fill_hole(struct journal *j, const struct journal_location *entry, struct body *body) {
+    if (!journal_is_hole(j, entry->partition, entry->index))
+        return false;
+    struct partition *p = partition_find(&j->state, entry->partition);
+    uint64_t epoch = 0;
+    struct slot *slot = partition_slot(p, entry->index, &epoch);
+    if (epoch != entry->epoch)
+        return false;
+    struct record copy = {.kind = RECORD_MOVED, .type = entry->type, .epoch = epoch, .index = entry->index};
+    struct position to = journal_put(j, p, &copy, NULL, 0, body && body->size ? body : NULL);
+    slot_lend(&j->state, slot, false);
+    slot_move(&j->state, slot, (struct slot){0}); /* the counts of its segment depend on the type */
+    slot->type = entry->type;
+    slot_move(&j->state, slot, slot_of(&j->state, to, &copy));
+    if (slot->flags & SLOT_DEAD)
+        segment_note_death(&j->state, to.segment, p);
+    j->statistics.holes_closed++;
+    return true;
+}
