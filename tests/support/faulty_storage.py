@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Gives a node storage that a test can break while the node runs. The faults outlast its restarts.
+
+    cluster = harness.Cluster(3, start=False)
+    storage = faulty_storage.Storage(cluster['n1'])     # before the node starts
+    cluster.start()
+    storage.set(reads=FAIL, syncs=STALL)
+    harness.until(storage.hits)                         # the node has met the fault
+    storage.set()                                       # the fault has passed
+    storage.bad_sector(b'text of a message')
+    faulty_storage.flip(cluster['n2'], b'text of a message')    # needs no Storage
+
+A node serves recent messages from its memory. After a restart, it reads them from its storage.
+"""
+
+import mmap
+import os
+import struct
+from pathlib import Path
+
+import harness
+
+LIBRARY = harness.BUILD / 'tests/storage/storage.so'
+WORK, FAIL, STALL = range(3)
+SECTOR = 4096
+
+# The layout of `struct faults` in tests/storage/storage.c.
+SECTORS_MAX, SECTOR_ENTRY, PATH_MAX = 64, 16, 4096
+HITS_AT, COUNT_AT, SECTORS_AT = 32, 40, 48
+FOLDER_AT = SECTORS_AT + SECTORS_MAX * SECTOR_ENTRY
+
+
+def places(node: harness.Node, text: bytes, files: str = '**/*') -> list[tuple[Path, int]]:
+    """Each file and offset at which the node stores `text`; waits until there is one. `files` is a glob."""
+    def search() -> list[tuple[Path, int]]:
+        found = []
+        for path in filter(Path.is_file, sorted(node.data.glob(files))):
+            content, at = path.read_bytes(), -1
+            while (at := content.find(text, at + 1)) >= 0:
+                found.append((path, at))
+        return found
+    return list(harness.until(search, f'{text!r} in the files of {node.name}'))
+
+
+def flip(node: harness.Node, text: bytes, files: str = '**/*') -> None:
+    """Change one bit of `text`, wherever the node stores it."""
+    for path, at in places(node, text, files):
+        with path.open('r+b', buffering=0) as file:
+            os.pwrite(file.fileno(), bytes([text[0] ^ 1]), at)
+
+
+class Storage:
+    def __init__(self, node: harness.Node) -> None:
+        if not LIBRARY.exists():
+            raise harness.Failed(f'{LIBRARY} is missing: build the tests')
+        self.node, self.sectors = node, 0
+        self.file = node.folder / 'storage'
+        self.file.write_bytes(bytes(FOLDER_AT) + bytes(node.data).ljust(PATH_MAX, b'\0'))
+        with self.file.open('r+b') as file:
+            self.shared = mmap.mmap(file.fileno(), 0)
+        others = node.env.get('LD_PRELOAD', os.environ.get('LD_PRELOAD', ''))
+        node.env.update(STORAGE_FILE=str(self.file), LD_PRELOAD=f'{LIBRARY} {others}'.strip())
+
+    def _store(self, at: int, *numbers: int) -> None:
+        packed = struct.pack(f'{len(numbers)}q', *numbers)
+        self.shared[at:at + len(packed)] = packed
+
+    def set(self, reads: int = WORK, syncs: int = WORK, files: int = WORK, lookups: int = WORK) -> None:
+        """Reads and syncs fail with EIO. `files`: names in the data folder are missing. `lookups`: host names are."""
+        self._store(0, reads, syncs, files, lookups)
+
+    def hits(self) -> int:
+        """How many calls have failed or stalled so far."""
+        return int(struct.unpack_from('q', self.shared, HITS_AT)[0])
+
+    def bad_sector(self, text: bytes, files: str = '**/*') -> None:
+        """Each block in which `text` now begins becomes unreadable. A copy that the node writes elsewhere is good."""
+        for path, at in places(self.node, text, files):
+            self.bad_sector_at(path, at)
+
+    def bad_sector_at(self, path: Path, offset: int) -> None:
+        """The block stays bad when it is written, and when its file is renamed."""
+        assert self.sectors < SECTORS_MAX
+        held = self.node.cluster.cleanup.enter_context(path.open('rb'))  # so that no later file gets the inode
+        self._store(SECTORS_AT + self.sectors * SECTOR_ENTRY, os.fstat(held.fileno()).st_ino, offset - offset % SECTOR)
+        self.sectors += 1
+        self._store(COUNT_AT, self.sectors)
+
+    def mend_sectors(self) -> None:
+        self.sectors = 0
+        self._store(COUNT_AT, 0)
