@@ -18,6 +18,7 @@
 #include "base/counters.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/storage_wait.h"
 #include "config/memory.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
@@ -106,6 +107,7 @@ static void measure(struct controller_process *p, const struct board_view *board
         p->memory_bytes += footprint_of(board->processes[i].pid);
     }
     check_memory(p);
+    WAITS_FOR_STORAGE;
     if (!p->disk_reserve_bytes && statvfs(p->config->data, &disk) == 0)
         p->disk_reserve_bytes = store_reserve_of((uint64_t)disk.f_blocks * disk.f_frsize);
 }

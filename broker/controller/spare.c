@@ -11,6 +11,7 @@
 
 #include "base/body.h"
 #include "base/crc.h"
+#include "base/storage_wait.h"
 #include "base/xalloc.h"
 #include "journal/disk.h"
 
@@ -52,6 +53,7 @@ static size_t write_record(int fd, const struct metadata *m, uint64_t epoch, con
         metadata_encode(m, &e);
     put_u32(e.data, (uint32_t)(e.size - HEAD_BYTES));
     put_u32(e.data + 4, crc32c(0, e.data + HEAD_BYTES, e.size - HEAD_BYTES));
+    WAITS_FOR_STORAGE;
     errno = ENOSPC; /* the cause of a short write */
     size_t size = write(fd, e.data, e.size) == (ssize_t)e.size ? e.size : 0;
     encoder_free(&e);
@@ -59,18 +61,25 @@ static size_t write_record(int fd, const struct metadata *m, uint64_t epoch, con
 }
 
 void spare_close(struct spare *s) {
+    WAITS_FOR_STORAGE;
     if (s->open)
         close(s->fd);
     s->open = false;
 }
 
+static int create_file(const char *path) {
+    WAITS_FOR_STORAGE;
+    return open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+}
+
 bool spare_write(struct spare *s, const char *data, const struct metadata *m, uint64_t epoch, bool sync) {
     char path[PATH_MAX], next[PATH_MAX];
     spare_close(s);
-    int fd = open(path_of(data, ".new", next), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int fd = create_file(path_of(data, ".new", next));
     if (fd < 0)
         return false;
     size_t size = write_record(fd, m, epoch, NULL);
+    WAITS_FOR_STORAGE;
     if (!size || (sync && !spare_sync_file(next)) || rename(next, path_of(data, "", path)) != 0) {
         int cause = errno;
         close(fd);
@@ -94,6 +103,7 @@ bool spare_add(struct spare *s, const char *data, const struct metadata *m, uint
 }
 
 void spare_remove(struct spare *s, const char *data) {
+    WAITS_FOR_STORAGE;
     char path[PATH_MAX];
     spare_close(s);
     if (!s->removed)

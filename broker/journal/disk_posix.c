@@ -16,6 +16,7 @@
 
 #include "base/counters.h"
 #include "base/now.h"
+#include "base/storage_wait.h"
 #include "base/xalloc.h"
 #include "journal/disk.h"
 
@@ -30,6 +31,7 @@ struct disk_lock {
 };
 
 static int posix_sync_folder(struct disk *d, const char *folder) {
+    WAITS_FOR_STORAGE;
     int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return errno;
@@ -39,6 +41,7 @@ static int posix_sync_folder(struct disk *d, const char *folder) {
 }
 
 static int posix_make_folder(struct disk *d, const char *folder) {
+    WAITS_FOR_STORAGE;
     char parent[PATH_MAX];
     if (mkdir(folder, 0700) != 0)
         return errno == EEXIST ? 0 : errno;
@@ -56,6 +59,7 @@ static int posix_make_folder(struct disk *d, const char *folder) {
 }
 
 static int posix_lock(struct disk *d, const char *folder, struct disk_lock **out) {
+    WAITS_FOR_STORAGE;
     int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return errno;
@@ -70,11 +74,13 @@ static int posix_lock(struct disk *d, const char *folder, struct disk_lock **out
 }
 
 static void posix_unlock(struct disk *d, struct disk_lock *lock) {
+    WAITS_FOR_STORAGE;
     close(lock->fd);
     free(lock);
 }
 
 static int posix_list(struct disk *d, const char *folder, disk_each each, void *ctx) {
+    WAITS_FOR_STORAGE;
     DIR *dir = opendir(folder);
     if (!dir)
         return errno;
@@ -87,7 +93,10 @@ static int posix_list(struct disk *d, const char *folder, disk_each each, void *
             break;
         }
         struct stat st;
-        if (fstatat(dirfd(dir), e->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode))
+        error = fstatat(dirfd(dir), e->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
+        if (error && error != ENOENT) /* a shorter list would look like a lost file */
+            break;
+        if (!error && S_ISREG(st.st_mode))
             each(ctx, e->d_name, (uint64_t)st.st_size);
     }
     closedir(dir);
@@ -102,6 +111,7 @@ static struct disk_file *file_new(int fd) {
 
 static int posix_write(struct disk *d, struct disk_file *f, uint64_t offset, const struct iovec *given,
                        size_t count) {
+    WAITS_FOR_STORAGE;
     struct iovec pieces[PIECES_MAX];
     while (count > 0) {
         size_t n = count < PIECES_MAX ? count : PIECES_MAX;
@@ -129,6 +139,7 @@ static int posix_write(struct disk *d, struct disk_file *f, uint64_t offset, con
 }
 
 static int posix_create(struct disk *d, const char *path, uint64_t bytes, struct disk_file **out) {
+    WAITS_FOR_STORAGE;
     int fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return errno;
@@ -145,6 +156,7 @@ static int posix_create(struct disk *d, const char *path, uint64_t bytes, struct
 }
 
 static int posix_open(struct disk *d, const char *path, struct disk_file **out, uint64_t *bytes) {
+    WAITS_FOR_STORAGE;
     int fd = open(path, O_RDWR | O_CLOEXEC);
     if (fd < 0)
         return errno;
@@ -160,12 +172,14 @@ static int posix_open(struct disk *d, const char *path, struct disk_file **out, 
 }
 
 static void posix_close(struct disk *d, struct disk_file *f) {
+    WAITS_FOR_STORAGE;
     close(f->fd);
     free(f);
 }
 
 static int posix_read(struct disk *d, struct disk_file *f, uint64_t offset, void *data, size_t size,
                       size_t *got) {
+    WAITS_FOR_STORAGE;
     *got = 0;
     while (*got < size) {
         ssize_t n = pread(f->fd, (char *)data + *got, size - *got, (off_t)(offset + *got));
@@ -183,6 +197,7 @@ static int posix_read(struct disk *d, struct disk_file *f, uint64_t offset, void
 /* The kernel limits how much one request reads ahead, so each piece gets its own. Errors are left to the read;
  * so is the waiting on a file system without RWF_NOWAIT. */
 static bool posix_prefetch(struct disk *d, struct disk_file *f, uint64_t offset, size_t size) {
+    WAITS_FOR_STORAGE;
     char piece[64 << 10];
     bool cached = true;
     for (uint64_t end = offset + size; offset < end;) {
@@ -200,6 +215,7 @@ static bool posix_prefetch(struct disk *d, struct disk_file *f, uint64_t offset,
 }
 
 static int posix_sync(struct disk *d, struct disk_file *f) {
+    WAITS_FOR_STORAGE;
     int64_t began = monotonic_us();
     int error = fdatasync(f->fd) == 0 ? 0 : errno;
     counters_time(HISTOGRAM_journal_sync_seconds, monotonic_us() - began, 1);
@@ -207,14 +223,17 @@ static int posix_sync(struct disk *d, struct disk_file *f) {
 }
 
 static int posix_rename(struct disk *d, const char *from, const char *to) {
+    WAITS_FOR_STORAGE;
     return rename(from, to) == 0 ? 0 : errno;
 }
 
 static int posix_remove(struct disk *d, const char *path) {
+    WAITS_FOR_STORAGE;
     return unlink(path) == 0 ? 0 : errno;
 }
 
 static int posix_shrink(struct disk *d, struct disk_file *f, uint64_t bytes) {
+    WAITS_FOR_STORAGE;
     struct stat st;
     if (fstat(f->fd, &st) == 0 && st.st_nlink > 1)
         return EMLINK;
@@ -222,16 +241,19 @@ static int posix_shrink(struct disk *d, struct disk_file *f, uint64_t bytes) {
 }
 
 static int posix_punch_hole(struct disk *d, struct disk_file *f, uint64_t offset, uint64_t bytes) {
+    WAITS_FOR_STORAGE;
     int mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
     return fallocate(f->fd, mode, (off_t)offset, (off_t)bytes) == 0 ? 0 : errno;
 }
 
 static bool posix_has_holes(struct disk *d, struct disk_file *f) {
+    WAITS_FOR_STORAGE;
     struct stat st;
     return fstat(f->fd, &st) == 0 && st.st_blocks * S_BLKSIZE < st.st_size;
 }
 
 static int posix_space(struct disk *d, const char *folder, uint64_t *free_bytes, uint64_t *total) {
+    WAITS_FOR_STORAGE;
     struct statvfs s;
     if (statvfs(folder, &s) != 0)
         return errno;
@@ -243,6 +265,7 @@ static int posix_space(struct disk *d, const char *folder, uint64_t *free_bytes,
 }
 
 static bool posix_space_is_prompt(struct disk *d, const char *folder) {
+    WAITS_FOR_STORAGE;
     struct statfs s;
     return statfs(folder, &s) == 0 && (s.f_type == EXT4_SUPER_MAGIC || s.f_type == TMPFS_MAGIC);
 }

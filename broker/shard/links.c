@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/counters.h"
 #include "base/log.h"
+#include "base/storage_wait.h"
 #include "base/xalloc.h"
 #include "shard/process.h"
 #include "wire/hello.h"
@@ -123,6 +124,7 @@ static bool cluster_fits(struct process_link *l, const Mr__Identity *who) {
     if (l->local || !who->cluster_id)
         return true;
     snprintf(path, sizeof path, "%s/cluster-id", l->process->config->data);
+    WAITS_FOR_STORAGE;
     FILE *f = fopen(path, "re");
     bool fits = f ? fscanf(f, "%16llx", &own) == 1 && own == who->cluster_id : errno == ENOENT;
     if (f)

@@ -15,6 +15,7 @@ void beats_read(struct supervisor *s, unsigned i) {
     uint64_t turns = __atomic_load_n(&process_block_of(p->segment)->turns, __ATOMIC_ACQUIRE);
     usec_t at = beat_time(p), now = supervisor_now();
     tree_beat(&s->tree, i, turns, at ? MIN(at, now) : now);
+    tree_waited(&s->tree, i, storage_waited(&process_block_of(p->segment)->storage, now), now);
 }
 
 /* Beats have their time, so reading them late does not delay the watchdog. Those of earlier releases have

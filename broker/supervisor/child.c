@@ -139,6 +139,7 @@ static void open_segments(struct child *c) {
     log_last_words(c->block->last_words, sizeof c->block->last_words);
     log_follow(&c->board->log);
     log_keep_events(send_event, c);
+    storage_wait_measure(&c->block->storage);
     stack_watch(&c->block->stack);
 }
 

@@ -16,6 +16,7 @@
 
 #include "base/level.h"
 #include "base/log.h"
+#include "base/storage_wait.h"
 #include "config/machine.h"
 #include "supervisor/child.h"
 #include "supervisor/trial_file.h"
@@ -126,6 +127,7 @@ static bool sync_folder(const char *folder) {
 /* Write the whole file or nothing: to a temporary file, which is synced and renamed. */
 static enum err write_file(const char *folder, const char *name, const char *text,
                            struct err_detail *detail) {
+    WAITS_FOR_STORAGE;
     char path[CONFIG_PATH_BYTES_MAX + 8], beside[CONFIG_PATH_BYTES_MAX + 16];
     ssize_t size = (ssize_t)strlen(text);
     snprintf(path, sizeof path, "%s/%s", folder, name);
@@ -250,6 +252,7 @@ static void warn_of_root(const char *data) {
 /* *level: 0 without the file. */
 static enum err read_level(const struct config *config, unsigned *level, char release[32],
                            struct err_detail *detail) {
+    WAITS_FOR_STORAGE;
     char path[CONFIG_PATH_BYTES_MAX + 8];
     *level = 0;
     snprintf(path, sizeof path, "%s/level", config->data);
@@ -301,6 +304,7 @@ enum err node_note_superseded(const struct config *config, const char *peer, str
 }
 
 void node_superseded(const struct config *config, char *peer, size_t size) {
+    WAITS_FOR_STORAGE;
     char path[CONFIG_PATH_BYTES_MAX + 16];
     snprintf(path, sizeof path, "%s/second-cluster", config->data);
     FILE *f = fopen(path, "re");

@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "base/counters.h"
+#include "base/storage_wait.h"
 #include "supervisor/child.h"
 #include "supervisor/stack.h"
 
@@ -29,6 +30,7 @@ struct process_block {
     uint32_t gateways;                    /* likewise: their number when it started */
     struct child_shortage shortages[CHILD_SHORTAGES_MAX]; /* child_shortages; may be half written */
     usec_t beat_at; /* of the latest child_beat, by CLOCK_BOOTTIME; 0: its release does not say */
+    struct storage_clock storage;
 };
 
 _Static_assert(sizeof(struct process_block) <= COUNTERS_BLOCK_BYTES, "the block fits its place");

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/crc.h"
+#include "base/storage_wait.h"
 
 enum { RING_FILE_MODE = 0600 };
 
@@ -26,6 +27,7 @@ static uint32_t crc_of(const struct slot *s) {
 }
 
 static bool read_slot(const struct ring *r, unsigned slot, struct slot *out) {
+    WAITS_FOR_STORAGE;
     ssize_t n = pread(r->fd, out, r->slot_bytes, (off_t)slot * r->slot_bytes);
     return n >= RING_HEAD_BYTES && out->number && out->size <= (size_t)n - RING_HEAD_BYTES &&
            out->crc == crc_of(out);
@@ -52,6 +54,7 @@ static unsigned run_length(const struct ring *r, unsigned first, unsigned count,
 }
 
 bool ring_open(struct ring *r, const char *path, unsigned slots, unsigned slot_bytes, bool writes) {
+    WAITS_FOR_STORAGE;
     struct stat st;
     struct slot s;
     unsigned i = 0;
@@ -77,6 +80,7 @@ bool ring_open(struct ring *r, const char *path, unsigned slots, unsigned slot_b
 }
 
 void ring_close(struct ring *r) {
+    WAITS_FOR_STORAGE;
     if (r->fd >= 0)
         close(r->fd);
     r->fd = -1;

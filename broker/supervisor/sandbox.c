@@ -25,6 +25,7 @@
 #include "base/check.h"
 #include "base/counters.h"
 #include "base/log.h"
+#include "base/storage_wait.h"
 
 static bool opens_files(const struct sandbox_rights *r) {
     return r->reads[0] || r->writes[0];
@@ -183,6 +184,7 @@ enum { LANDLOCK_VERSION_REFER = 2, LANDLOCK_VERSION_TRUNCATE = 3 };
 
 /* If the path does not exist, no exception is needed. */
 static void except(int rules, const char *path, uint64_t rights) {
+    WAITS_FOR_STORAGE;
     struct landlock_path_beneath_attr one = {.parent_fd = open(path, O_PATH | O_CLOEXEC)};
     struct stat st;
     if (one.parent_fd < 0)

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "supervisor/child.h"
 
 _Static_assert((int)TREE_RESTARTS_PER_SHARD > (int)CHILD_CRASHES_QUARANTINE,
@@ -63,6 +64,7 @@ bool tree_alive(const struct tree *t, unsigned child) {
 static void enter(struct step *s, enum child_state state, usec_t deadline) {
     s->c->state = state;
     s->c->deadline = deadline;
+    s->c->excused = 0;
     s->c->stopped_at = 0;
 }
 
@@ -71,6 +73,7 @@ static void child_spawn(struct step *s) {
     c->instance = ++s->t->instances;
     c->cause = DEATH_BY_ITSELF;
     c->beat = 0;
+    c->waited = 0;
     c->started_at = s->now;
     c->ready_at = 0;
     if (c->ordered && c->turn_at == USEC_NEVER)
@@ -86,8 +89,13 @@ static void child_up(struct step *s) {
     put_effect(s->t, TREE_ANNOUNCE, s->index)->instance = s->c->instance;
 }
 
+static usec_t time_for_beat(const struct tree *t, unsigned child) {
+    return t->children[child].state == CHILD_READY ? t->spec.watchdog : t->spec.children[child].start_timeout;
+}
+
 static void child_extend(struct step *s) {
-    s->c->deadline = s->now + (s->c->state == CHILD_READY ? s->t->spec.watchdog : s->spec->start_timeout);
+    s->c->deadline = s->now + time_for_beat(s->t, s->index);
+    s->c->excused = 0;
 }
 
 static void child_extend_stop(struct step *s) {
@@ -411,13 +419,23 @@ void tree_beat(struct tree *t, unsigned child, uint64_t turns, usec_t at) {
     dispatch(t, child, EVENT_BEAT, NULL, at > t->ticked_at ? at : t->ticked_at);
 }
 
+void tree_waited(struct tree *t, unsigned child, usec_t total, usec_t now) {
+    struct tree_child *c = &t->children[child];
+    bool is_watched = c->state == CHILD_STARTING || c->state == CHILD_READY;
+    if (!is_watched || total <= c->waited)
+        return;
+    usec_t since_beat = MAX(0, now + time_for_beat(t, child) - c->deadline);
+    c->excused += MIN(total - c->waited, since_beat - c->excused);
+    c->waited = total;
+}
+
 void tree_stopped(struct tree *t, unsigned child, bool stopped, usec_t now) {
     t->children[child].stopped_at = stopped && tree_alive(t, child) ? now : 0;
 }
 
 static usec_t deadline_of(const struct tree *t, const struct tree_child *c) {
     usec_t stopped = c->stopped_at ? c->stopped_at + t->spec.watchdog / 2 : USEC_NEVER;
-    return stopped < c->deadline ? stopped : c->deadline;
+    return MIN(stopped, c->deadline + c->excused);
 }
 
 usec_t tree_calm_until(const struct tree *t) {
@@ -486,6 +504,7 @@ void tree_move(struct tree *t, unsigned child, unsigned spare, usec_t now) {
     put_effect(t, TREE_MOVE, child)->to = spare;
     c->state = c->vacant ? CHILD_FINISHED : CHILD_DOWN;
     c->deadline = USEC_NEVER;
+    c->excused = 0;
     c->stopped_at = 0;
     c->start_at = now;
     tree_settle(t, now);

@@ -173,6 +173,8 @@ struct tree_child {
     usec_t turn_at;    /* when it was allowed to start in its order; USEC_NEVER: not yet */
     usec_t start_at;   /* CHILD_DOWN: earliest start */
     usec_t deadline;   /* of the current state; USEC_NEVER: none */
+    usec_t waited;     /* see tree_waited */
+    usec_t excused;    /* the part of `waited` that postpones the deadline */
     usec_t stopped_at; /* by SIGSTOP; 0: not stopped */
     struct crash_note crashes[TREE_CRASHES_MAX]; /* read by supervisor */
     uint64_t crashed_on; /* partition of the last crash; 0: none. Read by supervisor */
@@ -204,6 +206,9 @@ void tree_ready(struct tree *t, unsigned child, usec_t now);
 void tree_exited(struct tree *t, unsigned child, const struct child_exit *exit, usec_t now);
 /* at: when the child has counted its latest turn. The watchdog's time runs from then. */
 void tree_beat(struct tree *t, unsigned child, uint64_t turns, usec_t at);
+/* total: how long the process has waited for storage in its life. That time counts neither for the watchdog
+ * nor for the start. A suspended process, and one that was asked to stop, get no more time. */
+void tree_waited(struct tree *t, unsigned child, usec_t total, usec_t now);
 /* The process was suspended (SIGSTOP) or continued. A suspended process is certainly not busy, so it
  * is replaced after half of the watchdog's time. */
 void tree_stopped(struct tree *t, unsigned child, bool stopped, usec_t now);

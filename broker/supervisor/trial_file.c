@@ -6,6 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/storage_wait.h"
+
 enum { PATH_BYTES = CONFIG_PATH_BYTES_MAX + 8, FILE_MODE = 0600 };
 
 static const char *path_of(const struct config *config, char path[PATH_BYTES]) {
@@ -15,6 +17,7 @@ static const char *path_of(const struct config *config, char path[PATH_BYTES]) {
 
 /* The file has the note twice, so that damage cannot end a trial. */
 struct trial_note trial_file_read(const struct config *config) {
+    WAITS_FOR_STORAGE;
     char path[PATH_BYTES];
     struct trial_note copies[2];
     int fd = open(path_of(config, path), O_RDONLY | O_CLOEXEC);
@@ -28,6 +31,7 @@ struct trial_note trial_file_read(const struct config *config) {
 
 /* In place, which also works on a full disk. */
 void trial_file_write(const struct config *config, const struct trial_note *note) {
+    WAITS_FOR_STORAGE;
     char path[PATH_BYTES];
     const struct trial_note copies[] = {*note, *note};
     int fd = open(path_of(config, path), O_WRONLY | O_CREAT | O_CLOEXEC, FILE_MODE);
@@ -39,6 +43,7 @@ void trial_file_write(const struct config *config, const struct trial_note *note
 }
 
 void trial_file_remove(const struct config *config) {
+    WAITS_FOR_STORAGE;
     char path[PATH_BYTES];
     unlink(path_of(config, path));
 }

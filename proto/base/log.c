@@ -14,6 +14,7 @@
 #include "base/counters.h"
 
 #include "base/now.h"
+#include "base/storage_wait.h"
 #include "base/units.h"
 #include "base/utf8.h"
 
@@ -208,6 +209,7 @@ static void write_line(int64_t at, const struct log_entry *e, enum log_format fo
         }
         l.bytes[l.size++] = '\n';
     }
+    WAITS_FOR_STORAGE;
     if (write(STDERR_FILENO, l.bytes, l.size) < 0)
         return; /* there is nowhere to report this */
 }

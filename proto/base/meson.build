@@ -14,6 +14,7 @@ base = declare_dependency(
     'log.c',
     'name.c',
     'shared.c',
+    'storage_wait.c',
     'tally.c',
     'units.c',
     'xalloc.c',

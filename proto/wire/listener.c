@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/storage_wait.h"
 #include "base/xalloc.h"
 #include "wire/frames.h"
 #include "wire/link_private.h"
@@ -209,6 +210,7 @@ static nng_stream_listener *bind_stream(const char *url, const struct listener_o
     nng_stream_listener_set_bool(stream, NNG_OPT_TCP_NODELAY, true);
     if (options->ipc_mode)
         nng_stream_listener_set_int(stream, NNG_OPT_IPC_PERMISSIONS, options->ipc_mode);
+    WAITS_FOR_STORAGE; /* a local socket is a file */
     rv = nng_stream_listener_listen(stream);
     if (rv == 0)
         return stream;

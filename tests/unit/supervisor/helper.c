@@ -17,6 +17,7 @@
 
 #include "base/counters.h"
 #include "base/log.h"
+#include "base/storage_wait.h"
 #include "supervisor/child.h"
 #include "supervisor/deaths.h"
 #include "supervisor/node.h"
@@ -121,6 +122,22 @@ static int hang_main(void) {
         pause();
 }
 
+static void slow_file_call(usec_t length) {
+    WAITS_FOR_STORAGE;
+    poll(NULL, 0, (int)(length / USEC_MS));
+}
+
+/* A long wait for storage, then endless short ones, without a beat. */
+static int storage_main(void) {
+    if (child_instance(self) > 1)
+        return up_and_serve(true);
+    child_ready(self);
+    slow_file_call(2 * child_config(self)->watchdog);
+    print("has waited");
+    for (;;)
+        slow_file_call(USEC_MS);
+}
+
 /* Ready as soon as it can read a byte. */
 static int slow_main(void) {
     char byte;
@@ -141,7 +158,8 @@ static const struct role {
     const char *name;
     int (*main)(void);
 } roles[] = {{"ready", ready_main}, {"stubborn", stubborn_main}, {"crash", crash_main}, {"hang", hang_main},
-             {"slow", slow_main},   {"operator", operator_main}, {"fail", fail_main},   {0}};
+             {"slow", slow_main},   {"operator", operator_main}, {"fail", fail_main},   {"storage", storage_main},
+             {0}};
 
 static int run_role(const char *name, unsigned index) {
     const struct role *r = roles;

@@ -181,6 +181,14 @@ STORY(supervisor, a_process_with_a_blocked_loop_is_aborted_and_restarted) {
     expect_clean_stop();
 }
 
+STORY(supervisor, a_wait_for_storage_is_excused_but_a_loop_around_file_calls_is_not) {
+    start("5", "storage", "ready", NULL);
+    read_messages("storage/0 has waited");
+    read_messages("ready/0 death of storage/0: signal 6, code 0, killed: event loop blocked");
+    read_messages("ready/0 sees storage/0 up, instance 3");
+    expect_clean_stop();
+}
+
 STORY(supervisor, a_stopped_process_is_replaced) {
     start("5", "ready/0", "ready/1", NULL);
     pid_t pid = read_pid("ready/1 ready");

@@ -489,6 +489,46 @@ Test(tree, a_blocked_loop_is_aborted_then_killed) {
                  "[  3000] bury b/0: signal 9, killed: event loop blocked\n");
 }
 
+static void wait_for_storage(unsigned child, usec_t time) {
+    static usec_t total;
+    const usec_t step = 100 * USEC_MS;
+    for (usec_t end = now + time; now < end;) {
+        total += step;
+        tree_waited(&tree, child, total, now + step);
+        run_for(step, ~(1u << child));
+    }
+}
+
+Test(tree, the_watchdog_stands_still_during_a_wait_for_storage) {
+    begin_ready(STRATEGY_ONE_FOR_ONE);
+    run_for(USEC_S, 1 | 4);
+    wait_for_storage(1, 100 * USEC_S);
+    run_for(USEC_S, 1 | 4);
+    EXPECT_TRACE("[102000] SIGABRT b/0\n"
+                 "[102000] SIGCONT b/0\n");
+}
+
+Test(tree, a_start_may_wait_for_storage_but_saves_no_time_for_later) {
+    begin(three, 1, STRATEGY_ONE_FOR_ONE, 5);
+    wait_for_storage(0, 100 * USEC_S);
+    ready(0);
+    tree_waited(&tree, 0, 101 * USEC_S, now);
+    run_for(WATCHDOG, 0);
+    EXPECT_TRACE("[     0] spawn a/0 #1\n"
+                 "[100000] announce a/0\n"
+                 "[102000] SIGABRT a/0\n"
+                 "[102000] SIGCONT a/0\n");
+}
+
+Test(tree, a_process_that_is_suspended_in_a_file_call_is_not_excused) {
+    begin_ready(STRATEGY_ONE_FOR_ONE);
+    wait_for_storage(1, 10 * USEC_S);
+    tree_stopped(&tree, 1, true, now);
+    wait_for_storage(1, USEC_S);
+    EXPECT_TRACE("[ 11000] SIGABRT b/0\n"
+                 "[ 11000] SIGCONT b/0\n");
+}
+
 Test(tree, a_suspended_process_gets_half_the_time_unless_it_continues) {
     begin_ready(STRATEGY_ONE_FOR_ONE);
     for (int i = 0; i < 5; i++) { /* suspended again and again, but working in between */
