@@ -117,6 +117,8 @@ enum { SUBSCRIBE_AUTOMATIC = 1 << 20 };  /* the same, for a proxy */
     X(COMMITS, 71, Commits, commits)                                                                         \
     X(ROUND, 72, Round, round)                                                                               \
     X(COPIES_STATE, 73, CopiesState, copies_state)                                                           \
+    X(ENTRY_ASK, 126, EntryAsk, entry_ask)                                                                   \
+    X(ENTRY_REPLY, 127, EntryReply, entry_reply)                                                             \
     X(INVENTORY_ASK, 74, InventoryAsk, inventory_ask)                                                        \
     X(INVENTORY, 75, Inventory, inventory)                                                                   \
     /* controller <-> controller */                                                                          \

@@ -547,7 +547,7 @@ static void on_partition_report(struct control *c, struct watch *w, const struct
     case CONTROL_NO_ROOM:
     case CONTROL_NO_COMMIT:
         if (now_leads)
-            stall_of_leader(c, w, r->kind, now, fx);
+            stall_of_leader(c, w, r, now, fx);
         break;
     default:
         break;

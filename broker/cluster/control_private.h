@@ -264,7 +264,7 @@ void control_pace_switch(struct control *c, usec_t now); /* before each plan */
 
 /* ---- control_stall.c ---- */
 void stall_of_disk(struct control *c, member_t member, usec_t now, struct control_effects *fx);
-void stall_of_leader(struct control *c, struct watch *w, enum control_report_kind kind, usec_t now,
+void stall_of_leader(struct control *c, struct watch *w, const struct control_report *report, usec_t now,
                      struct control_effects *fx);
 bool control_shunned(const struct control *c, member_t member);
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Leaders that are alive but make no progress: they get nothing committed, or their disk has stalled or is
- * full. If the other replicas are a majority by themselves, one of them takes over.
+ * full. If the other replicas are a majority by themselves, one of them takes over. A leader that cannot
+ * read an entry names its successor, and stays part of the majority.
  *
  * Two rules prevent flapping. The shard is shunned: it gets no leaders for a time that doubles if it fails
  * again. And a partition whose next leader does no better waits twice as long before each hand-over. A shard
@@ -48,13 +49,14 @@ static bool others_can(const struct control *c, const struct watch *w, const str
 }
 
 /* If this does nothing, the next report tries again. */
-static void hand_over(struct control *c, struct watch *w, const char *why, usec_t now,
+static void hand_over(struct control *c, struct watch *w, const char *why, member_t successor, usec_t now,
                       struct control_effects *fx) {
     const struct metadata_partition *p = control_partition(c, w);
     const struct replica_record *r = &p->record;
+    member_t unable = successor ? 0 : r->leader;
     if (now < w->hand_over_at || metadata_quarantined(p) || c->ops_count >= CONTROL_SEALS_MAX ||
-        !others_can(c, w, &r->current, r->leader, now) ||
-        (r->activating && !others_can(c, w, &r->previous, r->leader, now)))
+        !others_can(c, w, &r->current, unable, now) ||
+        (r->activating && !others_can(c, w, &r->previous, unable, now)))
         return;
     if (w->op && w->op->stage != STAGE_HOLD && w->op->stage != STAGE_LEARN)
         return;
@@ -66,16 +68,21 @@ static void hand_over(struct control *c, struct watch *w, const char *why, usec_
     shun(c, r->leader, now);
     struct op *op = op_begin(c, w, OP_SEAL, why, now);
     op->hand_over = true;
+    op->target = successor;
     op->if_empty = control_volatile(c, p) && control_led(w, p);
     if (op->if_empty)
         op->cancel_at = now + control_wait(c, CONTROL_PLANNED_US);
     seal_start(c, op, now, fx);
 }
 
-void stall_of_leader(struct control *c, struct watch *w, enum control_report_kind kind, usec_t now,
+void stall_of_leader(struct control *c, struct watch *w, const struct control_report *report, usec_t now,
                      struct control_effects *fx) {
-    bool is_full = kind == CONTROL_NO_ROOM;
-    hand_over(c, w, is_full ? "the old leader's disk is full" : "the old leader could not commit", now, fx);
+    if (report->kind == CONTROL_NO_ROOM)
+        hand_over(c, w, "the old leader's disk is full", 0, now, fx);
+    else if (report->peer)
+        hand_over(c, w, "the old leader could not read its log", report->peer, now, fx);
+    else
+        hand_over(c, w, "the old leader could not commit", 0, now, fx);
 }
 
 void stall_of_disk(struct control *c, member_t member, usec_t now, struct control_effects *fx) {
@@ -87,6 +94,6 @@ void stall_of_disk(struct control *c, member_t member, usec_t now, struct contro
         const struct metadata_partition *p = w->leader == member ? control_partition(c, w) : NULL;
         /* with durability none, an active leader needs no disk */
         if (p && p->record.leader == member && !(control_volatile(c, p) && control_led(w, p)))
-            hand_over(c, w, "the old leader's disk has stalled", now, fx);
+            hand_over(c, w, "the old leader's disk has stalled", 0, now, fx);
     }
 }

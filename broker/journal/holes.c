@@ -74,6 +74,14 @@ uint64_t journal_hole_from(struct journal *j, uint64_t partition, uint64_t index
     return hole;
 }
 
+enum err journal_locate_hole(const struct journal *j, uint64_t partition, uint64_t index,
+                             struct journal_location *out) {
+    if (!journal_is_hole(j, partition, index))
+        return ERR_NOT_FOUND;
+    journal_describe(j, partition, index, out);
+    return journal_prepare_read(j, out);
+}
+
 bool journal_hole_was_read(struct journal *j, const struct journal_location *at) {
     struct slot *slot = slot_at(j, at);
     if (!slot || !slot_is_hole(slot))

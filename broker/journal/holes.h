@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * A hole is an entry whose index and epoch are known, but whose body cannot be read: the bytes are wrong or
- * missing, or the disk has refused the read. A hole is no damage to its log, and nothing is deleted for it. It
- * closes when the disk reads again, when another copy is written, or when the entry leaves the log.
+ * missing, or the disk has refused the read. A hole is no damage to its log, and nothing is deleted for it.
+ * It closes when the disk reads again, when another copy is written, or when the entry leaves the log.
  *
  * No record lists the holes, so they are found again after a restart. journal_locate returns ERR_DAMAGED for
  * a hole. The size and type of a hole that was found at the start may be wrong.
@@ -12,8 +12,8 @@
 
 #include "journal/journal.h"
 
-/* A read has failed. Needs partition, index, segment and offset. False: the hole is known, or the log does not
- * use this record. */
+/* A read has failed. Needs partition, index, segment and offset. False: the hole is known, or the log does
+ * not use this record. */
 bool journal_note_hole(struct journal *j, const struct journal_location *at);
 /* Names each partition once after it has got new holes. False: there is no further one. */
 bool journal_next_with_holes(struct journal *j, uint64_t *partition);
@@ -22,7 +22,10 @@ bool journal_is_hole(const struct journal *j, uint64_t partition, uint64_t index
 /* The first hole with this index or a higher one; 0: none. Cheap for a partition without holes. */
 uint64_t journal_hole_from(struct journal *j, uint64_t partition, uint64_t index);
 
-/* A hole's own record was read after all; see journal_describe. False: that closes no hole. */
+/* Like journal_locate, to read a hole's own record again. ERR_NOT_FOUND: the entry is no hole. */
+enum err journal_locate_hole(const struct journal *j, uint64_t partition, uint64_t index,
+                             struct journal_location *out);
+/* That read has succeeded. False: that closes no hole. */
 bool journal_hole_was_read(struct journal *j, const struct journal_location *at);
 /* Writes another copy of an entry. Needs partition, index, epoch and type. False: that entry is no hole. */
 bool journal_fill_hole(struct journal *j, const struct journal_location *entry, struct body *body);

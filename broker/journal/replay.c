@@ -208,14 +208,14 @@ static void on_bad_body(struct replay *r, struct partition *p, const struct reco
         bad = FOUND_BAD_CHECKPOINT;
     enum bytes_action action = bytes_decide(BYTES_PROVEN, bad);
     r->damaged = true;
-    if (!p->reached)
-        return;
-    if (action == BYTES_DAMAGE_CHECKPOINT)
+    now.flags |= SLOT_BAD;
+    if (action == BYTES_DAMAGE_CHECKPOINT && p->reached)
         partition_damage(p, 0, true);
-    if (action == BYTES_DAMAGE_ENTRY && !MUTATED(damaged_middle_cut)) {
+    if (action == BYTES_DAMAGE_ENTRY && p->reached && !MUTATED(damaged_middle_cut))
         on_entry(p, record, now);
-        partition_damage(p, record->index, false);
-    }
+    const struct slot *known = record_has_entry(record->kind) ? partition_slot(p, record->index, NULL) : NULL;
+    if (known && !known->segment) /* the disk may read the record later */
+        found(p, record, now);
 }
 
 /* No record lists the staged batches. They are those above the base that a snapshot has brought, and those of
@@ -348,25 +348,29 @@ static void stage_strays(struct state *s, struct partition *p) {
     p->strays_count = p->strays_capacity = 0;
 }
 
+/* Without its epoch, no other replica can identify an entry. */
+static void finish_slot(struct state *s, struct partition *p, uint64_t index, uint64_t epoch,
+                        const struct slot *slot) {
+    slot_hold(s, slot);
+    if (slot_is_hole(slot))
+        partition_note_hole(s, p, index);
+    if (slot_is_hole(slot) && !epoch)
+        partition_damage(p, index, false);
+}
+
 static void finish_partition(struct state *s, struct partition *p) {
     stage_strays(s, p);
     checkpoint_count(s, p, 1);
-    for (struct live_cursor c = live_from(&p->live, 0); c.slot; live_next(&p->live, &c)) {
-        slot_hold(s, c.slot);
-        if (!c.slot->segment)
-            partition_damage(p, c.index, false);
-    }
-    for (size_t i = 0; i < p->count; i++) {
-        slot_hold(s, &p->entries[i].slot);
-        if (!p->entries[i].slot.segment)
-            partition_damage(p, p->base_index + 1 + i, false);
-    }
+    for (struct live_cursor c = live_from(&p->live, 0); c.slot; live_next(&p->live, &c))
+        finish_slot(s, p, c.index, c.epoch, c.slot);
+    for (size_t i = 0; i < p->count; i++)
+        finish_slot(s, p, p->base_index + 1 + i, p->entries[i].epoch, &p->entries[i].slot);
 }
 
 void replay_finish(struct replay *r) {
     struct partition *p, *next;
     HASH_ITER(hh, r->state->partitions, p, next) {
         finish_partition(r->state, p);
-        r->damaged |= p->damaged;
+        r->damaged |= p->damaged || p->holes.first;
     }
 }

@@ -9,7 +9,7 @@
  *      the bytes of a listed (index, epoch) are. Records after it are applied. So a segment may
  *      be missing if a newer checkpoint covers it.
  *
- * replay_finish: a listed entry that was not found is damage. The input only has bytes before the
+ * replay_finish: a listed entry that was not found is a hole. The input only has bytes before the
  * proven position, or copied ones, so each bad byte counts.
  */
 #ifndef MAILROOM_JOURNAL_REPLAY_H

@@ -221,7 +221,7 @@ static void dispatch(struct queue *q) {
         q->deliver_after = d->proposals.committed + d->proposals.count;
     }
     rotation_begin(q);
-    bool ordering = is_paused_for_order(q);
+    bool ordering = is_paused_for_order(q) || withheld_waits(q);
     if (!q->paused && !ordering)
         hung_send_probes(q);
     enum wait_reason reason = q->paused                  ? WAIT_PAUSED

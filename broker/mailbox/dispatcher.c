@@ -341,6 +341,7 @@ void mailbox_read(struct mailbox *m, uint64_t index, struct body *body, usec_t n
     dead_letters_read(d, index, body);
     weighing_read(d, index, body);
     merging_read(d, index, body);
+    withheld_read(d, index, body);
 }
 
 /* ---- turns ---- */

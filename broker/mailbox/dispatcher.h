@@ -218,6 +218,12 @@ struct gateway_count {
     bool owes_answer; /* no consumer of it has become eligible since the last READY to all */
 };
 
+struct withheld { /* see withheld.c */
+    bool waits;
+    uint64_t index;  /* of the batch that cannot be read; 0: none */
+    uint64_t offset; /* of the message for which the batch was read */
+};
+
 struct queue {
     struct dispatcher *dispatcher;
     const struct subscription *subscription;
@@ -246,6 +252,7 @@ struct queue {
     bool paused;
     struct consumer *sole, *draining;
     struct queue_health health;
+    struct withheld withheld;
     size_t passive, ranked, keepers; /* consumers that are passive; have a priority; keep their credit */
     uint64_t passive_held;           /* DELIVERED with a lease that is `fetched` */
     struct heap delayed;             /* leases without a consumer, by due time */
@@ -447,6 +454,7 @@ void recovery_fill(struct queue *q, uint64_t first, uint64_t end); /* these offs
 enum message_state state_of(const struct range *r);
 uint64_t ready_kind(uint32_t priority); /* for ranges_find */
 struct ready_level *level_of(const struct queue *q, const struct range *r); /* of READY messages */
+struct lease *delivery_lease(struct dispatcher *d, const struct mailbox_effect *e); /* NULL: it has ended */
 struct lease *lease_of(const struct range *r);
 /* The next messages of [*at, end) in the same state; sets *at to their end. False: all others are settled. */
 bool messages_next(const struct queue *q, uint64_t *at, uint64_t end, struct range *out);
@@ -691,5 +699,10 @@ void lifetime_changed(struct dispatcher *d); /* the setting `expires` */
 bool is_owner(const struct mailbox *m, const struct consumer_id *id);
 enum err owner_attach(struct dispatcher *d, struct mailbox_place place);
 void owner_detach(struct dispatcher *d, bool clean);
+
+/* ---- withheld.c ---- */
+
+bool withheld_waits(struct queue *q);
+void withheld_read(struct dispatcher *d, uint64_t index, const struct body *body);
 
 #endif

@@ -519,6 +519,9 @@ void mailbox_settle(struct mailbox *m, struct mailbox_origin origin, const struc
 /* Is a message of this DELIVER effect still leased? Check it if the batch had to be read first: if the lease
  * has expired meanwhile, do not send the delivery. */
 bool mailbox_delivery_stands(const struct mailbox *m, const struct mailbox_effect *deliver);
+/* Takes back an unsent DELIVER whose batch cannot be read, or one that follows such a DELIVER. That uses no
+ * attempt. The subscription waits until mailbox_read brings the batch. */
+void mailbox_withhold(struct mailbox *m, const struct mailbox_effect *e, usec_t now, struct mailbox_effects *fx);
 /* Takes the messages of a DELIVER effect, and returns them with the annotations of earlier settlements. */
 struct body *mailbox_annotated(const struct mailbox *m, const struct mailbox_effect *deliver, struct body *run);
 /* Ordered dispatch has passed messages whose removal is not committed yet, so a new leader could still

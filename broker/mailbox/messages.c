@@ -255,16 +255,20 @@ void on_delay_timer(struct queue *q) {
         heap_put(&d->timers, &q->delay_timer, n->key > log_time(d) ? n->key - d->clock_offset : d->now + 1);
 }
 
-bool mailbox_delivery_stands(const struct mailbox *m, const struct mailbox_effect *e) {
-    const struct queue *q = m->dispatcher ? queue_find(m->dispatcher, e->deliver.subscription) : NULL;
+struct lease *delivery_lease(struct dispatcher *d, const struct mailbox_effect *e) {
+    const struct queue *q = queue_find(d, e->deliver.subscription);
     uint64_t at = e->deliver.first_offset, end = at + e->deliver.count;
     for (struct range r; q && messages_next(q, &at, end, &r);) {
-        const struct lease *l = state_of(&r) == MESSAGE_DELIVERED ? lease_of(&r) : NULL;
+        struct lease *l = state_of(&r) == MESSAGE_DELIVERED ? lease_of(&r) : NULL;
         if (l && l->epoch == e->deliver.epoch && l->number == e->deliver.delivery_number &&
             memcmp(&l->consumer->id, &e->deliver.consumer, sizeof l->consumer->id) == 0)
-            return true;
+            return l;
     }
-    return false;
+    return NULL;
+}
+
+bool mailbox_delivery_stands(const struct mailbox *m, const struct mailbox_effect *e) {
+    return m->dispatcher && delivery_lease(m->dispatcher, e);
 }
 
 bool mailbox_delivery_waits(const struct mailbox *m, const struct mailbox_effect *e) {

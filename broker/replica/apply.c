@@ -16,6 +16,8 @@ static void apply(struct replica *r, const struct entry *entry, struct replica_e
 }
 
 static uint64_t applicable(const struct replica *r) {
+    if (r->snapshot_receive.installing)
+        return 0;
     return r->commit < r->apply_until ? r->commit : r->apply_until;
 }
 
@@ -77,7 +79,7 @@ void replica_fetched(struct replica *r, member_t reader, uint64_t from, const st
                 apply(r, &entries[i], fx);
         /* If the journal no longer has an entry that was neither truncated nor covered by a checkpoint,
          * the replica is damaged. */
-        if (r->applied < from && !outdated)
+        if (r->applied < from && !outdated && !unreadable)
             damage_found(r, from, fx);
         else
             apply_committed(r, fx);
@@ -87,7 +89,9 @@ void replica_fetched(struct replica *r, member_t reader, uint64_t from, const st
     if (!p || p->fetch_from != from)
         return;
     p->fetch_from = 0;
-    if (count == 0 && !replica_accepts_loss(r, from) && (unreadable || lost(r, p, from)))
+    if (count == 0 && unreadable)
+        r->dirty = true;
+    else if (count == 0 && !replica_accepts_loss(r, from) && lost(r, p, from))
         damage_found(r, from, fx);
     else
         peer_fetched(r, p, entries, count, now, fx);

@@ -155,6 +155,7 @@ struct peer {
 struct snapshot_receive {
     bool open;
     bool installing; /* INSTALL was emitted but is not synced */
+    bool keeps_log;  /* the log has the base, but cannot read an entry up to there (resend.c) */
     member_t from;
     uint64_t epoch;
     uint64_t base_index, base_epoch;
@@ -184,6 +185,11 @@ struct relayed {
     uint64_t progress;
     usec_t until; /* the end of this state, unless the relay makes progress */
     usec_t poll_at;
+};
+
+struct resend {
+    uint64_t index; /* 0: the follower asks for nothing */
+    usec_t until, again_at;
 };
 
 struct pending_seal {
@@ -227,6 +233,7 @@ struct replica {
     struct replica_relay relay;
     usec_t last_sent_at; /* latest sent_at in follow_epoch */
     struct snapshot_receive snapshot_receive;
+    struct resend resend;
 
     /* Damage. */
     bool damaged;
@@ -235,6 +242,7 @@ struct replica {
     member_t promise_lost_to;
     uint64_t restored; /* the epoch of the restored promise: it may have led this one already */
     bool tail_suspect;  /* damaged only in the sense that its end may be missing */
+    bool cut_due;       /* the journal still has what the log in memory has given up */
     bool whole_written; /* MARK_WHOLE was emitted */
     uint64_t damage;
     uint64_t accepted_to; /* see replica_accepts_loss */
@@ -292,6 +300,8 @@ void log_empty(struct replica *r, enum replica_effect_type type, struct replica_
 void log_forget_applied(struct replica *r, struct replica_effects *fx);
 /* Append an entry and emit WRITE. Takes a reference to the body. */
 void log_append(struct replica *r, const struct entry *entry, struct replica_effects *fx);
+/* Only in memory. */
+void log_shorten(struct replica *r, uint64_t last_kept);
 /* Emits TRUNCATE. */
 void log_truncate(struct replica *r, uint64_t last_kept, struct replica_effects *fx);
 uint64_t log_epoch_at(const struct log *log, uint64_t index);
@@ -378,7 +388,8 @@ bool snapshot_fetch_reaches(uint64_t from, uint64_t to, uint64_t next);
 void listed_begin(struct replica *r, struct snapshot_send *g, const struct replica_snapshot *snapshot);
 void listed_rewind(struct snapshot_send *g);
 void listed_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
-void listed_fetched(struct snapshot_send *g, const struct entry *entries, size_t count);
+/* False: the list is wrong, because it was made while a batch could not be read. */
+bool listed_fetched(struct snapshot_send *g, const struct entry *entries, size_t count);
 
 /* ---- relay.c ---- */
 
@@ -402,6 +413,8 @@ bool peer_offer_due(const struct replica *r, const struct peer *p, usec_t now);
 /* ---- snapshot_receive.c ---- */
 
 void snapshot_receive_abandon(struct replica *r, struct replica_effects *fx);
+/* The same, and tells the sender that the log has the base. */
+void snapshot_receive_pass(struct replica *r, struct replica_effects *fx);
 void snapshot_receive_free(struct snapshot_receive *t);
 void snapshot_receive_stored(struct replica *r, struct replica_effects *fx);
 
@@ -413,6 +426,15 @@ bool follow(struct replica *r, uint64_t epoch, member_t leader, struct replica_e
 void follow_stored(struct replica *r, struct replica_effects *fx);
 void follow_damaged(struct replica *r, struct replica_effects *fx);
 void follow_reset(struct replica *r);
+struct replica_append_reply *follow_reply(struct replica *r, member_t to, uint64_t epoch,
+                                          enum replica_append_status status, struct replica_effects *fx);
+
+/* ---- resend.c ---- */
+
+/* False: the append is answered. */
+bool resend_on_append(struct replica *r, const struct replica_append *m, usec_t now, struct replica_effects *fx);
+void resend_progress(struct replica *r, usec_t now);
+void resend_tick(struct replica *r, usec_t now, struct replica_effects *fx);
 
 /* ---- seal.c ---- */
 
@@ -431,6 +453,8 @@ void state_encode(const struct replica_state *state, struct encoder *e);
 void damage_found(struct replica *r, uint64_t index, struct replica_effects *fx);
 /* Write MARK_DAMAGED for a damage that was found at the start, if that is still due. */
 void damage_mark_due(struct replica *r, struct replica_effects *fx);
+/* Before the log goes on: deletes from the journal what a damaged replica cannot trust. */
+void damage_cut(struct replica *r, struct replica_effects *fx);
 /* The new log does not have entries that this replica has committed: delete everything. */
 void damage_overruled(struct replica *r, struct replica_effects *fx);
 /* A seal has chosen this replica's log, or an operator has accepted it. */

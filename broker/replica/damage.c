@@ -4,6 +4,9 @@
  * makes an incomplete log look complete. Only then is a leader informed. Each damage has a number. The
  * leader's reply names the report that it answers, so a reply to an earlier one does not end the
  * repair.
+ *
+ * The log in memory ends before the damage. The journal keeps the rest until a leader replaces it, because
+ * that may be the last copy.
  */
 #include "replica/core.h"
 
@@ -18,6 +21,10 @@ static bool only_copy(const struct replica *r) {
 
 bool replica_accepts_loss(const struct replica *r, uint64_t index) {
     return index <= r->accepted_to && only_copy(r);
+}
+
+void replica_loss_is_known(struct replica *r) {
+    r->accepted_to = 0;
 }
 
 static void mark(struct replica *r, uint64_t from, struct replica_effects *fx) {
@@ -41,12 +48,28 @@ static void mark(struct replica *r, uint64_t from, struct replica_effects *fx) {
     if (r->promise)
         promise_record(r, fx);
     r->report_at = 0; /* at the next tick, which is due at once */
-    if (everything) /* only the promise is left: an empty checkpoint replaces everything */
+    r->resend.index = 0;
+    r->cut_due = true;
+    if (everything) /* only the promise is left */
+        log_reset(r, &(struct replica_state){.config = *log_voters(r)});
+    else if (from <= r->log.last_index && !only_copy(r))
+        log_shorten(r, from - 1);
+    if (MUTATED(erased_on_suspicion))
+        damage_cut(r, fx);
+}
+
+void damage_cut(struct replica *r, struct replica_effects *fx) {
+    if (!r->cut_due)
+        return;
+    r->cut_due = false;
+    if (r->snapshot_receive.open)
+        snapshot_receive_abandon(r, fx);
+    if (r->log.last_index)
+        fx_journal(r, fx, REPLICA_TRUNCATE)->index = r->log.last_index;
+    else
         log_empty(r, REPLICA_INSTALL, fx);
 }
 
-/* Also cut what follows the readable end in the journal. Otherwise it would be found again after the
- * entries that the repair writes. */
 void damage_mark_due(struct replica *r, struct replica_effects *fx) {
     if (!r->damaged || r->damage_marked)
         return;
@@ -57,8 +80,6 @@ void damage_mark_due(struct replica *r, struct replica_effects *fx) {
         return;
     }
     mark(r, r->log.last_index + 1, fx);
-    if (r->log.last_index && !only_copy(r))
-        fx_journal(r, fx, REPLICA_TRUNCATE)->index = r->log.last_index;
 }
 
 void damage_found(struct replica *r, uint64_t index, struct replica_effects *fx) {
@@ -69,8 +90,6 @@ void damage_found(struct replica *r, uint64_t index, struct replica_effects *fx)
     r->damaged = true;
     r->reply_pending = false;
     mark(r, index, fx);
-    if (index <= r->log.last_index && !only_copy(r))
-        log_truncate(r, index - 1, fx);
     r->verified = r->verified < r->log.last_index ? r->verified : r->log.last_index;
 }
 
@@ -78,6 +97,7 @@ void damage_overruled(struct replica *r, struct replica_effects *fx) {
     r->damaged = true;
     r->reply_pending = false;
     mark(r, 0, fx);
+    damage_cut(r, fx);
     log_forget_applied(r, fx);
 }
 
@@ -94,7 +114,7 @@ void replica_set_back(struct replica *r, uint64_t damage, struct replica_effects
     r->tail_suspect = r->tail_suspect || !r->damaged;
     r->damaged = r->damage_marked = r->promise_lost = true;
     r->whole_written = r->reply_pending = r->current = false;
-    r->mend_to = 0;
+    r->mend_to = r->resend.index = 0;
     r->report_at = 0;
 }
 
@@ -126,6 +146,7 @@ void damage_outbid(struct replica *r, uint64_t heard, struct replica_effects *fx
 }
 
 void damage_accepted(struct replica *r, struct replica_effects *fx) {
+    damage_cut(r, fx);
     fx_journal(r, fx, REPLICA_MARK_WHOLE);
     r->damaged = r->promise_lost = r->tail_suspect = r->whole_written = false;
     r->mend_to = 0;
@@ -143,6 +164,7 @@ void damage_stored(struct replica *r, usec_t now, struct replica_effects *fx) {
     bool there =
         r->mend_to && ((r->verified >= r->mend_to && r->log.stored >= r->mend_to) || MUTATED(mended_early));
     if (there && !r->whole_written) {
+        damage_cut(r, fx);
         fx_journal(r, fx, REPLICA_MARK_WHOLE);
         r->whole_written = true;
         r->whole_mark = r->mark;

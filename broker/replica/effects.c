@@ -35,6 +35,7 @@ static void drop(struct replica_effect *e) {
     switch (e->type) {
     case REPLICA_WRITE:
     case REPLICA_STAGE:
+    case REPLICA_RESENT:
     case REPLICA_APPLY:
         body_drop(e->entry.body);
         break;

@@ -21,6 +21,7 @@ void follow_reset(struct replica *r) {
     r->reply_pending = false;
     r->last_sent_at = 0;
     r->mend_to = 0;
+    r->resend = (struct resend){0};
     relay_asked(r, 0);
 }
 
@@ -52,9 +53,8 @@ bool follow(struct replica *r, uint64_t epoch, member_t leader, struct replica_e
 
 /* ---- replies ---- */
 
-static struct replica_append_reply *new_append_reply(struct replica *r, member_t to, uint64_t epoch,
-                                                     enum replica_append_status status,
-                                                     struct replica_effects *fx) {
+struct replica_append_reply *follow_reply(struct replica *r, member_t to, uint64_t epoch,
+                                          enum replica_append_status status, struct replica_effects *fx) {
     struct replica_append_reply *a = &fx_push(fx, REPLICA_SEND_APPEND_REPLY)->append_reply;
     *a = (struct replica_append_reply){.from = r->self,
                                        .to = to,
@@ -73,7 +73,7 @@ void follow_damaged(struct replica *r, struct replica_effects *fx) {
     if (!r->damage_marked || r->synced_mark < r->damage_mark || r->mend_to || r->snapshot_receive.open ||
         r->follow_leader == 0 || r->follow_epoch != r->promise)
         return;
-    new_append_reply(r, r->follow_leader, r->follow_epoch, REPLICA_APPEND_MISMATCH, fx)->verified =
+    follow_reply(r, r->follow_leader, r->follow_epoch, REPLICA_APPEND_MISMATCH, fx)->verified =
         r->log.last_index;
 }
 
@@ -90,7 +90,7 @@ void follow_stored(struct replica *r, struct replica_effects *fx) {
     r->reply_pending = stored < r->verified;
     r->reported = stored;
     struct replica_append_reply *a =
-        new_append_reply(r, r->follow_leader, r->follow_epoch, REPLICA_APPEND_STORED, fx);
+        follow_reply(r, r->follow_leader, r->follow_epoch, REPLICA_APPEND_STORED, fx);
     a->verified = stored;
     a->relay = r->relay;
     a->sent_at = r->last_sent_at;
@@ -160,6 +160,8 @@ static void accept(struct replica *r, const struct replica_append *m, bool due, 
     bool implied = i < m->count && m->entries[m->count - 1].epoch == m->epoch && !cuts;
     if (due && !implied)
         promise_write(r, fx);
+    if (i < m->count)
+        damage_cut(r, fx);
     if (cuts) {
         CHECK(m->entries[i].index > r->verified || MUTATED(cut_agreeing));
         promise_record(r, fx);
@@ -198,7 +200,7 @@ static void report_promise_lost(struct replica *r, const struct replica_append *
         return;
     r->promise_lost_to = m->from;
     r->promise_lost_at = now + REPLICA_RETRY_US / 2;
-    struct replica_append_reply *a = new_append_reply(r, m->from, m->epoch, REPLICA_APPEND_MISMATCH, fx);
+    struct replica_append_reply *a = follow_reply(r, m->from, m->epoch, REPLICA_APPEND_MISMATCH, fx);
     a->verified = r->log.last_index;
     a->sent_at = m->sent_at;
 }
@@ -214,7 +216,7 @@ void replica_on_append(struct replica *r, const struct replica_append *m, usec_t
     if (r->promise_lost && r->config_in_log)
         damage_outbid(r, m->epoch, fx);
     if (m->epoch < r->promise && !MUTATED(promise_ignored)) {
-        new_append_reply(r, m->from, m->epoch, REPLICA_APPEND_REFUSED, fx)->sent_at = m->sent_at;
+        follow_reply(r, m->from, m->epoch, REPLICA_APPEND_REFUSED, fx)->sent_at = m->sent_at;
         return;
     }
     if (r->promise_lost) {
@@ -226,6 +228,8 @@ void replica_on_append(struct replica *r, const struct replica_append *m, usec_t
         damage_overruled(r, fx); /* also records the promise */
         return;
     }
+    if (r->resend.index && !resend_on_append(r, m, now, fx))
+        return;
     bool matches = previous_matches(r, m);
     if (matches && !m->declined) {
         accept(r, m, due, fx);
@@ -246,7 +250,7 @@ void replica_on_append(struct replica *r, const struct replica_append *m, usec_t
         if (hint < committed_here(r))
             hint = committed_here(r);
     }
-    struct replica_append_reply *a = new_append_reply(r, m->from, m->epoch, REPLICA_APPEND_MISMATCH, fx);
+    struct replica_append_reply *a = follow_reply(r, m->from, m->epoch, REPLICA_APPEND_MISMATCH, fx);
     a->verified = hint;
     a->wants_snapshot = matches;
     a->sent_at = m->sent_at;

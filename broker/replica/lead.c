@@ -297,6 +297,8 @@ static void on_stored(struct replica *r, struct peer *p, const struct replica_ap
     }
     if (p->id == r->record.standby && p->mode != PEER_SNAPSHOT && !p->wait.waits)
         r->standby_match = p->match;
+    if (p->mode == PEER_STREAM && p->next <= p->match) /* it had asked for an old entry (resend.c) */
+        peer_probe(r, p, p->match + 1);
     if (p->mode == PEER_PROBE) {
         p->mode = PEER_STREAM;
         p->waiting = false;

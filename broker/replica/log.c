@@ -154,6 +154,7 @@ static struct body *empty_checkpoint(const struct replica *r) {
 
 void log_empty(struct replica *r, enum replica_effect_type type, struct replica_effects *fx) {
     log_reset(r, &(struct replica_state){.config = *log_voters(r)});
+    r->cut_due = false;
     fx_journal(r, fx, type)->install.state = empty_checkpoint(r);
 }
 
@@ -196,7 +197,7 @@ void log_append(struct replica *r, const struct entry *entry, struct replica_eff
         log->uncommitted_bytes += body_cost(entry->body);
 }
 
-void log_truncate(struct replica *r, uint64_t last_kept, struct replica_effects *fx) {
+void log_shorten(struct replica *r, uint64_t last_kept) {
     struct log *log = &r->log;
     CHECK(last_kept >= log->base_index && last_kept < log->last_index);
     while (log->ring_count && log->last_index > last_kept) {
@@ -218,6 +219,10 @@ void log_truncate(struct replica *r, uint64_t last_kept, struct replica_effects 
         log->written = last_kept;
     if (log->stored > last_kept)
         log->stored = last_kept;
+}
+
+void log_truncate(struct replica *r, uint64_t last_kept, struct replica_effects *fx) {
+    log_shorten(r, last_kept);
     fx_journal(r, fx, REPLICA_TRUNCATE)->index = last_kept;
 }
 

@@ -70,6 +70,12 @@ void pace_sent(struct peer *p, size_t bytes, usec_t now) {
     window_sent(p->pace.claim, bytes, now);
 }
 
+void replica_fetch_waits(struct replica *r, member_t reader) {
+    struct peer *p = lead_peer(r, reader);
+    if (p)
+        pace_leave(p);
+}
+
 void pace_leave(struct peer *p) {
     if (p->pace.claim)
         window_leave(p->pace.claim);

@@ -122,6 +122,8 @@ usec_t replica_deadline(const struct replica *r) {
     usec_t at = r->report_at;
     if (r->leading && r->lease_at < at)
         at = r->lease_at;
+    if (r->resend.index && r->resend.until < at)
+        at = r->resend.until;
     if (r->relayed.ask && r->relayed.poll_at < at)
         at = r->relayed.poll_at;
     bool sending = !r->leading || r->log.stored >= r->epoch_index;
@@ -135,6 +137,7 @@ usec_t replica_deadline(const struct replica *r) {
 
 void replica_tick(struct replica *r, usec_t now, struct replica_effects *fx) {
     damage_mark_due(r, fx);
+    resend_tick(r, now, fx);
     if (r->report_at <= now)
         report_again(r, now, fx);
     if (!replica_sends(r))
@@ -271,6 +274,17 @@ bool replica_awaits_return(const struct replica *r, uint64_t base) {
 struct body *replica_cached(const struct replica *r, uint64_t index) {
     const struct slot *slot = log_slot(&r->log, index);
     return slot ? slot->body : NULL;
+}
+
+bool replica_cached_entry(const struct replica *r, uint64_t index, struct entry *out) {
+    const struct slot *slot = log_slot(&r->log, index);
+    if (slot)
+        *out = slot_entry(slot, index);
+    return slot;
+}
+
+const struct replica_record *replica_record(const struct replica *r) {
+    return &r->record;
 }
 
 member_t replica_followed(const struct replica *r) {

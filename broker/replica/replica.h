@@ -239,6 +239,7 @@ struct replica_chunk_reply {
     X(MARK_DAMAGED) /* damage: write it to the journal; recovery then sets state.damaged until MARK_WHOLE */ \
     X(MARK_WHOLE)   /* journal: the repair is complete, and the log is complete under this boot */           \
     X(STAGE)        /* entry: write a batch of a snapshot to the journal, without changing the log */        \
+    X(RESENT)       /* entry: the log has it already, but may be unable to read it */                        \
     X(LIST)         /* piece: the next bytes of a snapshot's list; see "receiving a listed snapshot" */      \
     X(PIECE)        /* piece: the next bytes of the batches that the owner wants; stage them */              \
     X(UNSTAGE)      /* the snapshot is interrupted; the next one may use its staged batches */               \
@@ -275,7 +276,7 @@ const char *replica_effect_name(enum replica_effect_type type);
 struct replica_effect {
     enum replica_effect_type type;
     union {
-        struct entry entry; /* WRITE, STAGE, APPLY; holds a reference to the body */
+        struct entry entry; /* WRITE, STAGE, RESENT, APPLY; holds a reference to the body */
         uint64_t index;     /* TRUNCATE: last index that is kept */
         struct {
             uint64_t epoch;
@@ -287,12 +288,13 @@ struct replica_effect {
         } fetch; /* reader 0: the replica itself, to apply */
         struct {
             uint64_t number;
-            uint64_t from;   /* first index that cannot be trusted. The next effect is TRUNCATE, or */
-            bool everything; /* INSTALL of an empty checkpoint if everything is lost */
+            uint64_t from;   /* first index that cannot be trusted */
+            bool everything; /* not even the checkpoint can */
         } damage;            /* MARK_DAMAGED */
         struct {
             uint64_t base_index, base_epoch;
             struct body *state; /* the output of replica_encode, followed by the state machine's state */
+            bool keeps_log;     /* the entries after the base stay */
         } install;              /* INSTALL, EMPTY, INSTALLED */
         struct {
             struct body *bytes;
@@ -352,14 +354,23 @@ void replica_accept_tail(struct replica *r, struct replica_effects *fx);
 
 /* ---- a damaged replica without another copy ----
  *
- * A damaged replica deletes what it cannot trust, and copies it from the others. If there is no other
- * copy, it deletes nothing. It waits until an operator accepts the loss (`mailbox recover`). Then it
+ * A damaged replica keeps what it cannot trust until a leader replaces that. If there is no other
+ * copy, it waits until an operator accepts the loss (`mailbox recover`). Then it
  * continues, and only the entries that cannot be read are lost. */
 
 /* Whether this record names `self` as the only replica. */
 bool replica_only_copy(const struct replica_record *record, member_t self);
 /* Whether an operator has accepted that this entry is lost if it cannot be read. */
 bool replica_accepts_loss(const struct replica *r, uint64_t index);
+/* All entries have been read since then. A later fault needs the operator again. */
+void replica_loss_is_known(struct replica *r);
+
+/* ---- a follower that cannot read an entry (resend.c) ---- */
+
+/* Asks the leader for the entry, unless that is not possible now. RESENT or a snapshot may follow. */
+void replica_resend(struct replica *r, uint64_t index, usec_t now, struct replica_effects *fx);
+uint64_t replica_resending(const struct replica *r); /* that index; 0: none */
+void replica_resend_end(struct replica *r, struct replica_effects *fx);
 
 /* ---- the copy at a standby site (standby.c) ---- */
 
@@ -468,11 +479,13 @@ void replica_on_restore_promise(struct replica *r, uint64_t epoch, uint64_t dama
 
 /* The reply to FETCH (exactly one each), with the same `from` and `reader`: at least one entry, and
  * about REPLICA_APPEND_BYTES_MAX of bodies at most. Takes references. count 0: if `unreadable`, the
- * replica is damaged from there on; else the journal no longer has the entry (reclaimed or truncated
+ * replica fetches again, so wait before you report that; else the journal no longer has the entry (reclaimed or truncated
  * meanwhile). */
 void replica_fetched(struct replica *r, member_t reader, uint64_t from, const struct entry *entries,
                      size_t count, bool unreadable, usec_t now, struct replica_effects *fx);
-/* The owner found an unreadable entry when it read for a delivery: the replica is damaged. If the
+/* The reply to this reader's FETCH waits for a repair. */
+void replica_fetch_waits(struct replica *r, member_t reader);
+/* The journal does not know an entry that the owner needs: the replica is damaged. If the
  * entry is at or below the base, everything has to be copied again. */
 void replica_unreadable(struct replica *r, uint64_t index, usec_t now, struct replica_effects *fx);
 struct replica_snapshot {
@@ -535,6 +548,7 @@ uint64_t replica_damage(const struct replica *r);   /* number of the last damage
 bool replica_current(const struct replica *r);
 bool replica_counts(const struct replica *r); /* neither damaged nor installing a snapshot */
 member_t replica_self(const struct replica *r);
+const struct replica_record *replica_record(const struct replica *r);
 /* The current voters (metadata group: from the newest CONFIG entry in the log). */
 const struct replica_set *replica_voters(const struct replica *r);
 /* config_in_log: the latest change has removed this voter, and is not known to be committed. */
@@ -549,6 +563,7 @@ bool replica_feeds_from_log(const struct replica *r, uint64_t base);
 bool replica_awaits_return(const struct replica *r, uint64_t base);
 /* The entry's body if it is in the cache, else NULL. Takes no reference. */
 struct body *replica_cached(const struct replica *r, uint64_t index);
+bool replica_cached_entry(const struct replica *r, uint64_t index, struct entry *out);
 /* Memory of snapshots that are being sent or received, and of an entry that is arriving in parts. */
 size_t replica_transfer_bytes(const struct replica *r);
 /* Memory of the cache, and the part of it that is not committed. */

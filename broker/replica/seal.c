@@ -70,9 +70,10 @@ void replica_on_seal(struct replica *r, const struct replica_seal *m, usec_t now
     damage_mark_due(r, fx);
     if (m->to != r->self)
         return;
-    if (m->accept_loss && broken(r) && !r->snapshot_receive.installing) {
+    if (m->accept_loss && !r->snapshot_receive.installing) {
         r->accepted_to = r->log.last_index;
-        damage_accepted(r, fx);
+        if (broken(r))
+            damage_accepted(r, fx);
     }
     if ((broken(r) && !MUTATED(damaged_counts)) || refuses(r, m->epoch, m->candidate)) {
         new_seal_reply(r, m->token, m->epoch, fx);

@@ -90,13 +90,16 @@ void listed_pump(struct replica *r, struct peer *p, usec_t now, struct replica_e
         send_from(r, p, NULL, 0, now, fx);
 }
 
-void listed_fetched(struct snapshot_send *g, const struct entry *entries, size_t count) {
+bool listed_fetched(struct snapshot_send *g, const struct entry *entries, size_t count) {
     struct list_place place = g->place;
     struct encoder bytes = {0};
     for (size_t i = 0; i < count && place.end <= g->until; i++) {
         if (entries[i].index != place.batch.index)
             continue;
-        CHECK(entries[i].body->size == place.batch.bytes);
+        if (entries[i].body->size != place.batch.bytes || entries[i].type != place.batch.type) {
+            encoder_free(&bytes);
+            return false;
+        }
         encode_body(&bytes, entries[i].body);
         if (!place_next(&place))
             break;
@@ -104,4 +107,5 @@ void listed_fetched(struct snapshot_send *g, const struct entry *entries, size_t
     body_drop(g->fetched);
     g->fetched = encoder_body(&bytes);
     g->fetched_start = g->place.end - g->place.batch.bytes;
+    return true;
 }

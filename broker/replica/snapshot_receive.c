@@ -5,7 +5,8 @@
  * is synced, the old state remains valid, also after a crash. Then the state machine is restored.
  *
  * If the log already has the snapshot's (index, epoch), the snapshot is not installed: that would
- * delete entries that this replica has confirmed.
+ * delete entries that this replica has confirmed. Only a replica that has asked for it (resend.c) installs
+ * such a snapshot, and keeps the entries after the base.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -63,6 +64,11 @@ static struct replica_chunk_reply *refuse(struct replica *r, struct replica_effe
     struct replica_chunk_reply *reply = new_chunk_reply(r, &m, fx);
     reply->refused = true;
     return reply;
+}
+
+void snapshot_receive_pass(struct replica *r, struct replica_effects *fx) {
+    reply_to_sender(r, fx)->done = true;
+    snapshot_receive_abandon(r, fx);
 }
 
 static bool is_same_snapshot(const struct snapshot_receive *t, const struct replica_chunk *m) {
@@ -133,16 +139,20 @@ static bool assemble(struct replica *r) {
 static void fill(struct snapshot_receive *t, struct replica_effect *e) {
     e->install.base_index = t->base_index;
     e->install.base_epoch = t->base_epoch;
+    e->install.keeps_log = t->keeps_log;
     e->install.state = body_keep(t->checkpoint);
 }
 
 void replica_snapshot_install(struct replica *r, struct replica_effects *fx) {
     struct snapshot_receive *t = &r->snapshot_receive;
-    if (log_has(r, t->base_index, t->base_epoch) || !assemble(r)) {
+    bool is_outdated = t->keeps_log ? r->applied > t->base_index : log_has(r, t->base_index, t->base_epoch);
+    if (is_outdated || !assemble(r)) {
         refuse(r, fx);
         return;
     }
     fill(t, fx_journal(r, fx, REPLICA_INSTALL));
+    r->cut_due = false;
+    r->resend.index = 0;
     t->installing = true;
     t->mark = r->mark;
 }
@@ -204,11 +214,17 @@ void replica_on_chunk(struct replica *r, const struct replica_chunk *m, usec_t n
     }
     if (follow(r, m->epoch, m->from, fx))
         promise_write(r, fx);
-    if (log_has_stored(r, m->base_index, m->base_epoch)) {
+    bool has_base = log_has_stored(r, m->base_index, m->base_epoch);
+    bool was_asked_for = r->resend.index && m->base_index >= r->resend.index && m->base_index >= r->applied;
+    if (has_base && !was_asked_for) {
         new_chunk_reply(r, m, fx)->done = true;
+        if (r->resend.index)
+            replica_resend_end(r, fx);
         return;
     }
-    if (log_has(r, m->base_index, m->base_epoch))
+    if (m->number)
+        resend_progress(r, now);
+    if (!has_base && log_has(r, m->base_index, m->base_epoch))
         return; /* the base waits for the disk, and the entries after it are about to be confirmed */
     if (m->number == 0 && !is_same_snapshot(t, m)) {
         if (t->open)
@@ -217,6 +233,7 @@ void replica_on_chunk(struct replica *r, const struct replica_chunk *m, usec_t n
         if (MUTATED(checkpoint_not_atomic) && r->log.last_index > r->log.base_index)
             log_truncate(r, r->log.base_index, fx);
         *t = (struct snapshot_receive){.open = true,
+                                       .keeps_log = has_base,
                                        .from = m->from,
                                        .epoch = m->epoch,
                                        .base_index = m->base_index,
@@ -275,7 +292,8 @@ void replica_snapshot_refuse(struct replica *r, uint64_t lacks_bytes, struct rep
 bool replica_empty(struct replica *r, struct replica_effects *fx) {
     const struct snapshot_receive *t = &r->snapshot_receive;
     bool has_base = log_has(r, t->base_index, t->base_epoch);
-    if (!t->may_empty || has_base || r->config_in_log || r->promise_lost || !r->log.last_index)
+    bool is_empty = !r->log.last_index && !r->cut_due;
+    if (!t->may_empty || has_base || r->config_in_log || r->promise_lost || is_empty)
         return false;
     r->reply_pending = false;
     promise_record(r, fx);
@@ -286,21 +304,37 @@ bool replica_empty(struct replica *r, struct replica_effects *fx) {
 
 /* ---- stored ---- */
 
+static void replace_log(struct replica *r, const struct snapshot_receive *t) {
+    log_reset(r, &t->decoded);
+    r->commit = t->base_index;
+    r->verified = t->epoch == r->follow_epoch ? t->base_index : 0;
+}
+
+static void move_base(struct replica *r, const struct snapshot_receive *t, struct replica_effects *fx) {
+    r->log.base_index = r->log.written_base = t->base_index;
+    r->log.base_epoch = t->base_epoch;
+    r->fetch_void = true;
+    commit_to(r, t->base_index, fx);
+}
+
 void snapshot_receive_stored(struct replica *r, struct replica_effects *fx) {
     struct snapshot_receive *t = &r->snapshot_receive;
     if (t->installing && (t->mark <= r->synced_mark || MUTATED(checkpoint_before_sync))) {
-        log_reset(r, &t->decoded);
-        r->commit = r->applied = t->base_index;
-        r->verified = t->epoch == r->follow_epoch ? t->base_index : 0;
+        if (t->keeps_log)
+            move_base(r, t, fx);
+        else
+            replace_log(r, t);
+        r->applied = t->base_index;
         r->reported = 0;
         fill(t, fx_push(fx, REPLICA_INSTALLED));
         reply_to_sender(r, fx)->done = true;
         snapshot_receive_free(t);
+        apply_committed(r, fx);
     }
     if (!t->open || t->installing)
         return;
     /* the leader has sent entries instead of the rest */
-    if (log_has_stored(r, t->base_index, t->base_epoch)) {
+    if (!(t->keeps_log && r->resend.index) && log_has_stored(r, t->base_index, t->base_epoch)) {
         snapshot_receive_abandon(r, fx);
         return;
     }

@@ -148,7 +148,8 @@ void snapshot_send_fetched(struct replica *r, struct peer *p, const struct entry
         return;
     }
     if (g->list) {
-        listed_fetched(g, entries, count);
+        if (!listed_fetched(g, entries, count))
+            snapshot_send_start(p, fx);
         return;
     }
     for (size_t i = 0; i < count && g->next < g->total; i++)

@@ -128,7 +128,7 @@ uint64_t draft_awaits_standby(const struct rlog *l) {
                                                                                            : 0;
 }
 
-bool rlog_checkpoint(struct rlog *l) {
+static bool checkpoint(struct rlog *l, uint64_t lowest_base) {
     uint64_t base = MUTATED(checkpoint_ahead) ? replica_last_index(l->replica) : l->applied;
     if (l->draft && !l->draft->waits)
         return false;
@@ -142,7 +142,7 @@ bool rlog_checkpoint(struct rlog *l) {
     }
     if (l->draft)
         end(l);
-    if (base <= l->checkpoint_base || !replica_counts(l->replica))
+    if (base < lowest_base || !replica_counts(l->replica))
         return false;
     l->dead = l->dead_shared_bytes = 0;
     begin(l, 0, base);
@@ -151,7 +151,15 @@ bool rlog_checkpoint(struct rlog *l) {
     return true;
 }
 
-/* A batch whose bytes are lost is listed too: the attempt to fetch it reports the damage. */
+bool rlog_checkpoint(struct rlog *l) {
+    return checkpoint(l, l->checkpoint_base + 1);
+}
+
+bool rlog_checkpoint_again(struct rlog *l) {
+    return checkpoint(l, l->checkpoint_base);
+}
+
+/* A batch whose bytes are lost is listed too: its fetch waits for the repair. */
 static void list_batches(struct rlog *l, struct draft *d) {
     for (size_t i = 0; i < d->live_count; i++) {
         struct journal_location at = {0};

@@ -141,7 +141,7 @@ static enum staged_state walk(struct rlog *l, struct gaps *g, usec_t now) {
     g->has_work = state == STAGED_HELD;
     if (state == STAGED_UNCHECKED && !l->checks_staged) {
         l->checks_staged = true;
-        rlog_read_staged(l, batch.index, checked, now);
+        rlog_read_staged(l, batch.index, UINT64_MAX - 1, 0, checked, now);
     }
     return state;
 }

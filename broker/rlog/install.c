@@ -130,6 +130,7 @@ void install_write(struct rlog *l, const struct replica_effect *e) {
                                    .base_epoch = e->install.base_epoch,
                                    .body = e->install.state,
                                    .install = true,
+                                   .keeps_log = e->install.keeps_log,
                                    .runs = &a->runs,
                                    .sum = a->sum};
     CHECK(journal_write_checkpoint(l->logs->journal, l->id, &c) == ERR_OK);

@@ -5,8 +5,9 @@
  *   the journal has              the replica
  *   nothing                      is new
  *   a checkpoint, entries        continues: the normal case
+ *   holes                        continues too, and repairs them (holes.h)
  *   damage after the base        uses the readable part, and copies the rest from the other replicas
- *   damage at or below the base  keeps only its promise, and copies everything
+ *   damage at or below the base  trusts only its promise, and copies everything
  *   possibly lost the partition  copies everything, and its promise may be lost too
  *   damage, and no other copy    uses everything that can be read, once an operator has accepted the loss
  */
@@ -58,7 +59,7 @@ static enum checkpoint read_checkpoint(struct rlog *l, const struct journal_part
 }
 
 /* The entries after the base, up to the first that is damaged. Bodies are read when they are needed; only
- * then is damage within a sealed segment found. */
+ * then is a hole within a sealed segment found. */
 static struct entry *read_log(struct rlog *l, struct journal_partition *jp, const struct rlog_options *o,
                               size_t *count) {
     uint64_t last = jp->last_index, epoch = jp->base_epoch;
@@ -67,14 +68,15 @@ static struct entry *read_log(struct rlog *l, struct journal_partition *jp, cons
     struct entry *entries = xcalloc(last > jp->base_index ? last - jp->base_index : 0, sizeof *entries);
     for (uint64_t index = jp->base_index + 1; index <= last; index++) {
         struct entry *e = &entries[*count];
-        struct journal_location at;
+        struct journal_location at = {0};
         enum err err = journal_locate(l->logs->journal, l->id, index, &at);
-        if (err != ERR_OK && !o->only_copy)
+        if (err != ERR_OK && !at.epoch && !o->only_copy)
             break;
         body_drop(at.in_flight);
         epoch = at.epoch > epoch ? at.epoch : epoch; /* that of a lost entry may be unknown */
         *e = (struct entry){.index = index, .epoch = epoch, .type = at.type};
-        if (o->config_in_log && at.type == ENTRY_CONFIG && rlog_read_entry(l, index, e) != ERR_OK)
+        bool may_name_voters = o->config_in_log && (at.type == ENTRY_CONFIG || !at.type);
+        if (may_name_voters && rlog_read_entry(l, index, e) != ERR_OK)
             break;
         ++*count;
     }
@@ -144,6 +146,7 @@ struct rlog *rlog_open(struct rlogs *s, const struct rlog_options *o) {
         s->any_written = true;
     if (history_boot(s, o->check_boot) && !replica_damaged(l->replica))
         journal_write_boot(s->journal, l->id, history_boot(s, o->check_boot));
+    holes_begin(l);
     return l;
 }
 
@@ -156,6 +159,7 @@ void rlog_close(struct rlog *l) {
     if (!l)
         return;
     keep_end(l);
+    holes_forget(l);
     draft_cancel(l);
     install_forget(l);
     room_end_wait(l);

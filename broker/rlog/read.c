@@ -3,12 +3,15 @@
 #include <stdlib.h>
 
 #include "base/xalloc.h"
+#include "journal/holes.h"
 #include "journal/staging.h"
 #include "rlog/rlog.h"
+#include "testing/mutation.h"
 
 void rlog_read_execute(struct rlog_read *job) {
     for (size_t i = 0; i < job->count; i++) {
         job->errs[i] = journal_read(job->log->logs->journal, &job->at[i], &job->bodies[i]);
+        job->disk_works |= job->errs[i] == ERR_OK && !job->at[i].in_flight;
         job->at[i].in_flight = NULL;
         job->log->logs->entries_read++;
     }
@@ -26,9 +29,33 @@ void rlog_read_free(struct rlog_read *job) {
     free(job);
 }
 
+static void note_holes(struct rlogs *s, const struct rlog_read *job) {
+    for (size_t i = 0; i < job->count; i++) {
+        bool has_failed = job->errs[i] == ERR_DAMAGED || job->errs[i] == ERR_IO;
+        if (has_failed && journal_note_hole(s->journal, &job->at[i]))
+            s->refused_reads += job->errs[i] == ERR_IO;
+    }
+    if (job->disk_works)
+        s->refused_reads = 0;
+}
+
+enum err rlog_read_error(const struct rlog_read *job) {
+    if (job->count && job->errs[0] == ERR_OK)
+        return ERR_OK;
+    if (journal_is_hole(job->log->logs->journal, job->log->id, job->from))
+        return MUTATED(bad_taken_for_absent) ? ERR_NOT_FOUND : ERR_DAMAGED;
+    return job->count || job->met_hole || job->has_waited ? ERR_STALE : ERR_NOT_FOUND;
+}
+
+struct entry rlog_read_result(const struct rlog_read *job, size_t i) {
+    const struct journal_location *at = &job->at[i];
+    return (struct entry){.index = at->index, .epoch = at->epoch, .type = at->type, .body = job->bodies[i]};
+}
+
 void rlog_read_done(struct rlog_read *job, usec_t now) {
     struct rlogs *s = job->log->logs;
     s->reads--;
+    note_holes(s, job);
     if (job->log->replica) {
         rlog_working_on(s, job->log->owner);
         job->done(job, now);
@@ -37,19 +64,29 @@ void rlog_read_done(struct rlog_read *job, usec_t now) {
     rlog_read_free(job);
 }
 
-static void start(struct rlog *l, bool staged, uint64_t from, uint64_t to, member_t reader,
-                  void (*done)(struct rlog_read *job, usec_t now), usec_t now) {
-    size_t room = to - from + 1 < RLOG_FETCH_ENTRIES ? (size_t)(to - from + 1) : RLOG_FETCH_ENTRIES;
+struct rlog_read *rlog_read_new(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
+                                void (*done)(struct rlog_read *job, usec_t now)) {
     struct rlog_read *job = xcalloc(1, sizeof *job);
     *job = (struct rlog_read){.log = l, .from = from, .to = to, .reader = reader, .done = done};
     l->references++;
+    return job;
+}
+
+typedef enum err locator(const struct journal *j, uint64_t partition, uint64_t index, struct journal_location *out);
+
+static void start(struct rlog_read *job, locator *locate, usec_t now) {
+    struct rlog *l = job->log;
+    uint64_t from = job->from, to = job->to;
+    size_t room = to - from + 1 < RLOG_FETCH_ENTRIES ? (size_t)(to - from + 1) : RLOG_FETCH_ENTRIES;
+    bool may_skip = job->reader || locate == journal_locate_staged;
     l->logs->reads++;
     job->at = xcalloc(room, sizeof *job->at);
     job->bodies = xcalloc(room, sizeof *job->bodies);
     job->errs = xcalloc(room, sizeof *job->errs);
     for (uint64_t index = from, bytes = 0; index < from + room && bytes < RLOG_FETCH_BYTES; index++) {
-        enum err err = (staged ? journal_locate_staged : journal_locate)(l->logs->journal, l->id, index, &job->at[job->count]);
-        bool between_live_batches = err == ERR_NOT_FOUND && (reader || staged) && job->count;
+        enum err err = locate(l->logs->journal, l->id, index, &job->at[job->count]);
+        bool between_live_batches = err == ERR_NOT_FOUND && may_skip && job->count;
+        job->met_hole = err == ERR_DAMAGED && !job->count;
         if (err == ERR_OK)
             bytes += job->at[job->count++].bytes;
         else if (!between_live_batches)
@@ -65,39 +102,42 @@ static void start(struct rlog *l, bool staged, uint64_t from, uint64_t to, membe
 
 void rlog_read(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
                void (*done)(struct rlog_read *job, usec_t now), usec_t now) {
-    start(l, false, from, to, reader, done, now);
+    start(rlog_read_new(l, from, to, reader, done), journal_locate, now);
 }
 
-void rlog_read_staged(struct rlog *l, uint64_t from, void (*done)(struct rlog_read *job, usec_t now), usec_t now) {
-    start(l, true, from, UINT64_MAX - 1, 0, done, now);
+void rlog_read_staged(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
+                      void (*done)(struct rlog_read *job, usec_t now), usec_t now) {
+    start(rlog_read_new(l, from, to, reader, done), journal_locate_staged, now);
+}
+
+void rlog_read_hole(struct rlog *l, uint64_t index, void (*done)(struct rlog_read *job, usec_t now), usec_t now) {
+    start(rlog_read_new(l, index, index, 0, done), journal_locate_hole, now);
 }
 
 static void fetched(struct rlog_read *job, usec_t now) {
     struct rlog *l = job->log;
+    enum err err = rlog_read_error(job);
+    if (err == ERR_STALE) {
+        rlog_fetch(l, job->from, job->to, job->reader, now);
+        return;
+    }
+    bool is_lost = err != ERR_OK && !job->reader && replica_accepts_loss(l->replica, job->from);
+    if (!is_lost && rlog_await_repair(job)) {
+        replica_fetch_waits(l->replica, job->reader);
+        return;
+    }
     struct entry *entries = xcalloc(job->count + 1, sizeof *entries);
     size_t good = 0;
-    for (; good < job->count && job->errs[good] == ERR_OK; good++) {
-        const struct journal_location *at = &job->at[good];
-        entries[good] = (struct entry){
-            .index = at->index, .epoch = at->epoch, .type = at->type, .body = job->bodies[good]};
-    }
-    enum err err = good == 0 && job->count > 0 ? job->errs[0] : ERR_OK;
-    bool lost = good == 0 && err != ERR_STALE && replica_accepts_loss(l->replica, job->from);
-    if (err == ERR_STALE) { /* it was moved while it was read: locate it again */
-        rlog_fetch(l, job->from, job->to, job->reader, now);
-    } else if (lost && job->reader == 0) {
+    for (; good < job->count && job->errs[good] == ERR_OK; good++)
+        entries[good] = rlog_read_result(job, good);
+    if (is_lost) {
         l->machine->problem(l->owner, RLOG_LOST, job->from);
-        entries[0] = (struct entry){
+        l->lost_to = job->from;
+        entries[good++] = (struct entry){
             .index = job->from, .epoch = replica_epoch_at(l->replica, job->from), .type = ENTRY_LOST};
-        replica_fetched(l->replica, 0, job->from, entries, 1, false, now, l->effects);
-        l->machine->run(l->owner, now);
-    } else {
-        bool unreadable = err != ERR_OK && err != ERR_NOT_FOUND;
-        if (unreadable && !lost)
-            l->machine->problem(l->owner, RLOG_UNREADABLE, job->from);
-        replica_fetched(l->replica, job->reader, job->from, entries, good, unreadable, now, l->effects);
-        l->machine->run(l->owner, now);
     }
+    replica_fetched(l->replica, job->reader, job->from, entries, good, err == ERR_DAMAGED, now, l->effects);
+    l->machine->run(l->owner, now);
     free(entries);
 }
 
@@ -110,9 +150,4 @@ enum err rlog_read_entry(struct rlog *l, uint64_t index, struct entry *out) {
     enum err err = journal_locate(l->logs->journal, l->id, index, &at);
     *out = (struct entry){.index = index, .epoch = at.epoch, .type = at.type};
     return err == ERR_OK ? journal_read(l->logs->journal, &at, &out->body) : err;
-}
-
-void rlog_unreadable(struct rlog *l, uint64_t index, usec_t now) {
-    l->machine->problem(l->owner, RLOG_UNREADABLE, index);
-    replica_unreadable(l->replica, index, now, l->effects);
 }

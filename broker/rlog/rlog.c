@@ -83,7 +83,8 @@ static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now
     l->machine->effect(l->owner, e, now);
     switch (e->type) {
     case REPLICA_WRITE:
-        rlog_forget_staged(l); /* the log goes on without a snapshot */
+        if (!replica_damaged(l->replica)) /* a damaged one may have staged the last good copy of a batch */
+            rlog_forget_staged(l);        /* the log goes on without a snapshot */
         keep_count(l, &e->entry);
         (replica_needs_sync(l->replica, e->entry.type) ? journal_write_entry : journal_write_entry_late)(
             j, l->id, e->entry.epoch, e->entry.index, e->entry.type, e->entry.body);
@@ -104,8 +105,12 @@ static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now
         write_whole(l);
         break;
     case REPLICA_STAGE:
+        holes_fill(l, &e->entry);
         install_stage(l, &e->entry);
         break;
+    case REPLICA_RESENT:
+        holes_fill(l, &e->entry);
+        return;
     case REPLICA_LIST:
         gaps_list(l, e);
         return;
@@ -162,6 +167,10 @@ static bool has_many_dead_copies(const struct rlog *l) {
 }
 
 void rlog_pump(struct rlog *l, usec_t now) {
+    if (l->holes) {
+        holes_pump(l, now);
+        l->machine->run(l->owner, now);
+    }
     if (replica_dirty(l->replica))
         replica_pump(l->replica, now, l->effects);
     l->machine->run(l->owner, now);
@@ -353,6 +362,7 @@ bool rlogs_reclaim(struct rlogs *s) {
 
 bool rlogs_continue(struct rlogs *s, usec_t now) {
     journal_continue(s->journal);
+    rlogs_find_holes(s);
     if (!report_completed(s, now))
         return true;
     if (s->reclaim_unfinished)

@@ -22,6 +22,7 @@
 #include "journal/journal.h"
 #include "replica/replica.h"
 #include "rlog/history.h"
+#include "rlog/holes.h"
 
 enum {
     RLOG_FETCH_BYTES = 1048576, /* read at once for a follower that is behind, or to apply */
@@ -44,8 +45,10 @@ struct rlog_read;
 enum rlog_problem {
     RLOG_NEWER,      /* a later release has written the checkpoint. The owner must end the process */
     RLOG_TOO_LARGE,  /* the checkpoint was not written because the state is too large */
-    RLOG_UNREADABLE, /* an entry; the other replicas repair this one */
-    RLOG_LOST,       /* the same, but an operator has accepted the loss */
+    RLOG_UNREADABLE, /* the log has holes, and their repair begins */
+    RLOG_NO_COPY,    /* no running member can supply the entry */
+    RLOG_REPAIRED,   /* the log has no holes any more */
+    RLOG_LOST,       /* an operator has accepted the loss of the entry */
 };
 
 /* A state machine. All functions get the owner of the log. */
@@ -74,6 +77,8 @@ struct machine {
     void (*problem)(void *owner, enum rlog_problem problem, uint64_t index);
     /* True: the owner still reads dead batches, so checkpoints should wait. May be NULL. */
     bool (*needs_log)(void *owner);
+    /* Whether the next checkpoint would keep this applied entry. NULL: it keeps none. */
+    bool (*needs_entry)(void *owner, uint64_t index);
 };
 
 /* A log whose checkpoint is postponed for a peer or a backup (keep.c). */
@@ -120,6 +125,8 @@ struct rlog {
     uint64_t checkpoint_unflushed; /* base of a checkpoint written in this turn; 0: none */
     bool unflushed;                /* it wrote something in this turn */
     struct kept_log kept;
+    struct holes *holes;     /* NULL: none is known */
+    uint64_t lost_to;        /* the last entry that was applied as ENTRY_LOST */
     struct draft *draft;     /* a checkpoint or snapshot that is being encoded */
     struct arrival *arrival; /* a snapshot that is being received */
     struct gaps *gaps;       /* if that has a list */
@@ -153,6 +160,9 @@ struct rlogs {
     uint64_t kept_memory_max; /* for dead batches that are kept for peers; 0: memory is not scarce */
     /* Whether the peer takes listed snapshots. NULL: none does. */
     bool (*takes_lists)(void *host, member_t peer);
+    /* Asks a member for an entry; rlog_hole_answered follows. NULL: members cannot be asked. */
+    enum hole_asked (*ask)(void *owner, member_t member, uint64_t index, uint64_t epoch);
+    void (*hand_over)(void *owner, member_t successor); /* needed with `ask` */
     struct copy_room siblings_room; /* of other journals on the same disk */
     uint64_t unmeasured_bytes; /* that copies of other shards have written, and journal_space may not show */
 
@@ -167,6 +177,8 @@ struct rlogs {
     bool reclaim_unfinished;
     size_t reads;                  /* jobs that are not done yet */
     _Atomic uint64_t entries_read; /* by those jobs and all earlier ones */
+    uint64_t refused_reads;        /* entries that the disk has refused since it last read one */
+    size_t repair_bytes;           /* of the holes that are being asked for */
     struct disk_history history;
     struct rlog *open; /* by id */
     struct rlog **unflushed;
@@ -222,6 +234,7 @@ bool rlog_busy(const struct rlog *l);
 /* Begin a checkpoint; a small one is written at once. False: there is nothing new, or the replica is
  * incomplete. */
 bool rlog_checkpoint(struct rlog *l);
+bool rlog_checkpoint_again(struct rlog *l); /* even if there is nothing new */
 /* The state machine no longer needs this batch. */
 void rlog_batch_dead(struct rlog *l, uint64_t index);
 /* From time to time: free space in the journal. False: the journal is at rest. */
@@ -250,16 +263,24 @@ struct rlog_read {
     struct journal_location *at;
     struct body **bodies;
     enum err *errs;
+    bool met_hole;          /* at `from` */
+    bool has_waited;        /* see rlog_await_repair */
+    bool disk_works;
     struct rlog_read *next; /* for the owner */
 };
 /* Read entries and call `done`, unless the log was closed meanwhile. */
 void rlog_read(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
                void (*done)(struct rlog_read *job, usec_t now), usec_t now);
+/* The same for staged batches (journal/staging.h). */
+void rlog_read_staged(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
+                      void (*done)(struct rlog_read *job, usec_t now), usec_t now);
+/* The result of rlog_read for the entry `from`. ERR_DAMAGED: it is a hole. ERR_STALE: read it again.
+ * ERR_NOT_FOUND. */
+enum err rlog_read_error(const struct rlog_read *job);
+struct entry rlog_read_result(const struct rlog_read *job, size_t i); /* takes no reference */
 void rlog_read_execute(struct rlog_read *job);
 void rlog_read_done(struct rlog_read *job, usec_t now); /* frees it */
 void rlog_read_free(struct rlog_read *job);
-/* The entry cannot be read, so this replica is damaged. */
-void rlog_unreadable(struct rlog *l, uint64_t index, usec_t now);
 /* Read one entry at once; the caller gets a reference to the body. */
 enum err rlog_read_entry(struct rlog *l, uint64_t index, struct entry *out);
 
@@ -281,7 +302,9 @@ void gaps_fill(struct rlog *l, struct body *bytes);
 void gaps_pump(struct rlog *l, usec_t now);
 bool gaps_busy(const struct rlog *l);
 void gaps_forget(struct rlog *l);
-void rlog_read_staged(struct rlog *l, uint64_t from, void (*done)(struct rlog_read *job, usec_t now), usec_t now);
+struct rlog_read *rlog_read_new(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
+                                void (*done)(struct rlog_read *job, usec_t now));
+void rlog_read_hole(struct rlog *l, uint64_t index, void (*done)(struct rlog_read *job, usec_t now), usec_t now);
 enum { INSTALL_LEAD = 4 }; /* the decoding of a state visits so many batches for each one that is counted */
 struct journal_location install_describe(const struct rlog *l, const struct entry *batch);
 void install_begin(struct rlog *l);

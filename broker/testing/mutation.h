@@ -130,6 +130,9 @@
     X(log_not_kept, "a leader keeps the log for a peer that catches up: it sends one snapshot after another") \
     X(reuse_ignores_epoch, "a snapshot reuses a batch only if index and epoch match: an uncommitted batch replaces a committed one") \
     X(damaged_bytes_reused, "a damaged replica reads each batch before it reuses it: the repair keeps the damage") \
+    X(hole_ignores_epoch, "a hole is filled only with an entry of its epoch: an uncommitted entry replaces a committed one") \
+    X(bad_taken_for_absent, "an unreadable entry is still part of the log: its replica stops counting") \
+    X(erased_on_suspicion, "a damaged replica keeps its data until a leader replaces them: it deletes the last good copy") \
     X(emptied_with_base, "a replica empties its log only if a majority has all commits without it: a commit loses its majority") \
     X(nothing_reused, "a snapshot sends only the batches that the replica lacks: a short absence copies the whole history") \
     X(copy_not_admitted, "a copy that does not fit waits: it fills the disk") \

@@ -196,7 +196,7 @@ usec_t controller_deadline(const struct controller *c) {
     usec_t now = controller_now(c), at = now + (rests ? controller_beat_interval(c) : c->config->heartbeat);
     usec_t others[] = {rests || fence_frozen(c) ? USEC_NEVER : election_deadline(c->election),
                        replica_deadline(c->replica), controls ? control_deadline(c->control) : USEC_NEVER,
-                       detector_deadline(c->detector)};
+                       detector_deadline(c->detector), rlog_holes_deadline(c->log)};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
         at = others[i] < at ? others[i] : at;
     return at > now + ELECTION_GRAIN_US ? at : now + ELECTION_GRAIN_US;

@@ -285,6 +285,7 @@ struct controller {
     bool running; /* inside group_run */
     bool leads;   /* the replica is an active leader, so control runs */
     usec_t hand_over_at, seek_at;
+    usec_t resigns_at;   /* because it leads, and cannot read its log; 0: never */
     bool caught_up;       /* the metadata has caught up with the leader's commit index since startup */
     bool serial_waits;    /* a serial request waits for the one before it */
     uint64_t users_saved; /* their version at the last checkpoint that was written for them */

@@ -145,7 +145,9 @@ static void problem(void *owner, enum rlog_problem problem, uint64_t index) {
                            "metadata: a later release has written the checkpoint of log entry %" PRIu64
                            ": start the previous release again",
                            index);
-    else
+    else if (problem == RLOG_REPAIRED)
+        controller_say(owner, LOG_INFO, "metadata: the log can be read again");
+    else if (problem != RLOG_NO_COPY)
         controller_say(owner, LOG_ERROR, "metadata: %s log entry %" PRIu64,
                        problem == RLOG_TOO_LARGE ? "the journal has no room for the checkpoint of"
                                                  : "cannot read",
@@ -426,6 +428,18 @@ static void save_users(struct controller *c, usec_t now) {
     c->log->checkpoint_due = c->log->applied;
 }
 
+/* A leader that cannot read an entry gets that entry from the next leader. But first, the followers get time to ask
+ * for what they cannot read. */
+static void resign_if_unreadable(struct controller *c, usec_t now) {
+    enum { RESIGN_US = 2000000 };
+    if (!rlog_holes_last(c->log) || !replica_leading(c->replica) || replica_voters(c->replica)->count < 2)
+        c->resigns_at = 0;
+    else if (!c->resigns_at)
+        c->resigns_at = now + RESIGN_US;
+    else if (now >= c->resigns_at)
+        group_resign(c);
+}
+
 void group_turn(struct controller *c) {
     usec_t now = controller_now(c);
     if (c->leads)
@@ -434,6 +448,8 @@ void group_turn(struct controller *c) {
     change_voters(c);
     transfer_leadership(c);
     save_users(c, now);
+    resign_if_unreadable(c, now);
+    rlogs_find_holes(&c->logs);
     rlog_pump(c->log, now);
     rlogs_flush(&c->logs);
 }

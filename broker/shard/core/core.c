@@ -14,6 +14,7 @@
 #include "base/counters.h"
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "shard/core/holes.h"
 #include "shard/core/intake.h"
 
 enum { SAY_BYTES_MAX = 512, LARGE_BACKLOG_BYTES = 16 << 20, PUMP_SLICE_US = 10000 };
@@ -44,7 +45,7 @@ void shard_report_erased(struct hosted_partition *h, const char *why) {
 static void report_damage(struct hosted_partition *h, const struct replica_effect *e) {
     char name[NAME_BYTES_MAX + 16];
     if (e->damage.everything)
-        shard_report_erased(h, "it needs a new copy from the leader");
+        shard_say(h->shard, LOG_WARN, DAMAGED_HERE ", and needs a new copy", shard_name(h, name));
     else
         shard_say(h->shard, LOG_WARN, DAMAGED_HERE " from log entry %" PRIu64 " on", shard_name(h, name),
                   e->damage.from);
@@ -230,6 +231,10 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
     case REPLICA_EMPTY:
         shard_report_erased(h, "it deletes its outdated messages, to make room for those that it has missed");
         break;
+    case REPLICA_INSTALL:
+        if (!e->install.base_index)
+            shard_report_erased(h, "it needs a new copy from the leader");
+        break;
     case REPLICA_MARK_DAMAGED:
         report_damage(h, e);
         break;
@@ -306,10 +311,16 @@ static void on_problem(void *host, struct partition *p, enum rlog_problem proble
     else if (problem == RLOG_TOO_LARGE)
         shard_say(s, LOG_ERROR, "%s: the checkpoint of log entry %" PRIu64 " is too large for the journal",
                   name, index);
+    else if (problem == RLOG_REPAIRED)
+        shard_event(s, LOG_INFO, EVENT_DAMAGE, name, "%s: the replica on this node is repaired", name);
+    else if (problem == RLOG_NO_COPY)
+        shard_event(s, LOG_ERROR, EVENT_DAMAGE, name,
+                    "%s: no running replica has supplied log entry %" PRIu64 " so far; see 'mailroom explain'",
+                    name, index);
     else
         shard_event(s, LOG_ERROR, EVENT_DAMAGE, name,
                     "%s: cannot read log entry %" PRIu64 " from the journal%s", name, index,
-                    problem == RLOG_LOST ? ": it is lost" : "");
+                    problem == RLOG_LOST ? ": it is lost" : "; looking for a good copy");
 }
 
 static const struct partition_host host_calls = {
@@ -361,6 +372,8 @@ void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_
                              .long_step = on_long_step,
                              .spent = on_spent,
                              .takes_lists = on_takes_lists,
+                             .ask = holes_ask,
+                             .hand_over = holes_hand_over,
                              .read = on_read};
     rlogs_set_step(&s->logs, RLOG_STEP_BATCHES);
     shard_use_level(s, s->cluster_level); /* for the journal */

@@ -393,6 +393,8 @@ bool shard_caught_up(const struct shard *s);
 void controllers_report(struct hosted_partition *h, enum control_report_kind kind, uint64_t epoch,
                         member_t peer);
 struct shard_link *controllers_own(struct shard *s); /* of this node; NULL: down */
+/* Opens a damaged replica again, with all that its journal has. h->partition may be NULL afterwards. */
+void shard_salvage(struct hosted_partition *h);
 void reconcile_subscriptions(struct hosted_partition *h);
 /* A leader has yet to apply a change of its subscriptions. The client that made the change may have its
  * reply already, so queries must not be answered from the old subscriptions. */
@@ -458,8 +460,6 @@ void deliver_run(struct hosted_partition *h, const struct mailbox_effect *e);
 void read_batch(struct hosted_partition *h, uint64_t index);
 /* After `mailbox recover`: look for more batches that cannot be read. from: 1. */
 void deliver_check(struct hosted_partition *h, uint64_t from);
-/* A batch cannot be read. True: the batch is still needed, so the replica is damaged. */
-bool deliver_read_failed(struct hosted_partition *h, uint64_t index, usec_t now);
 void deliver_forget(struct hosted_partition *h);
 /* Calls wanted->on_batch now, or when the batch has been read. The caller has set wanted->index. */
 void deliver_want(struct hosted_partition *h, struct wanted_batch *wanted);

@@ -286,6 +286,12 @@ static void finish_wanted(struct hosted_partition *h, uint64_t index, struct bod
     }
 }
 
+/* The checkpoint is without the lost entries, so that the next start does not look for them. */
+static void end_check(struct partition *p) {
+    p->log->checkpoint_due = replica_last_index(p->replica);
+    replica_loss_is_known(p->replica);
+}
+
 /* After `mailbox recover`: read all stored batches from this index on, one at a time, and drop those that
  * cannot be read. Otherwise each of them would stop the partition again. */
 void deliver_check(struct hosted_partition *h, uint64_t from) {
@@ -296,33 +302,57 @@ void deliver_check(struct hosted_partition *h, uint64_t from) {
     h->checking = replica_accepts_loss(p->replica, next) ? next : 0;
     if (h->checking)
         read_batch(h, next);
-    else /* without the lost entries, so that the next start does not look for them */
-        p->log->checkpoint_due = replica_last_index(p->replica);
+    else
+        end_check(p);
 }
 
-bool deliver_read_failed(struct hosted_partition *h, uint64_t index, usec_t now) {
+static bool is_given_up(const struct hosted_partition *h, uint64_t index) {
+    return index == h->checking && replica_accepts_loss(h->partition->replica, index);
+}
+
+static void read_failed(struct hosted_partition *h, uint64_t index, enum err err, usec_t now) {
     struct partition *p = h->partition;
     if (!mailbox_batch_live(p->mailbox, index)) /* settled, released or merged since the read was decided */
-        return false;
-    if (!replica_accepts_loss(p->replica, index)) {
-        rlog_unreadable(p->log, index, now);
-        return true;
-    }
-    mailbox_lose(p->mailbox, index, &p->mailbox_effects);
+        return;
+    if (is_given_up(h, index))
+        mailbox_lose(p->mailbox, index, &p->mailbox_effects);
+    else if (err == ERR_NOT_FOUND)
+        replica_unreadable(p->replica, index, now, &p->replica_effects);
     partition_run(p, now);
-    return false;
+}
+
+/* If the first run needs this batch, takes back all runs of its subscription. */
+static void withhold_runs(struct hosted_partition *h, uint64_t index, usec_t now) {
+    struct partition *p = h->partition;
+    struct mailbox_effect *first = h->runs_count ? unread_run(h, 0) : NULL;
+    if (first)
+        mailbox_follow_merge(p->mailbox, first);
+    if (!first || first->deliver.batch_index != index)
+        return;
+    for (size_t i = 0; i < h->runs_count; i++) {
+        struct waiting_run *w = &h->runs[(h->runs_head + i) % h->runs_capacity];
+        if (w->effect.type != MAILBOX_DELIVER || strcmp(w->subscription, h->runs[h->runs_head].subscription) != 0)
+            continue;
+        w->effect.deliver.subscription = w->subscription;
+        if (i == 0 && !mailbox_delivery_stands(p->mailbox, &w->effect))
+            return;
+        mailbox_withhold(p->mailbox, &w->effect, now, &p->mailbox_effects);
+    }
 }
 
 static void on_read(struct rlog_read *job, usec_t now) {
     struct partition *p = job->log->owner;
     struct hosted_partition *h = p->user;
     uint64_t index = job->from;
-    enum err err = job->count ? job->errs[0] : ERR_NOT_FOUND;
-    if (err == ERR_STALE) { /* the journal moved it during the read: locate it again */
+    enum err err = rlog_read_error(job);
+    if (err == ERR_STALE) {
         read_batch(h, index);
         return;
     }
-    bool needed = err != ERR_OK && deliver_read_failed(h, index, now);
+    if (!is_given_up(h, index) && rlog_await_repair(job))
+        return;
+    if (err != ERR_OK)
+        read_failed(h, index, err, now);
     struct body *body = err == ERR_OK ? job->bodies[0] : NULL;
     if (body) {
         cache_read(h, index, body);
@@ -332,16 +362,7 @@ static void on_read(struct rlog_read *job, usec_t now) {
                 e->deliver.body = body_keep(body);
         }
     } else {
-        /* Drop the runs of this batch. If it is needed but cannot be read, their leases expire, and
-         * another replica delivers the messages, because this one is marked as damaged. */
-        while (h->runs_count > 0 && unread_run(h, 0)) {
-            mailbox_follow_merge(p->mailbox, unread_run(h, 0));
-            if (unread_run(h, 0)->deliver.batch_index != index)
-                break;
-            if (!needed)
-                return_credit(h, &h->runs[h->runs_head]);
-            pop_run(h);
-        }
+        withhold_runs(h, index, now);
     }
     mailbox_read(p->mailbox, index, body, now, &p->mailbox_effects);
     finish_wanted(h, index, body);
@@ -354,6 +375,7 @@ static void on_last_read(struct rlog_read *job, usec_t now) {
     const struct partition *p = job->log->owner;
     struct hosted_partition *h = p->user;
     h->reading = false;
+    job->done = on_read; /* if the job waits for a repair */
     on_read(job, now);
 }
 

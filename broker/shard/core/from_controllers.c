@@ -200,6 +200,13 @@ static void follow_record(struct hosted_partition *h) {
     partition_run(h->partition, shard_now(s));
 }
 
+void shard_salvage(struct hosted_partition *h) {
+    close_partition(h);
+    shard_open_partition(h, true);
+    if (h->partition)
+        follow_record(h);
+}
+
 static void apply_record(struct hosted_partition *h, const Mr__PartitionRecord *m,
                          const struct replica_record *record, const struct mailbox_settings *settings,
                          bool fresh) {

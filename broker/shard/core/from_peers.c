@@ -12,6 +12,7 @@
 #include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
+#include "shard/core/holes.h"
 #include "shard/core/intake.h"
 #include "peering/replication.h"
 
@@ -338,6 +339,8 @@ const struct shard_handler from_peers[FRAME_TYPES] = {
     [FRAME_APPEND_REPLIES] = {on_append_replies},
     [FRAME_CHUNK] = {on_chunk, offsetof(Mr__Chunk, partition)},
     [FRAME_CHUNK_REPLY] = {on_chunk_reply, offsetof(Mr__ChunkReply, partition)},
+    [FRAME_ENTRY_ASK] = {on_entry_ask, offsetof(Mr__EntryAsk, partition)},
+    [FRAME_ENTRY_REPLY] = {on_entry_reply, offsetof(Mr__EntryReply, partition)},
     [FRAME_CONFIRM] = {on_confirm},
     [FRAME_CONFIRM_REPLY] = {on_confirm_reply},
     [FRAME_FENCED] = {on_fenced},

@@ -7,6 +7,7 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/level.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "mailbox/hold.h"
 #include "proto/batch_body.h"
@@ -209,6 +210,8 @@ usec_t partition_deadline(const struct partition *p) {
     usec_t a = replica_deadline(p->replica), b = p->preserved ? USEC_NEVER : mailbox_deadline(p->mailbox);
     if (p->dead || p->untidy || rlog_busy(p->log) || has_work(p))
         b = p->pumped_at + 1;
+    usec_t repair_at = MAX(rlog_holes_deadline(p->log), p->pumped_at + 1);
+    a = MIN(a, repair_at);
     a = saving_deadline(p) < a ? saving_deadline(p) : a;
     return a < b ? a : b;
 }
@@ -304,9 +307,9 @@ void partition_serve(struct partition *p, usec_t now) {
     uint64_t gateways[GATEWAYS_MAX];
     struct replica_clock clocks[CLOCKS_MAX];
     int64_t stamp = mailbox_log_time(p->mailbox, steady_clocks(p, clocks), now, now + p->wall_offset);
+    mailbox_doubt_log(p->mailbox, replica_accepts_loss(p->replica, 1));
     size_t count = p->host->led(p->host_context, p, p->epoch, gateways, GATEWAYS_MAX);
     p->allowed_until = 0;
-    mailbox_doubt_log(p->mailbox, replica_accepts_loss(p->replica, 1));
     mailbox_lead(p->mailbox, p->epoch, gateways, count, p->failure_timeout, now, stamp, &p->mailbox_effects);
     pass_surroundings(p, now);
     pass_clocks(p);
@@ -356,6 +359,13 @@ static bool needs_log(void *owner) {
     return holds_need_log(p->mailbox);
 }
 
+static bool needs_entry(void *owner, uint64_t index) {
+    const struct partition *p = owner;
+    if (p->settings.durability == DURABILITY_NONE)
+        return index >= p->saving.first && index < p->saving.end;
+    return mailbox_batch_live(p->mailbox, index);
+}
+
 static const struct machine machine = {.apply = apply,
                                        .checkpoint = checkpoint,
                                        .begin = checkpoint_begin,
@@ -366,6 +376,7 @@ static const struct machine machine = {.apply = apply,
                                        .effect = on_replica_effect,
                                        .run = run,
                                        .needs_log = needs_log,
+                                       .needs_entry = needs_entry,
                                        .problem = problem};
 
 /* ---- start and stop ---- */

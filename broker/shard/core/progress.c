@@ -25,7 +25,11 @@ static void check_disk(struct shard *s) {
         g->entries_read = s->logs.entries_read;
         g->read_at = g->awake;
     }
-    if (is_overdue(s, g->ticket_at) || is_overdue(s, g->read_at)) {
+    if (!s->logs.refused_reads || s->logs.refused_reads < g->refused_reads)
+        g->unrefused_at = g->awake;
+    bool refuses = s->logs.refused_reads > g->refused_reads && is_overdue(s, g->unrefused_at);
+    g->refused_reads = s->logs.refused_reads;
+    if (refuses || is_overdue(s, g->ticket_at) || is_overdue(s, g->read_at)) {
         g->stalled = true;
         g->overdue_at = g->awake;
     } else if (is_overdue(s, g->overdue_at + PROGRESS_REPORT_US)) {

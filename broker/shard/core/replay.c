@@ -23,7 +23,7 @@ struct replay_batch {
     uint64_t index;
     UT_hash_handle hh;
     struct hosted_partition *partition;
-    struct replay_list *list; /* NULL: queued */
+    struct replay_list *list; /* NULL: queued, or it waits for a repair */
     struct replay_batch *prev, *next;
     size_t bytes;
     struct body *body; /* NULL: not read yet */
@@ -133,18 +133,22 @@ static void on_read(struct rlog_read *job, usec_t now) {
     struct partition *p = job->log->owner;
     struct hosted_partition *h = p->user;
     struct replay_batch *b = find(h, job->from);
-    enum err err = job->count ? job->errs[0] : ERR_NOT_FOUND;
+    enum err err = rlog_read_error(job);
     if (!b || b->body)
         return; /* the read was for an earlier epoch, or for readers that have left */
+    if (rlog_await_repair(job)) {
+        move_to(b, NULL); /* so that it keeps no other read waiting */
+        return;
+    }
     if (err == ERR_OK) {
         b->body = body_keep(job->bodies[0]);
         move_to(b, &h->shard->replay.in_use);
     } else {
         drop(b);
     }
-    /* ERR_STALE: the journal has moved the batch. After damage, another replica serves the readers. */
-    bool damaged = err != ERR_OK && err != ERR_STALE && deliver_read_failed(h, job->from, now);
-    if (!damaged && readers_exist(p->mailbox))
+    if (err == ERR_NOT_FOUND && mailbox_batch_live(p->mailbox, job->from))
+        replica_unreadable(p->replica, job->from, now, &p->replica_effects);
+    else if (readers_exist(p->mailbox))
         readers_read(p->mailbox, job->from);
 }
 

@@ -87,10 +87,12 @@ static void take(struct partition *p, usec_t now) {
 static void on_read(struct rlog_read *job, usec_t now) {
     struct partition *p = job->log->owner;
     struct saving *s = &p->saving;
-    enum err err = job->count ? ERR_OK : ERR_NOT_FOUND;
+    enum err err = rlog_read_error(job);
+    if (rlog_await_repair(job))
+        return;
     s->reading = false;
     for (size_t i = 0; s->stage == SAVING_READS && i < job->count && err == ERR_OK; i++) {
-        if (job->from + i != s->position || s->position == s->end || (err = job->errs[i]) != ERR_OK)
+        if (job->from + i != s->position || s->position == s->end || job->errs[i] != ERR_OK)
             break;
         struct decoder d = decoder_of(job->bodies[i]->data, job->bodies[i]->size);
         decode_u8(&d);
@@ -102,8 +104,8 @@ static void on_read(struct rlog_read *job, usec_t now) {
     if (failed && (err == ERR_INVALID || replica_accepts_loss(p->replica, s->position))) {
         saved_mailbox_free(&s->loaded);
         take(p, now);
-    } else if (failed) {
-        rlog_unreadable(p->log, s->position, now);
+    } else if (failed && err == ERR_NOT_FOUND) {
+        replica_unreadable(p->replica, s->position, now, &p->replica_effects);
     }
     partition_run(p, now);
     if (s->stage == SAVING_READS)

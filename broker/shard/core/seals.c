@@ -133,6 +133,11 @@ static void on_seal(struct shard_link *l, struct hosted_partition *h, const Mr__
         seal.accept_loss = true; /* the operator did that with the promotion */
     if (!m->accept_loss && !shard_may_promise(h))
         return;
+    const struct replica *r = h->partition->replica;
+    if (m->accept_loss && replica_damaged(r) && !replica_tail_suspect(r))
+        shard_salvage(h);
+    if (!h->partition)
+        return;
     bool waits = waits_for_saving(l, h, m);
     if (!waits && !count_volatile(l, h, m))
         return;

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * A subscription whose next batch cannot be read delivers nothing. Otherwise, leases of messages that were
+ * never sent would run out again and again, and use up their attempts. The dispatcher repeats the read, until
+ * that succeeds or the subscription no longer needs the message.
+ */
+#include "mailbox/dispatcher.h"
+
+void mailbox_withhold(struct mailbox *m, const struct mailbox_effect *e, usec_t now,
+                      struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    for (struct lease *l; d && (l = delivery_lease(d, e));) {
+        struct queue *q = l->queue;
+        if (!q->withheld.index)
+            q->withheld = (struct withheld){
+                .waits = true, .index = e->deliver.batch_index, .offset = e->deliver.first_offset};
+        lease_end(l, RETURN_UNSEEN);
+        d->work = true;
+    }
+}
+
+/* Later messages must not overtake those that are still returning. */
+bool withheld_waits(struct queue *q) {
+    struct withheld *w = &q->withheld;
+    if (!w->waits)
+        return false;
+    if (!ranges_has(&q->messages, w->offset))
+        w->index = 0;
+    w->waits = w->index || q->counts[MESSAGE_REQUEUEING];
+    return w->waits;
+}
+
+void withheld_read(struct dispatcher *d, uint64_t index, const struct body *body) {
+    bool reads_again = false;
+    for (size_t i = 0; i < d->queues_count; i++) {
+        struct queue *q = d->queues[i];
+        if (q->withheld.index != index)
+            continue;
+        if (!body && mailbox_batch_live(d->mailbox, index)) {
+            reads_again = true;
+            continue;
+        }
+        q->withheld.index = 0;
+        d->work = q->dirty = true;
+    }
+    if (reads_again)
+        effect_add(d->fx, MAILBOX_READ)->index = index;
+}

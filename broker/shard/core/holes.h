@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Shards ask each other for entries that they cannot read (rlog/holes.h). Any replica answers, whatever its
+ * role, even a damaged one. An answer never waits for a repair, so two replicas cannot wait for each other.
+ */
+#ifndef MAILROOM_SHARD_HOLES_H
+#define MAILROOM_SHARD_HOLES_H
+
+#include "shard/core/core.h"
+
+/* For struct rlogs. */
+enum hole_asked holes_ask(void *partition, member_t member, uint64_t index, uint64_t epoch);
+void holes_hand_over(void *partition, member_t successor);
+
+shard_handler_call on_entry_ask, on_entry_reply;
+
+#endif
