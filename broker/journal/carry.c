@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Repeats a partition's latest checkpoint. A large one is read and summed in steps, one partition at a time.
  */
-#include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -35,27 +35,52 @@ static void repeat(struct journal *j, struct partition *p, struct body *body, st
     body_drop(body);
 }
 
-void carry_at_once(struct journal *j, struct partition *p) {
-    struct body *body = NULL;
+void carry_remember(struct partition *p, struct body *body) {
+    body_drop(p->kept);
+    p->kept = NULL;
+    p->unreadable_in = 0;
+    if (p->checkpoint.segment && !p->base_index)
+        p->kept = body ? body_keep(body) : body_new(0);
+}
+
+bool journal_checkpoint_unreadable(const struct journal *j, uint64_t partition) {
+    const struct partition *p = partition_find(&j->state, partition);
+    return p && p->unreadable_in;
+}
+
+static void note_unreadable(struct journal *j, struct partition *p) {
+    if (!p->unreadable_in)
+        journal_say(j, LOG_ERROR, p->checkpoint.segment, "cannot read the checkpoint of partition %" PRIu64, p->id);
+    p->unreadable_in = j->attempt;
+    store_distrust(&j->store, p->checkpoint.segment);
+}
+
+bool carry_at_once(struct journal *j, struct partition *p) {
     struct carry c = {0};
     if (p->dropped) {
         journal_put_drop(j, p);
-        return;
+        return true;
     }
-    enum err e = journal_read_checkpoint(j, p->id, &body);
+    struct body *body = p->kept ? body_keep(p->kept) : NULL;
+    enum err e = body ? ERR_OK : journal_read_checkpoint(j, p->id, &body);
     if (e != ERR_OK && e != ERR_NOT_FOUND) {
-        journal_write_damage(j, p->id, 0);
-        store_fail(&j->store, e == ERR_IO ? EIO : 0, "read", "checkpoint");
+        note_unreadable(j, p);
+        return false;
     }
     prune_finish(&j->state, p);
     list_live(p, &c.runs, SIZE_MAX);
     repeat(j, p, body, &c);
+    return true;
 }
 
 void journal_carry(struct journal *j, uint64_t partition) {
     struct partition *p = partition_find(&j->state, partition);
     if (!p || p->pruning)
         return;
+    if (p->kept) {
+        carry_at_once(j, p);
+        return;
+    }
     struct position at = {p->checkpoint.segment, p->checkpoint.offset};
     size_t bytes = RECORD_HEADER_BYTES + (size_t)p->checkpoint.bytes;
     bool is_small = p->checkpoint.bytes / JOURNAL_STEP_ITEM_BYTES <= j->state.step;
@@ -112,7 +137,7 @@ void carry_step(struct journal *j) {
     if (c->record.size < total) {
         if (read_part(j, c, total))
             return;
-        carry_at_once(j, p); /* reports the damage */
+        note_unreadable(j, p);
     } else if (is_latest) {
         if (!list_live(p, &c->runs, j->state.step))
             return;

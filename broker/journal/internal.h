@@ -3,6 +3,7 @@
 #ifndef MAILROOM_JOURNAL_INTERNAL_H
 #define MAILROOM_JOURNAL_INTERNAL_H
 
+#include "base/events.h"
 #include "journal/commit_thread.h"
 #include "journal/recover.h"
 #include "journal/sharing.h"
@@ -37,7 +38,7 @@ struct journal {
     uint64_t synced; /* ticket */
     bool flush_wanted;
     bool prove_wanted;
-    unsigned reclaims; /* calls */
+    uint64_t reclaims; /* calls */
     bool space_is_prompt; /* see struct disk */
     unsigned futile_reclaims; /* in a row, on a full disk */
     bool compacting;
@@ -50,9 +51,13 @@ struct journal {
     struct seal_reader seal; /* the others */
     struct victim_tail *victim_tails; /* one for each of its tails */
     size_t victim_tails_count, victim_tails_bytes;
+    uint64_t attempt;       /* rises with each victim */
+    uint32_t readable_refs; /* of the victim, when it was chosen */
+    unsigned refusals;      /* reads of the victim that the disk has refused */
+    bool lacks_checkpoint;  /* one of the `covered` partitions could not get a checkpoint */
     bool copies_loaded;
     bool victim_is_cold; /* a prefetch has needed the disk */
-    unsigned cold_since; /* `reclaims` when reclaiming began to wait for a prefetch; 0: it does not wait */
+    uint64_t cold_since; /* `reclaims` when reclaiming began to wait for a prefetch; 0: it does not wait */
     size_t copied;  /* number of records that are done */
     size_t covered; /* number of its partitions that are covered by synced checkpoints */
     size_t carried; /* number of its partitions that were checked for having no owner */
@@ -65,6 +70,12 @@ struct journal {
 /* Write a record about p that exists nowhere else. */
 struct position journal_put(struct journal *j, struct partition *p, struct record *r, const void *prefix,
                             size_t prefix_size, struct body *body);
+/* Logs "journal FILE: TEXT", unless the owner has its own executor. Segment 0: the folder. */
+void journal_say(const struct journal *j, enum log_level level, uint32_t segment, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+static inline bool segment_needs_renewal(const struct segment *g) {
+    return g->bad || g->nameless;
+}
 void reclaim_forget_tails(struct journal *j);
 /* Whether to put a read off until a later call. cached: the result of store_prefetch. */
 bool reclaim_awaits_disk(struct journal *j, bool cached);
@@ -84,7 +95,9 @@ enum err journal_put_checkpoint(struct journal *j, struct partition *p, const st
 void staging_give_way(struct state *s, uint64_t bytes);
 
 /* carry.c */
-void carry_at_once(struct journal *j, struct partition *p);
+bool carry_at_once(struct journal *j, struct partition *p); /* false: the checkpoint cannot be read */
+/* This is the body of the partition's latest checkpoint; NULL: empty. */
+void carry_remember(struct partition *p, struct body *body);
 void carry_step(struct journal *j);
 void carry_end(struct journal *j);
 

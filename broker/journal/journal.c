@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "journal/journal.h"
 
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -15,6 +16,19 @@
 static void exit_on_disk_error(void *ctx, const char *text) {
     log_error("%s", text);
     _exit(JOURNAL_EXIT_STORAGE);
+}
+
+void journal_say(const struct journal *j, enum log_level level, uint32_t segment, const char *format, ...) {
+    char text[ERR_DETAIL_BYTES], name[32], path[STORE_PATH_BYTES_MAX];
+    va_list args;
+    if (!j->thread)
+        return;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    store_name(segment, name);
+    store_path(&j->store, name, path);
+    log_event(level, EVENT_DAMAGE, j->store.folder, "journal %s: %s", segment ? path : j->store.folder, text);
 }
 
 /* While opening, a disk failure is returned as an error instead of ending the process. */
@@ -36,6 +50,7 @@ static void set_up(struct journal *j, const struct journal_options *o) {
     j->state.batch_type = o->batch_type;
     j->state.saved_type = o->saved_type ? o->saved_type : o->batch_type;
     j->state.ticket = 1;
+    j->attempt = 1;
     j->state.step = SIZE_MAX;
     j->writer = (struct writer){.store = &j->store, .state = &j->state, .hooks = &j->hooks, .flush = 0};
     j->store.segment_bytes = bytes;
@@ -182,6 +197,7 @@ enum err journal_open(const struct journal_options *options, struct journal **ou
     j->store.fatal = options->fatal ? options->fatal : exit_on_disk_error;
     j->store.ctx = options->ctx;
     j->store.wait_for_space = NULL;
+    j->store.running = true;
     struct disk *disk = j->store.disk;
     j->space_is_prompt = disk->space_is_prompt && disk->space_is_prompt(disk, options->folder);
     j->writer.turn = turn_new(j->state.ticket);
@@ -336,6 +352,7 @@ enum err journal_read_at(struct store *s, uint64_t identity, struct position at,
          crc32c(seed, b->data + RECORD_HEADER_BYTES, bytes) != header->body_crc))
         e = ERR_DAMAGED;
     if (e != ERR_OK) {
+        store_distrust(s, at.segment);
         body_drop(b);
         return e;
     }
@@ -361,7 +378,7 @@ enum err journal_read(struct journal *j, const struct journal_location *location
 }
 
 enum err journal_read_checkpoint(struct journal *j, uint64_t partition, struct body **out) {
-    const struct partition *p = partition_find(&j->state, partition);
+    struct partition *p = partition_find(&j->state, partition);
     struct record header;
     struct body *b = NULL;
     *out = NULL;
@@ -381,6 +398,7 @@ enum err journal_read_checkpoint(struct journal *j, uint64_t partition, struct b
     }
     b->data += prefix;
     b->size -= prefix;
+    carry_remember(p, b);
     *out = b;
     return ERR_OK;
 }

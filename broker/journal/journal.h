@@ -247,7 +247,7 @@ void journal_forget(struct journal *j, uint64_t partition);
 /* Record damage that was found by a read; it survives restarts until it is repaired. */
 void journal_write_damage(struct journal *j, uint64_t partition, uint64_t from_index);
 /* The repair is complete. Repeats the checkpoint (see journal_carry). If that cannot be read, the
- * partition stays damaged: install one first. */
+ * partition stays damaged on disk until its next checkpoint, which reclaiming asks for. */
 void journal_write_mended(struct journal *j, uint64_t partition);
 
 /* ---- flushing ---- */
@@ -308,6 +308,9 @@ size_t journal_needs_checkpoint(struct journal *j, void (*each)(void *ctx, uint6
 /* Repeat the latest checkpoint (or write an empty one), for a partition whose owner cannot create one now.
  * That may happen later, or only when journal_needs_checkpoint asks again. */
 void journal_carry(struct journal *j, uint64_t partition);
+/* journal_carry has failed to read the latest checkpoint. The partition's segments stay until its owner writes
+ * another one, or a later journal_carry succeeds. */
+bool journal_checkpoint_unreadable(const struct journal *j, uint64_t partition);
 
 /* The further bytes that the live batches would take if each had its own tail. A replica that copies the batches
  * may need these bytes, so they count as used. */

@@ -8,14 +8,16 @@
  *   2. Copy what is still referenced to the end of the journal, 1 MiB per step.
  *   3. When the copies are synced, write a REMOVED record.
  *   4. When that is synced, delete the file or keep it as the spare.
+ *
+ * What cannot be read stays where it is, and keeps its segment. That segment pauses while others are reclaimed.
  */
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
+#include "journal/holes.h"
 #include "journal/internal.h"
 
 enum {
@@ -24,6 +26,9 @@ enum {
     RECLAIM_STEP_CHECKS = 4096,         /* records or partitions checked per step */
     RECLAIM_CALLS_PER_MEASUREMENT = 10, /* how often to measure the free space */
     RECLAIM_PREFETCH_CALLS = 100,       /* then a read waits, because the page cache may keep nothing */
+    RECLAIM_REFUSALS_MAX = 8,           /* failed reads, after which a victim pauses */
+    RECLAIM_PAUSE_CALLS = 10,           /* doubles with each setback */
+    RECLAIM_SETBACKS_MAX = 7,
     RECLAIM_LIVE_PERCENT = 25,          /* mostly dead: less than this is live */
     RECLAIM_CROWDED_PERCENT = 90, /* if the journal is too large: copy a segment if less than this is live */
     RECLAIM_COMPACT_PERCENT = 75, /* see journal_set_compacting */
@@ -68,12 +73,31 @@ static enum cover covered(const struct journal *j, uint64_t id, const struct seg
     return p->ticket <= j->synced || MUTATED(reclaimed_unsynced) ? COVER_SYNCED : COVER_WRITTEN;
 }
 
-/* Whether all partitions of the segment are covered by synced records. A covered partition stays covered,
- * so `done` counts those that need no other check. */
-static bool all_covered(const struct journal *j, const struct segment *g, size_t *done) {
-    while (*done < g->partitions_count && covered(j, g->partitions[*done], g) == COVER_SYNCED)
-        ++*done;
-    return *done == g->partitions_count;
+static bool all_covered(const struct journal *j, const struct segment *g) {
+    for (size_t i = 0; i < g->partitions_count; i++)
+        if (covered(j, g->partitions[i], g) != COVER_SYNCED)
+            return false;
+    return true;
+}
+
+/* An unreadable checkpoint is tried once for each victim. */
+static bool wants_checkpoint(const struct journal *j, uint64_t id, const struct segment *g) {
+    return covered(j, id, g) == COVER_NONE && partition_find(&j->state, id)->unreadable_in != j->attempt;
+}
+
+/* Whether the victim can expect a further checkpoint or its sync. A covered partition stays covered, so
+ * j->covered counts those that need no other check. */
+static bool awaits_checkpoints(struct journal *j, const struct segment *g) {
+    for (; j->covered < g->partitions_count; j->covered++) {
+        uint64_t id = g->partitions[j->covered];
+        enum cover cover = covered(j, id, g);
+        if (cover == COVER_SYNCED)
+            continue;
+        if (cover == COVER_WRITTEN || wants_checkpoint(j, id, g))
+            return true;
+        j->lacks_checkpoint = true;
+    }
+    return false;
 }
 
 /* Whether the turn in which the segment lost its last reference is synced. Discarding staged batches
@@ -130,9 +154,30 @@ static void victim_clear(struct journal *j) {
     reclaim_forget_tails(j);
     scan_free(&j->copies);
     seal_close(&j->seal);
-    j->copies_loaded = j->victim_is_cold = false;
-    j->victim = j->cold_since = 0;
+    j->copies_loaded = j->victim_is_cold = j->lacks_checkpoint = false;
+    j->victim = j->refusals = 0;
+    j->cold_since = 0;
+    j->attempt++;
     j->copied = j->covered = j->carried = 0;
+}
+
+static void pause_victim(struct journal *j, struct segment *g) {
+    if (g->refs - g->holes < j->readable_refs)
+        g->setbacks = 0;
+    else if (g->setbacks < RECLAIM_SETBACKS_MAX)
+        g->setbacks++;
+    g->paused_until = j->reclaims + ((uint64_t)RECLAIM_PAUSE_CALLS << g->setbacks);
+    g->awaits_holes = g->holes > 0;
+    victim_clear(j);
+}
+
+static bool is_paused(const struct journal *j, const struct segment *g) {
+    bool has_healed = g->awaits_holes && !g->holes;
+    return j->reclaims < g->paused_until && !has_healed;
+}
+
+static bool is_renewable(const struct journal *j, const struct segment *g) {
+    return segment_needs_renewal(g) && copies_fit(j, g->held + g->checkpoints);
 }
 
 /* The segment that is being reclaimed; NULL: none is worth it. */
@@ -141,7 +186,7 @@ static struct segment *victim(struct journal *j) {
     if (chosen)
         return chosen;
     victim_clear(j);
-    struct segment *sparse = NULL;
+    struct segment *sparse = NULL, *bad = NULL;
     /* on a full disk, copy no more than skip_victim() accepts, to avoid copying the same data repeatedly */
     unsigned percent = too_much_used(j)  ? RECLAIM_CROWDED_PERCENT
                        : journal_full(j) ? RECLAIM_ROUND_PERCENT
@@ -150,10 +195,15 @@ static struct segment *victim(struct journal *j) {
         struct segment *g = j->state.segments[i];
         if (g->number >= j->writer.proven.segment)
             break; /* not completely synced */
-        if (g->refs == 0 && g->checkpoints == 0 && released(j, g) && all_covered(j, g, &(size_t){0})) {
+        if (g->refs == 0 && g->checkpoints == 0 && released(j, g) && all_covered(j, g)) {
             chosen = g;
+            bad = NULL;
             break;
         }
+        if (is_paused(j, g))
+            continue;
+        if (is_renewable(j, g) && (!bad || g->paused_until < bad->paused_until))
+            bad = g;
         /* New checkpoints would need as much space as the ones here, so do not request them for a segment
          * that contains little else. */
         uint64_t used = (g->not_worthwhile ? g->held : g->live) + g->checkpoints;
@@ -164,6 +214,10 @@ static struct segment *victim(struct journal *j) {
             sparse = g;
     }
     chosen = chosen ? chosen : sparse;
+    bool is_retry = bad && bad->paused_until; /* damage that lasts must not keep space from being freed */
+    if (bad && !(chosen && is_retry))
+        chosen = bad;
+    j->readable_refs = chosen ? chosen->refs - chosen->holes : 0;
     j->victim = chosen ? chosen->number : 0;
     return chosen;
 }
@@ -171,13 +225,13 @@ static struct segment *victim(struct journal *j) {
 size_t journal_needs_checkpoint(struct journal *j, void (*each)(void *ctx, uint64_t partition), void *ctx) {
     struct segment *g = victim(j);
     size_t wanted = 0;
-    if (!g || all_covered(j, g, &j->covered))
+    if (!g || !awaits_checkpoints(j, g))
         return 0;
     size_t looks = g->partitions_count - j->covered;
     looks = looks < RECLAIM_STEP_CHECKS ? looks : RECLAIM_STEP_CHECKS;
     uint64_t *ids = xcalloc(looks, sizeof *ids);
     for (size_t i = 0; i < looks; i++)
-        if (covered(j, g->partitions[j->covered + i], g) == COVER_NONE)
+        if (wants_checkpoint(j, g->partitions[j->covered + i], g))
             ids[wanted++] = g->partitions[j->covered + i];
     for (size_t i = 0; i < wanted; i++)
         each(ctx, ids[i]);
@@ -200,7 +254,7 @@ static struct slot *slot_in(struct partition *p, enum holder holder, uint64_t in
     return is_at(slot, at) ? slot : NULL;
 }
 
-/* NULL: nothing references this record. */
+/* NULL: nothing references this record, or it is a hole, which its log takes care of. */
 static struct slot *reference_to(struct journal *j, const struct segment *g, const struct scan_item *item) {
     struct position at = {g->number, item->offset};
     bool entry = item->what != SCAN_GAP && record_has_entry(item->record.kind);
@@ -208,21 +262,19 @@ static struct slot *reference_to(struct journal *j, const struct segment *g, con
     struct slot *slot = NULL;
     for (enum holder holder = 0; p && !slot && holder < HOLDERS; holder++)
         slot = slot_in(p, holder, item->record.index, at);
-    return slot;
+    return slot && !slot_is_hole(slot) ? slot : NULL;
 }
 
-/* Moves all slots of a record. Segment 0: its bytes are lost. */
+/* Moves all slots of a record. Segment 0: its bytes are wrong, and only the log keeps its slot. */
 static void move_slots(struct journal *j, struct partition *p, uint64_t index, struct position from,
                        struct slot to) {
     for (enum holder holder = 0; holder < HOLDERS; holder++) {
         struct slot *slot = slot_in(p, holder, index, from);
-        if (!slot)
+        if (!slot || (!to.segment && holder == HOLDER_LOG))
             continue;
         slot_move(&j->state, slot, to);
         if (to.segment && slot->flags & SLOT_DEAD)
             segment_note_death(&j->state, to.segment, p);
-        if (!to.segment && holder == HOLDER_LOG)
-            journal_write_damage(j, p->id, index);
         if (!to.segment && holder == HOLDER_STAGED)
             p->staging.missing++;
     }
@@ -245,6 +297,23 @@ static enum err read_victim_entry(struct journal *j, const struct record *r,
     return t->body ? sharing_read_entry(j, &at, t->body, out) : t->error;
 }
 
+/* A refusal of the disk may pass. So a staged batch stays for the next attempt, and so does an entry whose
+ * partition has no owner that would close a hole. */
+static void note_failed_read(struct journal *j, const struct segment *g, const struct scan_item *item, enum err e) {
+    struct partition *p = partition_find(&j->state, item->record.partition);
+    struct journal_location at = {
+        .partition = p->id, .index = item->record.index, .segment = g->number, .offset = item->offset};
+    if (!segment_needs_renewal(g))
+        journal_say(j, LOG_ERROR, g->number, "the record at byte %u %s", item->offset,
+                    e == ERR_IO ? "cannot be read" : "is wrong");
+    if (e != ERR_IO || !p->aside)
+        journal_note_hole(j, &at);
+    if (e != ERR_IO)
+        move_slots(j, p, at.index, (struct position){at.segment, at.offset}, (struct slot){0});
+    else if (!g->nameless) /* without a file, a read costs the disk nothing */
+        j->refusals++;
+}
+
 /* Returns the number of copied bytes. */
 static size_t copy_record(struct journal *j, const struct segment *g, const struct scan_item *item) {
     struct position from = {g->number, item->offset};
@@ -257,8 +326,7 @@ static size_t copy_record(struct journal *j, const struct segment *g, const stru
     uint64_t bytes_before = j->writer.turn->bytes;
     enum err e = read_victim_entry(j, &item->record, slot, &body);
     if (e != ERR_OK) {
-        store_fail(&j->store, e == ERR_IO ? EIO : 0, "read", "segment");
-        move_slots(j, p, item->record.index, from, (struct slot){0});
+        note_failed_read(j, g, item, e);
         return 0;
     }
     bool is_in_log = slot_in(p, HOLDER_LOG, item->record.index, from);
@@ -276,37 +344,42 @@ static size_t copy_record(struct journal *j, const struct segment *g, const stru
     return j->writer.turn->bytes - bytes_before;
 }
 
-static void mark_lost(struct journal *j, struct partition *p, uint64_t index, const struct slot *slot,
-                      uint32_t segment) {
-    if (slot->segment == segment)
-        move_slots(j, p, index, (struct position){segment, slot->offset}, (struct slot){0});
+static void list_slot(struct journal *j, const struct partition *p, uint64_t index, uint64_t epoch,
+                      const struct slot *slot) {
+    struct scan *s = &j->copies;
+    if (slot->segment != j->victim)
+        return;
+    const struct tail *tail = slot_tail(&j->state, slot);
+    struct record r = {.kind = RECORD_ENTRY, .partition = p->id, .epoch = epoch, .index = index};
+    r.tail_offset = tail ? tail->offset : 0;
+    xgrow(&s->items, &s->capacity, s->count + 1, sizeof *s->items);
+    s->items[s->count++] = (struct scan_item){.record = r, .offset = slot->offset};
 }
 
-/* All records were copied, but a referenced one was not found: its header has become unreadable since
- * the start. */
-static void report_missing(struct journal *j, uint32_t segment) {
-    struct partition *p, *next;
-    HASH_ITER(hh, j->state.partitions, p, next) {
+/* Visits every slot of the journal, but needs nothing from the disk. */
+static void list_from_memory(struct journal *j) {
+    for (const struct partition *p = j->state.partitions; p; p = p->hh.next) {
         const struct live_list *lists[] = {&p->live, &p->staging.batches, &p->staging.earlier};
         for (size_t k = 0; k < sizeof lists / sizeof *lists; k++)
             for (struct live_cursor c = live_from(lists[k], 0); c.slot; live_next(lists[k], &c))
-                mark_lost(j, p, c.index, c.slot, segment);
+                list_slot(j, p, c.index, c.epoch, c.slot);
         for (size_t i = 0; i < p->count; i++)
-            mark_lost(j, p, p->base_index + 1 + i, &p->entries[i].slot, segment);
+            list_slot(j, p, p->base_index + 1 + i, p->entries[i].epoch, &p->entries[i].slot);
     }
 }
 
-/* The next records of the seal; without a valid seal, all records of the segment. */
-static bool load_copies(struct journal *j, const struct segment *g) {
+/* The next records of the seal; without a valid seal, all referenced records of the segment. */
+static void load_copies(struct journal *j, const struct segment *g) {
     uint64_t identity = j->writer.identity;
     size_t most = j->state.step < RECLAIM_STEP_CHECKS ? j->state.step : RECLAIM_STEP_CHECKS;
     bool sealed = j->seal.left || seal_open(&j->store, identity, g->number, g->bytes, g->end, &j->seal);
     j->copied = 0;
+    j->copies_loaded = true;
     if (sealed && seal_read(&j->seal, most, &j->copies))
-        return true;
+        return;
     seal_close(&j->seal);
     scan_free(&j->copies);
-    return scan_segment(&j->store, identity, g->number, g->end, &j->copies) == ERR_OK;
+    list_from_memory(j);
 }
 
 static uint64_t copy_order(const struct scan_item *item) {
@@ -360,27 +433,25 @@ static bool prefetch_step(struct journal *j, const struct segment *g, size_t *en
 }
 
 /* False: the segment cannot be read, or not without waiting. The seal follows the data, and is smaller. */
-static bool copy_step(struct journal *j, const struct segment *g) {
+static bool copy_step(struct journal *j, struct segment *g) {
     size_t end;
+    unsigned refusals = j->refusals;
     if (!j->copies_loaded && reclaim_awaits_disk(j, store_prefetch(&j->store, g->number, g->bytes, g->bytes)))
         return false;
     if (!j->copies_loaded || (j->copied == j->copies.count && j->seal.left)) {
-        j->copies_loaded = load_copies(j, g);
+        load_copies(j, g);
         group_by_tail(j, g);
-    }
-    if (!j->copies_loaded) {
-        store_fail(&j->store, EIO, "read", "segment");
-        return false;
     }
     if (reclaim_awaits_disk(j, prefetch_step(j, g, &end)))
         return false;
-    while (g->refs > 0 && j->copied < end)
+    while (g->refs > 0 && j->copied < end && j->refusals == refusals)
         j->statistics.moved_bytes += copy_record(j, g, &j->copies.items[j->copied++]);
     if (j->victim_is_cold) /* the disk works until the next call */
         prefetch_step(j, g, &end);
-    if (g->refs > 0 && j->copied == j->copies.count && !j->seal.left)
-        report_missing(j, g->number);
-    return true;
+    bool was_refused = j->refusals > refusals, is_through = j->copied == j->copies.count && !j->seal.left;
+    if (g->refs > 0 && (is_through || j->refusals >= RECLAIM_REFUSALS_MAX))
+        pause_victim(j, g);
+    return !was_refused;
 }
 
 /* ---- deleting ---- */
@@ -421,10 +492,10 @@ static bool carry_ownerless(struct journal *j, const struct segment *g) {
     size_t carried = 0;
     for (size_t n = 0; n < RECLAIM_STEP_CHECKS && j->carried < g->partitions_count; n++) {
         const struct partition *p = partition_find(&j->state, g->partitions[j->carried++]);
-        if (!p || !(p->dropped || p->aside) || covered(j, p->id, g) != COVER_NONE)
+        if (!p || !(p->dropped || p->aside) || !wants_checkpoint(j, p->id, g))
             continue;
         journal_carry(j, p->id);
-        if (covered(j, p->id, g) == COVER_NONE) { /* a large or cold checkpoint: ask again */
+        if (wants_checkpoint(j, p->id, g)) { /* a large or cold checkpoint: ask again */
             j->carried--;
             return carried > 0;
         }
@@ -440,7 +511,7 @@ static bool skip_victim(struct journal *j, struct segment *g) {
         j->copied > 0 || too_much_used(j) || is_below_percent(g->held, g->bytes, RECLAIM_ROUND_PERCENT);
     if (worthwhile && copies_fit(j, g->held))
         return false;
-    if (is_worth_compacting(j, g))
+    if (is_worth_compacting(j, g) || is_renewable(j, g))
         return false;
     const struct segment *head = segment_head(&j->state);
     if (g->wants_after.segment)
@@ -490,7 +561,7 @@ static void relieve_full_disk(struct journal *j, bool has_victim) {
 
 bool journal_reclaim_is_urgent(const struct journal *j) {
     bool is_short = journal_space(j) < RECLAIM_URGENT_RESERVES * journal_reserve(j);
-    return is_short && j->victim && !j->cold_since;
+    return is_short && j->victim && !j->cold_since && !j->refusals;
 }
 
 enum journal_progress journal_reclaim(struct journal *j) {
@@ -499,6 +570,8 @@ enum journal_progress journal_reclaim(struct journal *j) {
     if (due)
         journal_measure(j);
 
+    if (segment_needs_renewal(segment_head(&j->state)) && !journal_full(j))
+        writer_rotate(&j->writer);
     sharing_expire(&j->sharing);
     bool worked = remove_left(j);
     struct segment *g = store_failed(&j->store) ? NULL : victim(j);
@@ -508,10 +581,15 @@ enum journal_progress journal_reclaim(struct journal *j) {
     if (carry_ownerless(j, g))
         return JOURNAL_WORKED;
     bool may_lose_references = g->refs > 0 && j->state.prunings;
-    if (!all_covered(j, g, &j->covered) || may_lose_references)
+    if (awaits_checkpoints(j, g) || may_lose_references)
         return worked ? JOURNAL_WORKED : JOURNAL_WAITS;
-    if (g->refs > 0)
+    bool copies_help = !j->lacks_checkpoint || segment_needs_renewal(g);
+    if (g->refs > g->holes && copies_help)
         return skip_victim(j, g) || copy_step(j, g) ? JOURNAL_WORKED : JOURNAL_WAITS;
+    if (g->refs > 0 || j->lacks_checkpoint) {
+        pause_victim(j, g);
+        return JOURNAL_WORKED;
+    }
     if (!released(j, g))
         return worked ? JOURNAL_WORKED : JOURNAL_WAITS;
     remove_segment(j, g->number);

@@ -266,6 +266,7 @@ void partition_clear(struct partition *p) {
     live_free(&p->staging.batches);
     live_free(&p->staging.earlier);
     free(p->strays);
+    body_drop(p->kept);
     *p = cleared;
 }
 

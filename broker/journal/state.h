@@ -61,6 +61,8 @@ struct partition {
     size_t strays_count, strays_capacity;
     struct pruning *pruning; /* not NULL: `live` is not complete yet */
     struct slot checkpoint; /* its record; segment 0: none */
+    struct body *kept;      /* the checkpoint's body, if its base is 0: no log could write that one again */
+    uint64_t unreadable_in; /* the attempt of reclaiming in which the checkpoint could not be read; 0: none */
     struct position reset;  /* position of the latest checkpoint or drop; 0: none */
     struct position listed; /* the journal's end when that record's live batches were chosen */
     uint64_t ticket;        /* of the turn with that record; 0: before the start */
@@ -93,6 +95,11 @@ struct segment {
     struct position wants_after; /* newer checkpoints than this are requested; 0: none */
     bool not_worthwhile;         /* copying it forward was not worthwhile; from now on, `held` decides */
     bool has_copies;             /* MOVED or STAGED records */
+    bool bad;                    /* the file has damage, so reclaiming renews it whatever it holds */
+    bool nameless;               /* the same while the folder lacks the file */
+    bool awaits_holes;           /* its pause ends with its last hole */
+    uint8_t setbacks;            /* attempts of reclaiming in a row that achieved nothing */
+    uint64_t paused_until;       /* by journal.reclaims */
     uint64_t *partitions;        /* those with a record that exists nowhere else, or with a dead copy */
     size_t partitions_count, partitions_capacity;
     struct tail *tails; /* ascending by offset */

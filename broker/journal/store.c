@@ -130,8 +130,6 @@ static int reopen(struct store *s, struct store_file *f) {
     int error;
     store_name(f->number, name);
     store_path(s, name, path);
-    if (s->open_count >= STORE_OPEN_FILES_MAX)
-        close_idle(s);
     do
         error = s->disk->open(s->disk, path, &f->file, &size);
     while (lacks_descriptors(error) && close_idle(s));
@@ -147,6 +145,8 @@ static struct store_file *file_hold(struct store *s, uint32_t number, int *error
     if (f && !*error) {
         f->users++;
         f->used = ++s->uses;
+        if (s->open_count > STORE_OPEN_FILES_MAX) /* only now, because a closed file may not open again */
+            close_idle(s);
     }
     pthread_mutex_unlock(&s->mutex);
     return *error ? NULL : f;
@@ -438,7 +438,7 @@ static int remove_file(struct store *s, uint32_t number, bool in_steps) {
     struct store_file *f = remove_from_table(s, number, &idle);
     if (!f)
         return 0;
-    if (in_steps && idle) {
+    if (in_steps && idle && !f->distrusted) {
         uint64_t bytes = f->bytes;
         file_close(s, f);
         trash_add(s, number, bytes);
@@ -449,7 +449,7 @@ static int remove_file(struct store *s, uint32_t number, bool in_steps) {
         return 0;
     }
     bool wanted = idle && f->file && f->bytes == fitting_bytes(s) && !has_reused_spare(s);
-    if (wanted && !store_has_holes(s, f->file) && s->disk->rename(s->disk, path, spare) == 0) {
+    if (wanted && !f->distrusted && !store_has_holes(s, f->file) && s->disk->rename(s->disk, path, spare) == 0) {
         spare_close(s);
         spare_is(s, f->file, (uint32_t)f->bytes, true);
         free(f);
@@ -507,14 +507,29 @@ void store_measure(struct store *s) {
     atomic_store(&s->measuring, false);
 }
 
+void store_distrust(struct store *s, uint32_t number) {
+    pthread_mutex_lock(&s->mutex);
+    struct store_file *f = find(s, number);
+    if (f)
+        f->distrusted = true;
+    pthread_mutex_unlock(&s->mutex);
+}
+
+/* The data may be intact. A running journal reads again later, and recovery must not find damage. */
+static enum err read_without_file(struct store *s, uint32_t number, int error) {
+    char name[32];
+    store_name(number, name);
+    if (!s->running)
+        store_fail(s, error, "open", name);
+    return ERR_IO;
+}
+
 enum err store_read(struct store *s, uint32_t number, uint64_t offset, void *data, size_t size, size_t *got) {
     int error;
     struct store_file *f = file_hold(s, number, &error);
     *got = 0;
-    if (error == ENOENT)
-        return ERR_OK; /* somebody has deleted it: the caller finds damage */
-    if (!f) /* the data may be intact, so the caller must not get to report damage */
-        return store_fail(s, error, "open", "segment") ? ERR_IO : ERR_STALE;
+    if (!f)
+        return error ? read_without_file(s, number, error) : ERR_STALE;
     error = s->disk->read(s->disk, f->file, offset, data, size, got);
     file_release(s, f);
     return error ? ERR_IO : ERR_OK;

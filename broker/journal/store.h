@@ -48,6 +48,7 @@ struct store_file {
     bool unsynced;          /* it stays open, so that the sync reports errors of the writes */
     int users; /* under the mutex */
     bool gone; /* under the mutex */
+    bool distrusted; /* under the mutex; see store_distrust */
 };
 
 struct store {
@@ -69,6 +70,7 @@ struct store {
     _Atomic bool has_spare; /* for other threads */
     bool spare_reused; /* it was a segment: syncs over written blocks are faster than over reserved ones */
     struct trash trash;
+    bool running;          /* the journal has been opened */
     bool frees_in_steps;   /* somebody calls store_free_step */
     bool refused;          /* a write is waiting for space */
     bool over_quota;       /* there is no spare because of a quota, which the free space does not show */
@@ -133,6 +135,8 @@ void store_measure(struct store *s);
 
 /* ERR_STALE: the segment does not exist (any more). ERR_IO. *got is smaller only at the end. */
 enum err store_read(struct store *s, uint32_t number, uint64_t offset, void *data, size_t size, size_t *got);
+/* A read has failed, so the file never becomes the spare. Any thread. */
+void store_distrust(struct store *s, uint32_t number);
 /* False: store_read would wait for the disk. See disk.prefetch. */
 bool store_prefetch(struct store *s, uint32_t number, uint64_t offset, size_t size);
 

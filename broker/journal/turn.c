@@ -196,6 +196,12 @@ static void rotate(struct writer *w, uint64_t space) {
     w->turn->chores = journal_job_link(w->turn->chores, job_chore(w->store, JOB_RESERVE, 0));
 }
 
+void writer_rotate(struct writer *w) {
+    rotate(w, 0);
+    w->turn->bare = false;
+    w->turn->urgent = true;
+}
+
 /* Open a chunk with room for a record of this size, in a new segment if necessary. */
 static void make_room(struct writer *w, uint64_t space) {
     bool open = has_open_chunk(w);

@@ -101,6 +101,8 @@ struct position writer_add_parts(struct writer *w, struct record *r, const struc
 bool writer_fits(const struct writer *w, uint64_t space);
 /* Starts a new segment, unless the head has this space and may contain SHARED records. */
 void writer_prepare_sharing(struct writer *w, uint64_t space);
+/* Starts a new segment, although the head has room. */
+void writer_rotate(struct writer *w);
 /* If the turn is empty, add a chunk with only a FLUSH record. */
 void writer_touch(struct writer *w);
 /* Number the flushes and prepare the job. The caller owns the turn; w->turn is NULL afterwards. */

@@ -88,6 +88,7 @@ void journal_put_drop(struct journal *j, struct partition *p) {
 void journal_write_drop(struct journal *j, uint64_t partition, uint64_t promise) {
     struct partition *p = partition_get(&j->state, partition);
     partition_drop(&j->state, p, promise);
+    carry_remember(p, NULL);
     journal_put_drop(j, p);
 }
 
@@ -109,7 +110,8 @@ void journal_write_lost(struct journal *j, uint64_t partition) {
 void journal_write_mended(struct journal *j, uint64_t partition) {
     struct partition *p = partition_get(&j->state, partition);
     partition_mend(p);
-    carry_at_once(j, p);
+    if (!carry_at_once(j, p)) /* then reclaiming asks the owner for a checkpoint */
+        segment_find(&j->state, p->checkpoint.segment)->bad = true;
 }
 
 /* ---- checkpoints ---- */
@@ -166,6 +168,7 @@ enum err journal_put_checkpoint(struct journal *j, struct partition *p, const st
     checkpoint_count(&j->state, p, -1);
     p->checkpoint = slot_of(&j->state, at, &r);
     checkpoint_count(&j->state, p, 1);
+    carry_remember(p, body);
     p->reset = at;
     p->listed = runs->since.segment ? runs->since : at;
     p->ticket = j->state.ticket;

@@ -322,53 +322,6 @@ STORY(reclaim, data_without_an_owner_is_copied_without_a_request, rig_start()) {
 }
 
 /* The damage is found when the record is copied. */
-STORY(reclaim, damage_found_while_copying_is_reported, rig_start()) {
-    struct journal_location at;
-    struct journal_partition p;
-    char name[32];
-    size_t size;
-    fill(r, 1, 1, 20);
-    for (uint64_t i = 1; i <= 20; i++)
-        if (i != 4)
-            journal_mark_dead(r->journal, 1, i);
-    checkpoint(r, 1, 20, (uint64_t[]){4}, 1);
-    rig_sync(r);
-    cr_assert_eq(journal_locate(r->journal, 1, 4, &at), ERR_OK);
-    snprintf(name, sizeof name, "%08x.seg", at.segment);
-    mem_disk_bytes(r->disk, name, &size)[at.offset + 100] ^= 1;
-    rig_reclaim(r, NULL, NULL);
-    cr_assert(journal_get(r->journal, 1, &p) && p.damaged && p.damaged_from == 4);
-    cr_assert_eq(journal_locate(r->journal, 1, 4, &at), ERR_DAMAGED);
-    rig_reopen(r);
-    cr_assert(journal_get(r->journal, 1, &p) && p.damaged && p.damaged_from == 4);
-}
-
-static void corrupt_header(struct rig *r, uint64_t partition, uint64_t index) {
-    struct journal_location at;
-    char name[32];
-    size_t size;
-    cr_assert_eq(journal_locate(r->journal, partition, index, &at), ERR_OK);
-    snprintf(name, sizeof name, "%08x.seg", at.segment);
-    uint8_t *bytes = mem_disk_bytes(r->disk, name, &size);
-    bytes[at.offset + 9] ^= 1;
-    if (size > 4096)
-        bytes[4096 + 30] ^= 1; /* also its seal, so that no other data shows the record's position */
-}
-
-STORY(reclaim, a_missing_record_is_reported, rig_start()) {
-    struct journal_partition p;
-    fill(r, 1, 1, 20);
-    for (uint64_t i = 1; i <= 20; i++)
-        if (i != 4)
-            journal_mark_dead(r->journal, 1, i);
-    checkpoint(r, 1, 20, (uint64_t[]){4}, 1);
-    rig_sync(r);
-    corrupt_header(r, 1, 4);
-    rig_reclaim(r, NULL, NULL);
-    cr_assert(journal_get(r->journal, 1, &p) && p.damaged && p.damaged_from == 4);
-    cr_assert_leq(segments(r), 2);
-}
-
 /* No checkpoint can replace these entries, because they have no owner. They fill whole segments, so
  * copying them would free no space. */
 STORY(reclaim, a_fully_needed_segment_is_not_copied, rig_start()) {

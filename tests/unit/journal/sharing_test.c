@@ -189,8 +189,8 @@ STORY(reclaiming_finds_it_too) {
     move_on(r);
     damage_tail(r);
     rig_reclaim(r, NULL, NULL);
-    expect_damage(r);
-    cr_assert_eq(journal_shared(r->journal), 0);
+    for (uint64_t p = 1; p <= COPIES; p++)
+        cr_assert_eq(journal_locate(r->journal, p, 1, &(struct journal_location){0}), ERR_DAMAGED);
 }
 
 STORY(a_repair_relies_neither_on_the_damaged_tail_nor_on_its_cache) {
