@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "controller/process.h"
 #include "controller/rescue.h"
+#include "journal/patience.h"
 
 static void on_synced_thread(void *ctx, uint64_t ticket) {
     loop_ticket_post(&((struct controller_process *)ctx)->synced, ticket);
@@ -14,6 +15,10 @@ static void on_synced(struct loop_ticket *t, uint64_t ticket) {
     struct controller_process *p =
         (struct controller_process *)((char *)t - offsetof(struct controller_process, synced));
     rlogs_synced(&p->controller.logs, ticket, loop_now(p->loop));
+}
+
+static void wait_for_reads(void *ctx) {
+    child_await_reads(((struct controller_process *)ctx)->child, PATIENCE_PAUSE_MS);
 }
 
 static bool wait_for_space(void *ctx) {
@@ -39,7 +44,7 @@ bool controller_disk_open(struct controller_process *p, struct err_detail *detai
     struct journal_recovered recovered = {0};
     struct journal *journal;
     struct journal_options hooks = {
-        .completed = on_synced_thread, .wait_for_space = wait_for_space, .ctx = p};
+        .completed = on_synced_thread, .wait_for_space = wait_for_space, .wait_for_reads = wait_for_reads, .ctx = p};
     p->synced = (struct loop_ticket){.loop = p->loop, .fire = on_synced};
     if (rescue_open(p->config, &hooks, &journal, &recovered, detail) != ERR_OK)
         return false;

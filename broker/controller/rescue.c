@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/random.h>
 #include <sys/stat.h>
@@ -16,6 +17,7 @@
 #include "base/xalloc.h"
 #include "controller/core/core.h"
 #include "controller/spare.h"
+#include "journal/patience.h"
 #include "supervisor/node.h"
 
 enum { SEGMENT_BYTES = 2 << 20, NAMED_MAX = 20 };
@@ -34,7 +36,11 @@ static const char *folder_of(const struct config *config, char out[PATH_MAX]) {
 static void ignore_ticket(void *ctx, uint64_t ticket) {
 }
 
-static const struct journal_options no_hooks = {.completed = ignore_ticket};
+static void wait_for_reads(void *ctx) {
+    poll(NULL, 0, PATIENCE_PAUSE_MS);
+}
+
+static const struct journal_options no_hooks = {.completed = ignore_ticket, .wait_for_reads = wait_for_reads};
 
 static enum err open_journal(const struct config *config, const struct journal_options *hooks,
                              struct journal **out, struct journal_recovered *recovered,
@@ -51,35 +57,69 @@ static enum err open_journal(const struct config *config, const struct journal_o
 /* ---- what the journal has ---- */
 
 struct contents {
+    struct journal *journal;
     struct metadata *m; /* with all entries that can be read, committed or not */
     uint64_t promise;
     bool whole;
     bool is_newer; /* this release cannot read the next command; that is no damage, and must not be cut off */
 };
 
-static bool read_checkpoint(struct journal *j, struct metadata *m, struct metadata_changes *changes) {
+static enum err read_checkpoint(struct journal *j, struct metadata *m) {
     struct body *body;
+    struct metadata_changes changes = {0};
     struct replica_state state = {0};
-    if (journal_read_checkpoint(j, GROUP_PARTITION, &body) != ERR_OK)
-        return false;
+    enum err err = journal_read_checkpoint(j, GROUP_PARTITION, &body);
+    if (err != ERR_OK)
+        return err;
     struct decoder d = decoder_of(body->data, body->size);
-    bool read = replica_decode(&d, &state) && metadata_restore(m, &d, changes);
+    bool read = replica_decode(&d, &state) && metadata_restore(m, &d, &changes);
+    metadata_changes_free(&changes);
     free((void *)state.epochs);
     body_drop(body);
-    return read;
+    return read ? ERR_OK : ERR_DAMAGED;
 }
 
-static struct contents read_journal(struct journal *j) {
-    struct contents c = {.m = metadata_new()};
-    struct metadata_changes changes = {0};
+/* A patient_attempt. */
+static uint64_t read_journal(void *contents) {
+    struct contents *c = contents;
     struct journal_partition jp = {0};
-    c.whole = journal_get(j, GROUP_PARTITION, &jp) && (!jp.base_index || read_checkpoint(j, c.m, &changes));
-    metadata_changes_free(&changes);
-    enum err rest = c.whole ? group_apply_rest(j, c.m) : ERR_IO;
-    c.is_newer = rest == ERR_VERSION;
-    c.whole = rest == ERR_OK && !jp.damaged;
-    c.promise = jp.promise;
-    return c;
+    metadata_free(c->m);
+    c->m = metadata_new();
+    journal_get(c->journal, GROUP_PARTITION, &jp);
+    enum err err = jp.base_index ? read_checkpoint(c->journal, c->m) : ERR_OK;
+    if (err == ERR_OK)
+        err = group_apply_rest(c->journal, c->m);
+    c->is_newer = err == ERR_VERSION;
+    c->whole = err == ERR_OK && !jp.damaged;
+    c->promise = jp.promise;
+    return err == ERR_IO ? metadata_index(c->m) + 1 : 0;
+}
+
+struct spare_contents {
+    const char *data;
+    struct metadata *m; /* NULL: there is no usable copy */
+    uint64_t epoch;
+};
+
+/* A patient_attempt. */
+static uint64_t read_spare(void *contents) {
+    struct spare_contents *s = contents;
+    bool failed;
+    metadata_free(s->m);
+    s->m = spare_read(s->data, &s->epoch, &failed);
+    uint64_t index = s->m ? metadata_index(s->m) : 0;
+    return failed ? index + 1 : 0;
+}
+
+/* ERR_OK: whatever the attempt has left out is damaged. */
+static enum err read_patiently(const struct config *config, const struct journal_options *hooks,
+                               patient_attempt attempt, void *contents, struct err_detail *detail) {
+    char folder[PATH_MAX];
+    struct journal_options o = *hooks;
+    o.folder = folder_of(config, folder);
+    if (patience_read(&o, attempt, contents) == ERR_IO)
+        return err_set(detail, ERR_IO, "cannot read the metadata in %.150s", config->data);
+    return ERR_OK;
 }
 
 /* ---- a new journal from the spare copy ---- */
@@ -112,24 +152,34 @@ static enum err replace_journal(const struct config *config, struct metadata *m,
     return err == ERR_OK ? ERR_OK : err_set(detail, err, "the metadata do not fit into a new journal");
 }
 
+/* The metadata for a new journal; NULL: the old journal stays. */
+static struct metadata *replacement(const struct config *config, const struct contents *c,
+                                    struct metadata *spare) {
+    /* Damage to the last entries looks like an interrupted write: the journal is whole, but behind. */
+    bool behind = metadata_index(c->m) < metadata_index(spare);
+    /* If the readable part is ahead, the copy is outdated: a power failure or an earlier release has left it.
+     */
+    struct metadata *best = behind ? spare : c->m;
+    bool is_damaged = !c->is_newer && (behind || !c->whole);
+    return is_damaged && metadata_nodes_in(best) < 3 && metadata_node_named(best, config->node) ? best : NULL;
+}
+
 enum err rescue_open(const struct config *config, const struct journal_options *hooks, struct journal **out,
                      struct journal_recovered *recovered, struct err_detail *detail) {
     char aside[PATH_MAX];
-    uint64_t epoch = 0;
     enum err err = open_journal(config, hooks, out, recovered, detail);
-    struct metadata *spare = err == ERR_OK ? spare_read(config->data, &epoch) : NULL;
-    if (!spare)
+    if (err != ERR_OK)
         return err;
-    struct contents c = read_journal(*out);
-    /* Damage to the last entries looks like an interrupted write: the journal is whole, but behind. */
-    bool behind = metadata_index(c.m) < metadata_index(spare);
-    /* If the readable part is ahead, the copy is outdated: a power failure or an earlier release has left it.
-     */
-    struct metadata *best = behind ? spare : c.m;
-    bool is_damaged = !c.is_newer && (behind || !c.whole);
-    if (is_damaged && metadata_nodes_in(best) < 3 && metadata_node_named(best, config->node)) {
+    struct spare_contents spare = {.data = config->data};
+    struct contents c = {.journal = *out};
+    err = read_patiently(config, hooks, read_spare, &spare, detail);
+    if (err == ERR_OK && spare.m)
+        err = read_patiently(config, hooks, read_journal, &c, detail);
+    struct metadata *best = err == ERR_OK && spare.m ? replacement(config, &c, spare.m) : NULL;
+    if (best || err != ERR_OK)
         journal_close(*out);
-        err = replace_journal(config, best, MAX(epoch, c.promise), aside, detail);
+    if (best) {
+        err = replace_journal(config, best, MAX(spare.epoch, c.promise), aside, detail);
         if (err == ERR_OK) {
             log_event(LOG_WARN, EVENT_DAMAGE, "metadata",
                       "metadata: the journal was damaged; repaired it from the spare copy. The old one is in "
@@ -139,7 +189,7 @@ enum err rescue_open(const struct config *config, const struct journal_options *
         }
     }
     metadata_free(c.m);
-    metadata_free(spare);
+    metadata_free(spare.m);
     return err;
 }
 
@@ -303,9 +353,11 @@ enum err rescue_cluster(struct config *config, const char *keep, bool accept_los
         return err;
     err = rescue_open(config, &no_hooks, &j, &recovered, detail);
     if (err == ERR_OK) {
-        struct contents c = read_journal(j);
+        struct contents c = {.journal = j};
+        err = read_patiently(config, &no_hooks, read_journal, &c, detail);
         journal_close(j);
-        err = recover(config, &c, keep, accept_loss, out, detail);
+        if (err == ERR_OK)
+            err = recover(config, &c, keep, accept_loss, out, detail);
         metadata_free(c.m);
     }
     close(lock);

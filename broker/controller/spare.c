@@ -6,7 +6,6 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/body.h"
@@ -143,16 +142,20 @@ struct metadata *spare_decode(const void *bytes, size_t size, uint64_t *epoch) {
     return NULL;
 }
 
-struct metadata *spare_read(const char *data, uint64_t *epoch) {
+struct metadata *spare_read(const char *data, uint64_t *epoch, bool *failed) {
     char path[PATH_MAX];
-    struct stat status;
-    FILE *f = fopen(path_of(data, "", path), "re");
-    if (!f)
+    struct disk *disk = disk_posix();
+    struct disk_file *file;
+    uint64_t size;
+    size_t got = 0;
+    int error = disk->open(disk, path_of(data, "", path), &file, &size);
+    *failed = error && error != ENOENT;
+    if (error)
         return NULL;
-    size_t size = fstat(fileno(f), &status) == 0 ? (size_t)status.st_size : 0;
     uint8_t *bytes = xmalloc(size + 1);
-    struct metadata *m = spare_decode(bytes, fread(bytes, 1, size, f), epoch);
-    fclose(f);
+    *failed = disk->read(disk, file, 0, bytes, size, &got) != 0;
+    disk->close(disk, file);
+    struct metadata *m = spare_decode(bytes, got, epoch);
     free(bytes);
     return m;
 }

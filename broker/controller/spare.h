@@ -27,8 +27,9 @@ bool spare_add(struct spare *s, const char *data, const struct metadata *m, uint
                const struct body *command);
 void spare_remove(struct spare *s, const char *data);
 void spare_close(struct spare *s);
-/* NULL: there is no usable file. Free the result with metadata_free. */
-struct metadata *spare_read(const char *data, uint64_t *epoch);
+/* NULL: there is no usable file. Free the result with metadata_free. *failed: a read has failed, and the
+ * result has only what precedes that place. */
+struct metadata *spare_read(const char *data, uint64_t *epoch, bool *failed);
 struct metadata *spare_decode(const void *bytes, size_t size, uint64_t *epoch);
 /* Make the bytes of a file durable, or new and removed names in the folder. False: see errno. */
 bool spare_sync_file(const char *path);

@@ -76,6 +76,8 @@ struct journal_options {
     /* journal_open finds no space, not even by deleting the spare: wait a moment, and return true to try
      * again. NULL: it fails. */
     bool (*wait_for_space)(void *ctx);
+    /* journal_open cannot read, and tries again after this pause (patience.h). NULL: at once. */
+    void (*wait_for_reads)(void *ctx);
     void (*opening)(void *ctx); /* journal_open is about to read another segment. May be NULL */
     void *ctx;
 

@@ -1,4 +1,5 @@
 journal_sources = files(
+  'bad_blocks.c', 'patience.c',
   'journal.c', 'write.c', 'reclaim.c', 'recover.c', 'recover_files.c', 'recover_table.c', 'replay.c', 'scan.c',
   'recover_space.c', 'carry.c', 'pruning.c', 'runs.c', 'staging.c', 'sharing.c',
   'state.c', 'live.c', 'turn.c', 'holes.c', 'job.c', 'commit_thread.c', 'store.c', 'trash.c', 'format.c', 'disk_posix.c')

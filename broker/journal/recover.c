@@ -9,12 +9,13 @@
 #include "base/check.h"
 #include "base/crc.h"
 #include "base/xalloc.h"
+#include "journal/bad_blocks.h"
 #include "testing/mutation.h"
 
 /* ---- replaying ---- */
 
 static void replay_file(struct recover *r, const struct recover_file *f, const struct scan *s) {
-    uint32_t bytes = f->header_right        ? f->header.data_bytes
+    uint32_t bytes = f->seal_at             ? f->seal_at
                      : f->size < UINT32_MAX ? (uint32_t)f->size
                                             : UINT32_MAX;
     segment_add(r->writer->state, f->number, bytes, f->end);
@@ -120,7 +121,7 @@ static uint32_t copy_item(struct recover *r, const struct recover_file *f, const
     struct body *body = item->record.bytes ? body_new(item->record.bytes) : NULL;
     enum err e = ERR_OK;
     if (body)
-        e = store_read(r->store, f->number, item->offset + RECORD_HEADER_BYTES, body->data, body->size, &got);
+        e = bad_blocks_read(r->store, f->number, item->offset + RECORD_HEADER_BYTES, body->data, body->size, &got);
     bool right =
         !body || (e == ERR_OK && got == body->size &&
                   crc32c(segment_seed(r->identity, f->number), body->data, got) == item->record.body_crc);
@@ -223,6 +224,8 @@ static enum err write_fresh(struct recover *r) {
     each_rewritten(r, rewrite);
     if (end_lost(r))
         replay_lost(&r->replay, UINT64_MAX);
+    if (r->unreadable_tail)
+        replay_lost(&r->replay, r->unreadable_tail);
     replay_finish(&r->replay);
     write_damage(r);
     CHECK(segment_head(w->state)->number == number);
@@ -284,7 +287,8 @@ static void set_aside(struct recover *r, const struct recover_file *f) {
 static void tidy(struct recover *r) {
     for (size_t i = 0; i < r->count; i++) {
         const struct recover_file *f = r->files[i];
-        switch (file_decide(f->place, f->state)) {
+        bool may_be_needed = r->unreadable_tail && f->number > r->proven.segment;
+        switch (may_be_needed ? FILE_ASIDE : file_decide(f->place, f->state)) {
         case FILE_REWRITE:
         case FILE_CUT:
         case FILE_REMOVE:
@@ -402,7 +406,8 @@ static enum err restore(struct recover *r) {
     }
     if (end_lost(r))
         r->replay.suspect = UINT64_MAX;
-    return e;
+    r->replay.suspect |= r->unreadable_tail;
+    return e == ERR_OK ? bad_blocks_confirm(r->store) : e;
 }
 
 static enum err finish(struct recover *r) {
@@ -432,7 +437,11 @@ enum err recover(struct writer *w, const struct journal_options *options, struct
                  struct err_detail *detail) {
     struct recover r = {.writer = w, .store = w->store, .options = options, .out = out, .detail = detail};
     r.replay = (struct replay){.state = w->state, .store = w->store};
+    struct bad_blocks bad_blocks = {.options = options};
+    r.store->bad_blocks = &bad_blocks;
     enum err e = recover_classify(&r);
+    if (e == ERR_OK)
+        e = bad_blocks_confirm(r.store);
     if (e == ERR_OK && r.action == FOLDER_OPEN)
         e = restore(&r);
     else if (e == ERR_OK)
@@ -441,6 +450,7 @@ enum err recover(struct writer *w, const struct journal_options *options, struct
         e = write_fresh(&r);
     if (e == ERR_OK)
         e = finish(&r);
+    r.store->bad_blocks = NULL;
     forget_files(&r);
     free(r.files);
     return e;

@@ -22,6 +22,7 @@ struct recover_file {
     enum file_state state;
     bool header_right;
     struct segment_header header; /* only if header_right */
+    uint32_t seal_at; /* 0: not known */
     enum file_place place;
     uint32_t end; /* end of its valid part: LISTED, HEAD, TAIL */
     bool scanned;
@@ -37,7 +38,7 @@ struct recover {
 
     struct recover_file **files; /* ascending by number */
     size_t count, capacity;
-    bool spare_there;
+    bool spare_there, identity_there;
     bool identity_known;
     uint64_t identity;
     enum folder_action action;
@@ -45,6 +46,7 @@ struct recover {
     uint64_t flush; /* highest number found */
     bool list_bad;  /* the list of the head is unreadable */
     bool end_lost;  /* the last segment is sealed, so the next one is missing */
+    uint64_t unreadable_tail; /* summary of the partitions that a bad block after the proven position may hide */
     bool short_of_space;
     struct replay replay;
 };

@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/crc.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
+#include "journal/bad_blocks.h"
+#include "journal/patience.h"
 #include "journal/recover.h"
 
 enum { IDENTITY_BYTES = 20 };
@@ -34,6 +38,7 @@ static void on_name(void *ctx, const char *name, uint64_t bytes) {
     if (number)
         file_add(r, number, bytes);
     r->spare_there |= strcmp(name, "spare") == 0;
+    r->identity_there |= strcmp(name, "identity") == 0;
 }
 
 static enum err io_error(struct recover *r, const char *what, const char *name, int error) {
@@ -43,7 +48,9 @@ static enum err io_error(struct recover *r, const char *what, const char *name, 
 
 /* ---- identity ---- */
 
-static enum err read_identity(struct recover *r) {
+/* A patient_attempt. */
+static uint64_t try_identity(void *ctx) {
+    struct recover *r = ctx;
     char path[STORE_PATH_BYTES_MAX];
     struct disk *d = r->store->disk;
     struct disk_file *f;
@@ -51,16 +58,23 @@ static enum err read_identity(struct recover *r) {
     uint64_t size;
     size_t got = 0;
     store_path(r->store, "identity", path);
-    if (d->open(d, path, &f, &size) != 0)
-        return ERR_OK;
-    int error = d->read(d, f, 0, bytes, sizeof bytes, &got);
+    int error = d->open(d, path, &f, &size);
+    if (error)
+        return (uint64_t)error;
+    error = d->read(d, f, 0, bytes, sizeof bytes, &got);
     d->close(d, f);
     if (error)
-        return io_error(r, "read", "identity", error);
+        return (uint64_t)error;
     r->identity_known = got == sizeof bytes && memcmp(bytes, "MRIDENT1", 8) == 0 &&
                         get_u32(bytes + 16) == crc32c(0, bytes, 16);
     if (r->identity_known)
         r->identity = get_u64(bytes + 8);
+    return 0;
+}
+
+static enum err read_identity(struct recover *r) {
+    if (r->identity_there && patience_read(r->options, try_identity, r) == ERR_IO)
+        return io_error(r, "read", "identity", EIO);
     return ERR_OK;
 }
 
@@ -77,14 +91,13 @@ static enum err open_file(struct recover *r, struct recover_file *f) {
     int error = d->open(d, path, &file, &f->size);
     if (error)
         return io_error(r, "open", name, error);
-    error = d->read(d, file, 0, bytes, sizeof bytes, &got);
-    if (error) {
-        d->close(d, file);
-        return io_error(r, "read", name, error);
-    }
+    struct store_file *stored = store_add(r->store, f->number, file, f->size);
+    if (bad_blocks_read(r->store, f->number, 0, bytes, sizeof bytes, &got) != ERR_OK)
+        return ERR_IO;
     enum header_verdict v = got < sizeof bytes ? HEADER_BAD : segment_header_decode(bytes, &f->header);
     f->header_right = v == HEADER_OK;
-    store_add(r->store, f->number, file, f->header_right ? f->header.data_bytes : f->size);
+    if (f->header_right)
+        stored->bytes = f->seal_at = f->header.data_bytes;
     if (v == HEADER_NEWER)
         return err_set(r->detail, ERR_VERSION, "%s: written by a newer release", name);
     return ERR_OK;
@@ -113,6 +126,17 @@ static enum err scan_file(struct recover *r, struct recover_file *f) {
     return ERR_OK;
 }
 
+/* The header says where the seal is. A bad first block takes the header and some records, which the seal lists. */
+static bool search_seal(struct recover *r, struct recover_file *f, struct scan *out) {
+    uint32_t last = scan_size(f) / STORE_BLOCK_BYTES * STORE_BLOCK_BYTES;
+    for (uint32_t at = last; at > 0 && at >= f->end; at -= STORE_BLOCK_BYTES)
+        if (scan_seal(r->store, r->identity, f->number, at, f->end, out)) {
+            f->seal_at = at;
+            return true;
+        }
+    return false;
+}
+
 enum err recover_load(struct recover *r, struct recover_file *f, struct scan *out, bool *borrowed) {
     if (r->options->opening)
         r->options->opening(r->options->ctx);
@@ -123,6 +147,8 @@ enum err recover_load(struct recover *r, struct recover_file *f, struct scan *ou
     }
     if (f->state == FILE_WHOLE &&
         scan_seal(r->store, r->identity, f->number, f->header.data_bytes, f->end, out))
+        return ERR_OK;
+    if (f->state == FILE_HEADLESS && search_seal(r, f, out))
         return ERR_OK;
     enum err e = scan_segment(r->store, r->identity, f->number, scan_size(f), out);
     return e == ERR_OK ? e : err_set(r->detail, ERR_IO, "cannot read segment %08x", f->number);
@@ -192,7 +218,7 @@ static enum err read_list(struct recover *r, const struct recover_file *f, uint8
         return ERR_OK;
     size_t got = 0;
     uint8_t *body = xmalloc(list->record.bytes + 1);
-    if (store_read(r->store, f->number, list->offset + RECORD_HEADER_BYTES, body, list->record.bytes, &got) !=
+    if (bad_blocks_read(r->store, f->number, list->offset + RECORD_HEADER_BYTES, body, list->record.bytes, &got) !=
         ERR_OK) {
         free(body);
         return err_set(r->detail, ERR_IO, "cannot read segment %08x", f->number);
@@ -318,6 +344,35 @@ static void find_tail(struct recover *r) {
     r->end_lost = recover_is_sealed(r, f, SEGMENT_HEADER_BYTES) && f == r->files[r->count - 1];
 }
 
+/* Where the records that recovery keeps of the head, or of a later file, end. */
+static uint32_t cut_of(const struct recover_file *f) {
+    return f->place == PLACE_BEGUN ? 0 : recover_unbroken(&f->scan, f->end);
+}
+
+/* A bad block is no torn write: the records that are cut off with it may have been confirmed. Returns a summary
+ * of their partitions. A block in the unused part of a file hides nothing. */
+static uint64_t find_unreadable_tail(const struct recover *r) {
+    uint64_t summary = 0;
+    bool is_unreadable = false;
+    for (size_t i = 0; i < r->count; i++) {
+        const struct recover_file *f = r->files[i];
+        if (!f->scanned || f->number < r->proven.segment)
+            continue;
+        uint32_t cut = cut_of(f), end = MAX(cut, f->scan.end);
+        if (bad_blocks_within(r->store, f->number, end, end + RECORD_HEADER_BYTES))
+            return UINT64_MAX;
+        is_unreadable |= bad_blocks_within(r->store, f->number, cut, end);
+        for (size_t n = f->scan.count; n-- > 0 && f->scan.items[n].end > cut;) {
+            const struct scan_item *item = &f->scan.items[n];
+            if (item->what == SCAN_GAP)
+                summary = UINT64_MAX;
+            else if (item->record.kind != RECORD_FLUSH)
+                summary |= summary_bit(item->record.partition);
+        }
+    }
+    return is_unreadable ? summary : 0;
+}
+
 /* Segments that were removed after the list was written. */
 static void forget_removed(struct recover *r) {
     for (size_t i = 0; i < r->count; i++) {
@@ -378,6 +433,7 @@ enum err recover_classify(struct recover *r) {
     if (e != ERR_OK)
         return e;
     find_tail(r);
+    r->unreadable_tail = find_unreadable_tail(r);
     forget_removed(r);
     return ERR_OK;
 }

@@ -11,6 +11,7 @@
 
 #include "base/minmax.h"
 #include "base/xalloc.h"
+#include "journal/bad_blocks.h"
 #include "journal/recover.h"
 
 enum { PIECE_BYTES = 256 << 10, ENOUGH_FREE_BYTES = 4 * STORE_SEGMENT_BYTES_MIN };
@@ -42,11 +43,15 @@ static bool is_short_of_space(const struct recover *r) {
     return r->store->free_bytes < wanted;
 }
 
+static bool is_intact(const struct recover *r, const struct recover_file *f) {
+    return f->state == FILE_WHOLE && !bad_blocks_within(r->store, f->number, unproven_from(f), f->scan.end);
+}
+
 static bool has_intact_end(const struct recover *r) {
     for (size_t i = 0; i < r->count; i++)
-        if (is_unproven(r->files[i]) && r->files[i]->state != FILE_WHOLE)
+        if (is_unproven(r->files[i]) && !is_intact(r, r->files[i]))
             return false;
-    return !r->list_bad && !r->end_lost;
+    return !r->list_bad && !r->end_lost && !r->unreadable_tail;
 }
 
 /* A sync alone proves nothing: after a failed sync, the page cache takes its bytes for written. */
@@ -116,7 +121,7 @@ uint32_t recover_claim_space(struct recover *r, uint32_t least) {
     store_remove_spare(s);
     trash_free_scratch(s);
     store_measure(s);
-    if (!r->list_bad)
+    if (!r->list_bad && !r->unreadable_tail) /* otherwise, the ends of the records are not known */
         release_unused(r);
     /* Half of the space that was free before is left to the node's other journals. */
     uint64_t available = s->free_bytes - MIN(shared, s->free_bytes) / 2;

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/crc.h"
+#include "journal/bad_blocks.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "journal/recover_table.h"
@@ -40,14 +41,15 @@ static uint8_t *read_body(struct replay *r, const struct slot *slot, enum err *e
     struct record record;
     size_t got = 0;
     uint8_t *body = xmalloc(slot->bytes + 1);
-    *error = store_read(r->store, slot->segment, slot->offset, header, sizeof header, &got);
+    *error = bad_blocks_read(r->store, slot->segment, slot->offset, header, sizeof header, &got);
     bool good = *error == ERR_OK && got == sizeof header &&
                 record_decode(header, seed, slot->offset, &record) && record.bytes == slot->bytes;
     if (good) {
-        *error = store_read(r->store, slot->segment, slot->offset + sizeof header, body, slot->bytes, &got);
+        *error = bad_blocks_read(r->store, slot->segment, slot->offset + sizeof header, body, slot->bytes, &got);
         good = *error == ERR_OK && got == slot->bytes && crc32c(seed, body, got) == record.body_crc;
     }
-    if (good)
+    uint64_t end = slot->offset + sizeof header + slot->bytes; /* zeros may be right, but the owner reads again */
+    if (good && !bad_blocks_within(r->store, slot->segment, slot->offset, end))
         return body;
     free(body);
     return NULL;

@@ -6,6 +6,7 @@
 
 #include "base/crc.h"
 #include "base/xalloc.h"
+#include "journal/bad_blocks.h"
 
 enum { WINDOW_BYTES = 256 << 10 };
 
@@ -29,7 +30,7 @@ struct window {
 static const uint8_t *window_at(struct window *w, size_t at, size_t need) {
     if (at + need > w->to && at + need <= w->size) {
         size_t want = w->size - at < WINDOW_BYTES ? w->size - at : WINDOW_BYTES, got = 0;
-        w->error = store_read(w->store, w->number, at, w->buffer, want, &got);
+        w->error = bad_blocks_read(w->store, w->number, at, w->buffer, want, &got);
         w->from = at;
         w->to = at + got;
         if (got < want || w->error)
@@ -104,7 +105,7 @@ bool seal_open(struct store *s, uint64_t identity, uint32_t number, uint32_t dat
     struct seal seal;
     size_t got = 0;
     *out = (struct seal_reader){0};
-    if (store_read(s, number, data_bytes, header, sizeof header, &got) != ERR_OK || got < sizeof header)
+    if (bad_blocks_read(s, number, data_bytes, header, sizeof header, &got) != ERR_OK || got < sizeof header)
         return false;
     /* an index is smaller than the records it lists */
     if (!seal_header_decode(header, &seal) || seal.bytes > data_bytes || seal.end > data_bytes ||
@@ -113,7 +114,7 @@ bool seal_open(struct store *s, uint64_t identity, uint32_t number, uint32_t dat
     uint8_t *index = xmalloc(seal.bytes + 1);
     *out = (struct seal_reader){index, decoder_of(index, seal.bytes), seal.count, SEGMENT_HEADER_BYTES,
                                 seal.end};
-    return store_read(s, number, data_bytes + sizeof header, index, seal.bytes, &got) == ERR_OK &&
+    return bad_blocks_read(s, number, data_bytes + sizeof header, index, seal.bytes, &got) == ERR_OK &&
            got == seal.bytes && seal_check(header, segment_seed(identity, number), &seal, index);
 }
 

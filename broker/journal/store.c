@@ -160,7 +160,7 @@ static void file_release(struct store *s, struct store_file *f) {
         file_close(s, f);
 }
 
-void store_add(struct store *s, uint32_t number, struct disk_file *file, uint64_t bytes) {
+struct store_file *store_add(struct store *s, uint32_t number, struct disk_file *file, uint64_t bytes) {
     struct store_file *f = xmalloc(sizeof *f);
     *f = (struct store_file){.number = number, .bytes = bytes, .file = file};
     pthread_mutex_lock(&s->mutex);
@@ -172,6 +172,7 @@ void store_add(struct store *s, uint32_t number, struct disk_file *file, uint64_
     if (++s->open_count > STORE_OPEN_FILES_MAX)
         close_idle(s);
     pthread_mutex_unlock(&s->mutex);
+    return f;
 }
 
 /* ---- the spare ---- */

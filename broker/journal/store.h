@@ -84,6 +84,7 @@ struct store {
      * fail. */
     bool (*wait_for_space)(void *waiter);
     void *waiter;
+    struct bad_blocks *bad_blocks; /* only while the journal opens */
     _Atomic bool measuring; /* a job that measures is queued */
     _Atomic bool failed;
 };
@@ -101,7 +102,7 @@ uint32_t store_name_parse(const char *name);
 void store_path(const struct store *s, const char *name, char out[STORE_PATH_BYTES_MAX]);
 
 /* Add an open file; `bytes` as in struct store_file. */
-void store_add(struct store *s, uint32_t number, struct disk_file *file, uint64_t bytes);
+struct store_file *store_add(struct store *s, uint32_t number, struct disk_file *file, uint64_t bytes);
 /* Use the spare of the last run if it has the right size. Takes ownership of the file. */
 void store_add_spare(struct store *s, struct disk_file *file, uint64_t size);
 

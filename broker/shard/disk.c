@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/counters.h"
 #include "base/log.h"
+#include "journal/patience.h"
 #include "model/queue_names.h"
 #include "shard/process.h"
 #include "wire/vhost_memory.h"
@@ -62,6 +63,10 @@ static void on_opening(void *ctx) {
     child_beat(((struct shard_process *)ctx)->child);
 }
 
+static void wait_for_reads(void *ctx) {
+    child_await_reads(((struct shard_process *)ctx)->child, PATIENCE_PAUSE_MS);
+}
+
 static bool wait_for_space(void *ctx) {
     struct shard_process *p = ctx;
     p->disk_full = true;
@@ -95,6 +100,7 @@ bool disk_open(struct shard_process *p, struct err_detail *detail) {
                                                           .written = on_written_thread,
                                                           .filled = on_filled_thread,
                                                           .wait_for_space = wait_for_space,
+                                                          .wait_for_reads = wait_for_reads,
                                                           .opening = on_opening,
                                                           .ctx = p},
                                 &journal, &recovered, detail);

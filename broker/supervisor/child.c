@@ -49,6 +49,7 @@ struct child {
     struct process_block *block;
     const struct board *board;
     bool ready;
+    bool awaited_space, awaited_reads;
     unsigned recent_turns; /* child_turn, since turns_since */
     usec_t turns_since;
     int listeners[AMQP_PORTS];
@@ -56,7 +57,7 @@ struct child {
     char *keys_memory;    /* memory of these texts; NULL: none */
     unsigned events_lost; /* atomic: number of events lost since the last report */
     struct known_peer peers[TREE_CHILDREN_MAX];
-    struct child_event *postponed; /* arrived during child_await_space; NULL: it was never called */
+    struct child_event *postponed; /* arrived during pause_start; NULL: it was never called */
     size_t postponed_count, postponed_taken;
 };
 
@@ -315,14 +316,10 @@ bool child_next(struct child *child, struct child_event *out) {
     return true;
 }
 
-void child_await_space(struct child *child) {
+static void pause_start(struct child *child, int ms) {
     struct child_event e;
-    if (!child->postponed) {
+    if (!child->postponed)
         child->postponed = xcalloc(CHILD_POSTPONED_MAX, sizeof e);
-        log_event(LOG_ERROR, EVENT_DISK_FULL, "",
-                  "the disk of %s is full: waiting to start; free 1 MiB outside this folder, or enlarge the disk",
-                  child->config.data);
-    }
     while (receive_event(child, &e)) {
         /* After too many events, the next process starts with the present state. */
         if (e.kind == CHILD_EVENT_STOP || child->postponed_count == CHILD_POSTPONED_MAX)
@@ -330,7 +327,24 @@ void child_await_space(struct child *child) {
         child->postponed[child->postponed_count++] = e;
     }
     child_beat(child);
-    poll(NULL, 0, CHILD_SPACE_PAUSE_MS);
+    poll(NULL, 0, ms);
+}
+
+void child_await_space(struct child *child) {
+    if (!child->awaited_space)
+        log_event(LOG_ERROR, EVENT_DISK_FULL, "",
+                  "the disk of %s is full: waiting to start; free 1 MiB outside this folder, or enlarge the disk",
+                  child->config.data);
+    child->awaited_space = true;
+    pause_start(child, CHILD_SPACE_PAUSE_MS);
+}
+
+void child_await_reads(struct child *child, int ms) {
+    if (!child->awaited_reads)
+        log_event(LOG_ERROR, EVENT_DISK_STALLED, "", "reads from the disk of %s fail: waiting to start",
+                  child->config.data);
+    child->awaited_reads = true;
+    pause_start(child, ms);
 }
 
 /* ---- to the supervisor ---- */

@@ -128,6 +128,8 @@ bool child_next(struct child *child, struct child_event *out);
 /* Pauses a start that finds the disk full. The process exits if it is asked to stop. Other events are kept for
  * child_next, but child_fd does not show them. */
 void child_await_space(struct child *child);
+/* The same for a start whose reads fail. */
+void child_await_reads(struct child *child, int ms);
 
 /* This instance accepts requests, and opens no further port. Call it once. */
 void child_ready(struct child *child);

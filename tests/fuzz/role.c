@@ -111,6 +111,9 @@ enum err child_order(struct child *c, enum child_order_kind kind, unsigned flags
     return ERR_TOO_LARGE;
 }
 
+void child_await_reads(struct child *c, int ms) {
+}
+
 void child_await_space(struct child *c) {
 }
 

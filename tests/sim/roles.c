@@ -213,6 +213,9 @@ void child_turn(struct child *child, usec_t now) {
 void child_beat(struct child *child) {
     (void)child;
 }
+void child_await_reads(struct child *child, int ms) {
+    (void)child;
+}
 void child_await_space(struct child *child) {
     (void)child;
 }

@@ -8,22 +8,24 @@ enum err group_apply_rest(struct journal *j, struct metadata *m) {
     struct metadata_changes changes = {0};
     struct metadata_result result;
     struct journal_partition jp = {0};
-    bool whole = journal_get(j, GROUP_PARTITION, &jp);
+    enum err err = journal_get(j, GROUP_PARTITION, &jp) ? ERR_OK : ERR_NOT_FOUND;
     bool known = true;
-    for (uint64_t i = metadata_index(m) + 1; whole && known && i <= jp.last_index; i++) {
+    for (uint64_t i = metadata_index(m) + 1; !err && known && i <= jp.last_index; i++) {
         struct journal_location at;
         struct body *body = NULL;
-        whole = journal_locate(j, GROUP_PARTITION, i, &at) == ERR_OK && journal_read(j, &at, &body) == ERR_OK;
-        if (whole && at.type == ENTRY_COMMAND)
+        err = journal_locate(j, GROUP_PARTITION, i, &at);
+        if (!err)
+            err = journal_read(j, &at, &body);
+        if (!err && at.type == ENTRY_COMMAND)
             known = metadata_apply(m, i, body->data, body->size, &result, &changes);
-        else if (whole)
+        else if (!err)
             metadata_skip(m, i);
         body_drop(body);
     }
     metadata_changes_free(&changes);
     if (!known)
         return ERR_VERSION;
-    return whole ? ERR_OK : ERR_IO;
+    return err;
 }
 
 void group_encode_start(const struct metadata *m, uint64_t epoch, const struct replica_set *voters,
