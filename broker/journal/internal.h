@@ -57,6 +57,8 @@ struct journal {
     bool lacks_checkpoint;  /* one of the `covered` partitions could not get a checkpoint */
     bool copies_loaded;
     bool victim_is_cold; /* a prefetch has needed the disk */
+    bool awaits_fetch;
+    uint64_t fetched_at; /* `reclaims` when the last JOB_FETCH was found done */
     uint64_t cold_since; /* `reclaims` when reclaiming began to wait for a prefetch; 0: it does not wait */
     size_t copied;  /* number of records that are done */
     size_t covered; /* number of its partitions that are covered by synced checkpoints */

@@ -64,6 +64,8 @@ void job_run_chore(struct journal_job *job) {
         store_seal(job->store, job->segment, &(struct iovec){job->data, job->size}, 1);
     else if (job->kind == JOB_RESERVE)
         store_reserve(job->store);
+    else if (job->kind == JOB_FETCH)
+        store_fetch(job->store);
     else if (job->kind == JOB_REMOVE)
         store_retire(job->store, job->segment);
     bool was_full = job->store->full;

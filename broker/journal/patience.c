@@ -23,7 +23,6 @@ static void probe_file(void *ctx, const char *name, uint64_t bytes) {
     snprintf(path, sizeof path, "%s/%s", p->folder, name);
     if (p->answered || !is_synced || p->disk->open(p->disk, path, &file, &bytes) != 0)
         return;
-    /*UNCACHE*/
     p->answered = p->disk->read(p->disk, file, 0, &first, sizeof first, &got) == 0 && first;
     p->disk->close(p->disk, file);
 }

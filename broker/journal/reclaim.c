@@ -25,7 +25,7 @@ enum {
     RECLAIM_STEP_COPIES = 256,          /* each needs a read */
     RECLAIM_STEP_CHECKS = 4096,         /* records or partitions checked per step */
     RECLAIM_CALLS_PER_MEASUREMENT = 10, /* how often to measure the free space */
-    RECLAIM_PREFETCH_CALLS = 100,       /* then a read waits, because the page cache may keep nothing */
+    RECLAIM_PREFETCH_CALLS = 100,       /* then the journal's thread reads: the cache may keep nothing */
     RECLAIM_REFUSALS_MAX = 8,           /* failed reads, after which a victim pauses */
     RECLAIM_PAUSE_CALLS = 10,           /* doubles with each setback */
     RECLAIM_SETBACKS_MAX = 7,
@@ -401,11 +401,25 @@ static void group_by_tail(struct journal *j, const struct segment *g) {
     j->victim_tails_count = g->tails_count;
 }
 
+/* The owner reads uncached bytes only just after the disk has answered the journal's thread. A stalled disk would
+ * otherwise silence the owner, whose messages in memory are then lost in a failover. */
 bool reclaim_awaits_disk(struct journal *j, bool cached) {
+    if (j->awaits_fetch && !j->store.fetching) {
+        j->awaits_fetch = false;
+        j->fetched_at = j->reclaims;
+    }
     if (cached || !j->cold_since)
         j->cold_since = cached ? 0 : j->reclaims;
     j->victim_is_cold |= !cached;
-    return !cached && j->reclaims - j->cold_since < RECLAIM_PREFETCH_CALLS;
+    if (cached || j->reclaims - j->cold_since < RECLAIM_PREFETCH_CALLS)
+        return !cached;
+    if (j->fetched_at == j->reclaims)
+        return false;
+    if (!j->awaits_fetch) {
+        j->awaits_fetch = j->store.fetching = true;
+        j->execute(j->executor, job_chore(&j->store, JOB_FETCH, 0));
+    }
+    return true;
 }
 
 /* Finds where the next step ends in j->copies. False: some of its records are not in memory yet. */

@@ -543,5 +543,16 @@ bool store_prefetch(struct store *s, uint32_t number, uint64_t offset, size_t si
         return true;
     bool cached = s->disk->prefetch(s->disk, f->file, offset, size);
     file_release(s, f);
+    if (!cached && !s->fetching)
+        s->missed = (struct store_range){number, offset, size};
     return cached;
+}
+
+void store_fetch(struct store *s) {
+    uint8_t piece[16 * STORE_BLOCK_BYTES];
+    const struct store_range *r = &s->missed;
+    for (size_t at = 0, got = 1; got && at < r->size; at += got)
+        if (store_read(s, r->number, r->offset + at, piece, MIN(sizeof piece, r->size - at), &got) != ERR_OK)
+            break;
+    s->fetching = false;
 }

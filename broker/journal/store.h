@@ -2,9 +2,9 @@
 /*
  * The segment files of a journal: names, handles, the spare file.
  *
- * Threads: while the journal is open, any thread may call store_read and store_prefetch, and read free_bytes;
- * only the journal's thread may call the rest (while opening and closing, the owner's). If a file is removed
- * during a read, it stays open until the read is done, and is not recycled.
+ * Threads: while the journal is open, any thread may call store_read and read free_bytes, and the owner
+ * store_prefetch; only the journal's thread may call the rest (while opening and closing, the owner's).
+ * If a file is removed during a read, it stays open until the read is done, and is not recycled.
  *
  * After the first failure, store_failed is true and writes do nothing.
  */
@@ -51,6 +51,12 @@ struct store_file {
     bool distrusted; /* under the mutex; see store_distrust */
 };
 
+struct store_range {
+    uint32_t number;
+    uint64_t offset;
+    size_t size;
+};
+
 struct store {
     struct disk *disk;
     char *folder;
@@ -86,6 +92,8 @@ struct store {
     void *waiter;
     struct bad_blocks *bad_blocks; /* only while the journal opens */
     _Atomic bool measuring; /* a job that measures is queued */
+    _Atomic bool fetching;  /* a job for store_fetch is queued, and `missed` belongs to that job */
+    struct store_range missed; /* by store_prefetch */
     _Atomic bool failed;
 };
 
@@ -140,5 +148,7 @@ enum err store_read(struct store *s, uint32_t number, uint64_t offset, void *dat
 void store_distrust(struct store *s, uint32_t number);
 /* False: store_read would wait for the disk. See disk.prefetch. */
 bool store_prefetch(struct store *s, uint32_t number, uint64_t offset, size_t size);
+/* Reads the range that store_prefetch has missed last, and then clears `fetching`, also after an error. */
+void store_fetch(struct store *s);
 
 #endif

@@ -1,7 +1,8 @@
 journal_rig = declare_dependency(
   link_with: static_library('journal_rig', 'rig.c', include_directories: root, dependencies: [mem_disk, journal]),
   include_directories: include_directories('.'), dependencies: [mem_disk, journal])
-foreach name : ['format', 'bad_reads', 'live', 'limits', 'recover_table', 'damage', 'reclaim', 'store', 'thread', 'trash', 'model',
+foreach name : ['unreadable',
+  'format', 'bad_reads', 'live', 'limits', 'recover_table', 'damage', 'reclaim', 'store', 'thread', 'trash', 'model',
   'prefetch', 'full', 'staging', 'sharing']
   test('journal-' + name, executable('journal_' + name + '_test', name + '_test.c',
     include_directories: root, dependencies: [journal_rig, journal, base, dep_criterion]), suite: 'unit', timeout: 60)

@@ -100,6 +100,26 @@ Test(prefetch, space_is_freed_even_if_nothing_stays_in_memory) {
     cr_assert_gt(reclaim_cold_journal(false), 0);
 }
 
+Test(prefetch, the_owner_does_not_read_from_a_stalled_disk) {
+    struct rig r;
+    rig_new(&r);
+    r.options.segment_bytes = 64 << 10;
+    cr_assert_eq(rig_open(&r), ERR_OK);
+    fill_sparsely(&r);
+    cache.plain = *r.options.disk;
+    r.options.disk->prefetch = prefetch;
+    r.options.disk->read = counting_read;
+    for (int calls = 0; calls < 1000; calls++) {
+        if (!cache.count) /* from the first request on, no job runs */
+            rig_sync(&r);
+        journal_reclaim(r.journal);
+        journal_needs_checkpoint(r.journal, carry, r.journal);
+    }
+    cr_assert_gt(cache.count, 0);
+    cr_assert_eq(cache.cold_reads, 0);
+    rig_free(&r);
+}
+
 Test(prefetch, the_real_disk_brings_a_file_into_memory, .timeout = 50) {
     enum { BYTES = 8 << 20 };
     static unsigned char data[BYTES];
