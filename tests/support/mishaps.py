@@ -8,6 +8,7 @@ A mishap has a name, which a test allows by a regular expression for the whole n
     n1 shard/0 watchdog         its supervisor has killed it: it was blocked, or too slow to start or to stop
     n1 orders/0 erased          a replica is emptied, though the cluster has neither deleted nor moved it
     n1 orders/0 damaged         a replica is cut short or out of service; also `n1 metadata damaged`
+    n1 orders/0 unreadable      a replica cannot read an entry; also `n1 metadata unreadable`
     n1 orders/0 quarantined
     n1 bug                      a broken invariant, or a sanitizer's report
     program SIGSEGV             the command line or a client program has crashed; also `program bug`
@@ -36,6 +37,7 @@ NODE_SIGNS = [
       for number in signal.Signals if number not in (signal.SIGKILL, signal.SIGTERM)),
     (r'(\S+): the replica on this node is erased', r'\1 erased'),
     (r'(\S+): the replica on this node is damaged', r'\1 damaged'),
+    (r'(\S+): cannot read log entry', r'\1 unreadable'),
     (r"metadata: (this node's copy is|the journal was) damaged", 'metadata damaged'),
     (r'(\S+): (quarantined after|stopped after it crashed a shard)', r'\1 quarantined'),
     BUG]

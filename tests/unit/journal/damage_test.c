@@ -104,7 +104,7 @@ static void check_entry(struct rig *r, const struct known *e, bool *intact) {
     *intact &= trust && read == ERR_OK;
     if (read != ERR_OK) {
         /* in a sealed segment, a damaged body is found when it is read */
-        bool reported = !trust || (found == ERR_OK && read == ERR_DAMAGED);
+        bool reported = !trust || (read == ERR_DAMAGED && at.epoch == e->epoch);
         cr_assert(reported, "entry %d/%d is missing without a report", (int)e->partition, (int)e->index);
         return;
     }

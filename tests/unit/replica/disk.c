@@ -52,6 +52,17 @@ static void set_checkpoint(struct disk *d, const struct record *r) {
     d->base_epoch = r->epoch;
 }
 
+static void drop_entries_to(struct disk *d, uint64_t index) {
+    size_t kept = 0;
+    for (size_t i = 0; i < d->count; i++) {
+        if (d->entries[i].index > index)
+            d->entries[kept++] = d->entries[i];
+        else
+            body_drop(d->entries[i].body);
+    }
+    d->count = kept;
+}
+
 static void replay_checkpoint(struct disk *d, const struct record *r) {
     struct entry *live = NULL;
     size_t count = 0, capacity = 0;
@@ -65,19 +76,12 @@ static void replay_checkpoint(struct disk *d, const struct record *r) {
     d->live = live;
     d->live_count = count;
     d->live_capacity = capacity;
-    size_t kept = 0;
-    for (size_t i = 0; i < d->count; i++) {
-        if (d->entries[i].index > r->number)
-            d->entries[kept++] = d->entries[i];
-        else
-            body_drop(d->entries[i].body);
-    }
-    d->count = kept;
+    drop_entries_to(d, r->number);
     set_checkpoint(d, r);
 }
 
 static void replay_install(struct disk *d, const struct record *r) {
-    entries_cut(d->entries, &d->count, 0);
+    drop_entries_to(d, r->keeps_log ? r->number : UINT64_MAX);
     entries_cut(d->live, &d->live_count, 0);
     for (size_t i = 0; i < r->live_count; i++) {
         const struct entry *e = find_entry(d->staged, d->staged_count, r->live[i]);

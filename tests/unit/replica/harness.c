@@ -99,6 +99,7 @@ static void do_install(struct node *n, const struct replica_effect *e) {
     r->number = e->install.base_index;
     r->epoch = e->install.base_epoch;
     r->state = body_keep(e->install.state);
+    r->keeps_log = e->install.keeps_log;
     r->live_count = n->disk.staged_count;
     r->live = xmalloc((r->live_count + 1) * sizeof *r->live);
     for (size_t i = 0; i < r->live_count; i++)
@@ -407,6 +408,13 @@ void fail_read(struct harness *h, member_t id, uint64_t index) {
     struct node *n = node_of(h, id);
     struct replica_effects fx = {0};
     replica_unreadable(n->r, index, h->now, &fx);
+    carry_out(h, n, &fx);
+}
+
+void resend(struct harness *h, member_t id, uint64_t index) {
+    struct node *n = node_of(h, id);
+    struct replica_effects fx = {0};
+    replica_resend(n->r, index, h->now, &fx);
     carry_out(h, n, &fx);
 }
 

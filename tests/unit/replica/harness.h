@@ -59,6 +59,7 @@ struct record {
     struct body *state;
     uint64_t *live;
     size_t live_count;
+    bool keeps_log;
     uint64_t mark;
 };
 
@@ -136,6 +137,7 @@ enum err propose(struct harness *h, member_t id, const char *text);
 void pump(struct harness *h, member_t id);
 void tick(struct harness *h, member_t id);
 void fail_read(struct harness *h, member_t id, uint64_t index); /* reading this entry fails */
+void resend(struct harness *h, member_t id, uint64_t index);
 void sync_node(struct harness *h, member_t id);
 void read_node(struct harness *h, member_t id); /* answers the oldest FETCH, else SNAPSHOT */
 /* Writes the replica's own checkpoint at the applied index. */

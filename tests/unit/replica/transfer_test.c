@@ -203,23 +203,23 @@ STORY(transfer, a_batch_deleted_during_the_transfer_restarts_the_snapshot, laggi
     cr_assert_geq(node_of(h, 1)->effects_seen[REPLICA_SNAPSHOT], 2);
 }
 
-STORY(transfer, a_leader_with_an_unreadable_entry_stops_and_is_damaged, lagging()) {
-    struct replica_record record = node_of(h, 1)->record;
-    propose_some(h, 1, 3); /* entries 17 to 19, after the checkpoint */
-    node_of(h, 1)->unreadable = 18;
-    node_of(h, 1)->manual_reads = false;
+STORY(transfer, a_leader_with_an_unreadable_entry_leads_on_and_reads_again, lagging()) {
+    struct node *leader = node_of(h, 1);
+    propose_some(h, 1, 3);
+    leader->unreadable = 18;
+    leader->manual_reads = true;
     isolate(h, 3, false);
-    run_for(h, 3 * USEC_S);
-    cr_assert(replica_damaged(node_of(h, 1)->r));
-    cr_assert_eq(node_of(h, 1)->effects_seen[REPLICA_STOPPED], 1);
-    cr_assert_eq(last_of(h, 1), 17);
-    node_of(h, 1)->unreadable = 0;
-    h->seal_reply_count = 0;
-    seal(h, 1, 5, 0);
-    cr_assert(h->seal_reply[0].damaged && !h->seal_reply[0].granted);
-    cr_assert(reseal(h, &record, SET(2, 3)));
+    for (int i = 0; i < 10; i++) {
+        run_for(h, USEC_S);
+        read_node(h, 1);
+    }
+    propose_some(h, 1, 1);
+    cr_assert_not(replica_damaged(leader->r));
+    cr_assert_eq(commit_of(h, 1), 20);
+    cr_assert_eq(last_of(h, 3), 4);
+    leader->unreadable = 0;
+    leader->manual_reads = false;
     run_for(h, 5 * USEC_S);
-    cr_assert_not(replica_damaged(node_of(h, 1)->r));
     expect_agreement(h);
 }
 
@@ -454,7 +454,7 @@ STORY(damage, a_replica_that_lost_its_checkpoint_gets_a_new_snapshot, harness_ne
     expect_agreement(h);
 }
 
-STORY(damage, a_replica_that_lost_everything_stores_an_empty_checkpoint, harness_new(3, &small)) {
+STORY(damage, a_replica_that_lost_everything_erases_nothing_without_a_leader, harness_new(3, &small)) {
     first_epoch(h, SET(1, 2, 3));
     propose_some(h, 1, 9);
     run_for(h, USEC_S);
@@ -463,7 +463,8 @@ STORY(damage, a_replica_that_lost_everything_stores_an_empty_checkpoint, harness
     isolate(h, 3, true);
     restart(h, 3);
     run_for(h, USEC_MS);
-    cr_assert_eq(node_of(h, 3)->effects_seen[REPLICA_INSTALL], 1);
+    cr_assert_eq(node_of(h, 3)->effects_seen[REPLICA_MARK_DAMAGED], 1);
+    cr_assert_eq(node_of(h, 3)->effects_seen[REPLICA_INSTALL], 0);
     crash(h, 3, 0);
     restart(h, 3);
     cr_assert(replica_damaged(node_of(h, 3)->r));

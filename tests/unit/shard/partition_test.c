@@ -634,7 +634,7 @@ static void flip(struct host *h, uint8_t kind, uint64_t index) {
     mem_disk_flip_at(h->disk, &rng, name, place);
 }
 
-/* Restarts it after the flip. It must not lead before an operator accepts the loss. */
+/* Restarts it after the flip. It must give nothing up before an operator accepts the loss. */
 static void recover(struct world *w, uint8_t kind, uint64_t index) {
     struct host *h = at(w, 1);
     stop(h);
@@ -642,7 +642,8 @@ static void recover(struct world *w, uint8_t kind, uint64_t index) {
     start(h);
     send_record(w);
     run_for(w, USEC_S);
-    cr_assert(replica_damaged(h->p->replica));
+    cr_assert(kind == RECORD_ENTRY ? rlog_holes_last(h->p->log) : replica_damaged(h->p->replica));
+    cr_assert_null(strstr(w->text, "lost entry"));
     stop(h); /* the mark in the journal must not cost anything either */
     start(h);
     send_record(w);

@@ -1,0 +1,168 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Bodies that are wrong or cannot be read. The harness fails each test in which a replica is cut or erased."""
+
+import shutil
+
+import harness
+import earlier
+import faulty_storage
+import small_disks
+from faulty_storage import FAIL, flip, places
+from harness import bodies, until
+
+SMALL = {'limits': {'segment': '1MiB'}}
+TEXTS = [f'message-{n:02}-' + 'x' * 9000 for n in range(12)]
+
+
+def label(n):
+    return TEXTS[n][:11].encode()
+
+
+class Holes(harness.Case):
+    def fill(self, count=3, settings='', **options):
+        """A cluster whose mailbox q has one batch for each of TEXTS, on every node."""
+        harness.allow(r'n. q/0 unreadable')
+        self.cluster = cluster = self.start(count, config=SMALL, start=False, **options)
+        self.storage = {node: faulty_storage.Storage(node) for node in cluster.nodes}
+        cluster.start()
+        cluster.cli(f'mailbox create q {settings}')
+        cluster.cli('mailbox create other')
+        for text in TEXTS:
+            cluster.cli('publish q', text)
+        for node in cluster.nodes:
+            places(node, label(-1))
+        return cluster
+
+    def checkpoint(self):
+        """Reclaiming moves the batches, which needs a checkpoint."""
+        nodes = self.cluster.running()
+        old = [path for node in nodes for path, _ in places(node, label(-1), '**/*.seg')]
+
+        def reclaimed():
+            self.cluster.cli('bench both other --size 10000 --count 100')
+            return not any(path.exists() for path in old)
+        until(reclaimed, 'the reclaiming of the first segments')
+
+    def cool(self):
+        """Afterwards, the batches are only on disk, and nothing has read them."""
+        self.checkpoint()
+        self.cluster.restart()
+        leader = self.cluster.leader('q')
+        return [leader] + [node for node in self.cluster.nodes if node is not leader]
+
+    def expect_all(self, *words):
+        messages = self.cluster.consume('q', len(TEXTS), *words)
+        self.assertEqual(bodies(messages), TEXTS)
+        return messages
+
+    def await_log(self, node, text):
+        until(lambda: text in node.log(), f'"{text}" on {node}')
+
+    def test_two_replicas_repair_each_other_while_the_third_is_gone(self):
+        cluster = self.fill()
+        cluster.restart()  # proves that the last batches were synced
+        cluster.kill()
+        first, second, _ = cluster.nodes
+        for n in range(len(TEXTS)):
+            flip((first, second)[n % 2], label(n))
+        first.start()
+        second.start()
+        self.expect_all()
+        cluster.cli('publish q more')
+
+    def test_a_rebuild_meets_a_bad_bit_and_a_bad_sector(self):
+        cluster = self.fill()
+        leader, replaced, _ = self.cool()
+        flip(leader, label(3))
+        self.storage[leader].bad_sector(label(7))
+        replaced.kill()
+        shutil.rmtree(replaced.data)
+        cluster.start()
+        for n in range(len(TEXTS)):
+            places(replaced, label(n))
+        self.await_log(leader, 'q/0: the replica on this node is repaired')
+        self.expect_all()
+
+    def test_a_leader_that_reads_nothing_for_good(self):
+        self.fill(settings='--retain 1h')
+        leader, _, gone = self.cool()
+        gone.kill()
+        self.storage[leader].set(reads=FAIL)
+        self.expect_all('--from', 'first')
+        self.expect_all()
+
+    def test_waiting_for_the_storage_uses_no_attempt_and_stops_nobody_else(self):
+        cluster = self.fill(1, '--max-deliveries 1 --ack-timeout 2s')
+        node, = self.cool()
+        self.storage[node].bad_sector(label(0))
+        cluster.cli('subscription create q late --from new')
+        self.assertEqual(cluster.cli('consume q --wait 4s').stdout, '')
+        cluster.cli('publish q more')
+        self.assertEqual(bodies(cluster.consume('q', 1, '--subscription', 'late')), ['more'])
+        cluster.cli('mailbox update q --ack-timeout 1m')
+        self.storage[node].mend_sectors()
+        self.assertEqual({message['attempt'] for message in self.expect_all()}, {1})
+
+    def test_the_only_good_copy_returns(self):
+        cluster = self.fill()
+        leader, follower, away = self.cool()
+        away.stop()
+        flip(leader, label(0))
+        flip(follower, label(0))
+        consumer = cluster.background(f'consume q --count {len(TEXTS)} --wait 60s')
+        self.await_log(leader, 'no running replica has supplied')
+        cluster.cli('publish q more')
+        away.start()
+        self.assertEqual(consumer.communicate(timeout=harness.PATIENCE)[0].split(), TEXTS)
+
+    def test_the_others_have_deleted_an_entry_that_a_replica_must_apply(self):
+        cluster = self.fill()
+        node, other, _ = cluster.nodes
+        cluster.consume('q', 1)
+        small_disks.await_caught_up(cluster, 'q', node)
+        cluster.restart()
+        node.kill()
+        flip(node, label(0))
+        self.checkpoint()
+        cluster.kill()
+        node.start()
+        other.start()
+        self.assertEqual(bodies(cluster.consume('q', len(TEXTS) - 1)), TEXTS[1:])
+        self.await_log(node, 'q/0: the replica on this node is repaired')
+        cluster.cli('publish q more')
+
+    def test_a_leader_of_the_last_release_repairs_a_follower(self):
+        earlier.V0_5.build()
+        cluster = self.fill(program=earlier.V0_5.mailroomd)
+        cluster.restart()
+        node = next(node for node in cluster.nodes if node is not cluster.leader('q'))
+        node.stop()
+        flip(node, label(3))
+        node.program = harness.MAILROOMD
+        node.start()
+        self.await_log(node, 'q/0: the replica on this node is repaired')
+        places(node, label(3))
+        self.expect_all()
+
+    def test_a_replica_that_has_lost_a_record_keeps_the_rest(self):
+        harness.allow('n1 .*/0 damaged')
+        cluster = self.fill()
+        node, *others = cluster.nodes
+        cluster.kill()
+        (path, at), = places(node, label(2))
+        with path.open('r+b') as file:
+            file.seek(at - 110)
+            file.write(bytes(20))  # over the record's header
+        for other in others:
+            shutil.rmtree(other.data / 'shard-0')
+        for each in cluster.nodes:
+            each.start()
+        self.await_log(node, 'q/0: the replica on this node is damaged')
+        node.restart()
+        until(lambda: cluster.cli('mailbox recover q --from n1 --accept-loss'), 'the recovery')
+        self.assertEqual(bodies(cluster.consume('q', len(TEXTS) - 1)), TEXTS[:2] + TEXTS[3:])
+
+
+if __name__ == '__main__':
+    harness.main()
