@@ -48,7 +48,7 @@ struct shard_usage {
     struct disk_usage disk;
     uint64_t load; /* average of the last few reports, for display */
     bool busy;     /* in the last report */
-    bool disk_full;
+    bool disk_full, folder_gone;
     struct copy_wait *waits; /* its replicas that wait for room, ascending by partition */
     size_t waits_count;
     /* control_stall.c */
@@ -81,6 +81,7 @@ struct shard_usage *usage_shard(struct usage *u, member_t member); /* adds it if
 
 uint64_t usage_node_load(const struct usage *u, const struct node_info *n);
 struct disk_usage usage_node_disk(const struct usage *u, const struct node_info *n);
+bool usage_folder_gone(const struct usage *u, const struct node_info *n); /* that of any shard */
 /* Replicas should leave the disk. */
 bool disk_filling(const struct disk_usage *d);
 /* With so many more bytes, the disk is still clearly not filling. */

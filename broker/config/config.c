@@ -403,6 +403,9 @@ static const struct key limits_keys[] = {{"message", read_size, FIELD(message_by
                                          {"segment", read_size, FIELD(segment_bytes)},
                                          {0}};
 
+static const struct key scrub_keys[] = {
+    {"rate", read_size, FIELD(scrub_rate)}, {"rest", read_duration, FIELD(scrub_rest)}, {0}};
+
 static const struct key processes_keys[] = {
     {"gateway", read_processes, FIELD(gateways)}, {"amqp", read_processes, FIELD(amqp_processes)},
     {"share_core", read_bool, FIELD(share_core)}, {0}};
@@ -456,6 +459,7 @@ static const struct key root_keys[] = {{"node", read_name, FIELD(node), SECTION_
                                        {"site", read_zone, FIELD(site)},
                                        {"processes", .keys = processes_keys},
                                        {"amqp", .keys = amqp_keys},
+                                       {"scrub", .keys = scrub_keys},
                                        {"open_start_page", read_bool, FIELD(open_start_page)},
                                        {0}};
 
@@ -471,6 +475,8 @@ static void config_defaults(struct config *out) {
                            .message_bytes_max = 8 * MIB,
                            .memory_bytes_max = GIB,
                            .segment_bytes = 64 * MIB,
+                           .scrub_rate = MIB,
+                           .scrub_rest = 86400 * USEC_S,
                            .cluster = "mailroom",
                            .sandbox = true,
                            .share_core = true,

@@ -144,6 +144,8 @@ struct config {
     uint64_t message_bytes_max;
     uint64_t memory_bytes_max;                  /* of the whole node */
     uint64_t segment_bytes;                     /* of a journal segment */
+    uint64_t scrub_rate;                        /* bytes a second, for each journal; 0: off */
+    usec_t scrub_rest;                          /* between two tours */
     char tls_folder[CONFIG_PATH_BYTES_MAX + 1]; /* "" = no TLS */
     enum tls_mode tls_mode;
     char tls_certificate[CONFIG_PATH_BYTES_MAX + 1]; /* of tls.clients; "" = as in the folder */

@@ -57,6 +57,8 @@ static const struct use uses[] = {
     USE(message_bytes_max, CONFIG_GATEWAY),
     USE(memory_bytes_max, CONFIG_CONTROLLER | CONFIG_GATEWAY | CONFIG_SHARD),
     USE(segment_bytes, CONFIG_SHARD),
+    USE(scrub_rate, CONFIG_CONTROLLER | CONFIG_SHARD),
+    USE(scrub_rest, CONFIG_CONTROLLER | CONFIG_SHARD),
     USE(tls_certificate, CONFIG_GATEWAY | CONFIG_ADMIN | CONFIG_AMQP),
     USE(tls_key, CONFIG_GATEWAY | CONFIG_ADMIN | CONFIG_AMQP),
     USE(insecure, 0),

@@ -23,7 +23,7 @@ enum section {
 };
 
 enum {
-    CONFIG_VARIABLES_MAX = 64, /* at least the number of keys */
+    CONFIG_VARIABLES_MAX = 80, /* at least the number of keys */
     CONFIG_VARIABLE_BYTES = 128,
     CONFIG_VARIABLE_LINE = 2 * CONFIG_FILE_BYTES_MAX /* a value from variables[i] has this line + i */
 };

@@ -24,6 +24,12 @@ struct disk_lock; /* defined by the disk */
 
 typedef void (*disk_each)(void *ctx, const char *name, uint64_t bytes);
 
+struct disk_stat {
+    uint64_t bytes;
+    uint64_t id;      /* see file_id */
+    uint64_t changed; /* differs after the file was written or replaced */
+};
+
 struct disk {
     /* Create the folder durably unless it exists. Its parent exists. */
     int (*make_folder)(struct disk *d, const char *folder);
@@ -60,6 +66,12 @@ struct disk {
     /* False: a read of this range would wait for the device, which now fetches the range in the background.
      * May be NULL: reads never wait. */
     bool (*prefetch)(struct disk *d, struct disk_file *f, uint64_t offset, size_t size);
+    /* Like `read`, but past the page cache. EINVAL: the file system cannot do that. May be NULL. */
+    int (*read_device)(struct disk *d, const char *path, uint64_t offset, void *data, size_t size, size_t *got);
+    /* A number that no other file has while this one is open; 0: unknown. Both may be NULL: then a file that
+     * is replaced by one of its size is only found by reading. */
+    uint64_t (*file_id)(struct disk *d, struct disk_file *f);
+    int (*stat)(struct disk *d, const char *path, struct disk_stat *out);
 };
 
 /* The real disk; static, do not free it. */

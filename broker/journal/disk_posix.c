@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
@@ -20,7 +21,7 @@
 #include "base/xalloc.h"
 #include "journal/disk.h"
 
-enum { PIECES_MAX = 512 };
+enum { PIECES_MAX = 512, DIRECT_ALIGN_BYTES = 4096 };
 
 struct disk_file {
     int fd;
@@ -214,6 +215,45 @@ static bool posix_prefetch(struct disk *d, struct disk_file *f, uint64_t offset,
     return cached;
 }
 
+static int posix_read_device(struct disk *d, const char *path, uint64_t offset, void *data, size_t size,
+                             size_t *got) {
+    int fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
+    if (fd < 0)
+        return errno;
+    size_t skip = offset % DIRECT_ALIGN_BYTES, whole = roundup(skip + size, DIRECT_ALIGN_BYTES), have = 0;
+    char *memory = xmalloc(whole + DIRECT_ALIGN_BYTES);
+    char *blocks = memory + DIRECT_ALIGN_BYTES - (uintptr_t)memory % DIRECT_ALIGN_BYTES;
+    ssize_t n = 1;
+    while (n > 0 && have < skip + size) {
+        n = pread(fd, blocks + have, whole - have, (off_t)(offset - skip + have));
+        have += n > 0 ? (size_t)n : 0;
+    }
+    int error = n < 0 ? errno : 0;
+    *got = have > skip ? MIN(have - skip, size) : 0;
+    memcpy(data, blocks + skip, *got);
+    free(memory);
+    close(fd);
+    return error;
+}
+
+static uint64_t id_of(const struct stat *st) {
+    return (uint64_t)st->st_dev << 40 ^ st->st_ino;
+}
+
+static uint64_t posix_file_id(struct disk *d, struct disk_file *f) {
+    struct stat st;
+    return fstat(f->fd, &st) == 0 ? id_of(&st) : 0;
+}
+
+static int posix_stat(struct disk *d, const char *path, struct disk_stat *out) {
+    struct stat st;
+    if (stat(path, &st) != 0)
+        return errno;
+    uint64_t changed = (uint64_t)st.st_ctim.tv_sec << 30 | (uint64_t)st.st_ctim.tv_nsec;
+    *out = (struct disk_stat){.bytes = (uint64_t)st.st_size, .id = id_of(&st), .changed = changed};
+    return 0;
+}
+
 static int posix_sync(struct disk *d, struct disk_file *f) {
     WAITS_FOR_STORAGE;
     int64_t began = monotonic_us();
@@ -289,6 +329,9 @@ struct disk *disk_posix(void) {
                                .shrink = posix_shrink,
                                .punch_hole = posix_punch_hole,
                                .has_holes = posix_has_holes,
+                               .read_device = posix_read_device,
+                               .file_id = posix_file_id,
+                               .stat = posix_stat,
                                .prefetch = posix_prefetch};
     return &disk;
 }

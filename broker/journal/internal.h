@@ -66,6 +66,9 @@ struct journal {
     struct carry *carry; /* a large checkpoint that is being repeated */
     struct leaving *leaving;
     size_t leaving_count, leaving_capacity;
+    struct scrub *scrub; /* NULL: journal_scrub was never called */
+    bool folder_gone;
+    uint64_t files_renewed;
     struct journal_statistics statistics;
 };
 
@@ -95,6 +98,8 @@ enum err journal_put_checkpoint(struct journal *j, struct partition *p, const st
 
 /* staging.c: releases about so many bytes of interrupted snapshots */
 void staging_give_way(struct state *s, uint64_t bytes);
+
+void scrub_close(struct scrub *s);
 
 /* carry.c */
 bool carry_at_once(struct journal *j, struct partition *p); /* false: the checkpoint cannot be read */

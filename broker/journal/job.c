@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
+#include "journal/scrub_job.h"
 
 /* The writes of a turn and the turns themselves are ordered by segment, so each segment is synced
  * once, after the last write to it. */
@@ -60,6 +61,10 @@ bool job_run_turns(struct journal_job *list) {
 
 void job_run_chore(struct journal_job *job) {
     CHECK(job->kind != JOB_TURN);
+    if (job->kind == JOB_SCRUB) {
+        scrub_job_run(job);
+        return;
+    }
     if (job->kind == JOB_SEAL)
         store_seal(job->store, job->segment, &(struct iovec){job->data, job->size}, 1);
     else if (job->kind == JOB_RESERVE)
@@ -112,8 +117,8 @@ struct journal_job *journal_job_unlink(struct journal_job *job) {
 }
 
 void journal_job_forget(struct journal_job *job) {
-    if (job->kind == JOB_TURN)
-        return; /* the turn owns it */
+    if (job->kind == JOB_TURN || job->kind == JOB_SCRUB)
+        return; /* the turn or the scrub owns it */
     free(job->data);
     free(job);
 }

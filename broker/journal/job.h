@@ -13,7 +13,7 @@
 #include "journal/journal.h"
 #include "journal/store.h"
 
-enum job_kind { JOB_TURN, JOB_SEAL, JOB_RESERVE, JOB_REMOVE, JOB_FETCH, JOB_MEASURE };
+enum job_kind { JOB_TURN, JOB_SEAL, JOB_RESERVE, JOB_REMOVE, JOB_FETCH, JOB_MEASURE, JOB_SCRUB };
 
 struct job_write {
     uint32_t segment;

@@ -61,6 +61,7 @@ static void set_up(struct journal *j, const struct journal_options *o) {
 }
 
 static void journal_free(struct journal *j) {
+    scrub_close(j->scrub);
     while (j->in_flight) {
         struct turn *next = j->in_flight->next;
         turn_free(j->in_flight);
@@ -119,6 +120,10 @@ static void submit_turn(struct journal *j) {
     }
 }
 
+static bool may_submit(const struct journal *j) {
+    return j->in_flight_count < JOURNAL_TURNS_IN_FLIGHT_MAX && !j->folder_gone;
+}
+
 uint64_t journal_flush(struct journal *j) {
     /* everything is synced, but no FLUSH has recorded this yet */
     bool unrecorded = j->in_flight_count == 0 && position_before(j->writer.proven_written, j->writer.proven);
@@ -129,7 +134,7 @@ uint64_t journal_flush(struct journal *j) {
     if (turn_empty(j->writer.turn))
         return j->state.ticket - 1;
     uint64_t ticket = j->state.ticket;
-    if (j->in_flight_count < JOURNAL_TURNS_IN_FLIGHT_MAX)
+    if (may_submit(j))
         submit_turn(j);
     else
         j->flush_wanted = true;
@@ -150,7 +155,7 @@ void journal_completed(struct journal *j, uint64_t ticket) {
             j->writer.proven_written = t->end; /* there is nothing in it to prove */
         turn_free(t);
     }
-    if (j->flush_wanted && j->in_flight_count < JOURNAL_TURNS_IN_FLIGHT_MAX)
+    if (j->flush_wanted && may_submit(j))
         submit_turn(j);
 }
 

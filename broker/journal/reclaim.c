@@ -26,9 +26,10 @@ enum {
     RECLAIM_STEP_CHECKS = 4096,         /* records or partitions checked per step */
     RECLAIM_CALLS_PER_MEASUREMENT = 10, /* how often to measure the free space */
     RECLAIM_PREFETCH_CALLS = 100,       /* then the journal's thread reads: the cache may keep nothing */
+    RECLAIM_BAD_PREFETCH_CALLS = 10,    /* the same where a prefetch may never succeed */
     RECLAIM_REFUSALS_MAX = 8,           /* failed reads, after which a victim pauses */
     RECLAIM_PAUSE_CALLS = 10,           /* doubles with each setback */
-    RECLAIM_SETBACKS_MAX = 7,
+    RECLAIM_SETBACKS_MAX = 9,
     RECLAIM_LIVE_PERCENT = 25,          /* mostly dead: less than this is live */
     RECLAIM_CROWDED_PERCENT = 90, /* if the journal is too large: copy a segment if less than this is live */
     RECLAIM_COMPACT_PERCENT = 75, /* see journal_set_compacting */
@@ -411,7 +412,9 @@ bool reclaim_awaits_disk(struct journal *j, bool cached) {
     if (cached || !j->cold_since)
         j->cold_since = cached ? 0 : j->reclaims;
     j->victim_is_cold |= !cached;
-    if (cached || j->reclaims - j->cold_since < RECLAIM_PREFETCH_CALLS)
+    const struct segment *g = segment_find(&j->state, j->victim);
+    unsigned most = g && g->bad ? RECLAIM_BAD_PREFETCH_CALLS : RECLAIM_PREFETCH_CALLS;
+    if (cached || j->reclaims - j->cold_since < most)
         return !cached;
     if (j->fetched_at == j->reclaims)
         return false;
@@ -494,6 +497,10 @@ static bool remove_left(struct journal *j) {
             continue;
         }
         j->execute(j->executor, job_chore(&j->store, JOB_REMOVE, l.segment->number));
+        if (segment_needs_renewal(l.segment)) {
+            j->files_renewed++;
+            journal_say(j, LOG_INFO, l.segment->number, "repaired: other files now have all that is needed of this one");
+        }
         segment_free(l.segment);
         j->statistics.reclaimed++;
     }
@@ -579,12 +586,15 @@ bool journal_reclaim_is_urgent(const struct journal *j) {
 }
 
 enum journal_progress journal_reclaim(struct journal *j) {
+    if (j->folder_gone)
+        return JOURNAL_IDLE;
     /* other programs use the disk too: measure in every tenth call, and in every call while it is full */
     bool due = ++j->reclaims % RECLAIM_CALLS_PER_MEASUREMENT == 0 || journal_full(j);
     if (due)
         journal_measure(j);
 
-    if (segment_needs_renewal(segment_head(&j->state)) && !journal_full(j))
+    const struct segment *head = segment_head(&j->state);
+    if (head->nameless || (head->bad && !journal_full(j)))
         writer_rotate(&j->writer);
     sharing_expire(&j->sharing);
     bool worked = remove_left(j);

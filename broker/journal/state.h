@@ -97,6 +97,7 @@ struct segment {
     bool has_copies;             /* MOVED or STAGED records */
     bool bad;                    /* the file has damage, so reclaiming renews it whatever it holds */
     bool nameless;               /* the same while the folder lacks the file */
+    bool failed_look, scrubbed;  /* scrub.c: in the last look, and in this tour */
     bool awaits_holes;           /* its pause ends with its last hole */
     uint8_t setbacks;            /* attempts of reclaiming in a row that achieved nothing */
     uint64_t paused_until;       /* by journal.reclaims */

@@ -105,7 +105,7 @@ static bool close_idle(struct store *s) {
     struct store_file *oldest = NULL;
     for (size_t i = 0; i + 1 < s->count; i++) {
         struct store_file *f = s->files[i];
-        if (f->file && !f->users && !f->unsynced && (!oldest || f->used < oldest->used))
+        if (f->file && !f->users && !f->unsynced && !f->misplaced && (!oldest || f->used < oldest->used))
             oldest = f;
     }
     if (!oldest)
@@ -124,6 +124,14 @@ static bool lacks_space(int error) {
     return error == ENOSPC || error == EDQUOT;
 }
 
+bool store_lacks_name(int error) {
+    return error == ENOENT || error == ENOTDIR;
+}
+
+static uint64_t file_id(const struct store *s, struct disk_file *file) {
+    return file && s->disk->file_id ? s->disk->file_id(s->disk, file) : 0;
+}
+
 static int reopen(struct store *s, struct store_file *f) {
     char name[32], path[STORE_PATH_BYTES_MAX];
     uint64_t size;
@@ -134,6 +142,7 @@ static int reopen(struct store *s, struct store_file *f) {
         error = s->disk->open(s->disk, path, &f->file, &size);
     while (lacks_descriptors(error) && close_idle(s));
     s->open_count += !error;
+    f->id = error ? 0 : file_id(s, f->file);
     return error;
 }
 
@@ -162,7 +171,8 @@ static void file_release(struct store *s, struct store_file *f) {
 
 struct store_file *store_add(struct store *s, uint32_t number, struct disk_file *file, uint64_t bytes) {
     struct store_file *f = xmalloc(sizeof *f);
-    *f = (struct store_file){.number = number, .bytes = bytes, .file = file};
+    *f = (struct store_file){.number = number, .bytes = bytes, .file = file, .id = file_id(s, file)};
+    f->seal = s->running ? STORE_UNSEALED : STORE_SEAL_UNKNOWN;
     pthread_mutex_lock(&s->mutex);
     xgrow(&s->files, &s->capacity, s->count + 1, sizeof *s->files);
     size_t at = place(s, number);
@@ -173,6 +183,40 @@ struct store_file *store_add(struct store *s, uint32_t number, struct disk_file 
         close_idle(s);
     pthread_mutex_unlock(&s->mutex);
     return f;
+}
+
+static struct store_view view_of(const struct store_file *f) {
+    return (struct store_view){
+        .number = f->number, .seal = f->seal, .bytes = f->bytes, .changed = f->changed, .id = f->file ? f->id : 0};
+}
+
+struct store_view *store_views(struct store *s, size_t *count) {
+    pthread_mutex_lock(&s->mutex);
+    struct store_view *views = xcalloc(s->count + 1, sizeof *views);
+    for (size_t i = 0; i < s->count; i++)
+        views[i] = view_of(s->files[i]);
+    *count = s->count;
+    pthread_mutex_unlock(&s->mutex);
+    return views;
+}
+
+bool store_view(struct store *s, uint32_t number, struct store_view *out) {
+    pthread_mutex_lock(&s->mutex);
+    const struct store_file *f = find(s, number);
+    if (f)
+        *out = view_of(f);
+    pthread_mutex_unlock(&s->mutex);
+    return f != NULL;
+}
+
+void store_looked(struct store *s, const struct store_view *view, bool misplaced) {
+    pthread_mutex_lock(&s->mutex);
+    struct store_file *f = find(s, view->number);
+    if (f) {
+        f->changed = view->changed;
+        f->misplaced = misplaced;
+    }
+    pthread_mutex_unlock(&s->mutex);
 }
 
 /* ---- the spare ---- */
@@ -282,7 +326,9 @@ static int create_whole(struct store *s, const char *to, uint64_t bytes, struct 
         *out = s->spare;
         s->spare = NULL;
         atomic_store(&s->has_spare, false);
-        return give_name(s, path, to, out);
+        int error = give_name(s, path, to, out);
+        if (!store_lacks_name(error)) /* otherwise, somebody has deleted the spare */
+            return error;
     }
     if (s->spare) /* its space may be needed */
         store_remove_spare(s);
@@ -305,6 +351,8 @@ static bool may_retry(struct store *s, int error) {
         atomic_store(&s->full, true);
         s->refused = true;
         freed = store_remove_spare(s);
+    } else if (store_lacks_name(error) && s->running) {
+        freed = false; /* the folder may come back, and the open files may be the only copy */
     } else {
         s->refused = false;
         return false;
@@ -356,7 +404,7 @@ int store_begin(struct store *s, uint32_t number, uint32_t bytes) {
     if (!error) {
         do
             error = s->disk->sync_folder(s->disk, s->folder);
-        while (lacks_descriptors(error) && may_retry(s, error));
+        while ((lacks_descriptors(error) || store_lacks_name(error)) && may_retry(s, error));
     }
     if (file)
         store_add(s, number, file, bytes);
@@ -408,6 +456,7 @@ int store_seal(struct store *s, uint32_t number, const struct iovec *pieces, siz
     error = s->disk->write(s->disk, f->file, f->bytes, pieces, count);
     if (!error)
         error = s->disk->sync(s->disk, f->file);
+    f->seal = error ? STORE_UNSEALED : STORE_SEALED;
     file_release(s, f);
     /* a seal only makes the next start faster */
     return lacks_space(error) ? 0 : store_fail(s, error, "seal", name);
@@ -439,7 +488,8 @@ static int remove_file(struct store *s, uint32_t number, bool in_steps) {
     struct store_file *f = remove_from_table(s, number, &idle);
     if (!f)
         return 0;
-    if (in_steps && idle && !f->distrusted) {
+    bool is_reusable = idle && !f->distrusted && !f->misplaced;
+    if (in_steps && is_reusable) {
         uint64_t bytes = f->bytes;
         file_close(s, f);
         trash_add(s, number, bytes);
@@ -449,8 +499,8 @@ static int remove_file(struct store *s, uint32_t number, bool in_steps) {
             spare_from_trash(s, fitting_bytes(s));
         return 0;
     }
-    bool wanted = idle && f->file && f->bytes == fitting_bytes(s) && !has_reused_spare(s);
-    if (wanted && !f->distrusted && !store_has_holes(s, f->file) && s->disk->rename(s->disk, path, spare) == 0) {
+    bool wanted = is_reusable && f->file && f->bytes == fitting_bytes(s) && !has_reused_spare(s);
+    if (wanted && !store_has_holes(s, f->file) && s->disk->rename(s->disk, path, spare) == 0) {
         spare_close(s);
         spare_is(s, f->file, (uint32_t)f->bytes, true);
         free(f);

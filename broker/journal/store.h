@@ -40,6 +40,8 @@ static inline uint64_t store_reserve_of(uint64_t disk_bytes) {
     return part < STORE_RESERVE_BYTES_MAX ? part : STORE_RESERVE_BYTES_MAX;
 }
 
+enum store_seal { STORE_SEAL_UNKNOWN, STORE_UNSEALED, STORE_SEALED };
+
 struct store_file {
     uint32_t number;
     uint64_t bytes; /* position of its seal; the file has at least this size */
@@ -49,6 +51,16 @@ struct store_file {
     int users; /* under the mutex */
     bool gone; /* under the mutex */
     bool distrusted; /* under the mutex; see store_distrust */
+    bool misplaced;  /* under the mutex; its name may lead elsewhere, so it stays open and is not recycled */
+    uint64_t id, changed; /* under the mutex; see struct disk_stat */
+    _Atomic enum store_seal seal;
+};
+
+struct store_view { /* a copy for another thread */
+    uint32_t number;
+    enum store_seal seal;
+    uint64_t bytes, changed;
+    uint64_t id; /* 0: the file is closed */
 };
 
 struct store_range {
@@ -144,6 +156,11 @@ void store_measure(struct store *s);
 
 /* ERR_STALE: the segment does not exist (any more). ERR_IO. *got is smaller only at the end. */
 enum err store_read(struct store *s, uint32_t number, uint64_t offset, void *data, size_t size, size_t *got);
+/* For the scrub's thread. The caller frees the views. False: there is no such file. */
+struct store_view *store_views(struct store *s, size_t *count);
+bool store_view(struct store *s, uint32_t number, struct store_view *out);
+void store_looked(struct store *s, const struct store_view *view, bool misplaced);
+bool store_lacks_name(int error);
 /* A read has failed, so the file never becomes the spare. Any thread. */
 void store_distrust(struct store *s, uint32_t number);
 /* False: store_read would wait for the disk. See disk.prefetch. */

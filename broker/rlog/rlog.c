@@ -321,6 +321,10 @@ static void review_kept(struct rlogs *s) {
     }
 }
 
+static bool replace_unreadable_checkpoint(struct rlog *l) {
+    return l && journal_checkpoint_unreadable(l->logs->journal, l->id) && rlog_checkpoint_again(l);
+}
+
 static void needs_checkpoint(void *ctx, uint64_t id) {
     struct rlogs *s = ctx;
     struct rlog *l;
@@ -330,12 +334,16 @@ static void needs_checkpoint(void *ctx, uint64_t id) {
     if (l && rlog_busy(l))
         return;
     rlog_working_on(s, l ? l->owner : NULL); /* this encodes its whole state */
+    if (replace_unreadable_checkpoint(l))
+        return;
     if (l && !l->kept.prev && keep_log(l))
         return; /* most peers lag only for a moment, and then rlog_pump writes the checkpoint */
     if (l && draft_awaits_standby(l) && keep_log(l) && l->kept.asked++ < RLOG_STANDBY_PATIENCE)
         return;
-    if (!l || keep_log(l) || !rlog_checkpoint(l))
-        journal_carry(s->journal, id);
+    if (l && !keep_log(l) && rlog_checkpoint(l))
+        return;
+    journal_carry(s->journal, id);
+    replace_unreadable_checkpoint(l);
 }
 
 bool rlogs_reclaim(struct rlogs *s) {

@@ -8,6 +8,7 @@
 #include "base/counters.h"
 #include "base/log.h"
 #include "journal/patience.h"
+#include "journal/scrub.h"
 #include "model/queue_names.h"
 #include "shard/process.h"
 #include "wire/vhost_memory.h"
@@ -125,7 +126,7 @@ void disk_close(struct shard_process *p) {
 
 static void report_stall(struct shard_process *p) {
     char limit[32];
-    if (p->disk_stalled == p->shard.progress.stalled)
+    if (p->disk_stalled == p->shard.progress.stalled || journal_folder_gone(p->shard.journal))
         return;
     p->disk_stalled = !p->disk_stalled;
     duration_format(PROGRESS_TIMEOUTS * p->config->timeout, limit);

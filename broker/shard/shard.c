@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "config/memory.h"
+#include "journal/scrub.h"
 #include "shard/process.h"
 #include "supervisor/node.h"
 #include "supervisor/footprint.h"
@@ -179,6 +180,7 @@ static void on_tick(struct loop_timer *timer) {
     usec_t now = loop_now(p->loop);
     turn_doing(p->loop, "periodic checks", NULL);
     leases_tick(s);
+    journal_scrub(s->journal, (struct scrub_pace){p->config->scrub_rate, p->config->scrub_rest}, now);
     progress_check(s);
     budget_relieve(s);
     shard_send_loads(s);

@@ -165,6 +165,32 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} completes no writes or no reads"
           action: "Check the disk, or drain the node."
+      - alert: MailroomDataFolderGone
+        expr: max by (job, instance) (mailroom_data_folder_gone) == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The data folder of {{ $labels.instance }} is gone or emptied"
+          action: "Put the folder back. Otherwise, make a backup before the node stops: its open files may be the only copy."
+      - alert: MailroomDamageFound
+        expr: max by (job, instance) (increase(mailroom_damaged_files_found_total[1h]) + increase(mailroom_damaged_entries_found_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found damaged or deleted data"
+          action: "The node repairs it from good copies. See the event damage, and check the disk."
+      - alert: MailroomDamageRemains
+        expr: max by (job, instance) (mailroom_damaged_files + mailroom_damaged_entries) > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot repair damaged data"
+          action: "Start the nodes that have other replicas, and check that the disk has room. See the event damage."
+      - alert: MailroomScrubOverdue
+        expr: max by (job, instance) (mailroom_scrub_age_seconds) > 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not checked all its stored data for 14 days"
+          action: "Raise scrub.rate, or shorten scrub.rest."
       - alert: MailroomMemoryFull
         expr: mailroom_memory_full == 1 unless on (job, instance) instance:mailroom_site_standby:or_old
         for: 30s

@@ -520,3 +520,48 @@ tests:
               summary: "The metrics leave out mailboxes that the user of Prometheus may not see, so these raise no alerts"
               action: "Scrape as a new user from 'mailroom user create NAME --observe'."
       - {eval_time: 8m, alertname: MailroomScrapeLacksRights, exp_alerts: []}
+  - name: damage lasts on n1, and n2 has repaired its own long ago
+    interval: 1m
+    input_series:
+      - {series: 'mailroom_data_folder_gone{instance="n1"}', values: '1x30'}
+      - {series: 'mailroom_data_folder_gone{instance="n2"}', values: '0x30'}
+      - {series: 'mailroom_damaged_files_found_total{instance="n1"}', values: '0x5 1x25'}
+      - {series: 'mailroom_damaged_files_found_total{instance="n2"}', values: '3x30'}
+      - {series: 'mailroom_damaged_entries_found_total{instance="n1"}', values: '0x30'}
+      - {series: 'mailroom_damaged_entries_found_total{instance="n2"}', values: '3x30'}
+      - {series: 'mailroom_damaged_files{instance="n1"}', values: '0x5 1x25'}
+      - {series: 'mailroom_damaged_files{instance="n2"}', values: '0x30'}
+      - {series: 'mailroom_damaged_entries{instance="n1"}', values: '0x30'}
+      - {series: 'mailroom_damaged_entries{instance="n2"}', values: '1x5 0x25'}
+      - {series: 'mailroom_scrub_age_seconds{instance="n1"}', values: '1209000+60x30'}
+      - {series: 'mailroom_scrub_age_seconds{instance="n2"}', values: '86400+60x30'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: MailroomDamageRemains, exp_alerts: []}
+      - eval_time: 25m
+        alertname: MailroomDataFolderGone
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1}
+            exp_annotations:
+              summary: "The data folder of n1 is gone or emptied"
+              action: "Put the folder back. Otherwise, make a backup before the node stops: its open files may be the only copy."
+      - eval_time: 25m
+        alertname: MailroomDamageFound
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations:
+              summary: "n1 has found damaged or deleted data"
+              action: "The node repairs it from good copies. See the event damage, and check the disk."
+      - eval_time: 25m
+        alertname: MailroomDamageRemains
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1}
+            exp_annotations:
+              summary: "n1 cannot repair damaged data"
+              action: "Start the nodes that have other replicas, and check that the disk has room. See the event damage."
+      - eval_time: 25m
+        alertname: MailroomScrubOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations:
+              summary: "n1 has not checked all its stored data for 14 days"
+              action: "Raise scrub.rate, or shorten scrub.rest."

@@ -76,6 +76,15 @@
     X(copies_waiting, GAUGE, "shard", "replicas that wait for disk space or memory")                         \
     X(copy_lacks_bytes, GAUGE, "shard", "disk space that the node lacks for its waiting replicas")           \
     X(disk_stalled, GAUGE, "shard", "1 while a write has waited for the disk for two failure timeouts")      \
+    X(data_folder_gone, GAUGE, "shard controller", "1 while the data folder is gone or emptied")             \
+    X(scrub_age_seconds, GAUGE, "shard controller", "time since the last whole scrub, or the start")         \
+    X(scrub_read_bytes, COUNTER, "shard controller", "bytes that the scrub has read")                        \
+    X(damaged_files, GAUGE, "shard controller", "damaged or deleted files that await their repair")          \
+    X(damaged_files_found, COUNTER, "shard controller", "files that were found damaged or deleted")          \
+    X(damaged_files_repaired, COUNTER, "shard controller", "damaged files that were written again")          \
+    X(damaged_entries, GAUGE, "shard controller", "unreadable log entries that await a good copy")           \
+    X(damaged_entries_found, COUNTER, "shard controller", "log entries that could not be read")              \
+    X(damaged_entries_repaired, COUNTER, "shard controller", "log entries that are readable again")          \
     X(memory_full, GAUGE, "shard", "1 while publishes are refused because of limits.memory")                 \
     X(memory_counted_bytes, GAUGE, "", "memory that the process has in its accounts")                        \
     X(memory_overshoot_bytes, GAUGE, "amqp admin", "memory that connections may hold beyond limits.memory")  \

@@ -64,6 +64,7 @@ const reasons = {
     'mailbox-full': 'Full, refuses messages',
     'disk-full': 'Disk nearly full',
     'disk-stalled': 'Disk has stalled',
+    'folder-gone': 'Data folder is gone',
     'vhost-full': 'Virtual host at its limit',
     'memory-full': 'Memory limit reached',
     'waiting-full': 'Too much dead or scheduled',

@@ -31,7 +31,7 @@ static bool waits_for_room(struct controller *c, const struct metadata_node *n) 
 
 static bool node_counts(struct controller *c, const struct metadata_node *n) {
     const struct peer *p = controllers_member(c, n->info.controller);
-    if (waits_for_room(c, n))
+    if (waits_for_room(c, n) || usage_folder_gone(control_usage(c->control), &n->info))
         return false;
     if (n->info.controller == c->self)
         return c->readiness.counts;
@@ -78,6 +78,8 @@ static const char *cause(struct controller *c, const struct need *needs, const s
             continue;
         bool up = detector_node(c->detector, n->id) == DETECTOR_UP;
         const char *lag = waits_for_room(c, n) ? "waits for disk space" : "has not caught up";
+        if (usage_folder_gone(control_usage(c->control), &n->info))
+            lag = "has lost its data folder";
         snprintf(text, TEXT_BYTES, "node %s %s", n->info.name, up ? lag : "is down");
         return text;
     }

@@ -20,6 +20,7 @@
 #include "base/xalloc.h"
 #include "cluster/waits.h"
 #include "controller/core/core.h"
+#include "journal/scrub.h"
 
 enum {
     VISIT_US = 100,      /* pause per visited partition, so that checks take about 1 % of a core */
@@ -76,6 +77,8 @@ static bool is_removed(const struct controller *c, const struct metadata_node *o
 
 static bool waits_for_metadata(struct controller *c, const struct metadata_node *own) {
     char forming[ERR_DETAIL_BYTES];
+    if (journal_folder_gone(c->logs.journal))
+        return waits(c, "the data folder of this node is gone or emptied");
     if (fence_superseded(c))
         return waits(c, "%s", controller_superseded_text(c));
     if (c->fence.record.stage == FENCE_PROMISED) {

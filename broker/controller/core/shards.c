@@ -374,6 +374,7 @@ static void note_room(struct usage *usage, member_t member, const Mr__ShardLoad 
         waits[i] = (struct copy_wait){m->waits[i]->partition, m->waits[i]->lacks_bytes};
     usage_set_waits(usage, member, waits, m->n_waits);
     usage_shard(usage, member)->disk_full = m->disk_full;
+    usage_shard(usage, member)->folder_gone = m->folder_gone;
 }
 
 void on_shard_load(struct controller_link *l, const void *message, struct body *body) {

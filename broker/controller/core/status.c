@@ -205,7 +205,8 @@ static void count_partitions(struct controller *c, Mr__ClusterStatus *out, Mr__N
         for (uint32_t i = 0; i < p->record.current.count; i++) {
             const struct metadata_node *n =
                 metadata_node_of(c->metadata, p->record.current.members[i], &shard);
-            alive += detector_usable(detector_member(c->detector, p->record.current.members[i]));
+            bool is_gone = usage_of_shard(control_usage(c->control), p->record.current.members[i])->folder_gone;
+            alive += !is_gone && detector_usable(detector_member(c->detector, p->record.current.members[i]));
             for (size_t k = 0; n && k < out->n_nodes; k++)
                 nodes[k]->replicas += strcmp(nodes[k]->name, n->info.name) == 0;
         }

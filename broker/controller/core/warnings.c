@@ -17,6 +17,7 @@ enum { STREAMS_NAMED_MAX = 10 };
     "node %s was removed from the cluster: stop it. It can join again with an empty data folder"
 #define TEXT_FOREIGN                                                                                         \
     "the data folder of node %.64s belongs to another cluster than that of node %s, with the same name"
+#define TEXT_GONE "the data folder of node %s is gone or emptied: the node confirms nothing, and counts as no copy"
 #define TEXT_STALLED "the disk of node %s has stalled: it completes no writes or no reads"
 #define TEXT_CLOCK                                                                                           \
     "the clock of node %s is %.1f s %s that of node %s: shown times and times of delivery may be off by as " \
@@ -140,7 +141,9 @@ static bool is_stalled(struct controller *c, const struct node_info *n) {
 
 static void add_disk(struct controller *c, Mr__ClusterStatus *status, const struct node_info *n) {
     struct disk_usage disk = usage_node_disk(control_usage(c->control), n);
-    if (is_stalled(c, n))
+    if (usage_folder_gone(control_usage(c->control), n))
+        warn(c, status, "folder-gone", n->name, TEXT_GONE, n->name);
+    else if (is_stalled(c, n))
         warn(c, status, "disk-stalled", n->name, TEXT_STALLED, n->name);
     struct node_waits waits = waits_of_node(control_usage(c->control), c->metadata, n, NULL, NULL);
     char text[WAITS_TEXT_BYTES];
@@ -291,7 +294,10 @@ static void report_stalls(struct controller *c, const struct metadata_node *own)
     PEERS_EACH(c, p) {
         const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
         bool stalled = n && first == own && is_stalled(c, &n->info);
-        if (stalled && !p->stall_reported)
+        bool is_new = stalled && !p->stall_reported;
+        if (is_new && usage_folder_gone(control_usage(c->control), &n->info))
+            controller_event(c, LOG_ERROR, EVENT_DAMAGE, p->name, TEXT_GONE, p->name);
+        else if (is_new)
             controller_event(c, LOG_ERROR, EVENT_DISK_STALLED, p->name, TEXT_STALLED, p->name);
         p->stall_reported = stalled;
     }

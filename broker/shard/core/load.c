@@ -6,6 +6,7 @@
 #include <utlist.h>
 
 #include "base/xalloc.h"
+#include "journal/scrub.h"
 #include "shard/core/core.h"
 #include "shard/core/intake.h"
 
@@ -125,7 +126,8 @@ static void report_work(struct shard *s, usec_t now) {
     struct shard_work *all = &s->work;
     struct journal_statistics journal;
     usec_t period = all->reported_at ? now - all->reported_at : USAGE_REPORT_US;
-    bool full = journal_full(s->journal), has_flipped = full != all->disk_full;
+    bool full = journal_full(s->journal), is_gone = journal_folder_gone(s->journal);
+    bool has_flipped = full != all->disk_full || is_gone != all->folder_gone;
     if (period < (has_flipped ? SHARD_CONFIRM_US : USAGE_REPORT_US))
         return;
     all->reported_at = now;
@@ -133,7 +135,8 @@ static void report_work(struct shard *s, usec_t now) {
     bool space_differs = space < all->space - all->space / 64 || space > all->space + all->space / 64;
     bool lacks_room = full || may_have_waits(s);
     all->disk_full = full;
-    all->quiet = all->busy_count || space_differs || lacks_room ? 0 : all->quiet + 1;
+    all->folder_gone = is_gone;
+    all->quiet = all->busy_count || space_differs || lacks_room || is_gone ? 0 : all->quiet + 1;
     if (all->quiet > IDLE_REPORTS && all->quiet % IDLE_REPORTS)
         return;
     all->space = space;
@@ -143,6 +146,7 @@ static void report_work(struct shard *s, usec_t now) {
             .reserved_disk_bytes = journal_reserve(s->journal),
             .journal_bytes = journal.total_bytes + journal_shared(s->journal));
     m->disk_full = full;
+    m->folder_gone = is_gone;
     Mr__CopyWait *waits = add_waits(s, m);
     bool tight = space / 4 < m->reserved_disk_bytes + m->journal_bytes;
     size_t room = 1 + all->busy_count + (tight ? all->large_count : 0);

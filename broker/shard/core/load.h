@@ -23,7 +23,7 @@ struct shard_work {
     usec_t reported_at;
     uint64_t quiet;                /* periods in a row without news */
     uint64_t space;                /* on the disk, as reported */
-    bool disk_full;                /* as reported */
+    bool disk_full, folder_gone;   /* as reported */
     uint64_t waiting, lacks_bytes; /* as reported: copies that wait for room, and the most that one lacks */
     /* Partitions of deleted mailboxes, ascending (from_controllers.c). */
     struct id_range {

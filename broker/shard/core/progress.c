@@ -7,6 +7,7 @@
 #include "base/level.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
+#include "journal/scrub.h"
 #include "shard/core/core.h"
 #include "testing/mutation.h"
 
@@ -29,7 +30,7 @@ static void check_disk(struct shard *s) {
         g->unrefused_at = g->awake;
     bool refuses = s->logs.refused_reads > g->refused_reads && is_overdue(s, g->unrefused_at);
     g->refused_reads = s->logs.refused_reads;
-    if (refuses || is_overdue(s, g->ticket_at) || is_overdue(s, g->read_at)) {
+    if (refuses || journal_folder_gone(s->journal) || is_overdue(s, g->ticket_at) || is_overdue(s, g->read_at)) {
         g->stalled = true;
         g->overdue_at = g->awake;
     } else if (is_overdue(s, g->overdue_at + PROGRESS_REPORT_US)) {

@@ -6,18 +6,33 @@
 
 #include "journal/format.h"
 #include "journal/holes.h"
+#include "journal/scrub.h"
 #include "journal/store.h"
 #include "rig.h"
 #include "tests/world/story.h"
 
 #define STORY(suite, name, open) STORY_IN(struct rig, r, rig_end, suite, name, open)
 
-enum { BATCHES = 20, BYTES = 900, SEGMENT_BYTES = 4096, LONG_TICKS = 3000 };
+enum {
+    BATCHES = 20,
+    BYTES = 900,
+    SEGMENT_BYTES = 4096,
+    TICK_US = 100000,
+    TEN_SECONDS = 100,
+    LONG_TICKS = 3000
+};
 
 static const char bad_sector[] = "BAD SECTOR"; /* a read that meets this text fails */
 static struct disk healthy;
 static bool outage;
 static int reads, refusals;
+static int open_error;
+static struct scrub_pace pace;
+static usec_t now;
+
+static int faulty_open(struct disk *d, const char *path, struct disk_file **out, uint64_t *bytes) {
+    return open_error ? open_error : healthy.open(d, path, out, bytes);
+}
 
 static int faulty_read(struct disk *d, struct disk_file *f, uint64_t offset, void *data, size_t size,
                        size_t *got) {
@@ -36,6 +51,8 @@ static void carry(void *journal, uint64_t partition) {
 
 static void ticks(struct rig *r, int count) {
     while (count--) {
+        now += TICK_US;
+        journal_scrub(r->journal, pace, now);
         if (journal_reclaim(r->journal) == JOURNAL_WAITS)
             journal_needs_checkpoint(r->journal, carry, r->journal);
         rig_sync(r);
@@ -67,6 +84,7 @@ static struct rig *empty(void) {
     struct rig *r = rig_start();
     healthy = *mem_disk_disk(r->disk);
     mem_disk_disk(r->disk)->read = faulty_read;
+    mem_disk_disk(r->disk)->open = faulty_open;
     return r;
 }
 
@@ -240,4 +258,178 @@ STORY(reclaiming, a_repair_that_ends_in_an_outage_is_recorded_later, two_live())
     outage = false;
     ticks(r, 100);
     expect_whole_after_restart(r, 1);
+}
+
+/* ---- tours ---- */
+
+static struct scrub_statistics scrubbed(struct rig *r) {
+    return journal_scrub_statistics(r->journal);
+}
+
+static void begin_tours(void) {
+    pace = (struct scrub_pace){.rate = MIB, .rest = USEC_S};
+}
+
+static void expect_all_batches(struct rig *r) {
+    rig_reopen(r);
+    cr_assert_not(r->recovered.damaged);
+    for (uint64_t i = 1; i <= BATCHES; i++)
+        cr_assert(rig_has(r, 1, 1, i, BYTES));
+}
+
+static void expect_no_trace(struct rig *r) {
+    cr_assert_eq(scrubbed(r).files_found, 0);
+    cr_assert_eq(statistics(r).holes_found + statistics(r).moved_bytes, 0);
+    expect_all_batches(r);
+}
+
+STORY(tours, find_a_wrong_body_unless_they_are_off, all_live()) {
+    struct journal_location at = place(r, 4);
+    file_of(r, at.segment)[at.offset + 100] ^= 1;
+    ticks(r, LONG_TICKS);
+    cr_assert_eq(scrubbed(r).read_bytes + statistics(r).holes_found, 0);
+    begin_tours();
+    expect_hole(r, at);
+    expect_all_batches(r);
+}
+
+STORY(tours, find_a_bad_sector_in_the_head_and_then_leave_it_alone, all_live()) {
+    struct journal_location at = place(r, BATCHES);
+    memcpy(file_of(r, at.segment) + at.offset + 100, bad_sector, sizeof bad_sector);
+    begin_tours();
+    expect_hole(r, at);
+    cr_assert_leq(refusals, 4);
+}
+
+Test(tours, renew_a_file_with_damage_outside_its_entries) {
+    const size_t places[] = {20, SEGMENT_HEADER_BYTES + 9, SEGMENT_BYTES, SEGMENT_BYTES + 30};
+    begin_tours();
+    for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
+        struct rig *r = all_live();
+        uint32_t segment = place(r, 12).segment;
+        file_of(r, segment)[places[i]] ^= 1;
+        ticks(r, TEN_SECONDS);
+        cr_assert_null(file_of(r, segment), "byte %zu", places[i]);
+        cr_assert(scrubbed(r).files_found == 1 && scrubbed(r).files_renewed == 1);
+        expect_all_batches(r);
+        rig_end(r);
+    }
+}
+
+STORY(tours, find_damage_in_every_file_at_once, all_live()) {
+    for (uint64_t i = 1; i <= BATCHES; i++)
+        file_of(r, place(r, i).segment)[place(r, i).offset + 100] ^= 1;
+    begin_tours();
+    ticks(r, LONG_TICKS);
+    cr_assert_eq(statistics(r).holes_found, BATCHES);
+}
+
+STORY(tours, keep_their_rate_within_large_entries_and_then_rest, empty()) {
+    for (uint64_t i = 1; i <= 10; i++)
+        rig_entry(r, 1, 1, i, MIB + i);
+    pace = (struct scrub_pace){.rate = 512 * KIB, .rest = 3600 * USEC_S};
+    ticks(r, SCRUB_FIRST_TOUR_US / TICK_US + TEN_SECONDS);
+    cr_assert(scrubbed(r).read_bytes > 4 * MIB && scrubbed(r).read_bytes < 6 * MIB);
+    ticks(r, 2 * TEN_SECONDS);
+    cr_assert(scrubbed(r).tours == 1 && scrubbed(r).files_found == 0);
+    reads = 0;
+    ticks(r, LONG_TICKS);
+    cr_assert_eq(reads, 0);
+    now += pace.rest;
+    ticks(r, 3 * TEN_SECONDS);
+    cr_assert_eq(scrubbed(r).tours, 2);
+}
+
+STORY(tours, reach_every_file_although_restarts_cut_them_short, all_live()) {
+    rig_reopen(r); /* proves the entries */
+    struct journal_location at = place(r, 12);
+    file_of(r, at.segment)[at.offset + 100] ^= 1;
+    pace = (struct scrub_pace){.rate = 1}; /* each start has time for one or two files */
+    for (int start = 0; start < 100 && !scrubbed(r).files_found; start++) {
+        r->options.random = rng_next(&(struct rng){.state = (uint64_t)start});
+        rig_reclaim(r, NULL, NULL);
+        rig_reopen(r);
+        for (int i = 0; i < 8; i++, now += SEGMENT_BYTES * USEC_S)
+            ticks(r, 1);
+    }
+    cr_assert_eq(scrubbed(r).files_found, 1);
+}
+
+STORY(tours, wait_for_the_end_of_an_outage, all_live()) {
+    begin_tours();
+    outage = true;
+    ticks(r, LONG_TICKS);
+    cr_assert(refusals > 0 && scrubbed(r).tours == 0);
+    outage = false;
+    ticks(r, TEN_SECONDS);
+    cr_assert_gt(scrubbed(r).tours, 0);
+    expect_no_trace(r);
+}
+
+STORY(tours, find_nothing_beside_reclaiming_restarts_and_a_full_disk, all_live()) {
+    begin_tours();
+    for (int round = 1; round <= 60; round++) {
+        move_on(r);
+        ticks(r, round % 20);
+        cr_assert_eq(scrubbed(r).files_found, 0);
+        if (round % 20 == 0)
+            rig_reopen(r);
+    }
+    ticks(r, TEN_SECONDS);
+    mem_disk_limit(r->disk, mem_disk_used(r->disk));
+    ticks(r, LONG_TICKS);
+    cr_assert(journal_full(r->journal) && scrubbed(r).tours > 1 && scrubbed(r).files_found == 0);
+}
+
+/* ---- looks ---- */
+
+STORY(looks, deleted_files_are_written_again_from_their_descriptors, all_live()) {
+    for (uint32_t segment = 1; segment <= place(r, BATCHES).segment; segment++)
+        mem_disk_delete(r->disk, name_of(segment));
+    mem_disk_delete(r->disk, "spare");
+    ticks(r, TEN_SECONDS);
+    expect_all_batches(r);
+}
+
+STORY(looks, a_deleted_file_that_is_closed_leaves_holes, all_live()) {
+    for (uint64_t partition = 2; statistics(r).segments < (uint64_t)2 * STORE_OPEN_FILES_MAX; partition++)
+        fill(r, partition);
+    mem_disk_delete(r->disk, name_of(place(r, 1).segment));
+    ticks(r, TEN_SECONDS);
+    cr_assert(journal_is_hole(r->journal, 1, 1) && journal_is_hole(r->journal, 1, 2));
+    cr_assert_not(journal_is_hole(r->journal, 1, 12));
+}
+
+STORY(looks, a_cut_file_leaves_holes, all_live()) {
+    mem_disk_truncate(r->disk, name_of(place(r, 2).segment), place(r, 2).offset);
+    ticks(r, TEN_SECONDS);
+    cr_assert(rig_has(r, 1, 1, 1, BYTES) && journal_is_hole(r->journal, 1, 2));
+}
+
+STORY(looks, that_fail_prove_nothing, all_live()) {
+    const int errors[] = {EIO, EMFILE, EACCES};
+    begin_tours();
+    for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
+        open_error = errors[i];
+        ticks(r, LONG_TICKS);
+        cr_assert_not(journal_folder_gone(r->journal));
+    }
+    open_error = 0;
+    expect_no_trace(r);
+}
+
+STORY(looks, nothing_is_synced_while_the_folder_is_gone, all_live()) {
+    begin_tours();
+    open_error = ENOENT;
+    ticks(r, TEN_SECONDS);
+    cr_assert(journal_folder_gone(r->journal));
+    rig_entry(r, 2, 1, 1, BYTES);
+    uint64_t ticket = journal_flush(r->journal);
+    ticks(r, LONG_TICKS);
+    cr_assert_lt(journal_synced(r->journal), ticket);
+    cr_assert(rig_has(r, 1, 1, 1, BYTES));
+    open_error = 0;
+    ticks(r, TEN_SECONDS);
+    cr_assert_geq(journal_synced(r->journal), ticket);
+    expect_no_trace(r);
 }

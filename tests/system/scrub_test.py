@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Damage and deleted files are found while nobody reads the messages."""
+import shutil
+
+import harness
+import faulty_storage
+from harness import until
+
+TEXTS = [f'message {number:03d} ' + 'x' * 20000 for number in range(40)]
+TOURS, NO_TOURS = {'rate': '64MiB', 'rest': '1s'}, {'rate': 0}
+
+
+class Scrub(harness.Case):
+    def filled(self, count, scrub):
+        cluster = self.start(count, {'limits': {'segment': '256KiB'}, 'scrub': scrub}, start=False)
+        self.storage = faulty_storage.Storage(cluster['n1'])
+        cluster.start()
+        cluster.cli('mailbox create q')
+        for text in TEXTS:
+            cluster.cli('publish q', text)
+        return cluster
+
+    def expect_all(self, cluster):
+        self.assertEqual(harness.bodies(cluster.consume('q', len(TEXTS))), TEXTS)
+
+    def await_repair(self, node, files):
+        until(lambda: node.metric('mailroom_damaged_files_repaired_total') >= files, f'the repair of {node}')
+        until(lambda: node.metric('mailroom_damaged_files') + node.metric('mailroom_damaged_entries') == 0)
+
+    def await_gone(self, node):
+        until(lambda: node.metric('mailroom_data_folder_gone') == 2, f'both journals of {node} to notice')
+        status, text = node.http('/readyz')
+        self.assertEqual(status, 503)
+        self.assertIn('data folder is gone', text)
+
+    def test_each_node_repairs_other_damage(self):
+        cluster = self.filled(3, TOURS)
+        (path, _), *_ = faulty_storage.places(cluster['n2'], b'message 020')
+        self.storage.bad_sector(b'message 005')
+        faulty_storage.flip(cluster['n2'], b'message 020')
+        faulty_storage.flip(cluster['n3'], b'message 039')
+        for node in cluster.nodes:
+            self.await_repair(node, 1)
+            self.assertGreater(node.metric('mailroom_damaged_entries_repaired_total'), 0)
+        self.assertIn(f'{path}: the file has wrong bytes', cluster['n2'].log())
+        cluster.restart()
+        self.expect_all(cluster)
+
+    def test_single_node_repairs_its_metadata_from_memory(self):
+        cluster = self.filled(1, TOURS)
+        cluster.cli('mailbox create remarkable')
+        for round_ in (1, 2):  # the name is in an entry at first, and then in a checkpoint
+            until(lambda: len(list(cluster['n1'].data.glob('controller/*.seg'))) == 1, 'a single file')
+            faulty_storage.flip(cluster['n1'], b'remarkable', 'controller/*.seg')
+            self.await_repair(cluster['n1'], round_)
+        cluster.restart()
+        cluster.cli('mailbox show remarkable')
+
+    def test_deleted_and_replaced_files_are_written_again(self):
+        cluster = self.filled(1, NO_TOURS)
+        node = cluster['n1']
+        files = sorted(node.data.glob('*/*.seg'))
+        outdated = files[-1].read_bytes()
+        for path in files + list(node.data.glob('*/spare')):
+            path.unlink()
+        files[-1].write_bytes(outdated)
+        self.await_repair(node, len(files))
+        self.assertEqual(node.metric('mailroom_scrub_read_bytes_total'), 0)
+        cluster.restart()
+        self.expect_all(cluster)
+
+    def test_emptied_node_confirms_nothing_and_a_backup_saves_it(self):
+        cluster = self.filled(1, NO_TOURS)
+        cluster.restart()
+        cluster.cli('mailbox peek q')
+        shutil.rmtree(cluster['n1'].data)
+        cluster['n1'].data.mkdir()
+        self.await_gone(cluster['n1'])
+        self.assertNotEqual(cluster.cli('--timeout 2s publish q late', check=False).returncode, 0)
+        cluster.cli('backup', cluster.folder / 'backup')
+        other = self.start(1)
+        other.cli('restore', cluster.folder / 'backup')
+        self.expect_all(other)
+
+    def test_folders_go_and_come_back(self):
+        cluster = self.filled(3, TOURS)
+        first = cluster.controller()
+        others = [node for node in cluster.nodes if node is not first]
+        first.data.rename(first.folder / 'away')
+        self.await_gone(first)
+        until(lambda: f'node {first} has lost its data folder' in others[0].cli('cluster status').stdout, 'the status')
+        status = others[0].json('cluster status')
+        self.assertEqual(status['partitions']['under_replicated'], 1)
+        self.assertIn('folder-gone', [warning['kind'] for warning in status['warnings']])
+        self.assertFalse(any(node['may_go'] for node in status['nodes'] if node['name'] != first.name))
+        others[0].cli('mailbox create meanwhile')
+        others[0].cli('publish q meanwhile')
+
+        for node in others:
+            node.data.rename(node.folder / 'away')
+        publisher = cluster.background('bench publish q --size 20000 --count 40 --window 1')  # needs new files
+        for node in others:
+            self.await_gone(node)
+        for node in cluster.nodes:
+            (node.folder / 'away').rename(node.data)
+        self.assertEqual(publisher.wait(harness.PATIENCE), 0)
+        for node in cluster.nodes:
+            until(lambda: node.http('/readyz')[0] == 200, f'{node} to be ready')
+            self.assertEqual(node.metric('mailroom_damaged_files_found_total'), 0)
+        cluster.restart()
+        self.expect_all(cluster)
+
+
+if __name__ == '__main__':
+    harness.main()
