@@ -27,6 +27,7 @@ struct journal {
     void (*execute)(void *executor, struct journal_job *job);
     void *executor;
     struct commit_thread *thread; /* NULL: the owner has its own executor */
+    void (*wait_for_reads)(void *ctx);
     uint64_t space_target;
     uint64_t random;
     uint64_t made_since; /* partitions with this id or a higher one are new; UINT64_MAX: unknown */

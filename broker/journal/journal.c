@@ -43,6 +43,7 @@ static void set_up(struct journal *j, const struct journal_options *o) {
     j->store.reserve_bytes = o->reserve_bytes;
     j->space_target = o->space_target;
     j->random = o->random;
+    j->wait_for_reads = o->wait_for_reads;
     j->execute = o->execute;
     j->executor = o->executor;
     j->hooks = (struct job_hooks){.completed = o->completed, .written = o->written, .ctx = o->ctx};

@@ -188,6 +188,10 @@ bool journal_describe(const struct journal *j, uint64_t partition, uint64_t inde
 enum err journal_read(struct journal *j, const struct journal_location *location, struct body **out);
 /* Read the owner's bytes of the latest checkpoint. ERR_NOT_FOUND, ERR_DAMAGED, ERR_IO. */
 enum err journal_read_checkpoint(struct journal *j, uint64_t partition, struct body **out);
+/* For an owner that starts, and would take a failed read for damage. If the disk refuses a checkpoint that
+ * journal_open has just read, the process ends. For an entry, this waits as journal_open does (patience.h). */
+enum err journal_load_checkpoint(struct journal *j, uint64_t partition, struct body **out);
+enum err journal_load(struct journal *j, const struct journal_location *location, struct body **out);
 
 /* ---- writing: adds to the current turn ---- */
 

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "journal/patience.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "journal/store.h"
+#include "journal/internal.h"
 
 struct probe {
     struct disk *disk;
@@ -47,4 +48,42 @@ enum err patience_read(const struct journal_options *options, patient_attempt at
         bad_rounds = is_same && device_answers(options) ? bad_rounds + 1 : 0;
     }
     return ERR_OK;
+}
+
+/* ---- the owner's first reads ---- */
+
+static enum err fail_if_away(struct journal *j, enum err err, uint32_t segment) {
+    char name[32];
+    store_name(segment, name);
+    store_fail(&j->store, err == ERR_IO ? EIO : 0, "read", name);
+    return err;
+}
+
+enum err journal_load_checkpoint(struct journal *j, uint64_t partition, struct body **out) {
+    const struct partition *p = partition_find(&j->state, partition);
+    return fail_if_away(j, journal_read_checkpoint(j, partition, out), p ? p->checkpoint.segment : 0);
+}
+
+struct load {
+    struct journal *journal;
+    const struct journal_location *location;
+    struct body **out;
+    enum err err;
+};
+
+/* A patient_attempt. */
+static uint64_t load_entry(void *ctx) {
+    struct load *l = ctx;
+    l->err = journal_read(l->journal, l->location, l->out);
+    return l->err == ERR_IO;
+}
+
+enum err journal_load(struct journal *j, const struct journal_location *location, struct body **out) {
+    struct load load = {.journal = j, .location = location, .out = out};
+    struct journal_options options = {.disk = j->store.disk,
+                                      .folder = j->store.folder,
+                                      .wait_for_reads = j->wait_for_reads,
+                                      .ctx = j->hooks.ctx};
+    enum err err = patience_read(&options, load_entry, &load);
+    return err == ERR_OK ? load.err : fail_if_away(j, err, location->segment);
 }

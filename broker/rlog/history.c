@@ -115,7 +115,7 @@ static void store(struct rlogs *s, usec_t now) {
 static bool load(struct rlogs *s, usec_t now, struct clean_stop *stop) {
     struct disk_history *h = &s->history;
     struct body *body;
-    if (journal_read_checkpoint(s->journal, HISTORY_ID, &body) != ERR_OK)
+    if (journal_load_checkpoint(s->journal, HISTORY_ID, &body) != ERR_OK)
         return false;
     struct decoder d = decoder_of(body->data, body->size);
     decode_varint(&d);

@@ -40,7 +40,7 @@ static enum checkpoint read_checkpoint(struct rlog *l, const struct journal_part
     if (!jp->checkpointed)
         return CHECKPOINT_NONE;
     rlog_announce(l, 0);
-    if (journal_read_checkpoint(l->logs->journal, l->id, &body) != ERR_OK)
+    if (journal_load_checkpoint(l->logs->journal, l->id, &body) != ERR_OK)
         return CHECKPOINT_LOST;
     enum checkpoint result = CHECKPOINT_READ;
     l->checkpoint_bytes = body->size;

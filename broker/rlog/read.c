@@ -149,5 +149,5 @@ enum err rlog_read_entry(struct rlog *l, uint64_t index, struct entry *out) {
     struct journal_location at;
     enum err err = journal_locate(l->logs->journal, l->id, index, &at);
     *out = (struct entry){.index = index, .epoch = at.epoch, .type = at.type};
-    return err == ERR_OK ? journal_read(l->logs->journal, &at, &out->body) : err;
+    return err == ERR_OK ? journal_load(l->logs->journal, &at, &out->body) : err;
 }

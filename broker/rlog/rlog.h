@@ -281,7 +281,7 @@ struct entry rlog_read_result(const struct rlog_read *job, size_t i); /* takes n
 void rlog_read_execute(struct rlog_read *job);
 void rlog_read_done(struct rlog_read *job, usec_t now); /* frees it */
 void rlog_read_free(struct rlog_read *job);
-/* Read one entry at once; the caller gets a reference to the body. */
+/* At the start: read one entry at once; the caller gets a reference to the body. */
 enum err rlog_read_entry(struct rlog *l, uint64_t index, struct entry *out);
 
 /* for the files of this folder */

@@ -28,6 +28,13 @@ def files_with(folder, text):
             yield path, content
 
 
+def wipe_records_before(folder, text):
+    valid_bytes = 144  # a segment's header, and the two records that make the segment valid
+    for path, content in list(files_with(folder, text)):
+        end = content.index(text)
+        path.write_bytes(content[:valid_bytes].ljust(end, b'\0') + content[end:])
+
+
 def spoil(folder, text):
     for path, content in files_with(folder, text):
         path.write_bytes(content.replace(text, text.upper()))
@@ -74,42 +81,37 @@ class Signs(harness.Case):
         cluster.background('publish q x')
         self.expect('n1 shard/0 SIGABRT', 'n1 q/0 quarantined')
 
-    def spoil_a_message(self, count):
-        cluster = self.start(count, {'limits': {'segment': '256KiB'}})
-        node = cluster['n1']
+    def store_a_message(self, count):
+        """Returns a stopped node that has the message."""
+        cluster = self.start(count)
         cluster.cli('mailbox create precious')
         for other in cluster.nodes[2:]:
             other.stop()  # so that every receipt needs n1
         cluster.cli('publish precious fragile')
-        first = harness.until(lambda: [path for path, _ in files_with(node.data, b'fragile')], 'the segment')
-        cluster.cli('mailbox create later')
-
-        def behind_a_checkpoint():
-            cluster.cli('bench both later --size 10000 --count 100')
-            return not any(path.exists() for path in first)
-        harness.until(behind_a_checkpoint, 'the reclaiming of the first segment')
-        cluster.kill()
-        spoil(node.data, b'fragile')
-        for up in cluster.nodes[::2]:  # of these, only n1 has the message, so n1 must read it
-            up.start(wait=False)
-        cluster.background('consume precious --no-ack')
-        return node
+        cluster.cli('publish precious next')  # its flush proves that the first message was synced
+        cluster.start()
+        cluster['n1'].kill()
+        return cluster['n1']
 
     def expect_damaged_metadata(self, node):
+        harness.allow('n1 metadata unreadable', 'n1 precious/0 .*')
         node.kill()
-        spoil(node.data / 'controller', b'precious')
+        spoil(node.data / 'controller', b'n1')  # its checkpoints have this name
         node.start(wait=False)
         self.expect('n1 metadata damaged')
 
     def test_damage_to_the_only_copies(self):
-        node = self.spoil_a_message(1)
-        self.expect('n1 precious/0 damaged')
+        node = self.store_a_message(1)
+        spoil(node.data, b'fragile')
+        node.start(wait=False)
+        self.expect('n1 precious/0 unreadable')
         self.expect_damaged_metadata(node)
 
     def test_damage_beside_other_copies(self):
-        harness.allow('n1 precious/0 damaged')
-        node = self.spoil_a_message(3)
-        self.expect('n1 precious/0 erased')
+        node = self.store_a_message(3)
+        wipe_records_before(node.data, b'fragile')
+        node.start(wait=False)
+        self.expect('n1 precious/0 damaged', 'n1 precious/0 erased')
         self.expect_damaged_metadata(node)
 
     def test_crashes_of_programs(self):

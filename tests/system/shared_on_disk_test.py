@@ -69,7 +69,7 @@ class SharedOnDisk(harness.Case):
         until(lambda: stored(node, fan_out(node)) == 1, 'a shared body')
 
     def test_replicas_repair_a_damaged_body(self):
-        harness.allow('n3 .*/0 (damaged|erased)')
+        harness.allow('n3 .*/0 unreadable')
         cluster = self.start(3, config={'limits': {'segment': '4MiB'}})
         node = cluster['n3']
         declare(node)
@@ -81,7 +81,7 @@ class SharedOnDisk(harness.Case):
         for path, content in list(segments(node)):
             path.write_bytes(content.replace(body, body[:-8] + bytes(8)))
         cluster.start()
-        until(lambda: 'damaged' in node.log(), 'the report')
+        until(lambda: 'cannot read' in node.log(), 'the report')
         until(lambda: stored(node, body), 'the repair')
         for queue in QUEUES:
             small_disks.await_caught_up(cluster, queue, node)

@@ -37,7 +37,7 @@ bool fence_decode(const void *bytes, size_t size, struct fence_record *out) {
 void fence_read(struct journal *j, struct fence_record *out) {
     struct body *body;
     *out = (struct fence_record){0};
-    if (journal_read_checkpoint(j, FENCE_ID, &body) != ERR_OK)
+    if (journal_load_checkpoint(j, FENCE_ID, &body) != ERR_OK)
         return;
     fence_decode(body->data, body->size, out);
     body_drop(body);

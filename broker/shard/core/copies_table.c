@@ -62,7 +62,7 @@ void copies_open(struct shard *s) {
     struct body *body;
     s->copies.state = s->copies.sent = *NEW(copies_state);
     s->copies.advanced_at = shard_now(s);
-    if (journal_read_checkpoint(s->journal, MARKS_ID, &body) != ERR_OK)
+    if (journal_load_checkpoint(s->journal, MARKS_ID, &body) != ERR_OK)
         return;
     struct decoder d = decoder_of(body->data, body->size);
     bool known = decode_varint(&d) == MARKS_VERSION;

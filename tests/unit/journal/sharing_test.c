@@ -5,6 +5,7 @@
 #include "base/level.h"
 #include "base/shared.h"
 #include "journal/format.h"
+#include "journal/holes.h"
 #include "journal/store.h"
 #include "rig.h"
 #include "tests/world/story.h"
@@ -44,7 +45,7 @@ static void expect_damage(struct rig *r) {
     struct journal_partition state;
     for (uint64_t p = 1; p <= COPIES; p++) {
         cr_assert(journal_get(r->journal, p, &state));
-        cr_assert(state.damaged && state.damaged_from == 1 && !state.promise_lost, "partition %d", (int)p);
+        cr_assert(!state.damaged && journal_is_hole(r->journal, p, 1), "partition %d", (int)p);
         cr_assert_eq(state.last_index, 1);
         struct journal_location at;
         struct body *body = NULL;
