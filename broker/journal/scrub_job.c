@@ -107,16 +107,19 @@ static enum scrub_verdict look_at(const struct scrub_job *job, struct store_view
 
 static void look(struct scrub_job *job) {
     struct scrub_look *l = &job->look;
-    bool all_good = true;
+    bool all_good = true, any_missing = false;
     l->files = store_views(job->job.store, &l->count);
     l->verdicts = xcalloc(l->count + 1, sizeof *l->verdicts);
     for (size_t i = 0; i < l->count; i++) {
         l->verdicts[i] = look_at(job, &l->files[i]);
         all_good &= l->verdicts[i] == SCRUB_GOOD;
+        any_missing |= l->verdicts[i] == SCRUB_MISSING;
         if (l->verdicts[i] != SCRUB_REFUSED)
             store_looked(job->job.store, &l->files[i], l->verdicts[i] != SCRUB_GOOD);
     }
     l->folder = all_good ? SCRUB_GOOD : check_identity(job, FROM_CACHE);
+    if (any_missing && l->folder == SCRUB_REFUSED) /* the sandbox refuses another folder of the same name */
+        l->folder = SCRUB_MISSING;
 }
 
 /* ---- a step of a tour ---- */

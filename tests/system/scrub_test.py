@@ -34,6 +34,7 @@ class Scrub(harness.Case):
         self.assertIn('data folder is gone', text)
 
     def test_each_node_repairs_other_damage(self):
+        harness.allow('n. q/0 unreadable')
         cluster = self.filled(3, TOURS)
         (path, _), *_ = faulty_storage.places(cluster['n2'], b'message 020')
         self.storage.bad_sector(b'message 005')

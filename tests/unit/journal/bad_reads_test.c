@@ -341,7 +341,8 @@ STORY(tours, keep_their_rate_within_large_entries_and_then_rest, empty()) {
 }
 
 STORY(tours, reach_every_file_although_restarts_cut_them_short, all_live()) {
-    rig_reopen(r); /* proves the entries */
+    journal_prove(r->journal);
+    rig_sync(r);
     struct journal_location at = place(r, 12);
     file_of(r, at.segment)[at.offset + 100] ^= 1;
     pace = (struct scrub_pace){.rate = 1}; /* each start has time for one or two files */
