@@ -57,7 +57,8 @@ static void fail(struct store *s, uint32_t segment, const char *what) {
     store_fail(s, EIO, what, name);
 }
 
-enum err bad_blocks_read(struct store *s, uint32_t segment, uint64_t offset, void *data, size_t size, size_t *got) {
+enum err bad_blocks_read(struct store *s, uint32_t segment, uint64_t offset, void *data, size_t size,
+                         size_t *got) {
     enum err e = store_read(s, segment, offset, data, size, got);
     if (e != ERR_IO || !s->bad_blocks || store_failed(s))
         return e;

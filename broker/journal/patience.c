@@ -13,19 +13,32 @@ struct probe {
     bool answered;
 };
 
+/* Past the page cache, where the file system allows that. */
+static int read_first_byte(struct disk *d, const char *path, uint8_t *out) {
+    struct disk_file *file;
+    uint64_t size;
+    size_t got;
+    int error = d->read_device ? d->read_device(d, path, 0, out, 1, &got) : EINVAL;
+    if (error != EINVAL)
+        return error;
+    error = d->open(d, path, &file, &size);
+    if (error)
+        return error;
+    error = d->read(d, file, 0, out, 1, &got);
+    d->close(d, file);
+    return error;
+}
+
 /* A block that was never written reads as zeros without the device, and so proves nothing. */
 static void probe_file(void *ctx, const char *name, uint64_t bytes) {
     struct probe *p = ctx;
     char path[STORE_PATH_BYTES_MAX];
-    struct disk_file *file;
     uint8_t first = 0;
-    size_t got = 0;
-    bool is_synced = store_name_parse(name) || strcmp(name, "identity") == 0;
-    snprintf(path, sizeof path, "%s/%s", p->folder, name);
-    if (p->answered || !is_synced || p->disk->open(p->disk, path, &file, &bytes) != 0)
+    bool is_in_use = store_name_parse(name) || strcmp(name, "identity") == 0;
+    if (p->answered || !is_in_use)
         return;
-    p->answered = p->disk->read(p->disk, file, 0, &first, sizeof first, &got) == 0 && first;
-    p->disk->close(p->disk, file);
+    snprintf(path, sizeof path, "%s/%s", p->folder, name);
+    p->answered = read_first_byte(p->disk, path, &first) == 0 && first;
 }
 
 static bool device_answers(const struct journal_options *options) {

@@ -31,11 +31,13 @@ static bool is_away(void) {
     return faults.reads >= faults.away_from_read && faults.pauses < faults.away_until_pause;
 }
 
-static int faulty_read(struct disk *d, struct disk_file *f, uint64_t offset, void *data, size_t size, size_t *got) {
+static int faulty_read(struct disk *d, struct disk_file *f, uint64_t offset, void *data, size_t size,
+                       size_t *got) {
     uint8_t start[sizeof faults.start] = {0};
     plain.read(d, f, 0, start, sizeof start, got);
     *got = 0;
-    bool has_sector = faults.pauses < faults.bad_until_pause && memcmp(start, faults.start, sizeof start) == 0;
+    bool has_sector =
+        faults.pauses < faults.bad_until_pause && memcmp(start, faults.start, sizeof start) == 0;
     bool touches = offset < faults.sector + STORE_BLOCK_BYTES && faults.sector < offset + size;
     return is_away() || (has_sector && touches) ? EIO : plain.read(d, f, offset, data, size, got);
 }
@@ -125,6 +127,20 @@ Test(unreadable, a_block_that_recovers_is_not_bad) {
     fill();
     spoil_entry(ENTRIES, 0);
     faults.bad_until_pause = PATIENCE_BAD_ROUNDS;
+    rig_reopen(&r);
+    expect_no_trace();
+}
+
+static int absent_device(struct disk *d, const char *path, uint64_t offset, void *data, size_t size,
+                         size_t *got) {
+    return EIO;
+}
+
+Test(unreadable, cached_blocks_do_not_prove_that_the_device_answers) {
+    fill();
+    spoil_entry(ENTRIES, 0);
+    faults.bad_until_pause = 3 * PATIENCE_BAD_ROUNDS;
+    r.options.disk->read_device = absent_device;
     rig_reopen(&r);
     expect_no_trace();
 }
