@@ -28,7 +28,7 @@ TAKE_LONG = (*USE_THE_BUILD,
              'cluster:collector', 'system:password_cores', 'system:amqp10_memory', 'system:fan_out_bytes',
              'system:balance', 'system:broadcast', 'system:containers', 'system:generations', 'system:holding',
              'system:hung_workers', 'system:keyless', 'system:memory_backstop', 'system:pacing',
-             'system:stream_traffic', 'system:memory_room', 'system:random_clients',
+             'system:stream_traffic', 'system:memory_room', 'system:random_clients', 'system:passing_faults',
              'system:http_crowd', 'system:readiness', 'system:saving', 'system:shares', 'system:storage')
 NEED_IDLE_CORES = ('shared_core_test.py',)
 LAST_RELEASE = '0.5.0'

@@ -143,6 +143,10 @@ EXPORTED int stat64(const char *path, struct stat64 *st) {
     return path_fails(path) ? -1 : fstatat64(AT_FDCWD, path, st, 0);
 }
 
+EXPORTED int rename(const char *from, const char *to) {
+    return path_fails(from) ? -1 : renameat(AT_FDCWD, from, AT_FDCWD, to);
+}
+
 EXPORTED int getaddrinfo(const char *host, const char *service, const struct addrinfo *hints,
                          struct addrinfo **found) {
     bool is_name = host && host[strspn(host, "0123456789.:")];

@@ -11,15 +11,39 @@ import network
 MIB = 1 << 20
 
 
-def mount(node, mib, folder=None):
-    """Call this before the node's first start. The default folder is that of its data."""
-    folder = folder or node.data
+def _mount(node, folder, script):
     folder.mkdir()
     try:
-        network.sh(f'mount -t tmpfs -o size={mib}m,mode=700 none {folder}')
+        network.sh(script)
     except harness.Failed as error:
         raise unittest.SkipTest(f'cannot mount a file system: {error}')
     node.cluster.cleanup.callback(network.sh, f'umount -l {folder}')
+
+
+def mount(node, mib, folder=None):
+    """Call this before the node's first start. The default folder is that of its data."""
+    folder = folder or node.data
+    _mount(node, folder, f'mount -t tmpfs -o size={mib}m,mode=700 none {folder}')
+
+
+def mount_ext4(node, folder=None):
+    """The same with a file system that can be frozen."""
+    folder = folder or node.data
+    image = folder.with_suffix('.image')
+    _mount(node, folder, f'truncate -s 512M {image}; mkfs.ext4 -q {image}; mount -o loop {image} {folder}; '
+                         f'rmdir {folder}/lost+found')
+
+
+@contextlib.contextmanager
+def frozen(node, folder=None):
+    """Writes to a file system of mount_ext4 wait."""
+    folder = folder or node.data
+    assert folder.is_mount(), 'that would freeze a file system of the machine'
+    network.sh(f'fsfreeze -f {folder}')
+    try:
+        yield
+    finally:
+        network.sh(f'fsfreeze -u {folder}')
 
 
 def start(case, *sizes, **options):

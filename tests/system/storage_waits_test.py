@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Processes wait for storage that is away, but not for a bad sector."""
+import time
+
+import harness
+import network
+import passing_faults
+import small_disks
+from faulty_storage import FAIL, SECTOR, STALL, Storage
+from harness import until
+
+WATCHDOG = 3
+
+
+class Waits(harness.Case):
+    def test_work_leaves_a_shard_that_waits_for_its_log_file(self):
+        cluster = self.start(3, {'failure': {'watchdog': f'{WATCHDOG}s'}}, start=False)
+        node, other = cluster['n1'], cluster['n2']
+        storage, logs = Storage(node), node.folder / 'logs'
+        small_disks.mount_ext4(node, logs)
+        node.log_file = logs / 'log'
+        cluster.start()
+        name = next(q for q in 'abcdefghi' if cluster.cli('mailbox create', q) and cluster.leader(q) is node)
+        pids = node.pids()
+        with small_disks.frozen(node, logs):
+            storage.set(syncs=STALL)  # the shard logs a warning
+            other.cli('publish', name, 'first')
+            until(lambda: other.json('mailbox show', name)['partitions'][0]['leader'] in ('n2', 'n3'), 'a failover')
+            storage.set()
+            other.cli('publish', name, 'second')
+            time.sleep(WATCHDOG + 1)
+        cluster.wait()
+        self.assertEqual(node.pids(), pids)
+        self.assertEqual(harness.bodies(node.consume(name, 2)), ['first', 'second'])
+
+    def lone_node(self):
+        self.cluster = self.start(1, start=False)
+        node = self.cluster['n1']
+        storage = Storage(node)
+        self.cluster.start()
+        self.do('mailbox create orders', 'publish orders kept')
+        return node, storage
+
+    def test_lone_node_waits_at_its_start_and_keeps_its_metadata(self):
+        node, storage = self.lone_node()
+        storage.set(reads=FAIL)
+        node.kill('controller')
+        node.kill('shard')
+        until(lambda: node.log().count('fail: waiting to start') == 2, 'both processes to wait')
+        storage.set()
+        self.assertEqual(harness.bodies(node.consume('orders', 1)), ['kept'])
+        self.assertEqual(list(node.data.glob('**/aside-*')), [])
+
+    def test_lone_node_starts_with_bad_sectors_in_a_message_and_its_metadata(self):
+        harness.allow('n1 metadata damaged', 'n1 hit/0 unreadable')
+        node, storage = self.lone_node()
+        self.do('mailbox create hit', f'publish hit {"bad-sector".center(3 * SECTOR, "x")}', 'publish orders later')
+        storage.bad_sector(b'bad-sector')
+        storage.bad_sector(b'orders', 'controller/*.seg')
+        node.kill('controller')
+        node.kill('shard')
+        self.assertEqual(harness.bodies(node.consume('orders', 2)), ['kept', 'later'])
+        self.assertIn('repaired it from the spare copy', node.log())
+
+
+passing_faults.add_tests(Waits, passing_faults.IN_EACH_RUN)
+
+if __name__ == '__main__':
+    network.main()
