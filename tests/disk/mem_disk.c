@@ -10,7 +10,14 @@
 
 enum { SECTOR = 512, NAME_MAX_BYTES = 64 };
 
+struct flaw { /* lasts until its bytes are written again */
+    size_t from, to;
+    bool unreadable; /* otherwise a bit has flipped */
+};
+
 struct inode {
+    struct flaw *flaws;
+    size_t flaws_count, flaws_capacity;
     uint8_t *data, *synced; /* same capacity */
     size_t size, synced_size, capacity;
     size_t dirty_from, dirty_to;
@@ -50,6 +57,7 @@ struct mem_disk {
     void *shared_ctx;
     _Atomic int fail_after; /* set by the test while the journal's thread writes */
     _Atomic bool failing;
+    bool reads_fail;
     bool locked;
     bool deferring;
 };
@@ -179,7 +187,26 @@ static void inode_crash(struct inode *i, struct rng *rng) {
     inode_sync(i);
 }
 
+static bool has_flaw(const struct inode *i, size_t from, size_t to, bool only_unreadable) {
+    for (size_t k = 0; k < i->flaws_count; k++)
+        if (i->flaws[k].from < to && from < i->flaws[k].to && (i->flaws[k].unreadable || !only_unreadable))
+            return true;
+    return false;
+}
+
+static void add_flaw(struct inode *i, struct flaw flaw) {
+    xgrow(&i->flaws, &i->flaws_capacity, i->flaws_count + 1, sizeof *i->flaws);
+    i->flaws[i->flaws_count++] = flaw;
+}
+
+static void remove_flaws(struct inode *i, size_t from, size_t to, bool only_unreadable) {
+    for (size_t k = i->flaws_count; k-- > 0;)
+        if (i->flaws[k].from < to && from < i->flaws[k].to && (i->flaws[k].unreadable || !only_unreadable))
+            i->flaws[k] = i->flaws[--i->flaws_count];
+}
+
 static void inode_free(struct inode *i) {
+    free(i->flaws);
     free(i->data);
     free(i->synced);
     free(i);
@@ -305,7 +332,9 @@ static void disk_close(struct disk *d, struct disk_file *f) {
 
 static int disk_read(struct disk *d, struct disk_file *f, uint64_t offset, void *data, size_t size,
                      size_t *got) {
-    (void)d;
+    *got = 0;
+    if (of(d)->reads_fail || has_flaw(f->inode, offset, offset + size, true))
+        return EIO;
     size_t available = offset < f->inode->size ? f->inode->size - (size_t)offset : 0;
     *got = size < available ? size : available;
     if (*got)
@@ -326,6 +355,7 @@ static int disk_write(struct disk *d, struct disk_file *f, uint64_t offset, cons
         return ENOSPC;
     inode_grow(i, end);
     inode_dirty(i, at, end);
+    remove_flaws(i, at, end, false);
     for (size_t n = 0; n < count; n++) {
         if (pieces[n].iov_len)
             put(i->data + at, pieces[n].iov_base, pieces[n].iov_len);
@@ -454,32 +484,37 @@ void mem_disk_wipe(struct mem_disk *m) {
     sweep(m);
 }
 
-static void flip(struct inode *i, struct rng *rng, size_t at) {
-    i->data[at] ^= (uint8_t)(1u << rng_below(rng, 8));
-    i->synced[at] = i->data[at];
+static struct inode *inode_named(const struct mem_disk *m, const char *name) {
+    size_t n = name_find(&m->now, name);
+    return n < m->now.count ? m->now.items[n].inode : NULL;
 }
 
 void mem_disk_flip_at(struct mem_disk *m, struct rng *rng, const char *name, size_t at) {
-    size_t n = name_find(&m->now, name);
-    CHECK(n < m->now.count && at < m->now.items[n].inode->size);
-    flip(m->now.items[n].inode, rng, at);
+    struct inode *i = inode_named(m, name);
+    CHECK(i && at < i->size);
+    i->data[at] ^= (uint8_t)(1u << rng_below(rng, 8));
+    i->synced[at] = i->data[at];
+    add_flaw(i, (struct flaw){at, at + 1, false});
 }
 
-bool mem_disk_flip(struct mem_disk *m, struct rng *rng, mem_disk_may may, void *ctx) {
-    if (!m->now.count)
-        return false;
-    for (int tries = 0; tries < 200; tries++) {
-        const struct name *name = &m->now.items[rng_below(rng, m->now.count)];
-        struct inode *i = name->inode;
-        size_t at = i->size ? (size_t)rng_below(rng, i->size) : 0;
-        if (!i->size || !i->data[at] || (at >= i->dirty_from && at < i->dirty_to))
-            continue; /* zeros are mostly unused space */
-        if (!may(ctx, name->text, at))
-            continue;
-        flip(i, rng, at);
-        return true;
-    }
-    return false;
+void mem_disk_fail_reads(struct mem_disk *m, bool on) {
+    m->reads_fail = on;
+}
+
+void mem_disk_spoil_sector(struct mem_disk *m, const char *name, size_t from, size_t to) {
+    struct inode *i = inode_named(m, name);
+    CHECK(i);
+    add_flaw(i, (struct flaw){from, to, true});
+}
+
+void mem_disk_mend_sectors(struct mem_disk *m) {
+    for (struct inode *i = m->inodes; i; i = i->next)
+        remove_flaws(i, 0, SIZE_MAX, true);
+}
+
+bool mem_disk_is_sound(const struct mem_disk *m, const char *name, size_t from, size_t to) {
+    const struct inode *i = inode_named(m, name);
+    return i && !has_flaw(i, from, to, false);
 }
 
 void mem_disk_free(struct mem_disk *m) {
@@ -545,4 +580,7 @@ void mem_disk_truncate(struct mem_disk *m, const char *name, size_t size) {
 void mem_disk_delete(struct mem_disk *m, const char *name) {
     name_set(&m->now, name, NULL);
     name_set(&m->synced, name, NULL);
+    for (size_t k = 0; k < m->changes_count; k++)
+        if (strcmp(m->changes[k].to, name) == 0)
+            m->changes[k].to[0] = 0;
 }

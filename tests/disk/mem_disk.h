@@ -38,12 +38,15 @@ uint64_t mem_disk_used(const struct mem_disk *m);
 void mem_disk_fail_after(struct mem_disk *m, int n);
 /* Deletes all files, synced or not. */
 void mem_disk_wipe(struct mem_disk *m);
-typedef bool (*mem_disk_may)(void *ctx, const char *name, size_t at);
-/* Flips one bit of a random byte that `may` accepts, in the written and the synced data. False: none found.
- */
-bool mem_disk_flip(struct mem_disk *m, struct rng *rng, mem_disk_may may, void *ctx);
-/* Flips one bit of this byte. */
+/* Flips one bit of this byte, in the written and the synced data. */
 void mem_disk_flip_at(struct mem_disk *m, struct rng *rng, const char *name, size_t at);
+/* While on, each read fails with EIO. */
+void mem_disk_fail_reads(struct mem_disk *m, bool on);
+/* Reads that touch these bytes fail with EIO, until a write touches them, or until mem_disk_mend_sectors. */
+void mem_disk_spoil_sector(struct mem_disk *m, const char *name, size_t from, size_t to);
+void mem_disk_mend_sectors(struct mem_disk *m);
+/* True if the file exists, and these bytes have no flipped bit and no bad sector. */
+bool mem_disk_is_sound(const struct mem_disk *m, const char *name, size_t from, size_t to);
 
 /* A deep copy of all files, as they are now. */
 struct mem_disk *mem_disk_copy(const struct mem_disk *m);

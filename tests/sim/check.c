@@ -14,6 +14,7 @@
 #include "cluster/rescue.h"
 #include "check.h"
 #include "copies.h"
+#include "damage.h"
 #include "kept.h"
 #include "mailbox/entries.h"
 #include "proto/batch_body.h"
@@ -199,6 +200,7 @@ static void commit_batch(struct sim *s, struct log *l, uint64_t partition, const
                                                               .key = m.key.size ? (uint8_t)*m.key.data : 0};
         jobs_committed(s, partition, &h, i, &m, &stamp);
     }
+    slot_of(l, e->index)->is_published = has_offsets && !is_dead_letter && !(h.flags & BATCH_FLAG_MOVED);
     if (is_dead_letter)
         commit_dead_letter(s, l, &h);
     else if (!(h.flags & BATCH_FLAG_MOVED) && (h.count || find_publisher(s, &h, &stamp)))
@@ -244,6 +246,12 @@ static void commit_subscribe(struct sim *s, uint64_t partition, const struct ent
     }
 }
 
+static void commit_loss(struct sim *s, uint64_t partition, const struct entry *e) {
+    for (struct entry_ranges r = entry_ranges(e); entry_ranges_next(&r);)
+        for (uint64_t offset = r.range.first; offset < r.range.end; offset++)
+            recovery_gives_up(sim_running(), partition, origin_of(check_log(s, partition), offset)->index);
+}
+
 void check_commit(struct sim *s, uint64_t partition, const struct entry *e) {
     struct log *l = check_log(s, partition);
     if (e->type == ENTRY_BATCH)
@@ -254,6 +262,8 @@ void check_commit(struct sim *s, uint64_t partition, const struct entry *e) {
         commit_subscribe(s, partition, e);
     if (e->type == ENTRY_SETTINGS)
         jobs_settings(&l->jobs, e);
+    if (e->type == ENTRY_DROP && e->body->data[0] == DROP_LOST)
+        commit_loss(s, partition, e);
     if (e->type != ENTRY_DROP || e->body->data[0] != DROP_REASON_PURGED)
         return;
     sim_count(s, RARE_purged);
@@ -281,10 +291,6 @@ static void commit_voters(struct sim *s, struct log *l, const struct entry *e) {
     l->voters = next;
     if (s->faults_started) /* not the changes while the cluster forms */
         sim_count(s, RARE_voter_changes);
-}
-
-uint32_t checker_voters(const struct sim *s) {
-    return s->checker->logs[0].voters.count;
 }
 
 void checker_apply(struct process *p, uint64_t partition, const struct entry *e) {
@@ -345,6 +351,10 @@ void checker_partition_apply(struct process *p, struct partition *at, const stru
     }
     if (entry->epoch < at->promotion.epoch) /* a promotion applies only some of the remaining entries */
         return;
+    if (entry->type == ENTRY_LOST) {
+        recovery_skips(p, at->id, entry->index);
+        return;
+    }
     uint64_t index = at->log->applied;
     if (index > 0 && index % STATE_EVERY == 0 && at->settings.durability != DURABILITY_NONE &&
         !losses_entry(check_log_at(p, at->id), index, replica_epoch_at(at->replica, index))) {

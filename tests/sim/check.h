@@ -16,6 +16,8 @@ struct slot { /* one log index of a partition */
     struct written *written;
     size_t written_count, written_capacity;
     bool committed;
+    bool is_published; /* a batch that a client has sent, without a delay */
+    bool given_up;     /* it was destroyed, and an operator has accepted that */
     uint64_t epoch;
     uint32_t crc, state;
 };
@@ -106,6 +108,7 @@ struct log {
     struct consumer_id active[SIM_SUBSCRIPTIONS_MAX]; /* active consumer, if exclusive */
     usec_t active_since[SIM_SUBSCRIPTIONS_MAX];
     struct replica_record record; /* newest one that a controller has applied */
+    bool recovered;               /* an operator has run `mailbox recover` for it */
     bool deleted;                 /* a controller has applied the deletion of its mailbox */
     struct stored_letter *dead_letters;
     size_t dead_letters_count, dead_letters_capacity;

@@ -13,6 +13,8 @@
 #include "base/xalloc.h"
 #include "check.h"
 #include "copies.h"
+#include "damage.h"
+#include "journal/holes.h"
 #include "kept.h"
 #include "proto/batch_body.h"
 #include "sites.h"
@@ -32,6 +34,7 @@ struct holding {
     uint64_t incarnation;    /* of the process at that turn */
     bool has_copied;         /* it has begun a copy, at any time */
     bool just_installed;
+    bool just_deleted; /* entries may have left the journal in this turn */
     usec_t damaged_at; /* when the unrepaired damage was first marked; 0: there is none */
 };
 
@@ -73,9 +76,20 @@ static bool reaches(struct log_position end, struct log_position committed) {
     return end.index >= committed.index && end.epoch >= committed.epoch;
 }
 
+/* True from the start at which the journal misses identifiers, until the replica is repaired. */
+static bool lost_identifiers(struct process *p, uint64_t partition) {
+    struct journal_partition stored = {0};
+    if (!p->had_hidden_damage)
+        return false;
+    if (!p->up)
+        return inventory_of(p, partition)->damaged;
+    journal_get(p->journal, partition, &stored);
+    return stored.damaged || journal_suspect(p->journal, partition);
+}
+
 /* True if an injected fault may have taken entries that the replica had confirmed. */
 static bool is_harmed(struct process *p, uint64_t partition) {
-    return p->flipped_at || p->set_back || power_may_lack(p, partition);
+    return lost_identifiers(p, partition) || p->set_back || power_may_lack(p, partition);
 }
 
 /* A promotion keeps one replica of a partition, and the old generation does not learn that. */
@@ -148,11 +162,21 @@ void copy_check_emptying(struct process *p, const struct partition *at) {
 
 /* ---- copied ---- */
 
-/* A flipped bit may stay unnoticed, but the repair of a damaged replica must read what it keeps. */
-static bool may_be_unreadable(const struct process *p, const struct holding *h) {
-    if (!p->flipped_at)
+/* A known hole is being repaired, and the scrub will find bytes that a fault has touched. But the repair of a
+ * damaged replica must read what it keeps. */
+static bool may_be_unreadable(struct process *p, uint64_t partition, uint64_t index) {
+    const struct holding *h = holding_of(p, partition);
+    struct journal_location at;
+    if (!journal_describe(p->journal, partition, index, &at))
+        return lost_identifiers(p, partition) && !h->just_installed;
+    usec_t reads_fail_until = p->sim->nodes[p->node].reads_fail_until;
+    if (p->sim->now <= reads_fail_until)
+        return true;
+    if (journal_is_hole(p->journal, partition, index))
+        return p->damaged_at || reads_fail_until;
+    if (inventory_is_good(p, &at))
         return false;
-    return !h->just_installed || h->damaged_at <= p->flipped_at;
+    return !h->just_installed || h->damaged_at <= p->damaged_at;
 }
 
 static void count_batch(struct sim *s, const struct entry *e) {
@@ -172,7 +196,7 @@ static void check_batch(struct process *p, uint64_t partition, uint64_t index) {
     enum err err = journal_locate(p->journal, partition, index, &location);
     if (err == ERR_OK)
         err = journal_read(p->journal, &location, &e.body);
-    if (err != ERR_OK && may_be_unreadable(p, holding_of(p, partition)))
+    if (err != ERR_OK && may_be_unreadable(p, partition, index))
         return;
     if (err != ERR_OK)
         sim_violation(p->sim, "copied", "p%d: %s cannot read batch %llu after a copy: %s", (int)partition,
@@ -229,6 +253,11 @@ void copy_check_effect(struct process *p, const struct partition *at, const stru
     if (!is_checked(p))
         return;
     struct holding *h = holding_of(p, at->id);
+    if (e->type == REPLICA_TRUNCATE || e->type == REPLICA_EMPTY || e->type == REPLICA_INSTALL) {
+        inventory_update(p, at->id);
+        inventory_of(p, at->id)->emptied = e->type == REPLICA_EMPTY;
+        h->just_deleted = true;
+    }
     if (writes_missed_batch(p, at, e))
         p->copied_at = p->sim->now;
     if (e->type == REPLICA_WRITE && body_tail(e->entry.body) && writes_missed_batch(p, at, e))
@@ -266,7 +295,9 @@ void copy_check_turn(struct process *p, struct partition *at) {
     bool due = h->just_installed || (restarted && h->has_copied);
     if (due && state_matches_journal(p, at))
         check_batches(p, at);
-    h->just_installed = false;
+    if (h->just_deleted)
+        inventory_update(p, at->id);
+    h->just_installed = h->just_deleted = false;
     bool may_have_changed = h->end.index < before.index || replica_leading(at->replica);
     if (may_have_changed && !majority_holds(p, at->id, h->log->applied, 0))
         sim_violation(p->sim, "majority", "p%d: no majority has the committed entry %llu", (int)at->id,

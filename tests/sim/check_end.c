@@ -38,6 +38,8 @@ static bool subscription_delivered(struct sim *s, const struct box *b, uint64_t 
     bool excused = !b->exact;
     for (uint64_t offset = 0; offset < l->next_offset; offset++) {
         bool delivered = check_history(l, k, offset)->delivered;
+        if (!delivered && l->recovered && l->slots[l->offsets[offset].index].given_up)
+            delivered = true;
         if (offset < start)
             older_received += delivered;
         else if (!delivered && offset < l->purged_below)

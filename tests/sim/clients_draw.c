@@ -70,8 +70,8 @@ static void draw_box(struct sim *s, int i) {
     b->settings.replicas = sim_chance(&s->work, 8000) ? 3 : sim_chance(&s->work, 5000) ? 5 : 1;
     if (s->swarm.theme == THEME_sets && sim_chance(&s->work, 4000))
         b->settings.replicas = 1;
-    if (s->swarm.victim >= 0 && b->settings.replicas == 1)
-        b->settings.replicas = 3; /* a single replica may be on the damaged disk */
+    if (s->swarm.replicated && b->settings.replicas == 1)
+        b->settings.replicas = 3;
     b->settings.dispatch = (enum dispatch)rng_below(&s->work, 4);
     b->settings.ack_timeout = sim_between(&s->work, s->swarm.outage_max / 8, s->swarm.outage_max / 2);
     if (sim_chance(&s->work, PATIENT_OF_10000))
@@ -81,8 +81,7 @@ static void draw_box(struct sim *s, int i) {
     b->exact = true;
     b->subscriptions_count = sim_chance(&s->work, 3000) ? 2 : 1;
     draw_policy(s, b, i);
-    /* not with a damaged disk: after a power failure, it may have had the only copies */
-    if (!s->clients->has_dead_letter_box && s->swarm.victim < 0 && sim_chance(&s->work, 4000)) {
+    if (!s->clients->has_dead_letter_box && !s->swarm.replicated && sim_chance(&s->work, 4000)) {
         b->settings.durability = DURABILITY_WRITTEN;
         s->swarm.sync_max = sim_between(&s->work, 10 * USEC_MS, 45 * USEC_MS); /* crashes lose more */
     }

@@ -5,6 +5,7 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "controller/process.h"
+#include "damage.h"
 #include "sim.h"
 
 enum {
@@ -29,6 +30,16 @@ uint32_t controller_voters(const struct process *p) {
 bool controller_all_applied(const struct process *p) {
     const struct replica *r = p->controller->controller.replica;
     return replica_last_index(r) == replica_applied(r);
+}
+
+bool controller_is_whole(const struct process *p) {
+    struct journal_partition stored = {0};
+    struct journal_location at;
+    journal_get(p->journal, GROUP_PARTITION, &stored);
+    for (uint64_t index = stored.base_index + 1; index <= stored.last_index; index++)
+        if (journal_describe(p->journal, GROUP_PARTITION, index, &at) && !inventory_is_good(p, &at))
+            return false;
+    return replica_counts(p->controller->controller.replica);
 }
 
 bool controller_reaches(struct process *p, int node) {

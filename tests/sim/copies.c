@@ -7,6 +7,7 @@
 #include "copies.h"
 
 #include "clients.h"
+#include "damage.h"
 #include "scripts.h"
 #include "sites.h"
 
@@ -117,8 +118,6 @@ static void on_absence(struct sim *s, struct event *e) {
     if (s->faults_over)
         return;
     int node = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
-    if (s->swarm.victim >= 0 && sim_chance(&s->rng, 4000))
-        node = s->swarm.victim;
     copies_begin_absence(s, node);
     sim_at(s, s->now + sim_between(&s->rng, 300 * USEC_MS, 2500 * USEC_MS), on_return)->a = (uint64_t)node;
 }
@@ -151,7 +150,7 @@ static void crash(struct process *p) {
 }
 
 static void damage(struct process *p) {
-    if (!faults_may_damage(p->sim, p->node) || !flips_one(p, false))
+    if (!damage_flip(p, AIM_ANY))
         return;
     sim_count(p->sim, RARE_copy_damaged_meanwhile);
     if (sim_chance(&p->sim->rng, 5000))
@@ -164,9 +163,9 @@ static void on_step_fault(struct sim *s, struct event *e) {
     if (s->faults_over)
         return;
     uint64_t kind = rng_below(&s->rng, 8);
-    if (kind < 3 && receiver->node == s->swarm.victim && s->swarm.interval[FAULT_bit_flip]) {
-        damage(receiver);
-    } else if (kind < 3 && sender->node == s->swarm.victim && s->swarm.interval[FAULT_wipe]) {
+    if (kind < 3 && s->swarm.interval[FAULT_bit_flip]) {
+        damage(kind ? receiver : sender);
+    } else if (kind < 3 && s->swarm.interval[FAULT_wipe]) {
         faults_inject(s, FAULT_wipe);
     } else if (kind < 4) {
         sim_count(s, RARE_copy_receiver_crashed);

@@ -48,6 +48,12 @@
     X(consumer_unplugged)                                                                                    \
     X(slow_path)                                                                                             \
     X(memory_full)                                                                                           \
+    X(all_copies) /* bits flip in several copies of one batch */                                             \
+    X(bad_sector)                                                                                            \
+    X(read_errors)                                                                                           \
+    X(file_deleted)                                                                                          \
+    X(reads_end) /* a node cannot read any more */                                                           \
+    X(node_gone)                                                                                             \
     X(set_back)                                                                                              \
     X(absence)                                                                                               \
     X(small_disk)                                                                                            \
@@ -98,6 +104,10 @@
     X(returned_after_waiting)                                                                                \
     X(returned_damaged)                                                                                      \
     X(damaged)                                                                                               \
+    X(damaged_everywhere)                                                                                    \
+    X(recovered_by_operator)                                                                                 \
+    X(batches_given_up)                                                                                      \
+    X(beyond_repair) /* the faults have destroyed more than batches, which ends the seed */                  \
     X(mended)                                                                                                \
     X(reminded) /* a replica got a lost promise back */                                                      \
     X(caught_up)                                                                                             \

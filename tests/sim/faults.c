@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Injects faults at the rates that swarm.c has drawn, and repairs them at the end. */
+/* Injects faults at the rates that swarm.c has drawn. */
 #include <stdio.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "clients.h"
 #include "copies.h"
+#include "damage.h"
 #include "scripts.h"
 
 enum {
@@ -258,70 +259,6 @@ static void do_disk_full(struct sim *s) {
     sim_at(s, s->now + swarm_rate(s, s->swarm.outage_max / 8, s->swarm.outage_max), on_space)->ptr = p;
 }
 
-/* True if the other nodes have a majority of the set. Otherwise, an operator would have to intervene if this
- * node lost its disk. Sets are small while nodes are drained or down. */
-static bool majority_without(struct sim *s, const struct replica_set *set, int node) {
-    uint32_t others = 0;
-    for (uint32_t i = 0; i < set->count; i++)
-        for (int k = 0; k < s->processes_count; k++)
-            others += s->processes[k].kind == PROCESS_SHARD && s->processes[k].node != node &&
-                      s->processes[k].self == set->members[i];
-    return others * 2 > set->count;
-}
-
-bool faults_may_damage(struct sim *s, int node) {
-    if (checker_voters(s) < 3) /* while the cluster grows: two voters cannot lose a disk */
-        return false;
-    struct process *c = sim_leading_controller(s);
-    const struct metadata_partition *p = NULL;
-    if (!c)
-        return false;
-    const struct metadata *m = controller_metadata(c);
-    while ((p = metadata_partition_next(m, p ? p->id : 0)))
-        if (!majority_without(s, &p->record.current, node) ||
-            (p->record.activating && !majority_without(s, &p->record.previous, node)))
-            return false;
-    return true;
-}
-
-static void do_bit_flip(struct sim *s) {
-    if (!faults_may_damage(s, s->swarm.victim))
-        return;
-    struct process *p =
-        sim_chance(&s->rng, 7500)
-            ? sim_shard(s, s->swarm.victim, (int)rng_below(&s->rng, (uint64_t)s->shards_per_node))
-            : sim_controller(s, s->swarm.victim);
-    bool last = s->swarm.theme == THEME_damage && sim_chance(&s->rng, 3000);
-    if (!flips_one(p, last))
-        return;
-    sim_count(s, FAULT_bit_flip);
-    if (last || (s->swarm.theme == THEME_damage && sim_chance(&s->rng, 5000)))
-        process_kill(p, "killed, to find it");
-}
-
-static void do_wipe(struct sim *s) {
-    struct process *controller = sim_leading_controller(s);
-    int node = s->swarm.victim;
-    /* while the cluster forms, or a mailbox is being created, this disk may have the only copy of some data
-     */
-    if (!controller || controller_voters(controller) < 3 || !controller_all_applied(controller) ||
-        !faults_may_damage(s, node))
-        return;
-    bool all = sim_chance(&s->rng, 5000);
-    int index = (int)rng_below(&s->rng, (uint64_t)s->shards_per_node);
-    sim_count(s, FAULT_wipe);
-    if (all)
-        s->nodes[node].recorded_level = 0;
-    sim_trace(s, "%s disk wiped", all ? s->nodes[node].name : sim_shard(s, node, index)->name);
-    for (int i = 0; i < s->processes_count; i++) {
-        struct process *p = &s->processes[i];
-        if (p->node != node || !p->disk || (!all && p != sim_shard(s, node, index)))
-            continue;
-        process_kill(p, "its disk is replaced");
-        mem_disk_wipe(p->disk);
-    }
-}
-
 /* Repeated, since there may be no leading controller, and an earlier drain request may be committed much
  * later. After the faults, a drain must complete before the node is resumed. */
 static void on_resume(struct sim *s, struct event *e) {
@@ -422,8 +359,12 @@ static void (*const kinds[SIM_COUNTS])(struct sim *) = {
     [FAULT_flap] = do_flap,
     [FAULT_disk_error] = do_disk_error,
     [FAULT_disk_full] = do_disk_full,
-    [FAULT_bit_flip] = do_bit_flip,
-    [FAULT_wipe] = do_wipe,
+    [FAULT_bit_flip] = damage_bit_flip,
+    [FAULT_all_copies] = damage_all_copies,
+    [FAULT_bad_sector] = damage_sector,
+    [FAULT_read_errors] = damage_read_errors,
+    [FAULT_file_deleted] = damage_delete_file,
+    [FAULT_wipe] = damage_wipe,
     [FAULT_clock_jump] = do_clock_jump,
     [FAULT_consumer_death] = clients_kill_consumer,
     [FAULT_consumer_moves] = clients_move_consumer,
@@ -488,16 +429,10 @@ void faults_stop(struct sim *s) {
     s->faults_over = true;
     scripts_stop(s);
     s->publishers_paused = false;
-    network_heal(s);
-    for (int node = 0; node < s->nodes_count; node++)
-        space_unlimit(s, node);
-    for (int i = 0; i < s->processes_count; i++) {
-        struct process *p = &s->processes[i];
-        if (p->disk) {
-            mem_disk_limit(p->disk, UINT64_MAX / 2);
-            mem_disk_fail_after(p->disk, 0);
-        }
-    }
+    for (int i = 0; i < s->processes_count; i++)
+        if (s->processes[i].disk) /* an error that is still to come would be a new fault */
+            mem_disk_fail_after(s->processes[i].disk, 0);
+    aftermath_begin(s);
 }
 
 /* ---- has the cluster recovered? ---- */

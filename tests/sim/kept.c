@@ -11,6 +11,7 @@
 #include "check.h"
 #include "clients.h"
 #include "kept.h"
+#include "sites.h"
 
 struct confirmed { /* by one process for one partition */
     member_t self; /* changes when the disk is replaced */
@@ -75,12 +76,26 @@ void kept_installed(struct process *p, uint64_t partition, uint64_t base_index) 
     kept_stored(p, partition, base_index);
 }
 
+/* Bad bodies and read errors are no reason. A log is overruled after a loss or a promotion. */
+static bool may_be_damaged(struct process *p, uint64_t partition) {
+    const struct log *l = check_log(p->sim, partition);
+    if (p->had_hidden_damage || p->set_back || (p->sim->sites && p->sim->sites->generation))
+        return true;
+    return l->losses_count || l->recovered || power_may_lose(p->sim, partition);
+}
+
 static void check_partition(struct process *p, uint64_t partition) {
     struct journal_partition jp = {0};
     struct confirmed *a = confirmed(p, partition);
     bool known = journal_get(p->journal, partition, &jp);
     bool deleted = check_log(p->sim, partition)->deleted; /* and its promises with it */
-    if (jp.damaged || (!known && journal_suspect(p->journal, partition)) || deleted)
+    bool damaged = jp.damaged || (!known && journal_suspect(p->journal, partition));
+    if (deleted)
+        return;
+    if (damaged && !may_be_damaged(p, partition))
+        sim_violation(p->sim, "durable", "p%d: %s starts as damaged, but has its identifiers and promises",
+                      (int)partition, p->name);
+    if (damaged) /* inventory.c checks what it deletes from now on */
         return;
     if (jp.promise < a->promise)
         sim_violation(p->sim, "fenced", "p%d: %s promised epoch %llu, but its promise is %llu",
@@ -115,7 +130,7 @@ static const char *broken_rule(struct process *p, const struct partition *at, co
         a->needed = l->applied;
         a->needed_epoch = l->active_epoch;
         a->whole = false;
-        return NULL;
+        return may_be_damaged(p, at->id) ? NULL : "stops counting, but has its identifiers and promises";
     case REPLICA_REPORT_DAMAGED:
         return jp.damaged || a->whole || replica_tail_suspect(at->replica) ? NULL : "would forget its damage";
     case REPLICA_MARK_WHOLE:
@@ -152,7 +167,7 @@ void kept_truncated(struct process *p, uint64_t partition, uint64_t index) {
     struct confirmed *a = confirmed(p, partition);
     const struct partition *at = shard_partition(p, partition);
     if (at && replica_damaged(at->replica))
-        return; /* unreadable entries may be missing until the repair */
+        return; /* a leader replaces what it cannot trust; see inventory.c */
     if (a->last > index)
         a->last = index;
     if (at && at->log->applied > index)

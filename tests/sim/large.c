@@ -145,7 +145,7 @@ static void draw(struct large_world *w) {
     x->delay_max = 600;
     x->sync_min = 300;
     x->sync_max = 3000;
-    x->victim = 0; /* so that each mailbox has several replicas: a single one would wait for its node */
+    x->replicated = true; /* a single replica would wait for its node */
     s->faults_over = true; /* no faults except the two failures */
     world_make(s, w->o->nodes, 1, w->o->partitions + SIM_PARTITIONS_MAX);
     s->gateways_count = GATEWAYS; /* few, since each one knows all partitions */

@@ -163,11 +163,8 @@ static void check_holds(struct sim *s) {
 
 static void on_poll(struct sim *s, struct event *e) {
     struct lasting *l = s->lasting;
-    if (s->faults_over) {
-        if (l->failure == POWER_LOST)
-            node_return(s, l->silent);
+    if (s->faults_over)
         return;
-    }
     sim_at(s, s->now + POLL_US, on_poll);
     check_progress(s);
     check_stranded(s);

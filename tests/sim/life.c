@@ -253,8 +253,7 @@ void life_resize(struct sim *s) {
     struct command c = {.type = COMMAND_MAILBOX_UPDATE, .mailbox_update = {.fields = SETTINGS_REPLICAS}};
     if (!b || !p)
         return;
-    /* a single replica may be on the damaged disk */
-    uint32_t least = s->swarm.victim >= 0 ? 3 : 1;
+    uint32_t least = s->swarm.replicated ? 3 : 1;
     c.mailbox_update.settings = b->settings;
     c.mailbox_update.settings.replicas = least + (uint32_t)rng_below(&s->rng, 6 - least);
     strcpy(c.mailbox_update.name, b->name);

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "clients.h"
+#include "damage.h"
 
 enum {
     REQUEST_US = 200000,    /* the operator repeats a request after this time */
@@ -76,16 +77,20 @@ void members_join(struct sim *s) {
 
 /* ---- a node is removed, and joins again ---- */
 
+void members_replace_disks(struct sim *s, int node) {
+    s->nodes[node].recorded_level = 0;
+    for (int i = 0; i < s->processes_count; i++)
+        if (s->processes[i].node == node && s->processes[i].disk)
+            damage_replace_disk(&s->processes[i]);
+}
+
 /* It returns with empty disks, like new hardware with the old name. */
 static void rejoin_empty(struct sim *s, int node) {
     s->nodes[node].being_removed = false;
-    s->nodes[node].recorded_level = 0;
     sim_count(s, FAULT_remove);
     sim_trace(s, "%s is removed, and joins again with an empty disk", s->nodes[node].name);
     node_power_off(s, node, sim_between(&s->rng, 10 * USEC_MS, s->swarm.outage_max));
-    for (int i = 0; i < s->processes_count; i++)
-        if (s->processes[i].node == node && s->processes[i].disk)
-            mem_disk_wipe(s->processes[i].disk);
+    members_replace_disks(s, node);
 }
 
 /* True if the current identity of the node is removed. Only with new disks can it return. */

@@ -49,7 +49,8 @@ void records_changed(struct process *p, const struct metadata *m, const struct m
         }
         struct replica_record *old = &check_log_at(p, at->id)->record;
         const struct replica_record *new = &at->record;
-        if (new->version == old->version + 1 && old->version && !follows(old, new))
+        bool recovers = check_log_at(p, at->id)->recovered && new->current.count == 1;
+        if (new->version == old->version + 1 && old->version && !follows(old, new) && !recovers)
             sim_violation(
                 p->sim, "agreement",
                 "p%d: the sets of epoch %llu (%u, activating %d) do not follow from those of epoch %llu "

@@ -10,6 +10,7 @@
 
 #include "check.h"
 #include "copies.h"
+#include "damage.h"
 #include "sites.h"
 
 enum {
@@ -276,7 +277,7 @@ static void leaderless_return(struct story *t) {
     sim_count(s, RARE_leader_lost_after_emptying);
     node_lose(s, leader);
     for (int i = 0; i < s->shards_per_node; i++)
-        mem_disk_wipe(sim_shard(s, leader, i)->disk);
+        damage_replace_disk(sim_shard(s, leader, i));
     /* The majority needs the replica now, and its files grow by whole segments. */
     t->free_bytes_min = space_reserve(s) / 2 - SEGMENT_BYTES;
     t->excused_bytes += ATTEMPT_BYTES;
@@ -293,15 +294,15 @@ static void leaderless_return(struct story *t) {
 /* Several batches are damaged, and the replica learns of one. Then it copies what it cannot read. */
 static void damaged_return(struct story *t) {
     struct sim *s = t->sim;
+    enum aim first = sim_chance(&s->rng, 7000) ? AIM_LAST_HEADER : AIM_BATCH;
     stay_away(t, 0, 20);
     for (int i = 0; i < s->shards_per_node; i++) {
         struct process *p = sim_shard(s, t->node, i);
         process_kill(p, "killed, to find the damage");
         for (int flips = 0; flips < 4; flips++)
-            flips_one(p, flips == 0);
+            damage_flip(p, flips ? AIM_BATCH : first);
     }
-    /* A flipped bit may hide the rest of its segment, or the checkpoint. */
-    t->excused_bytes += HISTORY_BYTES;
+    t->excused_bytes += (uint64_t)s->shards_per_node * SEGMENT_BYTES; /* the damaged batches take less */
     copies_end_absence(s, t->node);
 }
 

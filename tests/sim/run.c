@@ -9,13 +9,14 @@
 #include "base/xalloc.h"
 #include "clients.h"
 #include "copies.h"
+#include "damage.h"
 #include "fanouts.h"
 #include "kept.h"
 #include "readers.h"
 #include "sites.h"
 #include "wire/loop.h"
 
-enum { FORM_US_MAX = 30000000, DRAIN_US_MAX = 120000000, POLL_US = 100000 };
+enum { FORM_US_MAX = 30000000, DRAIN_US_MAX = 120000000, PATIENCE_US = 5000000, POLL_US = 100000 };
 enum { DRIFT_PPM_MAX = 500 }; /* the fastest that NTP slews a clock */
 
 void sim_abort(struct sim *s) {
@@ -91,19 +92,28 @@ void sim_begin(struct sim *s) {
     sim_trace(s, "formed");
 }
 
-/* After the faults: waits until everything has completed. */
-static void drain(struct sim *s) {
+static bool is_work_done(struct sim *s, char *reason, size_t size) {
+    return clients_done(s, reason, size) && checker_receipted_all_delivered(s, reason, size) &&
+           credit_returned(s, reason, size);
+}
+
+static bool is_recovered(struct sim *s, char *reason, size_t size) {
+    return faults_settled(s, reason, size) && is_work_done(s, reason, size);
+}
+
+/* Waits for a goal. From time to time, `is_reachable` may end the wait, which then returns false. */
+static bool await(struct sim *s, bool (*is_reached)(struct sim *s, char *reason, size_t size),
+                  bool (*is_reachable)(struct sim *s), const char *failure) {
     char reason[200] = "";
-    usec_t until = s->now + DRAIN_US_MAX;
+    usec_t began = s->now, until = began + DRAIN_US_MAX;
     while (s->now < until || (s->now < until + 10 * DRAIN_US_MAX && sim_readers_at_full_pace(s))) {
         sim_until(s, s->now + POLL_US);
-        if (clients_done(s, reason, sizeof reason) && faults_settled(s, reason, sizeof reason) &&
-            checker_receipted_all_delivered(s, reason, sizeof reason) &&
-            credit_returned(s, reason, sizeof reason))
-            return;
+        if (is_reached(s, reason, sizeof reason))
+            return true;
+        if ((s->now - began) % PATIENCE_US == 0 && !is_reachable(s))
+            return false;
     }
-    sim_violation(s, "live", "not recovered %d s after the last fault: %s", (int)(DRAIN_US_MAX / USEC_S),
-                  reason);
+    sim_violation(s, "live", "%s after %d s: %s", failure, (int)(DRAIN_US_MAX / USEC_S), reason);
 }
 
 void sim_end(struct sim *s) {
@@ -166,8 +176,12 @@ static void run_faults(struct sim *s) {
     faults_stop(s);
     sim_until(s, s->now + (s->swarm.theme == THEME_big ? 2 * USEC_S : 300 * USEC_MS));
     s->publishers_stopped = true;
-    drain(s);
-    checker_dead_letters(s);
+    await(s, is_work_done, aftermath_allows_progress, "a majority and a good copy remain, but work is not done");
+    aftermath_repair(s);
+    if (await(s, is_recovered, recovery_attempt, "not recovered"))
+        checker_dead_letters(s);
+    else
+        sim_count(s, RARE_beyond_repair);
 }
 
 void sim_run(uint64_t seed, bool trace, struct sim_result *out) {

@@ -11,6 +11,7 @@
 #include "base/xalloc.h"
 #include "check.h"
 #include "clients.h"
+#include "damage.h"
 #include "scripts.h"
 #include "wire/frames.h"
 
@@ -518,13 +519,13 @@ static void forgetful(struct sim *s) {
         cut_node(s, CUT_ORDERS, l->node, -1, true);
         cut_node(s, CUT_SHARDS, l->node, t->third->node, true);
         start_step(s, 1, 100 * USEC_MS);
-        t->wait += 100 * USEC_MS; /* until the promise is proven (flips.c) */
+        t->wait += 100 * USEC_MS; /* until the promise is proven (spots.c) */
         return;
     case 1:
         if (!waited_for(s, replica_of(t->third) && replica_promise(replica_of(t->third)) > t->epoch &&
                                l != t->first && l != t->third))
             return;
-        if (flips_one(t->third, true))
+        if (damage_flip(t->third, AIM_LAST_HEADER))
             process_kill(t->third, "killed by the script");
         start_step(s, 2, 500 * USEC_MS);
         t->wait += 500 * USEC_MS;

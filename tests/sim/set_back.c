@@ -7,6 +7,7 @@
 
 #include "base/xalloc.h"
 #include "controller/process.h"
+#include "damage.h"
 #include "kept.h"
 #include "sim.h"
 
@@ -50,7 +51,7 @@ static void on_restore(struct sim *s, struct event *e) {
     struct copy *c = e->ptr;
     struct process *p = c->process;
     struct mem_disk *current = p->disk;
-    if (!s->faults_over && faults_may_damage(s, p->node)) {
+    if (!s->faults_over && damage_is_bearable(p, NULL)) {
         sim_count(s, FAULT_set_back);
         sim_trace(s, "the disk of %s is set back", p->name);
         process_kill(p, "its disk is set back");
@@ -59,6 +60,7 @@ static void on_restore(struct sim *s, struct event *e) {
         c->disk = current;
         mem_disk_limit(p->disk, UINT64_MAX / 2);
         kept_set_back(p);
+        inventory_forget(p);
     }
     drop_copy(e);
 }
@@ -77,9 +79,10 @@ void set_back_disks(struct sim *s) {
     if (s->disks_copied || s->swarm.older_level)
         return;
     s->disks_copied = true;
+    int node = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
     for (int i = 0; i < s->processes_count; i++) {
         struct process *p = &s->processes[i];
-        if (p->node != s->swarm.victim || !p->disk || !p->up || !logs_of(p)->history.starts_count)
+        if (p->node != node || !p->disk || !p->up || !logs_of(p)->history.starts_count)
             continue;
         const struct disk_history *h = &logs_of(p)->history;
         struct copy *c = xmalloc(sizeof *c);

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "copies.h"
+#include "damage.h"
 #include "kept.h"
 #include "readers.h"
 #include "shard/process.h"
@@ -145,6 +146,8 @@ void shard_configure(struct process *p) {
     s->append_entries = p->sim->swarm.append_entries;
     if (p->sim->lasting)
         budget_set(&s->budget, SIM_LASTING_MEMORY_BYTES, 1);
+    if (p->sim->swarm.reads_cold)
+        s->budget.cache_limit = 0;
     if (p->sim->swarm.merges) /* without a limit, memory never counts as ample */
         s->budget.limit = 0;
     partition_host = shard_partition_host();

@@ -120,7 +120,9 @@ struct process {
     usec_t reads_hang_until;
     bool set_back;          /* its disk was, at any time before */
     usec_t copied_at;       /* when it last wrote a batch that it had missed */
-    usec_t flipped_at;      /* when a bit of its disk last flipped; 0: never */
+    usec_t damaged_at;      /* when a fault last damaged bytes of its disk; 0: never */
+    bool has_hidden_damage; /* its next start may miss identifiers or promises */
+    bool had_hidden_damage; /* at any time, on this disk */
     uint64_t disk_failures; /* storage failures; each may have lost unsynced writes */
 
     union { /* depends on `kind` */
@@ -131,6 +133,7 @@ struct process {
     uint64_t reclaimed; /* deleted journal segments that are counted already */
     uint64_t shared_writes, shared_moves; /* likewise */
     struct holding *holdings; /* check_copies.c */
+    struct log_inventory *inventories; /* by partition; see damage.h */
 };
 
 struct node {
@@ -138,6 +141,8 @@ struct node {
     const char *site; /* NULL: none */
     bool on;
     bool lost;               /* it stays off until node_return */
+    bool gone;               /* the same until aftermath_repair */
+    usec_t reads_fail_until;
     int joins_at;            /* the node that its `join` names */
     bool being_removed;      /* by an operator; false again when it returns as a new node */
     bool left_behind;        /* it was being removed, and unreachable, when a new level was proposed */
@@ -176,7 +181,7 @@ enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUT_SITES, CUTS };
     X(segments)  /* small segments and large payloads: deletion, checkpoints, old logs */                    \
     X(network)   /* lost, duplicated and delayed frames, unstable links */                                   \
     X(leases)    /* leaders that are cut off together with some of their consumers */                        \
-    X(damage)    /* one node has damaged disks, and the others crash */                                      \
+    X(damage)    /* disks are damaged or unreadable, and shards crash */                                     \
     X(leaders)   /* leaders change often, and replicas cannot reach each other */                            \
     X(sets)      /* replicas move while both the old and the new set have failures */                        \
     X(clients)   /* mailbox limits, leases, dead letters */                                                  \
@@ -234,7 +239,9 @@ struct swarm {
     usec_t upgrade_trial;
     bool all_go_back;     /* after the faults, which the trial outlasts */
     bool stays_mixed;     /* at the end, some nodes still have the older level */
-    int victim;           /* the only node whose disks may be damaged; -1: none */
+    bool replicated;      /* each mailbox has at least three replicas, and none has durability written */
+    bool spares_no_copy;  /* see damage_all_copies */
+    bool reads_cold;      /* shards have no cache, so they meet the damage */
 };
 
 /* A bottleneck that several paths share. Their frames pass it strictly in order. */
@@ -301,6 +308,7 @@ struct sim {
     struct orphan *orphans;
     struct sim_readers *readers; /* NULL: the seed has none */
     struct sites *sites; /* NULL: another theme */
+    bool has_damage;   /* damage.c */
     bool disks_copied; /* set_back.c */
     struct sim_result result, *out;
 };
@@ -390,6 +398,7 @@ bool controller_leads(const struct process *p);
 bool controller_voter(const struct process *p, member_t m);
 uint32_t controller_voters(const struct process *p);
 bool controller_all_applied(const struct process *p); /* it has applied its whole log */
+bool controller_is_whole(const struct process *p);    /* its log is undamaged, and all its bytes are good */
 bool controller_reaches(struct process *p, int node); /* it has a link to that node's controller */
 bool controller_expects_lease(struct process *p, int node); /* of a node that stands by since a switch */
 const struct metadata *controller_metadata(const struct process *p);
@@ -415,7 +424,6 @@ const struct exchanges *gateway_table(const struct process *p, usec_t *until);
 /* ---- check.c: the invariants ---- */
 struct checker *checker_new(struct sim *s);
 void checker_free(struct checker *c);
-uint32_t checker_voters(const struct sim *s); /* in the metadata group, as last committed */
 void checker_state(struct process *p, uint64_t partition, uint64_t index, struct encoder *e);
 void checker_write(struct process *p, uint64_t partition, const struct entry *e);
 void checker_apply(struct process *p, uint64_t partition, const struct entry *e);
@@ -511,19 +519,13 @@ bool power_may_lack(struct process *p, uint64_t partition); /* this replica may 
 void power_new_epoch(struct sim *s, uint64_t partition);
 void power_free(struct sim *s);
 
-/* ---- flips.c ---- */
-/* Flips a bit on the process's disk: anywhere, or in the last record's header. False: not allowed anywhere.
- */
-bool flips_one(struct process *p, bool last);
-
 /* ---- faults.c ---- */
 void faults_start(struct sim *s);
 void faults_inject(struct sim *s, enum sim_count kind);
 bool faults_partition_recovered(struct sim *s, const struct metadata *m, const struct metadata_partition *p,
                                 char *reason, size_t size);
-bool faults_may_damage(struct sim *s, int node); /* the others have a majority of everything */
 void faults_new_leader(struct process *p); /* a shard has become the leader of a partition */
-void faults_stop(struct sim *s);           /* no more faults; repairs the network and the disks */
+void faults_stop(struct sim *s);           /* no new faults; the lasting ones stay */
 bool faults_settled(struct sim *s, char *reason, size_t size); /* all nodes and replicas have recovered */
 
 /* ---- partial.c, lasting.c, catch_up.c, set_back.c: more faults ---- */
@@ -559,6 +561,7 @@ void members_join(struct sim *s);
 void members_remove(struct sim *s);
 void members_remove_node(struct sim *s, int node);  /* removes this node; it joins again later */
 bool members_has_replicas(struct sim *s, int node); /* true if it has any replicas */
+void members_replace_disks(struct sim *s, int node);
 void members_set_state(struct sim *s, int node, enum node_state state);
 bool members_settled(struct sim *s, char *reason, size_t size);
 

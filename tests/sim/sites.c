@@ -134,7 +134,7 @@ static void await(struct sim *s, bool (*holds)(struct sim *s, char *reason, size
         if (s->now > until)
             sim_violation(s, "live", "not recovered: %s", reason);
         if (s->now > until - RECOVER_US_MAX + PATIENCE_US)
-            operator_recover_damaged(s);
+            sites_recover_damaged(s);
     }
 }
 

@@ -35,6 +35,7 @@ struct site_message {
     struct moment sent, stored; /* stored: its receipt or first delivery */
     struct moment delivered;    /* last */
     struct place *place;        /* latest */
+    bool damaged; /* a bit has flipped in a copy of its batch */
     bool exported;
     bool is_bulk;
 };
@@ -83,13 +84,14 @@ struct sites {
     bool may_be_incomplete; /* so `promote` may name affected mailboxes */
     usec_t switched_at;     /* when the last switch ended; 0: never */
     bool switching;
+    bool promoting;      /* from the loss of a site until the report of `promote` */
     bool lost_in_switch; /* at any time: a log may have had the messages of durability none */
     struct {             /* what the site to be promoted has of each partition of the chain */
         uint32_t generation;
         uint64_t committed[SIM_PARTITIONS_MAX];
     } longest;
     bool short_logs; /* the active shards have no room for logs */
-    bool flipped[2]; /* by site: a disk may have damage that nobody has noticed */
+    bool recovered[SIM_MAILBOXES_MAX]; /* with `mailbox recover` */
     struct promotion promotions[PROMOTIONS_MAX];
     int promotions_count;
     struct call calls[2];
@@ -138,9 +140,13 @@ void sites_empty_node(struct sim *s, int node); /* it stays off until node_retur
 /* ---- sites_copies.c ---- */
 void sites_backlog_episode(struct sim *s);
 
+/* ---- sites_damage.c ---- */
+bool sites_flip(struct process *p, bool hides_identifiers); /* false: no bit may flip there */
+bool sites_has_damage(struct sim *s, int site);
+void sites_recover_damaged(struct sim *s);
+
 /* ---- sites_operator.c ---- */
 void operator_start(struct sim *s);
-void operator_recover_damaged(struct sim *s);
 void operator_tick(struct sim *s);
 void operator_free(struct sim *s);
 /* The message must stay valid while the call runs. */
@@ -173,6 +179,7 @@ struct site_message *place_message(const struct place *p);
 void site_check_settling(struct sim *s, struct place *p, uint32_t generation, enum settle_kind kind);
 void site_check_settled(struct sim *s, struct place *p, uint32_t generation, const Mr__Settlement *item,
                         uint32_t attempt, enum settle_result result);
+void site_check_damaged(struct sim *s, int box, struct batch_string payload);
 void site_check_wait(struct sim *s, usec_t since, const char *what);
 void site_check_deliveries(struct sim *s);
 void site_check_definitions(struct sim *s, const struct metadata *m);

@@ -130,6 +130,14 @@ static struct site_message *message_in(struct sim *s, int box, const void *paylo
     return m;
 }
 
+void site_check_damaged(struct sim *s, int box, struct batch_string payload) {
+    message_in(s, box, payload.data, payload.size)->damaged = true;
+}
+
+static bool was_given_up(const struct sites *t, const struct site_message *m) {
+    return m->damaged && t->recovered[m->box];
+}
+
 struct place *site_check_delivery(struct sim *s, int box, uint32_t generation, const Mr__Delivery *d,
                                   uint64_t offset, struct batch_string payload) {
     struct site_message *m = message_in(s, box, payload.data, payload.size);
@@ -230,6 +238,8 @@ static bool is_below_floor(const struct sites *t, struct moment when) {
 
 /* True if the message, or a result of it, has reached the end of the chain, or an affected mailbox. */
 static bool has_arrived(const struct sites *t, const struct site_message *m) {
+    if (was_given_up(t, m))
+        return true;
     for (const struct promotion *p = t->promotions; p < t->promotions + t->promotions_count; p++)
         if (p->generation > m->sent.generation && p->affected[m->box])
             return true;
@@ -257,6 +267,8 @@ static void check_message(struct sim *s, const struct site_message *m) {
             VIOLATION(s, "switched", m, "is lost, without a fault since its receipt at %lld ms", stored_ms);
         return;
     }
+    if (was_given_up(t, m) || (m->original && was_given_up(t, m->original)))
+        return;
     if (m->original && m->stored.at && m->original->stored.generation <= m->sent.generation &&
         is_safe(t, m->original->stored, m->box, m->sent.generation))
         VIOLATION(s, "unique", m, "is stored, but has the id of message %u", m->original->number);

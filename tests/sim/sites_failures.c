@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "scripts.h"
+#include "damage.h"
 #include "sites.h"
 
 enum {
@@ -45,7 +46,7 @@ void sites_repair(struct sim *s, int site) {
 }
 
 static void heal_or_lose(struct sim *s) {
-    if (!s->sites->flipped[!s->sites->active] && sim_chance(&s->story, 5000)) {
+    if (sim_chance(&s->story, 5000)) {
         sites_disaster(s);
         return;
     }
@@ -233,7 +234,7 @@ static void logs_outlasted(struct sim *s) {
         sim_until(s, s->now + USEC_MS);
     if (installs_snapshot(s)) {
         begin(s, SITE_logs_outlasted);
-        if (!t->flipped[!t->active] && sim_chance(&s->story, 5000)) {
+        if (sim_chance(&s->story, 5000)) {
             begin(s, SITE_lost_in_snapshot);
             sites_disaster(s);
             return;
@@ -256,8 +257,7 @@ static void standby_disk_lost(struct sim *s) {
         sites_empty_node(s, shard->node);
         node_return(s, shard->node);
     } else {
-        process_kill(shard, "its disk is replaced");
-        mem_disk_wipe(shard->disk);
+        damage_replace_disk(shard);
     }
     if (shows(s, s->sites->active, "incomplete", sim_between(&s->story, 0, 2 * USEC_S)))
         sim_count(s, SITE_shown_incomplete);
@@ -265,38 +265,28 @@ static void standby_disk_lost(struct sim *s) {
         heal_or_lose(s);
 }
 
-static bool knows_damage(struct process *shard) {
-    for (uint64_t id = 1; shard->up && clients_box_of(shard->sim, id); id++)
-        if (shard_partition(shard, id) && replica_damaged(shard_partition(shard, id)->replica))
-            return true;
-    return false;
+static void damage_shard(struct process *shard, enum sim_count kind) {
+    struct sim *s = shard->sim;
+    if (!sites_flip(shard, sim_chance(&s->story, 3000)))
+        return;
+    begin(s, kind);
+    if (kind == SITE_replica_damaged)
+        sites_unsteady(s);
+    if (shard->has_hidden_damage || sim_chance(&s->story, 6000))
+        process_kill(shard, "killed, to find the damage");
 }
 
-/* At a replica that has a majority beside it, or at a copy. */
+/* At the replicas, at the copies, or at both. */
 static void damage(struct sim *s) {
-    struct sites *t = s->sites;
-    bool active = t->sizes[t->active] == 3 && sim_chance(&s->story, 5000);
-    struct process *shard = active ? sim_shard(s, site_some_node(s, t->active), 0) : some_copy(s);
-    if (t->flipped[0] || t->flipped[1] || !flips_one(shard, sim_chance(&s->story, 3000) && active))
-        return;
-    if (!active) /* most random bits are in unused space */
-        flips_one(shard, true);
-    sim_count(s, FAULT_bit_flip);
-    begin(s, active ? SITE_replica_damaged : SITE_copy_damaged);
-    t->flipped[site_of(s, shard->node)] = true;
-    if (active)
-        sites_unsteady(s);
-    process_kill(shard, "killed, to find the damage");
-    if (!active && sim_chance(&s->story, 8000)) {
-        sites_cut(s, true);
-        sim_until(s, s->now + USEC_S);
-        if (knows_damage(shard)) {
-            begin(s, SITE_lost_with_damage);
-            t->may_be_incomplete = t->copies_harmed = true;
-            sites_disaster(s);
-            return;
-        }
+    uint64_t where = rng_below(&s->story, 3);
+    SITE_FOREACH(s, s->sites->active, node) {
+        if (where != 0)
+            damage_shard(sim_shard(s, node, 0), SITE_replica_damaged);
     }
+    for (int i = 0; where != 1 && i < 2; i++)
+        damage_shard(some_copy(s), SITE_copy_damaged);
+    if (sim_chance(&s->story, 5000)) /* so that the copies stay damaged */
+        sites_cut(s, true);
     endure(s);
     heal_or_lose(s);
 }
@@ -358,14 +348,11 @@ static void sudden_disaster(struct sim *s) {
 }
 
 void sites_episode(struct sim *s) {
-    /* The first ones move nothing to a disk with unnoticed damage, where it could be the only copy. */
-    enum { HARMLESS = 10 };
     static void (*const episodes[])(struct sim *) = {
         link_down,        standby_node_down, standby_slow,      standby_slow,  standby_full, no_leader,
         logs_outlasted,   copies_outlasted,  standby_disk_lost, damage,        sites_switch, sites_switch,
         switch_cancelled, lost_in_switch,    sudden_disaster,   copies_diverge};
-    bool flipped = s->sites->flipped[0] || s->sites->flipped[1];
     sites_pass(s, 550 * USEC_MS, USEC_S); /* until heartbeats have told all nodes the state */
     sites_maybe_noise(s);
-    episodes[rng_below(&s->story, flipped ? HARMLESS : sizeof episodes / sizeof *episodes)](s);
+    episodes[rng_below(&s->story, sizeof episodes / sizeof *episodes)](s);
 }

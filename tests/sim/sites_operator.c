@@ -149,29 +149,6 @@ const Mr__SiteStatus *operator_await(struct sim *s, int site, const char *state)
     }
 }
 
-/* A promoted copy is the only replica at first, and its damage may come to light only after the promotion. */
-void operator_recover_damaged(struct sim *s) {
-    struct sites *t = s->sites;
-    const struct metadata *m = t->promotions_count && t->flipped[t->active] ? sites_metadata(s) : NULL;
-    for (int box = 0; m && box < s->clients->boxes_count; box++) {
-        const struct metadata_mailbox *b = metadata_mailbox_named(m, clients_box(s, box)->name);
-        for (uint32_t i = 0; b && i < b->partitions_count; i++) {
-            const struct replica_record *r = &metadata_partition(m, b->partitions[i])->record;
-            struct process *shard = r->current.count == 1 ? sites_shard_of(s, r->leader) : NULL;
-            const struct partition *at = shard && shard->up ? shard_partition(shard, b->partitions[i]) : NULL;
-            if (!at || !replica_damaged(at->replica))
-                continue;
-            sim_trace(s, "SITES: %s is recovered at %s", b->name, shard->name);
-            t->promotions[t->promotions_count - 1].affected[box] = true;
-            call_begin(
-                &t->calls[0], t->active, MR__REQUEST__WHAT_MAILBOX_RECOVER,
-                NEW(mailbox_recover, .name = clients_box(s, box)->name, .node = s->nodes[shard->node].name));
-            call_wait(&t->calls[0]);
-            return;
-        }
-    }
-}
-
 /* ---- definitions ---- */
 
 static struct definition *add_definition(struct sites *t, int box) {

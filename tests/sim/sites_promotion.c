@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cluster/sites.h"
+#include "damage.h"
 #include "sites.h"
 
 enum {
@@ -19,7 +20,7 @@ void sites_empty_node(struct sim *s, int node) {
     s->nodes[node].joins_at = site_some_node(s, !site_of(s, node));
     for (int i = 0; i < s->processes_count; i++)
         if (s->processes[i].node == node && s->processes[i].disk)
-            mem_disk_wipe(s->processes[i].disk);
+            damage_replace_disk(&s->processes[i]);
 }
 
 static void expect_refusal(struct sim *s, int site) {
@@ -214,7 +215,6 @@ static void way_back(struct sim *s, int site) {
     SITE_FOREACH(s, site, node) {
         sites_empty_node(s, node);
     }
-    s->sites->flipped[site] = false;
     sites_cut(s, false);
     sites_repair(s, site);
     sites_join(s);
@@ -249,7 +249,13 @@ void sites_disaster(struct sim *s) {
         sim_count(s, SITE_promoted_without_node);
         node_lose(s, site_some_node(s, !old));
     }
+    if (s->has_damage && sites_has_damage(s, !old)) {
+        sim_count(s, SITE_lost_with_damage);
+        t->may_be_incomplete = t->copies_harmed = true;
+    }
+    t->promoting = true;
     bool promoted = promote(s, !old);
+    t->promoting = false;
     t->active = !old;
     if (!promoted) {
         t->switched_at = s->now;

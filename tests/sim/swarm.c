@@ -53,6 +53,10 @@ static const struct kind kinds[] = {
     {FAULT_disk_error, 1500, 3 * USEC_S, 20 * USEC_S, IN(disks)},
     {FAULT_disk_full, 1000, 4 * USEC_S, 20 * USEC_S, IN(disks) | IN(segments)},
     {FAULT_bit_flip, 1500, 2 * USEC_S, 10 * USEC_S, IN(disks) | IN(damage)},
+    {FAULT_all_copies, 1000, 4 * USEC_S, 16 * USEC_S, IN(damage)},
+    {FAULT_bad_sector, 1000, 6 * USEC_S, 20 * USEC_S, IN(disks) | IN(damage)},
+    {FAULT_read_errors, 1000, 12 * USEC_S, 40 * USEC_S, IN(disks) | IN(damage)},
+    {FAULT_file_deleted, 700, 12 * USEC_S, 40 * USEC_S, IN(damage)},
     {FAULT_wipe, 1500, 5 * USEC_S, 20 * USEC_S, IN(disks) | IN(members)},
     {FAULT_disk_stall, 1000, 10 * USEC_S, 30 * USEC_S, IN(partial)},
     {FAULT_reads_hang, 2000, 6 * USEC_S, 30 * USEC_S, IN(partial) | IN(disks)},
@@ -149,15 +153,17 @@ static void draw_rates(struct sim *s) {
     if (w->theme == THEME_restores) { /* the only fault that loses data; new nodes would know nothing of it */
         w->interval[FAULT_bit_flip] = w->interval[FAULT_wipe] = w->interval[FAULT_join] =
             w->interval[FAULT_remove] = 0;
+        w->interval[FAULT_all_copies] = w->interval[FAULT_bad_sector] = w->interval[FAULT_file_deleted] = 0;
+        w->replicated = true; /* an only replica accepts a disk that was set back */
+        if (s->nodes_count < 4)
+            w->interval[FAULT_drain] = 0;
         w->interval[FAULT_set_back] = between(s, 50 * USEC_MS, 500 * USEC_MS);
         w->interval[FAULT_cut_shards] = between(s, 500 * USEC_MS, 2 * USEC_S);
         w->interval[FAULT_kill_leader] = between(s, 500 * USEC_MS, 2 * USEC_S);
         w->faults_duration += 2 * USEC_S;
     }
-    if (w->interval[FAULT_bit_flip] || w->interval[FAULT_wipe] || w->interval[FAULT_set_back])
-        w->victim = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
-    if (w->victim >= 0 && s->nodes_count < 4) /* a drain leaves two replicas, too few for a damaged disk */
-        w->interval[FAULT_drain] = 0;
+    if (w->interval[FAULT_bit_flip] || w->interval[FAULT_all_copies] || w->interval[FAULT_read_errors])
+        w->reads_cold = sim_chance(&s->rng, 6000);
     w->prompt_network = sim_chance(&s->rng, 2500);
     w->clocks_differ = sim_chance(&s->rng, 7000);
     if (sim_chance(&s->rng, w->theme == THEME_network || w->theme == THEME_leaders ? LIKELY : 2000)) {
@@ -247,7 +253,7 @@ static void draw_scripted(struct sim *s) {
 
 void swarm_draw(struct sim *s) {
     struct swarm *w = &s->swarm;
-    *w = (struct swarm){.victim = -1};
+    *w = (struct swarm){0};
     w->theme = sim_chance(&s->rng, BIG_OF_10000) ? THEME_big : (enum theme)rng_below(&s->rng, THEME_big);
     struct rng own = {s->seed ^ 0x9E6C63D0876A9A47u}; /* so that other seeds do not change */
     if (sim_chance(&own, SCRIPTED_OF_10000))

@@ -9,6 +9,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "copies.h"
+#include "damage.h"
 #include "scripts.h"
 #include "sim.h"
 
@@ -423,9 +424,12 @@ void process_start(struct process *p) {
     }
     sim_trace(p->sim, "%s started", p->name);
     role_start(p);
+    inventory_started(p);
+    p->has_hidden_damage = false;
 }
 
 static void process_end(struct process *p, bool power) {
+    inventory_update_shard(p);
     if (p->journal)
         stop_jobs(p, power);
     role_end(p, power);
@@ -510,6 +514,8 @@ void node_lose(struct sim *s, int node) {
 }
 
 void node_return(struct sim *s, int node) {
+    if (s->nodes[node].gone)
+        return;
     if (s->nodes[node].lost)
         sim_at(s, s->now, on_power_on)->a = (uint64_t)node;
     s->nodes[node].lost = false;
@@ -528,9 +534,11 @@ void node_kill(struct sim *s, int node) {
 }
 
 void process_free(struct process *p) {
+    inventory_forget(p); /* the other disks may be freed already, so nothing can be compared */
     if (p->up)
         process_end(p, false);
     if (p->disk)
         mem_disk_free(p->disk);
     copy_check_free(p);
+    inventory_forget(p);
 }

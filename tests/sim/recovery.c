@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The operator runs `mailbox recover` only where the faults have left too little. Only destroyed batches may be
+ * given up. */
+#include "check.h"
+#include "damage.h"
+#include "sites.h"
+
+enum { REQUEST_US = 1000000 };
+
+static const struct session *open_session(struct sim *s) {
+    for (int i = 0; i < s->clients->publishers_count; i++)
+        if (s->clients->publishers[i].session.open)
+            return &s->clients->publishers[i].session;
+    return NULL;
+}
+
+static void request(struct sim *s, uint64_t partition, const struct process *from) {
+    const struct process *controller = sim_leading_controller(s);
+    const struct session *session = open_session(s);
+    if (!controller || !session || !from)
+        return;
+    const struct metadata *m = controller_metadata(controller);
+    const struct metadata_partition *p = metadata_partition(m, partition);
+    if (!p)
+        return;
+    char *name = (char *)metadata_mailbox(m, p->mailbox)->name;
+    sim_count(s, RARE_recovered_by_operator);
+    sim_trace(s, "the operator recovers %s from %s", name, from->name);
+    SEND(session->link, request, .request = ++s->next_request, .deadline_us = REQUEST_US,
+         .what_case = MR__REQUEST__WHAT_MAILBOX_RECOVER,
+         .mailbox_recover = NEW(mailbox_recover, .name = name, .node = s->nodes[from->node].name));
+}
+
+bool recovery_attempt(struct sim *s) {
+    inventory_update_all(s);
+    for (uint64_t id = 1; id <= s->partitions_max; id++) {
+        struct log *l = check_log(s, id);
+        enum remains remains = remains_of(s, id, &(struct supposed){0});
+        if (remains == REMAINS_ENOUGH)
+            continue;
+        sim_trace(s, "p%d needs an operator: remains %d", (int)id, (int)remains);
+        if (remains == REMAINS_NO_LOG)
+            return false;
+        l->recovered = true;
+        request(s, id, remains == REMAINS_NO_BATCH ? sites_shard_of(s, l->record.leader) : remains_whole_replica(s, id));
+    }
+    return true;
+}
+
+void recovery_gives_up(struct process *p, uint64_t partition, uint64_t index) {
+    struct sim *s = p->sim;
+    struct log *l = check_log_at(p, partition);
+    if (s->sites || (index <= l->applied && l->slots[index].given_up))
+        return;
+    inventory_update_all(s);
+    if (!l->recovered || !remains_lack(s, partition, index))
+        sim_violation(s, "last copy", "p%d: %s gives up entry %llu, although %s", (int)partition, p->name,
+                      (unsigned long long)index, l->recovered ? "a good copy exists" : "no operator has agreed");
+    sim_count(s, RARE_batches_given_up);
+    sim_trace(s, "%s p%d gives up entry %llu", p->name, (int)partition, (unsigned long long)index);
+    l->slots[index].given_up = true;
+}
+
+void recovery_skips(struct process *p, uint64_t partition, uint64_t index) {
+    struct log *l = check_log_at(p, partition);
+    recovery_gives_up(p, partition, index);
+    for (uint64_t i = index; i <= l->applied; i++) /* earlier replicas had other states there */
+        l->slots[i].state = 0;
+}

@@ -1,0 +1,211 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Judges whether a majority and a good copy remain. That decides which damage is injected, when the cluster
+ * must make progress, and when it may need an operator.
+ */
+#include <sys/param.h>
+
+#include "base/level.h"
+#include "check.h"
+#include "damage.h"
+#include "sites.h"
+
+/* The members of a set that are present, and have their identifiers and promises. */
+struct survivors {
+    const struct supposed *fault;
+    uint64_t partition;
+    const struct log *log;
+    struct process *members[REPLICA_SET_MAX];
+    uint32_t count;
+};
+
+static const struct supposed no_fault;
+
+static const struct log *newest_log(struct sim *s, uint64_t partition) {
+    const struct log *l;
+    for (size_t i = 0; (l = check_lineage(s, partition, i)); i++)
+        if (l->record.version && l->record.generation == s->sites->generation)
+            return l;
+    return check_log(s, partition);
+}
+
+static bool is_absent(const struct process *p, const struct supposed *fault) {
+    return (fault->absent_nodes >> p->node & 1) || !mem_disk_count(p->disk);
+}
+
+/* Hidden damage does no harm until the next start, which only further faults bring. */
+static bool may_lose_identifiers(const struct process *p, const struct supposed *fault) {
+    if (p == fault->process && (!fault->spot || fault->spot->hides))
+        return true;
+    return p->has_hidden_damage && (fault->process || !p->up);
+}
+
+static struct survivors survivors_of(struct sim *s, uint64_t partition, const struct replica_set *set,
+                                     const struct supposed *fault) {
+    struct survivors v = {.fault = fault, .partition = partition, .log = newest_log(s, partition)};
+    for (uint32_t i = 0; i < set->count; i++) {
+        struct process *p = sites_shard_of(s, set->members[i]);
+        if (p && !is_absent(p, fault) && !may_lose_identifiers(p, fault) && !inventory_of(p, partition)->damaged)
+            v.members[v.count++] = p;
+    }
+    return v;
+}
+
+static bool has_good_copy(const struct survivors *v, struct process *p, uint64_t index, uint64_t epoch) {
+    if (!inventory_preserves(p, v->partition, index, epoch))
+        return false;
+    const struct stored_entry *e = inventory_entry(p, v->partition, index);
+    return !e || p != v->fault->process || !inventory_touches(v->fault->spot, &e->at);
+}
+
+static bool any_good_copy(const struct survivors *v, uint64_t index, uint64_t epoch) {
+    for (uint32_t i = 0; i < v->count; i++)
+        if (has_good_copy(v, v->members[i], index, epoch))
+            return true;
+    return false;
+}
+
+static uint64_t committed_epoch(const struct log *l, uint64_t index) {
+    return l->slots[index].committed ? l->slots[index].epoch : 0;
+}
+
+static uint32_t count_holders(const struct survivors *v, uint64_t index, uint64_t epoch) {
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < v->count; i++) {
+        const struct stored_entry *e = inventory_entry(v->members[i], v->partition, index);
+        count += e && e->at.epoch == epoch;
+    }
+    return count;
+}
+
+static bool has_bad_bytes(const struct survivors *v, struct process *p) {
+    for (uint64_t index = 1; index <= inventory_of(p, v->partition)->last; index++)
+        if (!has_good_copy(v, p, index, 0))
+            return true;
+    return false;
+}
+
+static uint32_t count_deniers(const struct survivors *v, const struct journal_location *at) {
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < v->count; i++) {
+        const struct stored_entry *e = inventory_entry(v->members[i], v->partition, at->index);
+        count += (!e || e->at.epoch != at->epoch) && !power_may_lack(v->members[i], v->partition);
+    }
+    return count;
+}
+
+/* Nobody knows whether such an entry is committed, unless a majority shows that it lacks the entry. */
+static bool has_destroyed_tail(const struct survivors *v, struct process *p, uint32_t majority) {
+    for (uint64_t index = v->log->applied + 1; index <= inventory_of(p, v->partition)->last; index++) {
+        const struct stored_entry *e = inventory_entry(p, v->partition, index);
+        if (e && !any_good_copy(v, index, e->at.epoch) && count_deniers(v, &e->at) < majority)
+            return true;
+    }
+    return false;
+}
+
+static struct process *whole_replica(const struct survivors *v) {
+    for (uint32_t i = 0; i < v->count; i++) {
+        uint64_t last = v->log->applied;
+        if (last && !has_good_copy(v, v->members[i], last, committed_epoch(v->log, last)))
+            continue;
+        if (!has_bad_bytes(v, v->members[i]))
+            return v->members[i];
+    }
+    return NULL;
+}
+
+/* After a power loss, a replica with durability written counts only when all members are there. */
+static uint32_t count_votes(const struct survivors *v, const struct replica_set *set) {
+    uint32_t votes = 0;
+    for (uint32_t i = 0; i < v->count; i++)
+        votes += v->count == set->count || !power_may_lack(v->members[i], v->partition);
+    return votes;
+}
+
+static enum remains remains_of_entries(struct sim *s, const struct survivors *v) {
+    enum remains result = REMAINS_ENOUGH;
+    for (uint64_t index = 1; index <= v->log->applied; index++) {
+        uint64_t epoch = committed_epoch(v->log, index);
+        if (any_good_copy(v, index, epoch))
+            continue;
+        bool is_held = count_holders(v, index, epoch);
+        if (!is_held && power_may_lose(s, v->partition))
+            continue;
+        if (!is_held || !v->log->slots[index].is_published)
+            return REMAINS_NO_LOG;
+        result = REMAINS_NO_BATCH;
+    }
+    return result;
+}
+
+static enum remains remains_in_set(struct sim *s, uint64_t partition, const struct replica_set *set,
+                                   const struct supposed *fault) {
+    struct survivors v = survivors_of(s, partition, set, fault);
+    uint32_t majority = set->count / 2 + 1, flawed = 0;
+    for (uint32_t i = 0; i < v.count; i++) {
+        if (has_destroyed_tail(&v, v.members[i], majority))
+            return REMAINS_NO_LOG;
+        flawed += has_bad_bytes(&v, v.members[i]);
+    }
+    if (count_votes(&v, set) < majority)
+        return whole_replica(&v) ? REMAINS_NO_MAJORITY : REMAINS_NO_LOG;
+    bool fetches_bodies = s->level == RELEASE_LEVEL;
+    if (flawed && !fetches_bodies && !whole_replica(&v))
+        return REMAINS_NO_LOG;
+    return remains_of_entries(s, &v);
+}
+
+static const struct replica_set *holding_set(const struct log *l) {
+    return l->record.activating ? &l->record.previous : &l->record.current;
+}
+
+enum remains remains_of(struct sim *s, uint64_t partition, const struct supposed *fault) {
+    const struct log *l = newest_log(s, partition);
+    if (l->deleted || !l->record.version)
+        return REMAINS_ENOUGH;
+    enum remains result = remains_in_set(s, partition, holding_set(l), fault);
+    if (!l->record.activating || result != REMAINS_ENOUGH)
+        return result;
+    struct survivors next = survivors_of(s, partition, &l->record.current, fault);
+    return count_votes(&next, &l->record.current) * 2 > l->record.current.count ? result : REMAINS_NO_MAJORITY;
+}
+
+struct process *remains_whole_replica(struct sim *s, uint64_t partition) {
+    struct survivors v = survivors_of(s, partition, holding_set(newest_log(s, partition)), &no_fault);
+    return whole_replica(&v);
+}
+
+bool remains_lack(struct sim *s, uint64_t partition, uint64_t index) {
+    struct survivors v = survivors_of(s, partition, holding_set(newest_log(s, partition)), &no_fault);
+    return index > v.log->applied || !any_good_copy(&v, index, committed_epoch(v.log, index));
+}
+
+/* ---- the metadata group ---- */
+
+static bool is_able_voter(struct process *p, const struct supposed *fault) {
+    if (p == fault->process || is_absent(p, fault) || p->has_hidden_damage)
+        return false;
+    return !p->damaged_at || (p->up && controller_is_whole(p));
+}
+
+static bool metadata_remain(struct sim *s, const struct supposed *fault) {
+    const struct replica_set *voters = &check_log(s, 0)->voters;
+    uint32_t able = 0;
+    for (int node = 0; node < s->nodes_count; node++) {
+        struct process *p = sim_controller(s, node);
+        able += replica_set_has(voters, p->self) && is_able_voter(p, fault);
+    }
+    return able * 2 > voters->count && able + 1 >= voters->count; /* five voters may become three */
+}
+
+enum remains remains_of_all(struct sim *s, const struct supposed *fault) {
+    if (!s->sites && !metadata_remain(s, fault))
+        return REMAINS_NO_LOG;
+    enum remains worst = REMAINS_ENOUGH;
+    for (uint64_t id = 1; id <= s->partitions_max; id++) {
+        enum remains one = remains_of(s, id, fault);
+        worst = MAX(worst, one);
+    }
+    return worst;
+}
