@@ -216,7 +216,8 @@ bool replica_suspect_tail(bool written, uint64_t boot_then, uint64_t boot_now, u
 }
 
 bool replica_current(const struct replica *r) {
-    return r->current || r->active;
+    bool applying_waits = r->config_in_log && r->applied < r->commit;
+    return r->active || (r->current && !applying_waits);
 }
 
 bool replica_counts(const struct replica *r) {

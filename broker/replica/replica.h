@@ -544,7 +544,7 @@ bool replica_tail_suspect(const struct replica *r);
 bool replica_promise_lost(const struct replica *r); /* waits until it is restored */
 uint64_t replica_damage(const struct replica *r);   /* number of the last damage */
 /* Since its start, and since it last lost its leader, it has at some time had everything that was committed:
- * as the leader reported, or as the leader itself. */
+ * as the leader reported, or as the leader itself. In the metadata group, it must also have applied that. */
 bool replica_current(const struct replica *r);
 bool replica_counts(const struct replica *r); /* neither damaged nor installing a snapshot */
 member_t replica_self(const struct replica *r);
