@@ -62,6 +62,7 @@ enum {
 #define GATEWAY_RETRY_US        (200 * USEC_MS) /* retry Attach and settlements */
 #define GATEWAY_SCAN_US         (1 * USEC_S)    /* look for silent sessions and connections */
 #define GATEWAY_UNREACHABLE_US  (500 * USEC_MS) /* if a leader is unreachable for longer, redirect clients */
+#define GATEWAY_ORPHANED_US     (10 * USEC_S)   /* without the node's controller: longer than its restart takes */
 #define GATEWAY_REDIRECT_US     (5 * USEC_S)    /* the longest pause between two redirects */
 #define GATEWAY_STOP_US         (800 * USEC_MS) /* for clients to leave after GOAWAY; a node stops within 2 s */
 #define SESSION_MAP_WAIT_US     (2 * USEC_S)    /* how long a HELLO waits for the first map */
@@ -314,6 +315,7 @@ struct gateway {
     struct dialer *controller;
     struct link *controller_link; /* NULL: no WELCOME yet */
     usec_t controller_hello_at;
+    usec_t controller_missed_since; /* 0: it was there at the last scan */
     uint64_t cluster_id; /* 0: unknown */
     struct request *requests;
     struct partition_query *queries;

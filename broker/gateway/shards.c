@@ -210,14 +210,17 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     frame_dispatch(l->link ? from_shard : before_welcome, l, link, frame);
 }
 
-/* Other gateways may reach the shard. Clients connect to them, or to this one again if they have no choice. */
-static void redirect_clients(const struct shard_link *l, usec_t pause) {
-    struct gateway *g = l->gateway;
-    char why[ERR_DETAIL_BYTES];
+static void send_clients_away(struct gateway *g, const char *why, usec_t pause) {
     g->next_redirect = loop_now(g->loop) + pause;
-    snprintf(why, sizeof why, "this node cannot reach node %s, shard/%u", l->node, l->index);
     log_warn("%s: sending clients to other nodes", why);
     sessions_goaway(g, why);
+}
+
+/* Other gateways may reach the shard. Clients connect to them, or to this one again if they have no choice. */
+static void redirect_clients(const struct shard_link *l, usec_t pause) {
+    char why[ERR_DETAIL_BYTES];
+    snprintf(why, sizeof why, "this node cannot reach node %s, shard/%u", l->node, l->index);
+    send_clients_away(l->gateway, why, pause);
 }
 
 static bool may_redirect(const struct gateway *g) {
@@ -392,6 +395,22 @@ static const struct shard_link *unreachable_successor(const struct gateway *g, u
     return NULL;
 }
 
+static bool has_other_nodes(const struct gateway *g) {
+    if (g->map.known)
+        return HASH_COUNT(g->map.nodes) > 1;
+    return g->config->initial_count > 1 || g->config->join_count;
+}
+
+/* A controller that cannot read its journal does not start. Then this gateway gets no map and no replies. */
+static void check_own_controller(struct gateway *g, usec_t now) {
+    if (g->controller_link)
+        g->controller_missed_since = 0;
+    else if (!g->controller_missed_since)
+        g->controller_missed_since = loop_now(g->loop);
+    else if (now - g->controller_missed_since > GATEWAY_ORPHANED_US && has_other_nodes(g) && may_redirect(g))
+        send_clients_away(g, "the controller of this node does not run", GATEWAY_REDIRECT_US);
+}
+
 void shards_scan(struct gateway *g) {
     usec_t now = loop_now(g->loop) - loop_late(g->loop);
     const struct shard_link *leader = unreachable_leader(g, now);
@@ -403,6 +422,7 @@ void shards_scan(struct gateway *g) {
     usec_t pause = leader ? MIN(now - g->cut_off_since, GATEWAY_REDIRECT_US) : GATEWAY_REDIRECT_US;
     if (unreachable && may_redirect(g))
         redirect_clients(unreachable, pause);
+    check_own_controller(g, now);
 }
 
 void shards_close(struct gateway *g) {

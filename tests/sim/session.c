@@ -102,12 +102,6 @@ static void on_closed(void *ctx, struct link *link, const struct link_end *end) 
 
 static const struct link_handlers handlers = {.opened = on_opened, .frame = on_frame, .closed = on_closed};
 
-/* Such a gateway refuses requests, but does not send its clients away. */
-static bool has_lost_controller(const struct session *c) {
-    int node = c->sim->processes[c->gateway].node;
-    return c->sim->nodes[node].reads_fail_until == USEC_NEVER && !sim_controller(c->sim, node)->up;
-}
-
 void session_tick(struct session *c) {
     usec_t now = c->sim->now;
     if (!c->link) {
@@ -128,7 +122,7 @@ void session_tick(struct session *c) {
         Mr__Ping ping = MR__PING__INIT;
         c->pinged = now;
         frame_send_ping(c->link, &ping, NULL, 0);
-    } else if ((c->pinged > received_at && now - c->pinged > REPLY_US) || has_lost_controller(c)) {
+    } else if (c->pinged > received_at && now - c->pinged > REPLY_US) {
         session_break(c, 0);
         session_advance(c);
     }
