@@ -6,8 +6,10 @@
  */
 #include "copies.h"
 #include "damage.h"
+#include "journal/scrub.h"
 
 enum { LASTING_OF_10000 = 1200, LASTING_AFTER_DAMAGE_OF_10000 = 5000 };
+enum { POLL_US = 250000, TOURS_US_MAX = 120000000, REPAIR_US_MAX = 15000000 };
 
 static bool is_cut_off(const struct sim *s, int node) {
     for (int kind = 0; kind < CUTS; kind++)
@@ -79,4 +81,42 @@ void aftermath_repair(struct sim *s) {
             replace_node(s, node);
         node_return(s, node);
     }
+}
+
+/* ---- the scrub ---- */
+
+static bool has_repairable_damage(struct process *p) {
+    if (!p->damaged_at || !p->up)
+        return false;
+    if (p->kind == PROCESS_CONTROLLER)
+        return !controller_is_whole(p);
+    return can_do_without(p->sim, 0) && inventory_has_damage(p);
+}
+
+static uint64_t tours_of(const struct process *p) {
+    return p->journal ? journal_scrub_statistics(p->journal).tours : 0;
+}
+
+/* The tour that is under way may have passed the place before the damage came. */
+static void await_repair(struct process *p) {
+    struct sim *s = p->sim;
+    uint64_t goal = tours_of(p) + 2;
+    usec_t began = s->now, touring_at = s->now;
+    for (; has_repairable_damage(p); sim_until(s, s->now + POLL_US)) {
+        if (tours_of(p) < goal)
+            touring_at = s->now;
+        if (touring_at > began + TOURS_US_MAX)
+            sim_violation(s, "scrubbed", "the scrub of %s completes no tour", p->name);
+        if (s->now > touring_at + REPAIR_US_MAX)
+            sim_violation(s, "scrubbed", "%s still has damage after a whole tour", p->name);
+    }
+    if (s->now > began)
+        sim_count(s, RARE_scrubbed);
+}
+
+void aftermath_scrub(struct sim *s) {
+    sim_trace(s, "the scrub runs");
+    roles_start_scrub(s);
+    for (int i = 0; i < s->processes_count; i++)
+        await_repair(&s->processes[i]);
 }

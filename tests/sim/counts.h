@@ -108,6 +108,7 @@
     X(recovered_by_operator)                                                                                 \
     X(batches_given_up)                                                                                      \
     X(beyond_repair) /* the faults have destroyed more than batches, which ends the seed */                  \
+    X(scrubbed) /* damage was left for the scrub */                                                          \
     X(mended)                                                                                                \
     X(reminded) /* a replica got a lost promise back */                                                      \
     X(caught_up)                                                                                             \

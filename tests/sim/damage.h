@@ -44,6 +44,7 @@ struct log_inventory {
     const struct log *log; /* differs between generations */
     uint64_t base, last;
     bool damaged;
+    usec_t left_set_at; /* so the shard will be told to drop the replica; 0: never */
     bool emptied;                 /* to make room, since the last look */
     struct stored_entry *entries; /* by index, up to `last` */
 };
@@ -104,6 +105,8 @@ void damage_wipe(struct sim *s);
 void aftermath_begin(struct sim *s);
 bool aftermath_allows_progress(struct sim *s);
 void aftermath_repair(struct sim *s);
+/* Starts the scrub, and checks that one tour leaves no damage that could be repaired. */
+void aftermath_scrub(struct sim *s);
 
 /* ---- recovery.c: `mailbox recover` ---- */
 

@@ -116,6 +116,7 @@ static struct log_inventory look(struct process *p, uint64_t partition) {
     const struct partition *at = shard_partition(p, partition);
     if (at || !p->sim->sites)
         v.log = check_log_at(p, partition);
+    v.left_set_at = stored.last_index ? inventory_of(p, partition)->left_set_at : 0;
     v.base = stored.base_index;
     v.last = stored.last_index;
     v.damaged = stored.damaged || (p->set_back && at && replica_damaged(at->replica));
@@ -127,18 +128,18 @@ static struct log_inventory look(struct process *p, uint64_t partition) {
 
 /* ---- last copy ---- */
 
-/* A replica may be dropped, or emptied for room, in favour of one whose damage nobody knows yet. */
-static bool seems_preserved(const struct sim *s, const struct log_inventory *v, uint64_t index) {
+/* A replica may leave the set, or be emptied for room, in favour of one whose damage nobody knows yet. */
+static bool seemed_preserved(const struct log_inventory *v, uint64_t index, usec_t planned_at) {
     const struct stored_entry *e = entry_in(v, index);
-    return e && (!e->noticed_at || s->now < e->noticed_at + REPORT_US);
+    return planned_at && e && (!e->noticed_at || planned_at < e->noticed_at + REPORT_US);
 }
 
-static bool is_preserved(struct sim *s, uint64_t partition, const struct log *l, uint64_t index, bool planned) {
+static bool is_preserved(struct sim *s, uint64_t partition, const struct log *l, uint64_t index, usec_t planned_at) {
     for (struct process *p = s->processes; p < s->processes + s->processes_count; p++) {
         if (!has_inventory(p))
             continue;
         const struct log_inventory *v = inventory_of(p, partition);
-        if (preserves(v, index, l->slots[index].epoch) || (planned && seems_preserved(s, v, index)))
+        if (preserves(v, index, l->slots[index].epoch) || seemed_preserved(v, index, planned_at))
             return true;
     }
     return false;
@@ -156,7 +157,9 @@ static void check_deleted(struct process *p, uint64_t partition, const struct lo
     const struct log *l = before->log;
     if (l != now->log || !must_last(s, partition, l))
         return;
-    bool planned = before->emptied || !metadata_holds(&l->record, p->self);
+    usec_t planned_at = now->last ? 0 : before->left_set_at;
+    if (before->emptied)
+        planned_at = s->now;
     for (uint64_t index = 1; index <= before->last && index <= l->applied; index++) {
         const struct slot *slot = &l->slots[index];
         if (!slot->committed || !preserves(before, index, slot->epoch) || preserves(now, index, slot->epoch))
@@ -164,11 +167,11 @@ static void check_deleted(struct process *p, uint64_t partition, const struct lo
         const struct stored_entry *e = entry_in(before, index);
         if (e && !e->synced && entry_in(now, index)) /* it was written to a damaged place */
             continue;
-        if (is_preserved(s, partition, l, index, false))
+        if (is_preserved(s, partition, l, index, 0))
             continue;
         for (int i = 0; i < s->processes_count; i++) /* the others may have got it since their last look */
             inventory_update(&s->processes[i], partition);
-        if (!is_preserved(s, partition, l, index, planned))
+        if (!is_preserved(s, partition, l, index, planned_at))
             sim_violation(s, "last copy", "p%d: %s deletes the last good copy of entry %llu", (int)partition,
                           p->name, (unsigned long long)index);
     }
@@ -218,7 +221,7 @@ void inventory_disk_changed(struct process *p) {
 bool inventory_has_damage(struct process *p) {
     for (uint64_t id = 1; has_inventory(p) && id <= p->sim->partitions_max; id++) {
         const struct log_inventory *v = inventory_of(p, id);
-        if (v->damaged)
+        if (v->damaged && v->log && !v->log->deleted && metadata_holds(&v->log->record, p->self))
             return true;
         for (uint64_t index = 1; index <= v->last; index++)
             if (!preserves(v, index, 0))

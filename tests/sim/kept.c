@@ -144,7 +144,7 @@ static const char *broken_rule(struct process *p, const struct partition *at, co
 }
 
 void kept_effect(struct process *p, const struct partition *at, const struct replica_effect *e) {
-    const char *rule = is_checked(p, at->id) ? broken_rule(p, at, e) : NULL;
+    const char *rule = is_checked(p, at->id) && !p->storage_failed ? broken_rule(p, at, e) : NULL;
     if (rule)
         sim_violation(p->sim, "durable", "p%d: %s %s", (int)at->id, p->name, rule);
 }

@@ -5,6 +5,7 @@
  * of two epochs might have no replica in common.
  */
 #include "check.h"
+#include "damage.h"
 #include "sites.h"
 
 /* A new set may be half of an even old one if the other replicas have lost their disks. */
@@ -40,6 +41,13 @@ static uint32_t copies_at_node(const struct metadata *m, member_t shard) {
     return sum;
 }
 
+static void note_leavers(struct sim *s, uint64_t partition, const struct replica_record *old,
+                         const struct replica_record *new) {
+    for (struct process *p = s->processes; s->branches && p < s->processes + s->processes_count; p++)
+        if (p->kind == PROCESS_SHARD && metadata_holds(old, p->self) && !metadata_holds(new, p->self))
+            inventory_of(p, partition)->left_set_at = s->now;
+}
+
 void records_changed(struct process *p, const struct metadata *m, const struct metadata_changes *changes) {
     for (size_t i = 0; i < changes->partitions_count; i++) {
         const struct metadata_partition *at = metadata_partition(m, changes->partitions[i]);
@@ -61,8 +69,10 @@ void records_changed(struct process *p, const struct metadata *m, const struct m
             p->sim->sites->copy_moved_at = p->sim->now;
         if (!old->version && at->record.standby && copies_at_node(m, at->record.standby) == 1)
             p->sim->sites->first_copy_at = p->sim->now;
-        if (new->version > old->version)
+        if (new->version > old->version) {
+            note_leavers(p->sim, at->id, old, new);
             *old = *new;
+        }
         branches_record(p->sim, at->id, new);
     }
 }

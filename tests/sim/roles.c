@@ -28,6 +28,8 @@ enum {
     BEAT_US = 1000000,
     MESSAGE_BYTES_MAX = 1 << 20,
     MEMORY_BYTES_MAX = 512 << 20,
+    SCRUB_BYTES_PER_S = 4 << 20,
+    SCRUB_REST_US = 1000000,
     EVENTS_MAX = 64 /* unread events from the supervisor */
 };
 
@@ -60,6 +62,8 @@ static void configure(struct config *c, const struct process *p) {
                          .upgrade_trial = s->swarm.upgrade_trial,
                          .message_bytes_max = MESSAGE_BYTES_MAX,
                          .memory_bytes_max = MEMORY_BYTES_MAX,
+                         .scrub_rate = s->swarm.scrubs ? SCRUB_BYTES_PER_S : 0,
+                         .scrub_rest = SCRUB_REST_US,
                          .segment_bytes = s->segment_bytes};
     snprintf(c->node, sizeof c->node, "%s", s->nodes[p->node].name);
     if (s->nodes[p->node].site)
@@ -84,6 +88,13 @@ static void configure(struct config *c, const struct process *p) {
         set_address(&n->address, i, SIM_PORT_CLUSTER);
         c->initial_count++;
     }
+}
+
+void roles_start_scrub(struct sim *s) {
+    s->swarm.scrubs = true;
+    for (int i = 0; i < s->processes_count; i++)
+        if (s->processes[i].child)
+            s->processes[i].child->config.scrub_rate = SCRUB_BYTES_PER_S;
 }
 
 /* ---- events from the supervisor ---- */

@@ -178,10 +178,12 @@ static void run_faults(struct sim *s) {
     s->publishers_stopped = true;
     await(s, is_work_done, aftermath_allows_progress, "a majority and a good copy remain, but work is not done");
     aftermath_repair(s);
-    if (await(s, is_recovered, recovery_attempt, "not recovered"))
-        checker_dead_letters(s);
-    else
+    if (!await(s, is_recovered, recovery_attempt, "not recovered")) {
         sim_count(s, RARE_beyond_repair);
+        return;
+    }
+    checker_dead_letters(s);
+    aftermath_scrub(s);
 }
 
 void sim_run(uint64_t seed, bool trace, struct sim_result *out) {

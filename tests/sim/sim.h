@@ -241,6 +241,7 @@ struct swarm {
     bool stays_mixed;     /* at the end, some nodes still have the older level */
     bool replicated;      /* each mailbox has at least three replicas, and none has durability written */
     bool spares_no_copy;  /* see damage_all_copies */
+    bool scrubs;
     bool reads_cold;      /* shards have no cache, so they meet the damage */
 };
 
@@ -377,6 +378,7 @@ void network_shape(struct sim *s, int from, int to, struct sim_path path);
 void network_heal(struct sim *s);
 
 /* ---- roles.c: the supervisor ---- */
+void roles_start_scrub(struct sim *s);
 void role_start(struct process *p);
 void role_end(struct process *p, bool host_gone);
 void role_stop(struct process *p); /* requests it to stop; sets p->finished when it has stopped */

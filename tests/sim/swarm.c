@@ -164,6 +164,7 @@ static void draw_rates(struct sim *s) {
     }
     if (w->interval[FAULT_bit_flip] || w->interval[FAULT_all_copies] || w->interval[FAULT_read_errors])
         w->reads_cold = sim_chance(&s->rng, 6000);
+    w->scrubs = sim_chance(&s->rng, w->theme == THEME_damage || w->theme == THEME_disks ? 5000 : 1500);
     w->prompt_network = sim_chance(&s->rng, 2500);
     w->clocks_differ = sim_chance(&s->rng, 7000);
     if (sim_chance(&s->rng, w->theme == THEME_network || w->theme == THEME_leaders ? LIKELY : 2000)) {

@@ -312,10 +312,20 @@ uint64_t process_boot(const struct process *p) {
     return (p->sim->nodes[p->node].boots + 1) << 32 | (p->disk_failures + 1);
 }
 
+static void on_exit_for_storage(struct sim *s, struct event *e) {
+    struct process *p = e->ptr;
+    if (p->incarnation == e->a)
+        process_kill(p, "storage failed");
+}
+
+/* A real process ends within this call. Here the turn goes on, but the journal writes nothing any more. */
 static void process_fatal(void *ctx, const char *text) {
     struct process *p = ctx;
     sim_trace(p->sim, "%s storage: %s", p->name, text);
-    p->storage_failed = true;
+    p->storage_failed = p->finished = true;
+    struct event *e = sim_at(p->sim, p->sim->now, on_exit_for_storage);
+    e->ptr = p;
+    e->a = p->incarnation;
 }
 
 static bool process_open_journal(struct process *p, uint8_t batch_type) {
