@@ -119,6 +119,7 @@ enum { SUBSCRIBE_AUTOMATIC = 1 << 20 };  /* the same, for a proxy */
     X(COPIES_STATE, 73, CopiesState, copies_state)                                                           \
     X(ENTRY_ASK, 126, EntryAsk, entry_ask)                                                                   \
     X(ENTRY_REPLY, 127, EntryReply, entry_reply)                                                             \
+    X(GIVE_UP, 125, GiveUp, give_up)                                                                         \
     X(INVENTORY_ASK, 74, InventoryAsk, inventory_ask)                                                        \
     X(INVENTORY, 75, Inventory, inventory)                                                                   \
     /* controller <-> controller */                                                                          \

@@ -229,10 +229,11 @@ bool control_choose_policies(struct control *c, struct command *create, struct p
 /* Turn a request into a command to propose: fill in what only the leading controller may decide, the
  * placement. ERR_UNAVAILABLE: no node for it; ERR_INVALID. Changes the command in place. */
 enum err control_prepare(struct control *c, struct command *request, struct err_detail *detail);
-/* mailbox recover: continue the mailbox's partitions that have no majority with the copy on this node.
- * ERR_NOT_FOUND; ERR_UNSAFE: they have a majority. */
-enum err control_recover(struct control *c, const char *mailbox, const char *node, usec_t now,
-                         struct control_effects *fx, struct err_detail *detail);
+/* Whether the partition gets no leader before an operator accepts a loss, or nodes return. */
+bool control_cannot_elect(struct control *c, const struct metadata_partition *p, usec_t now);
+/* mailbox recover: continue the partition with this running replica alone. */
+void control_recover(struct control *c, const struct metadata_partition *p, member_t copy, usec_t now,
+                     struct control_effects *fx);
 /* Move the leadership of all the member's partitions to others, for example before a shard restarts.
  * Returns how many it still leads. */
 size_t control_vacate(struct control *c, member_t member, usec_t now, struct control_effects *fx);

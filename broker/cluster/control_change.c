@@ -18,6 +18,7 @@
 #include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
+#include "cluster/faults.h"
 
 enum { DROPS_PER_TURN_MAX = 1024 };
 
@@ -166,6 +167,22 @@ static bool change_impossible(const struct control *c, const struct watch *w, co
     return false;
 }
 
+/* Whether a replica would leave that may have the last good copy of an entry. One that is down may be replaced:
+ * its successor catches up only if every entry can be read somewhere. */
+static bool risks_last_copy(const struct control *c, const struct watch *w, const struct replica_set *set) {
+    const struct replica_set *current = &control_partition(c, w)->record.current;
+    if (!faults_holes_in(&c->usage, c->d, w->partition, set))
+        return false;
+    struct replica_set leavers = set_difference(current, set);
+    bool rebuilds = set_difference(set, current).count > 0;
+    for (uint32_t i = 0; i < leavers.count; i++) {
+        member_t m = leavers.members[i];
+        if (metadata_node_of(c->m, m, NULL) && (control_usable(c, m) || !rebuilds))
+            return true;
+    }
+    return false;
+}
+
 static bool change_start(struct control *c, struct watch *w, const struct placement_step *step, usec_t now,
                          struct control_effects *fx) {
     const struct replica_set *set = &step->set;
@@ -175,6 +192,10 @@ static bool change_start(struct control *c, struct watch *w, const struct placem
     if (w->op || r->activating || c->changes - c->waiting_changes >= c->changes_max ||
         change_impossible(c, w, &learners) || !detector_majority(c->d, &r->current))
         return false;
+    if (risks_last_copy(c, w, set)) {
+        w->cool_until = control_cool_until(c, r, now); /* so that the plan turns to other partitions */
+        return false;
+    }
     /* If the leader does not stay, a member that does takes over first, so that the leadership does not
      * have to move a second time. The change follows at the next plan. */
     for (uint32_t i = 0; i < set->count && !leads && !replica_set_has(set, r->leader); i++) {
@@ -308,6 +329,8 @@ static uint64_t drop_epoch(struct control *c, const struct metadata_drop *d) {
         return r->epoch;
     if (!w || r->activating || !control_led(w, p) || !replica_set_has(&r->current, r->leader) ||
         metadata_holds(r, d->member) || control_keeps_old_copy(c, r, d->member))
+        return 0;
+    if (fault_of(&c->usage, r->leader, p->id)->has_holes)
         return 0;
     return r->epoch > d->epoch ? r->epoch : d->epoch;
 }
@@ -536,59 +559,4 @@ enum err control_prepare(struct control *c, struct command *request, struct err_
     if (s->durability != DURABILITY_NONE)
         control_place_copies(c, request);
     return err == ERR_OK ? ERR_OK : err_set(detail, err, "no running node can hold a replica");
-}
-
-static member_t replica_on(const struct control *c, const struct metadata_partition *p,
-                           const struct metadata_node *n) {
-    const struct replica_set *sets[] = {&p->record.current, &p->record.previous};
-    for (size_t k = 0; k < 2; k++) {
-        for (uint32_t i = 0; i < sets[k]->count; i++) {
-            if (metadata_node_of(c->m, sets[k]->members[i], NULL) == n)
-                return sets[k]->members[i];
-        }
-    }
-    return 0;
-}
-
-/* No reply of a replica can count before an operator accepts the loss, or only after a long time. */
-static bool is_stuck(const struct op *op, usec_t now) {
-    uint32_t damaged = 0;
-    for (uint32_t i = 0; i < op->votes_count; i++)
-        damaged += op->votes[i].damaged;
-    return op->stage == STAGE_SEAL &&
-           (damaged == op->votes_count || now - op->started_at >= CONTROL_RECOVER_US);
-}
-
-enum err control_recover(struct control *c, const char *mailbox, const char *node, usec_t now,
-                         struct control_effects *fx, struct err_detail *detail) {
-    const struct metadata_mailbox *b = metadata_mailbox_named(c->m, mailbox);
-    const struct metadata_node *n = metadata_node_named(c->m, node);
-    size_t started = 0, led = 0;
-    if (!c->running)
-        return err_set(detail, ERR_NOT_LEADER, TEXT_NOT_CONTROLLER);
-    if (!b || !n)
-        return err_set(detail, ERR_NOT_FOUND, b ? TEXT_NO_NODE : TEXT_NO_MAILBOX, b ? node : mailbox);
-    for (uint32_t i = 0; i < b->partitions_count; i++) {
-        struct watch *w = watch_of(c, b->partitions[i]);
-        const struct metadata_partition *p = metadata_partition(c->m, b->partitions[i]);
-        member_t copy = replica_on(c, p, n);
-        if (!w || (seal_possible(c, &p->record) && !(w->op && is_stuck(w->op, now)))) {
-            led++;
-            continue;
-        }
-        if (!copy || !control_usable(c, copy))
-            continue;
-        if (w->op)
-            op_end(c, w->op);
-        struct op *op = op_begin(c, w, OP_RECOVER, "recovered by an operator who accepted data loss", now);
-        op->target = copy;
-        seal_start(c, op, now, fx);
-        started++;
-    }
-    if (started)
-        return ERR_OK;
-    return led ? err_set(detail, ERR_UNSAFE,
-                         "mailbox %s still has a majority of its replicas; recover would only lose data",
-                         mailbox)
-               : err_set(detail, ERR_NOT_FOUND, "node %s has no usable replica of mailbox %s", node, mailbox);
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cluster/control.h"
+#include "cluster/faults.h"
 #include "cluster/sites.h"
 #include "cluster/waits.h"
 
@@ -27,6 +28,8 @@ static void set(struct operation *out, enum operation_state state, const char *f
 
 static bool is_stuck(const struct operation_view *v, const struct metadata_partition *p) {
     enum partition_state state = partition_state(p, v->d);
+    if (faults_halt(v->usage, v->d, p) || faults_holes_in(v->usage, v->d, p->id, &p->record.current))
+        return true;
     return state != PARTITION_OK && state != PARTITION_ACTIVATING && state != PARTITION_ELECTING;
 }
 
@@ -176,14 +179,16 @@ static void node_operation(const struct operation_view *v, const struct metadata
 static void mailbox_operation(const struct operation_view *v, const struct metadata_mailbox *b,
                               struct operation *out) {
     uint32_t wanted = metadata_replicas(v->m, &b->settings), there = 0;
+    bool has_holes = false;
     for (uint32_t i = 0; i < b->partitions_count; i++) {
         const struct replica_record *r = &metadata_partition(v->m, b->partitions[i])->record;
         there += !r->activating && r->learners.count == 0 && r->current.count >= wanted &&
                  r->current.count <= b->settings.replicas;
+        has_holes |= faults_holes_in(v->usage, v->d, b->partitions[i], &r->current);
     }
     if (there < b->partitions_count)
-        set(out, OPERATION_RUNNING, "mailbox %s: %u of %u partitions have %u replicas", b->name, there,
-            b->partitions_count, wanted);
+        set(out, OPERATION_RUNNING, "mailbox %s: %u of %u partitions have %u replicas%s", b->name, there,
+            b->partitions_count, wanted, has_holes ? "; a replica is damaged, see 'mailroom explain'" : "");
     else if (wanted < b->settings.replicas)
         set(out, OPERATION_DONE, "mailbox %s has %u replicas; it gets %u when there are enough nodes",
             b->name, wanted, b->settings.replicas);

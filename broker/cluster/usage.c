@@ -12,6 +12,7 @@ enum { SMALL_BYTES = 1 << 20 };
 
 static void shard_usage_free(struct shard_usage *s) {
     free(s->waits);
+    free(s->faults);
     free(s);
 }
 
@@ -101,8 +102,7 @@ void usage_roll(struct usage *u, const struct metadata *m, usec_t window) {
         if (metadata_node_of(m, s->member, NULL))
             continue;
         HASH_DEL(u->shards, s);
-        free(s->waits);
-        free(s);
+        shard_usage_free(s);
     }
 }
 

@@ -51,6 +51,8 @@ struct shard_usage {
     bool disk_full, folder_gone;
     struct copy_wait *waits; /* its replicas that wait for room, ascending by partition */
     size_t waits_count;
+    struct copy_fault *faults; /* faults.h; ascending by partition */
+    size_t faults_count;
     /* control_stall.c */
     usec_t stalled_until; /* its disk completes nothing */
     usec_t shunned_until; /* it gets no leaders */

@@ -126,7 +126,7 @@ struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct qu
     struct queue_counts n = {0};
     for (size_t i = 0; i < info->partitions_count; i++) {
         const mr_partition_info *p = info->partitions[i];
-        n.incomplete |= p->no_reply || !state_is(p->state, STATE_OK);
+        n.incomplete |= p->no_reply || !(state_is(p->state, STATE_OK) || state_is(p->state, STATE_DAMAGED));
         n.scheduled += p->scheduled;
         if (!q->subscription[0])
             note_others(&n, p);

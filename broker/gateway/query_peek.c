@@ -36,7 +36,8 @@ static void reply_peek(struct gateway *g, struct partition_query *q, const Mr__S
 
 static void on_peeked(struct gateway *g, struct partition_query *q, struct query_part *part,
                       const Mr__ShowPartitionReply *reply) {
-    if (err_advice((int)reply->code) == ERR_ADVICE_RETRY)
+    /* After damage, the client asks again, so that its timeout names the cause. */
+    if (err_advice((int)reply->code) == ERR_ADVICE_RETRY && reply->code != ERR_DAMAGED)
         part->state = QUERY_WAITING;
     else
         reply_peek(g, q, reply);

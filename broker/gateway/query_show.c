@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Shows a mailbox: the replies of its leaders, completed from the map. */
+#include <limits.h>
 #include <stdlib.h>
 
 #include "base/states.h"
@@ -44,8 +45,12 @@ static void add_copies(const struct gateway *g, const struct map_partition *p, c
     size_t most = p->replica_count + (reply ? reply->n_copies : 0);
     out->copies = xcalloc(most + 1, sizeof *out->copies);
     out->n_copies = 0;
-    for (size_t i = 0; i < p->replica_count; i++)
+    for (size_t i = 0; i < p->replica_count; i++) {
         add_copy(g, p->replicas[i], find_replica(reply, p->replicas[i]), out);
+        bool is_damaged = i < sizeof p->damaged * CHAR_BIT && p->damaged & 1U << i;
+        if (is_damaged && !state_is(out->copies[i]->state, STATE_UNREACHABLE))
+            out->copies[i]->state = (char *)(uintptr_t)state_word(STATE_DAMAGED);
+    }
     for (size_t i = 0; reply && i < reply->n_copies; i++)
         if (state_is(reply->copies[i]->state, STATE_LEARNER))
             add_copy(g, reply->copies[i]->member, reply->copies[i], out);
@@ -66,7 +71,7 @@ static void free_lists(Mr__PartitionShow *show) {
 /* An isolated leader does not know that it has no majority, but the map does. */
 bool partition_state_differs(const char *known, const char *reported) {
     return (state_is(reported, STATE_OK) || state_is(reported, STATE_ELECTING)) &&
-           (state_is(known, STATE_NO_MAJORITY) || state_is(known, STATE_QUARANTINED));
+           (state_is(known, STATE_NO_MAJORITY) || state_is(known, STATE_QUARANTINED) || state_is(known, STATE_DAMAGED));
 }
 
 /* Combines the leader's reply, if there is one, with the map. */

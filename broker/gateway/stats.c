@@ -265,7 +265,7 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
         if (leader)
             out->leader = (char *)(uintptr_t)leader->node;
         out->partitions++;
-        out->without_leader += !replied && !leads;
+        out->without_leader += (!replied && !leads) || state_is(known, STATE_DAMAGED);
         out->unanswered += !replied && leads;
         if (!replied || partition_state_differs(known, state))
             state = worse(state, known);

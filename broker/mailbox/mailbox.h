@@ -351,6 +351,11 @@ uint32_t mailbox_checkpoint_level(const struct decoder *d);
 /* Log indexes of the batches that are still needed, ascending. The caller frees the array. */
 uint64_t *mailbox_live(const struct mailbox *m, size_t *count);
 bool mailbox_batch_live(const struct mailbox *m, uint64_t index);
+/* The messages of a live batch: those with offsets, or those that are still scheduled. All 0: it is not live. */
+struct batch_contents {
+    uint64_t first_offset, messages, scheduled;
+};
+struct batch_contents mailbox_batch_contents(const struct mailbox *m, uint64_t index);
 /* The first live batch from this index on; 0: none. */
 uint64_t mailbox_live_from(const struct mailbox *m, uint64_t index);
 /* Log index of the batch with this offset, or of its first source if it is merged; 0: deleted, or not written

@@ -6,6 +6,7 @@
 
 #include "base/states.h"
 #include "client/cli/price.h"
+#include "client/lib/recover.h"
 #include "client/lib/show_private.h"
 
 /* consent: NULL if the command lacks these options. */
@@ -118,11 +119,30 @@ static int delete (struct cli *cli, char **argv) {
     return cli_call(cli, argv, mr_mailbox_delete, "deleted");
 }
 
+/* A failure is only a note: it changes neither the exit code nor the standard output. */
+static void show_copies(struct cli *cli, const char *mailbox) {
+    enum { COMPARE_MS_MAX = 3000 };
+    int64_t timeout_ms = cli->timeout_ms < COMPARE_MS_MAX ? cli->timeout_ms : COMPARE_MS_MAX;
+    mr_error error;
+    if (internal_mailbox_compare(cli->client, mailbox, stderr, timeout_ms, &error) != MR_OK)
+        print_line(stderr, "the copies cannot be shown: %s", error.text);
+}
+
+static int preview_recovery(struct cli *cli, const struct positionals *p) {
+    bool json = cli->json;
+    cli->json = false; /* the missing option is the only result */
+    if (cli_client(cli, 0) == EXIT_DONE)
+        show_copies(cli, p->items[0]);
+    cli->json = json;
+    return args_wrong(cli, "--accept-loss", "required, because messages that only other nodes have will be lost");
+}
+
 static int recover(struct cli *cli, char **argv) {
     const char *node = NULL;
-    bool accept = false;
+    bool accept = false, allow_worse = false;
     const struct arg args[] = {{"--from", ARG_TEXT, &node, .expected = "the name of a node"},
                                {"--accept-loss", ARG_FLAG, &accept},
+                               {"--allow-worse", ARG_FLAG, &allow_worse},
                                {.kind = ARG_END}};
     struct positionals p;
     int code = args_names(cli, args, argv, &p, "NAME");
@@ -130,14 +150,15 @@ static int recover(struct cli *cli, char **argv) {
         code = node ? args_name(cli, "--from", node)
                     : args_wrong(cli, "--from", "required, expected the name of a node");
     if (code == EXIT_DONE && !accept)
-        code = args_wrong(cli, "--accept-loss",
-                          "required, because messages that only other nodes have will be lost");
+        return preview_recovery(cli, &p);
     if (code == EXIT_DONE)
         code = cli_client(cli, 0);
     if (code != EXIT_DONE)
         return code;
     mr_error error;
-    if (mr_mailbox_recover(cli->client, p.items[0], node, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
+    if (!cli->json)
+        show_copies(cli, p.items[0]);
+    if (internal_mailbox_recover(cli->client, p.items[0], node, allow_worse, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
     if (!cli->json)
         fprintf(stderr,
@@ -287,6 +308,8 @@ static int show_text(const mr_mailbox_info *m) {
         else
             printf(", %" PRIu64 " messages, %" PRIu64 " bytes%s%s\n", p->messages, p->bytes,
                    p->reason[0] ? ": " : "", p->reason);
+        if (shown_partition_of(p)->unreadable.text)
+            printf("    no running replica can read %s\n", shown_partition_of(p)->unreadable.text);
         char due[TIME_TEXT_BYTES];
         if (p->scheduled)
             printf("    %" PRIu64 " scheduled, the next for %s\n", p->scheduled,
@@ -364,9 +387,13 @@ const struct command command_mailbox_release = {
 const struct command command_mailbox_delete = {"mailbox delete", "NAME",
                                                "delete a mailbox and all its messages\n", delete};
 const struct command command_mailbox_recover = {
-    "mailbox recover", "NAME --from NODE --accept-loss",
+    "mailbox recover", "NAME --from NODE --accept-loss [--allow-worse]",
     "last resort: continue a mailbox with the copy of one node\n"
-    "Only for a mailbox that has lost the majority of its replicas for good, or whose only replica\n"
-    "is damaged. Messages that only other nodes had, or that cannot be read, are lost. 'mailroom\n"
-    "events' lists them, and 'mailroom mailbox show' counts those that cannot be read as dropped.\n",
+    "A partition that has lost most of its replicas for good, or that damage has stopped, continues\n"
+    "with the copy on NODE. Messages that only other nodes had, or that cannot be read, are lost.\n"
+    "A partition that still works keeps its replicas, and gives up only the messages that no running\n"
+    "replica can read. 'mailroom events' lists them, and 'mailroom mailbox show' counts them as dropped.\n"
+    "  --accept-loss  recover. Without this, the command only compares the copies (exit code 2)\n"
+    "  --allow-worse  also recover the partitions of which another running node has a better copy.\n"
+    "                 Without this, they stay stopped, and the command names that node (exit code 1)\n",
     recover};

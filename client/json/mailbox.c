@@ -156,6 +156,12 @@ static json_t *partition_json(const mr_partition_info *p) {
     json_object_set_new(all, "first_offset", json_integer((json_int_t)p->first_offset));
     json_object_set_new(all, "next_offset", json_integer((json_int_t)p->next_offset));
     json_object_set_new(all, "disk_bytes", json_integer((json_int_t)p->disk_bytes));
+    const struct shown_unreadable *u = &shown_partition_of(p)->unreadable;
+    if (u->text)
+        json_object_set_new(all, "unreadable",
+                            json_pack("{s:I, s:I, s:I, s:I}", "messages", (json_int_t)u->messages, "first_offset",
+                                      (json_int_t)u->first_offset, "last_offset", (json_int_t)u->last_offset,
+                                      "scheduled", (json_int_t)u->scheduled));
     set_traffic(all, &shown_partition_of(p)->traffic);
     if (shown_partition_of(p)->traffic.known || p->readers_count)
         json_object_set_new(all, "reader_list", json_readers(p));

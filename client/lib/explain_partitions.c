@@ -28,8 +28,16 @@ static const char *awaited_node(const mr_partition_info *p) {
     return NULL;
 }
 
+/* Such a leader cannot complete a copy. */
+static bool leader_is_damaged(const mr_partition_info *p) {
+    for (size_t i = 0; i < p->copies_count; i++)
+        if (strcmp(p->copies[i]->node, p->leader) == 0)
+            return state_is(p->copies[i]->state, STATE_DAMAGED);
+    return false;
+}
+
 static const char *code_of(const struct explain *x, const mr_partition_info *p) {
-    if (awaited_node(p))
+    if (awaited_node(p) && !leader_is_damaged(p))
         return state_word(STATE_NO_PROGRESS);
     /* No data is lost and no node has to be started: the leader only does not reach the others. */
     if (state_is(p->state, STATE_NO_MAJORITY) && state_is(p->reason, STATE_NO_PROGRESS) &&
@@ -47,7 +55,7 @@ static const char *code_of(const struct explain *x, const mr_partition_info *p) 
 static void list_copies(const mr_partition_info *p, bool usable, char text[TEXT_BYTES]) {
     for (size_t i = 0; i < p->copies_count; i++) {
         const mr_replica_info *c = p->copies[i];
-        if (usable == (!state_is(c->state, STATE_UNREACHABLE) && !state_is(c->state, STATE_DAMAGED)))
+        if (usable != state_is(c->state, STATE_UNREACHABLE))
             append(text, "%s%s", text[0] ? ", " : "", c->node[0] ? c->node : "a disk that was replaced");
     }
 }
@@ -58,8 +66,25 @@ static const struct shown_replica *waiting_copy(const mr_partition_info *p, size
     return copy && copy->waits ? copy : NULL;
 }
 
+/* The controller compares the copies, by the rule with which it would refuse a recovery. */
+static const char *best_copy(struct explain *x, const mr_partition_info *p) {
+    const char *advice = "Without --accept-loss, that command compares the copies";
+    Mr__MailboxName what = MR__MAILBOX_NAME__INIT;
+    Mr__Response *m;
+    what.name = (char *)x->mailbox->name;
+    if (call_run(x->client, MR__REQUEST__WHAT_MAILBOX_COMPARE, &what, x->timeout_ms, &m, NULL) != MR_OK)
+        return "This node could not compare the copies";
+    for (size_t i = 0; i < m->n_compared; i++) {
+        const char *best = m->compared[i]->best;
+        if (m->compared[i]->partition == p->partition)
+            advice = best[0] ? fmt(x, "The node to continue with is %s", best)
+                             : "No running replica is known to have the data";
+    }
+    mr__response__free_unpacked(m, NULL);
+    return advice;
+}
+
 static const char *recover(struct explain *x, const mr_partition_info *p, const char *first) {
-    char usable[TEXT_BYTES] = "";
     size_t nodes = 0;
     /* The others may be serving the mailbox: only a node in the majority can tell that data is lost. */
     if (!x->cluster || x->cluster->cut_off)
@@ -68,15 +93,23 @@ static const char *recover(struct explain *x, const mr_partition_info *p, const 
         nodes += p->copies[i]->node[0] != 0;
     if (p->copies_count && !nodes)
         return "The data is lost with its disks. Create another mailbox, and fill it from a backup";
-    list_copies(p, true, usable);
-    usable[strcspn(usable, ",")] = 0;
-    return fmt(x,
-               "%s. If the data is lost for good, read 'mailroom mailbox recover --help'. The "
-               "node to continue with is %s",
-               first,
-               usable[0]         ? usable
-               : p->copies_count ? p->copies[0]->node
-                                 : "the one with the last copy");
+    return fmt(x, "%s. If the data is lost for good, read 'mailroom mailbox recover --help'. %s", first,
+               best_copy(x, p));
+}
+
+/* Returns false if no node has a copy in this state. */
+static bool list_nodes(const mr_partition_info *p, const char *state, const char *between, char text[TEXT_BYTES]) {
+    for (size_t i = 0; i < p->copies_count; i++)
+        if (strcmp(p->copies[i]->state, state) == 0 && p->copies[i]->node[0])
+            append(text, "%s%s", text[0] ? between : "", p->copies[i]->node);
+    return text[0] != 0;
+}
+
+static const char *before_accepting_loss(struct explain *x, const mr_partition_info *p) {
+    char down[TEXT_BYTES] = "";
+    if (list_nodes(p, state_word(STATE_UNREACHABLE), " or ", down))
+        return fmt(x, "Start node %s, which is down and may still have the data", down);
+    return "Check the disks, because read errors may pass";
 }
 
 /* Whether a partition with durability written has a majority but no leader, while a replica is unreachable.
@@ -89,10 +122,7 @@ static bool awaits_complete_log(const struct explain *x, const mr_partition_info
         return false;
     if (!state_is(p->state, STATE_ELECTING) && !state_is(p->state, STATE_DAMAGED))
         return false;
-    for (size_t i = 0; i < p->copies_count; i++)
-        if (state_is(p->copies[i]->state, STATE_UNREACHABLE) && p->copies[i]->node[0])
-            append(down, "%s%s", down[0] ? " or " : "", p->copies[i]->node);
-    return down[0] != 0;
+    return list_nodes(p, state_word(STATE_UNREACHABLE), " or ", down);
 }
 
 /* Adds to the text of a shortage who has caused it. */
@@ -153,7 +183,11 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
                      "See the crashes with 'mailroom node deaths %s', then restart it with 'mailroom mailbox "
                      "release %s'",
                      info_arguments(x->info, node, ""), info_arguments(x->info, name, ""));
-    } else if (awaited_node(p)) {
+    } else if (shown_partition_of(p)->unreadable.text) {
+        text = fmt(x, "%s: damaged; no running replica can read %s", which, shown_partition_of(p)->unreadable.text);
+        advice = fmt(x, "%s. To give up only these messages: mailroom mailbox recover --from %s --accept-loss %s",
+                     before_accepting_loss(x, p), node, info_arguments(x->info, name, ""));
+    } else if (state_is(code, STATE_NO_PROGRESS) && awaited_node(p)) {
         text =
             fmt(x, "%s: has no majority until its replica on node %s has caught up", which, awaited_node(p));
         advice = "Wait for that copy, or start the nodes that are down";
@@ -167,14 +201,12 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
                 "%s: waits for node %s, which is down. It may have confirmed messages that a running replica "
                 "has lost in a power failure or through a fault of its disk",
                 which, lost);
-        advice =
-            fmt(x,
-                "Start node %s. If it is lost for good, read 'mailroom mailbox recover --help', and continue "
-                "with a node that had no such failure",
-                lost);
+        advice = fmt(x, "Start node %s. If it is lost for good, read 'mailroom mailbox recover --help'. %s", lost,
+                     best_copy(x, p));
     } else if (state_is(code, STATE_DAMAGED)) {
-        text = fmt(x, "%s: the data on node %s is damaged", which, node);
-        advice = recover(x, p, "It is repaired from other replicas when they can be reached");
+        bool named = list_nodes(p, state_word(STATE_DAMAGED), " and ", nodes);
+        text = fmt(x, "%s: the data on node %s is damaged", which, named ? nodes : node);
+        advice = recover(x, p, before_accepting_loss(x, p));
     } else if (state_is(code, STATE_DISK_FULL)) {
         list_copies(p, true, nodes);
         text = fmt(x, "%s: publishes are refused because the disk of %s %s is nearly full", which,

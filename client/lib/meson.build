@@ -3,7 +3,7 @@ mailroom_sources = files(
   'attributes.c', 'fetch.c', 'lease.c', 'mailboxes.c', 'origins.c', 'redrive.c', 'redrive_guard.c', 'capacity.c', 'view.c', 'set_aside.c', 'reply.c', 'router.c', 'temporary.c', 'turns.c',
   'admin.c', 'client.c', 'connect.c', 'consumer.c', 'credentials.c', 'credit.c', 'surplus.c',
   'declared.c', 'delivery.c', 'ensure.c', 'error.c', 'find.c', 'traffic.c',
-  'exchanges.c', 'explain.c', 'explain_partitions.c', 'explain_readers.c', 'holders.c', 'peek.c', 'policies.c', 'price.c', 'vhosts.c', 'publish.c', 'requests.c', 'restore.c',
+  'exchanges.c', 'explain.c', 'explain_partitions.c', 'explain_readers.c', 'holders.c', 'recover.c', 'peek.c', 'policies.c', 'price.c', 'vhosts.c', 'publish.c', 'requests.c', 'restore.c',
   'readable.c', 'reader.c', 'reroute.c', 'route.c', 'router_table.c', 'sender.c', 'session.c', 'settle.c', 'show.c', 'sites.c', 'snapshot.c', 'stalled.c', 'at_limit.c', 'users.c', 'verdict.c', 'waiter.c', 'worker.c')
 
 # Everything is compiled hidden but what is marked MR_API; of that, the map exports only mr_*.

@@ -321,19 +321,6 @@ int mr_mailbox_release(mr_client *c, const char *mailbox, int64_t timeout_ms, mr
     return mailbox_change(c, MR__REQUEST__WHAT_MAILBOX_RELEASE, mailbox, timeout_ms, error);
 }
 
-int mr_mailbox_recover(mr_client *c, const char *mailbox, const char *node, int64_t timeout_ms,
-                       mr_error *error) {
-    Mr__MailboxRecover what = MR__MAILBOX_RECOVER__INIT;
-    what.name = (char *)mailbox;
-    what.node = (char *)node;
-    int code = name_check("mailbox", mailbox, error);
-    if (code == MR_OK)
-        code = name_check("node", node, error);
-    if (code == MR_OK)
-        code = change(c, MR__REQUEST__WHAT_MAILBOX_RECOVER, &what, timeout_ms, NULL, error);
-    return code;
-}
-
 int mr_mailbox_show(mr_client *c, const char *mailbox, int64_t timeout_ms, const mr_mailbox_info **info,
                     mr_error *error) {
     Mr__MailboxName what = MR__MAILBOX_NAME__INIT;

@@ -14,6 +14,7 @@
 #include "client/lib/show_private.h"
 #include "client/lib/verdict.h"
 #include "wire/shown_times.h"
+#include "wire/unreadable.h"
 
 struct piece {
     struct piece *next;
@@ -129,6 +130,13 @@ static const mr_replica_info *replica_read(const Mr__ReplicaShow *in, mr_replica
     return r;
 }
 
+static struct shown_unreadable unreadable_read(struct info *info, const Mr__Unreadable *in) {
+    if (!in)
+        return (struct shown_unreadable){0};
+    return (struct shown_unreadable){unreadable_text(in, info_piece(info, UNREADABLE_TEXT_BYTES)), in->messages,
+                                     in->first_offset, in->last_offset, in->scheduled};
+}
+
 static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_partition_info *p) {
     *p = (mr_partition_info){.partition = in->partition,
                              .leader = in->leader,
@@ -163,6 +171,7 @@ static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_pa
         subscription_read(info, in->subscriptions[i], list[i]);
     p->subscriptions = (const mr_subscription_state *const *)list;
     partition_readers_read(info, in, (struct shown_partition *)p);
+    ((struct shown_partition *)p)->unreadable = unreadable_read(info, in->unreadable);
 }
 
 static bool mailbox_show_read(struct info *info, const Mr__Response *response, void *out) {

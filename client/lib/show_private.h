@@ -39,11 +39,17 @@ struct shown_reader {
     uint64_t lag, skipped; /* only if the partition's traffic is known */
 };
 
+struct shown_unreadable { /* see Unreadable in client.proto */
+    const char *text;     /* NULL: there are no such messages */
+    uint64_t messages, first_offset, last_offset, scheduled;
+};
+
 struct shown_partition {
     mr_partition_info info;
     struct shown_traffic traffic;
     size_t listed_readers;
     const struct shown_reader *readers; /* the greatest lag first */
+    struct shown_unreadable unreadable;
 };
 
 struct shown_mailbox {

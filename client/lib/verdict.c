@@ -85,7 +85,7 @@ mr_verdict verdict_of_partitions(const char *state) {
         {"no-majority", "a partition has no majority of its replicas",
          "Start the missing nodes. 'mailroom cluster status' names them"},
         {"damaged", "the data of a partition is damaged",
-         "It is repaired from other replicas when they can be reached"},
+         "Start the nodes that are down. 'mailroom explain' says what is damaged, and names the best copy"},
         {"no-progress",
          "the leader cannot commit, because a majority of the replicas does not store its entries",
          "Check the network between the nodes, also for large packets, and their disks. Another replica "

@@ -131,6 +131,9 @@ void audit_request(struct controller *c, const Mr__Request *m) {
         snprintf(text, sizeof text, "subscription %s %s %s",
                  m->subscription_pause->paused ? "pause" : "resume", subject, m->subscription_pause->name);
         break;
+    case MR__REQUEST__WHAT_MAILBOX_RECOVER:
+        APPEND(text, "%s", m->mailbox_recover->allow_worse ? ", allowing a worse copy" : "");
+        break;
     case MR__REQUEST__WHAT_SITE_PROMOTE:
         APPEND(text, ", %s", m->site_promote->accept_loss ? "accepting the loss" : "only the preview");
         break;

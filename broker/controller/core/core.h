@@ -190,6 +190,9 @@ struct request {
     bool serial;                 /* such changes enter the log one at a time */
     char recover_mailbox[NAME_BYTES_MAX + 1];
     char recover_node[NODE_NAME_BYTES_MAX + 1];
+    bool recover_worse;            /* also if another node has a better copy */
+    bool previews;                 /* it only compares the copies of recover_mailbox */
+    struct comparison *comparison; /* recovery.h; NULL: none is being made */
     bool to_node;          /* forwarded to the controller of the node that it names */
     uint64_t own_number;   /* number of the forwarded request */
     uint64_t forwarded_to; /* id of the link; 0: not forwarded */
@@ -571,8 +574,8 @@ void controller_refuse(struct controller_link *l, uint64_t number, enum err code
 /* Starts a request to commit an encoded command; takes a reference. */
 void requests_change(struct controller *c, const struct request_terms *terms, struct body *command);
 /* for the files of this folder */
-void requests_recover(struct controller *c, const struct request_terms *terms, const char *mailbox,
-                      const char *node);
+void requests_recover(struct controller *c, const struct request_terms *terms, const Mr__MailboxRecover *m);
+void requests_compare(struct controller *c, const struct request_terms *terms, const char *mailbox);
 void requests_catch_up(struct controller *c, const struct request_terms *terms);
 /* Serves a request to this node, or forwards it to the node that it names. */
 void requests_to_node(struct controller_link *l, const struct request_terms *terms, const char *node,

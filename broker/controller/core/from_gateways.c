@@ -344,7 +344,12 @@ static void on_node_request(struct controller_link *l, const Mr__Request *m) {
 
 static void on_recover(struct controller_link *l, const Mr__Request *m) {
     struct request_terms terms = terms_of(l, m);
-    requests_recover(l->controller, &terms, m->mailbox_recover->name, m->mailbox_recover->node);
+    requests_recover(l->controller, &terms, m->mailbox_recover);
+}
+
+static void on_compare(struct controller_link *l, const Mr__Request *m) {
+    struct request_terms terms = terms_of(l, m);
+    requests_compare(l->controller, &terms, m->mailbox_compare->name);
 }
 
 static void on_promote(struct controller_link *l, const Mr__Request *m) {
@@ -387,6 +392,7 @@ static request_handler *const own_handlers[] = {
     [MR__REQUEST__WHAT_VHOST_LIST] = on_vhost_list,
     [MR__REQUEST__WHAT_VHOST_KNOWN] = on_vhost_list,
     [MR__REQUEST__WHAT_MAILBOX_RECOVER] = on_recover,
+    [MR__REQUEST__WHAT_MAILBOX_COMPARE] = on_compare,
     [MR__REQUEST__WHAT_SITE_PROMOTE] = on_promote,
     [MR__REQUEST__WHAT_CATCH_UP] = on_catch_up,
     [MR__REQUEST__WHAT_CLUSTER_STATUS] = status_cluster,

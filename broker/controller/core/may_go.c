@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Whether a node may stop now: without it, the voters and each partition keep a majority of members that are
- * up and have caught up.
+ * up, have caught up, and can read all their data.
  */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/states.h"
+#include "cluster/faults.h"
 #include "cluster/waits.h"
 #include "controller/core/core.h"
 
@@ -39,9 +40,15 @@ static bool node_counts(struct controller *c, const struct metadata_node *n) {
            detector_member(c->detector, p->member) == DETECTOR_UP;
 }
 
-static bool member_counts(const struct controller *c, const struct need *needs, member_t member) {
+/* p NULL: the voters. */
+static bool is_damaged(const struct controller *c, member_t member, const struct metadata_partition *p) {
+    return p && fault_lasts(control_usage(c->control), member, p->id);
+}
+
+static bool member_counts(const struct controller *c, const struct need *needs, member_t member,
+                          const struct metadata_partition *p) {
     const struct metadata_node *n = metadata_node_of(c->metadata, member, NULL);
-    return n && needs[n->id - 1].counts;
+    return n && needs[n->id - 1].counts && !is_damaged(c, member, p);
 }
 
 /* Marks the nodes without which the set has no majority. p NULL: the voters. */
@@ -49,11 +56,11 @@ static void mark_needed(const struct controller *c, struct need *needs, const st
                         const struct metadata_partition *p) {
     uint32_t counting = 0;
     for (uint32_t i = 0; i < set->count; i++)
-        counting += member_counts(c, needs, set->members[i]);
+        counting += member_counts(c, needs, set->members[i], p);
     for (uint32_t i = 0; i < set->count; i++) {
         const struct metadata_node *n = metadata_node_of(c->metadata, set->members[i], NULL);
         struct need *need = n ? &needs[n->id - 1] : NULL;
-        if (!need || (counting - need->counts) * 2 > set->count)
+        if (!need || (counting - member_counts(c, needs, set->members[i], p)) * 2 > set->count)
             continue;
         need->as_voter |= !p;
         if (!p || need->last == p)
@@ -68,18 +75,20 @@ static void mark_needed(const struct controller *c, struct need *needs, const st
 
 /* Why the other members of the set are too few, as a message part. */
 static const char *cause(struct controller *c, const struct need *needs, const struct metadata_node *leaving,
-                         const struct replica_set *set) {
+                         const struct replica_set *set, const struct metadata_partition *p) {
     char *text = controller_part(c, TEXT_BYTES);
     for (uint32_t i = 0; i < set->count; i++) {
         const struct metadata_node *n = metadata_node_of(c->metadata, set->members[i], NULL);
         if (!n)
             return "what a replaced disk held is not back yet";
-        if (n == leaving || needs[n->id - 1].counts)
+        if (n == leaving || member_counts(c, needs, set->members[i], p))
             continue;
         bool up = detector_node(c->detector, n->id) == DETECTOR_UP;
         const char *lag = waits_for_room(c, n) ? "waits for disk space" : "has not caught up";
         if (usage_folder_gone(control_usage(c->control), &n->info))
             lag = "has lost its data folder";
+        if (is_damaged(c, set->members[i], p))
+            lag = "has a damaged copy";
         snprintf(text, TEXT_BYTES, "node %s %s", n->info.name, up ? lag : "is down");
         return text;
     }
@@ -99,10 +108,10 @@ static char *why_not(struct controller *c, const struct need *needs, const struc
                  "%" PRIu64 " partition%s would have no majority of replicas, first %s/%u: %s",
                  need->partitions, need->partitions == 1 ? "" : "s",
                  metadata_mailbox(c->metadata, need->first->mailbox)->name, need->first->number,
-                 cause(c, needs, n, need->first_set));
+                 cause(c, needs, n, need->first_set, need->first));
     else if (need->as_voter)
         snprintf(text, TEXT_BYTES, "the cluster would have no majority of voters: %s",
-                 cause(c, needs, n, &voters));
+                 cause(c, needs, n, &voters, NULL));
     return text;
 }
 

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "controller/core/core.h"
+#include "controller/core/recovery.h"
 #include "peering/replication.h"
 
 enum {
@@ -20,6 +21,7 @@ void on_inventory(struct controller_link *l, const void *message, struct body *b
     struct shard_inventory *in = &l->shard->inventory;
     if (m->request == SITES_SWEEP)
         shards_sweep(l->shard, m);
+    comparison_on_inventory(l->shard, m);
     if (!in->request || m->request != in->request || in->complete ||
         in->count + m->n_logs > 4 * (size_t)CLUSTER_PARTITIONS_MAX)
         return;

@@ -18,6 +18,7 @@
 #include "base/xalloc.h"
 #include "controller/core/capacity.h"
 #include "controller/core/core.h"
+#include "controller/core/recovery.h"
 #include "controller/core/vhosts.h"
 #include "testing/mutation.h"
 
@@ -32,6 +33,7 @@ static void unlink_request(struct controller *c, struct request *r) {
             break;
         }
     }
+    comparison_end(r);
     body_drop(r->command);
     free(r);
 }
@@ -183,9 +185,9 @@ static void propose_here(struct controller *c, struct request *r) {
         return;
     }
     if (!r->command) {
-        err = control_recover(c->control, r->recover_mailbox, r->recover_node, controller_now(c),
-                              &c->control_effects, &detail);
-        answer(c, r, err, err == ERR_OK ? "" : detail.text);
+        err = recovery_run(c, r, &detail);
+        if (err != ERR_BUSY)
+            answer(c, r, err, err == ERR_OK ? "" : detail.text);
         return;
     }
     if (!command_decode(r->command->data, r->command->size, &command)) {
@@ -245,12 +247,41 @@ static bool refuse_if_newer(struct controller *c, struct request *r, const struc
     return newer;
 }
 
+/* A leader of an earlier release would recover from any copy, so this controller compares them. True: do not
+ * forward the request. It is refused, or waits for the comparison. */
+static bool refuse_if_worse(struct controller *c, struct request *r, const struct peer *leader) {
+    struct err_detail detail = {0};
+    if (!r->recover_mailbox[0] || link_level(leader->link->link) >= LEVEL_RESTRAINT)
+        return false;
+    enum err err = recovery_run(c, r, &detail);
+    if (err != ERR_OK && err != ERR_BUSY)
+        answer(c, r, err, detail.text);
+    return err != ERR_OK;
+}
+
+static void preview(struct controller *c, struct request *r) {
+    struct controller_link *l = controller_link_by_id(c, r->terms.link);
+    struct err_detail detail = {0};
+    Mr__Response *m = NEW(response, .text = detail.text);
+    if (l) {
+        m->code = recovery_preview(c, r, m, &detail);
+        if (m->code == ERR_BUSY)
+            return;
+        controller_respond(l, r->terms.number, m);
+    }
+    unlink_request(c, r);
+}
+
 static void process_request(struct controller *c, struct request *r) {
     member_t leading = election_leader(c->election);
     if (leading && leading != r->leader && !r->applied && (r->catch_up || r->command))
         r->forwarded_to = 0; /* a replaced leader may be silent for long */
     if (r->proposed || r->applied || r->forwarded_to || controller_now(c) >= r->deadline)
         return; /* the deadline can be over if the process was suspended; requests_tick() replies */
+    if (r->previews) {
+        preview(c, r);
+        return;
+    }
     if (has_expired(c, &r->terms)) { /* the client sends a new copy */
         answer(c, r, r->passed_on || r->terms.from != FROM_GATEWAY ? ERR_TIMEOUT : ERR_UNAVAILABLE,
                r->matching ? TEXT_MATCHING : controller_confirmed(c) ? TEXT_REQUEST_EXPIRED : TEXT_NO_CONTROLLER);
@@ -287,7 +318,7 @@ static void process_request(struct controller *c, struct request *r) {
         return;
     /* A node that went back while the level rose may lead until it applies that entry. */
     bool leader_will_end = link_level(leader->link->link) < metadata_level(c->metadata);
-    if (leader_will_end || refuse_if_newer(c, r, leader))
+    if (leader_will_end || refuse_if_newer(c, r, leader) || refuse_if_worse(c, r, leader))
         return;
     ProtobufCBinaryData command = {0};
     if (r->command)
@@ -296,7 +327,7 @@ static void process_request(struct controller *c, struct request *r) {
     if (SEND(leader->link->link, propose, .request = r->own_number,
              .deadline_us = r->deadline - controller_now(c), .command = command,
              .recover_mailbox = r->recover_mailbox, .recover_node = r->recover_node, .expires = expires,
-             .id = r->terms.id, .renews = r->terms.renews) == ERR_OK) {
+             .recover_worse = r->recover_worse, .id = r->terms.id, .renews = r->terms.renews) == ERR_OK) {
         r->forwarded_to = leader->link->id;
         r->leader = leading;
         r->passed_on = true;
@@ -336,13 +367,20 @@ void requests_change(struct controller *c, const struct request_terms *terms, st
     group_run(c);
 }
 
-void requests_recover(struct controller *c, const struct request_terms *terms, const char *mailbox,
-                      const char *node) {
+void requests_recover(struct controller *c, const struct request_terms *terms, const Mr__MailboxRecover *m) {
     struct request *r = add(c, terms);
-    snprintf(r->recover_mailbox, sizeof r->recover_mailbox, "%s", mailbox);
-    snprintf(r->recover_node, sizeof r->recover_node, "%s", node);
+    snprintf(r->recover_mailbox, sizeof r->recover_mailbox, "%s", m->name);
+    snprintf(r->recover_node, sizeof r->recover_node, "%s", m->node);
+    r->recover_worse = m->allow_worse;
     process_request(c, r);
     group_run(c);
+}
+
+void requests_compare(struct controller *c, const struct request_terms *terms, const char *mailbox) {
+    struct request *r = add(c, terms);
+    snprintf(r->recover_mailbox, sizeof r->recover_mailbox, "%s", mailbox);
+    r->previews = true;
+    process_request(c, r);
 }
 
 void requests_catch_up(struct controller *c, const struct request_terms *terms) {
@@ -380,7 +418,9 @@ void on_propose(struct controller_link *l, const void *message, struct body *non
         l->peer->caught_up_at = controller_now(c);
         requests_catch_up(c, &terms);
     } else {
-        requests_recover(c, &terms, m->recover_mailbox, m->recover_node);
+        requests_recover(c, &terms,
+                         NEW(mailbox_recover, .name = m->recover_mailbox, .node = m->recover_node,
+                             .allow_worse = m->recover_worse));
     }
 }
 

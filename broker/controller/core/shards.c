@@ -12,6 +12,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "controller/core/core.h"
+#include "controller/core/damage.h"
 
 struct shard_peer *shards_find(struct controller *c, uint32_t node, unsigned index, bool own) {
     SHARDS_EACH(c, s)
@@ -392,6 +393,7 @@ void on_shard_load(struct controller_link *l, const void *message, struct body *
     if (work)
         c->worked_at = controller_now(c);
     note_room(usage, l->shard->member, m);
+    damage_note(c, l->shard->member, m);
     struct disk_usage before = usage_node_disk(usage, &n->info);
     usage_add_shard(usage, l->shard->member, work, m->period_us,
                     (struct disk_usage){m->free_disk_bytes, m->reserved_disk_bytes, m->journal_bytes});

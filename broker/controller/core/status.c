@@ -14,6 +14,7 @@
 #include "base/xalloc.h"
 #include "cluster/operation.h"
 #include "controller/core/core.h"
+#include "controller/core/damage.h"
 #include "controller/core/vhosts.h"
 #include "supervisor/child.h"
 #include "wire/settings_message.h"
@@ -50,7 +51,7 @@ static Mr__MapPartition *map_partition(struct controller *c, uint64_t id) {
     const struct metadata_partition *p = metadata_partition(c->metadata, id);
     const struct replica_record *r = &p->record;
     return PART(c, map_partition, .id = p->id, .number = p->number, .leader = r->leader, .epoch = r->epoch,
-                .state = (char *)partition_state_name(partition_state(p, c->detector)),
+                .state = (char *)partition_state_name(damage_state(c, p)), .damaged = damage_bits(c, p),
                 .replicas =
                     PART(c, set, .members = (uint64_t *)r->current.members, .n_members = r->current.count));
 }
@@ -187,6 +188,7 @@ void status_map_turn(struct controller *c) {
     LINKS_EACH(c, l)
     if (l->kind == LINK_GATEWAY)
         send_map(l, MAP_NODES, NULL, 0);
+    damage_nodes_changed(c);
 }
 
 /* ---- cluster status ---- */
@@ -195,22 +197,23 @@ static void count_partitions(struct controller *c, Mr__ClusterStatus *out, Mr__N
     const struct metadata_partition *p = NULL;
     int shard;
     while ((p = metadata_partition_next(c->metadata, p ? p->id : 0))) {
-        enum partition_state state = partition_state(p, c->detector);
+        enum partition_state state = damage_state(c, p);
         const struct metadata_mailbox *b = metadata_mailbox(c->metadata, p->mailbox);
-        uint32_t alive = 0;
+        uint32_t full = 0, damaged = damage_bits(c, p);
         out->partitions++;
         out->quarantined += state == PARTITION_QUARANTINED;
-        bool led = detector_usable(detector_member(c->detector, p->record.leader));
+        bool led = state != PARTITION_DAMAGED && detector_usable(detector_member(c->detector, p->record.leader));
         out->without_leader += !led || state == PARTITION_ELECTING || state == PARTITION_NO_MAJORITY;
         for (uint32_t i = 0; i < p->record.current.count; i++) {
             const struct metadata_node *n =
                 metadata_node_of(c->metadata, p->record.current.members[i], &shard);
             bool is_gone = usage_of_shard(control_usage(c->control), p->record.current.members[i])->folder_gone;
-            alive += !is_gone && detector_usable(detector_member(c->detector, p->record.current.members[i]));
+            if (!is_gone && !(damaged & 1U << i))
+                full += detector_usable(detector_member(c->detector, p->record.current.members[i]));
             for (size_t k = 0; n && k < out->n_nodes; k++)
                 nodes[k]->replicas += strcmp(nodes[k]->name, n->info.name) == 0;
         }
-        out->under_replicated += alive < metadata_replicas(c->metadata, &b->settings);
+        out->under_replicated += full < metadata_replicas(c->metadata, &b->settings);
         const struct metadata_node *copy = metadata_node_of(c->metadata, p->record.standby, NULL);
         for (size_t k = 0; metadata_stands_by(c->metadata, copy) && k < out->n_nodes; k++)
             nodes[k]->replicas += strcmp(nodes[k]->name, copy->info.name) == 0;

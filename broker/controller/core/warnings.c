@@ -9,9 +9,10 @@
 #include "base/counters.h"
 #include "cluster/waits.h"
 #include "controller/core/core.h"
+#include "controller/core/damage.h"
 
 enum { WARNINGS_MAX = 64, TEXT_BYTES = 400, SURVEY_US = 1000000, CLOCK_OFFSET_US_MAX = 1000000 };
-enum { STREAMS_NAMED_MAX = 10 };
+enum { STREAMS_NAMED_MAX = 10, DAMAGED_NAMED_MAX = 10 };
 
 #define TEXT_REMOVED                                                                                         \
     "node %s was removed from the cluster: stop it. It can join again with an empty data folder"
@@ -226,6 +227,19 @@ static void add_streams(struct controller *c, Mr__ClusterStatus *status) {
              s.count);
 }
 
+static void add_damage(struct controller *c, Mr__ClusterStatus *status) {
+    const struct metadata_partition *p = NULL;
+    size_t named = 0;
+    while (named < DAMAGED_NAMED_MAX && (p = metadata_partition_next(c->metadata, p ? p->id : 0))) {
+        const char *text = damage_text(c, p);
+        if (!text)
+            continue;
+        const char *mailbox = metadata_mailbox(c->metadata, p->mailbox)->name;
+        warn(c, status, "damaged", mailbox, "%s/%u: %s. See 'mailroom explain'", mailbox, p->number, text);
+        named++;
+    }
+}
+
 static void add_shortages(struct controller *c, Mr__ClusterStatus *status, const char *node,
                           const Mr__Heartbeat *m) {
     for (size_t i = 0; m && i < m->n_shortages; i++) {
@@ -264,6 +278,7 @@ void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__
         if (clock_differs(p))
             warn(c, status, "clock", p->name, TEXT_CLOCK, CLOCK_ARGUMENTS(c, p));
     }
+    add_damage(c, status);
     add_sites(c, status);
     add_placement(c, status);
     for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {

@@ -183,6 +183,7 @@ bool map_partition_put(struct map *m, struct map_mailbox *box, const struct map_
     for (size_t i = 0; i < news->replica_count; i++)
         p->replicas[i] = news->replicas[i];
     p->replica_count = news->replica_count;
+    p->damaged = news->damaged;
     map_loads_change(m, box);
     /* In the same epoch, the map does not overrule a shard's report. So after NotLeading, the leader stays
      * unknown (leader 0, led true). */
@@ -401,5 +402,7 @@ const char *map_state(const struct map *m, const struct map_partition *p) {
         up += is_alive(m, p->replicas[i]);
     if (up * 2 <= p->replica_count)
         return state_word(STATE_NO_MAJORITY);
+    if (state_is(p->state, STATE_DAMAGED))
+        return p->state;
     return p->leader && is_alive(m, p->leader) ? state_word(STATE_OK) : state_word(STATE_ELECTING);
 }

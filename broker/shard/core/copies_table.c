@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
+#include "shard/core/health.h"
 
 enum { MARKS_VERSION = 1, LOGS_PER_FRAME = 256 };
 
@@ -122,7 +123,12 @@ static void inventory_add(void *inventory, const struct journal_partition *jp) {
 
 void on_inventory_ask(struct shard_link *l, struct hosted_partition *none, const void *message,
                       struct body *body) {
-    struct inventory v = {.link = l, .request = ((const Mr__InventoryAsk *)message)->request};
+    const Mr__InventoryAsk *m = message;
+    if (m->n_partitions) {
+        health_send_inventory(l, m);
+        return;
+    }
+    struct inventory v = {.link = l, .request = m->request};
     struct journal_partition jp;
     journal_each(l->shard->journal, inventory_add, &v);
     for (const struct copy *c = l->shard->copies.all; c; c = c->hh.next)

@@ -13,6 +13,7 @@
 #include "model/consumer_timeout.h"
 #include "peering/replication.h"
 #include "shard/core/core.h"
+#include "shard/core/health.h"
 #include "testing/mutation.h"
 
 /* ---- reports ---- */
@@ -579,6 +580,7 @@ const struct shard_handler from_controllers[FRAME_TYPES] = {
     [FRAME_STORED_SUMS] = {on_stored_sums},
     [FRAME_SEALS] = {seals_receive},
     [FRAME_DROP_REPLICA] = {on_drop_replica, offsetof(Mr__DropReplica, partition)},
+    [FRAME_GIVE_UP] = {on_give_up, offsetof(Mr__GiveUp, partition)},
     [FRAME_HOLD] = {on_hold, offsetof(Mr__Hold, partition)},
     [FRAME_RESTORE_PROMISE] = {on_restore_promise, offsetof(Mr__RestorePromise, partition)},
 };

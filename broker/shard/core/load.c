@@ -8,6 +8,7 @@
 #include "base/xalloc.h"
 #include "journal/scrub.h"
 #include "shard/core/core.h"
+#include "shard/core/health.h"
 #include "shard/core/intake.h"
 
 enum {
@@ -127,7 +128,7 @@ static void report_work(struct shard *s, usec_t now) {
     struct journal_statistics journal;
     usec_t period = all->reported_at ? now - all->reported_at : USAGE_REPORT_US;
     bool full = journal_full(s->journal), is_gone = journal_folder_gone(s->journal);
-    bool has_flipped = full != all->disk_full || is_gone != all->folder_gone;
+    bool has_flipped = full != all->disk_full || is_gone != all->folder_gone || all->faults_changed;
     if (period < (has_flipped ? SHARD_CONFIRM_US : USAGE_REPORT_US))
         return;
     all->reported_at = now;
@@ -136,7 +137,8 @@ static void report_work(struct shard *s, usec_t now) {
     bool lacks_room = full || may_have_waits(s);
     all->disk_full = full;
     all->folder_gone = is_gone;
-    all->quiet = all->busy_count || space_differs || lacks_room || is_gone ? 0 : all->quiet + 1;
+    all->quiet = all->busy_count || space_differs || lacks_room || is_gone || has_flipped ? 0 : all->quiet + 1;
+    all->faults_changed = false;
     if (all->quiet > IDLE_REPORTS && all->quiet % IDLE_REPORTS)
         return;
     all->space = space;
@@ -148,6 +150,7 @@ static void report_work(struct shard *s, usec_t now) {
     m->disk_full = full;
     m->folder_gone = is_gone;
     Mr__CopyWait *waits = add_waits(s, m);
+    struct described_log *faults = health_add_faults(s, m);
     bool tight = space / 4 < m->reserved_disk_bytes + m->journal_bytes;
     size_t room = 1 + all->busy_count + (tight ? all->large_count : 0);
     Mr__PartitionWork *items = xmalloc(room * sizeof *items);
@@ -167,6 +170,8 @@ static void report_work(struct shard *s, usec_t now) {
     free(items);
     free(m->waits);
     free(waits);
+    free(m->faults);
+    free(faults);
 }
 
 void shard_send_loads(struct shard *s) {
@@ -186,6 +191,7 @@ void shard_send_loads(struct shard *s) {
         update_load(h, leads, stats.messages, now);
         h->active = leads && h->sample_index;
         h->active |= behind_check(h, now);
+        h->active |= health_check(h);
         if (h->active)
             s->active_next++;
         else

@@ -12,6 +12,7 @@
 struct partition_work {
     uint64_t epoch, total; /* at the last measurement */
     uint64_t unreported;
+    unsigned faults; /* at the last health_check */
     struct hosted_partition *prev, *next; /* in shard_work.large; prev NULL: not in it */
 };
 
@@ -24,6 +25,7 @@ struct shard_work {
     uint64_t quiet;                /* periods in a row without news */
     uint64_t space;                /* on the disk, as reported */
     bool disk_full, folder_gone;   /* as reported */
+    bool faults_changed;           /* since the last report */
     uint64_t waiting, lacks_bytes; /* as reported: copies that wait for room, and the most that one lacks */
     /* Partitions of deleted mailboxes, ascending (from_controllers.c). */
     struct id_range {

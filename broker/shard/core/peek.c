@@ -18,6 +18,7 @@
 #include "base/search.h"
 #include "base/xalloc.h"
 #include "proto/batch_body.h"
+#include "journal/holes.h"
 #include "shard/core/core.h"
 
 enum {
@@ -236,6 +237,10 @@ static void proceed(struct hosted_partition *h, struct peek *p) {
     reply(h->shard, p, code);
 }
 
+static bool is_unreadable(const struct hosted_partition *h, uint64_t index) {
+    return mailbox_batch_live(h->partition->mailbox, index) && journal_is_hole(h->shard->journal, h->id, index);
+}
+
 static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct body *batch) {
     struct peek *p = (struct peek *)wanted;
     struct hosted_partition *h = wanted->index ? shard_leader(shard, p->partition) : NULL;
@@ -246,7 +251,9 @@ static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct bo
                   mailbox_batch_index(h->partition->mailbox, p->run.first);
     if (merged)
         p->run.first -= p->run.count;             /* the next run is this one again */
-    if (h && !batch && !merged && p->what.backup) /* a checkpoint could not wait any longer */
+    if (h && !batch && is_unreadable(h, wanted->index))
+        reply(shard, p, ERR_DAMAGED);
+    else if (h && !batch && !merged && p->what.backup) /* a checkpoint could not wait any longer */
         reply(shard, p, ERR_TOO_LARGE);
     else if (h && (batch || !mailbox_batch_live(h->partition->mailbox, wanted->index)))
         proceed(h, p);

@@ -11,6 +11,7 @@
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
+#include "shard/core/health.h"
 
 enum { SHOWN_READERS_MAX = 1000 };
 
@@ -36,6 +37,7 @@ static void free_show(Mr__PartitionShow *show) {
     free(show->standby);
     free(show->shortage);
     free(show->traffic);
+    free(show->unreadable);
 }
 
 static Mr__ConsumerShow *show_consumer(const struct mailbox *m, const struct consumer_stats *consumer) {
@@ -205,6 +207,17 @@ static uint64_t conditions(const struct shard *s) {
     return digest;
 }
 
+static void show_unreadable(const struct hosted_partition *h, bool details, Mr__PartitionShow *show) {
+    Mr__Unreadable found;
+    if (!health_unreadable(h, &found))
+        return;
+    show->state = (char *)(uintptr_t)state_word(STATE_DAMAGED);
+    if (details) {
+        show->unreadable = xmalloc(sizeof found);
+        *show->unreadable = found;
+    }
+}
+
 /* details: with replicas and consumers. */
 static void show(const struct hosted_partition *h, bool leads, bool details, Mr__PartitionShow *show) {
     struct mailbox_stats stats;
@@ -221,6 +234,7 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
         return;
     const struct mailbox *m = h->partition->mailbox;
     mailbox_stats(m, &stats);
+    show_unreadable(h, details, show);
     if (!obstacle && stats.much_waiting)
         show->reason = (char *)"waiting-full";
     if (!obstacle && (stats.full || stats.ids >= MAILBOX_IDS_MAX))

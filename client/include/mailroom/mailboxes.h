@@ -53,7 +53,9 @@ MR_API int mr_mailbox_purge_ready(mr_client *client, const char *mailbox, int64_
 /* Discard all unsettled messages, including those that consumers hold. */
 MR_API int mr_mailbox_purge(mr_client *client, const char *mailbox, int64_t timeout_ms, mr_error *error);
 /* The last resort if a majority of the replicas is lost for good: continue with the
- * data of one node. Messages that only other nodes had are lost. */
+ * data of one node. Messages that only other nodes had are lost. A partition that still works gives up only
+ * the messages that no running replica can read. MR_EUNSAFE: no partition needs this, or another running node
+ * has a better copy of one; the error's text names that node, and the other partitions are recovered. */
 MR_API int mr_mailbox_recover(mr_client *client, const char *mailbox, const char *node, int64_t timeout_ms,
                               mr_error *error);
 

@@ -145,7 +145,6 @@ Test(cli, wrong_usage_names_the_argument_and_what_was_expected) {
         {"mailbox update a", "options", "at least one"},
         {"mailbox update a --partitions 3", "--partitions", "fixed"},
         {"mailbox recover a --accept-loss", "--from", "node"},
-        {"mailbox recover a --from n1", "--accept-loss", "lost"},
         {"mailbox list a", "a", "unexpected"},
         {"subscription create a", "arguments", "MAILBOX NAME"},
         {"subscription create a b --from later", "--from", "new, first, an offset, a duration or a date"},

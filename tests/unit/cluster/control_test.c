@@ -325,15 +325,14 @@ STORY(control, an_operator_can_recover_a_partition_from_one_replica, story_new(3
     for (int i = 0; i < 5; i++)
         publish_all(s);
     world_run(s->world, MS(20));
-    struct err_detail detail;
+    const struct metadata_partition *p = metadata_partition(s->m, 1);
     struct control_effects fx = {0};
-    cr_expect_eq(control_recover(s->control, "orders", "n3", world_now(s->world), &fx, &detail), ERR_UNSAFE);
+    cr_expect_not(control_cannot_elect(s->control, p, world_now(s->world)));
     kill_node(s, 1, true);
     kill_node(s, 2, true);
     world_run(s->world, MS(100));
-    cr_expect_eq(control_recover(s->control, "orders", "n1", world_now(s->world), &fx, &detail),
-                 ERR_NOT_FOUND);
-    cr_expect_eq(control_recover(s->control, "orders", "n3", world_now(s->world), &fx, &detail), ERR_OK);
+    cr_expect(control_cannot_elect(s->control, p, world_now(s->world)));
+    control_recover(s->control, p, metadata_node_named(s->m, "n3")->info.shards[0], world_now(s->world), &fx);
     control_call_end(s, &fx);
     world_run(s->world, MS(50));
     expect_all_led(s, "with one replica");
@@ -354,11 +353,9 @@ STORY(control, a_damaged_only_replica_can_be_recovered_at_once, story_new(3, 31)
     report(s, (struct control_report){.partition = 1, .kind = CONTROL_DAMAGED, .from = leader, .epoch = 1});
     world_run(s->world, MS(50));
     cr_expect_not(has_leader(s, 1));
-    struct err_detail detail;
     struct control_effects fx = {0};
-    char node[16];
-    snprintf(node, sizeof node, "n%u", metadata_node_of(s->m, leader, &(int){0})->id);
-    cr_expect_eq(control_recover(s->control, "orders", node, world_now(s->world), &fx, &detail), ERR_OK);
+    cr_expect(control_cannot_elect(s->control, metadata_partition(s->m, 1), world_now(s->world)));
+    control_recover(s->control, metadata_partition(s->m, 1), leader, world_now(s->world), &fx);
     control_call_end(s, &fx);
     world_run(s->world, MS(50));
     expect_all_led(s, "with all that can be read");

@@ -1,0 +1,243 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""What an operator sees of damage that no replica can repair, and what `mailbox recover` then loses."""
+
+import json
+import os
+
+import harness
+import earlier
+from faulty_storage import flip, places
+from harness import bodies, until
+
+SMALL = {'limits': {'segment': '1MiB'}}
+TEXTS = [f'message-{n}-' + 'x' * 9000 for n in range(8)]
+
+
+def label(n):
+    return TEXTS[n][:10].encode()
+
+
+def without(*numbers):
+    return [text for n, text in enumerate(TEXTS) if n not in numbers]
+
+
+def destroy_record(node, text):
+    """Overwrites the header too, so the node cannot tell what it has lost."""
+    for path, at in places(node, text):
+        with path.open('r+b', buffering=0) as file:
+            os.pwrite(file.fileno(), b'?' * 130, at - 120)
+
+
+class Damage(harness.Case):
+    def fill(self, count=3, settings='', publish='', **options):
+        """Mailbox q gets one batch for each of TEXTS. Returns the nodes."""
+        harness.allow('n. q/. unreadable')
+        self.cluster = cluster = self.start(count, config=SMALL, **options)
+        self.do('cluster balance pause', f'mailbox create q {settings}', 'mailbox create other')
+        for n, text in enumerate(TEXTS):
+            cluster.cli(f'publish q {publish.format(n=n)}', text)
+            for node in cluster.nodes:
+                places(node, label(n))
+        return cluster.nodes
+
+    def cool(self):
+        """Afterwards, the batches are behind a checkpoint, and only on disk."""
+        old = [path for node in self.cluster.nodes for path, _ in places(node, label(-1), '**/*.seg')]
+
+        def reclaimed():
+            self.do('bench both other --size 10000 --count 100')
+            return not any(path.exists() for path in old)
+        until(reclaimed, 'the reclaiming of the first segments')
+        self.cluster.restart()
+
+    def partition(self, number=0):
+        return self.cluster.json('mailbox show q')['partitions'][number]
+
+    def copies(self):
+        return {copy['node']: copy['state'] for copy in self.partition()['copies']}
+
+    def await_counts(self, **counts):
+        for node in self.cluster.running():
+            until(lambda: counts.items() <= node.json('cluster status')['partitions'].items(), f'{counts} on {node}')
+
+    def await_output(self, line, text):
+        until(lambda: text in self.do(line, check=False).stdout, f'"{text}" from {line}')
+
+    def recover(self, node, options='--accept-loss', code=0, via=None, **more):
+        result = (via or self.cluster).cli(f'mailbox recover q --from {node} {options}', check=False, **more)
+        self.assertEqual(result.returncode, code, result.stderr)
+        return result.stderr
+
+    def expect(self, texts, *words):
+        self.do('publish q end')
+        self.assertEqual(sorted(bodies(self.cluster.consume('q', len(texts) + 1, *words))), ['end', *texts])
+
+
+class StoppedPartitions(Damage):
+    def damage(self, lost):
+        """Restarts the nodes in `lost` without the records of these messages. The others stay down."""
+        harness.allow(r'n. \S+/. (damaged|erased)')
+        self.cluster.kill()
+        for node, numbers in lost.items():
+            for n in numbers:
+                destroy_record(node, label(n))
+            node.start()
+
+    def test_the_best_copy_is_advised_and_a_worse_one_is_refused(self):
+        n1, n2, n3 = self.fill()
+        self.assertIn('still has a majority', self.recover(n1, '--accept-loss --allow-worse', 1))
+        self.damage({n1: [1, 3], n2: [2], n3: []})
+        self.await_counts(without_leader=1, under_replicated=1)
+        until(lambda: self.copies() == {'n1': 'damaged', 'n2': 'damaged', 'n3': 'follower'}, 'the damaged copies')
+        self.assertEqual(self.partition()['state'], 'damaged')
+        self.await_output('cluster status', 'q/0: stopped by damaged data')
+        until(lambda: sum(n.metric('mailroom_partitions_without_leader') or 0 for n in (n1, n2, n3)) == 1, 'the metric')
+        self.await_output('explain q', 'The node to continue with is n3')
+        until(lambda: 'continue with is n3' in n1.http('/api/v1/mailboxes/q/explain')[1], "the dashboard's advice")
+
+        self.assertRegex(self.recover(n1, '', 2), r'(?s)n3 has the best.*n1: damaged[^\n]*lacks at least 2 entries')
+        for via in n1, n2, n3:
+            self.assertIn('node n3 has a better copy', self.recover(n2, code=1, via=via))
+        self.recover(n3)
+        self.expect(TEXTS)
+        self.await_counts(without_leader=0, under_replicated=0)
+
+    def test_a_worse_copy_can_be_chosen(self):
+        n1, n2, _ = self.fill()
+        self.damage({n1: [1, 3], n2: [3]})
+        self.await_output('explain q', 'Start node n3, which is down')
+        self.recover(n1, code=1)
+        self.recover(n1, '--accept-loss --allow-worse', via=n2 if self.cluster.controller() is n1 else n1)
+        self.expect(without(1, 3))
+
+    def test_each_partition_continues_with_its_own_best_copy(self):
+        n1, n2, _ = self.fill(settings='--partitions 2 --route key', publish='--key k{n}')
+        stored = map(json.loads, self.do('mailbox export q').stdout.splitlines())
+        first = {m['partition']: TEXTS.index(m['body']) for m in reversed(list(stored)) if 'body' in m}
+        self.damage({n1: [first[1]], n2: [first[0]]})
+        for number in 0, 1:
+            until(lambda: f'q/{number}: stopped' in self.cluster.controller().cli('cluster status').stdout, 'the stop')
+        self.assertRegex(self.recover(n1, code=1), 'partition 1: node n2 has a better copy.*recovered: 1, refused: 1')
+        until(lambda: self.partition(0)['state'] == 'ok', 'partition 0')
+        self.await_output('explain q', 'The node to continue with is n2')
+        self.recover(n2)
+        self.assertEqual(sorted(bodies(self.cluster.consume('q', len(TEXTS)))), TEXTS)
+
+    def test_an_entry_that_nobody_can_apply_is_lost_alone(self):
+        nodes = self.fill()
+        self.cluster.kill()
+        for n, node in enumerate(nodes):
+            flip(node, label(n))
+            flip(node, label(4))
+            node.start()
+        until(lambda: set(self.copies().values()) == {'damaged'}, 'the end of the repairs')
+        self.await_counts(without_leader=1)
+        self.recover(next(node for node in nodes if node.name != self.partition()['leader']))  # an equal copy
+        self.expect(without(4))
+        self.await_counts(without_leader=0, under_replicated=0)
+
+    def test_the_last_release_is_compared_and_protected(self):
+        earlier.V0_5.build()
+        n1, n2, n3 = self.fill(program=earlier.V0_5.mailroomd)
+        self.damage({n1: [1], n2: [2]})
+        self.cluster.controller()
+        n3.program = harness.MAILROOMD
+        n3.start()
+        until(lambda: self.recover(n1, '', 2, via=n3).count('damaged') == 2, 'the comparison')
+        self.assertIn('node n3 has a better copy', self.recover(n1, code=1, via=n3, program=earlier.V0_5.mailroom))
+        until(lambda: n1.cli('mailbox recover q --from n3 --accept-loss'), 'the recovery')
+        self.expect(TEXTS)
+
+    def test_a_missing_consent_is_a_usage_error_even_without_a_cluster(self):
+        result = self.start(start=False).cli('--json --timeout 200ms mailbox recover q --from n1', check=False)
+        self.assertEqual(result.returncode, 2)
+        self.assertRegex(json.loads(result.stdout)['error']['text'], '--accept-loss.*lost')
+
+
+class UnreadableBatches(Damage):
+    def lose(self, nodes, *numbers):
+        for node in nodes:
+            for n in numbers:
+                flip(node, label(n))
+
+        def found():
+            self.do('--timeout 1s mailbox export q', check=False)
+            return self.partition().get('unreadable')
+        return until(found, 'the unreadable batch')
+
+    def give_up(self):
+        before = self.partition()
+        self.recover(self.cluster.running()[-1])
+        until(lambda: self.partition()['state'] == 'ok', 'the end of the damage')
+        self.assertEqual(self.partition()['replicas'], before['replicas'])
+
+    def test_a_queue_gives_up_one_batch_and_keeps_its_replicas(self):
+        nodes = self.fill()
+        self.cool()
+        for node in nodes[:2]:
+            flip(node, label(5))
+        self.assertEqual(self.lose(nodes, 3), {'messages': 1, 'first_offset': 3, 'last_offset': 3, 'scheduled': 0})
+        self.do('publish q more', 'publish other x', 'consume other --count 1')
+        for line in 'mailbox show q', 'explain q', 'cluster status':
+            self.await_output(line, 'no running replica can read 1 message at offset 3')
+        self.await_counts(without_leader=0, under_replicated=1)
+        until(lambda: not any(node['may_go'] for node in self.cluster.json('cluster status')['nodes']), 'no "may go"')
+        until(lambda: 'is damaged' in self.do('--timeout 2s mailbox export q', check=False).stderr, 'the true cause')
+        self.assertIn('would lose 1 message at offset 3', self.recover(nodes[0], '', 2))
+        self.give_up()
+        self.expect([*without(3), 'more'])
+        self.assertEqual(self.partition()['subscriptions'][0]['dropped'], 1)
+        self.await_counts(under_replicated=0)
+
+    def test_a_node_that_is_down_is_named_and_keeps_the_last_copy(self):
+        n1, n2, n3 = self.fill()
+        self.cool()
+        n3.kill()
+        self.lose([n1, n2], 3)
+        self.await_output('explain q', 'Start node n3, which is down and may still have the data')
+        self.await_output('cluster status', 'at offset 3; node n3 is down')
+        shrinking = self.cluster.background('mailbox update q --replicas 1')
+        self.await_output('cluster status', 'have 1 replicas; a replica is damaged')
+        self.do('mailbox update other --replicas 1')
+        self.assertEqual(len(self.partition()['replicas']), 3)
+        n3.start()
+        self.assertEqual(shrinking.wait(harness.PATIENCE), 0)
+        self.expect(TEXTS)
+
+    def test_a_stream(self):
+        nodes = self.fill(settings='--stream')
+        self.cool()
+        self.lose(nodes, 3)
+        self.give_up()
+        self.expect(without(3), '--from', 'first')
+        self.await_counts(under_replicated=0)
+
+    def test_scheduled_messages(self):
+        nodes = self.fill(publish='--delay 1h')
+        self.cool()
+        self.assertEqual(self.lose(nodes, 3)['scheduled'], 1)
+        self.give_up()
+        self.assertEqual(self.partition()['scheduled'], len(TEXTS) - 1)
+        self.await_counts(under_replicated=0)
+
+    def check_single_node(self, **options):
+        node, = self.fill(1, **options)
+        node.program = harness.MAILROOMD
+        self.cool()
+        self.lose([node], 3, 6)
+        self.assertEqual(self.partition()['state'], 'damaged')
+        self.do('publish q more')
+        self.give_up()
+        self.expect([*without(3, 6), 'more'])
+
+    def test_a_single_node(self):
+        self.check_single_node()
+
+    def test_a_single_node_whose_upgrade_is_not_finished(self):
+        earlier.V0_5.build()
+        self.check_single_node(program=earlier.V0_5.mailroomd)
+
+
+if __name__ == '__main__':
+    harness.main()
