@@ -122,6 +122,7 @@ class StoppedPartitions(Damage):
         until(lambda: self.partition(0)['state'] == 'ok', 'partition 0')
         self.await_output('explain q', 'The node to continue with is n2')
         self.recover(n2)
+        until(lambda: all(len(self.partition(n)['replicas']) == 2 for n in (0, 1)), 'the new replicas')
         self.assertEqual(sorted(bodies(self.cluster.consume('q', len(TEXTS)))), TEXTS)
 
     def test_an_entry_that_nobody_can_apply_is_lost_alone(self):

@@ -239,6 +239,7 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
         report_damage(h, e);
         break;
     case REPLICA_REPORT_MENDED:
+        peers_fence(h); /* a link that came up during the repair was told that the promise is lost */
         controllers_report(h, CONTROL_MENDED, h->record.epoch, 0);
         shard_event(h->shard, LOG_INFO, EVENT_DAMAGE, shard_name(h, name),
                     "%s: the damaged replica on this node is repaired", name);

@@ -356,13 +356,16 @@ static void on_record(struct shard *s, const Mr__PartitionRecord *m, bool from_l
         h->crashes_known = m->crashes;
     }
     bool fresh = !h || (!h->partition && !h->quarantined && member);
+    /* Peers may still have the fence of a deleted replica that had lost its promise. */
+    struct journal_partition jp;
+    bool was_dropped = fresh && journal_get(s->journal, m->partition, &jp) && jp.dropped;
     if (!h)
         h = add_hosted(s, m, &settings);
     if (fresh && !h->quarantined)
         shard_open_partition(h, replica_only_copy(&record, s->self));
     if (member && h->partition)
         meet_promotion(h, &record);
-    if (fresh && h->partition && replica_promise_lost(h->partition->replica))
+    if (fresh && h->partition && (was_dropped || replica_promise_lost(h->partition->replica)))
         peers_fence(h);
     if (record.version >= h->record.version)
         apply_record(h, m, &record, &settings, fresh);
