@@ -241,6 +241,7 @@ static uint64_t id_of(const struct stat *st) {
 }
 
 static uint64_t posix_file_id(struct disk *d, struct disk_file *f) {
+    WAITS_FOR_STORAGE;
     struct stat st;
     return fstat(f->fd, &st) == 0 ? id_of(&st) : 0;
 }
