@@ -71,7 +71,8 @@ static void free_lists(Mr__PartitionShow *show) {
 /* An isolated leader does not know that it has no majority, but the map does. */
 bool partition_state_differs(const char *known, const char *reported) {
     return (state_is(reported, STATE_OK) || state_is(reported, STATE_ELECTING)) &&
-           (state_is(known, STATE_NO_MAJORITY) || state_is(known, STATE_QUARANTINED) || state_is(known, STATE_DAMAGED));
+           (state_is(known, STATE_NO_MAJORITY) || state_is(known, STATE_QUARANTINED) ||
+            state_is(known, STATE_DAMAGED));
 }
 
 /* Combines the leader's reply, if there is one, with the map. */

@@ -68,7 +68,7 @@ static const struct shown_replica *waiting_copy(const mr_partition_info *p, size
 
 /* The controller compares the copies, by the rule with which it would refuse a recovery. */
 static const char *best_copy(struct explain *x, const mr_partition_info *p) {
-    const char *advice = "Without --accept-loss, that command compares the copies";
+    const char *advice = "That command compares the copies";
     Mr__MailboxName what = MR__MAILBOX_NAME__INIT;
     Mr__Response *m;
     what.name = (char *)x->mailbox->name;
@@ -98,7 +98,8 @@ static const char *recover(struct explain *x, const mr_partition_info *p, const 
 }
 
 /* Returns false if no node has a copy in this state. */
-static bool list_nodes(const mr_partition_info *p, const char *state, const char *between, char text[TEXT_BYTES]) {
+static bool list_nodes(const mr_partition_info *p, const char *state, const char *between,
+                       char text[TEXT_BYTES]) {
     for (size_t i = 0; i < p->copies_count; i++)
         if (strcmp(p->copies[i]->state, state) == 0 && p->copies[i]->node[0])
             append(text, "%s%s", text[0] ? between : "", p->copies[i]->node);
@@ -184,9 +185,11 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
                      "release %s'",
                      info_arguments(x->info, node, ""), info_arguments(x->info, name, ""));
     } else if (shown_partition_of(p)->unreadable.text) {
-        text = fmt(x, "%s: damaged; no running replica can read %s", which, shown_partition_of(p)->unreadable.text);
-        advice = fmt(x, "%s. To give up only these messages: mailroom mailbox recover --from %s --accept-loss %s",
-                     before_accepting_loss(x, p), node, info_arguments(x->info, name, ""));
+        text = fmt(x, "%s: damaged; no running replica can read %s", which,
+                   shown_partition_of(p)->unreadable.text);
+        advice = fmt(
+            x, "%s. To give up only these messages, read 'mailroom mailbox recover --help', and name node %s",
+            before_accepting_loss(x, p), node);
     } else if (state_is(code, STATE_NO_PROGRESS) && awaited_node(p)) {
         text =
             fmt(x, "%s: has no majority until its replica on node %s has caught up", which, awaited_node(p));
@@ -201,8 +204,8 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
                 "%s: waits for node %s, which is down. It may have confirmed messages that a running replica "
                 "has lost in a power failure or through a fault of its disk",
                 which, lost);
-        advice = fmt(x, "Start node %s. If it is lost for good, read 'mailroom mailbox recover --help'. %s", lost,
-                     best_copy(x, p));
+        advice = fmt(x, "Start node %s. If it is lost for good, read 'mailroom mailbox recover --help'. %s",
+                     lost, best_copy(x, p));
     } else if (state_is(code, STATE_DAMAGED)) {
         bool named = list_nodes(p, state_word(STATE_DAMAGED), " and ", nodes);
         text = fmt(x, "%s: the data on node %s is damaged", which, named ? nodes : node);

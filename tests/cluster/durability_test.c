@@ -79,9 +79,10 @@ STORY_WITH_CLIENT(durability, a_single_replica_waits_for_its_node) {
     cr_assert_geq(atoi(shell_output()), 101);
 }
 
-/* Damages one of 20 batches of the only replica. All others must survive. */
-static void recover_damaged(void) {
-    cluster_allow(c, "n1 a/0 damaged");
+/* Damages one of 20 batches of the only replica. All others must survive. Publishing stops only if the
+ * start needs that batch. */
+static void recover_damaged(bool stops) {
+    cluster_allow(c, "n1 a/0 unreadable");
     node_kill(c, 0, SIGTERM);
     SHELL(c, 0, "grep -rl message-12 '%s' | xargs perl -pi -e 's/message-12/massage-12/'", c->nodes[0].data);
     node_start(c, 0);
@@ -90,7 +91,7 @@ static void recover_damaged(void) {
     shell(c, "mailroom --timeout 2s consume a --wait 2s > before");
     UNTIL(c, mailbox_is(c, "a", "damaged"));
     expect_reason(c, "a", "damaged");
-    SHELL(c, 3, "mailroom --timeout 2s publish a x");
+    SHELL(c, stops ? 3 : 0, "mailroom --timeout %s publish a x", stops ? "2s" : "30s");
     UNTIL(c, shell(c, "mailroom --timeout 3s mailbox recover a --from n1 --accept-loss") == 0);
     UNTIL(c, shell(c, "mailroom --timeout 3s publish a again") == 0);
     expect_event(c, "damage");
@@ -109,7 +110,7 @@ static void publish_20(void) {
 STORY_WITH_CLIENT(durability, recover_loses_only_the_damaged_batch, .nodes = 1) {
     publish_20();
     SHELL(c, 0, "mailroom publish a --count 50 more");
-    recover_damaged();
+    recover_damaged(true);
 }
 
 /* The other mailbox fills many segments, so that the first one is copied and deleted. */
@@ -118,7 +119,7 @@ STORY_WITH_CLIENT(durability, recover_loses_only_the_damaged_batch_before_a_chec
     publish_20();
     SHELL(c, 0, "mailroom mailbox create b && mailroom bench both b --count 20000 --size 200");
     UNTIL(c, shell(c, "test ! -e '%s/shard-0/00000001.seg'", c->nodes[0].data) == 0);
-    recover_damaged();
+    recover_damaged(false);
 }
 
 /* The mailbox has replicas on three of five nodes and loses two of them. The metadata keeps its majority. */

@@ -30,10 +30,10 @@ def destroy_record(node, text):
 
 
 class Damage(harness.Case):
-    def fill(self, count=3, settings='', publish='', **options):
+    def fill(self, count=3, settings='', publish='', config=None, **options):
         """Mailbox q gets one batch for each of TEXTS. Returns the nodes."""
         harness.allow('n. q/. unreadable')
-        self.cluster = cluster = self.start(count, config=SMALL, **options)
+        self.cluster = cluster = self.start(count, config=harness.merged(SMALL, config or {}), **options)
         self.do('cluster balance pause', f'mailbox create q {settings}', 'mailbox create other')
         for n, text in enumerate(TEXTS):
             cluster.cli(f'publish q {publish.format(n=n)}', text)
@@ -41,14 +41,18 @@ class Damage(harness.Case):
                 places(node, label(n))
         return cluster.nodes
 
-    def cool(self):
-        """Afterwards, the batches are behind a checkpoint, and only on disk."""
-        old = [path for node in self.cluster.nodes for path, _ in places(node, label(-1), '**/*.seg')]
+    def checkpoint(self, text):
+        """Reclaiming moves the batch with this text, which needs a checkpoint."""
+        old = [path for node in self.cluster.running() for path, _ in places(node, text, '**/*.seg')]
 
         def reclaimed():
             self.do('bench both other --size 10000 --count 100')
             return not any(path.exists() for path in old)
         until(reclaimed, 'the reclaiming of the first segments')
+
+    def cool(self):
+        """Afterwards, the batches are applied, and only on disk."""
+        self.checkpoint(label(-1))
         self.cluster.restart()
 
     def partition(self, number=0):
@@ -204,6 +208,31 @@ class UnreadableBatches(Damage):
         self.assertEqual(len(self.partition()['replicas']), 3)
         n3.start()
         self.assertEqual(shrinking.wait(harness.PATIENCE), 0)
+        self.expect(TEXTS)
+
+    def test_a_rebuild_goes_on_and_ends_when_the_batch_is_given_up(self):
+        n1, n2, n3 = self.fill(config={'failure': {'rebuild_grace': '1s'}})
+        self.cool()
+        n3.kill()
+        self.lose([n1, n2], 3)
+        self.cluster.add()
+        until(lambda: self.copies().get('n4') == 'learner', 'the rebuild')
+        self.recover(n1)
+        until(lambda: sorted(self.partition()['replicas']) == ['n1', 'n2', 'n4'], 'the end of the rebuild')
+        self.expect(without(3))
+
+    def test_a_batch_without_which_no_majority_catches_up(self):
+        n1, n2, n3 = self.fill()
+        n3.kill()
+        self.do('publish q missed-by-n3')
+        self.checkpoint(b'missed-by-n3')
+        self.cluster.kill()
+        flip(n1, b'missed-by-n3')
+        n1.start()
+        n3.start()
+        self.await_output('explain q', 'The node to continue with is n1')
+        self.await_counts(without_leader=1)
+        self.recover(n1)
         self.expect(TEXTS)
 
     def test_a_stream(self):

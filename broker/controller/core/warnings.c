@@ -18,7 +18,8 @@ enum { STREAMS_NAMED_MAX = 10, DAMAGED_NAMED_MAX = 10 };
     "node %s was removed from the cluster: stop it. It can join again with an empty data folder"
 #define TEXT_FOREIGN                                                                                         \
     "the data folder of node %.64s belongs to another cluster than that of node %s, with the same name"
-#define TEXT_GONE "the data folder of node %s is gone or emptied: the node confirms nothing, and counts as no copy"
+#define TEXT_GONE                                                                                            \
+    "the data folder of node %s is gone or emptied: the node confirms nothing, and counts as no copy"
 #define TEXT_STALLED "the disk of node %s has stalled: it completes no writes or no reads"
 #define TEXT_CLOCK                                                                                           \
     "the clock of node %s is %.1f s %s that of node %s: shown times and times of delivery may be off by as " \

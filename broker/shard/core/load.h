@@ -12,7 +12,7 @@
 struct partition_work {
     uint64_t epoch, total; /* at the last measurement */
     uint64_t unreported;
-    unsigned faults; /* at the last health_check */
+    unsigned faults;                      /* at the last health_check */
     struct hosted_partition *prev, *next; /* in shard_work.large; prev NULL: not in it */
 };
 
