@@ -43,7 +43,7 @@ static bool others_can(const struct control *c, const struct watch *w, const str
         member_t m = set->members[i];
         able += m != leader && detector_member(c->d, m) == DETECTOR_UP && !replica_set_has(&w->damaged, m) &&
                 now >= usage_of_shard(&c->usage, m)->stalled_until &&
-                !usage_waits(&c->usage, m, w->partition);
+                !usage_of_shard(&c->usage, m)->folder_gone && !usage_waits(&c->usage, m, w->partition);
     }
     return able * 2 > set->count;
 }

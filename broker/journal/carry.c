@@ -50,7 +50,8 @@ bool journal_checkpoint_unreadable(const struct journal *j, uint64_t partition) 
 
 static void note_unreadable(struct journal *j, struct partition *p) {
     if (!p->unreadable_in)
-        journal_say(j, LOG_ERROR, p->checkpoint.segment, "cannot read the checkpoint of partition %" PRIu64, p->id);
+        journal_say(j, LOG_ERROR, p->checkpoint.segment, "cannot read the checkpoint of partition %" PRIu64,
+                    p->id);
     p->unreadable_in = j->attempt;
     store_distrust(&j->store, p->checkpoint.segment);
 }

@@ -70,13 +70,14 @@ class Scrub(harness.Case):
         cluster.restart()
         self.expect_all(cluster)
 
-    def test_emptied_node_confirms_nothing_and_a_backup_saves_it(self):
-        cluster = self.filled(1, NO_TOURS)
-        cluster.restart()
-        cluster.cli('mailbox peek q')
-        shutil.rmtree(cluster['n1'].data)
-        cluster['n1'].data.mkdir()
-        self.await_gone(cluster['n1'])
+    def test_emptied_nodes_confirm_nothing_and_a_backup_saves_them(self):
+        cluster = self.filled(3, NO_TOURS)
+        until(lambda: all(node.http('/readyz')[0] == 200 for node in cluster.nodes), 'all nodes to be ready')
+        for node in cluster.nodes:
+            shutil.rmtree(node.data)
+            node.data.mkdir()
+        for node in cluster.nodes:
+            self.await_gone(node)
         self.assertNotEqual(cluster.cli('--timeout 2s publish q late', check=False).returncode, 0)
         cluster.cli('backup', cluster.folder / 'backup')
         other = self.start(1)

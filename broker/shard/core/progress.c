@@ -30,7 +30,8 @@ static void check_disk(struct shard *s) {
         g->unrefused_at = g->awake;
     bool refuses = s->logs.refused_reads > g->refused_reads && is_overdue(s, g->unrefused_at);
     g->refused_reads = s->logs.refused_reads;
-    if (refuses || journal_folder_gone(s->journal) || is_overdue(s, g->ticket_at) || is_overdue(s, g->read_at)) {
+    if (refuses || journal_folder_gone(s->journal) || is_overdue(s, g->ticket_at) ||
+        is_overdue(s, g->read_at)) {
         g->stalled = true;
         g->overdue_at = g->awake;
     } else if (is_overdue(s, g->overdue_at + PROGRESS_REPORT_US)) {
@@ -221,6 +222,16 @@ static void check_probe(struct shard *s) {
                     example->name, example->number);
 }
 
+/* If other nodes have lost their folders too, a hand-over would stop halfway, and no leader could serve a
+ * backup. So they get the time to notice. */
+static bool awaits_other_folders(struct shard *s) {
+    struct progress *g = &s->progress;
+    bool is_gone = journal_folder_gone(s->journal);
+    if (!is_gone)
+        g->had_folder_at = g->awake;
+    return is_gone && g->awake - g->had_folder_at < SCRUB_LOOK_US + 2 * SCRUB_AGAIN_US;
+}
+
 void progress_check(struct shard *s) {
     struct progress *g = &s->progress;
     usec_t now = shard_now(s), passed = now - g->looked_at;
@@ -232,6 +243,8 @@ void progress_check(struct shard *s) {
         report_receiving(s);
     }
     check_disk(s);
+    if (awaits_other_folders(s))
+        return;
     if (g->stalled && (report || !was_stalled) && !MUTATED(stuck_not_reported))
         controllers_report_all(s, CONTROL_DISK_STALLED);
     full_disks_hand_over(s);

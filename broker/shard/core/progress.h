@@ -57,6 +57,7 @@ struct progress {
     uint64_t refused_reads;
     usec_t unrefused_at; /* the last time that rlogs.refused_reads was 0 */
     bool stalled, probing;
+    usec_t had_folder_at;
     usec_t probed_at;
     uint64_t *watched; /* ids of partitions that are led here, and wait for a lease or a commit */
     size_t watched_count, watched_capacity;
