@@ -245,8 +245,10 @@ STORY(reclaiming, a_record_without_a_log_is_repeated_from_memory, empty()) {
     checkpoint(r, 7, (struct journal_checkpoint){.install = true});
     expect_whole_after_restart(r, 7);
     move_on(r);
-    *find_text(r, "state") = 'S';
+    outage = true;
     ticks(r, 100);
+    outage = false;
+    cr_assert_eq(statistics(r).segments, 1);
     expect_whole_after_restart(r, 7);
 }
 
@@ -343,7 +345,7 @@ STORY(tours, keep_their_rate_within_large_entries_and_then_rest, empty()) {
 STORY(tours, reach_every_file_although_restarts_cut_them_short, all_live()) {
     journal_prove(r->journal);
     rig_sync(r);
-    struct journal_location at = place(r, 12);
+    struct journal_location at = place(r, 1);
     file_of(r, at.segment)[at.offset + 100] ^= 1;
     pace = (struct scrub_pace){.rate = 1}; /* each start has time for one or two files */
     for (int start = 0; start < 100 && !scrubbed(r).files_found; start++) {
