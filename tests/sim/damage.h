@@ -61,6 +61,7 @@ const struct stored_entry *inventory_entry(struct process *p, uint64_t partition
 /* True if the disk has good bytes of the entry, or a checkpoint that does not need them. epoch 0: any. */
 bool inventory_preserves(struct process *p, uint64_t partition, uint64_t index, uint64_t epoch);
 bool inventory_has_damage(struct process *p);
+void inventory_trace(struct sim *s);
 bool inventory_is_good(const struct process *p, const struct journal_location *at);
 bool inventory_touches(const struct spot *spot, const struct journal_location *at);
 

@@ -63,6 +63,8 @@ bool inventory_is_good(const struct process *p, const struct journal_location *a
     static uint32_t named; /* formatting each name would take most of the time */
     if (!at->segment || !p->damaged_at)
         return at->segment;
+    if (at->type == ENTRY_BATCH && at->bytes == JOINED_BYTES) /* recovery has found its shared body damaged */
+        return false;
     if (named != at->segment)
         store_name(named = at->segment, file);
     struct extent own = own_bytes(at), shared = shared_bytes(at);
@@ -221,11 +223,32 @@ void inventory_disk_changed(struct process *p) {
 bool inventory_has_damage(struct process *p) {
     for (uint64_t id = 1; has_inventory(p) && id <= p->sim->partitions_max; id++) {
         const struct log_inventory *v = inventory_of(p, id);
-        if (v->damaged && v->log && !v->log->deleted && metadata_holds(&v->log->record, p->self))
+        if (!v->log || v->log->deleted || !metadata_holds(&v->log->record, p->self))
+            continue;
+        if (v->damaged)
             return true;
         for (uint64_t index = 1; index <= v->last; index++)
             if (!preserves(v, index, 0))
                 return true;
     }
     return false;
+}
+
+static void trace_log(struct process *p, uint64_t partition) {
+    const struct log_inventory *v = inventory_of(p, partition);
+    sim_trace(p->sim, "%s p%d stores %llu to %llu%s; committed is %llu", p->name, (int)partition,
+              (unsigned long long)v->base, (unsigned long long)v->last, v->damaged ? ", damaged" : "",
+              (unsigned long long)(v->log ? v->log->applied : 0));
+    for (const struct stored_entry *e = v->entries + 1; e <= v->entries + v->last; e++)
+        if (e->at.index && (!e->good || e->noticed_at))
+            sim_trace(p->sim, "    entry %llu of epoch %llu, type %u, in segment %x at %u: %s%s",
+                      (unsigned long long)e->at.index, (unsigned long long)e->at.epoch, e->at.type, e->at.segment,
+                      e->at.offset, e->good ? "good" : "bad", e->noticed_at ? ", a known hole" : "");
+}
+
+void inventory_trace(struct sim *s) {
+    for (uint64_t id = 1; s->has_damage && id <= s->partitions_max; id++)
+        for (struct process *p = s->processes; p < s->processes + s->processes_count; p++)
+            if (has_inventory(p) && inventory_of(p, id)->last)
+                trace_log(p, id);
 }

@@ -78,6 +78,7 @@ void sim_violation(struct sim *s, const char *invariant, const char *format, ...
     snprintf(s->result.text, sizeof s->result.text, "%s: %.300s (at %lld ms)", invariant, text,
              (long long)(s->now / USEC_MS));
     s->result.failed = true;
+    inventory_trace(s);
     sim_trace(s, "VIOLATED %s", s->result.text);
     sim_abort(s);
 }
