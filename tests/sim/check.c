@@ -146,7 +146,7 @@ static void commit_sequence(struct sim *s, struct log *l, uint64_t partition, co
     CHECK(stamp->publisher < SIM_PUBLISHERS_MAX && stamp->generation < GENERATIONS_MAX);
     struct sequences *q = sequences_of(l, stamp->publisher, stamp->generation);
     uint64_t *base = slot_at(&q->base, &q->capacity, h->sequence, sizeof *q->base);
-    if (*base)
+    if (*base && !losses_given_up(l, *base - 1))
         sim_violation(s, "once", "p%d: publisher %u sequence %llu is stored at offsets %llu and %llu",
                       (int)partition, stamp->publisher, (unsigned long long)h->sequence,
                       (unsigned long long)(*base - 1), (unsigned long long)h->base_offset);
@@ -355,6 +355,9 @@ void checker_partition_apply(struct process *p, struct partition *at, const stru
         recovery_skips(p, at->id, entry->index);
         return;
     }
+    struct log *l = check_log_at(p, at->id);
+    if (at->log->lost_to && !p->sim->sites && entry->index > l->applied && entry->epoch == replica_epoch(at->replica))
+        losses_reuse_offsets(p->sim, l, mailbox_next_offset(at->mailbox), entry->epoch);
     uint64_t index = at->log->applied;
     if (index > 0 && index % STATE_EVERY == 0 && at->settings.durability != DURABILITY_NONE &&
         !losses_entry(check_log_at(p, at->id), index, replica_epoch_at(at->replica, index))) {

@@ -153,6 +153,9 @@ bool losses_entry(const struct log *l, uint64_t index, uint64_t epoch);
 bool losses_offset(const struct log *l, uint64_t offset, uint64_t epoch);
 /* Committed entries after `index` were lost; `epoch` begins without them. */
 void losses_cut(struct sim *s, struct log *l, uint64_t partition, uint64_t index, uint64_t epoch);
+bool losses_given_up(const struct log *l, uint64_t offset);
+/* After a recovery: if the last batches were destroyed, nothing shows which offsets they had. */
+void losses_reuse_offsets(struct sim *s, struct log *l, uint64_t next_offset, uint64_t epoch);
 /* With durability none, a new epoch begins without messages. */
 void losses_all(struct sim *s, struct log *l, uint64_t epoch);
 

@@ -9,13 +9,14 @@
 #include "mailbox/ledger.h"
 
 struct partition *checker_leading_copy(struct sim *s, uint64_t partition) {
+    struct partition *newest = NULL; /* a leader that is cut off does not learn of its successor */
     for (int i = 0; i < s->processes_count; i++) {
         struct process *p = &s->processes[i];
         struct partition *found = p->kind == PROCESS_SHARD && p->up ? shard_partition(p, partition) : NULL;
-        if (found && mailbox_leading(found->mailbox))
-            return found;
+        if (found && mailbox_leading(found->mailbox) && (!newest || found->epoch > newest->epoch))
+            newest = found;
     }
-    return NULL;
+    return newest;
 }
 
 /* True if a limit may have removed this message before any consumer saw it. An attempt is used up by a
@@ -38,7 +39,7 @@ static bool subscription_delivered(struct sim *s, const struct box *b, uint64_t 
     bool excused = !b->exact;
     for (uint64_t offset = 0; offset < l->next_offset; offset++) {
         bool delivered = check_history(l, k, offset)->delivered;
-        if (!delivered && l->recovered && l->slots[l->offsets[offset].index].given_up)
+        if (!delivered && losses_given_up(l, offset))
             delivered = true;
         if (offset < start)
             older_received += delivered;

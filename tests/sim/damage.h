@@ -83,7 +83,6 @@ struct supposed {
 
 enum remains remains_of(struct sim *s, uint64_t partition, const struct supposed *fault);
 enum remains remains_of_all(struct sim *s, const struct supposed *fault); /* the worst, with the metadata group */
-struct process *remains_whole_replica(struct sim *s, uint64_t partition); /* NULL: each one lacks something */
 bool remains_lack(struct sim *s, uint64_t partition, uint64_t index);     /* no replica has a good copy */
 
 /* ---- damage.c: the faults ---- */

@@ -73,3 +73,18 @@ void losses_all(struct sim *s, struct log *l, uint64_t epoch) {
     l->purged_below = 0;
     add(l, UINT64_MAX, epoch); /* no log entries are lost */
 }
+
+bool losses_given_up(const struct log *l, uint64_t offset) {
+    return l->recovered && l->slots[l->offsets[offset].index].given_up;
+}
+
+void losses_reuse_offsets(struct sim *s, struct log *l, uint64_t next_offset, uint64_t epoch) {
+    if (next_offset >= l->next_offset)
+        return;
+    for (uint64_t offset = next_offset; offset < l->next_offset; offset++)
+        if (!losses_given_up(l, offset))
+            sim_violation(s, "durable", "a recovery loses offset %llu, whose batch was not destroyed",
+                          (unsigned long long)offset);
+    cut_offsets(l, l->offsets[next_offset].index - 1);
+    add(l, UINT64_MAX, epoch);
+}

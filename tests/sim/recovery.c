@@ -41,8 +41,10 @@ bool recovery_attempt(struct sim *s) {
         sim_trace(s, "p%d needs an operator: remains %d", (int)id, (int)remains);
         if (remains == REMAINS_NO_LOG)
             return false;
+        /* The command itself must refuse a worse copy. */
+        const struct replica_set *set = l->record.activating ? &l->record.previous : &l->record.current;
         l->recovered = true;
-        request(s, id, remains == REMAINS_NO_BATCH ? sites_shard_of(s, l->record.leader) : remains_whole_replica(s, id));
+        request(s, id, sites_shard_of(s, set->members[rng_below(&s->rng, set->count)]));
     }
     return true;
 }

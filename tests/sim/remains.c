@@ -104,15 +104,15 @@ static bool has_destroyed_tail(const struct survivors *v, struct process *p, uin
     return false;
 }
 
-static struct process *whole_replica(const struct survivors *v) {
+static bool has_whole_replica(const struct survivors *v) {
     for (uint32_t i = 0; i < v->count; i++) {
         uint64_t last = v->log->applied;
         if (last && !has_good_copy(v, v->members[i], last, committed_epoch(v->log, last)))
             continue;
         if (!has_bad_bytes(v, v->members[i]))
-            return v->members[i];
+            return true;
     }
-    return NULL;
+    return false;
 }
 
 /* After a power loss, a replica with durability written counts only when all members are there. */
@@ -149,9 +149,9 @@ static enum remains remains_in_set(struct sim *s, uint64_t partition, const stru
         flawed += has_bad_bytes(&v, v.members[i]);
     }
     if (count_votes(&v, set) < majority)
-        return whole_replica(&v) ? REMAINS_NO_MAJORITY : REMAINS_NO_LOG;
+        return has_whole_replica(&v) ? REMAINS_NO_MAJORITY : REMAINS_NO_LOG;
     bool fetches_bodies = s->level == RELEASE_LEVEL;
-    if (flawed && !fetches_bodies && !whole_replica(&v))
+    if (flawed && !fetches_bodies && !has_whole_replica(&v))
         return REMAINS_NO_LOG;
     return remains_of_entries(s, &v);
 }
@@ -169,11 +169,6 @@ enum remains remains_of(struct sim *s, uint64_t partition, const struct supposed
         return result;
     struct survivors next = survivors_of(s, partition, &l->record.current, fault);
     return count_votes(&next, &l->record.current) * 2 > l->record.current.count ? result : REMAINS_NO_MAJORITY;
-}
-
-struct process *remains_whole_replica(struct sim *s, uint64_t partition) {
-    struct survivors v = survivors_of(s, partition, holding_set(newest_log(s, partition)), &no_fault);
-    return whole_replica(&v);
 }
 
 bool remains_lack(struct sim *s, uint64_t partition, uint64_t index) {

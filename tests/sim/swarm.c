@@ -162,6 +162,7 @@ static void draw_rates(struct sim *s) {
         w->interval[FAULT_kill_leader] = between(s, 500 * USEC_MS, 2 * USEC_S);
         w->faults_duration += 2 * USEC_S;
     }
+    w->spares_no_copy = w->interval[FAULT_all_copies] && sim_chance(&s->rng, 3000);
     if (w->interval[FAULT_bit_flip] || w->interval[FAULT_all_copies] || w->interval[FAULT_read_errors])
         w->reads_cold = sim_chance(&s->rng, 6000);
     w->scrubs = sim_chance(&s->rng, w->theme == THEME_damage || w->theme == THEME_disks ? 5000 : 1500);
