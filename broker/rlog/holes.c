@@ -222,6 +222,11 @@ void rlog_hole_answered(struct rlog *l, const struct hole_answer *a) {
         h->due = 0;
 }
 
+/* The members form a ring by their ids, so that hand-overs reach each of them. */
+static bool comes_sooner(const struct rlog *l, member_t a, member_t b) {
+    return a - l->logs->self < b - l->logs->self;
+}
+
 static void ask(struct rlog *l, struct group *g, member_t member) {
     for (struct hole *hole = g->holes; hole < g->holes + g->count; hole++) {
         if (!is_hole(l, hole->index))
@@ -231,7 +236,7 @@ static void ask(struct rlog *l, struct group *g, member_t member) {
         if (asked != HOLE_MEMBER_TOO_OLD)
             continue;
         g->leader_too_old |= member == replica_followed(l->replica);
-        if (is_voter(l, member))
+        if (is_voter(l, member) && (!g->too_old || comes_sooner(l, member, g->too_old)))
             g->too_old = member;
     }
 }
@@ -299,14 +304,18 @@ static member_t do_without(struct rlog *l, const struct group *g, const struct h
 static void end_group(struct rlog *l, usec_t now) {
     struct group *g = l->holes->group;
     member_t successor = 0;
+    bool helps = true; /* a successor may need the other holes from here */
     l->holes->group = NULL;
     l->logs->repair_bytes -= g->bytes;
     for (size_t i = 0; i < g->count; i++) {
-        member_t better = is_hole(l, g->holes[i].index) ? do_without(l, g, &g->holes[i], now) : 0;
+        if (!is_hole(l, g->holes[i].index))
+            continue;
+        member_t better = do_without(l, g, &g->holes[i], now);
+        helps &= better || g->holes[i].index <= l->applied;
         successor = successor ? successor : better;
     }
     if (successor) {
-        l->holes->round.inconclusive |= successor != g->too_old;
+        l->holes->round.inconclusive |= helps && successor != g->too_old;
         l->logs->hand_over(l->owner, successor);
     }
     finish_reads(l, g, now);
