@@ -134,8 +134,9 @@ static void check_skipped(struct sim *s, const struct partition *at, const Mr__D
         return;
     }
     REQUIRE(s, d->overtaken, at->id, position, "a reader is not told that it has missed messages");
-    REQUIRE(s, !l->settings.stream || d->first_offset <= l->release_below, at->id, position,
-            "a stream lacks messages whose retention has not ended");
+    for (uint64_t offset = position; l->settings.stream && offset < d->first_offset; offset++)
+        REQUIRE(s, offset < l->release_below || losses_given_up(check_log(s, at->id), offset), at->id, offset,
+                "a stream lacks messages whose retention has not ended");
     sim_count(s, RARE_reader_overtaken);
 }
 

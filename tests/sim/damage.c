@@ -215,7 +215,8 @@ void damage_wipe(struct sim *s) {
     struct process *controller = sim_leading_controller(s);
     struct process *shard = some_shard(s, some_node(s));
     bool whole_node = sim_chance(&s->rng, 5000);
-    /* while the cluster forms, or a mailbox is being created, this disk may have the only copy of some data */
+    /* while the cluster forms, or a mailbox is being created, this disk may have the only copy of some data
+     */
     if (!controller || controller_voters(controller) < 3 || !controller_all_applied(controller))
         return;
     inventory_update_all(s);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Damage to stored data: where it strikes, which good copies remain, and what the cluster must do with them. */
+/* Damage to stored data: where it strikes, which good copies remain, and what the cluster must do with them.
+ */
 #ifndef MAILROOM_SIM_DAMAGE_H
 #define MAILROOM_SIM_DAMAGE_H
 
@@ -44,7 +45,7 @@ struct log_inventory {
     const struct log *log; /* differs between generations */
     uint64_t base, last;
     bool damaged;
-    usec_t left_set_at; /* so the shard will be told to drop the replica; 0: never */
+    usec_t left_set_at;           /* so the shard will be told to drop the replica; 0: never */
     bool emptied;                 /* to make room, since the last look */
     struct stored_entry *entries; /* by index, up to `last` */
 };
@@ -57,7 +58,8 @@ void inventory_started(struct process *p);      /* the shard has opened its jour
 void inventory_disk_changed(struct process *p); /* by a fault, for which the shard is not to blame */
 void inventory_forget(struct process *p);       /* the disk was replaced */
 struct log_inventory *inventory_of(struct process *p, uint64_t partition);
-const struct stored_entry *inventory_entry(struct process *p, uint64_t partition, uint64_t index); /* or NULL */
+const struct stored_entry *inventory_entry(struct process *p, uint64_t partition,
+                                           uint64_t index); /* or NULL */
 /* True if the disk has good bytes of the entry, or a checkpoint that does not need them. epoch 0: any. */
 bool inventory_preserves(struct process *p, uint64_t partition, uint64_t index, uint64_t epoch);
 bool inventory_has_damage(struct process *p);
@@ -82,8 +84,9 @@ struct supposed {
 };
 
 enum remains remains_of(struct sim *s, uint64_t partition, const struct supposed *fault);
-enum remains remains_of_all(struct sim *s, const struct supposed *fault); /* the worst, with the metadata group */
-bool remains_lack(struct sim *s, uint64_t partition, uint64_t index);     /* no replica has a good copy */
+enum remains remains_of_all(struct sim *s,
+                            const struct supposed *fault);            /* the worst, with the metadata group */
+bool remains_lack(struct sim *s, uint64_t partition, uint64_t index); /* no replica has a good copy */
 
 /* ---- damage.c: the faults ---- */
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * A node never deletes the last good copy of a committed entry (last copy). The journal says where an entry is,
- * and the disk says whether a fault has touched those bytes. Whatever leaves a journal between two looks must
- * still be preserved by another one.
+ * A node never deletes the last good copy of a committed entry (last copy). The journal says where an entry
+ * is, and the disk says whether a fault has touched those bytes. Whatever leaves a journal between two looks
+ * must still be preserved by another one.
  */
 #include <stdlib.h>
 
@@ -55,7 +55,8 @@ static bool overlaps(const struct spot *spot, struct extent e) {
 }
 
 bool inventory_touches(const struct spot *spot, const struct journal_location *at) {
-    return spot->segment == at->segment && (overlaps(spot, own_bytes(at)) || overlaps(spot, shared_bytes(at)));
+    return spot->segment == at->segment &&
+           (overlaps(spot, own_bytes(at)) || overlaps(spot, shared_bytes(at)));
 }
 
 bool inventory_is_good(const struct process *p, const struct journal_location *at) {
@@ -121,7 +122,8 @@ static struct log_inventory look(struct process *p, uint64_t partition) {
     v.left_set_at = stored.last_index ? inventory_of(p, partition)->left_set_at : 0;
     v.base = stored.base_index;
     v.last = stored.last_index;
-    v.damaged = stored.damaged || (p->set_back && at && replica_damaged(at->replica));
+    bool may_seem_set_back = p->set_back || p->had_hidden_damage;
+    v.damaged = stored.damaged || (may_seem_set_back && at && replica_damaged(at->replica));
     v.entries = xcalloc(v.last + 1, sizeof *v.entries);
     for (uint64_t index = 1; index <= v.last; index++)
         look_at_entry(p, partition, index, &v.entries[index]);
@@ -136,7 +138,8 @@ static bool seemed_preserved(const struct log_inventory *v, uint64_t index, usec
     return planned_at && e && (!e->noticed_at || planned_at < e->noticed_at + REPORT_US);
 }
 
-static bool is_preserved(struct sim *s, uint64_t partition, const struct log *l, uint64_t index, usec_t planned_at) {
+static bool is_preserved(struct sim *s, uint64_t partition, const struct log *l, uint64_t index,
+                         usec_t planned_at) {
     for (struct process *p = s->processes; p < s->processes + s->processes_count; p++) {
         if (!has_inventory(p))
             continue;
@@ -199,8 +202,8 @@ void inventory_update_all(struct sim *s) {
         inventory_update_shard(&s->processes[i]);
 }
 
-/* A crash may take what was not synced, which includes the last checkpoint. A fault that hides identifiers may
- * take anything. */
+/* A crash may take what was not synced, which includes the last checkpoint. A fault that hides identifiers
+ * may take anything. */
 void inventory_started(struct process *p) {
     for (uint64_t id = 1; has_inventory(p) && id <= p->sim->partitions_max; id++) {
         struct log_inventory *v = inventory_of(p, id);
@@ -242,8 +245,9 @@ static void trace_log(struct process *p, uint64_t partition) {
     for (const struct stored_entry *e = v->entries + 1; e <= v->entries + v->last; e++)
         if (e->at.index && (!e->good || e->noticed_at))
             sim_trace(p->sim, "    entry %llu of epoch %llu, type %u, in segment %x at %u: %s%s",
-                      (unsigned long long)e->at.index, (unsigned long long)e->at.epoch, e->at.type, e->at.segment,
-                      e->at.offset, e->good ? "good" : "bad", e->noticed_at ? ", a known hole" : "");
+                      (unsigned long long)e->at.index, (unsigned long long)e->at.epoch, e->at.type,
+                      e->at.segment, e->at.offset, e->good ? "good" : "bad",
+                      e->noticed_at ? ", a known hole" : "");
 }
 
 void inventory_trace(struct sim *s) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The operator runs `mailbox recover` only where the faults have left too little. Only destroyed batches may be
- * given up. */
+/* The operator runs `mailbox recover` only where the faults have left too little. Only destroyed batches may
+ * be given up. */
 #include "check.h"
 #include "damage.h"
 #include "sites.h"
@@ -57,7 +57,8 @@ void recovery_gives_up(struct process *p, uint64_t partition, uint64_t index) {
     inventory_update_all(s);
     if (!l->recovered || !remains_lack(s, partition, index))
         sim_violation(s, "last copy", "p%d: %s gives up entry %llu, although %s", (int)partition, p->name,
-                      (unsigned long long)index, l->recovered ? "a good copy exists" : "no operator has agreed");
+                      (unsigned long long)index,
+                      l->recovered ? "a good copy exists" : "no operator has agreed");
     sim_count(s, RARE_batches_given_up);
     sim_trace(s, "%s p%d gives up entry %llu", p->name, (int)partition, (unsigned long long)index);
     l->slots[index].given_up = true;

@@ -45,7 +45,8 @@ static struct survivors survivors_of(struct sim *s, uint64_t partition, const st
     struct survivors v = {.fault = fault, .partition = partition, .log = newest_log(s, partition)};
     for (uint32_t i = 0; i < set->count; i++) {
         struct process *p = sites_shard_of(s, set->members[i]);
-        if (p && !is_absent(p, fault) && !may_lose_identifiers(p, fault) && !inventory_of(p, partition)->damaged)
+        if (p && !is_absent(p, fault) && !may_lose_identifiers(p, fault) &&
+            !inventory_of(p, partition)->damaged)
             v.members[v.count++] = p;
     }
     return v;
@@ -168,12 +169,17 @@ enum remains remains_of(struct sim *s, uint64_t partition, const struct supposed
     if (!l->record.activating || result != REMAINS_ENOUGH)
         return result;
     struct survivors next = survivors_of(s, partition, &l->record.current, fault);
-    return count_votes(&next, &l->record.current) * 2 > l->record.current.count ? result : REMAINS_NO_MAJORITY;
+    return count_votes(&next, &l->record.current) * 2 > l->record.current.count ? result
+                                                                                : REMAINS_NO_MAJORITY;
 }
 
 bool remains_lack(struct sim *s, uint64_t partition, uint64_t index) {
     struct survivors v = survivors_of(s, partition, holding_set(newest_log(s, partition)), &no_fault);
-    return index > v.log->applied || !any_good_copy(&v, index, committed_epoch(v.log, index));
+    for (uint32_t i = 0; i < v.count && index <= v.log->applied; i++)
+        if (inventory_entry(v.members[i], partition, index) &&
+            has_good_copy(&v, v.members[i], index, committed_epoch(v.log, index)))
+            return false;
+    return true;
 }
 
 /* ---- the metadata group ---- */

@@ -40,7 +40,8 @@ bool sites_flip(struct process *p, bool hides_identifiers) {
 }
 
 static bool lacks_more_than_batches(struct process *p, uint64_t partition) {
-    for (uint64_t index = inventory_of(p, partition)->base + 1; index <= inventory_of(p, partition)->last; index++) {
+    for (uint64_t index = inventory_of(p, partition)->base + 1; index <= inventory_of(p, partition)->last;
+         index++) {
         const struct stored_entry *e = inventory_entry(p, partition, index);
         if (e && !e->good && e->at.type != ENTRY_BATCH)
             return true;

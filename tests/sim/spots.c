@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Chooses the bytes to damage. No bit flips in the unproven part of a journal. A flush is proven by the next one, which
- * records what was synced before it (broker/journal/format.h). Until then, recovery treats bad bytes in it as
- * a torn write and removes them (README.md of journal/, "What cannot be seen here"). A flip there would
- * remove confirmed entries and promises. No journal of this format can detect this, and no protocol can
- * tolerate it. It is the only disk fault that is not simulated. The proof itself must be synced: without it,
- * the earlier flush is unproven again.
+ * Chooses the bytes to damage. No bit flips in the unproven part of a journal. A flush is proven by the next
+ * one, which records what was synced before it (broker/journal/format.h). Until then, recovery treats bad
+ * bytes in it as a torn write and removes them (README.md of journal/, "What cannot be seen here"). A flip
+ * there would remove confirmed entries and promises. No journal of this format can detect this, and no
+ * protocol can tolerate it. It is the only disk fault that is not simulated. The proof itself must be synced:
+ * without it, the earlier flush is unproven again.
  */
 #include <stdio.h>
 
@@ -20,7 +20,8 @@ struct segment_view {
     bool sealed;
 };
 
-/* Of the synced bytes. Without the file, or with a bad header, the scan is empty. The caller frees the scan. */
+/* Of the synced bytes. Without the file, or with a bad header, the scan is empty. The caller frees the scan.
+ */
 static struct segment_view view_segment(const struct process *p, uint32_t number) {
     struct segment_view v = {0};
     char file[64];
@@ -35,7 +36,8 @@ static struct segment_view view_segment(const struct process *p, uint32_t number
     struct seal seal;
     if (end + SEAL_HEADER_BYTES > size || !seal_header_decode(bytes + end, &seal))
         return v;
-    if (!mem_disk_is_sound(p->disk, file, end, size) || !mem_disk_is_sound(p->disk, file, 0, SEGMENT_HEADER_BYTES))
+    if (!mem_disk_is_sound(p->disk, file, end, size) ||
+        !mem_disk_is_sound(p->disk, file, 0, SEGMENT_HEADER_BYTES))
         return v;
     v.sealed = end + SEAL_HEADER_BYTES + seal.bytes <= size &&
                seal_check(bytes + end, seed, &seal, bytes + end + SEAL_HEADER_BYTES);
@@ -51,7 +53,8 @@ static struct position proven_by(const struct process *p, uint32_t number) {
         struct position at = {0};
         if (item->what == SCAN_RECORD && item->record.kind == RECORD_FLUSH)
             at = position_of(item->record.index);
-        else if (item->what == SCAN_RECORD && item->record.kind == RECORD_SEGMENTS && v.header.origin == ORIGIN_RECOVERY)
+        else if (item->what == SCAN_RECORD && item->record.kind == RECORD_SEGMENTS &&
+                 v.header.origin == ORIGIN_RECOVERY)
             at = (struct position){number, item->offset - RECORD_HEADER_BYTES};
         proven = position_before(proven, at) ? at : proven;
     }
@@ -72,7 +75,8 @@ static struct position proven_end(const struct process *p) {
 }
 
 static bool is_proven(const struct spot *spot, struct position proven) {
-    return !spot->segment || position_before((struct position){spot->segment, (uint32_t)spot->to - 1}, proven);
+    return !spot->segment ||
+           position_before((struct position){spot->segment, (uint32_t)spot->to - 1}, proven);
 }
 
 static struct spot byte_at(uint32_t segment, size_t at) {
@@ -85,13 +89,15 @@ static struct spot byte_at(uint32_t segment, size_t at) {
 static bool hides_record(const struct spot *spot, const struct scan_item *item, bool sealed) {
     if (spot->from >= item->end || item->offset >= spot->to)
         return false;
-    if (item->what == SCAN_GAP || item->record.kind == RECORD_CHECKPOINT || item->record.kind == RECORD_SEGMENTS)
+    if (item->what == SCAN_GAP || item->record.kind == RECORD_CHECKPOINT ||
+        item->record.kind == RECORD_SEGMENTS)
         return true;
     return !sealed && spot->from < item->offset + RECORD_HEADER_BYTES;
 }
 
 static bool hides_identifiers(const struct process *p, const struct spot *spot, struct position proven) {
-    if (p->kind != PROCESS_SHARD || !spot->segment || spot->from < SEGMENT_HEADER_BYTES || !is_proven(spot, proven))
+    if (p->kind != PROCESS_SHARD || !spot->segment || spot->from < SEGMENT_HEADER_BYTES ||
+        !is_proven(spot, proven))
         return true;
     struct segment_view v = view_segment(p, spot->segment);
     bool hides = spot->to > v.scan.end;
@@ -141,7 +147,8 @@ static bool last_header(struct process *p, struct position proven, struct spot *
     size_t at = 0;
     for (size_t i = 0; i < v.scan.count && v.scan.items[i].end <= proven.offset; i++) {
         const struct scan_item *item = &v.scan.items[i];
-        if (item->what == SCAN_RECORD && record_states(item->record.kind) && item->record.partition != HISTORY_ID)
+        if (item->what == SCAN_RECORD && record_states(item->record.kind) &&
+            item->record.partition != HISTORY_ID)
             at = item->offset;
     }
     scan_free(&v.scan);
@@ -213,5 +220,6 @@ bool spot_choose(struct process *p, enum aim aim, struct spot *out) {
 }
 
 bool spot_in_entry(struct process *p, uint64_t partition, uint64_t index, struct spot *out) {
-    return byte_of_body(p, inventory_entry(p, partition, index), false, out) && may_flip(p, out, proven_end(p));
+    return byte_of_body(p, inventory_entry(p, partition, index), false, out) &&
+           may_flip(p, out, proven_end(p));
 }
