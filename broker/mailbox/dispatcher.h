@@ -24,6 +24,7 @@
 #include "mailbox/purge.h"
 #include "mailbox/ranges.h"
 #include "mailbox/rotation.h"
+#include "mailbox/withheld.h"
 #include "model/removal.h"
 #include "model/route.h"
 #include "testing/mutation.h"
@@ -216,12 +217,6 @@ struct gateway_count {
     uint64_t gateway;
     int consumers;
     bool owes_answer; /* no consumer of it has become eligible since the last READY to all */
-};
-
-struct withheld { /* see withheld.c */
-    bool waits;
-    uint64_t index;  /* of the batch that cannot be read; 0: none */
-    uint64_t offset; /* of the message for which the batch was read */
 };
 
 struct queue {
@@ -699,10 +694,5 @@ void lifetime_changed(struct dispatcher *d); /* the setting `expires` */
 bool is_owner(const struct mailbox *m, const struct consumer_id *id);
 enum err owner_attach(struct dispatcher *d, struct mailbox_place place);
 void owner_detach(struct dispatcher *d, bool clean);
-
-/* ---- withheld.c ---- */
-
-bool withheld_waits(struct queue *q);
-void withheld_read(struct dispatcher *d, uint64_t index, const struct body *body);
 
 #endif

@@ -252,12 +252,6 @@ bool mailbox_batch_live(const struct mailbox *m, uint64_t index) {
     return batches_by_index(&m->ledger.batches, index) || schedule_find(&m->ledger.schedule, index);
 }
 
-struct batch_contents mailbox_batch_contents(const struct mailbox *m, uint64_t index) {
-    const struct stored_batch *b = batches_by_index(&m->ledger.batches, index);
-    const struct scheduled_batch *s = schedule_find(&m->ledger.schedule, index);
-    return (struct batch_contents){b ? b->base : 0, b ? b->count : 0, s ? s->count - s->taken : 0};
-}
-
 uint64_t mailbox_live_from(const struct mailbox *m, uint64_t index) {
     const struct stored_batch *found = batches_from_index(&m->ledger.batches, index);
     const struct scheduled_batch *s = schedule_from(&m->ledger.schedule, index);

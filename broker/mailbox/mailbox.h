@@ -351,11 +351,6 @@ uint32_t mailbox_checkpoint_level(const struct decoder *d);
 /* Log indexes of the batches that are still needed, ascending. The caller frees the array. */
 uint64_t *mailbox_live(const struct mailbox *m, size_t *count);
 bool mailbox_batch_live(const struct mailbox *m, uint64_t index);
-/* The messages of a live batch: those with offsets, or those that are still scheduled. All 0: it is not live. */
-struct batch_contents {
-    uint64_t first_offset, messages, scheduled;
-};
-struct batch_contents mailbox_batch_contents(const struct mailbox *m, uint64_t index);
 /* The first live batch from this index on; 0: none. */
 uint64_t mailbox_live_from(const struct mailbox *m, uint64_t index);
 /* Log index of the batch with this offset, or of its first source if it is merged; 0: deleted, or not written
@@ -524,9 +519,6 @@ void mailbox_settle(struct mailbox *m, struct mailbox_origin origin, const struc
 /* Is a message of this DELIVER effect still leased? Check it if the batch had to be read first: if the lease
  * has expired meanwhile, do not send the delivery. */
 bool mailbox_delivery_stands(const struct mailbox *m, const struct mailbox_effect *deliver);
-/* Takes back an unsent DELIVER whose batch cannot be read, or one that follows such a DELIVER. That uses no
- * attempt. The subscription waits until mailbox_read brings the batch. */
-void mailbox_withhold(struct mailbox *m, const struct mailbox_effect *e, usec_t now, struct mailbox_effects *fx);
 /* Takes the messages of a DELIVER effect, and returns them with the annotations of earlier settlements. */
 struct body *mailbox_annotated(const struct mailbox *m, const struct mailbox_effect *deliver, struct body *run);
 /* Ordered dispatch has passed messages whose removal is not committed yet, so a new leader could still

@@ -4,7 +4,15 @@
  * never sent would run out again and again, and use up their attempts. The dispatcher repeats the read, until
  * that succeeds or the subscription no longer needs the message.
  */
+#include "mailbox/withheld.h"
+
 #include "mailbox/dispatcher.h"
+
+struct batch_contents mailbox_batch_contents(const struct mailbox *m, uint64_t index) {
+    const struct stored_batch *b = batches_by_index(&m->ledger.batches, index);
+    const struct scheduled_batch *s = schedule_find(&m->ledger.schedule, index);
+    return (struct batch_contents){b ? b->base : 0, b ? b->count : 0, s ? s->count - s->taken : 0};
+}
 
 void mailbox_withhold(struct mailbox *m, const struct mailbox_effect *e, usec_t now,
                       struct mailbox_effects *fx) {

@@ -15,7 +15,7 @@ enum err group_apply_rest(struct journal *j, struct metadata *m) {
         struct body *body = NULL;
         err = journal_locate(j, GROUP_PARTITION, i, &at);
         if (!err)
-            err = journal_read(j, &at, &body);
+            err = journal_load(j, &at, &body);
         if (!err && at.type == ENTRY_COMMAND)
             known = metadata_apply(m, i, body->data, body->size, &result, &changes);
         else if (!err)

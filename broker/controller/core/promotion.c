@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "controller/core/core.h"
+#include "journal/holes.h"
 
 enum { ROUND_US = 500000 }; /* a candidate is left alone for one to two times this */
 
@@ -18,6 +19,13 @@ void promotion_nodes(const struct metadata *m, const char *site, struct node_set
 
 /* ---- ballots ---- */
 
+/* A plan uses the log only up to its first hole. */
+static uint64_t readable_end(const struct controller *c) {
+    uint64_t hole = journal_hole_from(c->logs.journal, GROUP_PARTITION, c->log->applied + 1);
+    uint64_t last = replica_last_index(c->replica);
+    return hole && hole <= last ? hole - 1 : last;
+}
+
 void promotion_add(struct controller *c, Mr__Heartbeat *m) {
     const struct ballot *b = &c->promotion.told;
     bool promised = c->fence.record.stage == FENCE_PROMISED;
@@ -28,7 +36,7 @@ void promotion_add(struct controller *c, Mr__Heartbeat *m) {
     const char *heard = fence_hears(c, &site);
     m->ballot =
         PART(c, ballot, .generation = c->fence.record.generation, .promised = promised,
-             .last_epoch = replica_last_epoch(c->replica), .last_index = replica_last_index(c->replica),
+             .last_epoch = replica_epoch_at(c->replica, readable_end(c)), .last_index = readable_end(c),
              .hears = (char *)(heard ? heard : ""), .has_listened = fence_has_listened(c), .round = b->round,
              .candidate = b->candidate, .accepted = b->accepted, .chosen = b->chosen);
 }
@@ -41,8 +49,8 @@ const Mr__Ballot *promotion_ballot_of(const struct controller *c, member_t contr
 
 int promotion_compare(const struct controller *c, const Mr__Ballot *b) {
     const uint64_t pairs[][2] = {{b->accepted, c->fence.record.ballot.accepted},
-                                 {b->last_epoch, replica_last_epoch(c->replica)},
-                                 {b->last_index, replica_last_index(c->replica)}};
+                                 {b->last_epoch, replica_epoch_at(c->replica, readable_end(c))},
+                                 {b->last_index, readable_end(c)}};
     for (size_t i = 0; i < sizeof pairs / sizeof *pairs; i++)
         if (pairs[i][0] != pairs[i][1])
             return pairs[i][0] > pairs[i][1] ? 1 : -1;

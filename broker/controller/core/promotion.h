@@ -84,8 +84,8 @@ void promotion_describe(struct controller *c, char text[ERR_DETAIL_BYTES]);
 
 /* ---- group_journal.c: also for a stopped node ---- */
 
-/* Applies the journal's entries that follow those in `m`, up to one that is damaged, that the disk refuses
- * (ERR_IO), or whose command this release cannot read (ERR_VERSION). */
+/* Applies the journal's entries that follow those in `m`, up to one that is damaged
+ * (see journal_load), or whose command this release cannot read (ERR_VERSION). */
 enum err group_apply_rest(struct journal *j, struct metadata *m);
 /* Appends a checkpoint from which these voters start the group, far ahead of that epoch. */
 void group_encode_start(const struct metadata *m, uint64_t epoch, const struct replica_set *voters,

@@ -51,6 +51,14 @@ static void report_damage(struct hosted_partition *h, const struct replica_effec
                   e->damage.from);
 }
 
+static void report_mended(struct hosted_partition *h) {
+    char name[NAME_BYTES_MAX + 16];
+    peers_fence(h); /* a link that came up during the repair was told that the promise is lost */
+    controllers_report(h, CONTROL_MENDED, h->record.epoch, 0);
+    shard_event(h->shard, LOG_INFO, EVENT_DAMAGE, shard_name(h, name),
+                "%s: the damaged replica on this node is repaired", name);
+}
+
 /* index 0: the checkpoint. */
 static void on_too_old(void *host, struct partition *p, uint64_t index, uint32_t level) {
     struct shard *s = host;
@@ -178,7 +186,6 @@ void shard_link_remove(struct shard_link *l) {
 
 static void on_replica_effect(void *host, struct partition *p, const struct replica_effect *e) {
     struct hosted_partition *h = p->user;
-    char name[NAME_BYTES_MAX + 16];
     (void)host;
     switch (e->type) {
     case REPLICA_LEADING:
@@ -239,10 +246,7 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
         report_damage(h, e);
         break;
     case REPLICA_REPORT_MENDED:
-        peers_fence(h); /* a link that came up during the repair was told that the promise is lost */
-        controllers_report(h, CONTROL_MENDED, h->record.epoch, 0);
-        shard_event(h->shard, LOG_INFO, EVENT_DAMAGE, shard_name(h, name),
-                    "%s: the damaged replica on this node is repaired", name);
+        report_mended(h);
         break;
     default:
         break; /* handled by the log and the partition */

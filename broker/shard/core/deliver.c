@@ -13,6 +13,7 @@
 #include "base/check.h"
 #include "base/counters.h"
 #include "base/xalloc.h"
+#include "mailbox/withheld.h"
 #include "proto/batch_body.h"
 #include "shard/core/core.h"
 

@@ -7,6 +7,7 @@
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "journal/holes.h"
+#include "mailbox/withheld.h"
 #include "journal/scrub.h"
 
 enum { FAULTS_MAX = 32768, LISTED_HOLES_MAX = 16384 };

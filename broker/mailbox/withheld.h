@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Batches that cannot be read, and the subscriptions that wait for them. */
+#ifndef MAILROOM_MAILBOX_WITHHELD_H
+#define MAILROOM_MAILBOX_WITHHELD_H
+
+#include "mailbox/mailbox.h"
+
+/* Takes back an unsent DELIVER whose batch cannot be read, or one that follows such a DELIVER. That uses no
+ * attempt. The subscription waits until mailbox_read brings the batch. */
+void mailbox_withhold(struct mailbox *m, const struct mailbox_effect *e, usec_t now,
+                      struct mailbox_effects *fx);
+
+/* The messages of a live batch: those with offsets, or those that are still scheduled. All 0: it is not live.
+ */
+struct batch_contents {
+    uint64_t first_offset, messages, scheduled;
+};
+struct batch_contents mailbox_batch_contents(const struct mailbox *m, uint64_t index);
+
+/* ---- for the files of this folder ---- */
+
+struct dispatcher;
+struct queue;
+
+struct withheld {
+    bool waits;
+    uint64_t index;  /* of the batch that cannot be read; 0: none */
+    uint64_t offset; /* of the message for which the batch was read */
+};
+
+bool withheld_waits(struct queue *q);
+void withheld_read(struct dispatcher *d, uint64_t index, const struct body *body);
+
+#endif
