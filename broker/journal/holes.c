@@ -74,6 +74,14 @@ uint64_t journal_hole_from(struct journal *j, uint64_t partition, uint64_t index
     return hole;
 }
 
+uint64_t journal_entry_from(struct journal *j, uint64_t partition, uint64_t index) {
+    struct partition *p = partition_get(&j->state, partition);
+    prune_finish(&j->state, p);
+    struct live_cursor live = live_from(&p->live, index);
+    uint64_t next = live.slot ? live.index : MAX(index, p->base_index + 1);
+    return next <= partition_last(p) ? next : 0;
+}
+
 enum err journal_locate_hole(const struct journal *j, uint64_t partition, uint64_t index,
                              struct journal_location *out) {
     if (!journal_is_hole(j, partition, index))

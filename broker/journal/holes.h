@@ -21,6 +21,8 @@ bool journal_next_with_holes(struct journal *j, uint64_t *partition);
 bool journal_is_hole(const struct journal *j, uint64_t partition, uint64_t index);
 /* The first hole with this index or a higher one; 0: none. Cheap for a partition without holes. */
 uint64_t journal_hole_from(struct journal *j, uint64_t partition, uint64_t index);
+/* The same for any live batch or entry. */
+uint64_t journal_entry_from(struct journal *j, uint64_t partition, uint64_t index);
 
 /* Like journal_locate, to read a hole's own record again. ERR_NOT_FOUND: the entry is no hole. */
 enum err journal_locate_hole(const struct journal *j, uint64_t partition, uint64_t index,

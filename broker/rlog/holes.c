@@ -98,6 +98,7 @@ void holes_begin(struct rlog *l) {
         if (!first)
             return;
         l->holes = xcalloc(1, sizeof *l->holes);
+        l->surveyed_to = 0;
         l->machine->problem(l->owner, RLOG_UNREADABLE, first);
     }
     struct holes *h = l->holes;
@@ -373,6 +374,8 @@ static void end_round(struct rlog *l, usec_t now) {
         h->pause = h->pause ? MIN(2 * h->pause, PAUSE_US_MAX) : PAUSE_US_MIN;
     h->due = now + (round->has_new_holes ? 0 : h->pause) + (usec_t)round->left * PAUSE_HOLE_US;
     round->next = 0;
+    if (round->left)
+        survey_continue(l, now);
 }
 
 /* Every second group is for a read that waits, so that a long round does not hold the read up. */

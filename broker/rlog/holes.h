@@ -56,5 +56,7 @@ void holes_begin(struct rlog *l);
 void holes_fill(struct rlog *l, const struct entry *entry);
 void holes_pump(struct rlog *l, usec_t now);
 void holes_forget(struct rlog *l);
+void survey_continue(struct rlog *l, usec_t now); /* after a round that has left holes */
+void survey_forget(struct rlog *l);
 
 #endif

@@ -160,6 +160,7 @@ void rlog_close(struct rlog *l) {
         return;
     keep_end(l);
     holes_forget(l);
+    survey_forget(l);
     draft_cancel(l);
     install_forget(l);
     room_end_wait(l);

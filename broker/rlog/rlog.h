@@ -126,6 +126,7 @@ struct rlog {
     bool unflushed;                /* it wrote something in this turn */
     struct kept_log kept;
     struct holes *holes;     /* NULL: none is known */
+    uint64_t surveyed_to;    /* see survey.c */
     uint64_t lost_to;        /* the last entry that was applied as ENTRY_LOST */
     struct draft *draft;     /* a checkpoint or snapshot that is being encoded */
     struct arrival *arrival; /* a snapshot that is being received */
@@ -179,6 +180,7 @@ struct rlogs {
     _Atomic uint64_t entries_read; /* by those jobs and all earlier ones */
     uint64_t refused_reads;        /* entries that the disk has refused since it last read one */
     size_t repair_bytes;           /* of the holes that are being asked for */
+    struct rlog *surveyed;         /* survey.c is reading this log; may be NULL */
     struct disk_history history;
     struct rlog *open; /* by id */
     struct rlog **unflushed;

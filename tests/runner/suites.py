@@ -29,7 +29,8 @@ TAKE_LONG = (*USE_THE_BUILD,
              'system:balance', 'system:broadcast', 'system:containers', 'system:generations', 'system:holding',
              'system:hung_workers', 'system:keyless', 'system:memory_backstop', 'system:pacing',
              'system:stream_traffic', 'system:memory_room', 'system:random_clients', 'system:passing_faults',
-             'system:http_crowd', 'system:readiness', 'system:saving', 'system:shares', 'system:storage')
+             'system:http_crowd', 'system:readiness', 'system:saving', 'system:shares', 'system:storage',
+             'system:recover')
 NEED_IDLE_CORES = ('shared_core_test.py',)
 LAST_RELEASE = '0.5.0'
 NEW_SEED = os.environ.get('TEST_SEED') or str(random.randrange(10 ** 4, 10 ** 9))

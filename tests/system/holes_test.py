@@ -132,6 +132,26 @@ class Holes(harness.Case):
         self.await_log(node, 'q/0: the replica on this node is repaired')
         cluster.cli('publish q more')
 
+    def test_a_stopped_replica_finds_its_other_holes_before_a_recovery(self):
+        cluster = self.fill()
+        self.checkpoint()
+        cluster.cli('publish q destroyed')
+        cluster.cli('publish q last')
+        cluster.cli('bench publish other --size 10000 --count 150')  # a start reads no body of a full segment
+        cluster.cli('publish other end-of-log')
+        for node in cluster.nodes:
+            places(node, b'destroyed')
+            places(node, b'end-of-log')
+        cluster.kill()
+        for n, node in enumerate(cluster.nodes):
+            flip(node, b'destroyed')
+            flip(node, label(n))
+            node.configure({'scrub': {'rate': 0}})
+            node.start()
+        places(cluster['n1'], label(0))
+        until(lambda: cluster.cli('mailbox recover q --from n1 --accept-loss'), 'the recovery')
+        self.assertEqual(bodies(cluster.consume('q', len(TEXTS) + 1)), TEXTS + ['last'])
+
     def test_a_leader_of_the_last_release_repairs_a_follower(self):
         earlier.V0_5.build()
         cluster = self.fill(program=earlier.V0_5.mailroomd)

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Reads the whole log of a replica that an operator may have to continue alone. Afterwards, that replica can
+ * ask nobody, so its other holes have to be found and repaired before. A journal surveys one log at a time.
+ */
+#include "journal/holes.h"
+#include "rlog/rlog.h"
+
+static void read_on(struct rlog *l, usec_t now);
+
+/* A disk that refuses every read would turn the whole log into holes. */
+static void on_read(struct rlog_read *job, usec_t now) {
+    struct rlog *l = job->log;
+    bool was_refused = job->count && job->errs[0] == ERR_IO && !job->disk_works;
+    l->surveyed_to = job->count ? job->at[job->count - 1].index : job->from;
+    l->logs->surveyed = NULL;
+    if (l->holes && !was_refused)
+        read_on(l, now);
+}
+
+static void read_on(struct rlog *l, usec_t now) {
+    uint64_t next = journal_entry_from(l->logs->journal, l->id, l->surveyed_to + 1);
+    if (!next)
+        return;
+    l->logs->surveyed = l;
+    rlog_read(l, next, UINT64_MAX - 1, l->logs->self, on_read, now);
+}
+
+void survey_continue(struct rlog *l, usec_t now) {
+    bool can_ask = l->logs->ask && !replica_only_copy(replica_record(l->replica), l->logs->self);
+    if (can_ask && !l->logs->surveyed && journal_hole_from(l->logs->journal, l->id, l->applied + 1))
+        read_on(l, now);
+}
+
+void survey_forget(struct rlog *l) {
+    if (l->logs->surveyed == l)
+        l->logs->surveyed = NULL;
+}
