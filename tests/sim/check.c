@@ -95,6 +95,14 @@ void checker_write(struct process *p, uint64_t partition, const struct entry *e)
     slot->written[slot->written_count++] = (struct written){e->epoch, crc};
 }
 
+bool check_was_written(const struct log *l, const struct entry *e) {
+    const struct slot *slot = e->index < l->slots_capacity ? &l->slots[e->index] : NULL;
+    for (size_t i = 0; slot && i < slot->written_count; i++)
+        if (slot->written[i].epoch == e->epoch)
+            return slot->written[i].crc == crc_of(e);
+    return l->inherited;
+}
+
 bool check_is_committed(struct process *p, uint64_t partition, const struct entry *e) {
     uint32_t crc = crc_of(e);
     const struct slot *slot = slot_of(check_log_at(p, partition), e->index);

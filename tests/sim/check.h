@@ -131,6 +131,8 @@ struct log *check_log(struct sim *s, uint64_t partition);
 struct log *check_log_at(struct process *p, uint64_t partition);
 /* The partition's log in each generation, for i from 0 on; NULL after the last one, or without sites. */
 struct log *check_lineage(struct sim *s, uint64_t partition, size_t i);
+/* True if the leader of its epoch has written these bytes, committed or not. */
+bool check_was_written(const struct log *l, const struct entry *e);
 /* True if this entry is the committed one at its index, or was inherited from an earlier generation. */
 bool check_is_committed(struct process *p, uint64_t partition, const struct entry *e);
 /* An entry of a partition was committed, or applied with durability none (memory.c). */

@@ -57,9 +57,9 @@ void copy_check_free(struct process *p) {
     }
 }
 
-/* Large clusters have too many partitions for these checks. */
+/* Large clusters have too many partitions for these checks. After a storage failure, nothing is written. */
 static bool is_checked(const struct process *p) {
-    return p->kind == PROCESS_SHARD && p->sim->branches;
+    return p->kind == PROCESS_SHARD && p->sim->branches && !p->storage_failed;
 }
 
 /* ---- majority ---- */

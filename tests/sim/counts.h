@@ -105,6 +105,7 @@
     X(returned_damaged)                                                                                      \
     X(damaged)                                                                                               \
     X(damaged_everywhere)                                                                                    \
+    X(last_holder_damaged)                                                                                   \
     X(recovered_by_operator)                                                                                 \
     X(batches_given_up)                                                                                      \
     X(beyond_repair) /* the faults have destroyed more than batches, which ends the seed */                  \

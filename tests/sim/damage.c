@@ -84,6 +84,10 @@ static void flip_body_on_each_node(struct sim *s) {
 
 void damage_bit_flip(struct sim *s) {
     struct process *p = some_process(s);
+    if (damage_flip(p, AIM_UNCOMMITTED)) { /* there seldom is such an entry */
+        maybe_restart(p);
+        return;
+    }
     if (s->swarm.theme == THEME_damage && sim_chance(&s->rng, 2500)) {
         if (damage_flip(p, AIM_LAST_HEADER))
             process_kill(p, "killed, to find the damage");
@@ -110,6 +114,21 @@ static void flip_copies(struct sim *s, uint64_t partition, uint64_t index, enum 
     }
 }
 
+/* The replica cannot trust its log any more, but must keep the batch for the others. */
+static void damage_last_holder(struct sim *s, uint64_t partition, uint64_t index) {
+    for (struct process *p = s->processes; p < s->processes + s->processes_count; p++) {
+        struct spot spot;
+        if (p->kind != PROCESS_SHARD || !spot_in_entry(p, partition, index, &spot) || !spot_choose(p, AIM_CHECKPOINT, &spot))
+            continue;
+        if (remains_of_all(s, &(struct supposed){.process = p, .spot = &spot}) == REMAINS_NO_LOG)
+            return;
+        sim_count(s, RARE_last_holder_damaged);
+        damage_flip_at(p, &spot);
+        process_kill(p, "killed, to find the damage");
+        return;
+    }
+}
+
 /* Of a recent batch, which consumers may still need. Most seeds spare one copy. */
 void damage_all_copies(struct sim *s) {
     const struct box *b = clients_box(s, (int)rng_below(&s->rng, (uint64_t)s->clients->boxes_count));
@@ -124,6 +143,8 @@ void damage_all_copies(struct sim *s) {
     inventory_update_all(s);
     sim_count(s, FAULT_all_copies);
     flip_copies(s, partition, index, s->swarm.spares_no_copy ? REMAINS_NO_BATCH : REMAINS_ENOUGH);
+    if (sim_chance(&s->rng, 2500))
+        damage_last_holder(s, partition, index);
     maybe_restart(some_shard(s, some_node(s)));
 }
 

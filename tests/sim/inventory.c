@@ -160,7 +160,7 @@ static void check_deleted(struct process *p, uint64_t partition, const struct lo
     struct sim *s = p->sim;
     const struct log_inventory *now = inventory_of(p, partition);
     const struct log *l = before->log;
-    if (l != now->log || !must_last(s, partition, l))
+    if (p->storage_failed || l != now->log || !must_last(s, partition, l))
         return;
     usec_t planned_at = now->last ? 0 : before->left_set_at;
     if (before->emptied)
@@ -182,6 +182,23 @@ static void check_deleted(struct process *p, uint64_t partition, const struct lo
     }
 }
 
+static void check_repaired(struct process *p, uint64_t partition, const struct log_inventory *before) {
+    const struct log_inventory *now = inventory_of(p, partition);
+    for (uint64_t index = 1; p->damaged_at && now->log && index <= before->last; index++) {
+        const struct stored_entry *old = entry_in(before, index), *new = entry_in(now, index);
+        struct journal_location at;
+        if (!old || old->good || !new || !new->good)
+            continue;
+        struct entry e = {.index = index, .epoch = new->at.epoch, .type = new->at.type};
+        if (journal_locate(p->journal, partition, index, &at) != ERR_OK || journal_read(p->journal, &at, &e.body) != ERR_OK)
+            continue;
+        if (!check_was_written(now->log, &e))
+            sim_violation(p->sim, "agreement", "p%d: %s has repaired entry %llu with other bytes", (int)partition,
+                          p->name, (unsigned long long)index);
+        body_drop(e.body);
+    }
+}
+
 void inventory_update(struct process *p, uint64_t partition) {
     if (!has_inventory(p) || !p->up || partition > p->sim->partitions_max)
         return;
@@ -189,6 +206,7 @@ void inventory_update(struct process *p, uint64_t partition) {
     struct log_inventory now = look(p, partition);
     *inventory_of(p, partition) = now;
     check_deleted(p, partition, &before);
+    check_repaired(p, partition, &before);
     free(before.entries);
 }
 

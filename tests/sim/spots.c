@@ -9,6 +9,7 @@
  */
 #include <stdio.h>
 
+#include "check.h"
 #include "damage.h"
 #include "journal/scan.h"
 
@@ -156,6 +157,22 @@ static bool last_header(struct process *p, struct position proven, struct spot *
     return at;
 }
 
+static bool last_checkpoint(struct process *p, struct position proven, struct spot *out) {
+    bool found = false;
+    for (uint32_t segment = proven.segment; segment && !found; segment--) {
+        struct segment_view v = view_segment(p, segment);
+        for (size_t i = 0; i < v.scan.count; i++) {
+            const struct scan_item *item = &v.scan.items[i];
+            if (item->what != SCAN_RECORD || item->record.kind != RECORD_CHECKPOINT || item->record.partition > p->sim->partitions_max)
+                continue;
+            *out = byte_at(segment, item->offset + RECORD_HEADER_BYTES);
+            found = true;
+        }
+        scan_free(&v.scan);
+    }
+    return found;
+}
+
 static bool byte_of_body(struct process *p, const struct stored_entry *e, bool shared, struct spot *out) {
     if (!e || !e->good || !e->synced || !e->at.bytes || (shared && !e->at.tail_offset))
         return false;
@@ -179,9 +196,15 @@ static const struct stored_entry *some_entry(struct process *p) {
     return inventory_entry(p, partition, last - rng_below(rng, range));
 }
 
+static bool is_committed(const struct log *l, const struct journal_location *at) {
+    return at->index <= l->applied && l->slots[at->index].epoch == at->epoch;
+}
+
 static bool any_body(struct process *p, enum aim aim, struct spot *out) {
     const struct stored_entry *e = some_entry(p);
     if (!e || (aim == AIM_BATCH && e->at.type != ENTRY_BATCH))
+        return false;
+    if (aim == AIM_UNCOMMITTED && is_committed(check_log(p->sim, e->at.partition), &e->at))
         return false;
     return byte_of_body(p, e, aim == AIM_TAIL, out);
 }
@@ -196,6 +219,8 @@ static bool try_aim(struct process *p, enum aim aim, struct position proven, str
         return any_byte(p, out) && may_flip(p, out, proven);
     case AIM_LAST_HEADER:
         return last_header(p, proven, out) && may_flip(p, out, proven);
+    case AIM_CHECKPOINT:
+        return last_checkpoint(p, proven, out) && may_flip(p, out, proven);
     case AIM_SECTOR:
         return any_sector(p, out);
     case AIM_FILE:
@@ -210,7 +235,7 @@ bool spot_choose(struct process *p, enum aim aim, struct spot *out) {
         return false;
     inventory_update_shard(p);
     struct position proven = proven_end(p);
-    for (int tries = aim == AIM_LAST_HEADER ? 1 : TRIES; tries > 0; tries--) {
+    for (int tries = aim == AIM_LAST_HEADER || aim == AIM_CHECKPOINT ? 1 : TRIES; tries > 0; tries--) {
         if (!try_aim(p, aim, proven, out))
             continue;
         out->hides = hides_identifiers(p, out, proven);
