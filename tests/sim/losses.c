@@ -85,6 +85,9 @@ void losses_reuse_offsets(struct sim *s, struct log *l, uint64_t next_offset, ui
         if (!losses_given_up(l, offset))
             sim_violation(s, "durable", "a recovery loses offset %llu, whose batch was not destroyed",
                           (unsigned long long)offset);
+    for (size_t i = 0; i < l->starts_count; i++)
+        if (l->starts[i].offset > next_offset)
+            l->starts[i].offset = next_offset;
     cut_offsets(l, l->offsets[next_offset].index - 1);
     add(l, UINT64_MAX, epoch);
 }

@@ -107,7 +107,7 @@ static void on_noise(struct sim *s, struct event *e) {
     static const enum sim_count kinds[] = {
         FAULT_kill_shard, FAULT_kill_controller, FAULT_kill_gateway, FAULT_kill_node,   FAULT_kill_leader,
         FAULT_power_off,  FAULT_freeze,          FAULT_link_reset,   FAULT_cut_one_way, FAULT_cut_shards,
-        FAULT_cut_orders, FAULT_isolate,         FAULT_disk_error,   FAULT_disk_stall};
+        FAULT_cut_orders, FAULT_isolate,         FAULT_disk_error,   FAULT_disk_stall,  FAULT_read_errors};
     if (s->sites->noisy)
         faults_inject(s, kinds[rng_below(&s->rng, sizeof kinds / sizeof *kinds)]);
 }

@@ -26,6 +26,8 @@ bool sites_flip(struct process *p, bool hides_identifiers) {
     if (s->sites->generation) /* the ids of new partitions are too high for the inventories */
         aim = AIM_BATCH;
     struct spot spot;
+    if (s->now <= s->nodes[p->node].reads_fail_until) /* note_batch must read */
+        return false;
     if (!p->up || !spot_choose(p, aim, &spot) || !damage_is_bearable(p, &spot))
         return false;
     for (uint64_t id = 1; id <= s->partitions_max; id++) {
