@@ -128,7 +128,7 @@ static void on_seal(struct shard_link *l, struct hosted_partition *h, const Mr__
                                 .epoch = m->epoch,
                                 .candidate = m->candidate,
                                 .accept_loss = m->accept_loss};
-    if (replica_only_copy(&h->record, h->shard->self) &&
+    if (replica_only_copy(&h->record, h->shard->self) && replica_damaged(h->partition->replica) &&
         replica_last_epoch(h->partition->replica) < h->record.promoted_epoch)
         seal.accept_loss = true; /* the operator did that with the promotion */
     if (!m->accept_loss && !shard_may_promise(h))
