@@ -118,7 +118,8 @@ static void flip_copies(struct sim *s, uint64_t partition, uint64_t index, enum 
 static void damage_last_holder(struct sim *s, uint64_t partition, uint64_t index) {
     for (struct process *p = s->processes; p < s->processes + s->processes_count; p++) {
         struct spot spot;
-        if (p->kind != PROCESS_SHARD || !spot_in_entry(p, partition, index, &spot) || !spot_choose(p, AIM_CHECKPOINT, &spot))
+        if (p->kind != PROCESS_SHARD || !spot_in_entry(p, partition, index, &spot) ||
+            !spot_choose(p, AIM_CHECKPOINT, &spot))
             continue;
         if (remains_of_all(s, &(struct supposed){.process = p, .spot = &spot}) == REMAINS_NO_LOG)
             return;

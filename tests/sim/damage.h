@@ -20,7 +20,7 @@ struct spot {
 enum aim {
     AIM_ANY,         /* any byte in use */
     AIM_LAST_HEADER, /* of the last proven record about a partition */
-    AIM_CHECKPOINT, /* of a partition */
+    AIM_CHECKPOINT,  /* of a partition */
     AIM_UNCOMMITTED, /* the body of an entry that a later leader may replace */
     AIM_BODY,        /* of an entry that is in a log */
     AIM_BATCH,       /* the same for a batch */

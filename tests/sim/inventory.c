@@ -190,11 +190,12 @@ static void check_repaired(struct process *p, uint64_t partition, const struct l
         if (!old || old->good || !new || !new->good)
             continue;
         struct entry e = {.index = index, .epoch = new->at.epoch, .type = new->at.type};
-        if (journal_locate(p->journal, partition, index, &at) != ERR_OK || journal_read(p->journal, &at, &e.body) != ERR_OK)
+        if (journal_locate(p->journal, partition, index, &at) != ERR_OK ||
+            journal_read(p->journal, &at, &e.body) != ERR_OK)
             continue;
         if (!check_was_written(now->log, &e))
-            sim_violation(p->sim, "agreement", "p%d: %s has repaired entry %llu with other bytes", (int)partition,
-                          p->name, (unsigned long long)index);
+            sim_violation(p->sim, "agreement", "p%d: %s has repaired entry %llu with other bytes",
+                          (int)partition, p->name, (unsigned long long)index);
         body_drop(e.body);
     }
 }

@@ -163,7 +163,8 @@ static bool last_checkpoint(struct process *p, struct position proven, struct sp
         struct segment_view v = view_segment(p, segment);
         for (size_t i = 0; i < v.scan.count; i++) {
             const struct scan_item *item = &v.scan.items[i];
-            if (item->what != SCAN_RECORD || item->record.kind != RECORD_CHECKPOINT || item->record.partition > p->sim->partitions_max)
+            if (item->what != SCAN_RECORD || item->record.kind != RECORD_CHECKPOINT ||
+                item->record.partition > p->sim->partitions_max)
                 continue;
             *out = byte_at(segment, item->offset + RECORD_HEADER_BYTES);
             found = true;
