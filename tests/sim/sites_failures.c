@@ -3,8 +3,8 @@
  * or the active site is lost while the failure lasts. */
 #include <string.h>
 
-#include "scripts.h"
 #include "damage.h"
+#include "scripts.h"
 #include "sites.h"
 
 enum {
