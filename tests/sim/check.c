@@ -208,7 +208,8 @@ static void commit_batch(struct sim *s, struct log *l, uint64_t partition, const
                                                               .key = m.key.size ? (uint8_t)*m.key.data : 0};
         jobs_committed(s, partition, &h, i, &m, &stamp);
     }
-    slot_of(l, e->index)->is_published = has_offsets && !is_dead_letter && !(h.flags & BATCH_FLAG_MOVED);
+    if (e->index <= l->applied) /* with durability none, a batch is not in the log */
+        slot_of(l, e->index)->is_published = has_offsets && !is_dead_letter && !(h.flags & BATCH_FLAG_MOVED);
     if (is_dead_letter)
         commit_dead_letter(s, l, &h);
     else if (!(h.flags & BATCH_FLAG_MOVED) && (h.count || find_publisher(s, &h, &stamp)))

@@ -138,7 +138,7 @@ void damage_all_copies(struct sim *s) {
     uint64_t partition = (uint64_t)b->first_partition + rng_below(&s->rng, b->settings.partitions);
     const struct log *l = check_log(s, partition);
     uint64_t back = 1 + rng_below(&s->rng, 2 * BATCH_MESSAGES_SIM_MAX);
-    if (back > l->next_offset || !l->offsets[l->next_offset - back].index)
+    if (back > l->next_offset || b->settings.durability == DURABILITY_NONE)
         return;
     uint64_t index = l->offsets[l->next_offset - back].index;
     inventory_update_all(s);

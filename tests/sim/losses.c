@@ -75,7 +75,7 @@ void losses_all(struct sim *s, struct log *l, uint64_t epoch) {
 }
 
 bool losses_given_up(const struct log *l, uint64_t offset) {
-    return l->recovered && l->slots[l->offsets[offset].index].given_up;
+    return l->recovered && l->offsets[offset].index <= l->applied && l->slots[l->offsets[offset].index].given_up;
 }
 
 void losses_reuse_offsets(struct sim *s, struct log *l, uint64_t next_offset, uint64_t epoch) {
