@@ -102,6 +102,14 @@ void damage_bit_flip(struct sim *s) {
     maybe_restart(p);
 }
 
+/* The journal has found the checkpoint intact, so the replica itself must record the damage. */
+void damage_after_start(struct process *p) {
+    struct sim *s = p->sim;
+    bool is_due = s->swarm.theme == THEME_damage && s->faults_started && !s->faults_over;
+    if (is_due && p->kind == PROCESS_SHARD && sim_chance(&s->rng, 500))
+        damage_flip(p, AIM_CHECKPOINT);
+}
+
 static void flip_copies(struct sim *s, uint64_t partition, uint64_t index, enum remains least) {
     int first = (int)rng_below(&s->rng, (uint64_t)s->processes_count);
     for (int i = 0; i < s->processes_count; i++) {

@@ -98,6 +98,7 @@ void damage_flip_at(struct process *p, const struct spot *spot);
 bool damage_flip(struct process *p, enum aim aim); /* if that is bearable */
 void damage_replace_disk(struct process *p);
 void damage_bit_flip(struct sim *s);
+void damage_after_start(struct process *p);
 void damage_all_copies(struct sim *s);
 void damage_sector(struct sim *s);
 void damage_delete_file(struct sim *s);

@@ -437,6 +437,7 @@ void process_start(struct process *p) {
     role_start(p);
     inventory_started(p);
     p->has_hidden_damage = false;
+    damage_after_start(p);
 }
 
 static void process_end(struct process *p, bool power) {
