@@ -336,6 +336,11 @@ void control_proposed(struct control *c, uint64_t tag, enum err code, usec_t now
         /* still waiting after the result: this change was refused */
         if (op->stage != STAGE_COMMIT || op->tag != tag)
             continue;
+        /* A damaged replica's reports renew the record, and no review would repeat an operator's recovery. */
+        if (op->kind == OP_RECOVER && now - op->started_at < CONTROL_RECOVER_US) {
+            seal_start(c, op, now, fx);
+            continue;
+        }
         struct watch *w = op->watch;
         op_end(c, op);
         control_review(c, w, now, fx);

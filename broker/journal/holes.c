@@ -106,6 +106,8 @@ bool journal_fill_hole(struct journal *j, const struct journal_location *entry, 
     struct partition *p = partition_find(&j->state, entry->partition);
     uint64_t epoch = 0;
     struct slot *slot = partition_slot(p, entry->index, &epoch);
+    if (!epoch && entry->index > p->base_index)
+        epoch = p->entries[entry->index - p->base_index - 1].epoch = entry->epoch;
     if (epoch != entry->epoch)
         return false;
     struct record copy = {.kind = RECORD_MOVED, .type = entry->type, .epoch = epoch, .index = entry->index};

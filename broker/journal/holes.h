@@ -5,7 +5,8 @@
  * It closes when the disk reads again, when another copy is written, or when the entry leaves the log.
  *
  * No record lists the holes, so they are found again after a restart. journal_locate returns ERR_DAMAGED for
- * a hole. The size and type of a hole that was found at the start may be wrong.
+ * a hole. The size and type of a hole that was found at the start may be wrong. In a damaged log, its epoch
+ * may be lost too, and is then 0.
  */
 #ifndef MAILROOM_JOURNAL_HOLES_H
 #define MAILROOM_JOURNAL_HOLES_H

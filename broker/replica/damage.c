@@ -23,8 +23,9 @@ bool replica_accepts_loss(const struct replica *r, uint64_t index) {
     return index <= r->accepted_to && only_copy(r);
 }
 
-void replica_loss_is_known(struct replica *r) {
-    r->accepted_to = 0;
+void replica_limit_loss(struct replica *r, uint64_t index) {
+    if (index <= r->accepted_to)
+        r->accepted_to = index - 1;
 }
 
 static void mark(struct replica *r, uint64_t from, struct replica_effects *fx) {

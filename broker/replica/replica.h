@@ -362,8 +362,8 @@ void replica_accept_tail(struct replica *r, struct replica_effects *fx);
 bool replica_only_copy(const struct replica_record *record, member_t self);
 /* Whether an operator has accepted that this entry is lost if it cannot be read. */
 bool replica_accepts_loss(const struct replica *r, uint64_t index);
-/* All entries have been read since then. A later fault needs the operator again. */
-void replica_loss_is_known(struct replica *r);
+/* From this index on, a loss needs the operator again. */
+void replica_limit_loss(struct replica *r, uint64_t index);
 
 /* ---- a follower that cannot read an entry (resend.c) ---- */
 

@@ -30,10 +30,10 @@ enum {
 };
 
 struct hole {
-    uint64_t index, epoch;
-    bool awaited;     /* the member that was asked last has not answered */
-    bool leader_past; /* the leader has applied and deleted the entry */
-    member_t applier; /* a voter that has applied the entry */
+    uint64_t index, anchor, epoch; /* see struct hole_name */
+    bool awaited;                  /* the member that was asked last has not answered */
+    bool leader_past;              /* the leader has applied and deleted the entry */
+    member_t applier;              /* a voter that has applied the entry */
 };
 
 struct group {
@@ -171,6 +171,9 @@ void holes_fill(struct rlog *l, const struct entry *entry) {
         return;
     struct journal_location at = {
         .partition = l->id, .index = entry->index, .epoch = entry->epoch, .type = entry->type};
+    uint64_t believed = replica_epoch_at(l->replica, entry->index); /* a recovery guesses a lost epoch */
+    if (entry->index > l->applied && believed && believed != entry->epoch)
+        return;
     if (rlogs_lack(l->logs, entry->body ? entry->body->size : 0, true)) {
         l->holes->round.inconclusive = true;
         l->holes->last = false;
@@ -232,7 +235,8 @@ static void ask(struct rlog *l, struct group *g, member_t member) {
     for (struct hole *hole = g->holes; hole < g->holes + g->count; hole++) {
         if (!is_hole(l, hole->index))
             continue;
-        enum hole_asked asked = l->logs->ask(l->owner, member, hole->index, hole->epoch);
+        enum hole_asked asked =
+            l->logs->ask(l->owner, member, (struct hole_name){hole->index, hole->anchor, hole->epoch});
         hole->awaited = asked == HOLE_ASKED;
         if (asked != HOLE_MEMBER_TOO_OLD)
             continue;
@@ -260,10 +264,17 @@ static bool ask_next(struct rlog *l, struct round *round, struct group *g) {
 
 /* ---- groups ---- */
 
+static struct journal_location anchor_of(const struct rlog *l, struct journal_location at) {
+    while (!at.epoch && journal_describe(l->logs->journal, l->id, at.index + 1, &at))
+        continue;
+    return at;
+}
+
 static void begin_group(struct rlog *l, uint64_t first, usec_t now) {
     struct holes *h = l->holes;
     struct journal *j = l->logs->journal;
     struct group *g = h->group = xcalloc(1, sizeof *g);
+    struct journal_location anchor = {0};
     g->began = now;
     g->leader_too_old = !l->logs->ask;
     for (uint64_t index = first; index && g->count < GROUP_HOLES_MAX && g->bytes < GROUP_BYTES;
@@ -271,7 +282,9 @@ static void begin_group(struct rlog *l, uint64_t first, usec_t now) {
         struct journal_location at;
         struct entry cached;
         journal_describe(j, l->id, index, &at);
-        g->holes[g->count++] = (struct hole){.index = index, .epoch = at.epoch};
+        if (anchor.index < index)
+            anchor = anchor_of(l, at);
+        g->holes[g->count++] = (struct hole){.index = index, .anchor = anchor.index, .epoch = anchor.epoch};
         g->bytes += at.type ? MAX(at.bytes, HOLE_BYTES_MIN) : HOLE_BYTES_UNKNOWN;
         if (replica_cached_entry(l->replica, index, &cached))
             holes_fill(l, &cached);

@@ -21,6 +21,13 @@ struct rlog;
 struct rlogs;
 struct rlog_read;
 
+/* Logs that have the same entry are equal up to there. So a later entry also identifies one whose epoch is
+ * lost. */
+struct hole_name {
+    uint64_t index;
+    uint64_t anchor, epoch; /* the first entry from `index` on whose epoch is known */
+};
+
 enum hole_asked { HOLE_ASKED, HOLE_MEMBER_DOWN, HOLE_MEMBER_TOO_OLD };
 
 enum hole_found { /* the numbers are sent */

@@ -39,6 +39,14 @@ static void note_holes(struct rlogs *s, const struct rlog_read *job) {
         s->refused_reads = 0;
 }
 
+/* The operator has not seen a refusal of the disk that comes after the recovery, and it may pass. */
+static void accept_no_new_refusal(const struct rlog_read *job) {
+    struct rlog *l = job->log;
+    for (size_t i = 0; l->replica && i < job->count; i++)
+        if (job->errs[i] == ERR_IO && !journal_is_hole(l->logs->journal, l->id, job->at[i].index))
+            replica_limit_loss(l->replica, job->at[i].index);
+}
+
 enum err rlog_read_error(const struct rlog_read *job) {
     if (job->count && job->errs[0] == ERR_OK)
         return ERR_OK;
@@ -55,6 +63,7 @@ struct entry rlog_read_result(const struct rlog_read *job, size_t i) {
 void rlog_read_done(struct rlog_read *job, usec_t now) {
     struct rlogs *s = job->log->logs;
     s->reads--;
+    accept_no_new_refusal(job);
     note_holes(s, job);
     if (job->log->replica) {
         rlog_working_on(s, job->log->owner);

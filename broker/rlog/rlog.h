@@ -162,7 +162,7 @@ struct rlogs {
     /* Whether the peer takes listed snapshots. NULL: none does. */
     bool (*takes_lists)(void *host, member_t peer);
     /* Asks a member for an entry; rlog_hole_answered follows. NULL: members cannot be asked. */
-    enum hole_asked (*ask)(void *owner, member_t member, uint64_t index, uint64_t epoch);
+    enum hole_asked (*ask)(void *owner, member_t member, struct hole_name name);
     void (*hand_over)(void *owner, member_t successor); /* needed with `ask` */
     struct copy_room siblings_room; /* of other journals on the same disk */
     uint64_t unmeasured_bytes; /* that copies of other shards have written, and journal_space may not show */

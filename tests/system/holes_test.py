@@ -19,6 +19,13 @@ def label(n):
     return TEXTS[n][:11].encode()
 
 
+def spoil_header(node, text):
+    (path, at), = places(node, text)
+    with path.open('r+b') as file:
+        file.seek(at - 110)
+        file.write(bytes(20))
+
+
 class Holes(harness.Case):
     def fill(self, count=3, settings='', **options):
         """A cluster whose mailbox q has one batch for each of TEXTS, on every node."""
@@ -81,7 +88,7 @@ class Holes(harness.Case):
         cluster.start()
         for n in range(len(TEXTS)):
             places(replaced, label(n))
-        self.await_log(leader, 'q/0: the replica on this node is repaired')
+        self.await_log(leader, 'q/0: the replica on this node can read its log again')
         self.expect_all()
 
     def test_a_leader_that_reads_nothing_for_good(self):
@@ -129,7 +136,7 @@ class Holes(harness.Case):
         node.start()
         other.start()
         self.assertEqual(bodies(cluster.consume('q', len(TEXTS) - 1)), TEXTS[1:])
-        self.await_log(node, 'q/0: the replica on this node is repaired')
+        self.await_log(node, 'q/0: the replica on this node can read its log again')
         cluster.cli('publish q more')
 
     def test_a_stopped_replica_finds_its_other_holes_before_a_recovery(self):
@@ -161,7 +168,7 @@ class Holes(harness.Case):
         flip(node, label(3))
         node.program = harness.MAILROOMD
         node.start()
-        self.await_log(node, 'q/0: the replica on this node is repaired')
+        self.await_log(node, 'q/0: the replica on this node can read its log again')
         places(node, label(3))
         self.expect_all()
 
@@ -170,10 +177,7 @@ class Holes(harness.Case):
         cluster = self.fill()
         node, *others = cluster.nodes
         cluster.kill()
-        (path, at), = places(node, label(2))
-        with path.open('r+b') as file:
-            file.seek(at - 110)
-            file.write(bytes(20))  # over the record's header
+        spoil_header(node, label(2))
         for other in others:
             shutil.rmtree(other.data / 'shard-0')
         for each in cluster.nodes:
@@ -182,6 +186,30 @@ class Holes(harness.Case):
         node.restart()
         until(lambda: cluster.cli('mailbox recover q --from n1 --accept-loss'), 'the recovery')
         self.assertEqual(bodies(cluster.consume('q', len(TEXTS) - 1)), TEXTS[:2] + TEXTS[3:])
+
+    def test_replicas_that_have_lost_different_records_complete_each_other(self):
+        harness.allow('n. .*/0 damaged')
+        cluster = self.fill()
+        cluster.kill()
+        for n, node in enumerate(cluster.nodes):
+            spoil_header(node, label(2 + 2 * n))
+            node.start()
+        self.await_log(cluster['n1'], 'q/0: the replica on this node can read its log again')
+        until(lambda: cluster.cli('mailbox recover q --from n1 --accept-loss'), 'the recovery')
+        self.expect_all()
+
+    def test_a_recovery_gives_up_nothing_that_the_disk_refuses_only_afterwards(self):
+        cluster = self.fill(1)
+        node, = self.cool()
+        flip(node, label(0))
+        cluster.background('mailbox peek q')
+        self.await_log(node, 'no running replica has supplied')
+        self.storage[node].set(reads=FAIL)
+        cluster.cli('mailbox recover q --from n1 --accept-loss')
+        self.await_log(node, 'cannot be read and are lost')
+        until(lambda: cluster.json('mailbox show q')['partitions'][0].get('unreadable', {}).get('first_offset'))
+        self.storage[node].set()
+        self.assertEqual(bodies(cluster.consume('q', len(TEXTS) - 1)), TEXTS[1:])
 
 
 if __name__ == '__main__':

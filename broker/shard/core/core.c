@@ -317,7 +317,7 @@ static void on_problem(void *host, struct partition *p, enum rlog_problem proble
         shard_say(s, LOG_ERROR, "%s: the checkpoint of log entry %" PRIu64 " is too large for the journal",
                   name, index);
     else if (problem == RLOG_REPAIRED)
-        shard_event(s, LOG_INFO, EVENT_DAMAGE, name, "%s: the replica on this node is repaired", name);
+        shard_event(s, LOG_INFO, EVENT_DAMAGE, name, "%s: the replica on this node can read its log again", name);
     else if (problem == RLOG_NO_COPY)
         shard_event(s, LOG_ERROR, EVENT_DAMAGE, name,
                     "%s: no running replica has supplied log entry %" PRIu64 " so far; see 'mailroom explain'",

@@ -290,7 +290,7 @@ static void finish_wanted(struct hosted_partition *h, uint64_t index, struct bod
 /* The checkpoint is without the lost entries, so that the next start does not look for them. */
 static void end_check(struct partition *p) {
     p->log->checkpoint_due = replica_last_index(p->replica);
-    replica_loss_is_known(p->replica);
+    replica_limit_loss(p->replica, 1);
 }
 
 /* After `mailbox recover`: read all stored batches from this index on, one at a time, and drop those that

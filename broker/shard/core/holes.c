@@ -22,14 +22,15 @@ static bool can_be_asked(const struct shard_link *l) {
 
 /* ---- asking ---- */
 
-enum hole_asked holes_ask(void *partition, member_t member, uint64_t index, uint64_t epoch) {
+enum hole_asked holes_ask(void *partition, member_t member, struct hole_name name) {
     struct hosted_partition *h = hosted(partition);
     struct shard_link *l = link_to(h->shard, member);
     if (!l)
         return HOLE_MEMBER_DOWN;
     if (!can_be_asked(l))
         return HOLE_MEMBER_TOO_OLD;
-    SEND(shard_out(l), entry_ask, .partition = h->id, .index = index, .epoch = epoch);
+    SEND(shard_out(l), entry_ask, .partition = h->id, .index = name.index, .anchor = name.anchor,
+         .epoch = name.epoch);
     return HOLE_ASKED;
 }
 
@@ -83,6 +84,15 @@ static bool is_asked(const Mr__EntryAsk *m, uint64_t index, uint64_t epoch) {
     return index == m->index && (epoch == m->epoch || MUTATED(hole_ignores_epoch));
 }
 
+static bool has_anchor(const struct shard *s, const struct hosted_partition *h, const Mr__EntryAsk *m) {
+    struct journal_location at;
+    if (m->anchor <= m->index || !m->epoch)
+        return false;
+    if (journal_describe(s->journal, m->partition, m->anchor, &at))
+        return at.epoch == m->epoch;
+    return h && replica_epoch_at(h->partition->replica, m->anchor) == m->epoch;
+}
+
 static bool is_staged(const struct journal *j, const Mr__EntryAsk *m) {
     struct journal_location at = {0};
     if (journal_has_staged(j, m->partition))
@@ -95,8 +105,8 @@ void on_entry_ask(struct shard_link *l, struct hosted_partition *h, const void *
     struct shard *s = l->shard;
     struct journal_location at;
     struct entry cached;
-    bool is_in_log =
-        journal_describe(s->journal, m->partition, m->index, &at) && is_asked(m, at.index, at.epoch);
+    bool is_in_log = journal_describe(s->journal, m->partition, m->index, &at) &&
+                     (is_asked(m, at.index, at.epoch) || has_anchor(s, h, m));
     if (!h && !is_in_log)
         SEND(shard_out(l), entry_reply, .partition = m->partition, .index = m->index,
              .found = HOLE_FOUND_ABSENT);

@@ -339,6 +339,21 @@ STORY(control, an_operator_can_recover_a_partition_from_one_replica, story_new(3
     cr_expect_eq(record(s, 1)->current.count, 1);
 }
 
+STORY(control, a_recovery_outlasts_the_report_of_a_lost_promise, story_new(3, 13)) {
+    struct control_effects fx = {0};
+    create(s, "orders", 1, 3);
+    world_run(s->world, MS(20));
+    kill_node(s, 1, true);
+    kill_node(s, 2, true);
+    world_run(s->world, MS(100));
+    member_t last = metadata_node_named(s->m, "n3")->info.shards[0];
+    control_recover(s->control, metadata_partition(s->m, 1), last, world_now(s->world), &fx);
+    control_call_end(s, &fx);
+    report(s, (struct control_report){.partition = 1, .kind = CONTROL_PROMISE_LOST, .from = last, .epoch = 77});
+    world_run(s->world, USEC_S);
+    cr_expect_eq(record(s, 1)->current.count, 1);
+}
+
 STORY(control, a_damaged_only_replica_can_be_recovered_at_once, story_new(3, 31)) {
     create(s, "orders", 1, 1);
     for (int i = 0; i < 5; i++)
