@@ -4,6 +4,7 @@
  * that is gone or cannot read. Clients must finish their work all the same, if a majority and a good copy
  * remain. Only then does an operator repair the hardware, so that all replicas can become complete.
  */
+#include "base/level.h"
 #include "copies.h"
 #include "damage.h"
 #include "journal/scrub.h"
@@ -39,6 +40,9 @@ static bool can_do_without(struct sim *s, uint64_t nodes) {
 }
 
 bool aftermath_allows_progress(struct sim *s) {
+    for (int node = 0; node < s->nodes_count; node++)
+        if (s->level < LEVEL_RESILIENCE && lacks_room(s, node)) /* one full disk refuses all publishes */
+            return false;
     return can_do_without(s, failed_nodes(s));
 }
 

@@ -172,10 +172,8 @@ static bool may_be_unreadable(struct process *p, uint64_t partition, uint64_t in
     usec_t reads_fail_until = p->sim->nodes[p->node].reads_fail_until;
     if (p->sim->now <= reads_fail_until)
         return true;
-    if (journal_is_hole(p->journal, partition, index))
-        return p->damaged_at || reads_fail_until;
     if (inventory_is_good(p, &at))
-        return false;
+        return journal_is_hole(p->journal, partition, index) && (p->damaged_at || reads_fail_until);
     return !h->just_installed || h->damaged_at <= p->damaged_at;
 }
 

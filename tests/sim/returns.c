@@ -291,6 +291,17 @@ static void leaderless_return(struct story *t) {
     node_return(s, leader);
 }
 
+/* A start does not read them. */
+static void flip_old_batches(struct process *p) {
+    struct spot newest, spot;
+    if (!spot_choose(p, AIM_LAST_HEADER, &newest))
+        return;
+    for (int tries = 0; tries < 7; tries++)
+        if (spot_choose(p, AIM_BATCH, &spot) && spot.segment + 3 < newest.segment &&
+            damage_is_bearable(p, &spot))
+            damage_flip_at(p, &spot);
+}
+
 /* Several batches are damaged, and the replica learns of one. Then it copies what it cannot read. */
 static void damaged_return(struct story *t) {
     struct sim *s = t->sim;
@@ -299,8 +310,8 @@ static void damaged_return(struct story *t) {
     for (int i = 0; i < s->shards_per_node; i++) {
         struct process *p = sim_shard(s, t->node, i);
         process_kill(p, "killed, to find the damage");
-        for (int flips = 0; flips < 4; flips++)
-            damage_flip(p, flips ? AIM_BATCH : first);
+        damage_flip(p, first);
+        flip_old_batches(p);
     }
     t->excused_bytes += (uint64_t)s->shards_per_node * SEGMENT_BYTES; /* the damaged batches take less */
     copies_end_absence(s, t->node);
