@@ -35,7 +35,7 @@ struct site_message {
     struct moment sent, stored; /* stored: its receipt or first delivery */
     struct moment delivered;    /* last */
     struct place *place;        /* latest */
-    bool damaged; /* a bit has flipped in a copy of its batch */
+    bool damaged;               /* a bit has flipped in a copy of its batch */
     bool exported;
     bool is_bulk;
 };
@@ -90,7 +90,7 @@ struct sites {
         uint32_t generation;
         uint64_t committed[SIM_PARTITIONS_MAX];
     } longest;
-    bool short_logs; /* the active shards have no room for logs */
+    bool short_logs;                   /* the active shards have no room for logs */
     bool recovered[SIM_MAILBOXES_MAX]; /* with `mailbox recover` */
     struct promotion promotions[PROMOTIONS_MAX];
     int promotions_count;
