@@ -100,24 +100,24 @@ bool journal_hole_was_read(struct journal *j, const struct journal_location *at)
     return true;
 }
 
-bool journal_fill_hole(struct journal *j, const struct journal_location *entry, struct body *body) {
-    if (!journal_is_hole(j, entry->partition, entry->index))
-        return false;
+bool journal_write_again(struct journal *j, const struct journal_location *entry, struct body *body) {
     struct partition *p = partition_find(&j->state, entry->partition);
     uint64_t epoch = 0;
-    struct slot *slot = partition_slot(p, entry->index, &epoch);
+    struct slot *slot = p ? partition_slot(p, entry->index, &epoch) : NULL;
+    if (!slot)
+        return false;
     if (!epoch && entry->index > p->base_index)
         epoch = p->entries[entry->index - p->base_index - 1].epoch = entry->epoch;
     if (epoch != entry->epoch)
         return false;
     struct record copy = {.kind = RECORD_MOVED, .type = entry->type, .epoch = epoch, .index = entry->index};
     struct position to = journal_put(j, p, &copy, NULL, 0, body && body->size ? body : NULL);
+    j->statistics.holes_closed += slot_is_hole(slot);
     slot_lend(&j->state, slot, false);
     slot_move(&j->state, slot, (struct slot){0}); /* the counts of its segment depend on the type */
     slot->type = entry->type;
     slot_move(&j->state, slot, slot_of(&j->state, to, &copy));
     if (slot->flags & SLOT_DEAD)
         segment_note_death(&j->state, to.segment, p);
-    j->statistics.holes_closed++;
     return true;
 }

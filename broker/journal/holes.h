@@ -30,7 +30,8 @@ enum err journal_locate_hole(const struct journal *j, uint64_t partition, uint64
                              struct journal_location *out);
 /* That read has succeeded. False: that closes no hole. */
 bool journal_hole_was_read(struct journal *j, const struct journal_location *at);
-/* Writes another copy of an entry. Needs partition, index, epoch and type. False: that entry is no hole. */
-bool journal_fill_hole(struct journal *j, const struct journal_location *entry, struct body *body);
+/* Writes another copy of an entry. Needs partition, index, epoch and type. False: the log lacks that entry.
+ */
+bool journal_write_again(struct journal *j, const struct journal_location *entry, struct body *body);
 
 #endif

@@ -233,7 +233,7 @@ struct journal_checkpoint {
      * replaces everything. Then the log ends at the base, which can be any index. With `runs`, all staged
      * batches become live (staging.h). Without, no batch is live, and the staged ones stay. */
     bool install;
-    bool keeps_log; /* with `install`: the log has the base, and the entries after the base stay */
+    bool keeps_log; /* with `install`: entries and live batches after the base stay, as entries */
     /* Work that was done beforehand, if any: the live batches (from journal_list_live; with `install`, staged
      * ones), and the checksum of the body's last bytes. */
     struct live_runs *runs;

@@ -396,6 +396,20 @@ bool partition_resolve(const struct partition *p, const struct journal_checkpoin
     return true;
 }
 
+void partition_lower_base(struct partition *p, uint64_t base) {
+    size_t more = (size_t)(p->base_index - base), moved = 0;
+    large_grow(&p->entries, &p->capacity, p->count + more, sizeof *p->entries);
+    memmove(p->entries + more, p->entries, p->count * sizeof *p->entries);
+    memset(p->entries, 0, more * sizeof *p->entries);
+    p->entries[more - 1].epoch = p->base_epoch;
+    for (struct live_cursor c = live_from(&p->live, base + 1); c.slot; live_next(&p->live, &c), moved++)
+        p->entries[c.index - base - 1] = (struct entry_slot){*c.slot, c.epoch};
+    while (moved--)
+        live_pop(&p->live);
+    p->count += more;
+    p->base_index = base;
+}
+
 static void install(struct state *s, struct partition *p, const struct journal_checkpoint *c) {
     prune_all(s, p, c->keeps_log ? c->base_index : partition_last(p));
     if (!c->runs)

@@ -190,6 +190,8 @@ void partition_note_hole(struct state *s, struct partition *p, uint64_t index);
 
 /* Adds the live batches of a checkpoint to `out`. False: one is missing. */
 bool partition_resolve(const struct partition *p, const struct journal_checkpoint *c, struct live_runs *out);
+/* The live batches above the new base become entries, and those between them are missing. */
+void partition_lower_base(struct partition *p, uint64_t base);
 /* Apply a checkpoint with these encoded runs. */
 void partition_rebase(struct state *s, struct partition *p, const struct journal_checkpoint *c,
                       struct body *runs);

@@ -185,6 +185,8 @@ enum err journal_write_checkpoint(struct journal *j, uint64_t partition, const s
     CHECK(c->install || (c->base_index >= p->base_index && c->base_index <= partition_last(p)));
     struct live_runs own = {0}, *runs = c->runs ? c->runs : &own;
     prune_finish(&j->state, p);
+    if (c->keeps_log && c->base_index < p->base_index)
+        partition_lower_base(p, c->base_index);
     enum err e = partition_resolve(p, c, runs) ? journal_put_checkpoint(j, p, c, runs, false) : ERR_NOT_FOUND;
     runs_free(runs);
     return e;

@@ -10,7 +10,7 @@ static void apply(struct replica *r, const struct entry *entry, struct replica_e
     body_keep(entry->body);
     r->applied++;
     if (r->leading && !r->active && r->applied >= r->epoch_index) {
-        r->active = r->dirty = true;
+        r->active = true;
         fx_epoch(fx, REPLICA_ACTIVE, r->epoch);
     }
 }

@@ -295,7 +295,7 @@ void log_free(struct log *log);
 /* Replace everything by a snapshot's state. */
 void log_reset(struct replica *r, const struct replica_state *state);
 /* Delete the log, and emit an empty checkpoint as INSTALL or EMPTY. */
-void log_empty(struct replica *r, enum replica_effect_type type, struct replica_effects *fx);
+void log_empty(struct replica *r, enum replica_effect_type type, bool keeps_log, struct replica_effects *fx);
 /* After that: the state machine starts again too. */
 void log_forget_applied(struct replica *r, struct replica_effects *fx);
 /* Append an entry and emit WRITE. Takes a reference to the body. */
@@ -453,8 +453,8 @@ void state_encode(const struct replica_state *state, struct encoder *e);
 void damage_found(struct replica *r, uint64_t index, struct replica_effects *fx);
 /* Write MARK_DAMAGED for a damage that was found at the start, if that is still due. */
 void damage_mark_due(struct replica *r, struct replica_effects *fx);
-/* Before the log goes on: deletes from the journal what a damaged replica cannot trust. */
-void damage_cut(struct replica *r, struct replica_effects *fx);
+/* A damaged log that trusts nothing begins with an empty checkpoint. */
+void damage_before_append(struct replica *r, struct replica_effects *fx);
 /* The new log does not have entries that this replica has committed: delete everything. */
 void damage_overruled(struct replica *r, struct replica_effects *fx);
 /* A seal has chosen this replica's log, or an operator has accepted it. */

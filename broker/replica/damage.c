@@ -5,8 +5,8 @@
  * leader's reply names the report that it answers, so a reply to an earlier one does not end the
  * repair.
  *
- * The log in memory ends before the damage. The journal keeps the rest until a leader replaces it, because
- * that may be the last copy.
+ * The log in memory ends before the damage. The journal keeps the rest, which may be the last copy. A leader's
+ * entries replace that one by one, and what is left goes when the repair is complete.
  */
 #include "replica/core.h"
 
@@ -26,6 +26,28 @@ bool replica_accepts_loss(const struct replica *r, uint64_t index) {
 void replica_limit_loss(struct replica *r, uint64_t index) {
     if (index <= r->accepted_to)
         r->accepted_to = index - 1;
+}
+
+static void begin_empty(struct replica *r, bool keeps_log, struct replica_effects *fx) {
+    if (r->snapshot_receive.open)
+        snapshot_receive_abandon(r, fx);
+    log_empty(r, REPLICA_INSTALL, keeps_log, fx);
+}
+
+void damage_before_append(struct replica *r, struct replica_effects *fx) {
+    if (r->cut_due && !r->log.last_index)
+        begin_empty(r, true, fx);
+}
+
+/* Deletes from the journal what the log in memory has given up. */
+static void damage_cut(struct replica *r, struct replica_effects *fx) {
+    if (!r->cut_due)
+        return;
+    r->cut_due = false;
+    if (r->log.last_index)
+        fx_journal(r, fx, REPLICA_TRUNCATE)->index = r->log.last_index;
+    else
+        begin_empty(r, false, fx);
 }
 
 static void mark(struct replica *r, uint64_t from, struct replica_effects *fx) {
@@ -57,18 +79,6 @@ static void mark(struct replica *r, uint64_t from, struct replica_effects *fx) {
         log_shorten(r, from - 1);
     if (MUTATED(erased_on_suspicion))
         damage_cut(r, fx);
-}
-
-void damage_cut(struct replica *r, struct replica_effects *fx) {
-    if (!r->cut_due)
-        return;
-    r->cut_due = false;
-    if (r->snapshot_receive.open)
-        snapshot_receive_abandon(r, fx);
-    if (r->log.last_index)
-        fx_journal(r, fx, REPLICA_TRUNCATE)->index = r->log.last_index;
-    else
-        log_empty(r, REPLICA_INSTALL, fx);
 }
 
 void damage_mark_due(struct replica *r, struct replica_effects *fx) {
@@ -164,7 +174,7 @@ void damage_stored(struct replica *r, usec_t now, struct replica_effects *fx) {
         return;
     bool there =
         r->mend_to && ((r->verified >= r->mend_to && r->log.stored >= r->mend_to) || MUTATED(mended_early));
-    if (there && !r->whole_written) {
+    if (there && !r->whole_written && !r->snapshot_receive.installing) {
         damage_cut(r, fx);
         fx_journal(r, fx, REPLICA_MARK_WHOLE);
         r->whole_written = true;

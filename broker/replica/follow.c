@@ -161,7 +161,7 @@ static void accept(struct replica *r, const struct replica_append *m, bool due, 
     if (due && !implied)
         promise_write(r, fx);
     if (i < m->count)
-        damage_cut(r, fx);
+        damage_before_append(r, fx);
     if (cuts) {
         CHECK(m->entries[i].index > r->verified || MUTATED(cut_agreeing));
         promise_record(r, fx);

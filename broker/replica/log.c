@@ -152,10 +152,12 @@ static struct body *empty_checkpoint(const struct replica *r) {
     return encoder_body(&e);
 }
 
-void log_empty(struct replica *r, enum replica_effect_type type, struct replica_effects *fx) {
+void log_empty(struct replica *r, enum replica_effect_type type, bool keeps_log, struct replica_effects *fx) {
     log_reset(r, &(struct replica_state){.config = *log_voters(r)});
-    r->cut_due = false;
-    fx_journal(r, fx, type)->install.state = empty_checkpoint(r);
+    r->cut_due = keeps_log;
+    struct replica_effect *e = fx_journal(r, fx, type);
+    e->install.state = empty_checkpoint(r);
+    e->install.keeps_log = keeps_log;
 }
 
 void log_forget_applied(struct replica *r, struct replica_effects *fx) {

@@ -350,12 +350,6 @@ static void stream(struct replica *r, struct peer *p, usec_t now, struct replica
         become_live(p);
 }
 
-/* A snapshot also deletes the entries after its base. Until this leader has applied its log, a damaged peer may
- * have the only good copy of one of them. */
-static bool snapshot_comes_early(const struct replica *r, const struct peer *p) {
-    return p->damaged && r->leading && !r->active && !r->config_in_log && !peer_needed(r, p);
-}
-
 static void pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     p->trails = false;
     if (!p->up || p->paused || replica_promoting(r) || relay_feeds(r, p))
@@ -376,8 +370,7 @@ static void pump(struct replica *r, struct peer *p, usec_t now, struct replica_e
         /* all replicas keep their logs, until the copy says where it continues */
         if (p->id == r->record.standby && !p->wait.waits)
             r->standby_match = 0;
-        if (!snapshot_comes_early(r, p))
-            snapshot_send_pump(r, p, now, fx);
+        snapshot_send_pump(r, p, now, fx);
         return;
     }
     if (p->mode == PEER_PROBE) {

@@ -233,7 +233,7 @@ struct replica_chunk_reply {
 /* ---- effects ---- */
 
 #define REPLICA_EFFECTS(X)                                                                                   \
-    X(WRITE)        /* entry: append it to the journal and the log */                                        \
+    X(WRITE)        /* entry: append it; the journal of a damaged replica may have this index */             \
     X(TRUNCATE)     /* index: in the journal, delete all entries above it */                                 \
     X(PROMISE)      /* promise, candidate: write them to the journal */                                      \
     X(MARK_DAMAGED) /* damage: write it to the journal; recovery then sets state.damaged until MARK_WHOLE */ \
@@ -294,7 +294,7 @@ struct replica_effect {
         struct {
             uint64_t base_index, base_epoch;
             struct body *state; /* the output of replica_encode, followed by the state machine's state */
-            bool keeps_log;     /* the entries after the base stay */
+            bool keeps_log;     /* the entries after the base stay, unless they contradict it */
         } install;              /* INSTALL, EMPTY, INSTALLED */
         struct {
             struct body *bytes;

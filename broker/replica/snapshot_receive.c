@@ -139,7 +139,6 @@ static bool assemble(struct replica *r) {
 static void fill(struct snapshot_receive *t, struct replica_effect *e) {
     e->install.base_index = t->base_index;
     e->install.base_epoch = t->base_epoch;
-    e->install.keeps_log = t->keeps_log;
     e->install.state = body_keep(t->checkpoint);
 }
 
@@ -150,8 +149,9 @@ void replica_snapshot_install(struct replica *r, struct replica_effects *fx) {
         refuse(r, fx);
         return;
     }
-    fill(t, fx_journal(r, fx, REPLICA_INSTALL));
-    r->cut_due = false;
+    struct replica_effect *e = fx_journal(r, fx, REPLICA_INSTALL);
+    fill(t, e);
+    e->install.keeps_log = t->keeps_log || r->cut_due;
     r->resend.index = 0;
     t->installing = true;
     t->mark = r->mark;
@@ -297,7 +297,7 @@ bool replica_empty(struct replica *r, struct replica_effects *fx) {
         return false;
     r->reply_pending = false;
     promise_record(r, fx);
-    log_empty(r, REPLICA_EMPTY, fx);
+    log_empty(r, REPLICA_EMPTY, false, fx);
     log_forget_applied(r, fx);
     return true;
 }

@@ -179,7 +179,7 @@ void holes_fill(struct rlog *l, const struct entry *entry) {
         l->holes->last = false;
         return;
     }
-    journal_fill_hole(l->logs->journal, &at, entry->body);
+    journal_write_again(l->logs->journal, &at, entry->body);
     if (!l->holes->round.next)
         l->holes->due = 0;
 }

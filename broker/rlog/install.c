@@ -13,6 +13,8 @@
 #include "journal/staging.h"
 #include "rlog/rlog.h"
 
+enum { LOWERED_MAX = 1 << 20 }; /* each entry between a snapshot's base and a later own one takes memory */
+
 struct arrival {
     struct live_runs runs;
     struct journal_sum sum; /* of the first bytes of the state machine's part */
@@ -95,11 +97,25 @@ void install_keep_batches(struct rlog *l, uint64_t from) {
     l->may_have_staged = true;
 }
 
+/* A damaged log may have lost the base's epoch. */
+static bool keeps_log(const struct rlog *l, const struct replica_effect *e) {
+    struct journal_partition jp = {0};
+    struct journal_location base = {0};
+    journal_get(l->logs->journal, l->id, &jp);
+    if (!e->install.keeps_log || e->install.base_index >= jp.last_index)
+        return false;
+    if (jp.base_index > e->install.base_index + LOWERED_MAX)
+        return false;
+    journal_describe(l->logs->journal, l->id, e->install.base_index, &base);
+    return base.epoch ? base.epoch == e->install.base_epoch : jp.last_epoch >= e->install.base_epoch;
+}
+
 void install_empty(struct rlog *l, const struct replica_effect *e) {
     struct journal *j = l->logs->journal;
-    struct journal_checkpoint c = {.body = e->install.state, .install = true};
+    struct journal_checkpoint c = {.body = e->install.state, .install = true, .keeps_log = keeps_log(l, e)};
     draft_cancel(l);
-    install_keep_batches(l, 1);
+    if (!c.keeps_log)
+        install_keep_batches(l, 1);
     CHECK(journal_write_checkpoint(j, l->id, &c) == ERR_OK);
     install_pause(l);
 }
@@ -130,7 +146,7 @@ void install_write(struct rlog *l, const struct replica_effect *e) {
                                    .base_epoch = e->install.base_epoch,
                                    .body = e->install.state,
                                    .install = true,
-                                   .keeps_log = e->install.keeps_log,
+                                   .keeps_log = keeps_log(l, e),
                                    .runs = &a->runs,
                                    .sum = a->sum};
     CHECK(journal_write_checkpoint(l->logs->journal, l->id, &c) == ERR_OK);

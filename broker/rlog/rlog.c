@@ -19,6 +19,7 @@
 
 #include "base/xalloc.h"
 #include "journal/format.h"
+#include "journal/holes.h"
 
 static_assert(REPLICA_STATE_BYTES_MAX + (16 << 20) <= RECORD_BODY_BYTES_MAX,
               "a checkpoint fits into a record");
@@ -78,16 +79,30 @@ static void write_whole(struct rlog *l) {
         journal_write_mended(s->journal, l->id);
 }
 
+/* The journal of a damaged replica may have the last good copy of a later entry, in its log or staged. */
+static void write_entry(struct rlog *l, const struct entry *e) {
+    struct journal *j = l->logs->journal;
+    keep_count(l, e);
+    if (replica_damaged(l->replica)) {
+        struct journal_location at = {.partition = l->id, .index = e->index, .epoch = e->epoch, .type = e->type};
+        if (journal_write_again(j, &at, e->body)) {
+            journal_write_promise(j, l->id, e->epoch, 0); /* a copy implies none */
+            return;
+        }
+        journal_write_truncate(j, l->id, e->index - 1);
+    } else {
+        rlog_forget_staged(l); /* the log goes on without a snapshot */
+    }
+    (replica_needs_sync(l->replica, e->type) ? journal_write_entry : journal_write_entry_late)(
+        j, l->id, e->epoch, e->index, e->type, e->body);
+}
+
 static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now) {
     struct journal *j = l->logs->journal;
     l->machine->effect(l->owner, e, now);
     switch (e->type) {
     case REPLICA_WRITE:
-        if (!replica_damaged(l->replica)) /* a damaged one may have staged the last good copy of a batch */
-            rlog_forget_staged(l);        /* the log goes on without a snapshot */
-        keep_count(l, &e->entry);
-        (replica_needs_sync(l->replica, e->entry.type) ? journal_write_entry : journal_write_entry_late)(
-            j, l->id, e->entry.epoch, e->entry.index, e->entry.type, e->entry.body);
+        write_entry(l, &e->entry);
         break;
     case REPLICA_TRUNCATE:
         if (replica_damaged(l->replica))

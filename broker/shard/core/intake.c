@@ -78,29 +78,20 @@ static bool has_room(const struct hosted_partition *h, uint64_t bytes, bool need
     return !bytes || !rlogs_lack(&s->logs, bytes, false);
 }
 
-/* The first append cuts the journal of a damaged replica. A snapshot replaces it only when all has arrived. */
-static bool would_cut_early(const struct hosted_partition *h, const struct replica_append *m) {
-    const struct replica *r = h->partition->replica;
+/* A damaged replica can reuse the batches that follow its damage. */
+static bool has_untrusted_entries(const struct hosted_partition *h) {
     struct journal_partition jp = {0};
-    if (replica_damaged(r))
-        journal_get(h->shard->journal, h->id, &jp);
-    if (jp.last_index <= replica_last_index(r))
-        return false;
-    if (m->prev_index + m->count < m->commit)
-        return true;
-    /* A new leader knows what is committed only when a majority has its first entry. */
-    return m->entries[m->count - 1].epoch < m->epoch && !seems_needed(h);
+    journal_get(h->shard->journal, h->id, &jp);
+    return jp.last_index > replica_last_index(h->partition->replica);
 }
 
 /* A snapshot leaves out dead batches and staged ones, and is admitted as a whole. But it would make a standby
  * incomplete that has been there since the partition began. */
 static bool prefers_snapshot(const struct hosted_partition *h, const struct replica_append *m) {
     const struct rlog *log = h->partition->log;
-    if (would_cut_early(h, m))
-        return true;
     if (m->prev_index + m->count >= m->commit)
         return false;
-    if (log->wait.lacks_bytes || journal_has_staged(h->shard->journal, h->id))
+    if (log->wait.lacks_bytes || journal_has_staged(h->shard->journal, h->id) || has_untrusted_entries(h))
         return true;
     if (replica_last_index(log->replica))
         return false;

@@ -159,7 +159,7 @@ static void expect_hole(struct rig *r, struct journal_location at) {
     cr_assert_neq(place(r, at.index == 4 ? 12 : 4).segment, at.segment);
 
     struct body *copy = rig_body(1, 1, at.index, BYTES);
-    cr_assert(journal_fill_hole(r->journal, &at, copy));
+    cr_assert(journal_write_again(r->journal, &at, copy));
     body_drop(copy);
     ticks(r, 10);
     cr_assert_null(file_of(r, at.segment));

@@ -81,7 +81,7 @@ static void replay_checkpoint(struct disk *d, const struct record *r) {
 }
 
 static void replay_install(struct disk *d, const struct record *r) {
-    drop_entries_to(d, r->keeps_log ? r->number : UINT64_MAX);
+    drop_entries_to(d, r->keeps_log && !d->damaged ? r->number : UINT64_MAX);
     entries_cut(d->live, &d->live_count, 0);
     for (size_t i = 0; i < r->live_count; i++) {
         const struct entry *e = find_entry(d->staged, d->staged_count, r->live[i]);
@@ -95,6 +95,8 @@ static void replay_install(struct disk *d, const struct record *r) {
 void replay(struct disk *d, const struct record *r) {
     switch (r->type) {
     case R_WRITE:
+        if (d->damaged && r->entry.index <= d->base_index + d->count)
+            entries_cut(d->entries, &d->count, r->entry.index - 1 - d->base_index);
         cr_assert_eq(r->entry.index, d->base_index + d->count + 1, "a gap in the journal");
         entry_push(&d->entries, &d->count, &d->capacity, &r->entry);
         break;
