@@ -201,14 +201,18 @@ static enum scrub_verdict check_next(struct scrub_job *job, const struct store_v
     return verdict;
 }
 
+static bool was_read(enum scrub_verdict verdict) {
+    return verdict == SCRUB_GOOD || verdict == SCRUB_WRONG;
+}
+
 /* Tells a bad place from an outage, in which no read works. */
 static bool disk_works(const struct scrub_job *job) {
     const struct scrub_step *s = &job->step;
     if (s->cursor.at > 0 && check_header(job, s->cursor.segment, FROM_DEVICE) == SCRUB_GOOD)
         return true;
-    if (s->cursor.segment == s->newest)
-        return check_identity(job, FROM_DEVICE) == SCRUB_GOOD;
-    return check_header(job, s->newest, FROM_DEVICE) == SCRUB_GOOD;
+    if (s->cursor.segment != s->newest && check_header(job, s->newest, FROM_DEVICE) == SCRUB_GOOD)
+        return true;
+    return was_read(check_identity(job, FROM_DEVICE));
 }
 
 static void step(struct scrub_job *job) {
