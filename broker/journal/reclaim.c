@@ -10,6 +10,7 @@
  *   4. When that is synced, delete the file or keep it as the spare.
  *
  * What cannot be read stays where it is, and keeps its segment. That segment pauses while others are reclaimed.
+ * While the victim waits for reads, segments without live batches go through steps 1, 3 and 4 beside it.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -108,6 +109,23 @@ static bool released(const struct journal *j, const struct segment *g) {
     return g->release <= j->synced || idle || MUTATED(reclaimed_unsynced);
 }
 
+static bool is_unneeded(const struct journal *j, const struct segment *g) {
+    return g->refs == 0 && g->checkpoints == 0 && released(j, g) && all_covered(j, g);
+}
+
+static void want_newer_checkpoints(const struct journal *j, struct segment *g) {
+    const struct segment *head = segment_head(&j->state);
+    g->wants_after = (struct position){head->number, head->end};
+}
+
+/* A start cannot tell whose records a cut or missing file had, and trusts only partitions with a newer
+ * checkpoint. The segment's own partitions must have one already. */
+static void want_all_checkpoints(struct journal *j, struct segment *g) {
+    for (struct partition *p = j->state.partitions; p; p = p->hh.next)
+        if (p->holders && !p->dropped && p->reset.segment <= g->number)
+            segment_add_holder(g, p);
+}
+
 /* ---- the victim ---- */
 
 static bool is_below_percent(uint64_t part, uint64_t whole, unsigned percent) {
@@ -169,6 +187,8 @@ static void pause_victim(struct journal *j, struct segment *g) {
         g->setbacks++;
     g->paused_until = j->reclaims + ((uint64_t)RECLAIM_PAUSE_CALLS << g->setbacks);
     g->awaits_holes = g->holes > 0;
+    if (segment_needs_renewal(g) && !j->lacks_checkpoint && !journal_full(j))
+        want_all_checkpoints(j, g);
     victim_clear(j);
 }
 
@@ -196,7 +216,7 @@ static struct segment *victim(struct journal *j) {
         struct segment *g = j->state.segments[i];
         if (g->number >= j->writer.proven.segment)
             break; /* not completely synced */
-        if (g->refs == 0 && g->checkpoints == 0 && released(j, g) && all_covered(j, g)) {
+        if (is_unneeded(j, g)) {
             chosen = g;
             bad = NULL;
             break;
@@ -223,7 +243,7 @@ static struct segment *victim(struct journal *j) {
     return chosen;
 }
 
-size_t journal_needs_checkpoint(struct journal *j, void (*each)(void *ctx, uint64_t partition), void *ctx) {
+static size_t ask_for_victim(struct journal *j, void (*each)(void *ctx, uint64_t partition), void *ctx) {
     struct segment *g = victim(j);
     size_t wanted = 0;
     if (!g || !awaits_checkpoints(j, g))
@@ -238,6 +258,62 @@ size_t journal_needs_checkpoint(struct journal *j, void (*each)(void *ctx, uint6
         each(ctx, ids[i]);
     free(ids);
     return wanted;
+}
+
+/* ---- segments that overtake the victim ---- */
+
+static bool victim_awaits_reads(const struct journal *j) {
+    return j->victim && (j->cold_since || j->refusals);
+}
+
+static bool may_overtake(const struct journal *j, const struct segment *g) {
+    return g->number != j->victim && g->number < j->writer.proven.segment && !g->live &&
+           is_below_percent(g->checkpoints, g->bytes, RECLAIM_LIVE_PERCENT) && copies_fit(j, g->checkpoints);
+}
+
+static size_t list_for_overtakers(struct journal *j, uint64_t ids[RECLAIM_STEP_CHECKS]) {
+    size_t count = 0;
+    for (size_t i = j->state.segments_count; i-- > 0;) { /* the oldest may wait for reads too */
+        struct segment *g = j->state.segments[i];
+        if (!may_overtake(j, g))
+            continue;
+        if (g->refs && !g->wants_after.segment && !j->state.prunings && all_covered(j, g))
+            want_newer_checkpoints(j, g);
+        for (size_t k = 0; k < g->partitions_count && count < RECLAIM_STEP_CHECKS; k++)
+            if (wants_checkpoint(j, g->partitions[k], g))
+                ids[count++] = g->partitions[k];
+    }
+    return count;
+}
+
+static int by_id(const void *a, const void *b) {
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static size_t ask_for_overtakers(struct journal *j, void (*each)(void *ctx, uint64_t partition), void *ctx) {
+    uint64_t *ids = xcalloc(RECLAIM_STEP_CHECKS, sizeof *ids), cold_since = j->cold_since;
+    size_t count = list_for_overtakers(j, ids), asked = 0;
+    qsort(ids, count, sizeof *ids, by_id);
+    for (size_t i = 0; i < count; i++) {
+        if (i && ids[i] == ids[i - 1])
+            continue;
+        const struct partition *p = partition_find(&j->state, ids[i]);
+        if (p->dropped || p->aside) {
+            journal_carry(j, p->id);
+        } else {
+            each(ctx, p->id);
+            asked++;
+        }
+        j->cold_since = cold_since; /* a cached checkpoint does not end the victim's wait */
+    }
+    free(ids);
+    return asked;
+}
+
+size_t journal_needs_checkpoint(struct journal *j, void (*each)(void *ctx, uint64_t partition), void *ctx) {
+    size_t asked = ask_for_victim(j, each, ctx);
+    return victim_awaits_reads(j) ? asked + ask_for_overtakers(j, each, ctx) : asked;
 }
 
 /* ---- copying forward ---- */
@@ -485,7 +561,19 @@ static void remove_segment(struct journal *j, uint32_t number) {
     xgrow(&j->leaving, &j->leaving_capacity, j->leaving_count + 1, sizeof *j->leaving);
     j->leaving[j->leaving_count++] = (struct leaving){g, j->state.ticket};
     writer_add(&j->writer, &(struct record){.kind = RECORD_REMOVED, .index = number}, NULL, 0, NULL);
-    victim_clear(j);
+    if (number == j->victim)
+        victim_clear(j);
+}
+
+static bool remove_overtaker(struct journal *j) {
+    for (size_t i = 0; i < j->state.segments_count; i++) {
+        const struct segment *g = j->state.segments[i];
+        if (may_overtake(j, g) && is_unneeded(j, g)) {
+            remove_segment(j, g->number);
+            return true;
+        }
+    }
+    return false;
 }
 
 static bool remove_left(struct journal *j) {
@@ -534,11 +622,10 @@ static bool skip_victim(struct journal *j, struct segment *g) {
         return false;
     if (is_worth_compacting(j, g) || is_renewable(j, g))
         return false;
-    const struct segment *head = segment_head(&j->state);
     if (g->wants_after.segment)
         g->not_worthwhile = true;
     else
-        g->wants_after = (struct position){head->number, head->end};
+        want_newer_checkpoints(j, g);
     victim_clear(j);
     return true;
 }
@@ -582,7 +669,7 @@ static void relieve_full_disk(struct journal *j, bool has_victim) {
 
 bool journal_reclaim_is_urgent(const struct journal *j) {
     bool is_short = journal_space(j) < RECLAIM_URGENT_RESERVES * journal_reserve(j);
-    return is_short && j->victim && !j->cold_since && !j->refusals;
+    return is_short && j->victim && !victim_awaits_reads(j);
 }
 
 enum journal_progress journal_reclaim(struct journal *j) {
@@ -602,6 +689,8 @@ enum journal_progress journal_reclaim(struct journal *j) {
     relieve_full_disk(j, g);
     if (!g)
         return worked ? JOURNAL_WORKED : j->leaving_count ? JOURNAL_WAITS : JOURNAL_IDLE;
+    if (victim_awaits_reads(j) && remove_overtaker(j))
+        return JOURNAL_WORKED;
     if (carry_ownerless(j, g))
         return JOURNAL_WORKED;
     bool may_lose_references = g->refs > 0 && j->state.prunings;

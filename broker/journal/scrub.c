@@ -21,7 +21,8 @@ struct scrub {
     struct scrub_job job;
     struct scrub_thread *thread;
     bool busy; /* the job belongs to its executor */
-    usec_t look_at, step_at, count_at;
+    usec_t look_at, step_at, probe_at, count_at;
+    uint64_t failed_probes;
     usec_t toured_at;   /* the end of the last tour, or the start */
     uint32_t tour_last; /* the newest segment of this tour; 0: the scrub rests */
     uint32_t visited;   /* the tour goes on after this segment */
@@ -152,11 +153,12 @@ static void end_step(struct journal *j, const struct scrub_step *step, struct sc
     s->step_at += (usec_t)(step->read_bytes * USEC_S / MAX(pace.rate, 1));
     if (has_failed)
         s->step_at = MAX(s->step_at, now + SCRUB_AGAIN_US);
-    if (has_failed && step->disk_works)
+    bool disk_works = step->disk_works && !s->failed_probes;
+    if (has_failed && disk_works)
         strike(j, s, g, step->verdict);
     if (g)
         g->scrubbed = step->finished;
-    bool is_put_off = has_failed && !step->disk_works; /* the tour comes back to this segment */
+    bool is_put_off = has_failed && !disk_works; /* the tour comes back to this segment */
     if (!g || g->scrubbed || is_put_off || segment_needs_renewal(g))
         s->cursor.segment = 0;
 }
@@ -171,6 +173,48 @@ static struct scrub_step next_step(struct journal *j, struct scrub_pace pace, us
     uint64_t bytes = MIN((pace.rate - 1) / (USEC_S / STEP_US) + 1, STEP_BYTES_MAX);
     return (struct scrub_step){
         .bytes = s->cursor.segment ? bytes : 0, .newest = j->writer.proven.segment, .cursor = s->cursor};
+}
+
+/* ---- probes ---- */
+
+uint64_t journal_failed_probes(const struct journal *j) {
+    return j->scrub ? j->scrub->failed_probes : 0;
+}
+
+/* The blocks with proven bytes, except for the first: looks keep that one in the caches. */
+static uint32_t blocks_to_probe(const struct journal *j, const struct segment *g) {
+    struct position proven = j->writer.proven;
+    uint32_t end = g->number == proven.segment ? proven.offset : g->end;
+    return end && g->number <= proven.segment && !g->nameless ? (end - 1) / STORE_BLOCK_BYTES : 0;
+}
+
+/* Different blocks at even distances, the newest first. A few bad sectors could cover all of a small journal,
+ * so its identity is read too. */
+static struct scrub_probe spread_probe(const struct journal *j) {
+    struct scrub_probe probe = {0};
+    uint64_t total = 0, skip = 0;
+    for (size_t i = 0; i < j->state.segments_count; i++)
+        total += blocks_to_probe(j, j->state.segments[i]);
+    if (total < SCRUB_PROBE_PLACES)
+        probe.places[probe.count++] = (struct position){SCRUB_IDENTITY_FILE, 0};
+    for (size_t i = j->state.segments_count; i-- > 0 && probe.count < SCRUB_PROBE_PLACES;) {
+        const struct segment *g = j->state.segments[i];
+        uint32_t blocks = blocks_to_probe(j, g);
+        for (; skip < blocks && probe.count < SCRUB_PROBE_PLACES; skip += MAX(total / SCRUB_PROBE_PLACES, 1))
+            probe.places[probe.count++] =
+                (struct position){g->number, (uint32_t)(blocks - skip) * STORE_BLOCK_BYTES};
+        skip -= MIN(skip, blocks);
+    }
+    return probe;
+}
+
+static struct scrub_probe next_probe(struct journal *j, struct scrub *s, usec_t now) {
+    bool is_in_doubt = j->store.read_refused || s->failed_probes;
+    if (!is_in_doubt || now < s->probe_at)
+        return (struct scrub_probe){0};
+    j->store.read_refused = false;
+    s->probe_at = now + SCRUB_AGAIN_US;
+    return spread_probe(j);
 }
 
 /* ---- metrics ---- */
@@ -233,6 +277,8 @@ void scrub_close(struct scrub *s) {
 static void end_job(struct journal *j, struct scrub_job *job, struct scrub_pace pace, usec_t now) {
     if (job->look.wanted)
         end_look(j, &job->look, now);
+    if (job->probe.count)
+        j->scrub->failed_probes = job->probe.failed ? j->scrub->failed_probes + 1 : 0;
     if (job->step.bytes)
         end_step(j, &job->step, pace, now);
     forget_look(&job->look);
@@ -241,7 +287,8 @@ static void end_job(struct journal *j, struct scrub_job *job, struct scrub_pace 
 static void begin_job(struct journal *j, struct scrub *s, struct scrub_pace pace, usec_t now) {
     s->job.look = (struct scrub_look){.wanted = now >= s->look_at, .newest = j->writer.proven.segment};
     s->job.step = next_step(j, pace, now);
-    s->busy = s->job.look.wanted || s->job.step.bytes;
+    s->job.probe = next_probe(j, s, now);
+    s->busy = s->job.look.wanted || s->job.step.bytes || s->job.probe.count;
     if (!s->busy)
         return;
     if (s->job.look.wanted)

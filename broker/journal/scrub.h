@@ -29,6 +29,9 @@ void journal_scrub(struct journal *j, struct scrub_pace pace, usec_t now);
 /* The folder no longer contains this journal. Until it does again, flushes wait; open files can still be
  * read. */
 bool journal_folder_gone(const struct journal *j);
+/* After any reader's failed read, a *probe* reads at places all over the journal, and is repeated until one
+ * of them answers. Returns how many probes in a row have had no answer. */
+uint64_t journal_failed_probes(const struct journal *j);
 
 struct scrub_statistics {
     uint64_t tours; /* complete ones */

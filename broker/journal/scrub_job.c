@@ -9,7 +9,7 @@
 #include "base/xalloc.h"
 
 enum { PIECE_BYTES = 128 << 10 }; /* a sync may have to wait for one such read */
-enum { IDENTITY_FILE = 0, IDENTITY_AT = 8, IDENTITY_CRC_AT = 16, IDENTITY_BYTES = 20 };
+enum { IDENTITY_AT = 8, IDENTITY_CRC_AT = 16, IDENTITY_BYTES = 20 };
 enum source { FROM_CACHE, FROM_DEVICE };
 
 /* ---- files by name ---- */
@@ -17,7 +17,7 @@ enum source { FROM_CACHE, FROM_DEVICE };
 static void path_of(const struct store *s, uint32_t file, char out[STORE_PATH_BYTES_MAX]) {
     char name[32];
     store_name(file, name);
-    store_path(s, file == IDENTITY_FILE ? "identity" : name, out);
+    store_path(s, file == SCRUB_IDENTITY_FILE ? "identity" : name, out);
 }
 
 static enum scrub_verdict verdict_of(int error) {
@@ -35,16 +35,22 @@ static int read_cached(struct disk *d, const char *path, uint64_t offset, void *
     return error;
 }
 
-static enum scrub_verdict read_file(const struct scrub_job *job, uint32_t file, enum source source,
-                                    uint64_t offset, void *data, size_t size) {
+static int read_named(const struct scrub_job *job, uint32_t file, enum source source, uint64_t offset,
+                      void *data, size_t size, size_t *got) {
     struct disk *d = job->job.store->disk;
     char path[STORE_PATH_BYTES_MAX];
-    size_t got = 0;
     path_of(job->job.store, file, path);
     bool is_direct = source == FROM_DEVICE && d->read_device;
-    int error = is_direct ? d->read_device(d, path, offset, data, size, &got) : EINVAL;
-    if (error == EINVAL)
-        error = read_cached(d, path, offset, data, size, &got);
+    int error = is_direct ? d->read_device(d, path, offset, data, size, got) : EINVAL;
+    return error == EINVAL ? read_cached(d, path, offset, data, size, got) : error;
+}
+
+static enum scrub_verdict read_file(const struct scrub_job *job, uint32_t file, enum source source,
+                                    uint64_t offset, void *data, size_t size) {
+    size_t got = 0;
+    int error = read_named(job, file, source, offset, data, size, &got);
+    if (error == EIO)
+        job->job.store->read_refused = true;
     if (error)
         return verdict_of(error);
     return got == size ? SCRUB_GOOD : SCRUB_WRONG;
@@ -64,7 +70,7 @@ static enum scrub_verdict check_header(const struct scrub_job *job, uint32_t seg
 /* SCRUB_MISSING also if the folder belongs to another journal. */
 static enum scrub_verdict check_identity(const struct scrub_job *job, enum source source) {
     uint8_t bytes[IDENTITY_BYTES];
-    enum scrub_verdict verdict = read_file(job, IDENTITY_FILE, source, 0, bytes, sizeof bytes);
+    enum scrub_verdict verdict = read_file(job, SCRUB_IDENTITY_FILE, source, 0, bytes, sizeof bytes);
     if (verdict != SCRUB_GOOD)
         return verdict;
     if (get_u32(bytes + IDENTITY_CRC_AT) != crc32c(0, bytes, IDENTITY_CRC_AT))
@@ -227,11 +233,25 @@ static void step(struct scrub_job *job) {
         store_distrust(job->job.store, s->cursor.segment);
 }
 
+/* ---- a probe ---- */
+
+/* A missing file or a lack of descriptors says nothing against the device. */
+static bool refuses_all_places(const struct scrub_job *job) {
+    for (size_t i = 0; i < job->probe.count; i++) {
+        struct position at = job->probe.places[i];
+        if (read_named(job, at.segment, FROM_DEVICE, at.offset, &(uint8_t){0}, 1, &(size_t){0}) != EIO)
+            return false;
+    }
+    return true;
+}
+
 void scrub_job_run(struct journal_job *job) {
     struct scrub_job *own = (struct scrub_job *)job;
     if (own->look.wanted)
         look(own);
     if (own->step.bytes)
         step(own);
+    if (own->probe.count)
+        own->probe.failed = refuses_all_places(own);
     own->done = true;
 }

@@ -35,11 +35,20 @@ struct scrub_step {
     bool disk_works; /* just after the failure, another read succeeded */
 };
 
+enum { SCRUB_PROBE_PLACES = 8, SCRUB_IDENTITY_FILE = 0 };
+
+struct scrub_probe {
+    struct position places[SCRUB_PROBE_PLACES];
+    size_t count; /* 0: no probe */
+    bool failed;  /* at all places */
+};
+
 struct scrub_job {
     struct journal_job job; /* first */
     uint64_t identity;
     struct scrub_look look;
     struct scrub_step step;
+    struct scrub_probe probe;
     _Atomic bool done;
 };
 

@@ -71,7 +71,7 @@ void segment_add_tail(struct segment *g, uint32_t offset, uint32_t bytes) {
     g->tails[g->tails_count++] = (struct tail){.offset = offset, .bytes = bytes};
 }
 
-static void add_holder(struct segment *g, struct partition *p) {
+void segment_add_holder(struct segment *g, struct partition *p) {
     p->holders++;
     xgrow(&g->partitions, &g->partitions_capacity, g->partitions_count + 1, sizeof *g->partitions);
     g->partitions[g->partitions_count++] = p->id;
@@ -79,7 +79,7 @@ static void add_holder(struct segment *g, struct partition *p) {
 
 void segment_note(struct segment *g, struct partition *p) {
     if (p->noted != g->number)
-        add_holder(g, p);
+        segment_add_holder(g, p);
     p->noted = g->number;
 }
 
@@ -91,7 +91,7 @@ void segment_note_death(struct state *s, uint32_t number, struct partition *p) {
     for (size_t i = 0; i < g->partitions_count; i++)
         if (g->partitions[i] == p->id)
             return;
-    add_holder(g, p);
+    segment_add_holder(g, p);
     if (g == segment_head(s))
         p->noted = number;
 }

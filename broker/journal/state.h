@@ -137,6 +137,7 @@ struct segment *segment_head(const struct state *s);
 struct segment *segment_take(struct state *s, uint32_t number);
 void segment_free(struct segment *g);
 void segment_add_tail(struct segment *g, uint32_t offset, uint32_t bytes);
+void segment_add_holder(struct segment *g, struct partition *p); /* which g->partitions lacks */
 void segment_note(struct segment *g, struct partition *p);
 /* A batch in this segment has died. Only a checkpoint releases the batch, so reclaiming must ask the partition for
  * one, even if the segment has nothing but copies of the partition's batches. */

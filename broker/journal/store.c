@@ -579,10 +579,14 @@ enum err store_read(struct store *s, uint32_t number, uint64_t offset, void *dat
     int error;
     struct store_file *f = file_hold(s, number, &error);
     *got = 0;
+    if (error == EIO)
+        s->read_refused = true;
     if (!f)
         return error ? read_without_file(s, number, error) : ERR_STALE;
     error = s->disk->read(s->disk, f->file, offset, data, size, got);
     file_release(s, f);
+    if (error)
+        s->read_refused = true;
     return error ? ERR_IO : ERR_OK;
 }
 

@@ -106,6 +106,7 @@ struct store {
     _Atomic bool measuring; /* a job that measures is queued */
     _Atomic bool fetching;  /* a job for store_fetch is queued, and `missed` belongs to that job */
     struct store_range missed; /* by store_prefetch */
+    _Atomic bool read_refused; /* since the scrub began its last probe */
     _Atomic bool failed;
 };
 

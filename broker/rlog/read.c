@@ -32,11 +32,9 @@ void rlog_read_free(struct rlog_read *job) {
 static void note_holes(struct rlogs *s, const struct rlog_read *job) {
     for (size_t i = 0; i < job->count; i++) {
         bool has_failed = job->errs[i] == ERR_DAMAGED || job->errs[i] == ERR_IO;
-        if (has_failed && journal_note_hole(s->journal, &job->at[i]))
-            s->refused_reads += job->errs[i] == ERR_IO;
+        if (has_failed)
+            journal_note_hole(s->journal, &job->at[i]);
     }
-    if (job->disk_works)
-        s->refused_reads = 0;
 }
 
 /* The operator has not seen a refusal of the disk that comes after the recovery, and it may pass. */

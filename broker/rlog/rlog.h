@@ -178,7 +178,6 @@ struct rlogs {
     bool reclaim_unfinished;
     size_t reads;                  /* jobs that are not done yet */
     _Atomic uint64_t entries_read; /* by those jobs and all earlier ones */
-    uint64_t refused_reads;        /* entries that the disk has refused since it last read one */
     size_t repair_bytes;           /* of the holes that are being asked for */
     struct rlog *surveyed;         /* survey.c is reading this log; may be NULL */
     struct disk_history history;

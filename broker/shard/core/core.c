@@ -586,7 +586,7 @@ bool shard_idle(const struct shard *s) {
             return false;
     return !s->active_count && !s->progress.watched_count && !s->progress.stalled && !s->progress.probing &&
            !journal_unwritten(s->journal) && !journal_full(s->journal) && !s->own_reads.waiting.count &&
-           !s->logs.reads;
+           !s->logs.reads && !s->progress.failed_probes;
 }
 
 void shard_free(struct shard *s) {

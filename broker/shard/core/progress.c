@@ -15,6 +15,18 @@ static bool is_overdue(const struct shard *s, usec_t since) {
     return s->progress.awake - since >= PROGRESS_TIMEOUTS * s->failure_timeout;
 }
 
+/* Only a probe that fails after the deadline shows that the outage has lasted. */
+static bool refuses_reads(struct shard *s) {
+    struct progress *g = &s->progress;
+    uint64_t before = g->failed_probes;
+    g->failed_probes = journal_failed_probes(s->journal);
+    if (!g->failed_probes) {
+        g->unrefused_at = g->awake;
+        return false;
+    }
+    return is_overdue(s, g->unrefused_at) && (g->stalled || g->failed_probes > before);
+}
+
 /* A disk that is slow for every write stays stalled between them. */
 static void check_disk(struct shard *s) {
     struct progress *g = &s->progress;
@@ -26,11 +38,7 @@ static void check_disk(struct shard *s) {
         g->entries_read = s->logs.entries_read;
         g->read_at = g->awake;
     }
-    if (!s->logs.refused_reads || s->logs.refused_reads < g->refused_reads)
-        g->unrefused_at = g->awake;
-    bool refuses = s->logs.refused_reads > g->refused_reads && is_overdue(s, g->unrefused_at);
-    g->refused_reads = s->logs.refused_reads;
-    if (refuses || journal_folder_gone(s->journal) || is_overdue(s, g->ticket_at) ||
+    if (refuses_reads(s) || journal_folder_gone(s->journal) || is_overdue(s, g->ticket_at) ||
         is_overdue(s, g->read_at)) {
         g->stalled = true;
         g->overdue_at = g->awake;

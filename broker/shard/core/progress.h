@@ -4,7 +4,7 @@
  * leaders.
  *
  *   stalled   a write or a read has waited for the disk for PROGRESS_TIMEOUTS failure timeouts, or the disk
- *             has refused one entry after the other for as long
+ *             has refused all reads for as long
  *   stuck     a leader has waited as long for a commit, or for the lease that its consumers need
  *
  * A path that loses large packets can keep publishes from a leader, which then has nothing to wait for. Only
@@ -54,8 +54,8 @@ struct progress {
     usec_t ticket_at, overdue_at;
     uint64_t entries_read;
     usec_t read_at; /* the last progress of reads, or the last time that none was waiting */
-    uint64_t refused_reads;
-    usec_t unrefused_at; /* the last time that rlogs.refused_reads was 0 */
+    uint64_t failed_probes;
+    usec_t unrefused_at; /* the last time that journal_failed_probes was 0 */
     bool stalled, probing;
     usec_t had_folder_at;
     usec_t probed_at;

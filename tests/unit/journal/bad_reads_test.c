@@ -40,7 +40,7 @@ static int faulty_read(struct disk *d, struct disk_file *f, uint64_t offset, voi
     reads++;
     if (!outage && !memmem(data, *got, bad_sector, sizeof bad_sector))
         return error;
-    refusals++;
+    refusals += size > 1; /* not those of probes */
     *got = 0;
     return EIO;
 }
@@ -262,6 +262,39 @@ STORY(reclaiming, a_repair_that_ends_in_an_outage_is_recorded_later, two_live())
     expect_whole_after_restart(r, 1);
 }
 
+static bool never_cached(struct disk *d, struct disk_file *f, uint64_t offset, size_t size) {
+    return false;
+}
+
+static void consume_or_carry(void *rig, uint64_t partition) {
+    struct rig *r = rig;
+    if (partition == 1)
+        journal_carry(r->journal, partition);
+    else
+        checkpoint(r, partition, (struct journal_checkpoint){.base_index = BATCHES, .base_epoch = 1});
+}
+
+STORY(reclaiming, consumed_segments_overtake_a_victim_that_waits_for_reads, two_live()) {
+    uint64_t before = statistics(r).segments;
+    mem_disk_disk(r->disk)->prefetch = never_cached;
+    outage = true;
+    for (uint64_t partition = 2; partition < 30; partition++) {
+        fill(r, partition);
+        for (uint64_t i = 1; i <= BATCHES; i++)
+            journal_mark_dead(r->journal, partition, i);
+        for (int call = 0; call < 30; call++) {
+            if (journal_reclaim(r->journal) == JOURNAL_WAITS)
+                journal_needs_checkpoint(r->journal, consume_or_carry, r);
+            rig_sync(r);
+        }
+        cr_assert_leq(statistics(r).segments, before + 4);
+    }
+    cr_assert_gt(refusals, 0);
+    outage = false;
+    expect_whole_after_restart(r, 1);
+    cr_assert(rig_has(r, 1, 1, 4, BYTES) && rig_has(r, 1, 1, 12, BYTES));
+}
+
 /* ---- tours ---- */
 
 static struct scrub_statistics scrubbed(struct rig *r) {
@@ -384,6 +417,60 @@ STORY(tours, find_nothing_beside_reclaiming_restarts_and_a_full_disk, all_live()
     cr_assert(journal_full(r->journal) && scrubbed(r).tours > 1 && scrubbed(r).files_found == 0);
 }
 
+/* ---- probes ---- */
+
+static struct rig *many_blocks(void) {
+    struct rig *r = empty();
+    for (uint64_t i = 1; i <= BATCHES; i++)
+        rig_entry(r, 1, 1, i, 10 * KIB);
+    rig_sync(r);
+    return r;
+}
+
+static void expect_probes_to_fail_until_the_outage_ends(struct rig *r) {
+    ticks(r, TEN_SECONDS);
+    cr_assert_geq(journal_failed_probes(r->journal), 5);
+    outage = false;
+    ticks(r, 15);
+    cr_assert_eq(journal_failed_probes(r->journal), 0);
+}
+
+STORY(probes, follow_a_single_read, many_blocks()) {
+    outage = true;
+    cr_assert_not(rig_has(r, 1, 1, 4, 10 * KIB));
+    expect_probes_to_fail_until_the_outage_ends(r);
+}
+
+STORY(probes, follow_reclaiming, two_live()) {
+    outage = true;
+    expect_probes_to_fail_until_the_outage_ends(r);
+}
+
+STORY(probes, follow_a_tour, many_blocks()) {
+    begin_tours();
+    outage = true;
+    expect_probes_to_fail_until_the_outage_ends(r);
+}
+
+static int bad_places_left;
+
+static int read_with_bad_places(struct disk *d, struct disk_file *f, uint64_t offset, void *data, size_t size,
+                                size_t *got) {
+    return bad_places_left-- > 0 ? EIO : healthy.read(d, f, offset, data, size, got);
+}
+
+STORY(probes, pass_a_few_bad_sectors_and_files_that_do_not_open, many_blocks()) {
+    const int errors[] = {0, EMFILE, ENOENT};
+    mem_disk_disk(r->disk)->read = read_with_bad_places;
+    for (int i = 0; i < 3 * TEN_SECONDS; i++) {
+        open_error = errors[i / TEN_SECONDS];
+        bad_places_left = 6;
+        cr_assert_not(rig_has(r, 1, 1, BATCHES, 10 * KIB));
+        ticks(r, 1);
+        cr_assert_eq(journal_failed_probes(r->journal), 0);
+    }
+}
+
 /* ---- looks ---- */
 
 STORY(looks, deleted_files_are_written_again_from_their_descriptors, all_live()) {
@@ -407,6 +494,17 @@ STORY(looks, a_cut_file_leaves_holes, all_live()) {
     mem_disk_truncate(r->disk, name_of(place(r, 2).segment), place(r, 2).offset);
     ticks(r, TEN_SECONDS);
     cr_assert(rig_has(r, 1, 1, 1, BYTES) && journal_is_hole(r->journal, 1, 2));
+}
+
+STORY(looks, a_cut_file_damages_no_other_partition_at_the_next_start, all_live()) {
+    struct journal_partition p;
+    fill(r, 2);
+    mem_disk_truncate(r->disk, name_of(place(r, 2).segment), place(r, 2).offset);
+    ticks(r, TEN_SECONDS);
+    rig_reopen(r);
+    cr_assert(journal_get(r->journal, 2, &p) && !p.damaged);
+    for (uint64_t i = 1; i <= BATCHES; i++)
+        cr_assert(rig_has(r, 2, 1, i, BYTES));
 }
 
 STORY(looks, that_fail_prove_nothing, all_live()) {
