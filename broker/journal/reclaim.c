@@ -495,7 +495,8 @@ bool reclaim_awaits_disk(struct journal *j, bool cached) {
     if (j->fetched_at == j->reclaims)
         return false;
     if (!j->awaits_fetch) {
-        j->awaits_fetch = j->store.fetching = true;
+        j->awaits_fetch = true;
+        j->store.fetching = true;
         j->execute(j->executor, job_chore(&j->store, JOB_FETCH, 0));
     }
     return true;
