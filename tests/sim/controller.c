@@ -42,6 +42,11 @@ bool controller_is_whole(const struct process *p) {
     return replica_counts(p->controller->controller.replica);
 }
 
+bool controller_has_caught_up(const struct process *p) {
+    const struct replica *r = p->controller->controller.replica;
+    return replica_current(r) && replica_counts(r);
+}
+
 bool controller_reaches(struct process *p, int node) {
     const struct peer *peer = controllers_named(&p->controller->controller, p->sim->nodes[node].name);
     return node == p->node || (peer && peer->link);

@@ -187,6 +187,8 @@ bool remains_lack(struct sim *s, uint64_t partition, uint64_t index) {
 static bool is_able_voter(struct process *p, const struct supposed *fault) {
     if (p == fault->process || is_absent(p, fault) || p->has_hidden_damage)
         return false;
+    if (p->set_back && !(p->up && controller_has_caught_up(p)))
+        return false;
     return !p->damaged_at || (p->up && controller_is_whole(p));
 }
 

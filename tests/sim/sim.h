@@ -401,6 +401,7 @@ bool controller_voter(const struct process *p, member_t m);
 uint32_t controller_voters(const struct process *p);
 bool controller_all_applied(const struct process *p); /* it has applied its whole log */
 bool controller_is_whole(const struct process *p);    /* its log is undamaged, and all its bytes are good */
+bool controller_has_caught_up(const struct process *p);
 bool controller_reaches(struct process *p, int node); /* it has a link to that node's controller */
 bool controller_expects_lease(struct process *p, int node); /* of a node that stands by since a switch */
 const struct metadata *controller_metadata(const struct process *p);
