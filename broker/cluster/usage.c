@@ -115,6 +115,13 @@ uint64_t usage_node_load(const struct usage *u, const struct node_info *n) {
 
 /* ---- disks ---- */
 
+bool usage_stalled(const struct usage *u, const struct node_info *n, usec_t now) {
+    for (uint32_t i = 0; i < n->shards_count; i++)
+        if (now < usage_of_shard(u, n->shards[i])->stalled_until)
+            return true;
+    return false;
+}
+
 bool usage_folder_gone(const struct usage *u, const struct node_info *n) {
     for (uint32_t i = 0; i < n->shards_count; i++)
         if (usage_of_shard(u, n->shards[i])->folder_gone)

@@ -99,6 +99,14 @@ class Holes(harness.Case):
         self.expect_all('--from', 'first')
         self.expect_all()
 
+    def test_a_node_whose_reads_fail_hands_over_and_counts_as_no_copy(self):
+        cluster = self.fill()
+        leader, *_ = self.cool()
+        self.storage[leader].set(reads=FAIL)
+        self.expect_all()
+        until(lambda: cluster.leader('q') is not leader, 'the hand-over')
+        until(lambda: f'node {leader} has a stalled disk' in cluster.cli('cluster status').stdout, '"may not go"')
+
     def test_waiting_for_the_storage_uses_no_attempt_and_stops_nobody_else(self):
         cluster = self.fill(1, '--max-deliveries 1 --ack-timeout 2s')
         node, = self.cool()

@@ -34,6 +34,8 @@ static bool node_counts(struct controller *c, const struct metadata_node *n) {
     const struct peer *p = controllers_member(c, n->info.controller);
     if (waits_for_room(c, n) || usage_folder_gone(control_usage(c->control), &n->info))
         return false;
+    if (usage_stalled(control_usage(c->control), &n->info, controller_now(c)))
+        return false;
     if (n->info.controller == c->self)
         return c->readiness.counts;
     return p && p->link && !p->behind && readiness_reaches(c, p) &&
@@ -85,6 +87,8 @@ static const char *cause(struct controller *c, const struct need *needs, const s
             continue;
         bool up = detector_node(c->detector, n->id) == DETECTOR_UP;
         const char *lag = waits_for_room(c, n) ? "waits for disk space" : "has not caught up";
+        if (usage_stalled(control_usage(c->control), &n->info, controller_now(c)))
+            lag = "has a stalled disk";
         if (usage_folder_gone(control_usage(c->control), &n->info))
             lag = "has lost its data folder";
         if (is_damaged(c, set->members[i], p))

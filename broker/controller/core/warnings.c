@@ -134,18 +134,11 @@ __attribute__((format(printf, 5, 6))) static void warn(struct controller *c, Mr_
         PART(c, cluster_warning, .kind = (char *)kind, .subject = (char *)subject, .text = text);
 }
 
-static bool is_stalled(struct controller *c, const struct node_info *n) {
-    for (uint32_t i = 0; i < n->shards_count; i++)
-        if (controller_now(c) < usage_of_shard(control_usage(c->control), n->shards[i])->stalled_until)
-            return true;
-    return false;
-}
-
 static void add_disk(struct controller *c, Mr__ClusterStatus *status, const struct node_info *n) {
     struct disk_usage disk = usage_node_disk(control_usage(c->control), n);
     if (usage_folder_gone(control_usage(c->control), n))
         warn(c, status, "folder-gone", n->name, TEXT_GONE, n->name);
-    else if (is_stalled(c, n))
+    else if (usage_stalled(control_usage(c->control), n, controller_now(c)))
         warn(c, status, "disk-stalled", n->name, TEXT_STALLED, n->name);
     struct node_waits waits = waits_of_node(control_usage(c->control), c->metadata, n, NULL, NULL);
     char text[WAITS_TEXT_BYTES];
@@ -304,12 +297,14 @@ static void report_stalls(struct controller *c, const struct metadata_node *own)
     const struct metadata_node *first = NULL;
     for (size_t i = 0; !first && i < metadata_nodes_count(c->metadata); i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);
-        if (n->state != NODE_LEFT && !is_lost(c, n->info.controller) && !is_stalled(c, &n->info))
+        if (n->state != NODE_LEFT && !is_lost(c, n->info.controller) &&
+            !usage_stalled(control_usage(c->control), &n->info, controller_now(c)))
             first = n;
     }
     PEERS_EACH(c, p) {
         const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
-        bool stalled = n && first == own && is_stalled(c, &n->info);
+        bool stalled =
+            n && first == own && usage_stalled(control_usage(c->control), &n->info, controller_now(c));
         bool is_new = stalled && !p->stall_reported;
         if (is_new && usage_folder_gone(control_usage(c->control), &n->info))
             controller_event(c, LOG_ERROR, EVENT_DAMAGE, p->name, TEXT_GONE, p->name);
