@@ -344,6 +344,17 @@ static bool serves_amqp(const struct handover *h) {
     return runs && !h->head.lacks_amqp;
 }
 
+static enum err check_replaced_journals(const struct config *now, const struct handover *h,
+                                        struct err_detail *detail) {
+    enum err e = ERR_OK;
+    for (uint32_t i = 0; !e && i < h->head.children_count; i++) {
+        const struct handover_child *child = &h->children[i];
+        if (child->ready && !(h->head.kept & config_role(child->role)))
+            e = node_check_journal(now, child->role, child->index, detail);
+    }
+    return e;
+}
+
 /* Read the state and the configuration that this binary should continue with. */
 static enum err prepare(const char *file, int fd, struct handover *h, struct config *next, struct keys *keys,
                         struct err_detail *detail) {
@@ -361,6 +372,8 @@ static enum err prepare(const char *file, int fd, struct handover *h, struct con
     h->head.closes |= (changes & CONFIG_CONNECTIONS) != 0;
     if (!e && now.cluster[0])
         e = node_take_over(&now, next, detail);
+    if (!e && now.cluster[0])
+        e = check_replaced_journals(&now, h, detail);
     else if (!e)
         e = node_take_over(next, next, detail); /* return to the previous configuration */
     if (!e && node_level(next) && node_level(next) < LEVEL_OLDEST)

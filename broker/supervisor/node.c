@@ -399,6 +399,24 @@ enum err node_open(struct config *config, int *lock, struct err_detail *detail) 
     return ERR_OK;
 }
 
+enum err node_check_journal(const struct config *config, const char *role, unsigned index,
+                            struct err_detail *detail) {
+    WAITS_FOR_STORAGE;
+    char path[CONFIG_PATH_BYTES_MAX + 32];
+    if (strcmp(role, "shard") == 0)
+        snprintf(path, sizeof path, "%s/shard-%u/identity", config->data, index);
+    else if (strcmp(role, "controller") == 0)
+        snprintf(path, sizeof path, "%s/controller/identity", config->data);
+    else
+        return ERR_OK;
+    if (access(path, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR))
+        return ERR_OK;
+    return err_set(detail, ERR_IO,
+                   "the data folder is gone or emptied, and the open files of %s/%u may be the only copy. "
+                   "Put the folder back, or make a backup before the node stops",
+                   role, index);
+}
+
 enum err node_take_over(const struct config *now, struct config *next, struct err_detail *detail) {
     const struct {
         const char *key, *now, *next, *needs;

@@ -44,6 +44,10 @@ enum err node_take_over(const struct config *now, struct config *next, struct er
 
 /* ERR_INVALID: the cluster has been upgraded to a release level that this binary does not have. */
 enum err node_check_level(const struct config *config, struct err_detail *detail);
+/* Fails if this running child has lost its journal's folder. Its open files may then be the only copy, so
+ * the child must not be replaced. */
+enum err node_check_journal(const struct config *config, const char *role, unsigned index,
+                            struct err_detail *detail);
 /* For the controller: from now on, the metadata need this release level. */
 enum err node_note_level(const struct config *config, unsigned level, struct err_detail *detail);
 /* The release level recorded by node_note_level. 0: none, or the file cannot be read. */

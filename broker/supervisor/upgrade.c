@@ -306,6 +306,12 @@ static bool is_running_binary(const struct supervisor *s, int binary) {
            own.st_ino == other.st_ino;
 }
 
+static enum err check_journal(const struct supervisor *s, unsigned i, struct err_detail *detail) {
+    if (s->tree.children[i].state != CHILD_READY)
+        return ERR_OK;
+    return node_check_journal(s->o->config, s->o->children[i].role, s->o->children[i].index, detail);
+}
+
 static enum err start(struct supervisor *s, const struct control_order *o, struct err_detail *detail) {
     struct upgrade *u = &s->upgrade;
     char asked[CONTROL_FILE_BYTES];
@@ -330,6 +336,9 @@ static enum err start(struct supervisor *s, const struct control_order *o, struc
         u->op.kind = CHILD_ORDER_RELOAD;
         u->path[0] = 0;
     }
+    /* The next binary checks the journals too, unless it is of an earlier release. */
+    for (unsigned i = 0; !e && u->op.kind == CHILD_ORDER_UPGRADE && i < s->o->children_count; i++)
+        e = check_journal(s, i, detail);
     if (!e)
         e = open_config(s, detail);
     if (!e)
@@ -478,10 +487,10 @@ static bool has_failed(const struct supervisor *s, char *why, size_t size) {
 }
 
 /* Meanwhile, the last node of the cluster may have been upgraded, so that the previous binary refuses
- * to start. */
-static bool is_outdated(const struct supervisor *s, char *why, size_t size) {
+ * to start. Or child i may have lost its folder. */
+static bool must_stay(const struct supervisor *s, unsigned i, char *why, size_t size) {
     struct err_detail d;
-    if (node_check_level(s->o->config, &d) == ERR_OK)
+    if (node_check_level(s->o->config, &d) == ERR_OK && check_journal(s, i, &d) == ERR_OK)
         return false;
     snprintf(why, size, "%.*s", (int)size - 1, d.text);
     return true;
@@ -543,7 +552,7 @@ static void replace_turn(struct supervisor *s) {
     }
     i--;
     bool next = i != u->current;
-    if (next ? is_outdated(s, why, sizeof why) : has_failed(s, why, sizeof why)) {
+    if (next ? must_stay(s, i, why, sizeof why) : has_failed(s, why, sizeof why)) {
         if (u->op.restoring)
             end(s, false);
         else
