@@ -13,9 +13,12 @@
 A node serves recent messages from its memory. After a restart, it reads them from its storage.
 """
 
+import contextlib
 import mmap
 import os
+import signal
 import struct
+from collections.abc import Iterator
 from pathlib import Path
 
 import harness
@@ -29,24 +32,56 @@ SECTORS_MAX, SECTOR_ENTRY, PATH_MAX = 64, 16, 4096
 HITS_AT, COUNT_AT, SECTORS_AT = 32, 40, 48
 FOLDER_AT = SECTORS_AT + SECTORS_MAX * SECTOR_ENTRY
 
+_held: set[harness.Node] = set()
+
+
+def _is_idle(node: harness.Node) -> bool:
+    """A shard that runs, or waits for its disk, may have read a batch that it is about to write elsewhere."""
+    stats = [stat for pid in node.pids('shard') for stat in Path('/proc').glob(f'{pid}/task/*/stat')]
+    return not any(stat.read_text().rsplit(')', 1)[1].split()[0] in 'RD' for stat in stats)
+
+
+@contextlib.contextmanager
+def held_still(*nodes: harness.Node) -> Iterator[None]:
+    """Suspends the nodes, so that they neither move nor repair anything until all damage is done. May be nested."""
+    with contextlib.ExitStack() as stack:
+        for node in set(nodes) - _held:
+            harness.until(lambda: _is_idle(node), f'{node.name} to be idle')
+            _held.add(node)
+            stack.callback(_held.remove, node)
+            stack.callback(node.signal, signal.SIGCONT)
+            node.signal(signal.SIGSTOP)
+        yield
+
 
 def places(node: harness.Node, text: bytes, files: str = '**/*') -> list[tuple[Path, int]]:
     """Each file and offset at which the node stores `text`; waits until there is one. `files` is a glob."""
     def search() -> list[tuple[Path, int]]:
         found = []
         for path in filter(Path.is_file, sorted(node.data.glob(files))):
-            content, at = path.read_bytes(), -1
+            try:
+                content, at = path.read_bytes(), -1
+            except FileNotFoundError:  # reclaimed: the text may be in a file that is not listed
+                return []
             while (at := content.find(text, at + 1)) >= 0:
                 found.append((path, at))
         return found
     return list(harness.until(search, f'{text!r} in the files of {node.name}'))
 
 
+@contextlib.contextmanager
+def held_places(node: harness.Node, text: bytes, files: str) -> Iterator[list[tuple[Path, int]]]:
+    places(node, text, files)  # the node may have yet to write the text
+    with held_still(node):
+        yield places(node, text, files)
+
+
 def flip(node: harness.Node, text: bytes, files: str = '**/*') -> None:
     """Change one bit of `text`, wherever the node stores it."""
-    for path, at in places(node, text, files):
-        with path.open('r+b', buffering=0) as file:
-            os.pwrite(file.fileno(), bytes([text[0] ^ 1]), at)
+    with held_places(node, text, files) as found:
+        for path, at in found:
+            with path.open('r+b', buffering=0) as file:
+                os.pwrite(file.fileno(), bytes([text[0] ^ 1]), at)
 
 
 class Storage:
@@ -75,8 +110,9 @@ class Storage:
 
     def bad_sector(self, text: bytes, files: str = '**/*') -> None:
         """Each block in which `text` now begins becomes unreadable. A copy that the node writes elsewhere is good."""
-        for path, at in places(self.node, text, files):
-            self.bad_sector_at(path, at)
+        with held_places(self.node, text, files) as found:
+            for path, at in found:
+                self.bad_sector_at(path, at)
 
     def bad_sector_at(self, path: Path, offset: int) -> None:
         """The block stays bad when it is written, and when its file is renamed."""

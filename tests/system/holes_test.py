@@ -8,7 +8,7 @@ import harness
 import earlier
 import faulty_storage
 import small_disks
-from faulty_storage import FAIL, flip, places
+from faulty_storage import FAIL, flip, held_still, places
 from harness import bodies, until
 
 SMALL = {'limits': {'segment': '1MiB'}}
@@ -81,8 +81,9 @@ class Holes(harness.Case):
     def test_a_rebuild_meets_a_bad_bit_and_a_bad_sector(self):
         cluster = self.fill()
         leader, replaced, _ = self.cool()
-        flip(leader, label(3))
-        self.storage[leader].bad_sector(label(7))
+        with held_still(leader):
+            flip(leader, label(3))
+            self.storage[leader].bad_sector(label(7))
         replaced.kill()
         shutil.rmtree(replaced.data)
         cluster.start()
@@ -123,8 +124,9 @@ class Holes(harness.Case):
         cluster = self.fill()
         leader, follower, away = self.cool()
         away.stop()
-        flip(leader, label(0))
-        flip(follower, label(0))
+        with held_still(leader, follower):
+            flip(leader, label(0))
+            flip(follower, label(0))
         consumer = cluster.background(f'consume q --count {len(TEXTS)} --wait 60s')
         self.await_log(leader, 'no running replica has supplied')
         cluster.cli('publish q more')
