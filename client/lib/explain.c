@@ -155,6 +155,13 @@ static void append_holders(const struct explain *x, const struct sum *sum, char 
 
 /* ---- subscriptions ---- */
 
+static bool any_unreadable(const mr_mailbox_info *m) {
+    for (size_t i = 0; i < m->partitions_count; i++)
+        if (shown_partition_of(m->partitions[i])->unreadable.text)
+            return true;
+    return false;
+}
+
 static void explain_dying(struct explain *x, const struct sum *s) {
     const char *exchange = x->mailbox->settings->dead_letter_exchange;
     const char *target = exchange[0] ? exchange : x->mailbox->settings->dead_letter;
@@ -170,6 +177,8 @@ static void explain_dying(struct explain *x, const struct sum *s) {
         advice = "Raise the target's --max-bytes, which its partitions share. Smaller dead letters pass meanwhile";
     else if (strcmp(s->dying_reason, mr_error_name(ERR_NO_ROUTE)) == 0)
         advice = "Bind a mailbox to the exchange. The dead letters wait, because at-least-once was asked for";
+    else if (is(s->dying_reason, mr_error_name(ERR_DAMAGED)) && any_unreadable(x->mailbox))
+        advice = "They wait until the unreadable messages of this mailbox are repaired or given up";
     else if (exchange[0])
         advice = "Check that the exchange exists ('mailroom exchange list'), and that the mailboxes that it "
                  "routes to exist and have room";
@@ -282,6 +291,8 @@ static void explain_subscription(struct explain *x, const struct sum *s, const M
     Mr__SubscriptionShow rest = *counted; /* those two may hide another problem */
     rest.overdue = rest.dying = 0;
     const mr_verdict *v = verdict_of_subscription(x->info, m, &rest, wall_us());
+    if (state_is(v->state, STATE_DAMAGED)) /* the partition has its own finding */
+        return;
     if (is(v->state, "no-credit") || state_is(v->state, STATE_KEY_BLOCKED) || is(v->state, "in-progress"))
         explain_held(x, s, v);
     else if (is(v->state, "delayed"))
@@ -475,6 +486,7 @@ static const mr_explanation *explain(struct explain *x, const Mr__MailboxStats *
     if (m->traffic)
         explain_readers(x, m->traffic);
     explain_scheduled(x);
+    explain_warning(x, "folder-gone", "", &everywhere);
     explain_replicas(x);
     explain_client_memory(x, &everywhere);
     explain_ignored(x, &everywhere);

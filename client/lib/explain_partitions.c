@@ -169,6 +169,27 @@ static bool explain_backlog(struct explain *x, const char *code, const mr_partit
     return true;
 }
 
+static bool has_lost_folder(const struct explain *x, const char *node) {
+    for (size_t i = 0; x->cluster && i < x->cluster->warnings_count; i++) {
+        const mr_warning *w = x->cluster->warnings[i];
+        if (strcmp(w->kind, "folder-gone") == 0 && strcmp(w->subject, node) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Lists the nodes whose lost folders cause the finding. False: there is none. */
+static bool list_lost_folders(const struct explain *x, const char *code, const mr_partition_info *p,
+                              char text[TEXT_BYTES]) {
+    bool is_stalled = strcmp(code, "disk-stalled") == 0 && has_lost_folder(x, p->leader);
+    if (!is_stalled && !state_is(code, STATE_NO_PROGRESS) && !state_is(code, STATE_NO_LEADER))
+        return false;
+    for (size_t i = 0; i < p->copies_count; i++)
+        if (has_lost_folder(x, p->copies[i]->node))
+            append(text, "%s%s", text[0] ? " and " : "", p->copies[i]->node);
+    return text[0] != 0;
+}
+
 static void explain_partitions(struct explain *x, const char *code, const mr_partition_info *p,
                                uint32_t count) {
     const mr_settings *s = x->mailbox->settings;
@@ -184,6 +205,10 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
                      "See the crashes with 'mailroom node deaths %s', then restart it with 'mailroom mailbox "
                      "release %s'",
                      info_arguments(x->info, node, ""), info_arguments(x->info, name, ""));
+    } else if (list_lost_folders(x, code, p, nodes)) {
+        text = fmt(x, "%s: the data folder of node %s is gone or emptied", which, nodes);
+        advice = "Put the folder back, or make a backup before the node stops: its open files may be the "
+                 "only copy";
     } else if (shown_partition_of(p)->unreadable.text) {
         text = fmt(x, "%s: damaged; no running replica can read %s", which,
                    shown_partition_of(p)->unreadable.text);

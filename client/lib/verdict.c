@@ -90,8 +90,9 @@ mr_verdict verdict_of_partitions(const char *state) {
          "the leader cannot commit, because a majority of the replicas does not store its entries",
          "Check the network between the nodes, also for large packets, and their disks. Another replica "
          "takes over if it can do better"},
-        {"disk-stalled", "the leader's disk completes no writes or no reads",
-         "Check that disk. Another replica takes over if it can do better"},
+        {"disk-stalled", "the leader's disk completes no writes or no reads, or its data folder is gone",
+         "Check that disk, and see 'mailroom cluster status' before you stop the node. Another replica takes "
+         "over if it can do better"},
         {"disk-full", "publishes are refused because a disk is nearly full",
          "Free space on that disk, or enlarge it; a message counts once for each queue that has it. "
          "'mailroom events' names the node",
@@ -267,7 +268,10 @@ static mr_verdict of_messages(const struct verdict_input *in) {
         return fine("delayed",
                     line(in, "%s for a retry; the next is due in %s", number_of(in, s->delayed, " wait"),
                          time_of(in, s->delayed_until > in->now ? s->delayed_until - in->now : 0)));
-    if (s->ready && !moves && !is_below(in, idle_of(in), BLOCKED_US))
+    bool stands = s->ready && !moves && !is_below(in, idle_of(in), BLOCKED_US);
+    if (stands && state_is(in->mailbox->state, STATE_DAMAGED))
+        return verdict_of_partitions(state_word(STATE_DAMAGED));
+    if (stands)
         return stuck("no-leader",
                      "the leader does not deliver: it has just become the leader, or cannot reach the other "
                      "replicas",

@@ -4,10 +4,11 @@
 
 import json
 import os
+import time
 
 import harness
 import earlier
-from faulty_storage import flip, places
+from faulty_storage import flip, held_still, places
 from harness import bodies, until
 
 SMALL = {'limits': {'segment': '1MiB'}}
@@ -162,9 +163,10 @@ class StoppedPartitions(Damage):
 
 class UnreadableBatches(Damage):
     def lose(self, nodes, *numbers):
-        for node in nodes:
-            for n in numbers:
-                flip(node, label(n))
+        with held_still(*nodes):
+            for node in nodes:
+                for n in numbers:
+                    flip(node, label(n))
 
         def found():
             self.do('--timeout 1s mailbox export q', check=False)
@@ -180,8 +182,9 @@ class UnreadableBatches(Damage):
     def test_a_queue_gives_up_one_batch_and_keeps_its_replicas(self):
         nodes = self.fill()
         self.cool()
-        for node in nodes[:2]:
-            flip(node, label(5))
+        with held_still(*nodes):
+            for node in nodes[:2]:
+                flip(node, label(5))
         self.assertEqual(self.lose(nodes, 3), {'messages': 1, 'first_offset': 3, 'last_offset': 3, 'scheduled': 0})
         self.do('publish q more', 'publish other x', 'consume other --count 1')
         for line in 'mailbox show q', 'explain q', 'cluster status':
@@ -250,6 +253,17 @@ class UnreadableBatches(Damage):
         self.give_up()
         self.assertEqual(self.partition()['scheduled'], len(TEXTS) - 1)
         self.await_counts(under_replicated=0)
+
+    def test_explain_blames_neither_the_network_nor_the_dead_letter_mailbox(self):
+        nodes = self.fill(1)
+        self.cool()
+        self.lose(nodes, 0)
+        consumer = self.cluster.background('consume q --wait 60s')
+        time.sleep(11)  # a subscription counts as standing after 10 s, and nothing announces that
+        self.assertNotIn('other replicas', self.do('explain q', check=False).stdout)
+        harness.end(consumer)
+        self.do('mailbox update q --ttl 1s --dead-letter other --dead-letter-on expired')
+        self.await_output('explain q', 'They wait until the unreadable messages of this mailbox')
 
     def check_single_node(self, **options):
         node, = self.fill(1, **options)

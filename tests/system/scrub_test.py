@@ -84,6 +84,36 @@ class Scrub(harness.Case):
         other.cli('restore', cluster.folder / 'backup')
         self.expect_all(other)
 
+    def test_a_node_without_its_folder_says_so_and_keeps_its_processes(self):
+        advice = 'Put the folder back, or make a backup before the node stops'
+        cluster = self.start(1)
+        node = cluster['n1']
+        self.cluster = cluster
+        self.do('mailbox create q', 'publish q kept')
+        before = node.pids()
+
+        def expect_refusal(command):
+            result = cluster.cli(f'node {command} n1', check=False)
+            self.assertEqual(result.returncode, 1)
+            self.assertIn(advice, result.stderr)
+            self.assertEqual(node.pids(), before)
+
+        (node.data / 'controller').rename(node.folder / 'controller')
+        expect_refusal('upgrade')  # even before the node has noticed
+        until(lambda: "'controller' of node n1 is gone" in cluster.cli('cluster status').stdout, 'the warning')
+        (node.data / 'shard-0').rename(node.folder / 'shard-0')
+        until(lambda: 'partition 0: the data folder of node n1 is gone' in cluster.cli('explain q', check=False).stdout)
+        for line in 'explain q', 'cluster status':
+            self.assertIn(advice, cluster.cli(line, check=False).stdout)
+        cluster.cli('node reload n1')  # replaces no process
+        node.configure({'limits': {'segment': '2MiB'}})
+        expect_refusal('reload')
+
+        for name in 'controller', 'shard-0':
+            (node.folder / name).rename(node.data / name)
+        cluster.cli('node upgrade n1')
+        self.assertEqual(harness.bodies(cluster.consume('q', 1)), ['kept'])
+
     def test_folders_go_and_come_back(self):
         cluster = self.filled(3, TOURS)
         first = cluster.controller()

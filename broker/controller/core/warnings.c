@@ -10,6 +10,7 @@
 #include "cluster/waits.h"
 #include "controller/core/core.h"
 #include "controller/core/damage.h"
+#include "journal/scrub.h"
 
 enum { WARNINGS_MAX = 64, TEXT_BYTES = 400, SURVEY_US = 1000000, CLOCK_OFFSET_US_MAX = 1000000 };
 enum { STREAMS_NAMED_MAX = 10, DAMAGED_NAMED_MAX = 10 };
@@ -18,6 +19,9 @@ enum { STREAMS_NAMED_MAX = 10, DAMAGED_NAMED_MAX = 10 };
     "node %s was removed from the cluster: stop it. It can join again with an empty data folder"
 #define TEXT_FOREIGN                                                                                         \
     "the data folder of node %.64s belongs to another cluster than that of node %s, with the same name"
+#define TEXT_SAVE "Put the folder back, or make a backup before the node stops"
+#define TEXT_METADATA_GONE                                                                                   \
+    "the folder 'controller' of node %s is gone or emptied: the node stores no change of metadata"
 #define TEXT_GONE                                                                                            \
     "the data folder of node %s is gone or emptied: the node confirms nothing, and counts as no copy"
 #define TEXT_STALLED "the disk of node %s has stalled: it completes no writes or no reads"
@@ -137,9 +141,11 @@ __attribute__((format(printf, 5, 6))) static void warn(struct controller *c, Mr_
 static void add_disk(struct controller *c, Mr__ClusterStatus *status, const struct node_info *n) {
     struct disk_usage disk = usage_node_disk(control_usage(c->control), n);
     if (usage_folder_gone(control_usage(c->control), n))
-        warn(c, status, "folder-gone", n->name, TEXT_GONE, n->name);
+        warn(c, status, "folder-gone", n->name, TEXT_GONE ". " TEXT_SAVE, n->name);
     else if (usage_stalled(control_usage(c->control), n, controller_now(c)))
         warn(c, status, "disk-stalled", n->name, TEXT_STALLED, n->name);
+    else if (n->controller == c->self && journal_folder_gone(c->logs.journal))
+        warn(c, status, "folder-gone", n->name, TEXT_METADATA_GONE ". " TEXT_SAVE, n->name);
     struct node_waits waits = waits_of_node(control_usage(c->control), c->metadata, n, NULL, NULL);
     char text[WAITS_TEXT_BYTES];
     if (waits.count)
@@ -307,7 +313,7 @@ static void report_stalls(struct controller *c, const struct metadata_node *own)
             n && first == own && usage_stalled(control_usage(c->control), &n->info, controller_now(c));
         bool is_new = stalled && !p->stall_reported;
         if (is_new && usage_folder_gone(control_usage(c->control), &n->info))
-            controller_event(c, LOG_ERROR, EVENT_DAMAGE, p->name, TEXT_GONE, p->name);
+            controller_event(c, LOG_ERROR, EVENT_DAMAGE, p->name, TEXT_GONE ". " TEXT_SAVE, p->name);
         else if (is_new)
             controller_event(c, LOG_ERROR, EVENT_DISK_STALLED, p->name, TEXT_STALLED, p->name);
         p->stall_reported = stalled;
