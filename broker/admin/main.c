@@ -75,7 +75,7 @@ static const struct {
                 {"memory_full", "refuses publishes: the node has reached limits.memory", true},
                 {"partitions_stuck", "leads partitions that cannot commit", true},
                 {"disk_stalled", "waits for a disk that has stalled", false},
-                {"data_folder_gone", "confirms nothing: its data folder is gone or emptied", false},
+                {"data_folder_gone", "stores nothing: its data folder is gone or emptied", false},
                 {"node_removed", "belongs to a node that was removed from the cluster", false},
                 {"site_superseded", "belongs to a site that a promotion has superseded", false},
                 {"node_superseded",

@@ -51,7 +51,7 @@ static void note_folder(struct journal *j, bool gone) {
     if (gone && !j->folder_gone)
         journal_say(
             j, LOG_ERROR, 0,
-            "the folder is gone or emptied, so this node confirms nothing and counts as no copy. Put the "
+            "the folder is gone or emptied, so nothing that belongs there is stored or confirmed. Put the "
             "folder back. Otherwise, make a backup before the node stops: its open files may be the only "
             "copy");
     if (!gone && j->folder_gone)
