@@ -120,7 +120,7 @@ static struct log_inventory look(struct process *p, uint64_t partition) {
     if (at || !p->sim->sites)
         v.log = check_log_at(p, partition);
     v.left_set_at = stored.last_index ? inventory_of(p, partition)->left_set_at : 0;
-    v.base = stored.base_index;
+    v.base = stored.base_epoch ? stored.base_index : 0; /* without an epoch, the start of the log is lost */
     v.last = stored.last_index;
     bool may_seem_set_back = p->set_back || p->had_hidden_damage;
     v.damaged = stored.damaged || (may_seem_set_back && at && replica_damaged(at->replica));
