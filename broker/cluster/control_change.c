@@ -368,6 +368,7 @@ static void fill_view_node(const struct control *c, const struct metadata_node *
     out->usable = n->state == NODE_ALIVE && detector_node(c->d, n->id) == DETECTOR_UP;
     out->lost =
         n->state != NODE_ALIVE || (dead_since != USEC_NEVER && now - dead_since >= c->options.rebuild_grace);
+    out->dead = dead_since != USEC_NEVER;
     out->stays = n->state == NODE_ALIVE;
     out->shards_count = n->info.shards_count;
     strcpy(out->zone, n->info.zone);

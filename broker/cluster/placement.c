@@ -300,8 +300,8 @@ static bool repair_due(const struct plan *plan, const struct metadata_partition 
            p->record.current.count > replicas_configured(plan, p);
 }
 
-/* The number of replicas was reduced: remove lost ones first, then those in the fullest zones and
- * on the fullest nodes, the leader last. */
+/* The number of replicas was reduced: remove those of replaced disks first, then those of dead nodes and
+ * of leaving nodes, then those in the fullest zones and on the fullest nodes, the leader last. */
 static void plan_shrink(struct plan *plan, const struct metadata_partition *p, uint32_t wanted) {
     struct replica_set set = p->record.current;
     while (set.count > wanted) {
@@ -313,6 +313,8 @@ static void plan_shrink(struct plan *plan, const struct metadata_partition *p, u
             bool gone = !n || n->lost || !n->shard_up[shard], leads = set.members[i] == p->record.leader;
             uint64_t crowd = n ? n->replicas + (plan_zone_mates(plan, &set, i, n) << 24) : 0;
             uint64_t weight = 1 + crowd + ((uint64_t)!leads << 32) + ((uint64_t)gone << 33);
+            if (!n || n->dead) /* a node that only leaves still counts for the new set's majority */
+                weight += (uint64_t)1 << (n ? 34 : 35);
             worst = weight > most ? i : worst;
             most = weight > most ? weight : most;
         }

@@ -31,6 +31,7 @@ struct placement_node {
     bool lost; /* its replicas have to be rebuilt elsewhere: left, draining, or dead for longer than the grace
                   period */
     bool stays;    /* neither left nor draining: new partitions use it even while it is down */
+    bool dead;     /* for however short a time */
     bool shunned;  /* it has failed as a leader recently, or lacks room */
     bool full;     /* its disk takes no new messages */
     uint64_t load; /* measured; decides between equal counts */

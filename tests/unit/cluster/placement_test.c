@@ -22,6 +22,7 @@ static struct placement_view view_of(const struct metadata *m, uint32_t dead, bo
         v.nodes[i].id = n->id;
         v.nodes[i].usable = n->id != dead && n->state == NODE_ALIVE;
         v.nodes[i].lost = (n->id == dead && lost) || n->state != NODE_ALIVE;
+        v.nodes[i].dead = n->id == dead;
         v.nodes[i].stays = n->state == NODE_ALIVE;
         v.nodes[i].shards_count = n->info.shards_count;
         strcpy(v.nodes[i].zone, n->info.zone);
@@ -179,6 +180,22 @@ STORY(placement, with_three_nodes_a_dead_one_cannot_be_replaced_and_no_set_shrin
     fail_over(m, 2);
     cr_expect_eq(apply_plans(m, 2, true), 0);
     expect_sets_sound(m, 3);
+}
+
+STORY(placement, a_smaller_set_keeps_a_draining_replica_rather_than_a_dead_one, cluster_of(3, 0, 3)) {
+    struct placing p = fixture_placing(3, (unsigned[]){1, 2, 3});
+    struct mailbox_settings settings;
+    settings_default(&settings);
+    settings.replicas = 2;
+    cr_assert_eq(fixture_create(m, "jobs", &settings, &p, 1).code, ERR_OK);
+    struct placement_view v = view_of(m, 3, false);
+    v.nodes[1].usable = v.nodes[1].stays = false;
+    v.nodes[1].lost = true;
+    struct placement_step step;
+    cr_assert_eq(placement_plan(&v, m, may_all, NULL, &step, 1), 1);
+    cr_expect_eq(step.set.count, 2);
+    cr_expect_not(replica_set_has(&step.set, shard_of(3, 0)));
+    free(v.nodes);
 }
 
 STORY(placement, replicas_of_a_dead_node_are_rebuilt_evenly_on_the_others, cluster_of(5, 50, 3)) {
