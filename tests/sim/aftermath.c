@@ -46,13 +46,25 @@ bool aftermath_allows_progress(struct sim *s) {
     return can_do_without(s, failed_nodes(s));
 }
 
+/* Does a node that knows no cluster yet have only this address in its `join`? */
+static bool is_only_way_in(struct sim *s, int node) {
+    for (int other = 0; other < s->nodes_count; other++) {
+        const struct process *controller = sim_controller(s, other);
+        if (!s->nodes[other].joins || s->nodes[other].joins_at != node)
+            continue;
+        if (!controller->up || metadata_nodes_count(controller_metadata(controller)) == 0)
+            return true;
+    }
+    return false;
+}
+
 void aftermath_begin(struct sim *s) {
     if (s->swarm.theme > THEME_big)
         return;
     if (!sim_chance(&s->rng, s->has_damage ? LASTING_AFTER_DAMAGE_OF_10000 : LASTING_OF_10000))
         return;
     int node = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
-    if (!can_do_without(s, (uint64_t)1 << node))
+    if (!can_do_without(s, (uint64_t)1 << node) || is_only_way_in(s, node))
         return;
     if (sim_chance(&s->rng, 3000)) {
         sim_count(s, FAULT_reads_end);

@@ -54,22 +54,28 @@ static void cut_off(struct sim *s, int node, bool cut) {
         }
 }
 
-/* e->b: sim.pumps before the rest. */
+static uint64_t retained_bytes(struct sim *s) {
+    struct mailbox_stats stats;
+    mailbox_stats(shard_partition(leader_of(s), 1)->mailbox, &stats);
+    return stats.stored_bytes - stats.bytes;
+}
+
+/* e->a: the retained bytes, e->b: sim.pumps; both before the rest. */
 static void on_rested(struct sim *s, struct event *e) {
+    if (retained_bytes(s) < e->a) /* retention was still at work */
+        return;
     if (s->pumps - e->b > REST_PUMPS_MAX)
         sim_violation(s, "isolated", "a partition without events was pumped %d times",
                       (int)(s->pumps - e->b));
 }
 
 static void on_calm(struct sim *s, struct event *e) {
-    schedule(s, REST_US, on_rested, 0, s->pumps);
+    schedule(s, REST_US, on_rested, (int)retained_bytes(s), s->pumps);
 }
 
 /* With the smallest steps, retention falls behind the publishers. e->b: the deadline. */
 static void await_retention(struct sim *s, struct event *e) {
-    struct mailbox_stats stats;
-    mailbox_stats(shard_partition(leader_of(s), 1)->mailbox, &stats);
-    if (stats.stored_bytes - stats.bytes > RETAINED_BYTES && s->now < (usec_t)e->b)
+    if (retained_bytes(s) > RETAINED_BYTES && s->now < (usec_t)e->b)
         schedule(s, POLL_US, await_retention, 0, e->b);
     else
         schedule(s, CALM_US, on_calm, 0, 0);

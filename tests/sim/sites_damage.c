@@ -3,12 +3,22 @@
  * Damage in the theme `sites`. A standby copy may become the only one through a promotion, before anybody has
  * noticed its damage. Then an operator recovers the mailbox, which may lose the damaged batches.
  */
+#include <string.h>
+
 #include "damage.h"
 #include "proto/batch_body.h"
 #include "sites.h"
 
+static const struct box *box_at(struct process *p, uint64_t partition) {
+    const struct partition *hosted = shard_partition(p, partition);
+    for (int box = BOX_LATE; hosted && box < p->sim->clients->boxes_count; box++)
+        if (strcmp(clients_box(p->sim, box)->name, hosted->name) == 0)
+            return clients_box(p->sim, box);
+    return clients_box_of(p->sim, partition); /* which knows no late mailbox */
+}
+
 static void note_batch(struct process *p, const struct journal_location *at) {
-    const struct box *b = clients_box_of(p->sim, at->partition);
+    const struct box *b = box_at(p, at->partition);
     struct body *body = NULL;
     if (!b || journal_read(p->journal, at, &body) != ERR_OK)
         return;
