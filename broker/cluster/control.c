@@ -24,7 +24,7 @@ struct control *control_new(const struct control_options *o, const struct metada
     return c;
 }
 
-static void watch_activate(struct control *c, struct watch *w) {
+void watch_activate(struct control *c, struct watch *w) {
     if (!w->active)
         DL_APPEND2(c->active, w, active_prev, active_next);
     w->active = true;
@@ -107,46 +107,6 @@ usec_t control_wait(const struct control *c, usec_t usual) {
 struct control_counts control_counts(const struct control *c) {
     return (struct control_counts){
         .seals = c->ops_count, .moves = c->moves, .changes = c->changes, .waiting = c->queue_count};
-}
-
-/* ---- operations ---- */
-
-struct op *op_begin(struct control *c, struct watch *w, enum op_kind kind, const char *why, usec_t now) {
-    CHECK(!w->op);
-    struct op *op = xcalloc(1, sizeof *op);
-    op->watch = w;
-    op->kind = kind;
-    op->why = why;
-    op->from = control_partition(c, w)->record.leader;
-    op->failover = kind == OP_SEAL && !control_usable(c, op->from);
-    op->save = (kind == OP_MOVE || kind == OP_CHANGE) && metadata_level(c->m) >= LEVEL_SAFETY &&
-               control_volatile(c, control_partition(c, w));
-    op->started_at = now;
-    op->cancel_at = kind == OP_SEAL ? USEC_NEVER : now + control_wait(c, CONTROL_PLANNED_US);
-    w->op = op;
-    DL_APPEND(c->ops, op);
-    c->ops_count++;
-    c->moves += kind == OP_MOVE;
-    c->changes += kind == OP_CHANGE;
-    c->failovers += op->failover;
-    return op;
-}
-
-void op_end(struct control *c, struct op *op) {
-    struct watch *w = op->watch;
-    const struct metadata_partition *p = control_partition(c, w);
-    w->op = NULL;
-    watch_activate(c, w);
-    DL_DELETE(c->ops, op);
-    c->ops_count--;
-    c->moves -= op->kind == OP_MOVE;
-    c->changes -= op->kind == OP_CHANGE;
-    c->waiting_changes -= op->waits;
-    c->failovers -= op->failover;
-    c->vacate_wanted = true;
-    if (p)
-        control_count_leader(c, w, p->record.leader);
-    free(op);
 }
 
 /* ---- review: what does this partition need? ---- */

@@ -226,6 +226,7 @@ usec_t control_wait(const struct control *c, usec_t usual);
 usec_t control_cool_until(const struct control *c, const struct replica_record *r, usec_t now);
 void control_review(struct control *c, struct watch *w, usec_t now, struct control_effects *fx);
 void control_send_record(const struct metadata_partition *p, struct control_effects *fx);
+void watch_activate(struct control *c, struct watch *w);
 struct op *op_begin(struct control *c, struct watch *w, enum op_kind kind, const char *why, usec_t now);
 void op_end(struct control *c, struct op *op);
 

@@ -85,6 +85,10 @@ static inline bool segment_needs_renewal(const struct segment *g) {
 void reclaim_forget_tails(struct journal *j);
 /* Whether to put a read off until a later call. cached: the result of store_prefetch. */
 bool reclaim_awaits_disk(struct journal *j, bool cached);
+enum { RECLAIM_STEP_CHECKS = 4096 }; /* records or partitions checked per step */
+/* False: the segment cannot be read, or not without waiting. */
+bool reclaim_copy_step(struct journal *j, struct segment *g);
+void reclaim_pause_victim(struct journal *j, struct segment *g);
 /* Sets at->in_flight. ERR_DAMAGED: the bytes are lost. */
 enum err journal_prepare_read(const struct journal *j, struct journal_location *at);
 /* Read a record's body; *header must have the expected header. Any thread. */

@@ -190,6 +190,9 @@ static bool list_lost_folders(const struct explain *x, const char *code, const m
     return text[0] != 0;
 }
 
+static const char PARTLY_FULL[] = "full. Messages without a key or id go to others if they can; those that a "
+                                  "key or id sends here are refused, and dead letters wait";
+
 static void explain_partitions(struct explain *x, const char *code, const mr_partition_info *p,
                                uint32_t count) {
     const mr_settings *s = x->mailbox->settings;
@@ -246,12 +249,7 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
                      "policy list')",
                      x->mailbox->declared->operator_policy);
     } else if (state_is(code, STATE_MAILBOX_FULL)) {
-        text =
-            fmt(x, "%s: %s", which,
-                count == x->mailbox->partitions_count
-                    ? plain.summary
-                    : "full. Messages without a key or id go to others if they can; those that a key or id "
-                      "sends here are refused, and dead letters wait");
+        text = fmt(x, "%s: %s", which, count == x->mailbox->partitions_count ? plain.summary : PARTLY_FULL);
         advice = fmt(x, "Let the consumers catch up, or raise the limit with %s",
                      raising(x, s->max_messages ? MR_UPDATE_MAX_MESSAGES : MR_UPDATE_MAX_BYTES));
     } else if (!state_is(code, STATE_NO_LEADER)) {
