@@ -272,6 +272,8 @@ static void damage_shard(struct process *shard, enum sim_count kind) {
     begin(s, kind);
     if (kind == SITE_replica_damaged)
         sites_unsteady(s);
+    else if (shard->has_hidden_damage) /* a lost record need not be an entry, so no inventory shows it */
+        s->sites->may_be_incomplete = s->sites->copies_harmed = true;
     if (shard->has_hidden_damage || sim_chance(&s->story, 6000))
         process_kill(shard, "killed, to find the damage");
 }
