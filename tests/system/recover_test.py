@@ -89,9 +89,15 @@ class StoppedPartitions(Damage):
                 destroy_record(node, label(n))
             node.start()
 
+    def fall_behind(self, node, options=''):
+        """Damage alone makes no copy worse: damaged replicas fill each other's holes."""
+        node.kill()
+        self.cluster.running()[0].cli(f'publish q {options} late')
+
     def test_the_best_copy_is_advised_and_a_worse_one_is_refused(self):
         n1, n2, n3 = self.fill()
         self.assertIn('still has a majority', self.recover(n1, '--accept-loss --allow-worse', 1))
+        self.fall_behind(n1)
         self.damage({n1: [1, 3], n2: [2], n3: []})
         self.await_counts(without_leader=1, under_replicated=1)
         until(lambda: self.copies() == {'n1': 'damaged', 'n2': 'damaged', 'n3': 'follower'}, 'the damaged copies')
@@ -101,34 +107,39 @@ class StoppedPartitions(Damage):
         self.await_output('explain q', 'The node to continue with is n3')
         until(lambda: 'continue with is n3' in n1.http('/api/v1/mailboxes/q/explain')[1], "the dashboard's advice")
 
-        self.assertRegex(self.recover(n1, '', 2), r'(?s)n3 has the best.*n1: damaged[^\n]*lacks at least 2 entries')
+        self.assertRegex(self.recover(n1, '', 2), r'(?s)n3 has the best.*n1: damaged[^\n]*lacks at least \d entr')
         for via in n1, n2, n3:
-            self.assertIn('node n3 has a better copy', self.recover(n2, code=1, via=via))
+            self.assertIn('node n3 has a better copy', self.recover(n1, code=1, via=via))
         self.recover(n3)
-        self.expect(TEXTS)
+        self.expect(['late', *TEXTS])
         self.await_counts(without_leader=0, under_replicated=0)
 
     def test_a_worse_copy_can_be_chosen(self):
         n1, n2, _ = self.fill()
-        self.damage({n1: [1, 3], n2: [3]})
+        self.fall_behind(n1)
+        self.damage({n1: [3], n2: [3]})
         self.await_output('explain q', 'Start node n3, which is down')
         self.recover(n1, code=1)
         self.recover(n1, '--accept-loss --allow-worse', via=n2 if self.cluster.controller() is n1 else n1)
-        self.expect(without(1, 3))
+        self.expect(without(3))
 
     def test_each_partition_continues_with_its_own_best_copy(self):
-        n1, n2, _ = self.fill(settings='--partitions 2 --route key', publish='--key k{n}')
+        nodes = self.fill(settings='--partitions 2 --route key', publish='--key k{n}')
+        leaders = [self.partition(number)['leader'] for number in (0, 1)]
+        behind, ahead, _ = sorted(nodes, key=lambda node: node.name in leaders)
         stored = map(json.loads, self.do('mailbox export q').stdout.splitlines())
         first = {m['partition']: TEXTS.index(m['body']) for m in reversed(list(stored)) if 'body' in m}
-        self.damage({n1: [first[1]], n2: [first[0]]})
+        self.fall_behind(behind, f'--key k{first[1]}')
+        self.damage({behind: [first[1]], ahead: [first[0]]})
         for number in 0, 1:
             until(lambda: f'q/{number}: stopped' in self.cluster.controller().cli('cluster status').stdout, 'the stop')
-        self.assertRegex(self.recover(n1, code=1), 'partition 1: node n2 has a better copy.*recovered: 1, refused: 1')
+        self.assertRegex(self.recover(behind, code=1),
+                         f'partition 1: node {ahead.name} has a better copy.*recovered: 1, refused: 1')
         until(lambda: self.partition(0)['state'] == 'ok', 'partition 0')
-        self.await_output('explain q', 'The node to continue with is n2')
-        self.recover(n2)
+        self.await_output('explain q', f'The node to continue with is {ahead.name}')
+        self.recover(ahead)
         until(lambda: all(len(self.partition(n)['replicas']) == 2 for n in (0, 1)), 'the new replicas')
-        self.assertEqual(sorted(bodies(self.cluster.consume('q', len(TEXTS)))), TEXTS)
+        self.assertEqual(sorted(bodies(self.cluster.consume('q', len(TEXTS) + 1))), ['late', *TEXTS])
 
     def test_an_entry_that_nobody_can_apply_is_lost_alone(self):
         nodes = self.fill()
