@@ -417,6 +417,11 @@ void election_stand(struct election *e, usec_t now, struct replica_effects *rfx,
         start_election(e, "forming the cluster", now, rfx, fx);
 }
 
+void election_stand_back(struct election *e, usec_t now) {
+    enum { TIMEOUTS = 4 }; /* at least two rounds of the other voters */
+    e->deadline = round_up(now + TIMEOUTS * random_timeout(e));
+}
+
 void election_superseded(struct election *e, uint64_t promise, usec_t now, struct replica_effects *rfx,
                          struct election_effects *fx) {
     if (promise > e->epoch_seen)

@@ -96,6 +96,8 @@ struct election;
 /* Does not own replica and rng. `timeout` is raised to ELECTION_TIMEOUT_US. */
 struct election *election_new(struct replica *r, struct rng *rng, usec_t timeout, usec_t now);
 void election_free(struct election *e);
+/* For a leader that has resigned: lets the other voters stand first. */
+void election_stand_back(struct election *e, usec_t now);
 void election_round_trip(struct election *e, usec_t longest);
 
 /* ---- events; rfx receives the replica's effects, fx those of the election ---- */

@@ -436,8 +436,10 @@ static void resign_if_unreadable(struct controller *c, usec_t now) {
         c->resigns_at = 0;
     else if (!c->resigns_at)
         c->resigns_at = now + RESIGN_US;
-    else if (now >= c->resigns_at)
-        group_resign(c);
+    if (!c->resigns_at || now < c->resigns_at)
+        return;
+    group_resign(c);
+    election_stand_back(c->election, now);
 }
 
 void group_turn(struct controller *c) {

@@ -389,6 +389,16 @@ STORY(election, leadership_is_transferred_within_milliseconds, with_leader(3, 7)
     cr_expect_leq(s->active_at - at, MS(20));
 }
 
+Test(election, a_voter_that_stands_back_lets_another_one_win) {
+    for (uint64_t seed = 1; seed <= 20; seed++) {
+        struct story *s = story_new(3, seed);
+        election_stand_back(voter_of(s, 1)->election, world_now(s->world));
+        world_run(s->world, MS(3000));
+        cr_expect_gt(leader(s), 1);
+        story_free(s);
+    }
+}
+
 Test(election, a_voter_with_a_shorter_log_is_not_elected) {
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct story *s = with_leader(3, seed);
