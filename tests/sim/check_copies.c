@@ -281,9 +281,18 @@ static bool state_matches_journal(const struct process *p, const struct partitio
     return stored.base_index <= at->log->applied && at->log->applied <= stored.last_index;
 }
 
+/* Otherwise, the repair would hide a record that the journal has written wrongly. */
+static void check_holes_have_a_cause(struct process *p, uint64_t partition) {
+    if (p->damaged_at || p->sim->nodes[p->node].reads_fail_until)
+        return;
+    if (journal_hole_from(p->journal, partition, 1))
+        sim_violation(p->sim, "durable", "%s has a hole, although its disk has had no fault", p->name);
+}
+
 void copy_check_turn(struct process *p, struct partition *at) {
     if (!is_checked(p))
         return;
+    check_holes_have_a_cause(p, at->id);
     struct holding *h = holding_of(p, at->id);
     struct log_position before = h->end;
     bool restarted = h->incarnation != p->incarnation;
