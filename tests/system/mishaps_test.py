@@ -130,9 +130,11 @@ class Verdicts(unittest.TestCase):
             shared = dict(count=1)
 
             def crash(self, cluster):
-                with cluster['n1'].pika() as connection, self.assertRaises(Exception):
-                    cluster['n1'].signal(signal.SIGABRT, 'amqp')
-                    connection.sleep(harness.PATIENCE)
+                with cluster['n1'].pika() as connection:
+                    pids = harness.until(lambda: cluster['n1'].signal(signal.SIGABRT, 'amqp'), 'the signal')
+                    self.assertRaises(Exception, connection.sleep, harness.PATIENCE)
+                # A death that is noticed while the next test stops the node would not be logged.
+                harness.until(lambda: not any(os.path.exists(f'/proc/{pid}') for pid in pids), 'the reaping')
 
             def test_1_allowed(self):
                 harness.allow('n1 amqp SIGABRT')
