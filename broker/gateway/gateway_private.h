@@ -373,6 +373,7 @@ void permit_ponged(struct permit *p, usec_t sent_at);
 bool sessions_open(struct gateway *g, const char *url, struct err_detail *detail);
 void sessions_stop_listening(struct gateway *g);
 void sessions_close(struct gateway *g);
+void session_goaway(struct session *s, const char *why);
 void sessions_goaway(struct gateway *g, const char *why);
 struct session *sessions_find(const struct gateway *g, uint64_t number);
 /* The first map has arrived: reply to all HELLOs that waited for it. */

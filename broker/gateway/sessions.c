@@ -348,18 +348,20 @@ void sessions_scan(struct gateway *g) {
     pace_partial(g, partial, now);
 }
 
+void session_goaway(struct session *s, const char *why) {
+    if (s->sent_away)
+        return; /* the client would skip an address for each further GOAWAY */
+    s->sent_away = true;
+    if (s->greeted)
+        SEND(s->link, goaway, .text = (char *)(uintptr_t)why);
+    else
+        link_close(s->link, ERR_CLOSED, why);
+}
+
 void sessions_goaway(struct gateway *g, const char *why) {
     struct session *s, *tmp;
-    Mr__Goaway m = MR__GOAWAY__INIT;
-    m.text = (char *)(uintptr_t)why;
     HASH_ITER(hh, g->sessions, s, tmp) {
-        if (s->sent_away)
-            continue; /* the client would skip an address for each further GOAWAY */
-        s->sent_away = true;
-        if (s->greeted)
-            frame_send_goaway(s->link, &m, NULL, 0);
-        else
-            link_close(s->link, ERR_CLOSED, why);
+        session_goaway(s, why);
     }
 }
 

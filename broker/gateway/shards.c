@@ -210,17 +210,17 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     frame_dispatch(l->link ? from_shard : before_welcome, l, link, frame);
 }
 
-static void send_clients_away(struct gateway *g, const char *why, usec_t pause) {
+static void note_redirect(struct gateway *g, const char *why, usec_t pause) {
     g->next_redirect = loop_now(g->loop) + pause;
     log_warn("%s: sending clients to other nodes", why);
-    sessions_goaway(g, why);
 }
 
 /* Other gateways may reach the shard. Clients connect to them, or to this one again if they have no choice. */
 static void redirect_clients(const struct shard_link *l, usec_t pause) {
     char why[ERR_DETAIL_BYTES];
     snprintf(why, sizeof why, "this node cannot reach node %s, shard/%u", l->node, l->index);
-    send_clients_away(l->gateway, why, pause);
+    note_redirect(l->gateway, why, pause);
+    sessions_goaway(l->gateway, why);
 }
 
 static bool may_redirect(const struct gateway *g) {
@@ -401,6 +401,20 @@ static bool has_other_nodes(const struct gateway *g) {
     return g->config->initial_count > 1 || g->config->join_count;
 }
 
+/* Clients that are being served stay, because the other nodes may lack their controllers too. */
+static void redirect_waiting_clients(struct gateway *g) {
+    const char *why = "the controller of this node does not run";
+    struct session *s, *tmp;
+    HASH_ITER(hh, g->sessions, s, tmp) {
+        bool waits = !g->map.known || s->parked || s->requests;
+        if (!waits || s->sent_away)
+            continue;
+        if (may_redirect(g))
+            note_redirect(g, why, GATEWAY_REDIRECT_US);
+        session_goaway(s, why);
+    }
+}
+
 /* A controller that cannot read its journal does not start. Then this gateway gets no map and no replies. */
 static void check_own_controller(struct gateway *g, usec_t now) {
     if (g->controller_link)
@@ -408,7 +422,7 @@ static void check_own_controller(struct gateway *g, usec_t now) {
     else if (!g->controller_missed_since)
         g->controller_missed_since = loop_now(g->loop);
     else if (now - g->controller_missed_since > GATEWAY_ORPHANED_US && has_other_nodes(g) && may_redirect(g))
-        send_clients_away(g, "the controller of this node does not run", GATEWAY_REDIRECT_US);
+        redirect_waiting_clients(g);
 }
 
 void shards_scan(struct gateway *g) {

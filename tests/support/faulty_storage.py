@@ -85,12 +85,12 @@ def flip(node: harness.Node, text: bytes, files: str = '**/*') -> None:
 
 
 class Storage:
-    def __init__(self, node: harness.Node) -> None:
+    def __init__(self, node: harness.Node, subfolder: str = '') -> None:
         if not LIBRARY.exists():
             raise harness.Failed(f'{LIBRARY} is missing: build the tests')
         self.node, self.sectors = node, 0
         self.file = node.folder / 'storage'
-        self.file.write_bytes(bytes(FOLDER_AT) + bytes(node.data).ljust(PATH_MAX, b'\0'))
+        self.file.write_bytes(bytes(FOLDER_AT) + bytes(node.data / subfolder).ljust(PATH_MAX, b'\0'))
         with self.file.open('r+b') as file:
             self.shared = mmap.mmap(file.fileno(), 0)
         others = node.env.get('LD_PRELOAD', os.environ.get('LD_PRELOAD', ''))

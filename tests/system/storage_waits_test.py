@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Processes wait for storage that is away, but not for a bad sector."""
 import time
+from pathlib import Path
 
 import harness
 import network
@@ -10,6 +11,10 @@ from faulty_storage import FAIL, SECTOR, STALL, Storage
 from harness import until
 
 WATCHDOG = 3
+
+
+def sockets_of(process):
+    return {file.stat().st_ino for file in Path(f'/proc/{process.pid}/fd').iterdir() if file.is_socket()}
 
 
 class Waits(harness.Case):
@@ -32,6 +37,28 @@ class Waits(harness.Case):
         cluster.wait()
         self.assertEqual(node.pids(), pids)
         self.assertEqual(harness.bodies(node.consume(name, 2)), ['first', 'second'])
+
+    def test_only_clients_that_need_the_controller_leave_a_node_without_one(self):
+        cluster = self.start(3, start=False)
+        storage = {node: Storage(node, 'controller') for node in cluster.nodes}
+        cluster.start()
+        node, *others = cluster.nodes
+        cluster.cli('mailbox create jobs')
+        worker = node.background('consume jobs --wait 100s')
+        node.cli('publish jobs first')
+        self.assertEqual(worker.stdout.readline(), 'first\n')
+        connection = sockets_of(worker)
+        for victim in cluster.nodes:
+            storage[victim].set(reads=FAIL)
+            victim.kill('controller')
+        operator = node.background('mailbox create later --timeout 100s')
+        until(lambda: 'controller of this node does not run' in node.log(), 'the guard')
+        node.cli('publish jobs second')
+        self.assertEqual(worker.stdout.readline(), 'second\n')
+        for other in others:
+            storage[other].set()
+        self.assertEqual(operator.wait(harness.PATIENCE), 0)
+        self.assertEqual(sockets_of(worker), connection)
 
     def lone_node(self):
         self.cluster = self.start(1, start=False)
