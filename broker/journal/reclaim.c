@@ -9,7 +9,7 @@
  *   3. When the copies are synced, write a REMOVED record.
  *   4. When that is synced, delete the file or keep it as the spare.
  *
- * What cannot be read stays where it is, and keeps its segment. That segment pauses while others are reclaimed.
+ * An unreadable record stays in place, and keeps its segment. That segment pauses while others are reclaimed.
  * While the victim waits for reads, segments without live batches go through steps 1, 3 and 4 beside it.
  */
 #include <stdlib.h>

@@ -293,7 +293,7 @@ static void begin_group(struct rlog *l, uint64_t first, usec_t now) {
     if (!h->round.reads_disk)
         return;
     g->reads = g->count;
-    h->due = USEC_NEVER;
+    h->due = USEC_NEVER; /* A read that hangs blocks all reads. The shard then reports a stalled disk. */
     for (size_t i = 0; i < g->count; i++)
         rlog_read_hole(l, g->holes[i].index, on_own_read, now);
 }

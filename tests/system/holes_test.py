@@ -133,6 +133,20 @@ class Holes(harness.Case):
         away.start()
         self.assertEqual(consumer.communicate(timeout=harness.PATIENCE)[0].split(), TEXTS)
 
+    def test_a_second_read_of_a_bad_batch_hangs(self):
+        cluster = self.fill()
+        leader, follower, away = self.cool()
+        away.stop()
+        with held_still(leader, follower):
+            flip(leader, label(0))
+            flip(follower, label(0))
+        consumer = cluster.background(f'consume q --count {len(TEXTS)} --wait 60s')
+        self.await_log(leader, 'no running replica has supplied')
+        self.storage[leader].set(reads=faulty_storage.STALL)
+        until(self.storage[leader].hits, 'the read that hangs')
+        away.start()
+        self.assertEqual(consumer.communicate(timeout=harness.PATIENCE)[0].split(), TEXTS)
+
     def test_the_others_have_deleted_an_entry_that_a_replica_must_apply(self):
         cluster = self.fill()
         node, other, _ = cluster.nodes

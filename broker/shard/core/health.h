@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What controllers and operators learn about damaged replicas and holes, and the order to give batches up. */
+/* Reports damaged replicas and holes to controllers and operators, and gives up batches on their order. */
 #ifndef MAILROOM_SHARD_HEALTH_H
 #define MAILROOM_SHARD_HEALTH_H
 
