@@ -75,7 +75,7 @@ class Consumers(Hosts):
     def test_clients_that_do_not_read_large_messages(self):
         frozen = self.freeze_consumers(25)
         self.expect_shortage('unsent deliveries')
-        self.expect_service('a', 100000)
+        self.expect_service('a', 60000)  # messages in transit may have taken the node to its limit
         getter = self.store('a', 'polled', 1, 1000)
         self.assertIsInstance(getter.call(spec.Basic.Get(queue='polled')), spec.Basic.GetOk)
         self.assertEqual(self.connect('a').call(spec.Queue.Declare(queue='q', passive=True)).consumer_count, 25)
