@@ -11,6 +11,7 @@
     faulty_storage.flip(cluster['n2'], b'text of a message')    # needs no Storage
 
 A node serves recent messages from its memory. After a restart, it reads them from its storage.
+Failing reads allow the mishap `unreadable` for each log of that node. For other faults, the test names the logs.
 """
 
 import contextlib
@@ -102,6 +103,8 @@ class Storage:
 
     def set(self, reads: int = WORK, syncs: int = WORK, files: int = WORK, lookups: int = WORK) -> None:
         """Reads and syncs fail with EIO. `files`: names in the data folder are missing. `lookups`: host names are."""
+        if reads == FAIL:
+            harness.allow(rf'{self.node.name} \S+ unreadable')
         self._store(0, reads, syncs, files, lookups)
 
     def hits(self) -> int:

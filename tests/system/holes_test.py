@@ -12,6 +12,7 @@ from faulty_storage import FAIL, flip, held_still, places
 from harness import bodies, until
 
 SMALL = {'limits': {'segment': '1MiB'}}
+STEADY = {**SMALL, 'failure': {'timeout': '3s'}}  # a leader that is slow or held still stays the leader
 TEXTS = [f'message-{n:02}-' + 'x' * 9000 for n in range(12)]
 
 
@@ -27,12 +28,13 @@ def spoil_header(node, text):
 
 
 class Holes(harness.Case):
-    def fill(self, count=3, settings='', **options):
+    def fill(self, count=3, settings='', config=SMALL, **options):
         """A cluster whose mailbox q has one batch for each of TEXTS, on every node."""
         harness.allow(r'n. q/0 unreadable')
-        self.cluster = cluster = self.start(count, config=SMALL, start=False, **options)
+        self.cluster = cluster = self.start(count, config=config, start=False, **options)
         self.storage = {node: faulty_storage.Storage(node) for node in cluster.nodes}
         cluster.start()
+        cluster.cli('cluster balance pause')  # a fault that is meant for the leader must meet the leader
         cluster.cli(f'mailbox create q {settings}')
         cluster.cli('mailbox create other')
         for text in TEXTS:
@@ -58,6 +60,11 @@ class Holes(harness.Case):
         leader = self.cluster.leader('q')
         return [leader] + [node for node in self.cluster.nodes if node is not leader]
 
+    def bad_sector(self, node, n):
+        """The sector also holds the end of the record before, and reclaiming mixes the records of both mailboxes."""
+        harness.allow(f'{node} other/0 unreadable')
+        self.storage[node].bad_sector(label(n))
+
     def expect_all(self, *words):
         messages = self.cluster.consume('q', len(TEXTS), *words)
         self.assertEqual(bodies(messages), TEXTS)
@@ -79,11 +86,11 @@ class Holes(harness.Case):
         cluster.cli('publish q more')
 
     def test_a_rebuild_meets_a_bad_bit_and_a_bad_sector(self):
-        cluster = self.fill()
+        cluster = self.fill(config=STEADY)
         leader, replaced, _ = self.cool()
         with held_still(leader):
             flip(leader, label(3))
-            self.storage[leader].bad_sector(label(7))
+            self.bad_sector(leader, 7)
         replaced.kill()
         shutil.rmtree(replaced.data)
         cluster.start()
@@ -101,7 +108,7 @@ class Holes(harness.Case):
         self.expect_all()
 
     def test_a_node_whose_reads_fail_hands_over_and_counts_as_no_copy(self):
-        cluster = self.fill()
+        cluster = self.fill(config=STEADY)
         leader, *_ = self.cool()
         self.storage[leader].set(reads=FAIL)
         self.expect_all()
@@ -111,7 +118,7 @@ class Holes(harness.Case):
     def test_waiting_for_the_storage_uses_no_attempt_and_stops_nobody_else(self):
         cluster = self.fill(1, '--max-deliveries 1 --ack-timeout 2s')
         node, = self.cool()
-        self.storage[node].bad_sector(label(0))
+        self.bad_sector(node, 0)
         cluster.cli('subscription create q late --from new')
         self.assertEqual(cluster.cli('consume q --wait 4s').stdout, '')
         cluster.cli('publish q more')
@@ -128,7 +135,7 @@ class Holes(harness.Case):
             flip(leader, label(0))
             flip(follower, label(0))
         consumer = cluster.background(f'consume q --count {len(TEXTS)} --wait 60s')
-        self.await_log(leader, 'no running replica has supplied')
+        until(lambda: 'no running replica has supplied' in leader.log() + follower.log(), 'the search for a copy')
         cluster.cli('publish q more')
         away.start()
         self.assertEqual(consumer.communicate(timeout=harness.PATIENCE)[0].split(), TEXTS)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Damage and deleted files are found while nobody reads the messages."""
 import shutil
+import time
 
 import harness
 import faulty_storage
@@ -47,7 +48,22 @@ class Scrub(harness.Case):
         cluster.restart()
         self.expect_all(cluster)
 
+    def test_the_age_grows_until_a_tour_is_complete(self):
+        began = time.monotonic()
+        node = self.filled(1, TOURS)['n1']
+
+        def age(role):
+            return node.metric('mailroom_scrub_age_seconds', role=role)
+        self.storage.set(reads=faulty_storage.FAIL)
+        for role in 'shard', 'controller':
+            until(lambda: age(role) > 3, f'an overdue tour of the {role}')
+            self.assertLess(age(role), time.monotonic() - began)
+        self.storage.set()
+        for role in 'shard', 'controller':
+            until(lambda: age(role) < 3, f'a complete tour of the {role}')
+
     def test_single_node_repairs_its_metadata_from_memory(self):
+        harness.allow('n1 metadata unreadable')
         cluster = self.filled(1, TOURS)
         cluster.cli('mailbox create remarkable')
         for round_ in (1, 2):  # the name is in an entry at first, and then in a checkpoint
@@ -60,22 +76,25 @@ class Scrub(harness.Case):
     def test_deleted_and_replaced_files_are_written_again(self):
         cluster = self.filled(1, NO_TOURS)
         node = cluster['n1']
-        files = sorted(node.data.glob('*/*.seg'))
-        outdated = files[-1].read_bytes()
-        for path in files + list(node.data.glob('*/spare')):
-            path.unlink()
-        files[-1].write_bytes(outdated)
+        with faulty_storage.held_still(node):
+            files = sorted(node.data.glob('*/*.seg'))
+            outdated = files[-1].read_bytes()
+            for path in files + list(node.data.glob('*/spare')):
+                path.unlink()
+            files[-1].write_bytes(outdated)
         self.await_repair(node, len(files))
         self.assertEqual(node.metric('mailroom_scrub_read_bytes_total'), 0)
+        self.assertEqual(node.metric('mailroom_scrub_age_seconds'), 0)
         cluster.restart()
         self.expect_all(cluster)
 
     def test_emptied_nodes_confirm_nothing_and_a_backup_saves_them(self):
         cluster = self.filled(3, NO_TOURS)
         until(lambda: all(node.http('/readyz')[0] == 200 for node in cluster.nodes), 'all nodes to be ready')
-        for node in cluster.nodes:
-            shutil.rmtree(node.data)
-            node.data.mkdir()
+        with faulty_storage.held_still(*cluster.nodes):
+            for node in cluster.nodes:
+                shutil.rmtree(node.data)
+                node.data.mkdir()
         for node in cluster.nodes:
             self.await_gone(node)
         self.assertNotEqual(cluster.cli('--timeout 2s publish q late', check=False).returncode, 0)

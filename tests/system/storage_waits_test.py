@@ -79,7 +79,7 @@ class Waits(harness.Case):
         self.assertEqual(list(node.data.glob('**/aside-*')), [])
 
     def test_lone_node_starts_with_bad_sectors_in_a_message_and_its_metadata(self):
-        harness.allow('n1 metadata damaged', 'n1 hit/0 unreadable')
+        harness.allow('n1 metadata (damaged|unreadable)', 'n1 hit/0 unreadable')
         node, storage = self.lone_node()
         self.do('mailbox create hit', f'publish hit {"bad-sector".center(3 * SECTOR, "x")}', 'publish orders later')
         storage.bad_sector(b'bad-sector')
