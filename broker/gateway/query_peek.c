@@ -22,6 +22,7 @@ static void reply_peek(struct gateway *g, struct partition_query *q, const Mr__S
     m.n_peeked = reply->n_peeked;
     m.next = reply->next;
     m.end = reply->end;
+    m.gap = reply->gap;
     m.held = reply->held;
     if (m.held) {
         m.held->mailbox = q->mailbox;

@@ -21,6 +21,7 @@
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
 #include "client/cli/exec.h"
+#include "client/lib/internal.h"
 
 enum {
     CONSUME_ROUND = 256,
@@ -295,10 +296,9 @@ static int peek(struct consume *c) {
     if (code != EXIT_DONE)
         return code;
     uint32_t count = c->count ? (uint32_t)c->count : CONSUME_LOOK_DEFAULT;
-    if ((c->scheduled ? mr_mailbox_peek_scheduled(c->cli->client, c->mailbox, count, CONSUME_PEEK_BYTES,
-                                                  MR_TIMEOUT_DEFAULT, &list, &c->error)
-                      : mr_mailbox_peek(c->cli->client, c->mailbox, c->subscription, count,
-                                        CONSUME_PEEK_BYTES, MR_TIMEOUT_DEFAULT, &list, &c->error)) != MR_OK)
+    struct gaps gaps = {0};
+    if (internal_mailbox_peek(c->cli->client, c->mailbox, c->scheduled ? NULL : c->subscription, c->scheduled, count,
+                              CONSUME_PEEK_BYTES, &gaps, MR_TIMEOUT_DEFAULT, &list, &c->error) != MR_OK)
         return open_failed(c);
     for (size_t i = 0; code == EXIT_DONE && i < list->count; i++) {
         const mr_peeked *m = list->messages[i];
@@ -308,6 +308,10 @@ static int peek(struct consume *c) {
             code = EXIT_FAILED;
     }
     mr_info_free(list);
+    if (code == EXIT_DONE && gaps.messages)
+        return cli_failed(c->cli, MR_EDAMAGED,
+                          "left out %" PRIu64 " message%s that no running replica can read (%s); see 'mailroom explain'",
+                          gaps.messages, gaps.messages == 1 ? "" : "s", gaps.where);
     return code;
 }
 

@@ -58,11 +58,11 @@ int temporary_open(mr_client *client, const char *name, const struct mailbox_set
 
 /* peek.c: see proxy_peek. */
 int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, struct proxy_place from,
-              uint32_t count, uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
-              mr_error *error);
+              uint32_t count, uint32_t payload_bytes, struct gaps *gaps, int64_t timeout_ms,
+              const mr_peeked_list **list, mr_error *error);
 /* Visits all messages of the hold that `what` names. */
-int peek_held(mr_client *c, Mr__MailboxPeek what, const Mr__HoldState *held, mr_visit visit, void *ctx, int64_t timeout_ms,
-              mr_error *error);
+int peek_held(mr_client *c, Mr__MailboxPeek what, const Mr__HoldState *held, mr_visit visit, void *ctx,
+              struct gaps *gaps, int64_t timeout_ms, mr_error *error);
 /* snapshot.c: an error unless both are the same hold. `now` may be NULL. */
 int held_check(const Mr__HoldState *begun, const Mr__HoldState *now, mr_error *error);
 void peeked_attributes(struct info *info, const Mr__PeekedMessage *in, mr_peeked *out);

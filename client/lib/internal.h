@@ -53,6 +53,27 @@ MR_API int internal_mailbox_price(mr_client *client, const char *mailbox,
                                   const struct mailbox_settings *settings, bool drops_unrouted,
                                   int64_t timeout_ms, const mr_price **price, mr_error *error);
 
+/* --- reading past damage --- */
+
+enum { GAPS_TEXT_BYTES = 120 };
+
+/* The messages that reads have passed over because no running replica can read them. */
+struct gaps {
+    bool refused; /* set by the caller: the first gap ends the read with MR_EDAMAGED */
+    uint64_t messages;
+    char where[GAPS_TEXT_BYTES]; /* for people; a long list ends in "..." */
+};
+/* These calls add to `gaps` where their public counterparts wait for a repair. Older nodes name no gaps, so
+ * the calls wait there too. */
+MR_API int internal_mailbox_peek(mr_client *client, const char *mailbox, const char *subscription,
+                                 bool scheduled, uint32_t count, uint32_t payload_bytes, struct gaps *gaps,
+                                 int64_t timeout_ms, const mr_peeked_list **list, mr_error *error);
+MR_API int internal_mailbox_read_from(mr_client *client, const char *mailbox, uint64_t *offsets,
+                                      size_t partitions, unsigned flags, mr_visit visit, void *ctx,
+                                      struct gaps *gaps, int64_t timeout_ms, mr_error *error);
+MR_API int internal_snapshot_read(mr_snapshot *snapshot, const mr_held *held, mr_visit visit, void *ctx,
+                                  struct gaps *gaps, int64_t timeout_ms, mr_error *error);
+
 /* --- policies --- */
 
 struct policy_list {

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The first messages of a mailbox: partition after partition, batch after batch, until there are enough. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
@@ -23,6 +26,8 @@ struct peek {
     uint8_t owner[16];
     struct proxy_place start;
     const Mr__HoldState *held; /* NULL, or the hold from which each page must come */
+    struct gaps *gaps;         /* NULL: wait for the repair of unreadable messages */
+    Mr__Unreadable gap;        /* the sum for the partition that is being read */
 };
 
 static int by_due(const void *one, const void *other) {
@@ -32,14 +37,46 @@ static int by_due(const void *one, const void *other) {
     return a->due != b->due ? (a->due > b->due) - (a->due < b->due) : (a->offset > b->offset) - (a->offset < b->offset);
 }
 
-static int fetch_page(const struct peek *p, Mr__MailboxPeek *what, Mr__Response **page, mr_error *error) {
+static void widen_gap(Mr__Unreadable *sum, const Mr__Unreadable *gap) {
+    if (!sum->messages)
+        sum->first_offset = gap->first_offset;
+    sum->last_offset = gap->last_offset;
+    sum->messages += gap->messages;
+    sum->scheduled = MAX(sum->scheduled, gap->scheduled);
+}
+
+static void name_gap(struct gaps *all, uint32_t partition, const Mr__Unreadable *gap) {
+    char which[64] = "scheduled";
+    size_t used = strlen(all->where), room = sizeof all->where - used;
+    all->messages += gap->messages + gap->scheduled;
+    if (gap->messages == 1)
+        snprintf(which, sizeof which, "offset %" PRIu64, gap->first_offset);
+    else if (gap->messages)
+        snprintf(which, sizeof which, "within offsets %" PRIu64 " to %" PRIu64, gap->first_offset, gap->last_offset);
+    int size = snprintf(all->where + used, room, "%spartition %" PRIu32 ", %s", used ? "; " : "", partition, which);
+    if ((size_t)size >= room)
+        memcpy(all->where + sizeof all->where - sizeof "...", "...", sizeof "...");
+}
+
+static bool has_gap(const struct peek *p) {
+    return p->gaps && (p->gap.messages || p->gap.scheduled);
+}
+
+static int fetch_page(struct peek *p, Mr__MailboxPeek *what, Mr__Response **page, mr_error *error) {
+    what->names_gaps = p->gaps != NULL;
     int code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, what, p->timeout_ms, page, error);
+    if (code == MR_EVERSION && what->names_gaps) {
+        what->names_gaps = false;
+        code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, what, p->timeout_ms, page, error);
+    }
     if (p->held && code == MR_ETOOLARGE)
         return error_set(error, code, "the leader lacked the disk space or memory to hold the messages");
     if (p->held && code == MR_ETOOLATE)
         return held_check(p->held, NULL, error);
     if (p->held && code == MR_OK && (code = held_check(p->held, (*page)->held, error)) != MR_OK)
         mr__response__free_unpacked(*page, NULL);
+    if (code == MR_OK && (*page)->gap)
+        widen_gap(&p->gap, (*page)->gap);
     return code;
 }
 
@@ -103,6 +140,7 @@ static int peek_partition(struct peek *p, uint32_t partition, mr_error *error) {
                    : partition == p->start.partition ? p->start.offset
                                                      : 0;
     p->what.from_due = p->start.due_us;
+    mr__unreadable__init(&p->gap);
     const uint64_t first = p->what.from;
     do {
         Mr__Response *response;
@@ -116,11 +154,15 @@ static int peek_partition(struct peek *p, uint32_t partition, mr_error *error) {
             p->what.from_due = response->peeked[response->n_peeked - 1]->due;
         if (response->n_peeked && p->what.whole)
             code = complete_last(p, response, error);
+        if (code == MR_OK && has_gap(p) && p->gaps->refused)
+            code = error_set(error, MR_EDAMAGED, "no running replica can read some messages");
         if (code != MR_OK)
             mr__response__free_unpacked(response, NULL);
         else
             code = p->visit ? visit_page(p, response, error) : keep_page(p, response);
     } while (code == MR_OK && p->what.from && p->what.from < p->end && p->what.messages);
+    if (has_gap(p))
+        name_gap(p->gaps, partition, &p->gap);
     return code;
 }
 
@@ -161,9 +203,9 @@ static bool means_history(const mr_mailbox_info *m, const char *subscription) {
 }
 
 int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, struct proxy_place from,
-              uint32_t count, uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
-              mr_error *error) {
-    struct peek p = {.client = c, .timeout_ms = timeout_ms, .start = from};
+              uint32_t count, uint32_t payload_bytes, struct gaps *gaps, int64_t timeout_ms,
+              const mr_peeked_list **list, mr_error *error) {
+    struct peek p = {.client = c, .timeout_ms = timeout_ms, .start = from, .gaps = gaps};
     uint32_t first = scheduled ? 0 : from.partition;
     const mr_mailbox_info *info;
     if (argument_check(list, "list", error) != MR_OK)
@@ -198,13 +240,21 @@ int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool 
 int mr_mailbox_peek(mr_client *c, const char *mailbox, const char *subscription, uint32_t count,
                     uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
                     mr_error *error) {
-    return peek_from(c, mailbox, subscription, false, (struct proxy_place){0}, count, payload_bytes, timeout_ms, list,
-                     error);
+    return peek_from(c, mailbox, subscription, false, (struct proxy_place){0}, count, payload_bytes, NULL, timeout_ms,
+                     list, error);
 }
 
 int mr_mailbox_peek_scheduled(mr_client *c, const char *mailbox, uint32_t count, uint32_t payload_bytes,
                               int64_t timeout_ms, const mr_peeked_list **list, mr_error *error) {
-    return peek_from(c, mailbox, NULL, true, (struct proxy_place){0}, count, payload_bytes, timeout_ms, list, error);
+    return peek_from(c, mailbox, NULL, true, (struct proxy_place){0}, count, payload_bytes, NULL, timeout_ms, list,
+                     error);
+}
+
+int internal_mailbox_peek(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, uint32_t count,
+                          uint32_t payload_bytes, struct gaps *gaps, int64_t timeout_ms, const mr_peeked_list **list,
+                          mr_error *error) {
+    return peek_from(c, mailbox, subscription, scheduled, (struct proxy_place){0}, count, payload_bytes, gaps,
+                     timeout_ms, list, error);
 }
 
 /* Reads each partition from its offset up to where it ends now, and advances the offsets. */
@@ -253,7 +303,7 @@ static int check_same_mailbox(const struct peek *p, const mr_mailbox_info *befor
  * than never. */
 static int read_scheduled(const struct peek *p, size_t partitions, mr_visit visit, mr_error *error) {
     struct peek own = {.client = p->client, .what = p->what, .timeout_ms = p->timeout_ms, .visit = visit,
-                       .ctx = p->ctx, .end = UINT64_MAX};
+                       .ctx = p->ctx, .end = UINT64_MAX, .gaps = p->gaps};
     int code = MR_OK;
     own.what.scheduled = true;
     own.what.stored = false;
@@ -282,10 +332,11 @@ static int read_all(struct peek *p, size_t partitions, mr_error *error) {
     return code;
 }
 
-int peek_held(mr_client *c, Mr__MailboxPeek what, const Mr__HoldState *held, mr_visit visit, void *ctx, int64_t timeout_ms,
-              mr_error *error) {
+int peek_held(mr_client *c, Mr__MailboxPeek what, const Mr__HoldState *held, mr_visit visit, void *ctx,
+              struct gaps *gaps, int64_t timeout_ms, mr_error *error) {
     struct peek p = {.client = c, .what = what, .timeout_ms = timeout_ms, .visit = visit, .ctx = ctx, .held = held};
     p.end = UINT64_MAX;
+    p.gaps = gaps;
     p.what.messages = READ_PAGE_MESSAGES;
     p.what.whole = true;
     int code = peek_partition(&p, what.partition, error);
@@ -314,8 +365,13 @@ int mr_mailbox_read(mr_client *c, const char *mailbox, const char *subscription,
 
 int mr_mailbox_read_from(mr_client *c, const char *mailbox, uint64_t *offsets, size_t partitions, unsigned flags,
                          mr_visit visit, void *ctx, int64_t timeout_ms, mr_error *error) {
+    return internal_mailbox_read_from(c, mailbox, offsets, partitions, flags, visit, ctx, NULL, timeout_ms, error);
+}
+
+int internal_mailbox_read_from(mr_client *c, const char *mailbox, uint64_t *offsets, size_t partitions, unsigned flags,
+                               mr_visit visit, void *ctx, struct gaps *gaps, int64_t timeout_ms, mr_error *error) {
     NO_CANCEL;
-    struct peek p = {.client = c, .timeout_ms = timeout_ms, .visit = visit, .ctx = ctx};
+    struct peek p = {.client = c, .timeout_ms = timeout_ms, .visit = visit, .ctx = ctx, .gaps = gaps};
     const mr_mailbox_info *info;
     if (!visit || !offsets)
         return argument_check(NULL, visit ? "offsets" : "visit", error);

@@ -52,8 +52,8 @@ void proxy_set_node(const struct local_node *node) {
 int proxy_peek(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place from,
                uint32_t count, uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
                mr_error *error) {
-    return peek_from(client, mailbox, subscription, !subscription, from, count, payload_bytes, timeout_ms,
-                     list, error);
+    return peek_from(client, mailbox, subscription, !subscription, from, count, payload_bytes, NULL,
+                     timeout_ms, list, error);
 }
 
 int proxy_peek_one(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place at,

@@ -170,6 +170,11 @@ int mr_snapshot_seal(mr_snapshot *s, const mr_held *held, int64_t timeout_ms, mr
 
 int mr_snapshot_read(mr_snapshot *s, const mr_held *held, mr_visit visit, void *ctx, int64_t timeout_ms,
                      mr_error *error) {
+    return internal_snapshot_read(s, held, visit, ctx, NULL, timeout_ms, error);
+}
+
+int internal_snapshot_read(mr_snapshot *s, const mr_held *held, mr_visit visit, void *ctx, struct gaps *gaps,
+                           int64_t timeout_ms, mr_error *error) {
     NO_CANCEL;
     const struct held_mailbox *m = (const struct held_mailbox *)held;
     if (!s || !held || !visit)
@@ -180,7 +185,7 @@ int mr_snapshot_read(mr_snapshot *s, const mr_held *held, mr_visit visit, void *
         if (!m->parts[i].messages)
             continue;
         int code = peek_held(s->client, request_of(s, m, i, MR__HOLD_STEP__HOLD_USE), &m->parts[i], visit,
-                             ctx, timeout_ms, error);
+                             ctx, gaps, timeout_ms, error);
         if (code != MR_OK)
             return code;
         take_step(s, request_of(s, m, i, MR__HOLD_STEP__HOLD_DROP), DROP_MS, NULL, NULL);

@@ -51,6 +51,8 @@ unsigned request_parts_level(const Mr__Request *m) {
     case MR__REQUEST__WHAT_MAILBOX_PEEK:
         if (m->mailbox_peek->for_backup)
             return LEVEL_SAFETY;
+        if (m->mailbox_peek->names_gaps) /* an older gateway mishandles unknown fields of a peek */
+            return LEVEL_JOBS;
         return m->mailbox_peek->scheduled || m->mailbox_peek->whole ? LEVEL_JOBS : 0;
     case MR__REQUEST__WHAT_USER_CHANGE:
         return level_of_user(m->user_change);

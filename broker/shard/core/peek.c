@@ -20,6 +20,7 @@
 #include "proto/batch_body.h"
 #include "journal/holes.h"
 #include "shard/core/core.h"
+#include "shard/core/health.h"
 
 enum {
     PEEKS_MAX = 16, /* waiting for the disk, or for a confirmation; all others get ERR_BUSY */
@@ -50,6 +51,7 @@ struct peek {
     struct due from;           /* within the run; the time of a message with an offset is 0 */
     Mr__PeekedMessage **found; /* in order; each is a struct found */
     size_t count, capacity, bytes;
+    Mr__Unreadable gap; /* a gap with offsets ends the reply */
 };
 
 static ProtobufCBinaryData copy(struct found *f, struct batch_string s, size_t most) {
@@ -184,7 +186,7 @@ static enum err next_run(struct peek *p, const struct mailbox *m) {
     uint64_t from = p->run.count ? p->run.first + p->run.count : p->what.from;
     p->run.count = 0;
     enum err code = ERR_OK;
-    if (is_full(p))
+    if (is_full(p) || p->gap.messages)
         return ERR_OK;
     if (hold)
         p->run = hold_peek(hold, from);
@@ -215,6 +217,10 @@ static void reply(struct shard *shard, struct peek *p, enum err code) {
     m.peeked = p->found;
     m.n_peeked = m.code == ERR_OK ? p->count : 0;
     m.next = m.n_peeked ? p->found[p->count - 1]->offset + 1 : 0;
+    if (p->gap.messages)
+        m.next = p->gap.last_offset + 1;
+    if (p->gap.messages || p->gap.scheduled)
+        m.gap = &p->gap;
     if (l)
         frame_send_show_partition_reply(shard_out(l), &m, NULL, 0);
     while (p->count)
@@ -223,10 +229,32 @@ static void reply(struct shard *shard, struct peek *p, enum err code) {
     free(p);
 }
 
+static bool is_unreadable(const struct hosted_partition *h, uint64_t index) {
+    return mailbox_batch_live(h->partition->mailbox, index) && journal_is_hole(h->shard->journal, h->id, index);
+}
+
+/* True: no running replica can read the run, and the reply will say so. */
+static bool pass_over(const struct hosted_partition *h, struct peek *p) {
+    if (!p->what.names_gaps || !is_unreadable(h, p->run.index) || !rlog_holes_last(h->partition->log))
+        return false;
+    if (p->what.scheduled) {
+        Mr__Unreadable all;
+        if (!p->gap.scheduled && health_unreadable(h, &all))
+            p->gap.scheduled = all.scheduled;
+        return p->gap.scheduled != 0;
+    }
+    p->gap.messages = p->run.count;
+    p->gap.first_offset = p->run.first;
+    p->gap.last_offset = p->run.first + p->run.count - 1;
+    return true;
+}
+
 static void proceed(struct hosted_partition *h, struct peek *p) {
     enum err code;
     while ((code = next_run(p, h->partition->mailbox)) == ERR_OK && p->run.count) {
         const struct body *batch = p->run.body ? p->run.body : deliver_body(h, p->run.index);
+        if (!batch && pass_over(h, p))
+            continue;
         if (!batch) {
             p->batch.index = p->run.index;
             deliver_want(h, &p->batch);
@@ -235,10 +263,6 @@ static void proceed(struct hosted_partition *h, struct peek *p) {
         collect(h, p, batch);
     }
     reply(h->shard, p, code);
-}
-
-static bool is_unreadable(const struct hosted_partition *h, uint64_t index) {
-    return mailbox_batch_live(h->partition->mailbox, index) && journal_is_hole(h->shard->journal, h->id, index);
 }
 
 static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct body *batch) {
@@ -315,6 +339,7 @@ void peek_partition(struct shard_link *l, struct hosted_partition *h, const Mr__
     p->request = m->request;
     p->partition = m->partition;
     p->what = *m->peek;
+    mr__unreadable__init(&p->gap);
     name_copy(p->subscription, m->peek->subscription);
     if (m->peek->owner.len == sizeof owner.bytes)
         memcpy(owner.bytes, m->peek->owner.data, sizeof owner.bytes);

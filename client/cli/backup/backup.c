@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/hash.h"
 #include "base/now.h"
 #include "base/units.h"
 #include "base/xalloc.h"
@@ -101,6 +102,20 @@ static json_t *left_out_names(const struct backup *b, const json_t *defined) {
     return names;
 }
 
+/* A mailbox with gaps is also in `left_out`, where scripts and earlier releases look for missing messages. */
+static void note_gaps(const struct backup *b, json_t *summary) {
+    json_t *unreadable = json_object();
+    for (const struct source *s = b->sources; s; s = s->hh.next) {
+        if (!s->gaps.messages)
+            continue;
+        json_t *gaps =
+            json_pack("{s:I, s:s}", "messages", (json_int_t)s->gaps.messages, "where", s->gaps.where);
+        json_object_set_new(unreadable, s->name, gaps);
+        json_array_append_new(json_object_get(summary, "left_out"), json_string(s->name));
+    }
+    json_object_set_new(summary, "unreadable", unreadable);
+}
+
 /* Adds to a stream's entry the limits that a policy has raised, so that a restore notices the lack of that
  * policy. */
 static void note_lengthened(const mr_mailbox_info *mailbox, json_t *files) {
@@ -144,6 +159,7 @@ static json_t *commit(struct backup *b, int64_t began_us) {
                   time_text(wall_us(), 6, ended), "mailboxes", (json_int_t)json_object_size(defined), "users",
                   (json_int_t)json_object_size(json_object_get(root, "users")), "messages", messages);
     json_object_set_new(summary, "left_out", left_out_names(b, defined));
+    note_gaps(b, summary);
     json_object_set_new(summary, "may_lack_moved", json_boolean(b->may_lack_moved));
     json_t *index = json_pack("{s:O, s:o, s:I, s:o}", "summary", summary, "cluster",
                               json_sprintf("%" PRIx64, b->folder.cluster), "definitions_crc", (json_int_t)crc,
@@ -161,6 +177,17 @@ static json_t *commit(struct backup *b, int64_t began_us) {
     return summary;
 }
 
+static void warn_of_left_out(const struct backup *b, const char *name) {
+    const struct source *s;
+    char text[COUNTED_BYTES];
+    HASH_FIND_STR(b->sources, name, s);
+    if (s && s->gaps.messages)
+        cli_warn(b->cli, "mailbox %s: left out %s that no running replica can read (%s)", name,
+                 counted((int64_t)s->gaps.messages, "message", text), s->gaps.where);
+    else
+        cli_warn(b->cli, "left out the messages of the unreachable mailbox %s", name);
+}
+
 static int report(const struct backup *b, json_t *summary) {
     if (b->folder.error.code) {
         int code = cli_fail(b->cli, &b->folder.error);
@@ -169,8 +196,7 @@ static int report(const struct backup *b, json_t *summary) {
     }
     const json_t *left_out = json_object_get(summary, "left_out");
     for (size_t i = 0; i < json_array_size(left_out); i++)
-        cli_warn(b->cli, "left out the messages of the unreachable mailbox %s",
-                 json_string_value(json_array_get(left_out, i)));
+        warn_of_left_out(b, json_string_value(json_array_get(left_out, i)));
     if (b->folder.aside[0])
         cli_warn(b->cli,
                  "the earlier backup may have what this one lacks, and stays in %s; "
@@ -250,5 +276,6 @@ const struct command command_backup = {
     "Changes nothing; publishers and consumers go on. Records what each subscription has settled.\n"
     "An earlier backup in DIR is replaced only when the new one has been read back; one of another\n"
     "cluster never is. Only you can read the files. Needs an administrator.\n"
-    "  --skip-unreachable  leave out and name the mailboxes that do not answer within --timeout\n",
+    "  --skip-unreachable  leave out and name the mailboxes that do not answer within --timeout,\n"
+    "                      and the messages that no running replica can read\n",
     run_backup};

@@ -65,6 +65,7 @@ static struct source *source_of(struct backup *b, const char *name) {
     if (!s && !json_object_get(b->left_out, name)) {
         s = xcalloc(1, sizeof *s);
         s->name = xstrdup(name);
+        s->gaps.refused = !b->skips_unreachable;
         HASH_ADD_KEYPTR(hh, b->sources, s->name, strlen(s->name), s);
         b->progress.mailboxes++;
     }
@@ -93,6 +94,7 @@ void source_discard(struct backup *b, struct source *s) {
     s->offsets = NULL;
     s->held = NULL;
     s->messages = s->next_offset = 0;
+    s->gaps = (struct gaps){.refused = s->gaps.refused};
 }
 
 static void source_free(struct source *s) {
@@ -114,8 +116,8 @@ static int on_message(void *ctx, const mr_peeked *message) {
 }
 
 static int read_on(struct copy *c, struct source *s, unsigned flags, mr_error *error) {
-    return mr_mailbox_read_from(c->client, s->name, s->offsets, s->partitions, flags, on_message, c,
-                                MR_TIMEOUT_DEFAULT, error);
+    return internal_mailbox_read_from(c->client, s->name, s->offsets, s->partitions, flags, on_message, c,
+                                      &s->gaps, MR_TIMEOUT_DEFAULT, error);
 }
 
 /* flags: for mr_mailbox_read_from. Scheduled messages follow the stored ones, which they must not pass in a
@@ -125,7 +127,7 @@ static void read_source(struct copy *c, struct source *s, unsigned flags, mr_err
     c->writer = (struct writer){.with_settled = true, .progress = &c->backup->progress};
     c->whole = 0;
     if (s->held)
-        mr_snapshot_read(c->snapshot, s->held, on_message, c, MR_TIMEOUT_DEFAULT, error);
+        internal_snapshot_read(c->snapshot, s->held, on_message, c, &s->gaps, MR_TIMEOUT_DEFAULT, error);
     else if (read_on(c, s, 0, error) == MR_OK && flags)
         read_on(c, s, flags, error);
     if (c->writer.to) {
@@ -190,6 +192,9 @@ static void handle_error(struct copy *c, struct source *s, const mr_error *error
         c->starts_again = true;
     } else if (error->code == MR_ETIMEOUT && b->skips_unreachable) {
         leave_out(c, s->name);
+    } else if (error->code == MR_EDAMAGED && s->gaps.messages) {
+        folder_fail(&b->folder, error->code, "mailbox %s: %s (%s); --skip-unreachable saves all others",
+                    s->name, error->text, s->gaps.where);
     } else if (error->code == MR_EDENIED) {
         folder_fail(&b->folder, error->code,
                     "a backup reads all mailboxes: allow that with "

@@ -9,6 +9,7 @@
 
 #include "client/cli/backup/folder.h"
 #include "client/cli/backup/lines.h"
+#include "client/lib/internal.h"
 
 struct source { /* a mailbox */
     char *name;
@@ -17,6 +18,7 @@ struct source { /* a mailbox */
     uint64_t next_offset; /* of a stream */
     const mr_held *held;  /* NULL: not held, or read already */
     uint64_t listed;      /* its id at the moment T of README.md; 0: it did not exist */
+    struct gaps gaps;
     UT_hash_handle hh;
 
     /* for nodes that know no holds */

@@ -253,14 +253,20 @@ static bool write_index(struct folder *f, json_t *index) {
            data_sync(f);
 }
 
+const json_t *folder_gaps(const json_t *index, const char *mailbox) {
+    return json_object_get(json_object_get(json_object_get(index, "summary"), "unreadable"), mailbox);
+}
+
 static bool supersedes(const json_t *index, const json_t *previous) {
     const json_t *left_out = json_object_get(json_object_get(index, "summary"), "left_out");
     if (generation_of(index) != generation_of(previous)) /* the promotion may have lost messages */
         return false;
-    for (size_t i = 0; i < json_array_size(left_out); i++)
-        if (json_object_get(json_object_get(previous, "mailboxes"),
-                            json_string_value(json_array_get(left_out, i))))
+    for (size_t i = 0; i < json_array_size(left_out); i++) {
+        const char *name = json_string_value(json_array_get(left_out, i));
+        bool has_same_gaps = json_equal(folder_gaps(index, name), folder_gaps(previous, name));
+        if (json_object_get(json_object_get(previous, "mailboxes"), name) && !has_same_gaps)
             return false;
+    }
     return cluster_of(previous) != 0;
 }
 

@@ -39,6 +39,8 @@ bool folder_commit(struct folder *f, json_t *index);
 /* Opens a backup for reading, and returns its index. */
 json_t *folder_read(struct folder *f);
 bool folder_check_index(struct folder *f, json_t *index);
+/* Describes the unreadable messages of a mailbox whose other messages are saved; NULL: there were none. */
+const json_t *folder_gaps(const json_t *index, const char *mailbox);
 void folder_close(struct folder *f);
 
 const char *folder_path(const struct folder *f, const char *name, char out[PATH_MAX]);

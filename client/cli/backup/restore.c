@@ -420,11 +420,12 @@ static void name_unsaved(struct restore *r) {
         const char *name = json_string_value(json_array_get(all, i));
         if (!name || !is_asked_for(r, name))
             continue;
+        bool has_others = folder_gaps(r->index, name) != NULL;
         snprintf(text, sizeof text,
-                 "the backup has left out its messages; if it has kept an earlier one, run "
+                 "the backup has left out its %smessages; if it has kept an earlier one, run "
                  "'mailroom restore %.400s/earlier-ID --mailbox %s'",
-                 r->folder.path, name);
-        if (json_object_size(r->only))
+                 has_others ? "unreadable " : "", r->folder.path, name);
+        if (json_object_size(r->only) && !has_others)
             mailbox_failed(r, name, MR_ENOTFOUND, "%s", text);
         else
             cli_warn(r->cli, "mailbox %s: %s", name, text);
