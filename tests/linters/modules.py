@@ -1,0 +1,107 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The rules for modules, which tests/include_directions applies.
+
+A module is a subfolder NAME/ with one header for outsiders, NAME/NAME.h. The module includes and calls only the
+modules that its row names. The parent folder's own files stand above all its modules.
+"""
+
+import graphlib
+import os
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+Table = dict[str, dict[str, list[str]]]
+
+MAY_USE: Table = {
+    'client/lib': {
+    },
+    'broker/gateway': {
+    },
+    'broker/admin': {
+    },
+}
+# These folders hold independent parts, each with a header of its own.
+COLLECTIONS = {'broker/gateway/core'}
+
+INCLUDE = re.compile(r'^#include "([^"]+)"', re.M)
+FUNCTION = re.compile(r'^(?!typedef)(static )?[A-Za-z_][\w *]*?[ *](\w+)\([^;{}]*\)\s*([;{])', re.M)
+CALL = re.compile(r'(?<![\w.>])(\w+)\(')
+
+Findings = Iterator[tuple[int, str]]  # the position in the text, and the violation
+
+
+class Source(NamedTuple):
+    path: str
+    text: str
+    code: str  # the text, with blanks for comments and strings
+
+
+class Parent:
+    """A folder that has modules."""
+
+    def __init__(self, path: str, may_use: dict[str, list[str]], sources: list[Source]) -> None:
+        graphlib.TopologicalSorter(may_use).prepare()  # fails for a cycle
+        self.path, self.may_use = path, may_use
+        self.homes: dict[str, str] = {}  # the module that defines each function
+        for source in sources:
+            if (module := self.module_of(source.path)) is not None:
+                self.homes |= {name: module for static, name, end in FUNCTION.findall(source.code)
+                               if end == '{' and not static}
+
+    def module_of(self, path: str) -> str | None:
+        """'' stands for the parent's own files, and None for files elsewhere."""
+        if not path.startswith(f'{self.path}/'):
+            return None
+        return os.path.dirname(path.removeprefix(f'{self.path}/')).split('/')[0]
+
+    def header_of(self, module: str) -> str:
+        return f'{self.path}/{module}/{module}.h'
+
+    def check_order(self, user: str | None, used: str, match: re.Match[str]) -> Findings:
+        if user and used not in (user, *self.may_use[user]):
+            yield match.start(), f'{match[1]}: {user}/ may use only: {", ".join(self.may_use[user]) or "itself"}'
+
+    def check_includes(self, source: Source, module: str | None) -> Findings:
+        for match in INCLUDE.finditer(source.text):
+            path = match[1] if match[1].startswith('client/') else f'broker/{match[1]}'
+            used = self.module_of(path)
+            if used is None or used == module:
+                continue
+            yield from self.check_order(module, used, match)
+            if used and path != self.header_of(used) and f'{self.path}/{used}' not in COLLECTIONS:
+                yield match.start(), f'{match[1]}: outsiders include only {self.header_of(used)}'
+
+    def check_calls(self, source: Source, module: str) -> Findings:
+        own = {name for static, name, _ in FUNCTION.findall(source.code) if static}
+        for match in CALL.finditer(source.code):
+            if match[1] in self.homes and match[1] not in own:
+                yield from self.check_order(module, self.homes[match[1]], match)
+
+    def check_declarations(self, source: Source, module: str) -> Findings:
+        for match in FUNCTION.finditer(source.code):
+            if not match[1] and self.homes.get(match[2], module) != module:
+                yield match.start(), f'{match[2]}: a file declares only functions of its own folder'
+
+    def check(self, source: Source) -> Findings:
+        module = self.module_of(source.path)
+        if module and module not in self.may_use:
+            yield 0, f'{module}/ is not in the table of tests/linters/modules.py'
+            return
+        yield from self.check_includes(source, module)
+        if module is None:
+            return
+        yield from self.check_calls(source, module)
+        yield from self.check_declarations(source, module)
+        if source.path == self.header_of(module) and 'Invariants:' not in source.text.partition('#ifndef')[0]:
+            yield 0, 'the header must begin with the job of its module, and a list "Invariants:"'
+
+
+def violations(sources: list[Source], table: Table) -> list[str]:
+    found = []
+    for parent in (Parent(path, may_use, sources) for path, may_use in table.items() if may_use):
+        for source in sources:
+            for position, why in parent.check(source):
+                line = source.text.count('\n', 0, position) + 1
+                found.append(f'{source.path}:{line}: {why}')
+    return found
