@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The places of a connection and its channels, for both protocols (peering/places.h). */
+/* The places of a connection and its channels, for both protocols (peering/connection_limits.h). */
 #include "amqp/server.h"
 #include "front/access.h"
 

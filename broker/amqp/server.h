@@ -15,7 +15,7 @@
 #include "front/logins.h"
 #include "front/table.h"
 #include "model/login.h"
-#include "peering/places.h"
+#include "peering/connection_limits.h"
 #include "peering/roster.h"
 #include "supervisor/child.h"
 

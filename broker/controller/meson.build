@@ -14,6 +14,6 @@ controller_core = declare_dependency(
 
 controller = declare_dependency(
   link_with: static_library('controller', 'controller.c', 'disk.c', 'links.c', 'node_requests.c', 'rescue.c',
-    'spare.c', 'census.c', 'traffic.c',
+    'spare.c', 'connection_counts.c', 'traffic.c',
     include_directories: root, dependencies: [controller_core, security, supervisor]),
   dependencies: [controller_core, security, supervisor])

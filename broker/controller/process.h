@@ -22,7 +22,7 @@ enum {
     PROCESS_LINK_QUEUED_BYTES = 268435456
 };
 
-/* census.c */
+/* connection_counts.c */
 struct census_state {
     usec_t started_at;
     bool told; /* the fronts have `limits`, but for `news` */
@@ -84,7 +84,7 @@ void traffic_forget_deleted(struct controller_process *p, const struct metadata_
 void traffic_serve(struct controller_process *p, struct controller_link *l, uint64_t number, const char *only);
 void traffic_close(struct controller_process *p);
 
-/* ---- census.c ---- */
+/* ---- connection_counts.c ---- */
 void census_changed(void *host, const struct metadata_changes *changes);
 void census_turn(struct controller_process *p);
 void census_front_up(struct controller_process *p, struct controller_link *l);

@@ -1,10 +1,10 @@
 subdir('core')
 
-gateway_sources = files('connections.c', 'consume.c', 'consumer_share.c', 'controller.c', 'fetch.c', 'gateway.c', 'greeting.c', 'lookups.c',
-  'health.c', 'lending.c', 'main.c', 'parked.c', 'partition_queries.c', 'permit.c', 'publish.c', 'rights.c', 'routes.c', 'sessions.c', 'settle.c',
-  'shards.c', 'site.c', 'stats.c', 'stats_watch.c', 'traffic.c', 'readers.c', 'dead_letter_roles.c',
-  'requests.c', 'query_peek.c', 'query_purge.c', 'query_resolve.c', 'query_show.c',
-  'exchange_list.c', 'lists.c', 'logins.c', 'passwords.c', 'owners.c', 'request_rights.c', 'rewrite.c', 'views.c', 'vhosts.c')
+gateway_sources = files('connections.c', 'consume/consume.c', 'consume/consumer_share.c', 'links/controller.c', 'consume/fetch.c', 'gateway.c', 'session/greeting.c', 'publish/lookups.c',
+  'consume/health.c', 'consume/lending.c', 'main.c', 'session/parked.c', 'requests/partition_queries.c', 'requests/start_deadline.c', 'publish/publish.c', 'session/rights.c', 'routes/routes.c', 'session/sessions.c', 'consume/settle.c',
+  'links/shards.c', 'session/site.c', 'requests/stats.c', 'requests/stats_watch.c', 'routes/traffic.c', 'consume/readers.c', 'requests/dead_letter_roles.c',
+  'requests/requests.c', 'requests/query_peek.c', 'requests/query_purge.c', 'requests/query_resolve.c', 'requests/query_show.c',
+  'requests/exchange_list.c', 'requests/lists.c', 'session/logins.c', 'session/passwords.c', 'consume/owners.c', 'requests/request_rights.c', 'requests/rewrite.c', 'routes/views.c', 'requests/vhosts.c')
 gateway = declare_dependency(
   link_with: static_library('gateway', gateway_sources,
     include_directories: root, dependencies: [base, batch, config, dep_sodium, expression, gateway_core, login, security, supervisor, wire]),

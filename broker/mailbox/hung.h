@@ -14,7 +14,7 @@
  * Without a healthy consumer, hung ones are served. But a message's last retry waits for a consumer that
  * holds nothing, while new messages pass. Ordered dispatch lets no message pass, so there nothing waits.
  *
- * The consumer's gateway tells all partitions whether the consumer is hung (gateway/health.c).
+ * The consumer's gateway tells all partitions whether the consumer is hung (gateway/consume/health.c).
  */
 #ifndef MAILROOM_MAILBOX_HUNG_H
 #define MAILROOM_MAILBOX_HUNG_H

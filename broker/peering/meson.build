@@ -1,5 +1,5 @@
 security = declare_dependency(
-  link_with: static_library('security', 'census.c', 'places.c', 'roster.c', 'security.c', include_directories: root, dependencies: [wire]),
+  link_with: static_library('security', 'connection_counts.c', 'connection_limits.c', 'roster.c', 'security.c', include_directories: root, dependencies: [wire]),
   dependencies: [wire])
 
 # the core's messages as frames; only broker processes need it

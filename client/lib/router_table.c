@@ -6,7 +6,7 @@
  * the exchanges that it leads to. A gateway of release 0.2 pushes the whole table instead. While some node is
  * below LEVEL_JOBS, nothing is pushed: the client asks for the table, and uses it for ROUTER_POLL_USEC.
  *
- * A push may be late, so the table is used only under a lease from the gateway (gateway/routes.c). A client
+ * A push may be late, so the table is used only under a lease from the gateway (gateway/routes/routes.c). A client
  * that routes renews it in advance. One that is idle lets it end, or gives it up if edits keep coming, and
  * asks with its next message.
  */

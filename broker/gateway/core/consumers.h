@@ -138,7 +138,7 @@ struct consumer_key {
     const struct group *group;
 };
 
-/* A fetch asks one partition after the other (gateway/fetch.c). */
+/* A fetch asks one partition after the other (gateway/consume/fetch.c). */
 struct fetch {
     uint32_t partitions; /* still to be asked; 0: no fetch is in progress */
     uint32_t at;         /* the current one */
@@ -165,7 +165,7 @@ struct consumer {
     bool newcomer, partial, automatic;    /* likewise */
     bool unseen, planned;                 /* see Detach */
     bool any_order;                       /* see Subscribed */
-    bool hung;                            /* see gateway/health.c */
+    bool hung;                            /* see gateway/consume/health.c */
     int32_t priority;
     uint64_t unanswered; /* its Subscribe, which waits for the leader of partition 0, */
     usec_t answer_at;    /* until then; 0: it is answered */

@@ -75,7 +75,7 @@ struct map_mailbox {
     struct map_subscription *subscriptions;
     uint64_t loads_version; /* see map_loads_change */
     bool stale;             /* not yet in the complete map that is being received */
-    struct lookup *followers;                        /* get its loads (gateway/lookups.c) */
+    struct lookup *followers;                        /* get its loads (gateway/publish/lookups.c) */
     struct map_mailbox *next_changed, *prev_changed; /* prev_changed NULL: not in map.changed */
     UT_hash_handle hh_id;
     UT_hash_handle hh_name;

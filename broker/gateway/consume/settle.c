@@ -11,7 +11,7 @@
 #include "base/counters.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
-#include "gateway/readers.h"
+#include "gateway/consume/readers.h"
 #include "model/annotations.h"
 
 static bool send_part(void *ctx, const struct ack_part *part) {

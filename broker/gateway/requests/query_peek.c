@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Reads messages of one partition without consuming them: for peek, export and backup. */
-#include "gateway/query.h"
+#include "gateway/requests/query.h"
 
 static enum err send_peek(struct partition_query *q, const struct map_partition *p, struct shard_link *l) {
     if (l->peeks >= SHARD_PEEKS_MAX)

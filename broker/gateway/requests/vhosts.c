@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/vhosts.h"
+#include "gateway/requests/vhosts.h"
 
 #include <stdlib.h>
 #include <string.h>

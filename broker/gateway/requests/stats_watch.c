@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/stats_watch.h"
+#include "gateway/requests/stats_watch.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/dead_letter_roles.h"
+#include "gateway/requests/dead_letter_roles.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -13,10 +13,10 @@
 #include "base/level.h"
 #include "base/states.h"
 #include "base/xalloc.h"
-#include "gateway/dead_letter_roles.h"
+#include "gateway/requests/dead_letter_roles.h"
 #include "gateway/gateway_private.h"
-#include "gateway/lists.h"
-#include "gateway/stats_watch.h"
+#include "gateway/requests/lists.h"
+#include "gateway/requests/stats_watch.h"
 #include "wire/shown_times.h"
 
 enum {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Counts of connections and channels, by key. A key is one letter for its kind, then the name of a user or
- * the prefix of a virtual host. peering/places.h says how limits are kept with them.
+ * the prefix of a virtual host. peering/connection_limits.h says how limits are kept with them.
  */
 #ifndef MAILROOM_PEERING_CENSUS_H
 #define MAILROOM_PEERING_CENSUS_H

@@ -10,7 +10,7 @@
 #ifndef MAILROOM_GATEWAY_STATS_WATCH_H
 #define MAILROOM_GATEWAY_STATS_WATCH_H
 
-#include "gateway/dead_letter_roles.h"
+#include "gateway/requests/dead_letter_roles.h"
 #include "gateway/gateway_private.h"
 
 struct changed_name {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/lists.h"
+#include "gateway/requests/lists.h"
 
 #include <stdlib.h>
 #include <string.h>

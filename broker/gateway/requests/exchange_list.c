@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "gateway/lists.h"
+#include "gateway/requests/lists.h"
 
 enum { LIST_PIECE_BYTES = 2 << 20 }; /* a small table is never cut */
 

@@ -15,8 +15,8 @@
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
-#include "gateway/lists.h"
-#include "gateway/vhosts.h"
+#include "gateway/requests/lists.h"
+#include "gateway/requests/vhosts.h"
 #include "wire/request_level.h"
 
 /* ---- administration ---- */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/readers.h"
+#include "gateway/consume/readers.h"
 
 #include <stdio.h>
 #include <stdlib.h>

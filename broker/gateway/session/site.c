@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/site.h"
+#include "gateway/session/site.h"
 
 #include <stdio.h>
 #include <string.h>

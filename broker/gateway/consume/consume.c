@@ -20,7 +20,7 @@
 #include "base/shared.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
-#include "gateway/readers.h"
+#include "gateway/consume/readers.h"
 #include "testing/mutation.h"
 
 /* In an Attach, so that it fits into a frame: an encoded Mr__Held has at most 48 bytes. The leader delivers

@@ -7,7 +7,7 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "base/minmax.h"
-#include "gateway/query.h"
+#include "gateway/requests/query.h"
 
 /* A set-aside travels as a purge of this subscription. The name is invalid, so a shard that does not know the
  * field `aside` purges nothing. */

@@ -5,7 +5,7 @@
 
 #include "base/states.h"
 #include "base/xalloc.h"
-#include "gateway/query.h"
+#include "gateway/requests/query.h"
 #include "wire/shown_times.h"
 #include "wire/turn_meter.h"
 

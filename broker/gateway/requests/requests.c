@@ -5,7 +5,7 @@
 
 #include "base/level.h"
 #include "base/minmax.h"
-#include "gateway/query.h"
+#include "gateway/requests/query.h"
 #include "testing/mutation.h"
 
 /* One for each row of wire/requests.c that the gateway serves. */

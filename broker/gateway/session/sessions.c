@@ -13,7 +13,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
-#include "gateway/lists.h"
+#include "gateway/requests/lists.h"
 #include "wire/refusal.h"
 
 struct session *sessions_find(const struct gateway *g, uint64_t number) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "peering/places.h"
+#include "peering/connection_limits.h"
 
 #include <stdio.h>
 #include <stdlib.h>

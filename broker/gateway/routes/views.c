@@ -7,7 +7,7 @@
  * A user with limited rights gets every binding, because routing needs them all. But a mailbox is named only
  * if the user may publish to it, to the exchange, or to an exchange that leads there.
  */
-#include "gateway/views.h"
+#include "gateway/routes/views.h"
 
 #include <inttypes.h>
 #include <sodium.h>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The controller's part in the limits of connections and channels (peering/places.h). It tells the limits to
+ * The controller's part in the limits of connections and channels (peering/connection_limits.h). It tells the limits to
  * its node's gateways and amqp processes, here called fronts. For a census, it asks these and the other
  * controllers, which ask their own, and adds the answers up. No majority is needed.
  */
@@ -13,7 +13,7 @@
 #include "base/minmax.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
-#include "peering/census.h"
+#include "peering/connection_counts.h"
 
 #define NODE_US    (1000 * USEC_MS) /* for the answers of the fronts */
 #define CLUSTER_US (1500 * USEC_MS)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "peering/census.h"
+#include "peering/connection_counts.h"
 
 #include <stdio.h>
 #include <stdlib.h>

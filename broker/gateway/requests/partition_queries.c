@@ -7,7 +7,7 @@
 
 #include "base/minmax.h"
 #include "base/xalloc.h"
-#include "gateway/query.h"
+#include "gateway/requests/query.h"
 
 void query_free(struct gateway *g, struct partition_query *q) {
     struct session *s = sessions_find(g, q->session);

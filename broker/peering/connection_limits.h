@@ -5,7 +5,7 @@
  * Each process counts the places that its own clients hold, and nobody else stores that. So a place is free
  * as soon as its client, process or node has gone, and a new controller has nothing to recover. A client
  * without a limit gets its place at once. For the others, the process first marks the place as wanted, and
- * then has its controller count in all other processes of the cluster (controller/census.c).
+ * then has its controller count in all other processes of the cluster (controller/connection_counts.c).
  *
  * Of two processes that want the last place, at least one sees the other's mark, so no limit is exceeded. If
  * only such marks are in the way, it withdraws its own and counts again after a random pause. It does the
@@ -15,7 +15,7 @@
 #define MAILROOM_PEERING_PLACES_H
 
 #include "base/err.h"
-#include "peering/census.h"
+#include "peering/connection_counts.h"
 #include "wire/loop.h"
 
 #define PLACES_WAIT_US (5 * USEC_S)

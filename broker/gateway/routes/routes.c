@@ -14,7 +14,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
-#include "gateway/views.h"
+#include "gateway/routes/views.h"
 
 /* A session that routes. Changes are counted by gateway.routes.changes. */
 struct route_client {

@@ -2,7 +2,7 @@
 /* Finds the mailbox and the subscription of an address. The map answers, except for a mailbox with a
  * lifetime: only its leader knows whether such a mailbox has just ended. */
 #include "base/level.h"
-#include "gateway/query.h"
+#include "gateway/requests/query.h"
 
 /* `box` is NULL if the mailbox is missing. */
 static void reply_resolved(const struct session *s, uint64_t request, const struct map_mailbox *box,
