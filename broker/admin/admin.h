@@ -7,8 +7,8 @@
  *   GET /readyz    200 "ready", or 503 and a line for each reason; /readyz/started and /readyz/serving
  *                  ask for less
  *   GET /metrics   the counters of all processes, Prometheus text format 0.0.4
- *   GET /api/v1/   JSON about this node (node) and the cluster (admin/api.h)
- *   /api/          a part of RabbitMQ's management API (admin/management.h)
+ *   GET /api/v1/   JSON about this node (node) and the cluster (admin/api/api.h)
+ *   /api/          a part of RabbitMQ's management API (admin/management/management.h)
  *
  * Only data of the cluster needs a request to another process. States come from the supervisor's board
  * and counters from shared memory, so they are available even while a process hangs.

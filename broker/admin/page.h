@@ -5,7 +5,7 @@
 
 #include <stddef.h>
 
-#include "admin/http.h"
+#include "admin/http/http.h"
 
 struct page_file {
     const char *path; /* "/" is page/index.html, "/main.js" is page/main.js */

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/errors.h"
-#include "admin/lane.h"
+#include "admin/router/errors.h"
+#include "admin/fair_queue.h"
 #include "base/minmax.h"
 #include "base/now.h"
 #include "base/xalloc.h"

@@ -6,7 +6,7 @@
 #ifndef MAILROOM_ADMIN_WORKERS_H
 #define MAILROOM_ADMIN_WORKERS_H
 
-#include "admin/api.h"
+#include "admin/api/api.h"
 
 /* NULL: see *detail. The process must then end, because some threads may run. */
 struct workers *workers_start(struct api *api, struct err_detail *detail);

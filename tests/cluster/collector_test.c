@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A collector that gets only changes must know the same as one that surveys all mailboxes each time.
  * TEST_SEED draws other steps. */
-#include "admin/collector.h"
+#include "admin/collector/collector.h"
 
 #include <signal.h>
 #include <stdlib.h>

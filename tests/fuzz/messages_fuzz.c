@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/messages.h"
+#include "admin/api/messages.h"
 #include "client/json/json.h"
 #include "fuzz.h"
 #include "supervisor/child.h"

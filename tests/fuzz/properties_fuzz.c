@@ -2,7 +2,7 @@
 /* The properties of a message as JSON: what the management API accepts, it can show again. */
 #include <string.h>
 
-#include "admin/properties.h"
+#include "admin/management/properties.h"
 #include "fuzz.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {

@@ -45,7 +45,7 @@ class Monitoring(harness.Case):
     def test_every_event_and_route_is_documented(self):
         events = (harness.ROOT / 'proto/base/events.h').read_text()
         self.assertEqual(set(re.findall(r'X\(\w+, "(.*?)"', events)), documented(EVENTS, 'Events'))
-        table = (harness.ROOT / 'broker/admin/api.c').read_text().split('routes[] = {')[1].split('};')[0]
+        table = (harness.ROOT / 'broker/admin/api/api.c').read_text().split('routes[] = {')[1].split('};')[0]
         rows = re.findall(r'\{"v1/(.*?)", \{.*?\}, (\.post)?', table)
         routes = {f'{"POST" if post else "GET"} {path.replace("/K", "/NAME")}' for path, post in rows}
         self.assertEqual(routes | {'GET node'}, documented('docs/reference/json-api.md', 'JSON API'))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/http.h"
+#include "admin/http/http.h"
 
 #include <arpa/inet.h>
 #include <criterion/criterion.h>
@@ -14,7 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "admin/http_room.h"
+#include "admin/http/room.h"
 
 enum { ROOM = 64, SERVED = 2 * ROOM, PER_ADDRESS = 16 };
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/mailbox_history.h"
+#include "admin/collector/mailbox_history.h"
 
 #include <criterion/criterion.h>
 #include <math.h>

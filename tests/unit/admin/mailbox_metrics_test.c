@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/mailbox_metrics.h"
+#include "admin/collector/mailbox_metrics.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

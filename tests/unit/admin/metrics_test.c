@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/metrics.h"
+#include "admin/metrics/metrics.h"
 
 #include <criterion/criterion.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #include <math.h>
 #include <string.h>
 
-#include "admin/history.h"
+#include "admin/collector/history.h"
 #include "client/lib/show_private.h"
 
 #define SUBSCRIPTION(...)                                                                                    \

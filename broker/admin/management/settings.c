@@ -1,0 +1,302 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The routes that end in /settings, which RabbitMQ does not have. They give mailroom's own settings to a
+ * queue or a policy. The body has them in "settings", as the texts of admin/management/setting_texts.h.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "admin/router/errors.h"
+#include "admin/management/provisioning.h"
+#include "admin/management/setting_texts.h"
+#include "base/level.h"
+#include "client/definitions/policy_limits.h"
+#include "client/definitions/values.h"
+#include "client/json/declared.h"
+#include "client/json/policy.h"
+#include "client/lib/internal.h"
+#include "model/dead_letter_causes.h"
+
+/* ---- reading ---- */
+
+static void reset_setting(const struct setting *row, struct mailbox_settings *s) {
+    if (setting_is_text(row))
+        setting_put_text(s, row->place, "");
+    else if (row->update == SETTINGS_ACK_TIMEOUT && s->limit_ready)
+        s->ack_timeout = QUEUE_ACK_TIMEOUT_US;
+    else
+        setting_put(s, row->place, row->initial);
+}
+
+/* A target of dead letters is typed as its clients know it, within the request's virtual host. */
+static bool read_target(struct inquiry *q, const struct setting *row, const char *text,
+                        struct mailbox_settings *s) {
+    struct found_mailbox target;
+    if (strlen(text) >= ROUTE_NAME_BYTES)
+        return inquiry_invalid(q, "wrong %s, expected " ARGUMENT_TEXT_EXPECTED, row->option + 2);
+    if (row->update == SETTINGS_DEAD_LETTER_EXCHANGE) {
+        declared_find_exchange(q->vhost, text, s->dead_letter_exchange);
+        return true;
+    }
+    if (declared_find_mailbox(q->by.client, q->vhost, text, true, MANAGEMENT_CALL_MS, &target,
+                              &q->by.error) != MR_OK)
+        return false;
+    name_copy(s->dead_letter, target.name);
+    return true;
+}
+
+static bool read_setting(struct inquiry *q, const struct setting *row, const char *text,
+                         struct mailbox_settings *s) {
+    char label[SETTING_LABEL_BYTES], expected[SETTING_EXPECTED_BYTES];
+    if (!text[0]) {
+        reset_setting(row, s);
+        return true;
+    }
+    if (row->type == SETTING_NAME)
+        return read_target(q, row, text, s);
+    if (setting_parse(row, text, s))
+        return true;
+    return inquiry_invalid(q, "wrong %s '%.60s', expected %s", setting_label(row, label), text,
+                           setting_expected(row, expected));
+}
+
+/* Changes *s as the body says, and adds the named settings to *fields. */
+static bool read_settings(struct inquiry *q, bool at_creation, struct mailbox_settings *s, uint32_t *fields) {
+    json_t *texts = json_object_get(q->input, "settings"), *text;
+    const char *label;
+    bool had_target = dead_letters_wanted(s);
+    if (!json_is_object(texts))
+        return inquiry_invalid(q, "wrong settings, expected a JSON object");
+    json_object_foreach(texts, label, text) {
+        const struct setting *row = setting_labelled(label);
+        if (!row)
+            return inquiry_invalid(q, "'%.60s' is no setting", label);
+        if (!row->update && !at_creation)
+            return inquiry_invalid(q, "%s is fixed when a mailbox is created", label);
+        if (!json_is_string(text))
+            return inquiry_invalid(q, "wrong %s, expected a JSON string", label);
+        if (!read_setting(q, row, json_string_value(text), s))
+            return false;
+        *fields |= row->update;
+    }
+    bool gets_target = !had_target && dead_letters_wanted(s);
+    if (gets_target && !(*fields & SETTINGS_DEAD_LETTER_ON) && causes_imply(s))
+        *fields |= SETTINGS_DEAD_LETTER_ON;
+    if (!s->retry_min != !s->retry_max || s->retry_min > s->retry_max)
+        return inquiry_invalid(q, "give both retry-min and retry-max, with retry-min at most retry-max");
+    struct err_detail detail;
+    if (settings_check(s, &detail) != ERR_OK)
+        return inquiry_invalid(q, "%s", detail.text);
+    return true;
+}
+
+/* ---- queues ---- */
+
+/* A form names a setting without the dashes that its option begins with. */
+static json_t *without_dashes(const char *warning) {
+    struct text text = {0};
+    warning += strspn(warning, "-");
+    for (const char *option; (option = strstr(warning, " --")); warning = option + strlen(" --"))
+        text_add(&text, "%.*s ", (int)(option - warning), warning);
+    text_add(&text, "%s", warning);
+    json_t *json = json_stringn(text.data, text.size);
+    text_free(&text);
+    return json;
+}
+
+/* Returns the warnings about the settings in `fields`. */
+static json_t *warnings_about(struct inquiry *q, const struct mailbox_settings *s, uint32_t fields) {
+    json_t *warnings = json_array();
+    const char *texts[SETTINGS_WARNINGS_MAX];
+    size_t count = settings_warnings(s, fields, texts);
+    for (size_t i = 0; i < count; i++)
+        json_array_append_new(warnings, without_dashes(texts[i]));
+    if (fields & SETTINGS_DEAD_LETTER && declared_is_missing(q->by.client, s->dead_letter))
+        json_array_append_new(warnings, json_sprintf(WARNING_MISSING_TARGET, s->dead_letter));
+    return warnings;
+}
+
+/* Fills r->settings from the arguments, and then from the body's settings, which *fields gets. */
+static bool read_new_queue(struct inquiry *q, struct queue_request *r, uint32_t *fields) {
+    if (!r->queue.name[0])
+        return inquiry_invalid(q, "the queue has no name");
+    if (!declare_permitted(&q->by, MAY_MANAGE, "queue", r->queue.name))
+        return false;
+    if (!queue_read(&q->by, &(amqp_queue_declare_t){.durable = true, .arguments = q->arguments}, &q->pool, r))
+        return false;
+    if (!queue_resolve(&q->by, &r->queue))
+        return false;
+    if (r->queue.subscription[0])
+        return true;
+    if (r->queue.exists)
+        return inquiry_invalid(q, "This name is taken.");
+    r->declaration.prefix = q->prefix;
+    r->declaration.default_quorum = r->queue.default_quorum;
+    queue_settings(&r->declaration, &r->settings);
+    if (!read_settings(q, true, &r->settings, fields))
+        return false;
+    const struct queue_choices said = queue_choices(r->declaration.arguments);
+    uint32_t twice =
+        said.fields & *fields & ~(uint32_t)SETTINGS_DEAD_LETTER_ON; /* no argument names that one */
+    SETTINGS_FOREACH(row) {
+        if (row->update & twice)
+            return inquiry_invalid(q, "%s is given both as a setting and by an argument", row->option + 2);
+    }
+    if (said.fields & SETTINGS_OVERFLOW && settings_limit_length(&r->settings))
+        r->settings.overflow = said.overflow;
+    return true;
+}
+
+static uint32_t chosen_defaults(const struct queue_request *r, uint32_t fields) {
+    uint32_t chosen = settings_chosen_defaults(&(struct declaration){.own = r->settings, .chosen = fields});
+    if (r->settings.dispatch != DISPATCH_ROUND_ROBIN)
+        chosen &= ~(uint32_t)SETTINGS_DISPATCH;
+    return chosen;
+}
+
+/* Only an update records that a default value was chosen, and so keeps policies from replacing it. */
+static bool record_choices(struct inquiry *q, const struct queue_request *r, uint32_t chosen) {
+    mr_error error;
+    if (!chosen)
+        return true;
+    if (internal_mailbox_update(q->by.client, r->queue.mailbox, chosen, &r->settings, MR_TIMEOUT_DEFAULT,
+                                &error) == MR_OK)
+        return true;
+    error_of(&q->by.error, error.code, "the queue was created, but policies may replace its settings: %.180s",
+             error.text);
+    return false;
+}
+
+static bool may_create(struct inquiry *q, const struct queue_request *r, uint32_t fields) {
+    if (r->queue.subscription[0])
+        return !json_object_size(json_object_get(q->input, "settings")) ||
+               inquiry_invalid(q, "this name stands for a subscription, which has no settings of its own");
+    if (!queue_may_create(&q->by, r))
+        return false;
+    if (chosen_defaults(r, fields) & SETTINGS_DISPATCH && !r->queue.switches_dispatch) {
+        error_of(&q->by.error, MR_EVERSION, "round-robin cannot be chosen yet: " TEXT_UNFINISHED);
+        return false;
+    }
+    return true;
+}
+
+/* The name STREAM/NAME declares a subscription, as it does for a program. */
+static bool create(struct inquiry *q, struct queue_request *r, uint32_t fields) {
+    if (r->queue.subscription[0])
+        return declare_queue(&q->by, r);
+    uint32_t chosen = chosen_defaults(r, fields);
+    if (!(fields & SETTINGS_DISPATCH))
+        queue_check_dispatch(&q->by, r);
+    if (!queue_create(&q->by, r))
+        return false;
+    return record_choices(q, r, chosen);
+}
+
+/* The queue records only the arguments. So for a program that declares it, the settings count as updates. */
+bool queue_settings_post(struct inquiry *q) {
+    struct queue_request r = {0};
+    uint32_t fields = 0;
+    snprintf(r.queue.name, sizeof r.queue.name, "%.255s", q->path.parts[2]);
+    if (!read_new_queue(q, &r, &fields))
+        return false;
+    if (!may_create(q, &r, fields))
+        return false;
+    if (!q->dry_run && !create(q, &r, fields))
+        return false;
+    json_t *warnings = warnings_about(q, &r.settings, fields);
+    if (!r.queue.subscription[0])
+        warn_of_arguments(warnings, r.declaration.arguments, r.settings.stream);
+    q->answer.status = q->dry_run ? 200 : 201;
+    q->object = json_pack("{s:s, s:o}", "mailbox", r.queue.mailbox, "warnings", warnings);
+    return true;
+}
+
+bool queue_settings_put(struct inquiry *q) {
+    struct found_mailbox found;
+    const mr_mailbox_info *info;
+    if (declared_find_mailbox(q->by.client, q->vhost, q->path.parts[2], false, MANAGEMENT_CALL_MS, &found,
+                              &q->by.error) != MR_OK)
+        return false;
+    if (mr_mailbox_show(q->by.client, found.name, MANAGEMENT_CALL_MS, &info, &q->by.error) != MR_OK)
+        return false;
+    struct change c = {CHANGE_MAILBOX_UPDATE, .name = found.name,
+                       .settings = internal_declaration(info->declared).own};
+    struct mailbox_settings in_force = internal_in_force(info->declared);
+    mr_info_free(info);
+    if (!read_settings(q, false, &c.settings, &c.fields))
+        return false;
+    if (!c.fields)
+        return inquiry_invalid(q, "expected at least one setting to change");
+    if (!inquiry_change(q, &c))
+        return false;
+    settings_merge(&in_force, &c.settings, c.fields);
+    if (q->dry_run)
+        json_object_set_new(q->object, "warnings", warnings_about(q, &in_force, c.fields));
+    return true;
+}
+
+/* ---- policies ---- */
+
+/* Returns the fields that the body empties. Two settings with one field leave a policy only together. */
+static uint32_t emptied_fields(const struct inquiry *q, const struct mailbox_settings *s) {
+    uint32_t emptied = 0;
+    const char *label;
+    json_t *text;
+    json_object_foreach(json_object_get(q->input, "settings"), label, text) {
+        if (!json_string_length(text))
+            emptied |= setting_labelled(label)->update;
+    }
+    SETTINGS_FOREACH(row) {
+        if (!row->initial && setting_is_on(row, s))
+            emptied &= ~row->update;
+    }
+    return emptied;
+}
+
+static bool check_definition(struct inquiry *q, uint32_t own_fields) {
+    const char *key;
+    json_t *value;
+    json_object_foreach(json_object_get(q->input, "definition"), key, value) {
+        uint32_t fields;
+        bool is_key = queue_policy_key_fields(key, &fields);
+        if (!is_key && setting_labelled(key))
+            return inquiry_invalid(q, "'%s' is no key of RabbitMQ; use the setting of that name", key);
+        if (fields & own_fields)
+            return inquiry_invalid(q, "'%s' in the definition is also given as a setting; keep one of them",
+                                   key);
+    }
+    return true;
+}
+
+json_t *policy_settings_warnings(const struct inquiry *q, struct price *price) {
+    struct policy named;
+    policy_init(&named, q->vhost, q->path.parts[2], policy_path_is_of_operator(q));
+    json_t *warnings = policy_limit_warnings(price_outlook(price), &named);
+    for (size_t i = 0; i < json_array_size(warnings); i++)
+        json_array_set_new(warnings, i, without_dashes(json_string_value(json_array_get(warnings, i))));
+    return warnings;
+}
+
+/* Like policy_put. The policy keeps those of its own settings that the body does not name. */
+bool policy_settings_put(struct inquiry *q) {
+    const struct policy_list *list;
+    struct policy own = {0};
+    if (internal_policies(q->by.client, q->vhost, list_budget_ms(), &list, &q->by.error) != MR_OK)
+        return false;
+    const struct policy *old = policy_find(list, q->path.parts[2], policy_path_is_of_operator(q));
+    settings_default(&own.settings);
+    if (old) {
+        own.fields = policy_own_fields(old);
+        settings_merge(&own.settings, &old->settings, own.fields);
+    }
+    mr_info_free(list);
+    if (!read_settings(q, false, &own.settings, &own.fields))
+        return false;
+    own.fields &= ~emptied_fields(q, &own.settings);
+    if (!check_definition(q, own.fields))
+        return false;
+    q->policy_settings = &own;
+    bool done = policy_put(q);
+    q->policy_settings = NULL;
+    return done;
+}
