@@ -27,7 +27,7 @@
 #include "config/memory.h"
 #include "model/users.h"
 #include "client/json/json.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "front/access.h"
 #include "front/keyfile.h"
 #include "supervisor/child.h"

@@ -6,7 +6,7 @@
 #include <utlist.h>
 
 #include "base/xalloc.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 
 struct bell {
     struct loop_event event; /* first */

@@ -6,7 +6,7 @@
 #include <uthash.h>
 
 #include "base/xalloc.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "wire/loop_guest.h"
 #include "wire/turn_meter.h"
 

@@ -20,7 +20,7 @@
 #include "config/memory.h"
 #include "base/counters.h"
 #include "base/log.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "front/keyfile.h"
 #include "peering/security.h"
 #include "supervisor/footprint.h"

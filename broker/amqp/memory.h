@@ -7,7 +7,7 @@
 #define MAILROOM_AMQP_MEMORY_H
 
 #include "base/err.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "front/hosts.h"
 #include "wire/loop.h"
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "front/stream_start.h"
 
 #define USER_HEADER     "user-id"

@@ -11,7 +11,7 @@
 #include "amqp/jobs.h"
 #include "amqp/memory.h"
 #include "amqp/stream.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "front/logins.h"
 #include "front/table.h"
 #include "model/login.h"

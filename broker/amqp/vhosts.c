@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "model/queue_names.h"
 
 struct ending {

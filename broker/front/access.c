@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "front/access.h"
 
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 
 struct access access_of(mr_client *client) {
     bool logs_in;

@@ -3,7 +3,7 @@
 #ifndef MAILROOM_FRONT_ARGUMENTS_H
 #define MAILROOM_FRONT_ARGUMENTS_H
 
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "front/table.h"
 #include "model/queue_arguments.h"
 

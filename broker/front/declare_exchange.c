@@ -10,7 +10,7 @@
 #include "base/counters.h"
 #include "base/crc.h"
 #include "base/log.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "front/access.h"
 #include "model/exchange_arguments.h"
 

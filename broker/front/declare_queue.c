@@ -14,8 +14,8 @@
 #include "base/log.h"
 #include "base/now.h"
 #include "client/json/arguments.h"
-#include "client/lib/internal.h"
-#include "client/lib/proxy.h"
+#include "client/lib/admin/admin.h"
+#include "client/lib/proxy/proxy.h"
 #include "front/access.h"
 #include "model/dead_letter_causes.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* A credentials file for the client library (client/lib/credentials.c) that exists only in memory. The
+/* A credentials file for the client library (client/lib/session/credentials.c) that exists only in memory. The
  * library reads it again for each connection. */
 #ifndef MAILROOM_FRONT_KEYFILE_H
 #define MAILROOM_FRONT_KEYFILE_H

@@ -16,7 +16,7 @@
 #include "base/log.h"
 #include "model/password.h"
 #include "base/xalloc.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "front/access.h"
 #include "front/keyfile.h"
 

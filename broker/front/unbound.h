@@ -14,7 +14,7 @@
 
 #include <stdbool.h>
 
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 
 struct unbound;
 

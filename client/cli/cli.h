@@ -22,7 +22,7 @@
 #include "client/include/mailroom.h"
 #include "client/json/json.h"
 #include "client/json/printable.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/settings.h"
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_NO_ANSWER = 3 };

@@ -21,7 +21,7 @@
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
 #include "client/cli/exec.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 
 enum {
     CONSUME_ROUND = 256,

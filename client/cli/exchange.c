@@ -9,7 +9,7 @@
 #include "client/cli/cli.h"
 #include "client/json/arguments.h"
 #include "client/json/traffic.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/exchange_arguments.h"
 
 #define ARGUMENTS_OPTION_EXPECTED "a JSON object, like '{\"team\": \"billing\"}'"

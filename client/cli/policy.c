@@ -8,7 +8,7 @@
 #include "client/cli/price.h"
 #include "client/json/arguments.h"
 #include "client/json/policy.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/policies.h"
 
 static bool priority_parse(void *out, const char *text) {

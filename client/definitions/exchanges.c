@@ -5,7 +5,7 @@
 #include "client/definitions/apply.h"
 #include "client/definitions/vhosts.h"
 #include "client/json/arguments.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/exchange_arguments.h"
 
 /* ---- export ---- */

@@ -6,7 +6,7 @@
 #include "base/level.h"
 #include "client/definitions/apply.h"
 #include "client/json/arguments.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/policies.h"
 #include "model/removal.h"
 

@@ -10,7 +10,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "client/json/arguments.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/consumer_timeout.h"
 
 /* ---- policies ---- */

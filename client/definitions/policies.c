@@ -7,7 +7,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "client/definitions/apply.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/policy_table.h"
 
 enum { FIELDS_TARGET = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE };

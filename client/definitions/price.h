@@ -9,7 +9,7 @@
 
 #include <jansson.h>
 
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 
 struct exchanges;
 struct outlook;

@@ -11,7 +11,7 @@
 #include "client/definitions/rabbitmq_policies.h"
 #include "client/definitions/vhosts.h"
 #include "client/json/arguments.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/exchange_arguments.h"
 #include "model/policies.h"
 #include "model/queue_arguments.h"

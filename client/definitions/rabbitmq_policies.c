@@ -13,7 +13,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "client/json/arguments.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/policies.h"
 
 /* By enum policy_target. */

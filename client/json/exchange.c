@@ -7,7 +7,7 @@
 #include "client/json/declared.h"
 #include "client/json/json.h"
 #include "client/json/traffic.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/exchange_arguments.h"
 
 const char *const binding_matches[] = {"all", "any", NULL};

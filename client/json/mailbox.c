@@ -5,7 +5,7 @@
 
 #include "client/json/declared.h"
 #include "client/json/policy.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "client/lib/show_private.h"
 #include "model/setting_notes.h"
 

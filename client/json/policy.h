@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "client/json/json.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 
 /* The values of apply-to, by POLICY_TO_*; it ends with NULL. */
 extern const char *const policy_targets[];

@@ -1,10 +1,10 @@
 mailroom_sources = files(
-  'abi.c', 'broadcast.c', 'seal.c', 'pacing.c', 'drain.c', 'flush.c', 'notices.c', 'connections.c', 'fork.c', 'host.c',
-  'attributes.c', 'fetch.c', 'lease.c', 'mailboxes.c', 'origins.c', 'redrive.c', 'redrive_guard.c', 'capacity.c', 'view.c', 'set_aside.c', 'reply.c', 'router.c', 'temporary.c', 'turns.c',
-  'admin.c', 'client.c', 'connect.c', 'consumer.c', 'credentials.c', 'credit.c', 'surplus.c',
-  'declared.c', 'delivery.c', 'ensure.c', 'error.c', 'find.c', 'traffic.c',
-  'exchanges.c', 'explain.c', 'explain_partitions.c', 'explain_readers.c', 'holders.c', 'recover.c', 'peek.c', 'policies.c', 'price.c', 'vhosts.c', 'publish.c', 'requests.c', 'restore.c',
-  'readable.c', 'reader.c', 'reroute.c', 'route.c', 'router_table.c', 'sender.c', 'session.c', 'settle.c', 'show.c', 'sites.c', 'snapshot.c', 'stalled.c', 'at_limit.c', 'users.c', 'verdict.c', 'waiter.c', 'worker.c')
+  'core/abi.c', 'publish/broadcast.c', 'publish/batch_encode.c', 'publish/pacing.c', 'drain.c', 'publish/flush.c', 'consume/notices.c', 'admin/connections.c', 'core/fork.c', 'core/host.c',
+  'publish/attributes.c', 'consume/fetch.c', 'consume/lease.c', 'publish/mailboxes.c', 'tools/origins.c', 'tools/redrive.c', 'tools/redrive_guard.c', 'tools/capacity.c', 'tools/view.c', 'admin/set_aside.c', 'reply/reply.c', 'publish/router.c', 'consume/temporary.c', 'core/turns.c',
+  'session/calls.c', 'client.c', 'session/connect.c', 'consume/consumer.c', 'session/credentials.c', 'consume/credit.c', 'consume/surplus.c',
+  'admin/declared.c', 'consume/delivery.c', 'admin/ensure.c', 'core/error.c', 'publish/find.c', 'publish/traffic.c',
+  'admin/exchanges.c', 'diagnose/explain.c', 'diagnose/explain_partitions.c', 'diagnose/explain_readers.c', 'diagnose/holders.c', 'tools/recover.c', 'admin/peek.c', 'admin/policies.c', 'admin/price.c', 'admin/vhosts.c', 'publish/publish.c', 'admin/requests.c', 'tools/restore.c',
+  'consume/readable.c', 'consume/reader.c', 'publish/reroute.c', 'publish/route.c', 'publish/router_table.c', 'publish/sender.c', 'session/session.c', 'consume/settle.c', 'admin/show.c', 'session/sites.c', 'tools/snapshot.c', 'publish/stalled.c', 'publish/at_limit.c', 'admin/users.c', 'admin/verdict.c', 'core/waiter.c', 'consume/worker.c')
 
 # Everything is compiled hidden but what is marked MR_API; of that, the map exports only mr_*.
 libmailroom = shared_library('mailroom', mailroom_sources,
@@ -43,7 +43,7 @@ endforeach
 
 # The static library with the calls of internal.h and proxy.h, for the command line and the broker's own processes.
 if with_broker or with_cli
-  proxy_calls = static_library('proxy', 'proxy.c', 'proxy_connections.c',
+  proxy_calls = static_library('proxy', 'proxy/proxy.c', 'proxy/proxy_connections.c',
     include_directories: [root, include_directories('../include')], dependencies: [base, batch, login, wire])
   libmailroom_internal = custom_target('libmailroom-internal.a', command: [one_object, '*', one_object_args],
     input: [libmailroom.extract_all_objects(recursive: false), proxy_calls.extract_all_objects(recursive: false)],

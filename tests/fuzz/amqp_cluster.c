@@ -7,7 +7,7 @@
 
 #include "amqp/server.h"
 #include "base/xalloc.h"
-#include "client/lib/consumer.h"
+#include "client/lib/consume/consume_state.h"
 #include "front/access.h"
 
 /* Defines the stand-in for a function. meson.build has to list the name. */

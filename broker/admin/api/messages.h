@@ -5,7 +5,7 @@
 #define MAILROOM_ADMIN_MESSAGES_H
 
 #include "admin/api/call.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 
 /* NULL: see *error. */
 json_t *messages_get(const struct call *c, mr_error *error);

@@ -7,7 +7,7 @@
 #include "admin/api/api.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "front/access.h"
 
 static json_t *hosts_to_create_in(const struct call *c, mr_error *error) {

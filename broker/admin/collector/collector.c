@@ -12,7 +12,7 @@
 #include "admin/collector/vhost_metrics.h"
 #include "base/now.h"
 #include "client/json/tally.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 
 enum { COUNT_MS = 1000 };
 

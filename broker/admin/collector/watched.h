@@ -8,7 +8,7 @@
 
 #include "base/heap.h"
 #include "client/json/tally.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 
 /* Zeroed, apart from the first two fields: empty. */
 struct watched {

@@ -6,7 +6,7 @@
 #include "admin/management/management.h"
 #include "base/states.h"
 #include "client/json/json.h"
-#include "client/lib/site_status.h"
+#include "client/lib/admin/site_status.h"
 #include "model/exchange_arguments.h"
 #include "supervisor/child.h"
 

@@ -4,7 +4,7 @@
 #define MAILROOM_ADMIN_EXCHANGE_FIGURES_H
 
 #include "admin/management/management.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 
 /* A list that cannot be read now is NULL, and its fields are left out. */
 struct exchange_figures {

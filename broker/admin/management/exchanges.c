@@ -8,7 +8,7 @@
 #include "client/json/arguments.h"
 #include "client/json/json.h"
 #include "client/json/traffic.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/exchange_arguments.h"
 
 /* Every virtual host has these; they are stored only once they have a binding. */

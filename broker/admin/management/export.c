@@ -8,7 +8,7 @@
 #include "base/minmax.h"
 #include "client/json/arguments.h"
 #include "client/json/vhost.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "supervisor/child.h"
 
 struct export {

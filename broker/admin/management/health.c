@@ -5,7 +5,7 @@
 #include "admin/management/management.h"
 #include "base/states.h"
 #include "client/json/json.h"
-#include "client/lib/site_status.h"
+#include "client/lib/admin/site_status.h"
 
 enum { LISTENERS = 6, PORT_MAX = 65535, DAY_S = 86400 };
 

@@ -15,7 +15,7 @@
 #include "base/minmax.h"
 #include "base/utf8.h"
 #include "client/json/json.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "wire/loop.h"
 
 enum {

@@ -11,7 +11,7 @@
 #include "client/json/arguments.h"
 #include "client/json/json.h"
 #include "client/json/policy.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "client/lib/show_private.h"
 #include "model/policies.h"
 

@@ -6,7 +6,7 @@
 
 #include "admin/api/api.h"
 #include "client/json/json.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/policies.h"
 #include "model/queue_arguments.h"
 #include "model/setting_notes.h"

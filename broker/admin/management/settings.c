@@ -14,7 +14,7 @@
 #include "client/definitions/values.h"
 #include "client/json/declared.h"
 #include "client/json/policy.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 #include "model/dead_letter_causes.h"
 
 /* ---- reading ---- */

@@ -5,7 +5,7 @@
 #include "admin/management/provisioning.h"
 #include "base/expression.h"
 #include "client/json/json.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "model/password.h"
 
 /* Free *out. */

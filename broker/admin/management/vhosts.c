@@ -8,7 +8,7 @@
 #include "base/search.h"
 #include "base/states.h"
 #include "client/json/vhost.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 
 /* ---- reading ---- */
 

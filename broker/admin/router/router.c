@@ -11,7 +11,7 @@
 #include "admin/router/errors.h"
 #include "admin/page.h"
 #include "base/log.h"
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "config/address.h"
 #include "model/users.h"
 

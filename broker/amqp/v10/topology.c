@@ -6,7 +6,7 @@
 
 #include "amqp/arguments.h"
 #include "amqp/message.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 
 enum { BODY_BYTES_MAX = 65536 };
 

@@ -12,7 +12,7 @@
 #include "base/xalloc.h"
 #include "client/cli/backup/copy.h"
 #include "client/cli/definitions.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 
 #define ANY_MESSAGE_BYTES (512 * MIB) /* a stored message may exceed the cluster's present limit */
 

@@ -9,7 +9,7 @@
 
 #include "client/cli/backup/folder.h"
 #include "client/cli/backup/lines.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 
 struct source { /* a mailbox */
     char *name;

@@ -7,7 +7,7 @@
 
 #include "base/xalloc.h"
 #include "client/cli/backup/lines.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 
 #define IMPORT_WINDOW_BYTES (2 * MIB)
 

@@ -6,7 +6,7 @@
 #include "base/lineage.h"
 #include "base/minmax.h"
 #include "base/now.h"
-#include "client/lib/internal.h"
+#include "client/lib/admin/admin.h"
 
 struct attempt {
     struct stream_restore *restore;

@@ -2,7 +2,7 @@
 /* Patient messages: one client publishes for many connections. */
 #include <criterion/criterion.h>
 
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "fake.h"
 
 static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *error) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The verdicts that depend on time. tests/system/verdict_test.py has the others. */
-#include "client/lib/verdict.h"
+#include "client/lib/admin/verdict.h"
 
 #include <criterion/criterion.h>
 

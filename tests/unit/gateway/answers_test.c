@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/lib/proxy.h"
+#include "client/lib/proxy/proxy.h"
 #include "front/access.h"
 #include "gateway/gateway_private.h"
 

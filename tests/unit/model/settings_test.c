@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/level.h"
-#include "client/lib/settings_public.h"
+#include "client/lib/core/settings_public.h"
 #include "wire/settings_message.h"
 
 /* The defaults, but for this row. */

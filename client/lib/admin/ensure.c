@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Creates a mailbox only if it is missing, and never changes one that exists. The lookup comes first, so that
+ * a user without the right to manage can start too. Of several creations at once, the cluster applies one.
+ */
+#include "base/minmax.h"
+#include "client/lib/admin/admin_private.h"
+
+enum { ATTEMPTS = 16 }; /* a third one is needed only if others keep creating and deleting the mailbox */
+
+static int64_t left_ms(usec_t deadline) {
+    usec_t left = deadline - clock_now();
+    return MAX(left, 0) / USEC_MS;
+}
+
+/* Fails if the program could not use the mailbox for what its settings ask. */
+static int check_kind(const mr_resolved *found, bool wants_stream, mr_error *error) {
+    const struct mailbox_settings has = internal_in_force(found->declared);
+    if (has.stream != wants_stream)
+        return error_set(error, MR_EEXISTS, "mailbox %s already exists, and is %s", found->mailbox,
+                         has.stream ? "a stream" : "not a stream");
+    if (has.owner[0])
+        return error_set(error, MR_EEXISTS, "mailbox %s already exists, and is temporary", found->mailbox);
+    return MR_OK;
+}
+
+/* Returns MR_ENOTFOUND if the mailbox is missing. If `wanted` is NULL, any kind will do. */
+static int look_up(mr_client *c, const char *mailbox, const struct mailbox_settings *wanted, usec_t deadline,
+                   mr_error *error) {
+    const mr_resolved *found;
+    int code = mr_mailbox_resolve(c, mailbox, left_ms(deadline), &found, error);
+    if (code != MR_OK)
+        return code;
+    if (!found->declared)
+        code = error_set(error, MR_ENOTFOUND, "mailbox '%.200s' not found", mailbox);
+    else if (wanted)
+        code = check_kind(found, wanted->stream, error);
+    mr_info_free(found);
+    return code;
+}
+
+int mr_mailbox_ensure(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
+                      mr_error *error) {
+    struct mailbox_settings wanted;
+    struct err_detail detail;
+    usec_t deadline;
+    int code = client_wait_start(c, timeout_ms, &deadline, error);
+    if (code == MR_OK)
+        code = settings_take(settings, NULL, &wanted, error);
+    if (code != MR_OK)
+        return code;
+    if (settings_check(&wanted, &detail) != ERR_OK)
+        return error_from(error, &detail);
+    const struct mailbox_creation creation = {mailbox, &wanted};
+    for (int i = 0; i < ATTEMPTS; i++) {
+        code = look_up(c, mailbox, settings ? &wanted : NULL, deadline, error);
+        if (code != MR_ENOTFOUND)
+            return code;
+        if (!name_valid(mailbox)) /* a queue address only finds a mailbox */
+            return code;
+        code = internal_mailbox_create(c, &creation, left_ms(deadline), error);
+        if (code != MR_EEXISTS)
+            return code;
+    }
+    return error_set(error, MR_EUNAVAILABLE, "other clients keep creating and deleting mailbox %s", mailbox);
+}

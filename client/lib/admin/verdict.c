@@ -1,0 +1,362 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/lib/admin/verdict.h"
+#include "base/minmax.h"
+#include "base/states.h"
+#include "client/lib/show_private.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+
+/* Times without a delivery or settlement. */
+#define MOVING_US  USEC_S        /* below it, messages move */
+#define BLOCKED_US (10 * USEC_S) /* from then on, waiting messages need attention */
+#define HELD_US    (60 * USEC_S) /* and held ones, if the ack timeout is over too */
+
+#define EXPIRY_LATE_US (60 * USEC_S) /* more than clocks and a failover explain */
+
+struct verdict_input {
+    struct info *info;
+    const Mr__MailboxStats *mailbox;
+    const Mr__SubscriptionShow *subscription;
+    int64_t now;
+    int64_t *lasts_us; /* see is_below */
+};
+
+const char *messages_text(uint64_t n, const char *verb, char out[40]) {
+    snprintf(out, 40, "%" PRIu64 " message%s%s%s", n, n == 1 ? "" : "s", verb, verb[0] && n == 1 ? "s" : "");
+    return out;
+}
+
+const char *mr_level_name(int level) {
+    return level == MR_LEVEL_OK ? "ok" : level == MR_LEVEL_NOTE ? "note" : "attention";
+}
+
+const char *info_format(struct info *info, const char *format, ...) {
+    char text[VERDICT_TEXT_BYTES];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    return info_text(info, text);
+}
+
+const char *info_arguments(struct info *info, const char *names, const char *options) {
+    if (names[0] != '-' && !strstr(names, " -"))
+        return info_format(info, "%s%s", names, options);
+    return info_format(info, "%s%s-- %s", options[0] ? options + 1 : "", options[0] ? " " : "", names);
+}
+
+#define line(in, ...) info_format((in)->info, __VA_ARGS__)
+
+static const char *number_of(const struct verdict_input *in, uint64_t n, const char *verb) {
+    char text[40];
+    return info_text(in->info, messages_text(n, verb, text));
+}
+
+/* The mailbox and its subscription in an advised command, with these options before and after the latter. */
+static const char *arguments_of(const struct verdict_input *in, const char *before, const char *after) {
+    const char *name = in->subscription->name;
+    const char *subscription = strcmp(name, "default") == 0 ? "" : line(in, " --subscription %s", name);
+    return info_arguments(in->info, in->mailbox->name, line(in, "%s%s%s", before, subscription, after));
+}
+
+static const char *time_of(const struct verdict_input *in, int64_t span) {
+    char text[32];
+    return info_text(in->info, duration_about(MAX(span, 0), text));
+}
+
+static mr_verdict fine(const char *state, const char *summary) {
+    return (mr_verdict){state, MR_LEVEL_OK, 0, summary, "", ""};
+}
+
+static mr_verdict stuck(const char *state, const char *summary, const char *advice) {
+    return (mr_verdict){state, MR_LEVEL_ATTENTION, 1, summary, advice, ""};
+}
+
+/* ---- partitions ---- */
+
+mr_verdict verdict_of_partitions(const char *state) {
+    static const struct {
+        const char *state, *summary, *advice;
+        bool delivers; /* only publishers are held up */
+    } rows[] = {
+        {"quarantined", "a partition was stopped after crashing its process repeatedly",
+         "See the crashes with 'mailroom node deaths NODE'"},
+        {"no-majority", "a partition has no majority of its replicas",
+         "Start the missing nodes. 'mailroom cluster status' names them"},
+        {"damaged", "the data of a partition is damaged",
+         "Start the nodes that are down. 'mailroom explain' says what is damaged, and names the best copy"},
+        {"no-progress",
+         "the leader cannot commit, because a majority of the replicas does not store its entries",
+         "Check the network between the nodes, also for large packets, and their disks. Another replica "
+         "takes over if it can do better"},
+        {"disk-stalled", "the leader's disk completes no writes or no reads, or its data folder is gone",
+         "Check that disk, and see 'mailroom cluster status' before you stop the node. Another replica takes "
+         "over if it can do better"},
+        {"disk-full", "publishes are refused because a disk is nearly full",
+         "Free space on that disk, or enlarge it; a message counts once for each queue that has it. "
+         "'mailroom events' names the node",
+         true},
+        {"memory-full", "publishes are refused because a node with a replica has reached limits.memory",
+         "Raise limits.memory, retain less, or let the consumers catch up. 'mailroom events' names the node",
+         true},
+        {"mailbox-full", "publishes are refused because the mailbox has reached its limit",
+         "Raise the limit, or let the consumers catch up", true},
+        {"vhost-full",
+         "publishers wait because the virtual host stores as much as its limit or its share of memory allows",
+         "Let the consumers catch up, retain less, or raise the limit. 'mailroom vhost list' shows it", true},
+        {"waiting-full",
+         "publishers wait because waiting dead letters and scheduled messages take twice the mailbox's "
+         "max-bytes",
+         "Let the dead-letter target take the dead letters, schedule fewer messages, or raise max-bytes",
+         true},
+        {"ids-full",
+         "messages with new ids are refused because the dedup window holds the most ids that it can",
+         "Shorten --dedup-window, or use a mailbox with more partitions", true}};
+    mr_verdict v = stuck(state, "a partition has no leader that replies",
+                         "If this lasts for more than some seconds, see 'mailroom cluster status'");
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        if (strcmp(rows[i].state, state) != 0)
+            continue;
+        v = stuck(state, rows[i].summary, rows[i].advice);
+        v.stuck = !rows[i].delivers;
+    }
+    return v;
+}
+
+/* ---- subscriptions ---- */
+
+/* Compares a value that grows with time. Every such decision goes through here, so that the verdict knows
+ * when it may change without an event. */
+static bool is_below(const struct verdict_input *in, uint64_t growing, int64_t limit) {
+    if (limit <= 0 || growing >= (uint64_t)limit)
+        return false;
+    if (limit - (int64_t)growing < *in->lasts_us)
+        *in->lasts_us = limit - (int64_t)growing;
+    return true;
+}
+
+static bool is_polled(const struct verdict_input *in) {
+    return in->subscription->fetched && is_below(in, in->subscription->idle_us, BLOCKED_US);
+}
+
+/* For how long nothing was delivered or settled, although there were messages. 0 if the node does not tell.
+ */
+static int64_t idle_of(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    int64_t age = s->oldest > 0 && s->oldest < in->now ? in->now - s->oldest : 0;
+    return s->idle_us < (uint64_t)age ? (int64_t)s->idle_us : age;
+}
+
+static mr_verdict of_dead_letters(const struct verdict_input *in) {
+    uint64_t n = in->subscription->ready;
+    mr_verdict v = fine("dead-letters", line(in, "holds %" PRIu64 " dead letter%s", n, n == 1 ? "" : "s"));
+    v.level = MR_LEVEL_NOTE;
+    v.advice = line(in,
+                    "See why they died with 'mailroom mailbox peek %s'. When the cause is fixed, send "
+                    "them back with 'mailroom mailbox redrive %s'",
+                    arguments_of(in, "", " --format json"), info_arguments(in->info, in->mailbox->name, ""));
+    return v;
+}
+
+static mr_verdict of_expiring(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    const char *waiting = number_of(in, s->ready, " wait");
+    if (!is_below(in, in->now - EXPIRY_LATE_US, s->expires))
+        return stuck("expiry-overdue",
+                     line(in, "%s, and the oldest should have expired %s ago", waiting,
+                          time_of(in, s->expires > 0 ? in->now - s->expires : 0)),
+                     "Check the nodes with 'mailroom cluster status', and the dead-letter target");
+    return fine("expiring", line(in, "%s to expire and move on; the next expiry is in about %s", waiting,
+                                 time_of(in, s->expires - in->now)));
+}
+
+static mr_verdict of_paused(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    const char *summary = line(in, "deliveries are paused; %s", number_of(in, s->ready, " wait"));
+    mr_verdict v = s->ready ? stuck("paused", summary, "") : fine("paused", summary);
+    v.advice = line(in, "Resume them with 'mailroom subscription resume %s'",
+                    info_arguments(in->info, line(in, "%s %s", in->mailbox->name, s->name), ""));
+    return v;
+}
+
+static mr_verdict of_unattended(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    return stuck("no-consumer",
+                 line(in, "%s, and no consumer is connected", number_of(in, s->ready, " wait")),
+                 line(in, "Start the program that processes them. 'mailroom mailbox peek %s' shows them",
+                      arguments_of(in, "", "")));
+}
+
+/* Consumers have all that they take. That is normal for a while. */
+static mr_verdict of_held(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    const char *state = !s->reason[0]                            ? "in-progress"
+                        : state_is(s->reason, STATE_KEY_BLOCKED) ? "key-blocked"
+                                                                 : "no-credit";
+    int64_t idle = idle_of(in);
+    const char *summary = line(in, "consumers hold %s and have settled none for %s",
+                               number_of(in, s->leased, ""), time_of(in, idle));
+    if (s->reason[0])
+        summary = line(in, "%s; %s", number_of(in, s->ready, " wait"),
+                       s->leased ? summary : "no consumer has credit");
+    int64_t held_us = MAX(in->mailbox->ack_timeout_us, HELD_US);
+    if (is_below(in, idle, s->reason[0] ? BLOCKED_US : held_us))
+        return fine(state, summary);
+    return stuck(state, summary,
+                 s->reason[0] ? "Check why these programs do not ack, or start more consumers"
+                              : "Check why these programs do not ack. If jobs take that long, raise "
+                                "--ack-timeout");
+}
+
+static mr_verdict of_failing(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    const char *place =
+        line(in, " --partition %u --offset %" PRIu64, s->failing_partition, s->failing_offset);
+    const char *others =
+        s->failing > 1 ? line(in, ", and %" PRIu64 " more keep coming back", s->failing - 1) : "";
+    const char *limit = "The mailbox has a delivery limit, which";
+    if (!in->mailbox->limits_deliveries)
+        limit = "For the next one, set a delivery limit (--max-deliveries, with --dead-letter) or a back-off "
+                "(--retry-backoff). A limit";
+    return stuck(
+        "failing",
+        line(in, "message %u/%" PRIu64 " fails again and again: it has come back %u times%s",
+             s->failing_partition, s->failing_offset, s->failing_returns, others),
+        line(in,
+             "Take it out of the way with 'mailroom mailbox set-aside %s'. %s does not count a release, such "
+             "as an AMQP 1.0 requeue: let the consumer nack (modified with delivery-failed) or reject",
+             arguments_of(in, place, ""), limit));
+}
+
+static mr_verdict of_messages(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    uint64_t unsettled = s->ready + s->leased + s->delayed + s->dying;
+    bool unattended = s->ready && !s->consumer_count && s->reason[0];
+    if (s->dying && s->dying_reason[0])
+        return stuck("dead-letter",
+                     line(in, "%s cannot be moved to the dead-letter target", number_of(in, s->dying, "")),
+                     "Check that the target exists and has room");
+    if (s->overdue)
+        return stuck(
+            "ack-timeout", line(in, "%s outlasting the ack timeout", number_of(in, s->overdue, " keep")),
+            "Raise --ack-timeout, extend the lease while a job runs, or lower the consumers' credit");
+    if (unattended && in->mailbox->delays && s->expires)
+        return of_expiring(in);
+    if (unattended && in->mailbox->collects)
+        return of_dead_letters(in);
+    if (s->paused)
+        return of_paused(in);
+    if (!unsettled)
+        return fine("empty", "no messages wait");
+    /* a worker that crashes is back sooner */
+    bool given_up = s->failing && unattended && !is_below(in, s->idle_us, HELD_US);
+    if (s->failing && !given_up && !state_is(s->reason, STATE_RETRY_LIMIT))
+        return of_failing(in);
+    if (state_is(s->reason, STATE_NO_CONSUMER) && !is_polled(in))
+        return of_unattended(in);
+    if (state_is(s->reason, STATE_RETRY_LIMIT))
+        return stuck(
+            "retry-limit",
+            line(in, "%s for a retry, so new ones are held back", number_of(in, s->delayed, " wait")),
+            "Find out why the consumers fail");
+    bool moves = is_below(in, idle_of(in), MOVING_US) || (unattended && is_polled(in));
+    bool blocked = s->reason[0] && (s->leased || !state_is(s->reason, STATE_KEY_BLOCKED));
+    if (!moves && (blocked || s->leased))
+        return of_held(in);
+    if (s->delayed && !blocked && !s->leased)
+        return fine("delayed",
+                    line(in, "%s for a retry; the next is due in %s", number_of(in, s->delayed, " wait"),
+                         time_of(in, s->delayed_until > in->now ? s->delayed_until - in->now : 0)));
+    bool stands = s->ready && !moves && !is_below(in, idle_of(in), BLOCKED_US);
+    if (stands && state_is(in->mailbox->state, STATE_DAMAGED))
+        return verdict_of_partitions(state_word(STATE_DAMAGED));
+    if (stands)
+        return stuck("no-leader",
+                     "the leader does not deliver: it has just become the leader, or cannot reach the other "
+                     "replicas",
+                     "If this lasts, see 'mailroom cluster status'");
+    return fine("moving",
+                line(in, "messages are being delivered; %s not settled yet", number_of(in, unsettled, "")));
+}
+
+static mr_verdict *kept(struct info *info, mr_verdict v) {
+    return memcpy(info_piece(info, sizeof v), &v, sizeof v);
+}
+
+const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxStats *m,
+                                          const Mr__SubscriptionShow *s, int64_t now) {
+    struct shown_verdict *shown = info_piece(info, sizeof *shown);
+    shown->lasts_us = INT64_MAX;
+    mr_verdict v = of_messages(&(struct verdict_input){info, m, s, now, &shown->lasts_us});
+    v.subscription = info_text(info, s->name);
+    v.failing = s->failing;
+    v.failing_partition = s->failing_partition;
+    v.failing_offset = s->failing_offset;
+    shown->verdict = v;
+    return &shown->verdict;
+}
+
+/* ---- mailboxes ---- */
+
+static int weight(const mr_verdict *v) {
+    return 3 * v->level + (state_is(v->state, STATE_EMPTY) ? 0 : state_is(v->state, STATE_MOVING) ? 1 : 2);
+}
+
+static bool only_retains(const Mr__MailboxStats *m) {
+    return !m->n_subscriptions && (m->stream || m->reader_count);
+}
+
+static mr_verdict without_messages(const struct verdict_input *in) {
+    const Mr__MailboxStats *m = in->mailbox;
+    if (only_retains(m))
+        return fine("retaining", line(in, "%s retained for readers", number_of(in, m->retained, "")));
+    if (!m->n_subscriptions)
+        return (mr_verdict){"no-subscription",
+                            MR_LEVEL_NOTE,
+                            0,
+                            m->retained ? "the mailbox has no subscription"
+                                        : "the mailbox has no subscription: nobody can consume its messages",
+                            line(in, "Create one with 'mailroom subscription create %s NAME'",
+                                 info_arguments(in->info, m->name, "")),
+                            ""};
+    return m->scheduled ? fine("scheduled", line(in, "%s scheduled", number_of(in, m->scheduled, "")))
+                        : fine("empty", "no messages wait");
+}
+
+const char *full_stream_text(struct info *info, bool has_scheduled) {
+    return info_format(info, "publishers wait because unsettled %smessages exceed the operator policy's size",
+                       has_scheduled ? "and scheduled " : "");
+}
+
+static const char *full_stream_summary(const struct verdict_input *in) {
+    const Mr__MailboxStats *m = in->mailbox;
+    const char *summary = full_stream_text(in->info, m->scheduled);
+    for (size_t i = 0; i < m->n_subscriptions; i++)
+        if (m->subscriptions[i]->exceeds_retention)
+            return line(in, "%s; subscription '%s' is behind", summary, m->subscriptions[i]->name);
+    return summary;
+}
+
+const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *m, int64_t now) {
+    const char *trouble = !state_is(m->state, STATE_OK) ? m->state : m->unanswered ? "no-leader" : m->reason;
+    const struct verdict_input *in = &(struct verdict_input){info, m, NULL, now};
+    mr_verdict v = without_messages(in);
+    for (size_t i = 0; i < m->n_subscriptions; i++) {
+        const mr_verdict *other = verdict_of_subscription(info, m, m->subscriptions[i], now);
+        if (weight(other) > (v.subscription[0] ? weight(&v) : 0))
+            v = *other;
+    }
+    if (m->retained && !only_retains(m))
+        v.summary = line(in, "%s; %s retained for readers", v.summary, number_of(in, m->retained, ""));
+    if (trouble[0]) {
+        int also_stuck = v.stuck;
+        v = verdict_of_partitions(info_text(info, trouble));
+        if (state_is(trouble, STATE_MAILBOX_FULL) && m->partitions > 1)
+            v.summary = "at least one partition is full: publishes that no other can take are refused";
+        if (state_is(trouble, STATE_MAILBOX_FULL) && m->stream)
+            v.summary = full_stream_summary(in);
+        v.stuck |= also_stuck;
+    }
+    return kept(info, v);
+}

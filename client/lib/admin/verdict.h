@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Decides the state of a mailbox, for `explain`, `top`, the dashboard and the metrics. It needs one reading
+ * of the statistics and no history, so the verdict does not depend on who asks, or how often. No advice may
+ * destroy a message.
+ */
+#ifndef MAILROOM_CLIENT_VERDICT_H
+#define MAILROOM_CLIENT_VERDICT_H
+
+#include "client/lib/admin/admin_private.h"
+
+/* now: the wall clock of the times in `m`. The results belong to `info`, and point to nothing in `m`. */
+const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxStats *m,
+                                          const Mr__SubscriptionShow *s, int64_t now);
+/* That of its partitions if they have a problem, else that of its worst subscription. */
+const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *m, int64_t now);
+/* The words for a state of partitions, or for a reason why they refuse publishes. */
+mr_verdict verdict_of_partitions(const char *state);
+/* What the state mailbox-full means for a stream. */
+const char *full_stream_text(struct info *info, bool has_scheduled);
+
+enum { VERDICT_TEXT_BYTES = 2048 };
+/* The text belongs to `info`, and is cut at that size. */
+const char *info_format(struct info *info, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* The arguments of an advised command. names: one or more; options: "", or each with a space before it. A
+ * name that begins with a hyphen must follow "--". */
+const char *info_arguments(struct info *info, const char *names, const char *options);
+/* "1 message waits", "2 messages wait"; verb: " wait", or "" for the messages alone */
+const char *messages_text(uint64_t n, const char *verb, char out[40]);
+
+#endif

@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The state of a consumer and of its messages. The client's lock guards it; client.h has the functions. */
+#ifndef MAILROOM_CLIENT_CONSUMER_H
+#define MAILROOM_CLIENT_CONSUMER_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include <uthash.h>
+
+#include "base/err.h"
+#include "base/heap.h"
+#include "base/units.h"
+#include "client/include/mailroom.h"
+#include "client/lib/core/backlog.h"
+#include "proto/batch.h"
+
+enum message_state { MESSAGE_QUEUED, MESSAGE_HANDED, MESSAGE_SETTLING, MESSAGE_SETTLED };
+
+struct lease {          /* of one message (lease.c) */
+    usec_t until;       /* it lasts at least until then; 0: it is lost */
+    usec_t renew_until; /* the library renews it until then */
+    usec_t asked_until; /* the end of the program's last extension */
+    usec_t renew_at;    /* the next renewal, if one is wanted */
+    bool outlasts;      /* asked_until is more than an ack timeout after the last renewal */
+    bool renewing;      /* a renewal has no reply yet */
+};
+
+struct mr_message {
+    struct run *run;
+    struct lease lease;
+    uint32_t index;
+    uint8_t state;
+    bool freed;   /* the program has freed the message, or never received it */
+    bool trimmed; /* it does not need run.body any more */
+    struct batch_message view;
+    struct details *details; /* NULL: not asked for yet */
+};
+
+struct run {                             /* one DELIVERY; lives until each message is settled and freed */
+    struct run *prev, *next;             /* in consumer.runs */
+    struct run *queue_prev, *queue_next; /* in consumer.queue while next_index < count */
+    mr_consumer *consumer;               /* holds a reference */
+    struct body *body;                   /* NULL: all messages are trimmed */
+    uint32_t bytes, trimmed;
+    uint32_t partition, count, delivery_number, attempt;
+    bool redelivered;
+    bool outdated; /* from before the promotion of a site: the cluster hears nothing about it */
+    uint64_t first_offset, epoch;
+    int64_t stamp;
+    int64_t *stamps; /* of each message; NULL: all have `stamp` */
+    bool unverified; /* as in mr_peeked */
+    usec_t received;
+    uint32_t next_index; /* first message that was not handed out */
+    uint32_t end;        /* messages from here on are not handed out, because they were released */
+    uint32_t busy;       /* messages that are not both settled and freed, and extensions in flight */
+    mr_message messages[];
+};
+
+struct settlement { /* consecutive messages of one run, settled in the same way */
+    struct run *run;
+    uint32_t first, count;
+    int kind;
+    usec_t delay;
+    bool resent;        /* the reply to an earlier attempt was lost */
+    mr_settled settled; /* if set, count is 1 */
+    void *ctx;
+    bool renewal;             /* an extension that the library has made by itself */
+    bool stalled;             /* see Settlement */
+    bool strict;              /* see proxy_settle */
+    bool overdue;             /* the lease had ended before the program settled; only with `settled` */
+    struct body *annotations; /* if set, count is 1 */
+    usec_t sent_at;
+    uint32_t round; /* in consumer.backlog */
+};
+
+struct settle_frame {                 /* a SETTLE in flight */
+    struct settle_frame *prev, *next; /* in consumer.frames */
+    UT_hash_handle hh;                /* in client.settles */
+    mr_consumer *consumer;
+    uint64_t request;
+    size_t count;
+    struct settlement items[];
+};
+
+enum consumer_state {
+    CONSUMER_STALE,       /* not subscribed in this session */
+    CONSUMER_SUBSCRIBING, /* SUBSCRIBE sent */
+    CONSUMER_READY,
+    CONSUMER_UNSUBSCRIBING, /* UNSUBSCRIBE sent */
+    CONSUMER_ENDED          /* `end` has the reason; MR_ECANCELLED: closed by the program */
+};
+
+struct credit_round { /* measures how long the program takes for half of the credit */
+    uint32_t taken, settled;
+    usec_t since; /* when it took the first message */
+    bool used_up; /* the program had to wait, because the credit was used up */
+};
+
+struct mr_consumer {
+    UT_hash_handle hh;        /* in client.consumers, by handle */
+    UT_hash_handle hh_asking; /* in client.consumers_asking */
+    struct heap_node timer;   /* in client.timers, unless it has ended */
+    mr_client *client;        /* holds a reference */
+    atomic_int refs;          /* handle, client.consumers, own thread, runs, calls in progress */
+    enum consumer_state state;
+    bool opened;              /* has subscribed successfully before */
+    struct callback *opening; /* for mr_consumer_open_async; NULL: it was called */
+    bool leaving;             /* closing: hands out nothing, waits for settlements, then unsubscribes */
+    bool orphan;              /* its handle is closed */
+    uint32_t handle;
+    uint8_t id[16];
+    uint8_t shown_id[16], shown_id_size; /* in statistics; fixed once it is opened. Size 0: not known */
+    uint64_t connection;                 /* how many times it has subscribed */
+    char *mailbox, *subscription, *name, *host;
+    char *resolved;      /* the mailbox's name, if `mailbox` is an address */
+    uint64_t mailbox_id; /* 0: not subscribed yet */
+    enum { ROLE_PROGRAM, ROLE_OWNER, ROLE_REPLIES } role;
+    struct reader *reader; /* NULL: it consumes from a subscription */
+    bool has_owner;
+    uint8_t owner[16];
+    unsigned flags; /* MR_CONSUMER_* */
+    bool passive_sent;
+    bool lost;    /* see mr_consumer_abandon */
+    bool gave_up; /* it was closed before its settlements were confirmed */
+    int32_t priority;
+    struct callback *fetch; /* of mr_consumer_fetch_async */
+    uint32_t fetch_most;
+    bool fetch_sent;                       /* no reply yet, even if the fetch has timed out */
+    uint32_t credit;                       /* how many unsettled messages the cluster may send to it */
+    uint32_t credit_sent, credit_sent_max; /* last value sent to the gateway; highest one in this session */
+    bool adapts;                           /* see credit.c */
+    bool of_stream;                        /* its mailbox is a stream */
+    bool hung;                             /* as the gateway has last said; the next gateway is told */
+    bool any_order;                        /* messages may be released in any order */
+    bool lowered;                          /* the program has lowered the credit, and not fetched since */
+    enum { PAUSE_NONE, PAUSE_PAUSED, PAUSE_RESUMING } pause; /* see surplus.c */
+    usec_t paused_at;
+    bool withheld;              /* see struct proxy_supply */
+    uint32_t message_bytes_max; /* likewise */
+    bool limits_changed;        /* the gateway needs a Credit for them */
+    struct credit_round round;
+    uint32_t message_bytes;         /* recent average */
+    uint64_t taken, taken_at_check; /* messages handed out: now, and at the last check */
+    usec_t check_at;                /* next check of the credit; 0: none */
+    mr_error end;
+    uint64_t request;
+    usec_t retry_at;
+    usec_t backoff;
+    struct err_detail refusal;
+    usec_t lease;      /* the mailbox's ack timeout; 0: unknown */
+    usec_t lease_at;   /* leases_tick has work then */
+    usec_t renew;      /* for how long a lease is renewed; 0: not at all */
+    usec_t active_at;  /* when the program last took or settled a message */
+    bool returning;    /* waiting messages were released whose order matters; not confirmed yet */
+    bool renewals;     /* `pending` has renewals */
+    bool free_nacks;   /* MR_CONSUMER_FREE_NACKS */
+    usec_t extend_at;  /* leases_extend does nothing before */
+    struct run *runs;  /* those with messages that are not both settled and freed */
+    struct run *queue; /* those with messages to hand out */
+    uint32_t held;     /* messages queued or handed out; without those being settled */
+    uint32_t queued;   /* of these: not handed out */
+    size_t record_bytes, queue_record_bytes; /* of the structs in `runs` and `queue` */
+    size_t queued_bytes;                     /* of the runs in `queue` */
+    size_t buffer_bytes;                     /* their limit; 0: none */
+    uint64_t received_bytes;                 /* since the last Subscribe */
+    uint64_t bytes_until_sent;               /* see consumer_bytes_until */
+    uint32_t unsettled;                      /* held or being settled; limited by the credit */
+    struct settlement *pending;              /* not sent yet */
+    size_t pending_count, pending_capacity;
+    size_t unconfirmed;        /* items in `pending` and `frames`, without renewals */
+    uint32_t pending_messages; /* that the program has settled since the last frame */
+    usec_t settle_at;          /* pause before a retry; 0: none */
+    usec_t settle_backoff;
+    bool settle_urgent;          /* something pending is no plain ack, or the program waits for it */
+    bool settle_gathering;       /* acks wait for client.acks_at; the consumer stays dirty meanwhile */
+    bool ack_may_wait;           /* as in its last Delivery */
+    bool lazy_acks;              /* see proxy_ack_lazily */
+    struct backlog backlog;      /* of settlements */
+    struct settle_frame *frames; /* in flight, oldest first */
+    uint32_t frames_count;
+    bool dirty;
+    mr_consumer *dirty_next;
+    pthread_cond_t changed;
+    int fd; /* eventfd; -1: not requested */
+    bool fd_set;
+    void (*readable)(void *ctx); /* see proxy_watch */
+    void *readable_ctx;
+    mr_consume consume;
+    void *ctx;
+    mr_ended ended;
+    pthread_cond_t available; /* for mr_consumer_next */
+    uint32_t takers;          /* threads in mr_consumer_next */
+    uint32_t threads;         /* as in mr_consumer_options */
+    uint32_t running;         /* threads that run `consume` */
+    bool stopped;             /* see mr_consumer_stop */
+};
+
+struct mr_temporary { /* its owner is a consumer without credit */
+    mr_consumer consumer;
+};
+
+#endif

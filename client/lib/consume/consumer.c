@@ -1,0 +1,697 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Consumers subscribe again after each reconnection and report what they hold. To close one, all its
+ * settlements are confirmed first, then it unsubscribes.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/xalloc.h"
+#include "client/lib/client.h"
+#include "client/lib/consume/reader.h"
+#include "client/lib/proxy/proxy.h"
+#include "model/settings.h"
+
+#define CONSUMER_PAUSE_MIN_USEC (10 * USEC_MS)
+#define CONSUMER_PAUSE_MAX_USEC (200 * USEC_MS)
+
+void consumer_drop(mr_consumer *k) {
+    if (atomic_fetch_sub(&k->refs, 1) > 1)
+        return;
+    mr_client *c = k->client;
+    if (k->fd >= 0) {
+        fork_hold();
+        fork_closes(k->fd, false);
+        close(k->fd);
+        fork_release();
+    }
+    pthread_cond_destroy(&k->changed);
+    pthread_cond_destroy(&k->available);
+    free(k->pending);
+    free(k->mailbox);
+    free(k->subscription);
+    free(k->name);
+    free(k->host);
+    free(k->resolved);
+    free(k->reader);
+    free(k);
+    client_drop(c);
+}
+
+void consumer_dirty(mr_consumer *k) {
+    if (k->dirty || k->state == CONSUMER_ENDED)
+        return;
+    k->dirty = true;
+    k->dirty_next = k->client->consumers_dirty;
+    k->client->consumers_dirty = k;
+    atomic_fetch_add(&k->refs, 1);
+}
+
+static bool is_asking(const mr_consumer *k) {
+    return k->state == CONSUMER_SUBSCRIBING || k->state == CONSUMER_UNSUBSCRIBING;
+}
+
+static void set_state(mr_consumer *k, enum consumer_state state) {
+    mr_client *c = k->client;
+    if (is_asking(k))
+        HASH_DELETE(hh_asking, c->consumers_asking, k);
+    k->state = state;
+    if (is_asking(k)) {
+        k->request = client_request(c);
+        HASH_ADD(hh_asking, c->consumers_asking, request, sizeof k->request, k);
+    } else if (state == CONSUMER_ENDED) {
+        heap_remove(&c->timers, &k->timer);
+        c->consumers_live--;
+    }
+}
+
+/* --- opening without waiting ---------------------------------------------------- */
+
+/* The consumer has joined, or cannot join (error). */
+static void opening_done(mr_consumer *k, const mr_error *error) {
+    struct callback *b = k->opening;
+    if (!b)
+        return;
+    k->opening = NULL;
+    if (error)
+        b->error = *error;
+    else
+        b->consumer = k, atomic_fetch_add(&k->refs, 1);
+    callback_push(k->client, b);
+}
+
+/* The program gets no handle, and the consumer unsubscribes in the background. */
+static void opening_failed(mr_consumer *k, const mr_error *error) {
+    opening_done(k, error);
+    k->orphan = true;
+    consumer_drop(k);
+}
+
+/* --- ending -------------------------------------------------------------------- */
+
+static void consumer_remove(mr_consumer *k) {
+    HASH_DEL(k->client->consumers, k);
+    consumer_drop(k);
+}
+
+static void consumer_end(mr_consumer *k, int code, const char *text) {
+    if (k->state == CONSUMER_ENDED)
+        return;
+    atomic_fetch_add(&k->refs, 1); /* until the end of this function */
+    settle_cancel(k, MR_ECANCELLED, text);
+    runs_detach(k);
+    set_state(k, CONSUMER_ENDED);
+    error_set(&k->end, code, "%s", text);
+    notice_consumer_ended(k);
+    fetch_done(k, 0, code, text);
+    if (k->role == ROLE_REPLIES)
+        replies_ended(k);
+    if (k->opening)
+        opening_failed(k, &k->end);
+    consumer_notify(k);
+    pthread_cond_broadcast(&k->client->changed);
+    if (k->orphan)
+        consumer_remove(k);
+    consumer_drop(k);
+}
+
+bool consumers_ended(const mr_client *c) {
+    return !c->consumers_live;
+}
+
+static void consumer_leave(mr_consumer *k) {
+    if (k->role == ROLE_OWNER && !k->leaving && k->state != CONSUMER_ENDED)
+        temporary_delete(k);
+    if (k->lost && !k->orphan) /* the cluster would count an attempt for them */
+        runs_release(k, 0);
+    if (k->running)
+        consumer_stop(k);
+    k->leaving = true;
+    consumer_notify(k);
+    consumer_dirty(k);
+}
+
+bool consumer_works(const mr_consumer *k) {
+    return k->running && !k->gave_up;
+}
+
+void consumers_leave(mr_client *c) {
+    for (mr_consumer *k = c->consumers; k; k = k->hh.next)
+        consumer_leave(k);
+}
+
+void consumers_abort(mr_client *c, int code, const char *text) {
+    mr_consumer *k, *next;
+    HASH_ITER(hh, c->consumers, k, next)
+    consumer_end(k, code, text);
+}
+
+void consumers_close(mr_client *c) {
+    mr_consumer *k, *next;
+    HASH_ITER(hh, c->consumers, k, next) {
+        bool handle = !k->orphan;
+        k->orphan = true;
+        consumer_remove(k);
+        if (handle)
+            consumer_drop(k);
+    }
+}
+
+/* --- subscribing ------------------------------------------------------------ */
+
+static uint32_t credit_offered(const mr_consumer *k) {
+    return k->pause == PAUSE_NONE && !k->withheld ? k->credit : 0;
+}
+
+static void subscribe(mr_consumer *k) {
+    mr_client *c = k->client;
+    Mr__Subscribe m = MR__SUBSCRIBE__INIT;
+    struct queue_names names;
+    if (k->reader ? link_level(c->session->link) < LEVEL_TENANTS /* such a gateway ignores `starts` */
+                  : session_is_older(c) && k->flags & MR_CONSUMER_EXCLUSIVE) {
+        err_set(&k->refusal, ERR_VERSION, TEXT_UPGRADE, k->reader ? "readers" : "exclusive consumers");
+        consumer_end(k, MR_EVERSION, k->refusal.text);
+        return;
+    }
+    set_state(k, CONSUMER_SUBSCRIBING);
+    m.request = k->request;
+    m.consumer = k->handle;
+    m.consumer_id.data = k->id;
+    m.consumer_id.len = sizeof k->id;
+    m.mailbox = k->mailbox;
+    m.subscription = k->subscription;
+    if (session_is_older(c) && route_candidates(k->mailbox, &names)) {
+        m.mailbox = names.older;
+        m.subscription = names.subscription[0] ? names.subscription : k->subscription;
+        k->resolved = k->resolved ? k->resolved : xstrdup(names.older);
+    }
+    m.mailbox_id = k->mailbox_id;
+    m.owner = (ProtobufCBinaryData){k->has_owner ? sizeof k->owner : 0, k->owner};
+    m.flags = k->flags;
+    m.priority = k->priority;
+    m.hung = k->hung;
+    m.host = k->host;
+    k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
+    k->fetch_sent = false;
+    m.credit = k->credit_sent = k->credit_sent_max = credit_offered(k);
+    k->received_bytes = 0;
+    k->limits_changed = k->message_bytes_max > 0; /* Subscribe has no such field */
+    m.bytes_until = k->bytes_until_sent = consumer_bytes_until(k);
+    m.client = k->name;
+    m.held = runs_held(k, &m.n_held);
+    m.connection = ++k->connection;
+    m.starts = k->reader ? reader_starts(k->reader, &m.n_starts) : NULL;
+    frame_send_subscribe(c->session->link, &m, NULL, 0);
+    free(m.starts);
+    free(m.held);
+}
+
+static void unsubscribe(mr_consumer *k) {
+    Mr__Unsubscribe m = MR__UNSUBSCRIBE__INIT;
+    m.consumer = k->handle;
+    m.lost = k->lost;
+    m.unseen = !k->gave_up && !runs_handed(k);
+    set_state(k, CONSUMER_UNSUBSCRIBING);
+    frame_send_unsubscribe(k->client->session->link, &m, NULL, 0);
+}
+
+/* Older gateways do not know `credit`. They only understand `more`, which can only raise it. */
+void consumer_send_credit(mr_consumer *k, uint32_t fetch) {
+    Mr__Credit m = MR__CREDIT__INIT;
+    m.fetch = fetch;
+    m.passive = k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
+    m.consumer = k->handle;
+    m.credit = k->credit_sent = credit_offered(k);
+    m.bytes_until = k->bytes_until_sent = consumer_bytes_until(k);
+    m.message_bytes_max = k->message_bytes_max;
+    k->limits_changed = false;
+    if (m.credit > k->credit_sent_max) {
+        m.more = m.credit - k->credit_sent_max;
+        k->credit_sent_max = m.credit;
+    }
+    frame_send_credit(k->client->session->link, &m, NULL, 0);
+}
+
+static void consumer_pump(mr_consumer *k, usec_t now) {
+    bool through = k->leaving && settle_idle(k) && !consumer_works(k);
+    if (k->state == CONSUMER_STALE && through) {
+        consumer_end(k, MR_ECANCELLED, "the consumer was closed");
+    } else if (!session_is_open(k->client) || k->client->sites.refusal[0]) {
+        return; /* when one opens, consumers_lost marks all as dirty */
+    } else if (k->state == CONSUMER_STALE && !k->retry_at) {
+        subscribe(k);
+    } else if (k->state == CONSUMER_READY) {
+        surplus_check(k, now);
+        if (credit_offered(k) != k->credit_sent || consumer_bytes_due(k) || k->limits_changed ||
+            (k->flags & MR_CONSUMER_PASSIVE && !k->passive_sent))
+            consumer_send_credit(k, 0);
+        settle_pump(k, now);
+        fetch_pump(k);
+        if (through && k->role == ROLE_OWNER) /* it may delete its mailbox only while it is subscribed */
+            calls_pump(k->client, now);
+        if (through)
+            unsubscribe(k);
+    }
+}
+
+/* In the order in which they became dirty, because the consumer that subscribes first becomes the active one.
+ */
+void consumers_pump(mr_client *c, usec_t now) {
+    mr_consumer *k = NULL, *next;
+    for (; c->consumers_dirty; c->consumers_dirty = next) {
+        next = c->consumers_dirty->dirty_next;
+        c->consumers_dirty->dirty_next = k;
+        k = c->consumers_dirty;
+    }
+    for (; k; k = next) {
+        next = k->dirty_next;
+        k->dirty = k->settle_gathering = false;
+        consumer_pump(k, now);
+        consumer_drop(k);
+    }
+}
+
+void consumers_forget(mr_client *c) {
+    mr_consumer *k = c->consumers_dirty, *next;
+    c->consumers_dirty = NULL;
+    for (; k; k = next) {
+        next = k->dirty_next;
+        consumer_drop(k);
+    }
+}
+
+void consumer_tick(mr_consumer *k, usec_t now) {
+    if (k->retry_at > now)
+        consumer_wake(k, k->retry_at);
+    else
+        k->retry_at = 0;
+    if (k->settle_at > now)
+        consumer_wake(k, k->settle_at);
+    if (k->opening && now < k->opening->until) {
+        consumer_wake(k, k->opening->until);
+    } else if (k->opening) {
+        mr_error error;
+        error_set(&error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(k->client, &k->refusal));
+        opening_failed(k, &error);
+        consumer_leave(k);
+    }
+    credit_check(k, now);
+    leases_tick(k, now);
+    fetch_tick(k, now);
+    consumer_dirty(k);
+}
+
+void consumers_lost(mr_client *c) {
+    mr_consumer *k, *next;
+    HASH_ITER(hh, c->consumers, k, next) {
+        settle_lost(k);
+        k->retry_at = 0;
+        consumer_dirty(k);
+        if (k->state == CONSUMER_UNSUBSCRIBING)
+            consumer_end(k, MR_ECANCELLED, "the consumer was closed");
+        else if (k->state != CONSUMER_ENDED)
+            set_state(k, CONSUMER_STALE);
+    }
+}
+
+static mr_consumer *consumer_find(mr_client *c, uint32_t handle) {
+    mr_consumer *k;
+    HASH_FIND(hh, c->consumers, &handle, sizeof handle, k);
+    return k;
+}
+
+void on_subscribed(struct session *s, const Mr__Subscribed *m) {
+    mr_consumer *k = consumer_find(s->client, m->consumer);
+    if (k && k->state == CONSUMER_READY && m->request == 0) { /* the settings or the health have changed */
+        leases_set_timeout(k, m->ack_timeout_us);
+        k->hung = m->hung;
+    }
+    if (!k || k->state != CONSUMER_SUBSCRIBING || k->request != m->request)
+        return;
+    const char *wrong = k->reader ? reader_subscribed(k, m) : NULL;
+    if (wrong) {
+        session_refuse(s, "SUBSCRIBED of a reader: %s", wrong);
+        return;
+    }
+    set_state(k, CONSUMER_READY);
+    if (!k->opened && m->shown_id.len == sizeof k->shown_id) {
+        memcpy(k->shown_id, m->shown_id.data, sizeof k->shown_id);
+        k->shown_id_size = sizeof k->shown_id;
+    }
+    k->opened = true;
+    k->mailbox_id = m->mailbox_id;
+    if (m->mailbox[0] && !k->resolved)
+        k->resolved = xstrdup(m->mailbox);
+    opening_done(k, NULL);
+    leases_set_timeout(k, m->ack_timeout_us);
+    k->any_order = m->any_order && !k->reader;
+    k->of_stream = m->stream;
+    k->hung = m->hung;
+    k->backoff = 0;
+    leases_resume(k);
+    consumer_notify(k);
+    consumer_dirty(k);
+}
+
+/* Refused, or ended by the cluster: retry if the error is temporary, else end. */
+static void consumer_refused(mr_consumer *k, int code, const char *text) {
+    if (code_is_temporary(code) && k->state != CONSUMER_UNSUBSCRIBING) {
+        mr_client *c = k->client;
+        settle_lost(k);
+        set_state(k, CONSUMER_STALE);
+        err_set(&k->refusal, (enum err)code, "%s", text);
+        k->retry_at = loop_now(c->loop) +
+                      backoff_next(c, &k->backoff, CONSUMER_PAUSE_MIN_USEC, CONSUMER_PAUSE_MAX_USEC);
+        consumer_wake(k, k->retry_at);
+        return;
+    }
+    if (k->state == CONSUMER_UNSUBSCRIBING || code == MR_OK)
+        consumer_end(k, MR_ECANCELLED, "the consumer was closed");
+    else
+        consumer_end(k, code, text);
+}
+
+bool subscribe_failed(mr_client *c, uint64_t request, int code, const char *text) {
+    mr_consumer *k;
+    HASH_FIND(hh_asking, c->consumers_asking, &request, sizeof request, k);
+    if (k)
+        consumer_refused(k, code, text);
+    return k != NULL;
+}
+
+void on_consumer_end(struct session *s, const Mr__ConsumerEnd *m) {
+    mr_consumer *k = consumer_find(s->client, m->consumer);
+    if (k && k->state != CONSUMER_STALE && k->state != CONSUMER_ENDED)
+        consumer_refused(k, (int)m->code, m->text);
+}
+
+/* --- calls of the program ------------------------------------------------------ */
+
+int consumer_draw_id(uint8_t id[16], mr_error *error) {
+    NO_CANCEL;
+    return getrandom(id, 16, 0) == 16 ? MR_OK : error_set(error, MR_EIO, TEXT_NO_RANDOM, strerror(errno));
+}
+
+mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_options *o,
+                          const uint8_t id[16]) {
+    mr_consumer *k = xcalloc(1, sizeof *k);
+    client_keep(c);
+    k->client = c;
+    atomic_init(&k->refs, 2); /* handle, client.consumers */
+    memcpy(k->id, id, sizeof k->id);
+    k->mailbox = xstrdup(mailbox);
+    k->subscription = xstrdup(o->subscription ? o->subscription : "default");
+    k->name = xstrdup(o->name ? o->name : c->name);
+    k->host = xstrdup(o->host ? o->host : "");
+    k->flags = o->flags & ~(unsigned)(MR_CONSUMER_FREE_NACKS | MR_CONSUMER_READER);
+    k->reader = reader_new(o);
+    k->free_nacks = o->flags & MR_CONSUMER_FREE_NACKS;
+    k->priority = o->priority;
+    k->buffer_bytes = o->buffer_bytes;
+    k->has_owner = o->owner != NULL;
+    if (o->owner)
+        memcpy(k->owner, o->owner->consumer.id, sizeof k->owner);
+    k->threads = o->threads;
+    k->renew = worker_renewal(o);
+    k->lease_at = USEC_NEVER;
+    uint32_t credit = o->credit && o->credit < o->threads ? o->threads : o->credit;
+    credit_init(k, o->flags & MR_CONSUMER_PASSIVE ? MR_CREDIT_NONE : credit);
+    k->consume = o->consume;
+    k->ended = o->ended;
+    k->ctx = o->ctx;
+    k->fd = -1;
+    k->handle = ++c->handles;
+    c->consumers_live++;
+    steady_cond_init(&k->changed);
+    steady_cond_init(&k->available);
+    HASH_ADD(hh, c->consumers, handle, sizeof k->handle, k);
+    consumer_dirty(k);
+    client_kick(c);
+    return k;
+}
+
+/* mr_consumer_open failed: the consumer unsubscribes in the background. */
+void consumer_abandon(mr_consumer *k) {
+    consumer_leave(k);
+    k->orphan = true;
+    if (k->state == CONSUMER_ENDED)
+        consumer_remove(k);
+    client_kick(k->client);
+}
+
+int consumer_wait_open(mr_consumer *k, usec_t deadline, mr_error *error) {
+    mr_client *c = k->client;
+    while (!k->opened && k->state != CONSUMER_ENDED && !k->leaving &&
+           steady_wait(&k->changed, &c->lock, deadline)) {
+    }
+    if (k->opened)
+        return MR_OK;
+    if (k->state == CONSUMER_ENDED)
+        return error_set(error, k->end.code, "%s", k->end.text);
+    if (k->leaving)
+        return error_set(error, MR_ECANCELLED, TEXT_CLOSING);
+    return error_set(error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(k->client, &k->refusal));
+}
+
+/* Checks everything and creates the consumer. If it returns MR_OK, the client is locked. */
+static int consumer_begin(mr_client *c, const char *mailbox, const mr_consumer_options *options,
+                          int64_t timeout_ms, usec_t *deadline, mr_consumer **consumer, mr_error *error) {
+    _Static_assert((int)PROXY_CONSUMER_AUTOMATIC == (int)SUBSCRIBE_AUTOMATIC, "the flag is passed on");
+    unsigned known = MR_CONSUMER_EXCLUSIVE | MR_CONSUMER_PASSIVE | MR_CONSUMER_FREE_NACKS |
+                     MR_CONSUMER_READER | PROXY_CONSUMER_AUTOMATIC;
+    mr_consumer_options o;
+    uint8_t id[16];
+    int code = options_copy(&o, sizeof o, options, "options", error);
+    if (code == MR_OK)
+        code = flags_check(o.flags, known, "options.flags", error);
+    if (code == MR_OK)
+        code = reader_options_check(&o, error);
+    if (code == MR_OK)
+        code = address_check(mailbox, error);
+    if (code == MR_OK && o.subscription)
+        code = name_check("subscription", o.subscription, error);
+    if (code == MR_OK)
+        code = credit_valid(o.credit, error);
+    if (code == MR_OK)
+        code = worker_options_check(&o, error);
+    if (code == MR_OK)
+        code = deadline_of(c, timeout_ms, deadline, error);
+    if (code == MR_OK)
+        code = consumer_draw_id(id, error);
+    if (code != MR_OK)
+        return code;
+    client_lock(c);
+    if (c->stopping || (c->finishing && o.consume)) {
+        client_unlock(c);
+        return error_set(error, MR_ECANCELLED, TEXT_CLOSING);
+    }
+    *consumer = consumer_new(c, mailbox, &o, id);
+    return MR_OK;
+}
+
+int mr_consumer_open_async(mr_client *c, const char *mailbox, const mr_consumer_options *options,
+                           int64_t timeout_ms, mr_opened opened, void *ctx, mr_error *error) {
+    error_clear(error);
+    mr_consumer *k;
+    usec_t deadline;
+    int code = client_check(c, error);
+    if (code == MR_OK && options && options->consume)
+        code = error_set(error, MR_EINVALID, "'consume' is set, expected NULL: use mr_consumer_fd");
+    if (code == MR_OK)
+        code = argument_check((const void *)(uintptr_t)opened, "opened", error);
+    if (code == MR_OK)
+        code = consumer_begin(c, mailbox, options, timeout_ms, &deadline, &k, error);
+    if (code != MR_OK)
+        return code;
+    k->opening = xcalloc(1, sizeof *k->opening);
+    k->opening->opened = opened;
+    k->opening->ctx = ctx;
+    k->opening->until = deadline;
+    consumer_wake(k, deadline);
+    client_unlock(c);
+    return MR_OK;
+}
+
+int consumer_open_with(mr_client *c, const char *mailbox, const mr_consumer_options *options,
+                       unsigned own_flags, int64_t timeout_ms, mr_consumer **consumer, mr_error *error) {
+    error_clear(error);
+    if (argument_check(consumer, "consumer", error) != MR_OK)
+        return MR_EINVALID;
+    *consumer = NULL;
+    mr_consumer *k;
+    usec_t deadline;
+    int code = client_check_wait(c, error);
+    if (code == MR_OK)
+        code = consumer_begin(c, mailbox, options, timeout_ms, &deadline, &k, error);
+    if (code != MR_OK)
+        return code;
+    k->flags |= own_flags;
+    atomic_fetch_add(&k->refs, 1);
+    code = consumer_wait_open(k, deadline, error);
+    if (code == MR_OK && k->consume)
+        code = c->finishing ? error_set(error, MR_ECANCELLED, TEXT_CLOSING) : workers_start(k, error);
+    bool closed = k->orphan; /* by mr_client_close */
+    if (code == MR_OK)
+        *consumer = k;
+    else if (!closed)
+        consumer_abandon(k);
+    client_unlock(c);
+    if (code != MR_OK && !closed)
+        consumer_drop(k);
+    consumer_drop(k);
+    return code;
+}
+
+int mr_consumer_open(mr_client *c, const char *mailbox, const mr_consumer_options *options,
+                     int64_t timeout_ms, mr_consumer **consumer, mr_error *error) {
+    return consumer_open_with(c, mailbox, options, 0, timeout_ms, consumer, error);
+}
+
+static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr_error *error) {
+    for (;;) {
+        if (k->state == CONSUMER_ENDED)
+            return error_set(error, k->end.code, "%s", k->end.text);
+        if (k->leaving)
+            return error_set(error, MR_ECANCELLED, "the consumer is closing");
+        if (k->stopped)
+            return error_set(error, MR_ECANCELLED, "the consumer was stopped");
+        *message = run_pop(k, clock_now());
+        if (*message) {
+            k->client->counts.delivered++;
+            return MR_OK;
+        }
+        k->takers++;
+        credit_used_up(k);
+        surplus_resume(k);
+        bool in_time = steady_wait(&k->available, &k->client->lock, deadline);
+        k->takers--;
+        if (!in_time)
+            return error_set(error, MR_ETIMEOUT, "no message arrived in time%s", while_unreachable(k->client));
+    }
+}
+
+int mr_consumer_next(mr_consumer *k, int64_t timeout_ms, mr_message **message, mr_error *error) {
+    error_clear(error);
+    if (argument_check(message, "message", error) != MR_OK)
+        return MR_EINVALID;
+    *message = NULL;
+    if (!k)
+        return argument_check(k, "consumer", error);
+    mr_client *c = k->client;
+    usec_t deadline = 0;
+    int code = timeout_ms == 0 ? client_check(c, error) : client_check_wait(c, error);
+    if (code == MR_OK && timeout_ms != 0)
+        code = deadline_of(c, timeout_ms, &deadline, error);
+    if (code != MR_OK)
+        return code;
+    client_lock(c);
+    atomic_fetch_add(&k->refs, 1);
+    code = next_locked(k, deadline, message, error);
+    if (k->queue)
+        pthread_cond_signal(&k->available);
+    consumer_update_fd(k);
+    client_unlock(c);
+    consumer_drop(k);
+    return code;
+}
+
+int mr_consumer_error(mr_consumer *k, mr_error *error) {
+    error_clear(error);
+    int code = k ? client_check(k->client, error) : argument_check(k, "consumer", error);
+    if (code != MR_OK)
+        return code;
+    client_lock(k->client);
+    if (k->state == CONSUMER_ENDED)
+        code = error_set(error, k->end.code, "%s", k->end.text);
+    client_unlock(k->client);
+    return code;
+}
+
+int mr_consumer_flush(mr_consumer *k, int64_t timeout_ms, mr_error *error) {
+    error_clear(error);
+    if (!k)
+        return argument_check(k, "consumer", error);
+    mr_client *c = k->client;
+    struct flush f;
+    usec_t deadline;
+    int code = client_poll_start(c, timeout_ms, &deadline, error);
+    if (code != MR_OK)
+        return code;
+    client_lock(c);
+    settle_hurry(k);
+    flush_begin(&k->backlog, &f);
+    while (f.left && steady_wait(&k->changed, &c->lock, deadline)) {
+    }
+    flush_end(&k->backlog, &f);
+    uint64_t callbacks = c->callbacks_pushed;
+    if (f.left)
+        code = error_set(error, MR_ETIMEOUT,
+                         "timed out waiting for settlements to be confirmed; the library keeps retrying them%s",
+                         while_unreachable(c));
+    while (code == MR_OK && c->callbacks_done < callbacks)
+        if (!steady_wait(&c->changed, &c->lock, deadline))
+            code = error_set(error, MR_ETIMEOUT, TEXT_BLOCKED);
+    client_unlock(c);
+    return code;
+}
+
+int mr_consumer_close(mr_consumer *k, int64_t timeout_ms, mr_error *error) {
+    error_clear(error);
+    if (!k)
+        return MR_OK;
+    mr_client *c = k->client;
+    usec_t deadline;
+    int code = client_check_poll(c, timeout_ms, error);
+    if (code == MR_OK && worker_is_caller(k))
+        code = error_set(error, MR_EUSAGE, "a consumer cannot be closed in its own callback");
+    if (code != MR_OK)
+        return code;
+    if (deadline_of(c, timeout_ms, &deadline, NULL) != MR_OK)
+        deadline = clock_now();
+    client_lock(c);
+    consumer_leave(k);
+    client_kick(c);
+    while ((k->state != CONSUMER_ENDED || k->running) && steady_wait(&k->changed, &c->lock, deadline)) {
+    }
+    if (!settle_idle(k) || k->running) {
+        code = error_set(error, MR_EUNKNOWN, "closed before all %s: messages may be delivered again%s",
+                         k->running ? "callbacks had returned" : "settlements were confirmed",
+                         while_unreachable(c));
+        k->gave_up = true;
+        settle_cancel(k, MR_EUNKNOWN, "the consumer was closed before the reply");
+    }
+    consumer_abandon(k);
+    client_unlock(c);
+    consumer_drop(k);
+    return code;
+}
+
+void mr_consumer_abandon(mr_consumer *k) {
+    if (!k || client_check(k->client, NULL) != MR_OK)
+        return;
+    client_lock(k->client);
+    k->lost = true;
+    credit_init(k, MR_CREDIT_NONE);
+    consumer_dirty(k);
+    client_kick(k->client);
+    client_unlock(k->client);
+}
+
+void mr_consumer_close_async(mr_consumer *k) {
+    if (!k || client_check(k->client, NULL) != MR_OK)
+        return;
+    mr_client *c = k->client;
+    client_keep(c);
+    client_lock(c);
+    bool has_handle = !k->orphan; /* mr_client_close can take it before the callback that brings it runs */
+    if (has_handle)
+        consumer_abandon(k);
+    client_unlock(c);
+    if (has_handle)
+        consumer_drop(k);
+    client_drop(c);
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What the files behind mr_mailbox_explain() share: one reading of a mailbox, and the findings so far. */
+#ifndef MAILROOM_LIB_EXPLAIN_H
+#define MAILROOM_LIB_EXPLAIN_H
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "client/lib/admin/verdict.h"
+
+enum { TEXT_BYTES = VERDICT_TEXT_BYTES };
+
+/* one subscription, over all partitions */
+struct sum {
+    const char *name, *dying_reason;
+    uint64_t ready, leased, delayed, dying, overdue, progress;
+    int64_t delayed_until;
+    uint32_t partition, partitions; /* with messages: the first, and how many */
+};
+
+struct explain {
+    mr_client *client;
+    int64_t timeout_ms;
+    const mr_mailbox_info *mailbox;
+    const mr_cluster_info *cluster; /* NULL: no reply, or the user may not see it */
+    struct info *info;
+    struct sum *sums;
+    size_t sums_count;
+    mr_finding **findings;
+    size_t count, capacity;
+};
+
+#define fmt(x, ...) info_format((x)->info, __VA_ARGS__)
+
+static inline void append(char text[TEXT_BYTES], const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+static inline void append(char text[TEXT_BYTES], const char *format, ...) {
+    size_t size = strlen(text);
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text + size, TEXT_BYTES - size, format, args);
+    va_end(args);
+}
+
+/* ---- explain.c ---- */
+
+/* Of `where`, the fields name, partition and partitions are used. */
+void add_finding(struct explain *x, const char *code, const char *text, const char *advice,
+                 const struct sum *where);
+/* Returns how to raise a limit (MR_UPDATE_ACK_TIMEOUT, _MAX_MESSAGES or _MAX_BYTES): with an update, or in
+ * the policy that sets the limit. */
+const char *raising(struct explain *x, unsigned field);
+
+/* ---- explain_partitions.c ---- */
+
+/* Adds a finding for each reason why partitions are down or refuse publishes. */
+void explain_all_partitions(struct explain *x);
+/* Adds notes about replicas, which hold up no message. */
+void explain_replicas(struct explain *x);
+
+/* ---- explain_readers.c ---- */
+
+/* Adds notes about readers that lag, or have skipped messages. */
+void explain_readers(struct explain *x, const Mr__StreamTraffic *traffic);
+
+#endif

@@ -1,0 +1,333 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/lib/proxy/proxy.h"
+
+#include <string.h>
+
+#include "base/level.h"
+#include "client/lib/admin/admin_private.h"
+#include "client/lib/admin/vhosts.h"
+#include "client/lib/publish/publish_private.h"
+#include "client/lib/publish/router.h"
+#include "model/password.h"
+#include "model/password_turns.h"
+#include "wire/settings_message.h"
+
+#define DEADLINE_STEP_USEC (250 * USEC_MS) /* only patient messages with equal deadlines share a batch */
+
+int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange, const char *name,
+                  const mr_publication *message, int64_t deadline, mr_published published, void *ctx,
+                  bool *stalled, mr_error *error) {
+    struct outgoing o;
+    int code = outgoing_read(client, message, MR_TIMEOUT_DEFAULT, MR_IF_SUPPORTED, &o, error);
+    *stalled = false;
+    if (code == MR_OK) {
+        o.entry.published = published;
+        o.entry.ctx = ctx;
+        o.entry.account = account;
+        o.entry.drops_unroutable = account && account->drops_unroutable;
+        o.entry.deadline =
+            deadline == USEC_NEVER ? deadline : (deadline / DEADLINE_STEP_USEC + 1) * DEADLINE_STEP_USEC;
+        client_lock(client);
+        client->joined_stalled = false;
+        code = router_publish(client, exchange, name, &o, false, error);
+        *stalled = client->joined_stalled;
+        client_unlock(client);
+    }
+    encoder_free(&o.deaths);
+    return code;
+}
+
+void proxy_keep_to_site(void) {
+    sites_keep_to_own = true;
+}
+
+void proxy_set_token(uint64_t token) {
+    session_token = token;
+}
+
+void proxy_set_node(const struct local_node *node) {
+    local_node = node;
+}
+
+int proxy_peek(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place from,
+               uint32_t count, uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
+               mr_error *error) {
+    return peek_from(client, mailbox, subscription, !subscription, from, count, payload_bytes, NULL,
+                     timeout_ms, list, error);
+}
+
+int proxy_peek_one(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place at,
+                   uint64_t body_from, int64_t timeout_ms, const mr_peeked_list **list, mr_error *error) {
+    Mr__Response *response;
+    Mr__MailboxPeek *what = NEW(mailbox_peek, .name = (char *)mailbox,
+                                .subscription = (char *)(subscription ? subscription : "default"),
+                                .scheduled = !subscription, .partition = at.partition, .from = at.offset,
+                                .from_due = at.due_us, .messages = 1, .whole = true, .body_from = body_from);
+    *list = NULL;
+    int code = name_check("mailbox", mailbox, error);
+    if (code == MR_OK)
+        code = call_run(client, MR__REQUEST__WHAT_MAILBOX_PEEK, what, timeout_ms, &response, error);
+    if (code != MR_OK)
+        return code;
+    if (response->n_peeked && response->peeked[0]->offset == at.offset)
+        return info_read(MR__REQUEST__WHAT_MAILBOX_PEEK, response, list, error);
+    mr__response__free_unpacked(response, NULL);
+    return error_set(error, MR_ENOTFOUND, "the message is not there any more");
+}
+
+void proxy_stay_home(mr_client *client) {
+    client_lock(client);
+    client->connector.stays_home = true;
+    client_unlock(client);
+}
+
+void proxy_allow_password_turns(unsigned further) {
+    password_turns_allow(further);
+}
+
+void proxy_password_proved(mr_client *client) {
+    client_lock(client);
+    uint64_t turn = client->credentials.password ? client->credentials.password->turn : 0;
+    client_unlock(client);
+    password_turn_proved(turn);
+}
+
+void proxy_await_verdict(mr_client *client, int64_t ms) {
+    client_lock(client);
+    client->verdict_usec = ms * USEC_MS;
+    client_unlock(client);
+}
+
+int proxy_await_user(mr_client *client, int64_t timeout_ms, mr_error *error) {
+    usec_t deadline = clock_now() + timeout_ms * USEC_MS;
+    bool told;
+    client_lock(client);
+    do
+        told = client->credentials.told.name[0];
+    while (!told && steady_wait(&client->changed, &client->lock, deadline));
+    client_unlock(client);
+    return told ? MR_OK
+                : error_set(error, MR_ETIMEOUT, "the gateway has not named the user's rights in time");
+}
+
+const struct user *proxy_user_lock(mr_client *client, bool *logs_in) {
+    client_lock(client);
+    *logs_in = client->credentials.user[0];
+    return client->credentials.told.name[0] ? &client->credentials.told : NULL;
+}
+
+bool proxy_user_is_stored(const mr_client *client) {
+    return client->credentials.told_stored;
+}
+
+bool proxy_user_is_of_node(const mr_client *client) {
+    return client->credentials.told_of_node;
+}
+
+bool proxy_is_expelled(mr_client *client) {
+    client_lock(client);
+    bool expelled = client->credentials.expelled;
+    client_unlock(client);
+    return expelled;
+}
+
+bool proxy_probe_gateway(mr_client *client) {
+    bool succeeded = false;
+    client_lock(client);
+    if (session_is_open(client)) {
+        succeeded = client->session->probe_succeeded;
+        client->session->probe_succeeded = false;
+        client->session->probe_due = true;
+        client_kick(client);
+    }
+    client_unlock(client);
+    return succeeded;
+}
+
+void proxy_user_unlock(mr_client *client) {
+    client_unlock(client);
+}
+
+int proxy_stats_watch(mr_client *client, const struct proxy_stats_query *query, int64_t timeout_ms,
+                      struct proxy_stats *out) {
+    Mr__StatsGet *what = NEW(stats_get, .watch = true, .only_changes = query->only_changes,
+                             .also = (char **)query->also, .n_also = query->also_count);
+    Mr__Response *response;
+    *out = (struct proxy_stats){0};
+    int code = call_run(client, MR__REQUEST__WHAT_STATS, what, timeout_ms, &response, NULL);
+    if (code == MR_OK)
+        code = info_read(MR__REQUEST__WHAT_STATS, response, &out->stats, NULL);
+    if (code != MR_OK)
+        return code;
+    out->only_changes = response->only_changes;
+    out->deleted = response->deleted;
+    out->deleted_count = response->n_deleted;
+    return MR_OK;
+}
+
+int proxy_vhosts_known(mr_client *client, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
+                       mr_error *error) {
+    return vhosts_get(client, MR__REQUEST__WHAT_VHOST_KNOWN, name, timeout_ms, list, error);
+}
+
+void proxy_watch_vhosts(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx) {
+    vhosts_set_watcher(ended, ctx);
+}
+
+void proxy_prefer_gateway(mr_client *client, unsigned number) {
+    client_lock(client);
+    client->connector.seat = number + 1;
+    client_wake(client, 0);
+    client_unlock(client);
+}
+
+struct loop *proxy_borrow_loop(mr_client *client) {
+    static _Thread_local bool holds_cancellation;
+    int fd;
+    if (!holds_cancellation) /* nobody cancels the host's thread, so its locks need not switch that off and on
+                              */
+        cancel_hold();
+    holds_cancellation = true;
+    return mr_client_borrow_loop(client, &fd, NULL) == MR_OK ? client->loop : NULL;
+}
+
+void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx) {
+    client_lock(consumer->client);
+    consumer->readable = readable;
+    consumer->readable_ctx = ctx;
+    if (readable && consumer->fd_set)
+        readable(ctx);
+    consumer_notify(consumer);
+    client_unlock(consumer->client);
+}
+
+int proxy_settle(mr_message *m, int kind, int64_t delay_ms, struct body *annotations, mr_settled settled,
+                 void *ctx, mr_error *error) {
+    mr_consumer *k = m->run->consumer;
+    client_lock(k->client);
+    int code = settle_add(m, kind, delay_ms * USEC_MS, settled, ctx, error);
+    if (code == MR_OK)
+        k->pending[k->pending_count - 1].annotations = body_keep(annotations);
+    if (code == MR_OK && (kind == MR_ACK || kind == MR_REJECT))
+        k->pending[k->pending_count - 1].strict = true;
+    client_unlock(k->client);
+    return code;
+}
+
+struct proxy_memory proxy_memory_of(mr_consumer *consumer) {
+    client_lock(consumer->client);
+    struct proxy_memory bytes = {.waiting = runs_queued_bytes(consumer)};
+    if (consumer->held > consumer->queued) /* otherwise they only wait for the settlements' confirmation */
+        bytes.taken = consumer->record_bytes - consumer->queue_record_bytes;
+    client_unlock(consumer->client);
+    return bytes;
+}
+
+size_t proxy_payload_bytes(const struct body *payload) {
+    return delivered_share(payload->owner);
+}
+
+void proxy_limit_supply(mr_consumer *consumer, struct proxy_supply supply) {
+    client_lock(consumer->client);
+    consumer->limits_changed |= supply.buffer_bytes < consumer->buffer_bytes / 2;
+    consumer->limits_changed |= supply.message_bytes != consumer->message_bytes_max;
+    consumer->withheld = supply.withheld;
+    consumer->buffer_bytes = supply.buffer_bytes;
+    consumer->message_bytes_max = supply.message_bytes;
+    consumer_dirty(consumer);
+    client_kick(consumer->client);
+    client_unlock(consumer->client);
+}
+
+void proxy_ack_lazily(mr_consumer *consumer) {
+    client_lock(consumer->client);
+    consumer->lazy_acks = true;
+    client_unlock(consumer->client);
+}
+
+bool proxy_has_returned(mr_consumer *consumer) {
+    client_lock(consumer->client);
+    bool paused = consumer->pause == PAUSE_PAUSED;
+    client_unlock(consumer->client);
+    return paused;
+}
+
+bool proxy_consumes_stream(mr_consumer *consumer) {
+    client_lock(consumer->client);
+    bool stream = consumer->of_stream;
+    client_unlock(consumer->client);
+    return stream;
+}
+
+struct body *proxy_payload(const mr_message *message) {
+    struct body *run = message->run->body;
+    const uint8_t *start = (const uint8_t *)message->view.payload.data;
+    return body_slice(run, (size_t)(start - run->data), message->view.payload.size);
+}
+
+bool proxy_would_wait(mr_client *client, const char *exchange, const char *name) {
+    client_lock(client);
+    bool waits = !session_is_open(client) || router_would_wait(client, exchange, name);
+    client_unlock(client);
+    return waits;
+}
+
+size_t proxy_trace(mr_client *client, const char *exchange, const char *key, const mr_publication *message,
+                   struct encoder *targets) {
+    struct route_header headers[MR_HEADERS_MAX];
+    struct route_message m = {key, message->more_keys, message->more_keys_count, headers,
+                              message->headers_count};
+    struct routes routes = {0};
+    for (size_t i = 0; i < message->headers_count; i++) {
+        const mr_header *h = &message->headers[i];
+        headers[i] = (struct route_header){h->name, strlen(h->name), h->value, h->value_size};
+    }
+    client_lock(client);
+    size_t count = route_targets(&router_of(client)->table, exchange, &m, &routes) ? routes.count : 0;
+    for (size_t i = 0; i < count; i++)
+        if (routes.items[i].mailbox[0] != EXCHANGE_HIDDEN_MARK)
+            encode_raw(targets, routes.items[i].mailbox, strlen(routes.items[i].mailbox) + 1);
+    client_unlock(client);
+    routes_free(&routes);
+    return count;
+}
+
+bool proxy_is_internal(mr_client *client, const char *exchange) {
+    client_lock(client);
+    const struct exchange *e = exchanges_find(&router_of(client)->table, exchange);
+    bool internal = e && e->internal;
+    client_unlock(client);
+    return internal;
+}
+
+bool proxy_is_at_limit(mr_client *client, const char *prefix) {
+    client_lock(client);
+    bool at_limit = at_limit_in(client, prefix);
+    client_unlock(client);
+    return at_limit;
+}
+
+bool proxy_is_stalled(mr_client *client) {
+    client_lock(client);
+    bool stalled = !session_is_open(client) || clock_now() < client->stalled_until;
+    client_unlock(client);
+    return stalled;
+}
+
+int proxy_note_ignored(mr_client *client, const char *mailbox, const struct mailbox_settings *declared,
+                       int64_t timeout_ms) {
+    const struct mailbox_settings s = settings_to_send(declared);
+    Mr__Settings wire;
+    Mr__MailboxCreate what = MR__MAILBOX_CREATE__INIT;
+    mr_error error;
+    settings_fill_message(&s, &wire);
+    what.name = (char *)mailbox;
+    what.settings = &wire;
+    return call_run(client, MR__REQUEST__WHAT_MAILBOX_IGNORED, &what, timeout_ms, NULL, &error);
+}
+
+void proxy_extend(mr_consumer *consumer) {
+    client_lock(consumer->client);
+    leases_extend(consumer, clock_now());
+    client_unlock(consumer->client);
+}

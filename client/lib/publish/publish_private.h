@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Shared by the files that take a message from the program to the link. All need the lock, unless noted. */
+#ifndef MAILROOM_CLIENT_PUBLISH_H
+#define MAILROOM_CLIENT_PUBLISH_H
+
+#include "client/lib/client.h"
+#include "client/lib/proxy/proxy.h"
+
+/* Leaders short of memory forget producers that are idle for 10 min. After a pause of this length, the
+ * next batch has `after` = 0. Nothing is in flight then, so no message can be stored twice. */
+#define SENDER_REMEMBERED_USEC (300 * USEC_S)
+
+enum { OUTGOING_OWN_HEADERS = 4 }; /* that the library may add */
+
+/* A checked message. It points into the program's memory. */
+struct outgoing {
+    mr_publication given;
+    struct batch_attributes attributes;
+    struct encoder deaths;
+    struct entry entry;
+    unsigned flags;
+    size_t headers_count;
+    struct batch_field headers[MR_HEADERS_MAX + OUTGOING_OWN_HEADERS];
+};
+
+/* An encoded message for many mailboxes. All members point into the memory of `body`. */
+struct shared_message {
+    struct body *body;          /* the message */
+    struct batch_builder built; /* the same, after room in which each batch makes its header */
+    struct batch_message view;
+    struct batch_attributes attributes;
+    bool by_reference; /* each copy is a batch of its own, which uses these bytes */
+};
+
+static inline uint32_t batch_pack(const struct batch *b) {
+    return b->built.count ? b->entries[0].pack : 0;
+}
+
+/* publish.c */
+/* Without the lock. Free out->deaths, also after an error. */
+int outgoing_read(mr_client *c, const mr_publication *message, int64_t timeout_ms, unsigned flags,
+                  struct outgoing *out, mr_error *error);
+/* Replaces all headers of that name. */
+void outgoing_header(struct outgoing *o, const char *name, const void *value, size_t size);
+size_t outgoing_bytes(const struct outgoing *o);
+/* MR_ETOOLARGE: too many bytes or headers. */
+int outgoing_fits(const mr_client *c, const struct outgoing *o, mr_error *error);
+/* Waits until the buffer has room for the copies. Meanwhile, the lock is released. */
+int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_error *error);
+void outgoing_encode(const struct outgoing *o, struct batch_builder *to);
+/* exchange: the one whose right is used, or "". */
+int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, const struct outgoing *o,
+                    const struct entry *e, mr_error *error);
+void shared_encode(const struct outgoing *o, bool by_reference, struct shared_message *out);
+/* A new batch for the copy waits in `line`. */
+void shared_accept(struct mailbox *m, const struct shared_message *message, const struct entry *e,
+                   struct pacing_line *line);
+/* As `duplicate` in its receipt: a RESTORED batch was not stored, because the numbers end at `offset`. */
+enum { RECEIPT_RESTORE_GAP = -1 };
+/* Takes the bytes of a finished RESTORED batch, and sends them like a single message. `error` is not NULL. */
+int publish_restored(mr_client *c, const char *mailbox, uint32_t partition, struct batch_builder *finished,
+                     const struct entry *e, mr_error *error);
+/* exchange NULL: `name` is a mailbox. Without the lock. */
+int publish_start(mr_client *c, const char *exchange, const char *name, const mr_publication *message,
+                  int64_t timeout_ms, unsigned flags, mr_published published, void *ctx, mr_error *error);
+/* Completes a message that is in no batch. It was for the "mailbox" or "exchange" (kind) of that name. */
+void entry_fail(mr_client *c, const struct entry *e, const char *kind, const char *name,
+                const mr_error *error);
+/* The round for a new message. One that a message's callback publishes continues that message's work. */
+uint32_t entry_round(const mr_client *c);
+char *target_text(const char *kind, const char *name); /* "mailbox 'orders'"; free it */
+/* A blocking call passes publish_waited and a waiter to its _async variant, and that result to publish_wait.
+ * Without the lock. */
+void publish_waited(void *waiter, const mr_receipt *receipt, const mr_error *error);
+int publish_wait(struct waiter *w, int accepted, usec_t deadline, mr_receipt *receipt, mr_error *error);
+
+struct batch *batch_new(struct mailbox *m);
+void batch_complete(struct batch *b, const mr_receipt *receipt, int code, const char *text);
+/* Remove it from all lists and free it: its messages are in other batches now. */
+void batch_discard(struct batch *b);
+/* Copy a message from another batch, with its encoding. */
+void batch_copy(struct batch *b, const struct batch_message *m, const struct entry *e);
+/* Give an empty batch the bytes of a shared_message. */
+void batch_share(struct batch *b, const struct batch_builder *built, struct body *shared,
+                 const struct entry *e);
+/* The batch, new or being filled, for such a message. */
+struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a,
+                        const struct entry *e);
+
+/* attributes.c */
+int attributes_of_publication(struct outgoing *o, mr_error *error);
+/* For a cluster below LEVEL_JOBS: removes optional attributes, and fails the other messages that have some.
+ * The batch is the first of its lane, and is replaced. */
+void batch_without_attributes(struct batch *b);
+/* Puts messages of equal priority next to each other, because a delivery has only one priority. */
+void batch_sort(struct batch *b);
+
+/* mailboxes.c */
+struct mailbox *mailbox_find(mr_client *c, const char *exchange, const char *target, mr_error *error);
+/* The same for a message. Patient ones and copies have their own limits, and may exceed CLIENT_MAILBOXES_MAX.
+ */
+struct mailbox *mailbox_for(mr_client *c, const char *exchange, const char *target, const struct entry *e,
+                            mr_error *error);
+/* True: the client knows that its messages for this mailbox wait for long. */
+bool mailbox_waits(const mr_client *c, const char *exchange, const char *target);
+void mailbox_stale(struct mailbox *m); /* look it up before the next batch */
+void mailbox_look_up(struct mailbox *m);
+/* True: it was not used for long, and is freed. */
+bool mailbox_expire(struct mailbox *m, usec_t now);
+
+/* find.c */
+void finds_done(struct mailbox *m, const mr_error *error); /* the reply to LOOKUP; NULL: it exists */
+void finds_fail_all(mr_client *c, int code, const char *text);
+void finds_tick(struct mailbox *m, usec_t now);
+
+/* seal.c */
+void batch_seal(struct batch *b); /* freezes the batch: the builder's bytes become its body */
+void batch_seal_again(struct batch *b, uint64_t after);
+bool batch_is_joined(const struct batch *b); /* its body, once sealed: see base/shared.h */
+/* The shared body that windows count once for all its batches (base/tally.h), or NULL. */
+const struct body *batch_counted_tail(const struct batch *b);
+
+/* sender.c */
+void lane_push(struct mailbox *m, struct lane *lane, struct batch *b, bool first);
+void lane_remove(struct batch *b);
+bool lane_ready(const struct mailbox *m, const struct lane *lane);
+/* Set the timer that keeps messages from waiting long behind batches without a reply. */
+void mailbox_watch_fresh(struct mailbox *m);
+void mailbox_dirty(struct mailbox *m);
+void partition_remove(struct batch *b); /* from its queue and the requests */
+/* Replace a batch by two at the front of the lane: its first `most` messages, and the others. Abandoned
+ * messages are dropped. */
+void batch_requeue(struct batch *b, struct lane *lane, uint32_t most);
+
+/* pacing.c */
+void pacing_join(struct pacing_line *line, struct batch *b);
+void pacing_admit(struct batch *b); /* at once, with the batches before it in its lane */
+void pacing_note_receipt(const struct batch *b);
+void pacing_leave(struct batch *b);
+void pacing_pump(mr_client *c, usec_t now);
+
+/* at_limit.c */
+usec_t at_limit_pause(const struct partition *p); /* the least one before its next retry */
+void at_limit_note(struct partition *p);          /* a limit has refused its batch */
+bool at_limit_in(const mr_client *c, const char *prefix);
+usec_t *at_limit_probe_time(const struct mailbox *m); /* replaces client.probe_at for the mailbox's host */
+bool at_limit_lets_retry(const struct batch *b);
+
+/* stalled.c */
+bool batch_is_patient(const struct batch *b);
+/* Publish.return_after_ms */
+uint32_t batch_return_after_ms(const struct batch *b);
+bool lane_stalled(const struct mailbox *m, const struct lane *lane);
+void partition_set_stalled(struct partition *p, bool stalled);
+/* The batch was refused for a reason that may pass. True: its partition is stalled, and pauses. */
+bool partition_stalls(struct batch *b);
+
+/* reroute.c */
+/* The batch is sent from mailbox.any, and no attempt of it is stored or can still be. */
+bool reroute_is_allowed(const struct batch *b);
+/* The partition has no message that was published after those of this batch of mailbox.any. */
+bool reroute_keeps_order(const struct partition *p, const struct batch *b);
+void reroute_note_receipt(struct partition *p, const Mr__Receipt *r);
+void reroute_note_refusal(struct batch *b, const Mr__Refused *r);
+/* The partition has refused as much as this batch a moment ago, so others are preferred. */
+bool reroute_seems_full(const struct partition *p, const struct batch *b);
+/* The partition keeps the order, is up, and is not known to lack the room for this batch. */
+bool reroute_may_take(const struct partition *p, const struct batch *b);
+/* The batch was refused, and returns to mailbox.any instead of being resent. */
+bool reroute_leaves(const struct batch *b);
+/* How many messages of a batch that leaves are tried next. */
+uint32_t reroute_first_part(const struct batch *b);
+/* False: nothing may be sent now, because that could block the move of an earlier batch. Otherwise *only is
+ * the one partition that may get a batch, or NULL if all may. */
+bool reroute_lets_send(struct mailbox *m, struct partition **only);
+/* For the first batch of mailbox.any, if no partition may take it. */
+enum reroute_step { REROUTE_WAIT, REROUTE_SPLIT, REROUTE_REFUSE, REROUTE_ALL_DOWN };
+enum reroute_step reroute_last_resort(const struct batch *b);
+void reroute_refuse(struct batch *b);
+/* A batch of a partition's lane is about to fail as FULL. Moves those of its messages that can go elsewhere.
+ */
+void reroute_early_messages(struct batch *b);
+
+/* route.c */
+/* Chooses a partition for the first batch of m->any, and gives the batch its rank. only: see
+ * reroute_lets_send. NULL: *instead says what to do. */
+struct partition *route_choose(struct mailbox *m, struct partition *only, enum reroute_step *instead);
+/* The lane for a message with this key and id. Sets e->early_rank. */
+struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id,
+                     struct entry *e);
+/* Distribute the waiting batches by key and id, once the mailbox's partitions are known. */
+void route_by_key(struct mailbox *m);
+
+/* router.c */
+/* exchange NULL: `name` is a mailbox. A request waits until replies_open. */
+int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,
+                   mr_error *error);
+/* Accepts an encoded message, also if the buffer is full or the client is closing. */
+void router_publish_again(mr_client *c, const char *exchange, const char *key,
+                          const struct batch_builder *message, const struct entry *e);
+bool router_would_wait(mr_client *c, const char *exchange, const char *name); /* see proxy_would_wait */
+void router_fail(mr_client *c, bool only_requests, int code, const char *text);
+/* MR_ENOTFOUND. Without the lock; it waits. */
+int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error);
+
+/* reply.c */
+bool replies_open(const mr_client *c); /* the mailbox for replies exists */
+
+#endif

@@ -1,0 +1,525 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Publishing through exchanges. The client routes each message with its own copy of the table, and publishes
+ * one copy to each mailbox. broadcast.c takes over if the copies are many or large.
+ *
+ * Until the copy has the exchange and a lease (router_table.c), messages are held back, with all later ones,
+ * so that their order stays.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xalloc.h"
+#include "client/lib/publish/router.h"
+
+#define DELAY_HEADER "x-delay"
+
+#define ROUTER_PASS_USEC  (20 * USEC_MS) /* between two looks at patient messages whose copies did not fit */
+#define ROUTER_TURN_USEC  (5 * USEC_MS)  /* for the messages that wait, in one turn */
+#define ROUTER_SHARE_USEC (1 * USEC_MS)  /* after a message that took so long, other accounts go first */
+
+enum { ROUTER_MORE_KEYS_MAX = 1024 };
+
+struct held {
+    struct held *prev, *next;
+    struct entry entry;
+    struct batch_builder message;
+    struct encoder names; /* exchange ("": none), key or mailbox, more keys; each with its NUL */
+    size_t more_keys_count;
+    size_t buffered;
+    usec_t since;
+    bool request;
+};
+
+struct router *router_of(mr_client *c) {
+    if (!c->router)
+        c->router = xcalloc(1, sizeof *c->router);
+    return c->router;
+}
+
+/* --- the copies of one message --------------------------------------------------- */
+
+static int no_route(mr_error *error, const char *exchange, const char *key) {
+    return error_set(error, MR_ENOROUTE,
+                     "no route: exchange '%.100s' has no binding that matches (key '%.80s')", exchange, key);
+}
+
+/* A bound mailbox that was deleted is skipped. */
+void copies_note(struct copies *all, const mr_receipt *receipt, const mr_error *error) {
+    if (receipt && (!all->stored++ || receipt->duplicate < all->duplicate))
+        all->duplicate = receipt->duplicate;
+    if (error && error->code != MR_ENOTFOUND && !all->error.code) {
+        all->error = *error;
+        all->target = xstrdup(all->client->completions.target);
+    }
+    if (error && error->advice == MR_MAYBE)
+        all->error.advice = MR_MAYBE;
+}
+
+void copies_end(struct copies *all, const mr_error *last) {
+    if (last && !all->stored && !all->error.code)
+        error_set(&all->error, MR_ENOROUTE, "no route: %.200s", last->text);
+    if (all->error.code && all->stored)
+        all->error.advice = MR_MAYBE;
+    mr_receipt joined = {.offset = UINT64_MAX, .duplicate = all->duplicate};
+    entry_complete(all->client, &all->entry, all->error.code ? NULL : &joined,
+                   all->error.code ? &all->error : NULL,
+                   all->target ? all->target : all->client->completions.target);
+    free(all->target);
+    free(all);
+}
+
+static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error) {
+    struct copies *all = ctx;
+    copies_note(all, receipt, error);
+    if (!--all->waiting)
+        copies_end(all, error);
+    else if (all->entry.account)
+        all->entry.account->copied -= all->bytes;
+}
+
+static void accept_copies(mr_client *c, const char *exchange, struct outgoing *o) {
+    const struct routes *routes = &c->router->routes;
+    struct copies *all = xcalloc(1, sizeof *all);
+    struct entry each = o->entry;
+    mr_error error;
+    all->client = c;
+    all->entry = o->entry;
+    all->waiting = routes->count;
+    all->bytes = outgoing_bytes(o) + sizeof each;
+    if (each.account)
+        each.account->copied += (routes->count - 1) * all->bytes;
+    each.inner = true;
+    each.has_twins = routes->count >= SHARED_COPIES_MIN;
+    each.published = on_copy;
+    each.ctx = all;
+    for (size_t i = 0; i < routes->count; i++) {
+        const struct route_target *t = &routes->items[i];
+        if (c->router->delay)
+            o->attributes.delay = t->delayed ? c->router->delay : 0;
+        if (outgoing_accept(c, t->foreign ? exchange : "", t->mailbox, o, &each, &error) != MR_OK) {
+            entry_fail(c, &each, "mailbox", t->mailbox, &error);
+            client_kick(c);
+        }
+    }
+}
+
+/* --- routing --------------------------------------------------------------------- */
+
+/* As in RabbitMQ's plugin, a value that is no positive number means no delay. */
+static int read_delay(const struct outgoing *o, int64_t *delay, mr_error *error) {
+    for (size_t i = 0; i < o->headers_count && !*delay && !attributes_timed(&o->attributes); i++) {
+        const struct batch_field *h = &o->headers[i];
+        char text[32] = "";
+        if (h->name_size != strlen(DELAY_HEADER) || memcmp(h->name, DELAY_HEADER, h->name_size) != 0 ||
+            !h->value_size || h->value_size >= sizeof text)
+            continue;
+        memcpy(text, h->value, h->value_size);
+        double usec = strtod(text, NULL) * (double)USEC_MS;
+        if (usec > (double)ATTRIBUTE_US_MAX)
+            return error_set(error, MR_EINVALID, DELAY_HEADER " is more than 10 years");
+        *delay = usec > 0 ? (int64_t)usec : 0;
+    }
+    return MR_OK;
+}
+
+/* Sets the router's routes. */
+static int find_routes(mr_client *c, const char *exchange, const char *key, struct outgoing *o,
+                       mr_error *error) {
+    struct router *r = router_of(c);
+    struct route_header headers[sizeof o->headers / sizeof *o->headers];
+    struct route_message message = {key, o->given.more_keys, o->given.more_keys_count, headers,
+                                    o->headers_count};
+    const struct exchange *e = exchanges_find(&r->table, exchange);
+    r->used |= e != NULL;
+    r->routed |= !route_is_default(exchange);
+    for (size_t i = 0; i < o->headers_count; i++) {
+        const struct batch_field *h = &o->headers[i];
+        headers[i] = (struct route_header){h->name, h->name_size, h->value, h->value_size};
+    }
+    if (e && e->internal)
+        return error_set(error, MR_EDENIED, "cannot publish to internal exchange '%s'", exchange);
+    if (!route_targets(&r->table, exchange, &message, &r->routes))
+        return error_set(error, MR_ENOTFOUND, "exchange '%s' not found", exchange);
+    if (r->routes.too_costly)
+        return error_set(error, MR_ETOOLARGE,
+                         "%zu further routing keys take too long to match in exchange '%.100s': use fewer",
+                         message.more_keys_count, exchange);
+    if (!r->routes.count)
+        return no_route(error, exchange, key);
+    /* If the gateway will deny one copy, send only that: nothing is stored, and the denial has its event. */
+    for (size_t i = 0; e && e->foreign && i < r->routes.count; i++) {
+        if (r->routes.items[i].foreign) {
+            r->routes.items[0] = r->routes.items[i];
+            r->routes.count = 1;
+            if (r->routes.items[0].mailbox[0] == EXCHANGE_HIDDEN_MARK)
+                r->routes.items[0].mailbox = EXCHANGE_HIDDEN_MAILBOX;
+        }
+    }
+    r->delay = 0;
+    for (size_t i = 0; i < r->routes.count; i++)
+        if (r->routes.items[i].delayed)
+            return read_delay(o, &r->delay, error);
+    return MR_OK;
+}
+
+/* After find_routes. */
+static int accept_routed(mr_client *c, const char *exchange, const char *key, struct outgoing *o,
+                         mr_error *error) {
+    bool is_broadcast = broadcast_needed(c, o);
+    if (!route_is_default(exchange)) {
+        outgoing_header(o, ROUTE_KEY_HEADER, key, strlen(key));
+        outgoing_header(o, ROUTE_EXCHANGE_HEADER, exchange, strlen(exchange));
+    }
+    if (c->router->delay)
+        o->attributes.delay = c->router->delay;
+    int code = outgoing_fits(c, o, error);
+    if (code == MR_OK && !route_is_default(exchange))
+        router_count(c, exchange, key, &o->entry, c->router->routes.count);
+    if (code == MR_OK && is_broadcast)
+        broadcast_start(c, exchange, o);
+    else if (code == MR_OK)
+        accept_copies(c, exchange, o);
+    return code;
+}
+
+/* --- messages that wait ---------------------------------------------------------- */
+
+static bool routes_wait(const mr_client *c, const char *exchange) {
+    for (size_t i = 0; i < c->router->routes.count; i++) {
+        const struct route_target *t = &c->router->routes.items[i];
+        if (mailbox_waits(c, t->foreign ? exchange : "", t->mailbox))
+            return true;
+    }
+    return false;
+}
+
+/* After find_routes, for a patient message. Waiting messages may have filled the buffer. Then each account
+ * may still have one message copied at a time, for mailboxes that work. */
+static bool copies_fit(const mr_client *c, const char *exchange, const struct outgoing *o) {
+    size_t count = c->router->routes.count;
+    if (count == 1 || !c->batches || c->buffered + count * outgoing_bytes(o) <= c->buffer_max)
+        return true;
+    return !o->entry.account->copied && c->buffered <= 4 * c->buffer_max && !routes_wait(c, exchange);
+}
+
+/* After find_routes, if there is an exchange. */
+static bool must_wait(const mr_client *c, const char *exchange, const char *name, const struct outgoing *o) {
+    if (broadcast_goes_first(c, o->entry.account, exchange, name))
+        return true;
+    if (!exchange || !o->entry.account)
+        return false;
+    return broadcast_needed(c, o) ? broadcast_would_overtake(c, o->entry.account)
+                                  : !copies_fit(c, exchange, o);
+}
+
+/* After must_wait. */
+static int accept_now(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
+                      mr_error *error) {
+    return exchange ? accept_routed(c, exchange, name, o, error)
+                    : outgoing_accept(c, "", name, o, &o->entry, error);
+}
+
+static const char *held_exchange(const struct held *h) {
+    return h->names.data[0] ? (const char *)h->names.data : NULL;
+}
+
+static void hold(mr_client *c, const char *exchange, const char *name, const struct outgoing *o,
+                 size_t copies, bool request) {
+    struct router *r = router_of(c);
+    struct held *h = xmalloc(sizeof *h);
+    *h = (struct held){.entry = o->entry, .since = clock_now(), .request = request};
+    outgoing_encode(o, &h->message);
+    encode_raw(&h->names, exchange ? exchange : "", exchange ? strlen(exchange) + 1 : 1);
+    encode_raw(&h->names, name, strlen(name) + 1);
+    h->more_keys_count = exchange ? o->given.more_keys_count : 0;
+    for (size_t i = 0; i < h->more_keys_count; i++)
+        encode_raw(&h->names, o->given.more_keys[i], strlen(o->given.more_keys[i]) + 1);
+    h->buffered = sizeof *h + copies * h->message.size + h->names.size;
+    c->buffered += h->buffered;
+    c->held_back++;
+    if (h->entry.account)
+        h->entry.account->unrouted++;
+    DL_APPEND(r->held, h);
+    client_wake(c, h->entry.deadline);
+    client_kick(c);
+}
+
+/* error NULL: the message is in its batches now. */
+static void held_end(mr_client *c, struct held *h, const mr_error *error) {
+    if (h->entry.account)
+        h->entry.account->unrouted--;
+    if (error && held_exchange(h))
+        entry_fail(c, &h->entry, "exchange", held_exchange(h), error);
+    else if (error)
+        entry_fail(c, &h->entry, "mailbox", (const char *)h->names.data + 1, error);
+    DL_DELETE(c->router->held, h);
+    c->buffered -= h->buffered;
+    c->held_back--;
+    batch_builder_free(&h->message);
+    encoder_free(&h->names);
+    free(h);
+    pthread_cond_broadcast(&c->changed);
+}
+
+/* *o points into the message afterwards. */
+static void outgoing_decode(const struct batch_builder *message, struct outgoing *o) {
+    struct batch_cursor cursor = batch_messages(message->data, message->size);
+    struct batch_message m;
+    batch_next(&cursor, &m);
+    attributes_read(m.attributes, &o->attributes);
+    o->headers_count = batch_fields(&m, o->headers);
+    o->given = (mr_publication){
+        .payload = m.payload.data, .payload_size = m.payload.size, .key = m.key.data, .key_size = m.key.size};
+}
+
+void router_publish_again(mr_client *c, const char *exchange, const char *key,
+                          const struct batch_builder *message, const struct entry *e) {
+    struct outgoing o = {.entry = *e};
+    outgoing_decode(message, &o);
+    hold(c, exchange, key, &o, 1, false);
+}
+
+/* False: the message has to stay. */
+static bool held_accept(mr_client *c, struct held *h) {
+    const char *exchange = held_exchange(h), *names[1 + ROUTER_MORE_KEYS_MAX];
+    struct outgoing o = {.entry = h->entry};
+    mr_error error;
+    outgoing_decode(&h->message, &o);
+    for (size_t i = 0; i <= h->more_keys_count; i++)
+        names[i] = strchr(i ? names[i - 1] : (const char *)h->names.data, 0) + 1;
+    o.given.more_keys = names + 1;
+    o.given.more_keys_count = h->more_keys_count;
+    int code = exchange ? find_routes(c, exchange, names[0], &o, &error) : MR_OK;
+    if (code == MR_OK && must_wait(c, exchange, names[0], &o))
+        return false;
+    if (code == MR_OK)
+        code = accept_now(c, exchange, names[0], &o, &error);
+    if (code == MR_ENOROUTE && !route_is_default(exchange))
+        router_count(c, exchange, names[0], &o.entry, 0);
+    held_end(c, h, code == MR_OK ? NULL : &error);
+    return true;
+}
+
+void router_tick(mr_client *c, usec_t now) {
+    static const struct err_detail no_refusal,
+        no_lease = {ERR_UNAVAILABLE,
+                    "the node cannot tell whether its exchanges are current, see 'mailroom cluster status'"};
+    struct held *h, *next;
+    mr_error error;
+    if (!c->held_back)
+        return;
+    broadcasts_fail(c, now, MR_ETIMEOUT, "publish timed out before all copies were sent");
+    error_set(&error, MR_ETIMEOUT, "publish timed out before the message was routed: %s",
+              waiting_for(c, c->router->asked_at ? &no_lease : &no_refusal));
+    DL_FOREACH_SAFE(c->router->held, h, next) {
+        if (h->entry.deadline <= now)
+            held_end(c, h, &error);
+        else
+            client_wake(c, h->entry.deadline);
+    }
+}
+
+void router_fail(mr_client *c, bool only_requests, int code, const char *text) {
+    struct held *h, *next;
+    mr_error error;
+    if (!c->held_back)
+        return;
+    if (!only_requests)
+        broadcasts_fail(c, USEC_NEVER, code, text);
+    error_set(&error, code, "%s", text);
+    DL_FOREACH_SAFE(c->router->held, h, next) {
+        if (h->request || !only_requests)
+            held_end(c, h, &error);
+    }
+}
+
+/* --- each turn ------------------------------------------------------------------- */
+
+/* Asks in one go for the exchanges of this message and all later ones. */
+static void ask_for_held(mr_client *c, const struct held *h) {
+    struct router *r = c->router;
+    for (const struct held *later = router_need(r, held_exchange(h)) ? h->next : NULL;
+         later && router_has_room(r); later = later->next)
+        router_need(r, held_exchange(later));
+    if (r->unasked || r->state != ROUTER_WATCHING || r->valid_until <= h->since)
+        router_ask(c);
+}
+
+/* Accepts the messages that can go now. A pass may take several turns, and gives each account a share. */
+static void pass_over_held(mr_client *c, usec_t now) {
+    struct router *r = c->router;
+    usec_t until = clock_now() + ROUTER_TURN_USEC;
+    if (!r->pass_is_cut) {
+        r->passes++;
+        r->some_stay = r->some_yield = false;
+    }
+    r->pass_is_cut = false;
+    for (struct held *h = r->held, *next; h && !r->pass_is_cut; h = next) {
+        struct proxy_account *account = h->entry.account;
+        next = h->next;
+        if (account && account->skipped_in == r->passes)
+            continue;
+        if (!account && c->buffered > c->buffer_max && c->batches) /* the copies count against it too */
+            break;
+        bool lacks = router_lacks(c, held_exchange(h), h->since);
+        if (lacks)
+            ask_for_held(c, h);
+        if (lacks || (h->request && !replies_open(c)))
+            break;
+        usec_t began = clock_now();
+        bool stays = broadcast_spreads(c, account) || !held_accept(c, h);
+        usec_t ended = clock_now();
+        bool had_share = !stays && ended - began >= ROUTER_SHARE_USEC;
+        r->some_stay |= stays;
+        r->some_yield |= had_share;
+        if (stays && !account)
+            break;
+        if (account && (stays || had_share))
+            account->skipped_in = r->passes;
+        r->pass_is_cut = ended >= until;
+    }
+    if (r->pass_is_cut || r->some_yield) {
+        client_kick(c);
+    } else if (r->some_stay) {
+        r->next_pass = now + ROUTER_PASS_USEC;
+        client_wake(c, r->next_pass);
+    }
+}
+
+void router_pump(mr_client *c, usec_t now) {
+    struct router *r = c->router;
+    if (!r)
+        return;
+    router_renew(c, now);
+    broadcasts_pump(c);
+    router_report(c, now);
+    if (r->held && now < r->next_pass)
+        client_wake(c, r->next_pass);
+    else if (r->held)
+        pass_over_held(c, now);
+}
+
+void router_free(mr_client *c) {
+    if (!c->router)
+        return;
+    router_lost(c);
+    traffic_send(&c->router->traffic, NULL);
+    broadcasts_free(c->router);
+    exchanges_free(&c->router->table);
+    routes_free(&c->router->routes);
+    free(c->router);
+}
+
+/* --- calls of the program -------------------------------------------------------- */
+
+static int keys_check(const char *exchange, const char *key, const mr_publication *p, mr_error *error) {
+    if (p->more_keys_count && !p->more_keys)
+        return error_set(error, MR_EINVALID, "more_keys is NULL");
+    if (p->more_keys_count > ROUTER_MORE_KEYS_MAX)
+        return error_set(error, MR_EINVALID, "the message has more than %d keys beside its routing key",
+                         ROUTER_MORE_KEYS_MAX);
+    for (size_t i = 0; i <= p->more_keys_count; i++) {
+        const char *one = i ? p->more_keys[i - 1] : key;
+        if (!one)
+            return argument_check(one, "routing key", error);
+        if (strlen(one) > EXCHANGE_KEY_BYTES_MAX)
+            return error_set(error, MR_EINVALID, "routing key of %zu bytes, expected at most %d", strlen(one),
+                             EXCHANGE_KEY_BYTES_MAX);
+    }
+    return name_check("exchange", exchange, error);
+}
+
+bool router_would_wait(mr_client *c, const char *exchange, const char *name) {
+    struct route_message message = {.key = name};
+    if (!exchange)
+        return mailbox_waits(c, "", name);
+    struct router *r = router_of(c);
+    if (router_lacks(c, exchange, 0))
+        return r->held; /* otherwise nobody asks for the table */
+    return route_targets(&r->table, exchange, &message, &r->routes) && routes_wait(c, exchange);
+}
+
+/* A patient message waits only behind those of its own account. */
+static int publish_patient(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
+                           mr_error *error) {
+    if (c->stopping)
+        return error_set(error, MR_ECANCELLED, TEXT_CLOSING);
+    o->entry.round = entry_round(c);
+    if (!o->entry.account->unrouted && !router_lacks(c, exchange, 0)) {
+        int code = exchange ? find_routes(c, exchange, name, o, error) : MR_OK;
+        if (code != MR_OK)
+            return code;
+        if (!must_wait(c, exchange, name, o))
+            return accept_now(c, exchange, name, o, error);
+    }
+    hold(c, exchange, name, o, 1, false);
+    return MR_OK;
+}
+
+static int publish_timed(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
+                         bool request, mr_error *error) {
+    /* The table may change during a wait, so route again after it. */
+    for (size_t copies = 1;;) {
+        int code = outgoing_wait(c, o, copies, error);
+        if (code != MR_OK)
+            return code;
+        o->entry.round = entry_round(c);
+        bool lacks = router_lacks(c, exchange, 0), routes = exchange && !lacks;
+        bool waits = c->held_back || lacks || (request && !replies_open(c));
+        code = routes ? find_routes(c, exchange, name, o, error) : MR_OK;
+        if (code != MR_OK && !waits)
+            return code;
+        size_t count = routes && code == MR_OK ? c->router->routes.count : 1;
+        if (count > copies && c->buffered + count * outgoing_bytes(o) > c->buffer_max) {
+            copies = count;
+        } else if (waits || must_wait(c, exchange, name, o)) {
+            error_clear(error);
+            hold(c, exchange, name, o, count, request);
+            return MR_OK;
+        } else {
+            return accept_now(c, exchange, name, o, error);
+        }
+    }
+}
+
+int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,
+                   mr_error *error) {
+    int code = exchange ? keys_check(exchange, name, &o->given, error) : MR_OK;
+    if (code == MR_OK)
+        code = outgoing_fits(c, o, error);
+    if (code != MR_OK)
+        return code;
+    bool by_default_exchange = exchange ? route_is_default(exchange) : o->entry.account != NULL;
+    if (by_default_exchange)
+        router_watch(c, exchange, name, &o->entry);
+    code = o->entry.account ? publish_patient(c, exchange, name, o, error)
+                            : publish_timed(c, exchange, name, o, request, error);
+    if (code == MR_OK)
+        backlog_add(&c->backlog, o->entry.round);
+    else if (by_default_exchange)
+        router_unwatch(&o->entry, code);
+    else if (code == MR_ENOROUTE)
+        router_count(c, exchange, name, &o->entry, 0);
+    return code;
+}
+
+int mr_exchange_publish_async(mr_client *client, const char *exchange, const char *key,
+                              const mr_publication *message, int64_t timeout_ms, unsigned flags,
+                              mr_published published, void *ctx, mr_error *error) {
+    error_clear(error);
+    if (argument_check(exchange, "exchange", error) != MR_OK)
+        return MR_EINVALID;
+    return publish_start(client, exchange, key, message, timeout_ms, flags, published, ctx, error);
+}
+
+int mr_exchange_publish(mr_client *client, const char *exchange, const char *key,
+                        const mr_publication *message, int64_t timeout_ms, mr_error *error) {
+    usec_t deadline;
+    int code = client_wait_start(client, timeout_ms, &deadline, error);
+    if (code != MR_OK)
+        return code;
+    struct waiter *w = waiter_new();
+    code = mr_exchange_publish_async(client, exchange, key, message, timeout_ms, 0, publish_waited, w, error);
+    return publish_wait(w, code, deadline, NULL, error);
+}

@@ -1,0 +1,257 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The router's copy of the table of exchanges.
+ *
+ * The client asks the gateway for each exchange that it needs, and from then on gets the edits of it and of
+ * the exchanges that it leads to. A gateway of release 0.2 pushes the whole table instead. While some node is
+ * below LEVEL_JOBS, nothing is pushed: the client asks for the table, and uses it for ROUTER_POLL_USEC.
+ *
+ * A push may be late, so the table is used only under a lease from the gateway (gateway/routes/routes.c). A client
+ * that routes renews it in advance. One that is idle lets it end, or gives it up if edits keep coming, and
+ * asks with its next message.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/minmax.h"
+#include "base/xalloc.h"
+#include "client/lib/admin/admin_private.h"
+#include "client/lib/publish/router.h"
+
+#define ROUTER_POLL_USEC (40 * USEC_MS)
+#define ROUTER_IDLE_USEC (5 * USEC_S) /* without a routed message: stop renewing the lease */
+
+enum { ROUTER_QUESTION_NAMES_MAX = 1024 }; /* in one frame */
+
+/* An exchange that the client needs in this session. */
+struct needed {
+    uint64_t question; /* that named it; 0: none yet */
+    UT_hash_handle hh;
+    char name[];
+};
+
+static struct needed *needed_find(const struct router *r, const char *exchange) {
+    struct needed *n;
+    HASH_FIND_STR(r->needed, exchange, n);
+    return n;
+}
+
+bool router_lacks(const mr_client *c, const char *exchange, usec_t since) {
+    const struct router *r = c->router;
+    if (!exchange || route_is_default(exchange))
+        return false;
+    if (!r || r->updating ||
+        (r->valid_until != USEC_NEVER && r->valid_until <= (since ? since : clock_now())))
+        return true;
+    const struct needed *n = r->partial ? needed_find(r, exchange) : NULL;
+    return r->partial && (!n || !n->question || n->question > r->answered);
+}
+
+static bool table_read(mr_client *c, ProtobufCBinaryData bytes, usec_t valid_until) {
+    struct decoder d = decoder_of(bytes.data, bytes.len);
+    bool fine = !bytes.len || exchanges_decode(&d, &c->router->table);
+    c->router->valid_until = fine ? valid_until : 0;
+    pthread_cond_broadcast(&c->changed);
+    return fine;
+}
+
+/* The lease counts from the question, because the answer may have been delayed. */
+static void lease_read(struct router *r, usec_t lease, usec_t now) {
+    if (lease <= 0 || lease >= USEC_NEVER / 2 || !r->asked_at)
+        return;
+    r->valid_until = r->asked_at + lease;
+    r->asked_at = 0;
+    usec_t half = (r->valid_until - now) / 2;
+    r->renew_at = now + MAX(half, ROUTER_POLL_USEC);
+}
+
+/* A lease that is on its way must not be given up: the gateway would not know that the client has it. */
+static bool release_lease(mr_client *c) {
+    struct router *r = c->router;
+    bool idle = !r->routed && !r->asked_at && !r->checking && !c->held_back;
+    r->routed = false;
+    if (idle)
+        r->valid_until = r->renew_at = 0;
+    return idle;
+}
+
+/* Applies each piece of an update when it arrives, so that a large table makes no long turn. A piece may end
+ * within an edit. */
+static void edits_read(struct session *s, const Mr__Routes *m) {
+    struct router *r = s->client->router;
+    struct encoder rest = {0};
+    size_t applied = 0;
+    if (m->replaces && !r->updating)
+        exchanges_free(&r->table);
+    r->updating = m->more;
+    encode_raw(&r->edits, m->edits.data, m->edits.len);
+    struct decoder d = decoder_of(r->edits.data, r->edits.size);
+    for (struct exchange_change edit; exchange_edit_next(&d, &edit); applied = d.position)
+        exchanges_edit(&r->table, &edit);
+    if (applied < r->edits.size)
+        encode_raw(&rest, r->edits.data + applied, r->edits.size - applied);
+    encoder_free(&r->edits);
+    r->edits = rest;
+    if (rest.size > (m->more ? 2 * sizeof(struct exchange_change) : 0)) {
+        r->valid_until = r->asked_at = 0;
+        session_refuse(s, "ROUTES: the edits are malformed");
+        return;
+    }
+    if (!m->more)
+        r->answered = m->question;
+    SEND(s->link, routes_seen, .number = m->number, .releases = !m->more && release_lease(s->client));
+}
+
+void on_routes(struct session *s, const Mr__Routes *m) {
+    mr_client *c = s->client;
+    struct router *r = router_of(c);
+    r->state = m->number ? ROUTER_WATCHING : ROUTER_POLLS;
+    r->partial = m->number && link_level(s->link) >= LEVEL_SAFETY;
+    if (!m->number)
+        return;
+    if (r->partial) {
+        if (m->number != r->number)
+            edits_read(s, m);
+        r->number = m->number;
+        lease_read(r, m->lease_us, loop_now(c->loop));
+        pthread_cond_broadcast(&c->changed);
+    } else if (table_read(c, m->table, USEC_NEVER)) {
+        SEND(s->link, routes_seen, .number = m->number);
+    } else {
+        session_refuse(s, "ROUTES: the table is malformed");
+    }
+}
+
+static void on_polled(mr_client *c, const struct waiter *result) {
+    struct router *r = c->router;
+    usec_t until = r->polled_at + ROUTER_POLL_USEC;
+    r->polled_at = 0;
+    if (r->state != ROUTER_POLLS || result->error.code == MR_ETIMEOUT) /* messages have their own deadlines */
+        return;
+    Mr__Response *m =
+        result->error.code ? NULL : mr__response__unpack(NULL, result->answer_size, result->answer);
+    if (result->error.code)
+        router_fail(c, false, result->error.code, result->error.text);
+    else if (!m || m->what_case != MR__RESPONSE__WHAT_EXCHANGES || !table_read(c, m->exchanges, until))
+        router_fail(c, false, MR_EPROTOCOL, "the list of exchanges is malformed");
+    mr__response__free_unpacked(m, NULL);
+}
+
+bool router_has_room(const struct router *r) {
+    return HASH_COUNT(r->needed) < EXCHANGES_ASKED_MAX;
+}
+
+static void need_none(struct router *r) {
+    HASH_FREE_ALL(r->needed, free);
+    r->unasked = NULL;
+}
+
+bool router_need(struct router *r, const char *exchange) {
+    if (!exchange || route_is_default(exchange) || needed_find(r, exchange))
+        return false;
+    if (!router_has_room(r))
+        need_none(r);
+    size_t size = strlen(exchange);
+    struct needed *n = xcalloc(1, sizeof *n + size + 1);
+    memcpy(n->name, exchange, size);
+    HASH_ADD_KEYPTR(hh, r->needed, n->name, size, n);
+    if (!r->unasked)
+        r->unasked = n;
+    return true;
+}
+
+/* Asks for the exchanges that are newly needed, and for a lease. */
+static void ask_gateway(mr_client *c) {
+    struct router *r = c->router;
+    char *names[ROUTER_QUESTION_NAMES_MAX];
+    while (r->unasked || !r->asked_at) {
+        Mr__RoutesSeen m = MR__ROUTES_SEEN__INIT;
+        m.exchanges = names;
+        m.forgets = r->unasked && r->unasked == r->needed;
+        m.question = r->unasked ? ++r->question : 0;
+        for (; r->unasked && m.n_exchanges < ROUTER_QUESTION_NAMES_MAX; r->unasked = r->unasked->hh.next) {
+            r->unasked->question = m.question;
+            names[m.n_exchanges++] = r->unasked->name;
+        }
+        m.wants_lease = !r->asked_at;
+        if (m.wants_lease) {
+            r->asked_at = clock_now();
+            r->renew_at = 0;
+        }
+        frame_send_routes_seen(c->session->link, &m, NULL, 0);
+    }
+}
+
+void router_ask(mr_client *c) {
+    struct router *r = c->router;
+    Mr__ExchangeList list = MR__EXCHANGE_LIST__INIT;
+    if (r->state == ROUTER_NEW)
+        r->state = session_is_older(c) ? ROUTER_POLLS : ROUTER_WATCHING;
+    if (r->state == ROUTER_WATCHING)
+        ask_gateway(c);
+    if (r->state != ROUTER_POLLS || r->polled_at)
+        return;
+    list.version = r->table.version;
+    r->polled_at = clock_now();
+    call_background(c, MR__REQUEST__WHAT_EXCHANGE_LIST, &list, on_polled);
+}
+
+static void renew(mr_client *c, usec_t now) {
+    struct router *r = c->router;
+    if (now < r->renew_at) {
+        client_wake(c, r->renew_at);
+        return;
+    }
+    if (r->used)
+        r->used_at = now;
+    r->used = false;
+    r->renew_at = 0;
+    if (r->used_at && now - r->used_at < ROUTER_IDLE_USEC)
+        router_ask(c);
+}
+
+void router_renew(mr_client *c, usec_t now) {
+    struct router *r = c->router;
+    if (r->renew_at)
+        renew(c, now);
+    if (r->checking && (r->unasked || r->valid_until <= now))
+        router_ask(c);
+}
+
+void router_lost(mr_client *c) {
+    struct router *r = c->router;
+    if (!r)
+        return;
+    r->state = ROUTER_NEW;
+    r->valid_until = r->asked_at = r->renew_at = 0;
+    r->number = 0;
+    r->updating = false;
+    need_none(r);
+    encoder_free(&r->edits);
+}
+
+int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error) {
+    usec_t deadline, since = clock_now();
+    int code = client_poll_start(c, timeout_ms, &deadline, error);
+    if (code != MR_OK || exchange_is_built_in(exchange))
+        return code;
+    client_lock(c);
+    router_of(c)->checking++;
+    client_kick(c);
+    while (router_lacks(c, exchange, since) && !c->sites.refusal[0]) {
+        if (router_need(c->router, exchange))
+            client_kick(c);
+        if (!steady_wait(&c->changed, &c->lock, deadline))
+            break;
+    }
+    c->router->checking--;
+    if (c->sites.refusal[0])
+        code = error_set(error, MR_ESITE, "%s", c->sites.refusal);
+    else if (router_lacks(c, exchange, since))
+        code = error_set(error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(c, &c->refused));
+    else if (!exchanges_find(&c->router->table, exchange))
+        code = error_set(error, MR_ENOTFOUND, "exchange '%s' not found", exchange);
+    client_unlock(c);
+    return code;
+}

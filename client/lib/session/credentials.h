@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The credentials of a client. The client's lock guards them. */
+#ifndef MAILROOM_CLIENT_CREDENTIALS_H
+#define MAILROOM_CLIENT_CREDENTIALS_H
+
+#include "client/include/mailroom.h"
+#include "client/lib/session/connect.h"
+#include "model/password.h"
+#include "wire/link.h"
+#include "wire/tls.h"
+
+struct credentials {
+    char *path;                    /* absolute; NULL: there is no file */
+    struct link_security security; /* without keys: connect without TLS */
+    struct tls_expect peer;
+    char host[ADDRESS_BYTES_MAX]; /* that is being dialled */
+    char cluster[NAME_BYTES_MAX + 1];
+    char user[NAME_BYTES_MAX + 1]; /* "": no login */
+    struct login_secret secret;
+    /* of the local socket that is being tried */
+    uint8_t local_binding[LOGIN_BINDING_BYTES];
+    struct password *password;    /* NULL: none; `secret` is computed from it */
+    char *environment_password;   /* $MAILROOM_PASSWORD when the client was opened, or NULL */
+    struct tls_keys *system_keys; /* the system's authorities as they were read last; NULL: not needed yet */
+    usec_t system_read_at;
+    struct user told; /* by the gateway, without keys; its name is "" until then */
+    bool told_stored; /* see proxy_user_is_stored */
+    bool told_of_node;
+    bool expelled;       /* see proxy_is_expelled */
+    bool for_remote;     /* see Hello */
+    bool forwards;       /* the password may be sent: model/password_hash.h */
+    bool reading_system; /* a thread reads them again */
+    bool stretching;     /* a thread stretches the password */
+    bool stretch_failed; /* the last one had no memory; credentials_stretch has not reported it yet */
+};
+
+/* Take the credentials from the text or the file; without either, from $MAILROOM_CREDENTIALS. *servers is
+ * malloc'ed if they name some. */
+int credentials_open(mr_client *c, const char *path, const char *text, char **servers, mr_error *error);
+/* Read the file again, because it may change while the client runs. After an error, nothing has changed. */
+int credentials_reload(mr_client *c, mr_error *error);
+/* Compute `secret` from the password, without waiting.
+ *   MR_EBUSY     a thread works on it, and wakes the client when it is done: call again then
+ *   MR_ENOMEMORY, MR_EIO   there is no memory or thread for it */
+int credentials_stretch(mr_client *c, const uint8_t salt[PASSWORD_SALT_BYTES], mr_error *error);
+/* Closing: wait for the thread that uses GnuTLS, which frees its tables when the program exits. */
+void credentials_end(mr_client *c);
+void credentials_free(struct credentials *k); /* wipes the secrets */
+
+#endif

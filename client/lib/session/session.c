@@ -1,0 +1,557 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * A session is one connection to one gateway.
+ *
+ *   dial -> HELLO -> WELCOME: the session is open
+ *
+ * Then the client resends everything without a reply, with the same numbers: it looks up mailboxes,
+ * consumers subscribe and report what they hold, and batches, settlements and requests follow.
+ *
+ * With credentials, HELLO also contains the login. After a refused login, the client pauses and reads
+ * the credentials file again.
+ *
+ * After GOAWAY, and to return to a configured address, the client opens the next session before it closes
+ * the old one. It closes a session whose gateway does not answer a ping or violates the protocol.
+ */
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xalloc.h"
+#include "client/lib/admin/vhosts.h"
+#include "client/lib/client.h"
+#include "model/password.h"
+#include "wire/hello.h"
+
+#define SESSION_PING_USEC         (500 * USEC_MS) /* of silence while a reply is pending: send a ping */
+#define SESSION_WAIT_PING_USEC    (5 * USEC_S)    /* the same while a consumer waits for messages */
+#define SESSION_IDLE_PING_USEC    (20 * USEC_S)   /* the same otherwise; gateways send pings after 10 s */
+#define SESSION_ANSWER_USEC       (1 * USEC_S)    /* of silence after a ping: close */
+#define SESSION_HELLO_USEC        (2 * USEC_S)    /* from the dial to WELCOME */
+#define SESSION_LOGIN_USEC        (1 * USEC_S) /* added for a login, because gateways delay their refusals */
+#define SESSION_LASTED_USEC       (1 * USEC_S) /* if a session lasted this long, reconnect without a pause */
+#define SESSION_BATCH_BYTES       (256 * KIB)  /* largest batch of several messages */
+#define SESSION_FRAME_SLACK_BYTES 4096         /* prefix and header of a frame */
+#define SESSION_WINDOW_DEFAULT    (16 * MIB)
+
+bool session_is_open(const mr_client *c) {
+    return c->session && c->session->state == SESSION_OPEN;
+}
+
+bool session_is_older(const mr_client *c) {
+    return session_is_open(c) && link_level(c->session->link) < LEVEL_JOBS;
+}
+
+static void trouble(mr_client *c, const char *address, const char *text) {
+    if (!c->connector.returning)
+        snprintf(c->trouble, sizeof c->trouble, "%.60s: %.90s", address, text);
+}
+
+/* --- incoming frames ----------------------------------------------------------- */
+
+static size_t limited(uint64_t announced, size_t fallback, size_t most) {
+    size_t n = announced ? (size_t)announced : fallback;
+    return n < most ? n : most;
+}
+
+/* Mark everything without a reply to be resent in the new session. */
+static void session_resend_all(mr_client *c) {
+    sender_lost(c);
+    router_lost(c);
+    consumers_lost(c);
+    calls_lost(c);
+}
+
+/* After --recover-cluster, an address that the client has learned may lead to another cluster. It goes there
+ * only when its session has ended, and when no change could take effect in both clusters. */
+static bool may_enter(const mr_client *c, uint64_t cluster_id) {
+    return !cluster_id || !c->cluster_id || cluster_id == c->cluster_id || (!c->session && !calls_undecided(c));
+}
+
+static void on_welcome(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    mr_client *c = s->client;
+    const Mr__Welcome *m = header;
+    struct hello ours = hello_ours();
+    struct hello_agreed agreed;
+    if (s->state != SESSION_HELLO) {
+        session_refuse(s, "WELCOME sent twice");
+        return;
+    }
+    if (hello_welcomed(link, &ours, m, &agreed) != ERR_OK)
+        return;
+    uint64_t cluster_id = m->identity ? m->identity->cluster_id : 0;
+    if (!may_enter(c, cluster_id)) {
+        link_close(link, ERR_CLOSED, "the node belongs to another cluster");
+        return;
+    }
+    struct connector *k = &c->connector;
+    unsigned gateway = m->identity ? m->identity->index : 0;
+    bool no_better = k->worked_locally && !connector_prefers(k, gateway, m->gateways);
+    if (k->returning && (!m->sound || no_better || calls_unrepeatable(c))) {
+        link_close(link, ERR_CLOSED, "the client stays with its node for now");
+        return;
+    }
+    const char *declined = sites_decline(c, m);
+    if (declined) {
+        link_close(link, ERR_CLOSED, declined);
+        return;
+    }
+    size_t frame_bytes = agreed.send_bytes_max;
+    s->message_bytes = limited(m->message_bytes_max, frame_bytes, frame_bytes - SESSION_FRAME_SLACK_BYTES);
+    s->batch_bytes = limited(s->message_bytes, SESSION_BATCH_BYTES, SESSION_BATCH_BYTES);
+    s->window = limited(m->window_bytes, SESSION_WINDOW_DEFAULT, SIZE_MAX);
+    if (s->batch_bytes > s->window)
+        s->batch_bytes = s->window;
+    s->state = SESSION_OPEN;
+    s->was_sound = m->sound;
+    remote_clock_set(&s->clock, m->clock, clock_now());
+    s->since = loop_now(c->loop);
+    if (sites_want(&c->sites, m->site))
+        connector_learn(&c->connector, m->addresses, m->n_addresses);
+    struct session *old = c->session; /* after GOAWAY */
+    c->session = s;
+    c->next = NULL;
+    c->ever_open = true;
+    c->credentials.expelled = false;
+    c->trouble[0] = 0;
+    connector_opened(&c->connector);
+    k->gateway = gateway;
+    k->gateways = m->gateways;
+    notice_connected(c);
+    session_resend_all(c);
+    sites_enter(c, m);
+    if (old) {
+        link_kill(old->link);
+        free(old);
+    }
+    client_wake(c, 0);
+    pthread_cond_broadcast(&c->changed);
+}
+
+void session_fail_all(mr_client *c, int code, const char *text) {
+    publish_fail_all(c, code, text);
+    calls_fail_all(c, code, text);
+    consumers_abort(c, code, text);
+}
+
+/* The session was refused permanently: on the first connection, or because of the login. Waiting would
+ * not help. If an open session ends like this, it may have used an old key, so the client first reads
+ * the file again. */
+static void session_denied(struct session *s, int code, const char *text) {
+    mr_client *c = s->client;
+    bool before_challenge = c->connector.local == LOCAL_CONNECTED; /* the gateway has not seen the login */
+    if (s == c->next && (c->connector.returning || before_challenge))
+        return;
+    bool proxy_away = session_token && s == c->next && c->connector.at >= c->connector.configured;
+    if (proxy_away && code == MR_ELOGIN) { /* its own node may still accept the login */
+        c->connector.stays_home = true;
+        return;
+    }
+    c->credentials.expelled |= code == MR_ELOGIN && c->ever_open && (s == c->session || !c->session);
+    trouble(c, s->address, text);
+    if (err_advice(code) == ERR_ADVICE_FATAL)
+        notice_disconnected(c, code);
+    if (c->session || (c->ever_open && code != MR_ELOGIN) || err_advice(code) != ERR_ADVICE_FATAL)
+        return;
+    if (code == MR_ELOGIN) {
+        const char *user = c->credentials.user;
+        err_set(&c->refused, ERR_LOGIN, "%s%s%s", text, *user ? ", user " : "", user);
+        text = c->refused.text;
+        pthread_cond_broadcast(&c->changed);
+    }
+    session_fail_all(c, code, text);
+}
+
+static void on_fail(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    mr_client *c = s->client;
+    const Mr__Fail *m = header;
+    int code = m->code ? (int)m->code : MR_EPROTOCOL;
+    if (m->request == 0) {
+        session_denied(s, code, m->text);
+        link_close(link, ERR_CLOSED, m->text);
+        return;
+    }
+    if (s != c->session)
+        return;
+    if (!lookup_failed(c, m->request, code, m->text) && !subscribe_failed(c, m->request, code, m->text))
+        settle_failed(c, m->request);
+}
+
+static void on_goaway(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    const Mr__Goaway *m = header;
+    if (s == s->client->next && s->client->connector.returning)
+        return;
+    s->goaway = true;
+    connector_goaway(&s->client->connector);
+    trouble(s->client, s->address, m->text);
+    client_wake(s->client, 0);
+}
+
+static void on_ping(void *ctx, struct link *link, const void *header, struct body *body) {
+    const Mr__Ping *m = header;
+    Mr__Pong pong = MR__PONG__INIT;
+    pong.sent_at = m->sent_at;
+    frame_send_pong(link, &pong, NULL, 0);
+}
+
+static void on_pong(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    const Mr__Pong *m = header;
+    if (link_level(link) >= LEVEL_RESILIENCE)
+        s->probe_succeeded = m->reaches_cluster;
+    else /* an earlier gateway reports a change only by sending its clients away */
+        s->probe_succeeded = s->was_sound && !s->goaway;
+}
+
+static void on_rights(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    const Mr__Rights *m = header;
+    struct user_change told;
+    if (!user_change_decode(m->user.data, m->user.len, &told)) {
+        session_refuse(s, "RIGHTS: the user is malformed");
+        return;
+    }
+    user_free(&s->client->credentials.told);
+    s->client->credentials.told = told.user;
+    s->client->credentials.told_stored = m->stored;
+    s->client->credentials.told_of_node = m->of_node;
+    pthread_cond_broadcast(&s->client->changed);
+}
+
+static void on_vhost_ended(void *ctx, struct link *link, const void *header, struct body *body) {
+    const struct session *s = ctx;
+    const Mr__VhostEnded *m = header;
+    vhosts_ended(s->client, m->prefix);
+    mailboxes_vhost_ended(s->client, m->prefix);
+}
+
+#define FORWARD(function, type)                                                                              \
+    static void take_##function(void *ctx, struct link *link, const void *header, struct body *body) {       \
+        const type *m = header;                                                                              \
+        function(ctx, m);                                                                                    \
+    }
+FORWARD(on_mailbox_info, Mr__MailboxInfo)
+FORWARD(on_loads, Mr__Loads)
+FORWARD(on_receipts, Mr__Receipts)
+FORWARD(on_subscribed, Mr__Subscribed)
+FORWARD(on_settled, Mr__Settled)
+FORWARD(on_consumer_end, Mr__ConsumerEnd)
+FORWARD(on_response, Mr__Response)
+FORWARD(on_fetched, Mr__Fetched)
+FORWARD(on_routes, Mr__Routes)
+
+static void forward_delivery(void *ctx, struct link *link, const void *header, struct body *body) {
+    on_delivery(ctx, header, body);
+}
+
+static void send_hello(struct session *s, struct link *link);
+
+/* Send HELLO if the password is stretched. The time for that does not count against the gateway. */
+static void login_continue(struct session *s) {
+    mr_error error;
+    int code = credentials_stretch(s->client, s->salt, &error);
+    if (code == MR_EBUSY)
+        return;
+    s->since += clock_now() - s->stretch_since;
+    s->stretch_since = 0;
+    if (code == MR_OK)
+        send_hello(s, s->link);
+    else
+        link_close(s->link, (enum err)code, error.text);
+}
+
+static void login_begin(struct session *s, struct link *link) {
+    if (s->client->credentials.password)
+        SEND(link, login_ask, .user = s->client->credentials.user);
+    else
+        send_hello(s, link);
+}
+
+static void on_login_terms(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    const Mr__LoginTerms *m = header;
+    if (s->client->connector.local == LOCAL_CONNECTED && m->challenge.len == LOGIN_BINDING_BYTES) {
+        s->client->connector.local = LOCAL_CHALLENGED;
+        login_local_binding(m->challenge.data, s->client->credentials.local_binding);
+        login_begin(s, link);
+        return;
+    }
+    if (!s->client->credentials.password || s->state == SESSION_HELLO || s->stretch_since ||
+        m->salt.len != PASSWORD_SALT_BYTES) {
+        session_refuse(s, "unexpected LOGIN_TERMS");
+        return;
+    }
+    memcpy(s->salt, m->salt.data, sizeof s->salt);
+    s->has_hashes = m->has_hashes;
+    s->stretch_since = clock_now();
+    login_continue(s);
+}
+
+static const frame_handler before_welcome[FRAME_TYPES] = {
+    [FRAME_LOGIN_TERMS] = on_login_terms,
+    [FRAME_WELCOME] = on_welcome, [FRAME_FAIL] = on_fail,     [FRAME_PING] = on_ping,
+    [FRAME_PONG] = on_pong,       [FRAME_GOAWAY] = on_goaway,
+};
+
+static const frame_handler in_session[FRAME_TYPES] = {
+    [FRAME_FAIL] = on_fail,
+    [FRAME_GOAWAY] = on_goaway,
+    [FRAME_PING] = on_ping,
+    [FRAME_PONG] = on_pong,
+    [FRAME_MAILBOX_INFO] = take_on_mailbox_info,
+    [FRAME_LOADS] = take_on_loads,
+    [FRAME_RECEIPTS] = take_on_receipts,
+    [FRAME_SUBSCRIBED] = take_on_subscribed,
+    [FRAME_DELIVERY] = forward_delivery,
+    [FRAME_SETTLED] = take_on_settled,
+    [FRAME_CONSUMER_END] = take_on_consumer_end,
+    [FRAME_RESPONSE] = take_on_response,
+    [FRAME_FETCHED] = take_on_fetched,
+    [FRAME_ROUTES] = take_on_routes,
+    [FRAME_RIGHTS] = on_rights,
+    [FRAME_VHOST_ENDED] = on_vhost_ended,
+};
+
+uint64_t session_token;
+
+/* --- handlers of the link: they lock the mutex --------------------------------- */
+
+static void send_hello(struct session *s, struct link *link) {
+    struct credentials *k = &s->client->credentials;
+    uint8_t binding[LOGIN_BINDING_BYTES], key[USER_KEY_BYTES], signature[LOGIN_SIGNATURE_BYTES];
+    struct hello ours = hello_ours();
+    Mr__Hello m = MR__HELLO__INIT;
+    Mr__Login login = MR__LOGIN__INIT;
+    m.name = s->client->name;
+    m.token = session_token;
+    m.may_visit = true;
+    m.for_remote = k->for_remote;
+    m.admitted_before = session_token && s->client->ever_open && !k->expelled;
+    bool local = s->client->connector.local == LOCAL_CHALLENGED;
+    if (k->user[0] && (local || link_binding(link, binding))) {
+        login_public(&k->secret, key);
+        login_sign(&k->secret, local ? k->local_binding : binding, k->user, signature);
+        login.user = k->user;
+        login.key = (ProtobufCBinaryData){sizeof key, key};
+        login.signature = (ProtobufCBinaryData){sizeof signature, signature};
+        if (k->password && k->forwards && s->has_hashes)
+            login.password = (ProtobufCBinaryData){strlen(k->password->text), (uint8_t *)k->password->text};
+        m.login = &login;
+    }
+    s->state = SESSION_HELLO;
+    hello_send(link, &ours, &m);
+}
+
+static void on_opened(void *ctx, struct link *link) {
+    struct session *s = ctx;
+    fork_closes_file(link_descriptor(link));
+    client_lock(s->client);
+    if (s->client->connector.local == LOCAL_DIALLED) /* the gateway speaks first */
+        s->client->connector.local = LOCAL_CONNECTED;
+    else
+        login_begin(s, link);
+    client_unlock(s->client);
+}
+
+static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
+    struct session *s = ctx;
+    mr_client *c = s->client;
+    client_lock(c);
+    frame_dispatch(s->state == SESSION_OPEN ? in_session : before_welcome, s, link, frame);
+    client_unlock(c);
+}
+
+static void session_gone(struct session *s, const char *text) {
+    mr_client *c = s->client;
+    usec_t now = loop_now(c->loop);
+    c->connector.returning &= s != c->session; /* that try goes on as an ordinary one */
+    if (c->sites.declined && s->state == SESSION_DIALING) /* the reason names the site that does not answer */
+        snprintf(c->trouble, sizeof c->trouble, "%.30s: %.40s; %.85s", s->address, text,
+                 c->sites.declined_for);
+    else if (!c->trouble[0] || text)
+        trouble(c, s->address, text);
+    if (s == c->session) {
+        c->session = NULL;
+        notice_disconnected(c, MR_ECLOSED);
+        session_resend_all(c);
+        connector_lost(c, now - s->since > SESSION_LASTED_USEC, now);
+    } else {
+        c->next = NULL;
+        if (c->refused.code)
+            connector_refused(c, now);
+        else
+            connector_failed(c, now);
+    }
+    free(s);
+    client_wake(c, 0);
+}
+
+static void on_closed(void *ctx, struct link *link, const struct link_end *end) {
+    struct session *s = ctx;
+    mr_client *c = s->client;
+    client_lock(c);
+    if (end->code == ERR_UNTRUSTED)
+        session_denied(s, MR_EUNTRUSTED, end->text);
+    session_gone(s, end->text);
+    /* called after the turn: request another one */
+    client_kick(c);
+    client_unlock(c);
+}
+
+static const struct link_handlers handlers = {.opened = on_opened, .frame = on_frame, .closed = on_closed};
+
+void session_refuse(struct session *s, const char *format, ...) {
+    char text[ERR_DETAIL_BYTES];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    link_refuse(s->link, ERR_PROTOCOL, "%s", text);
+}
+
+/* --- time ------------------------------------------------------------------ */
+
+/* With credentials, never connect without TLS. False: the file is not usable now. */
+static bool session_secure(mr_client *c, struct link_options *options) {
+    struct credentials *k = &c->credentials;
+    mr_error error;
+    if (!k->security.keys)
+        return true;
+    if (credentials_reload(c, &error) != MR_OK) {
+        snprintf(c->trouble, sizeof c->trouble, "%.150s", error.text);
+        return false;
+    }
+    connector_host(&c->connector, k->host);
+    options->security = &k->security;
+    return true;
+}
+
+static void session_dial(mr_client *c, usec_t now) {
+    const char *url = connector_next(c, now);
+    if (!url)
+        return;
+    c->refused.code = ERR_OK;
+    struct session *s = xcalloc(1, sizeof *s);
+    s->client = c;
+    s->since = now;
+    snprintf(s->address, sizeof s->address, "%s", url);
+    struct link_options options = {.handlers = &handlers,
+                                   .ctx = s,
+                                   .frame_bytes = FRAME_BYTES_DEFAULT,
+                                   .header_bytes = FRAME_HEADER_BYTES_MAX,
+                                   .dial_timeout = c->connector.patience,
+                                   .shows_progress = true};
+    options.queued_bytes = 4 * c->buffer_max + 64 * MIB; /* more than window and buffer */
+    struct err_detail detail;
+    fork_hold(); /* both steps open a descriptor for a moment */
+    bool secured = session_secure(c, &options);
+    s->link = secured ? link_dial(c->loop, url, &options, &detail) : NULL;
+    fork_release();
+    if (s->link) {
+        c->next = s;
+        client_wake(c, now + SESSION_HELLO_USEC + 1);
+        return;
+    }
+    if (secured)
+        trouble(c, url, detail.text);
+    free(s);
+    connector_failed(c, now);
+    client_wake(c, now);
+}
+
+/* Deadline for opening a session. */
+static usec_t session_due(const struct session *s) {
+    const mr_client *c = s->client;
+    return s->since + SESSION_HELLO_USEC + (c->credentials.user[0] ? SESSION_LOGIN_USEC : 0) +
+           (c->ever_open ? 0 : c->verdict_usec);
+}
+
+/* Close a session whose gateway is silent. */
+static void session_kill(struct session *s, const char *text) {
+    link_kill(s->link);
+    session_gone(s, text);
+}
+
+/* True: a request has no reply from the gateway yet. */
+static bool reply_pending(const mr_client *c) {
+    return c->batches || c->held_back || c->settles || c->calls || c->consumers_asking || c->fetches;
+}
+
+void session_turn(mr_client *c, usec_t now) {
+    struct session *s = c->session;
+    bool pending = reply_pending(c);
+    if (pending && !s->pending) {
+        s->pending_since = now;
+        client_wake(c, now + SESSION_PING_USEC);
+    }
+    s->pending = pending;
+    if (s->probe_due)
+        SEND(s->link, ping, .sent_at = now);
+    s->probe_due = false;
+}
+
+static void session_watch(struct session *s, usec_t now) {
+    mr_client *c = s->client;
+    usec_t heard = link_heard(s->link);
+    if (s->pinged > heard) { /* no frame since the ping */
+        if (now - s->pinged > SESSION_ANSWER_USEC + loop_late(c->loop))
+            session_kill(s, TEXT_SILENT);
+        else
+            client_wake(c, s->pinged + SESSION_ANSWER_USEC + 1);
+        return;
+    }
+    usec_t quiet = s->pending && s->pending_since > heard ? s->pending_since : heard;
+    usec_t allowed = s->pending ? SESSION_PING_USEC : SESSION_WAIT_PING_USEC;
+    if (!s->pending && consumers_ended(c))
+        allowed = SESSION_IDLE_PING_USEC;
+    if (now - quiet < allowed) {
+        client_wake(c, quiet + allowed);
+        return;
+    }
+    Mr__Ping ping = MR__PING__INIT;
+    ping.sent_at = s->pinged = now;
+    frame_send_ping(s->link, &ping, NULL, 0);
+    client_wake(c, now + SESSION_ANSWER_USEC + 1);
+}
+
+void session_tick(mr_client *c, usec_t now) {
+    if (c->session)
+        session_watch(c->session, now);
+    if (c->next && c->next->stretch_since)
+        login_continue(c->next);
+    if (c->next && c->next->stretch_since)
+        return;
+    if (c->next && now > session_due(c->next) + loop_late(c->loop))
+        session_kill(c->next, c->credentials.user[0]
+                                  ? "no reply to the login in time (after many wrong ones, it takes 10 s)"
+                                  : "no reply to HELLO in time: the node hangs, or this is not its client port");
+    if (c->next) {
+        client_wake(c, session_due(c->next) + 1);
+        return;
+    }
+    if (!c->session || c->session->goaway || connector_returns(c, now))
+        session_dial(c, now);
+}
+
+static const struct link_handlers no_handlers;
+
+void session_end(mr_client *c) {
+    struct session *both[] = {c->session, c->next};
+    c->session = c->next = NULL;
+    for (int i = 0; i < 2; i++) {
+        if (!both[i])
+            continue;
+        /* a link that is closing already could take longer than the client may wait */
+        if (both[i]->state == SESSION_OPEN && link_is_open(both[i]->link)) {
+            link_attach(both[i]->link, &no_handlers, NULL);
+            link_close(both[i]->link, ERR_OK, "bye");
+        } else {
+            link_kill(both[i]->link);
+        }
+        free(both[i]);
+    }
+}
