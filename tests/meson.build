@@ -19,7 +19,8 @@ test('include_directions', include_directions, suite: 'unit')
 test('include_directions_self', include_directions, args: '--self', suite: 'unit')
 
 run_node = find_program('run_node')
-foreach folder : ['disk', 'world', 'unit', 'sim', 'cluster', 'dashboard', 'amqp', 'amqp091', 'torture', 'mixed', 'sites', 'copies', 'stalls', 'host', 'clock', 'storage', 'fuzz']
+foreach folder : ['disk', 'world', 'unit', 'sim', 'cluster', 'dashboard', 'amqp', 'amqp091', 'torture', 'stalls',
+  'clock', 'storage', 'fuzz', 'long/mixed', 'long/sites', 'long/copies', 'long/embedding']
   if fs.exists(folder / 'meson.build')
     subdir(folder)
   endif

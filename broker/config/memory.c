@@ -25,7 +25,7 @@ void memory_keep(size_t bytes) {
     mallopt(M_TOP_PAD, GROW_BYTES);
 }
 
-/* For tests/neighbours. Measuring visits every free block, so the metric exists only on request. */
+/* For tests/long/neighbours. Measuring visits every free block, so the metric exists only on request. */
 static void export_heap_if_asked(void) {
     if (!exports_heap)
         return;

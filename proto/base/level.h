@@ -34,7 +34,7 @@
  *
  * 4. Test both formats. The simulator (--theme releases) and tests/cluster/upgrade_test.c run
  *    clusters of mixed levels. Add a row for each way to use the feature to
- *    tests/system/trial_features_test.py.
+ *    tests/system/releases/trial_features_test.py.
  *
  * LEVEL_SAFETY has examples: the entry CLOCK and its field in checkpoints (mailbox/), and the news of
  * exchanges (controller/core/exchanges.c). In a cluster of two releases, refuse a new feature; never imitate

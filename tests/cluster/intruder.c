@@ -52,7 +52,7 @@ static int changes_board(void) {
     return m == MAP_FAILED ? -1 : munmap(m, 1);
 }
 
-/* ---- orders of a test (system/local_sockets_test.py) ---- */
+/* ---- orders of a test (system/security/local_sockets_test.py) ---- */
 
 static int local_socket(int type, const char *path, bool binds) {
     struct sockaddr_un a = {.sun_family = AF_UNIX};

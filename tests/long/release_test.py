@@ -23,7 +23,7 @@ import harness  # noqa: E402
 README = (harness.ROOT / 'README.md').read_text().replace('x86_64', platform.machine())
 CHECK = re.search(r'`(sha256sum .*?)`', README)[1]
 GLIBC = re.compile(r'ld-linux.*|lib(c|m|dl|rt|pthread|resolv|nss_\w+|gcc_s)\.so.*')  # it loads libgcc_s for stacks
-IN_DEBIAN = harness.ROOT / 'tests/in_debian'
+IN_DEBIAN = harness.ROOT / 'tests/long/in_debian'
 ARCHIVE = f'*-linux-{platform.machine()}.tar.gz'
 ARM64 = '*-linux-aarch64.tar.gz'
 DONE = 'the script is done\n'

@@ -156,13 +156,13 @@ def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
     """A test that several names choose runs once, in the form of the last name."""
     programs = programs_in(folder)
     jobs = [test_job(folder, test, test['suite'], {}) for test in tests_of(folder)]
-    jobs += [system_test(path, folder) for path in sorted(ROOT.glob('tests/system/*_test.py'))]
+    jobs += [system_test(path, folder) for path in sorted(ROOT.glob('tests/system/**/*_test.py'))]
     jobs += [Job(f'manual:{page.name}', ['tests/cluster/readme', folder, str(page)], timeout_s=600, rank=150)
              for page in [ROOT / 'README.md', *sorted(ROOT.glob('docs/**/*.md'))]
              if '<!-- run -->' in page.read_text()]
-    jobs.append(Job('neighbours', ['tests/neighbours/run', '--scale', '0.1', '--rounds', '8'],
+    jobs.append(Job('neighbours', ['tests/long/neighbours/run', '--scale', '0.1', '--rounds', '8'],
                     timeout_s=900, environment=programs, alone=True))
-    jobs.append(Job('neighbours:memory', ['tests/neighbours/run', '--memory', 'workers10', 'readers', 'transactions'],
+    jobs.append(Job('neighbours:memory', ['tests/long/neighbours/run', '--memory', 'workers10', 'readers', 'transactions'],
                     timeout_s=900, environment=programs, alone=True))
     jobs += simulations(folder, 'new', NEW_SEED)
     short = short_suites(jobs, folder)
@@ -221,7 +221,7 @@ def main_build(names: list[str], others: list[Job], strict: bool) -> Job:
 
 
 def random_clients(folder: str, environment: dict[str, str]) -> Job:
-    job = system_test(ROOT / 'tests/system/random_clients_test.py', folder)
+    job = system_test(ROOT / 'tests/system/cluster/random_clients_test.py', folder)
     return replace(job, name=SANITIZED_NODES,
                    environment=job.environment | environment | {'TEST_SEED': NEW_SEED, 'TEST_SECONDS': '60'})
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs one row of system/harmless_test.py, and gives the verdict that all rows share."""
+"""Runs one row of system/limits/harmless_clients_test.py, and gives the verdict that all rows share."""
 
 import collections
 import dataclasses

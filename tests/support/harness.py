@@ -21,7 +21,7 @@ network.py puts nodes on hosts of their own.
 A test fails if a process crashes, or a replica is erased or quarantined. mishaps.py names these events, and a test
 that causes one says so: harness.allow('n1 shard/0 SIGSEGV').
 
-tests/system/harness.py links to this file. Import it first: that makes the rest of tests/support importable.
+Each folder of tests/system links to this file. Import it first: that makes the rest of tests/support importable.
 """
 
 import base64

@@ -13,7 +13,7 @@ A mishap has a name, which a test allows by a regular expression for the whole n
     n1 bug                      a broken invariant, or a sanitizer's report
     program SIGSEGV             the command line or a client program has crashed; also `program bug`
 
-SIGKILL and SIGTERM are the test's own doing. system/mishaps_test.py provokes the signs with real faults.
+SIGKILL and SIGTERM are the test's own doing. system/project/mishaps_test.py provokes the signs with real faults.
 
 usage: mishaps.py FOLDER [ALLOWED...]     judges the files NODE.log and programs.errors of a test in C
 """

@@ -1,0 +1,2 @@
+# SPDX-License-Identifier: Apache-2.0
+executable('chain', 'chain.c', include_directories: include_directories('../../../client/include'), dependencies: mailroom)

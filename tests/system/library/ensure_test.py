@@ -1,0 +1,101 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A C program creates a mailbox if it is missing. The manual's programs do so, and end with their consumers."""
+
+import re
+import subprocess
+
+import harness
+import earlier
+
+SOURCE = (harness.ROOT / 'tests/system/library/abi/ensures.c').read_text()
+
+
+class Ensure(harness.Case):
+    shared = dict(count=1, tls=True)
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.library = earlier.with_new_library()
+        cls.ensures = cls.compile('ensures', SOURCE)
+
+    @classmethod
+    def compile(cls, name, source):
+        program = cls.cluster.folder / name
+        harness.run(['cc', '-I', harness.ROOT / 'client/include', '-o', program,
+                     *cls.library['LD_PRELOAD'].split(), '-xc', '-', '-L', harness.BUILD / 'client/lib', '-lmailroom'],
+                    input=source)
+        return program
+
+    def start_page(self, page, file):
+        source = re.search(rf'<!-- write {file} -->\n```c\n(.*?)```', (harness.ROOT / page).read_text(), re.S)[1]
+        return self.cluster.spawn([self.compile(self.name, source)], env=self.library, stderr=subprocess.PIPE)
+
+    def ensure(self, kind, name=None, user=None, cluster=None):
+        env = {**(cluster or self.cluster).environment(user), **self.library}
+        return harness.run([self.ensures, name or self.name, str(kind)], env=env, input='').stdout.split()[1]
+
+    def shown(self, name=None):
+        return self.cluster.json('mailbox show', name or self.name)
+
+    def test_settings_apply_only_to_a_missing_mailbox(self):
+        self.assertEqual((self.ensure(5), self.shown()['max_messages']), ('OK', 5))
+        self.do('mailbox update @ --max-messages 7')
+        self.assertEqual((self.ensure(5), self.ensure('any'), self.shown()['max_messages']), ('OK', 'OK', 7))
+        self.assertEqual(self.ensure('any', 'no name'), 'INVALID')
+
+    def test_programs_with_different_settings_start_at_once(self):
+        programs = [self.cluster.spawn([self.ensures, self.name, str(limit)], env=self.library, stdin=subprocess.PIPE)
+                    for limit in range(1, 9)]
+        for program in programs:
+            self.assertEqual(next(program.stdout), 'connected\n')
+        for program in programs:
+            program.stdin.close()
+        self.assertEqual([next(program.stdout).strip() for program in programs], ['OK'] * 8)
+
+    def test_settings_do_not_accept_another_kind(self):
+        channel = self.cluster['n1'].pika().channel()
+        channel.queue_declare('queue', durable=True)
+        channel.queue_declare('exclusive', exclusive=True)
+        self.assertEqual((self.ensure('stream', 'stream'), self.shown('stream')['stream']), ('OK', True))
+        for name, expected in (('queue', 'OK OK EXISTS'), ('stream', 'OK EXISTS OK'),
+                               ('exclusive', 'OK EXISTS EXISTS')):
+            self.assertEqual([self.ensure(kind, name) for kind in ('any', 5, 'stream')], expected.split(), name)
+
+    def test_only_the_creation_needs_the_right_to_manage(self):
+        users = [self.cluster.user(right, f'--{right} {self.name}') for right in ('publish', 'consume', 'manage')]
+        self.assertEqual([self.ensure(5, user=user) for user in users], ['DENIED', 'DENIED', 'OK'])
+        self.assertEqual([self.ensure(6, user=user) for user in users], ['OK'] * 3)
+        self.assertEqual(self.ensure('any', user=self.cluster.user('stranger', '--manage other')), 'DENIED')
+
+    def test_a_node_of_release_0_3_refuses_only_a_stream(self):
+        earlier.V0_3.build()
+        old = self.start(1, program=earlier.V0_3.mailroomd)
+        self.assertEqual([self.ensure(kind, cluster=old) for kind in ('stream', 5, 6)], ['VERSION', 'OK', 'OK'])
+
+    def test_the_first_program_starts_after_an_update(self):
+        for _ in range(2):
+            hello = self.start_page('README.md', 'hello.c')
+            self.assertEqual(hello.communicate(timeout=harness.PATIENCE), ('hello\n', ''))
+            self.do('mailbox update greetings --ack-timeout 5m')
+
+    def expect_end_with(self, mailbox, program):
+        self.do(f'mailbox delete {mailbox}')
+        self.assertRegex(program.communicate(timeout=harness.PATIENCE)[1], 'deleted|not found')
+        self.assertEqual(program.returncode, 1)
+
+    def test_the_worker_ends_with_its_mailbox(self):
+        worker = self.start_page('docs/library.md', 'mailer.c')
+        harness.until(lambda: self.shown('mail')['partitions'][0]['subscriptions'][0]['consumers'])
+        self.expect_end_with('mail', worker)
+
+    def test_the_reader_creates_a_stream_and_ends_with_it(self):
+        reader = self.start_page('docs/library.md', 'reader.c')
+        harness.until(lambda: self.shown('events')['stream'])
+        self.do('publish events first')
+        self.assertEqual(next(reader.stdout), 'first\n')
+        self.expect_end_with('events', reader)
+
+
+if __name__ == '__main__':
+    harness.main()
