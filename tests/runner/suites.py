@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from . import system
 from .jobs import CORES, ROOT, Job
 
 ALL = ['unit', 'sim', 'cluster', 'system', 'manual', 'torture', 'neighbours', 'lint', 'clang', 'asan', 'tsan', 'fuzz']
@@ -20,18 +21,11 @@ SELECTIONS = {'--all': [*ALL, STRICT], '--default': DEFAULT, '--quick': ['unit',
 # "nodes" has the tests of these suites, except the tests that take long, and the cases that need an earlier release.
 NODE_SUITES = ('cluster', 'system', 'manual')
 USE_THE_BUILD = ('system:installed', 'cluster:packages')  # they compile or install
-TAKE_LONG = (*USE_THE_BUILD,
-             'cluster:admin_port', 'cluster:changes', 'cluster:dashboard', 'cluster:dashboard_daily_work',
-             'cluster:dashboard_settings_and_traffic', 'cluster:dispatch', 'cluster:durability',
-             'cluster:garbage', 'cluster:identity', 'cluster:monitoring', 'cluster:processes', 'cluster:quarantine',
-             'cluster:sizes', 'cluster:small_disk', 'cluster:tls', 'cluster:upgrade', 'cluster:year',
-             'cluster:collector', 'system:password_cores', 'system:amqp10_memory', 'system:fan_out_bytes',
-             'system:balance', 'system:broadcast', 'system:containers', 'system:generations', 'system:holding',
-             'system:hung_workers', 'system:keyless', 'system:memory_backstop', 'system:pacing',
-             'system:stream_traffic', 'system:memory_room', 'system:random_clients', 'system:passing_faults',
-             'system:http_crowd', 'system:readiness', 'system:saving', 'system:shares', 'system:storage',
-             'system:recover')
-NEED_IDLE_CORES = ('shared_core_test.py',)
+SLOW_CLUSTER_TESTS = ('admin_port', 'changes', 'collector', 'dashboard', 'dashboard_daily_work',
+                      'dashboard_settings_and_traffic', 'dispatch', 'durability', 'garbage', 'identity', 'monitoring',
+                      'packages', 'processes', 'quarantine', 'sizes', 'small_disk', 'tls', 'upgrade', 'year')
+TAKE_LONG = (*(f'cluster:{name}' for name in SLOW_CLUSTER_TESTS),
+             *(name for name, test in system.TESTS.items() if 'slow' in test.marks))
 LAST_RELEASE = '0.5.0'
 NEW_SEED = os.environ.get('TEST_SEED') or str(random.randrange(10 ** 4, 10 ** 9))
 TAKE_A_SEED = ('torture', 'mixed', 'library_threads', 'neighbours')
@@ -112,6 +106,8 @@ def build(folder: str, options: list[str], then: Callable[[], list[Job]], target
 
 def unknown(name: str) -> Job:
     text = f'there is no suite or test "{name}"; the suites are {", ".join(ALL)}'
+    if name.startswith('system:'):
+        text = f'there is no subject or test "{name}"; the subjects are {", ".join(system.SUBJECTS)}'
     return Job(name, ['sh', '-c', f'echo {shlex.quote(text)}; exit 2'])
 
 
@@ -147,16 +143,21 @@ def programs_in(folder: str) -> dict[str, str]:
     return {name: str(ROOT / folder / path) for name, path in zip(('MAILROOMD', 'MAILROOM'), NODES)}
 
 
-def system_test(path: Path, folder: str) -> Job:
-    return Job(f'system:{path.name.removesuffix("_test.py")}', ['/usr/bin/python3', str(path)], timeout_s=900,
-               environment=programs_in(folder) | NO_AUTHORITIES, rank=300, alone=path.name in NEED_IDLE_CORES)
+def system_test(name: str, folder: str) -> Job:
+    test = system.TESTS[name]
+    return Job(name, ['/usr/bin/python3', str(test.path)], timeout_s=900,
+               environment=programs_in(folder) | NO_AUTHORITIES, rank=300, alone='alone' in test.marks)
+
+
+def selects(name: str, job_name: str) -> bool:
+    return name in (job_name, *job_name.split(':'), *system.other_names(job_name))
 
 
 def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
     """A test that several names choose runs once, in the form of the last name."""
     programs = programs_in(folder)
     jobs = [test_job(folder, test, test['suite'], {}) for test in tests_of(folder)]
-    jobs += [system_test(path, folder) for path in sorted(ROOT.glob('tests/system/**/*_test.py'))]
+    jobs += [system_test(name, folder) for name in system.TESTS]
     jobs += [Job(f'manual:{page.name}', ['tests/cluster/readme', folder, str(page)], timeout_s=600, rank=150)
              for page in [ROOT / 'README.md', *sorted(ROOT.glob('docs/**/*.md'))]
              if '<!-- run -->' in page.read_text()]
@@ -168,7 +169,7 @@ def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
     short = short_suites(jobs, folder)
     chosen: dict[str, Job] = {}
     for name in names:
-        named = short.get(name) or [with_new_seed(job) for job in jobs if name in (job.name, *job.name.split(':'))]
+        named = short.get(name) or [with_new_seed(job) for job in jobs if selects(name, job.name)]
         chosen |= {job.name: job for job in named or [unknown(name)]}
     return list(chosen.values())
 
@@ -221,7 +222,7 @@ def main_build(names: list[str], others: list[Job], strict: bool) -> Job:
 
 
 def random_clients(folder: str, environment: dict[str, str]) -> Job:
-    job = system_test(ROOT / 'tests/system/cluster/random_clients_test.py', folder)
+    job = system_test('system:random_clients', folder)
     return replace(job, name=SANITIZED_NODES,
                    environment=job.environment | environment | {'TEST_SEED': NEW_SEED, 'TEST_SECONDS': '60'})
 
@@ -277,7 +278,7 @@ def packages(names: list[str], strict: bool) -> list[str]:
         if name in PACKAGES:
             return PACKAGES[name]
         test = name.split(':')[-1]
-        takes_long = any(test in long.split(':') for long in TAKE_LONG)
+        takes_long = any(selects(name, long) or selects(test, long) for long in TAKE_LONG)
         return ['nodes', 'history', 'long'] if takes_long else ['nodes', 'history']
 
     always = ['unit', 'ccache'] if strict else ['unit']

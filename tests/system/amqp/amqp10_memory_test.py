@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """AMQP 1.0 messages pass beside libqpid-proton's buffers, and what a connection keeps is charged to its host."""
 
 import contextlib

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """AMQP publishers are held back while the cluster cannot store their messages."""
 
 import concurrent.futures

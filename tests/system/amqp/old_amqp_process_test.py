@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """After an upgrade, the old amqp process serves its connections beside the new one."""
 
 import itertools

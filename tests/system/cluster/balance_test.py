@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """Balancing with real nodes. tests/long/placement_test.py has zones and disks."""
 
 import json

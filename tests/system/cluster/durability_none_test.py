@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """With durability none, a planned change loses no message; a failure does, and says so."""
 
 import json

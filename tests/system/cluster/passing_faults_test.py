@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """The table of support/passing_faults.py, without the rows that storage_waits_test.py runs."""
 import harness
 import network

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """Random clients and commands crash no process, and the nodes serve afterwards. Best with sanitized programs.
 
 TEST_SEED chooses what the clients do, but not how they interleave. TEST_SECONDS is the time for each test.

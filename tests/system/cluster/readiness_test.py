@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """Ready means that the next node may go: /readyz, systemd's READY, and what `cluster status` says of each node."""
 
 import shutil

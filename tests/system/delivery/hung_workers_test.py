@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """A hung worker gets no retries, and a worker that works gets work: in each dispatch mode, over all partitions."""
 
 import itertools

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """A message without key or id goes to a partition that has room and a leader, however it is published."""
 
 import json

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """One message for many queues arrives everywhere, in order and within the node's memory."""
 
 import contextlib

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """Fan-outs stay shared in bulk, and on the link to a standby site."""
 
 import os

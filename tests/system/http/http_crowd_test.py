@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """A request that has arrived is answered, however many come with it."""
 
 import concurrent.futures

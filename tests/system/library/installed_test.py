@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """The library as its users get it, by the lines of docs/library.md: built without the server, installed and moved,
 or as a subproject. Every example is built against the installed copy, and runs."""
 

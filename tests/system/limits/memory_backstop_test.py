@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """Connections that are closed for memory: above the node's limit, and publishers that stall their host."""
 
 from pika import spec

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """What fits into limits.memory runs, and a client without room keeps nothing from the others."""
 
 import concurrent.futures

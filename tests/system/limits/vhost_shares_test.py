@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """A virtual host with limits gets only a share of the backlog, of the table of exchanges and of the partitions."""
 
 import itertools

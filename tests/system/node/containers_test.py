@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """The commands and environments of deploy/Containerfile, compose.yaml and kubernetes.yaml, without an engine: each
 node is process 1 of its own namespaces, with the image's user and a read-only root."""
 

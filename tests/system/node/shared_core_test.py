@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: alone
 """Lightly loaded loops share a core, and every thread gets its cores back."""
 
 import os

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """Passwords are checked side by side only if cores and memory allow. A process's peak memory shows how many were."""
 
 import concurrent.futures

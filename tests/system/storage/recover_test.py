@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """What an operator sees of damage that no replica can repair, and what `mailbox recover` then loses."""
 
 import json

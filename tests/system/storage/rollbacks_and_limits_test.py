@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """Disks that were set back, and the limits of memory and descriptors."""
 import shutil
 

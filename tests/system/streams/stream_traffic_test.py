@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """What the tools show of a stream: its traffic, its readers, and its subscriptions as queues."""
 
 import json

@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Finds the system tests. tests/system/SUBJECT/NAME_test.py is the job system:NAME.
+
+A test marks itself with a line "# tests/run: MARK...":
+
+    slow     the default selection and CI leave the test out
+    alone    the test needs idle cores
+"""
+
+import re
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+from .jobs import ROOT
+
+FOLDER = ROOT / 'tests/system'
+MARKS = {'slow', 'alone'}
+# These tests also run by their former names.
+FORMER_NAMES = {
+    'copy_pacing': 'pacing',
+    'damaged_bodies': 'holes',
+    'delays_names_ids': 'meaning',
+    'durability_none': 'saving',
+    'embedding': 'host',
+    'failing_messages': 'failing',
+    'harmless_clients': 'harmless',
+    'held_publishes': 'holding',
+    'leader_locator': 'locator',
+    'loss_forecast': 'forecast',
+    'machine_resources': 'machine',
+    'old_amqp_process': 'generations',
+    'release_0_1': 'release',
+    'replication_progress': 'progress',
+    'rollbacks_and_limits': 'storage',
+    'service_environments': 'machines',
+    'silent_peers': 'silence',
+    'site_standby': 'sites',
+    'slow_patterns': 'patterns',
+    'stale_requests': 'late',
+    'vhost_shares': 'shares',
+}
+
+
+class Test(NamedTuple):
+    path: Path
+    marks: set[str]
+
+
+def find_tests() -> dict[str, Test]:
+    """Returns the tests by the names of their jobs."""
+    tests: dict[str, Test] = {}
+    for path in sorted(FOLDER.rglob('*_test.py'), key=lambda path: path.name):
+        name = f'system:{path.name.removesuffix("_test.py")}'
+        marks = set(' '.join(re.findall(r'^# tests/run:(.*)', path.read_text(), re.M)).split())
+        if path.parents[1] != FOLDER:
+            sys.exit(f'{path}: a system test belongs in the folder of its subject')
+        if name in tests:
+            sys.exit(f'{path}: {tests[name].path} has the same name')
+        if not marks <= MARKS:
+            sys.exit(f'{path}: the marks are {", ".join(sorted(MARKS))}')
+        tests[name] = Test(path, marks)
+    return tests
+
+
+TESTS = find_tests()
+SUBJECTS = sorted({test.path.parent.name for test in TESTS.values()})
+
+
+def other_names(job_name: str) -> list[str]:
+    """The further names that select this job. A subject needs its prefix, because "cluster" is also a suite."""
+    if job_name not in TESTS:
+        return []
+    names = [f'system:{TESTS[job_name].path.parent.name}']
+    if former := FORMER_NAMES.get(job_name.removeprefix('system:')):
+        names += [former, f'system:{former}']
+    return names
