@@ -7,7 +7,7 @@
 #include <utlist.h>
 #include <xxhash.h>
 
-#include "admin/http/room.h"
+#include "admin/http/http.h"
 #include "admin/router/router.h"
 #include "base/now.h"
 #include "base/xalloc.h"
@@ -20,10 +20,10 @@ enum {
     SPARE_THREADS = 2,    /* for parties that have none */
     TRIM_BYTES = 4 << 20, /* larger work returns its freed memory to the kernel */
     ROOM_WAIT_MS = 20000,
-    ROOM_LOOK_MS = 20 /* room also comes from other lanes and processes, which send no signal */
+    ROOM_LOOK_MS = 20 /* room also comes from other queues and processes, which send no signal */
 };
 
-/* What a party, or one of its paths, has of the lane. */
+/* What a party, or one of its paths, has of the queue. */
 struct share {
     uint64_t last_turn;
     unsigned waiting, running;
@@ -37,26 +37,26 @@ struct job {
     struct job *prev, *next;
 };
 
-struct lane {
-    struct lane_options o;
+struct fair_queue {
+    struct fair_queue_options o;
     pthread_mutex_t lock; /* for the fields below */
     pthread_cond_t changed;
-    struct job *queue; /* oldest first */
+    struct job *jobs; /* oldest first */
     uint64_t turns;
     unsigned running;
     usec_t swept_at;
     struct share parties[SHARES], paths[SHARES];
 };
 
-struct lane *lane_new(const struct lane_options *options) {
-    struct lane *l = xcalloc(1, sizeof *l);
+struct fair_queue *fair_queue_new(const struct fair_queue_options *options) {
+    struct fair_queue *q = xcalloc(1, sizeof *q);
     pthread_condattr_t clock;
-    l->o = *options;
-    pthread_mutex_init(&l->lock, NULL);
+    q->o = *options;
+    pthread_mutex_init(&q->lock, NULL);
     pthread_condattr_init(&clock);
     pthread_condattr_setclock(&clock, CLOCK_MONOTONIC);
-    pthread_cond_init(&l->changed, &clock);
-    return l;
+    pthread_cond_init(&q->changed, &clock);
+    return q;
 }
 
 static void refuse(struct http_request *request) {
@@ -65,21 +65,21 @@ static void refuse(struct http_request *request) {
     http_reply(request, &answer);
 }
 
-static void dequeue(struct lane *l, struct job *j) {
+static void dequeue(struct fair_queue *q, struct job *j) {
     j->party->waiting--;
-    DL_DELETE(l->queue, j);
+    DL_DELETE(q->jobs, j);
     free(j);
 }
 
-static void drop_abandoned(struct lane *l) {
+static void drop_abandoned(struct fair_queue *q) {
     struct job *j, *next;
-    if (clock_now() - l->swept_at < 100 * USEC_MS)
+    if (clock_now() - q->swept_at < 100 * USEC_MS)
         return;
-    l->swept_at = clock_now();
-    DL_FOREACH_SAFE(l->queue, j, next) {
+    q->swept_at = clock_now();
+    DL_FOREACH_SAFE(q->jobs, j, next) {
         if (http_abandoned(j->request)) {
             refuse(j->request);
-            dequeue(l, j);
+            dequeue(q, j);
         }
     }
 }
@@ -93,26 +93,26 @@ static uint64_t party_of(const struct http_request *request) {
     return XXH64("", 0, address_network(peer));
 }
 
-void lane_add(struct lane *l, struct http_request *request, struct need need) {
+void fair_queue_add(struct fair_queue *q, struct http_request *request, struct need need) {
     uint64_t party = party_of(request), path = XXH64(http_path(request), strlen(http_path(request)), party);
     struct job *j = xmalloc(sizeof *j);
-    *j = (struct job){request, &l->parties[party % SHARES], &l->paths[path % SHARES], need};
-    pthread_mutex_lock(&l->lock);
-    drop_abandoned(l);
-    DL_APPEND(l->queue, j);
-    if (++j->party->waiting > room_size()) {
+    *j = (struct job){request, &q->parties[party % SHARES], &q->paths[path % SHARES], need};
+    pthread_mutex_lock(&q->lock);
+    drop_abandoned(q);
+    DL_APPEND(q->jobs, j);
+    if (++j->party->waiting > http_room_size()) {
         refuse(request);
-        dequeue(l, j);
+        dequeue(q, j);
     }
-    pthread_cond_signal(&l->changed);
-    pthread_mutex_unlock(&l->lock);
+    pthread_cond_signal(&q->changed);
+    pthread_mutex_unlock(&q->lock);
 }
 
 /* Notes which requests have no room, and refuses those that have waited too long for it. */
-static void look_for_room(struct lane *l) {
+static void look_for_room(struct fair_queue *q) {
     struct job *j, *next;
     int64_t now = now_ms();
-    DL_FOREACH_SAFE(l->queue, j, next) {
+    DL_FOREACH_SAFE(q->jobs, j, next) {
         if (charge_may_begin(http_charge(j->request), j->need)) {
             j->short_since_ms = 0;
         } else if (!j->short_since_ms) {
@@ -120,14 +120,14 @@ static void look_for_room(struct lane *l) {
         } else if (now - j->short_since_ms > ROOM_WAIT_MS) {
             struct http_answer refusal = router_no_room(j->request);
             http_reply(j->request, &refusal);
-            dequeue(l, j);
+            dequeue(q, j);
         }
     }
 }
 
-static bool may_begin(const struct lane *l, const struct job *j) {
-    bool has_thread = !j->party->running || l->running + SPARE_THREADS < l->o.threads;
-    return has_thread && !j->short_since_ms && !(l->o.costly && j->path->running);
+static bool may_begin(const struct fair_queue *q, const struct job *j) {
+    bool has_thread = !j->party->running || q->running + SPARE_THREADS < q->o.threads;
+    return has_thread && !j->short_since_ms && !(q->o.costly && j->path->running);
 }
 
 /* Changes keep their order. */
@@ -138,55 +138,55 @@ static bool overtakes(const struct job *later, const struct job *earlier) {
 }
 
 /* False: no request may begin now. */
-static bool take(struct lane *l, struct job *taken) {
+static bool take(struct fair_queue *q, struct job *taken) {
     struct job *best = NULL, *j, *next;
-    drop_abandoned(l);
-    look_for_room(l);
-    DL_FOREACH(l->queue, j) {
-        if (may_begin(l, j) && (!best || overtakes(j, best)))
+    drop_abandoned(q);
+    look_for_room(q);
+    DL_FOREACH(q->jobs, j) {
+        if (may_begin(q, j) && (!best || overtakes(j, best)))
             best = j;
     }
     if (!best || !charge_begin(http_charge(best->request), best->need))
         return false;
     *taken = *best;
-    DL_FOREACH_SAFE(l->queue, j, next) {
+    DL_FOREACH_SAFE(q->jobs, j, next) {
         if (j->request == taken->request || (j->path == taken->path && http_join(taken->request, j->request)))
-            dequeue(l, j);
+            dequeue(q, j);
     }
-    taken->party->last_turn = taken->path->last_turn = ++l->turns;
+    taken->party->last_turn = taken->path->last_turn = ++q->turns;
     taken->party->running++;
     taken->path->running++;
-    l->running++;
-    if (l->queue) /* another thread takes over the waiting */
-        pthread_cond_signal(&l->changed);
+    q->running++;
+    if (q->jobs) /* another thread takes over the waiting */
+        pthread_cond_signal(&q->changed);
     return true;
 }
 
 /* Returns false at until_ms. */
-static bool await_change(struct lane *l, int64_t until_ms) {
+static bool await_change(struct fair_queue *q, int64_t until_ms) {
     int64_t wake_ms = now_ms() + ROOM_LOOK_MS;
-    if (!l->queue || wake_ms > until_ms)
+    if (!q->jobs || wake_ms > until_ms)
         wake_ms = until_ms;
-    pthread_cond_timedwait(&l->changed, &l->lock,
+    pthread_cond_timedwait(&q->changed, &q->lock,
                            &(struct timespec){wake_ms / 1000, wake_ms % 1000 * 1000000});
     return now_ms() < until_ms;
 }
 
-void lane_serve(struct lane *l, int64_t until_ms) {
+void fair_queue_serve(struct fair_queue *q, int64_t until_ms) {
     struct job j = {0};
-    pthread_mutex_lock(&l->lock);
-    while (!take(l, &j) && await_change(l, until_ms))
+    pthread_mutex_lock(&q->lock);
+    while (!take(q, &j) && await_change(q, until_ms))
         ;
-    pthread_mutex_unlock(&l->lock);
+    pthread_mutex_unlock(&q->lock);
     if (!j.request)
         return;
-    struct http_answer answer = l->o.answer(l->o.ctx, j.request);
+    struct http_answer answer = q->o.answer(q->o.ctx, j.request);
     if (j.need.input + answer.body.size >= TRIM_BYTES) /* before the next request gets this room */
         memory_trim();
-    pthread_mutex_lock(&l->lock);
+    pthread_mutex_lock(&q->lock);
     j.party->running--;
     j.path->running--;
-    l->running--;
-    pthread_mutex_unlock(&l->lock);
+    q->running--;
+    pthread_mutex_unlock(&q->lock);
     http_reply(j.request, &answer);
 }

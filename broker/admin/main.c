@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The process: its event loop and its pages. */
 #include <errno.h>
-#include <math.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,15 +9,12 @@
 
 #include "admin/admin.h"
 #include "admin/api/api.h"
-#include "admin/router/errors.h"
-#include "admin/collector/history.h"
+#include "admin/collector/collector.h"
 #include "admin/http/http.h"
-#include "admin/http/room.h"
-#include "admin/http/tls.h"
 #include "admin/management/management.h"
 #include "admin/metrics/metrics.h"
 #include "admin/page.h"
-#include "admin/metrics/processes.h"
+#include "admin/router/router.h"
 #include "admin/workers.h"
 #include "config/address.h"
 #include "base/certificate.h"
@@ -54,15 +50,13 @@ struct admin {
     struct loop *loop;
     struct port port, plain_port;
     struct logins *logins; /* NULL: nobody has to log in */
-    struct api *api;
+    struct services services;
     struct workers *workers;
     struct keyfile credentials; /* for the api's connection to the gateway */
-    struct processes processes;
+    struct processes *processes;
     struct loop_watch child_watch;
     struct loop_timer beat_timer, latency_timer, memory_timer;
     int64_t trimmed_bytes; /* the least memory of this process since it last returned freed memory */
-    uint64_t receipts[COUNTERS_BUCKETS],
-        deliveries[COUNTERS_BUCKETS]; /* the histograms when latency_timer last fired */
 };
 #define ADMIN_OF(member, field) ((struct admin *)((char *)(member)-offsetof(struct admin, field)))
 
@@ -104,7 +98,7 @@ enum probe {
 static void ready_page(struct admin *a, unsigned probe, struct http_answer *out) {
     struct metrics_process processes[TREE_CHILDREN_MAX];
     char reason[PROCESS_REASON_BYTES];
-    size_t count = processes_list(&a->processes, processes);
+    size_t count = processes_list(a->processes, processes);
     enum node_readiness node = process_readiness(child_counters_of(a->child, "controller", 0), reason);
     if (probe & PROBE_RESTORED && node != READINESS_READY && node != READINESS_UNKNOWN)
         text_add(&out->body, "%s\n", reason);
@@ -141,21 +135,21 @@ static void metrics_page(struct admin *a, struct http_request *request, struct h
     if (!caller_begin(&caller, request, out))
         return;
     struct metrics_process processes[TREE_CHILDREN_MAX];
-    size_t count = processes_list(&a->processes, processes);
+    size_t count = processes_list(a->processes, processes);
     out->type = "text/plain; version=0.0.4; charset=utf-8";
     metrics_processes(&out->body, processes, count);
     metrics_counters(&out->body, processes, count);
     /* only one node reports these, so that sums over nodes are right */
     const void *controller = child_counters_of(a->child, "controller", 0);
     if (counters_find(controller, "leads_cluster") && !counters_find(controller, "site_superseded"))
-        collector_metrics(&a->api->collector, caller.client, &out->body);
+        collector_metrics(a->services.collector, caller.client, &out->body);
     caller_end(&caller);
 }
 
 /* From shared memory, so that it works even if the rest of the API does not. */
 static void node_page(struct admin *a, struct http_answer *out) {
     struct metrics_process processes[TREE_CHILDREN_MAX];
-    size_t count = processes_list(&a->processes, processes);
+    size_t count = processes_list(a->processes, processes);
     json_t *list = json_array();
     for (size_t i = 0; i < count; i++) {
         const struct metrics_process *p = &processes[i];
@@ -297,34 +291,11 @@ static void start_port(struct admin *a, struct port *p) {
     loop_watch_start(a->loop, &p->watch);
 }
 
-/* p50 and p99 of what this node's histograms have counted since the last call; NAN: no data. */
-static void quantiles(struct admin *a, const char *name, uint64_t before[COUNTERS_BUCKETS], double out[2]) {
-    uint64_t now[COUNTERS_BUCKETS] = {0}, new[COUNTERS_BUCKETS], all = 0;
-    for (uint32_t i = 0; i < a->processes.board.processes_count; i++) {
-        const struct board_process *p = &a->processes.board.processes[i];
-        const void *segment = child_counters_of(a->child, p->role, p->index);
-        struct counters_sample s;
-        for (size_t at = 0; segment && counters_next(segment, COUNTERS_SEGMENT_BYTES, &at, &s);)
-            for (size_t k = 0; s.histogram && strcmp(s.name, name) == 0 && k < COUNTERS_BUCKETS; k++)
-                now[k] += __atomic_load_n(&s.histogram->buckets[k], __ATOMIC_RELAXED);
-    }
-    for (size_t k = 0; k < COUNTERS_BUCKETS; k++) {
-        new[k] = now[k] > before[k] ? now[k] - before[k] : 0; /* the counter restarts with the process */
-        all += new[k];
-    }
-    memcpy(before, now, sizeof now);
-    out[0] = all ? (double)buckets_quantile(new, COUNTERS_BUCKETS, COUNTERS_BUCKET_BITS, 0.5) / 1e6 : NAN;
-    out[1] = all ? (double)buckets_quantile(new, COUNTERS_BUCKETS, COUNTERS_BUCKET_BITS, 0.99) / 1e6 : NAN;
-}
-
 static void on_latency(struct loop_timer *timer) {
     struct admin *a = ADMIN_OF(timer, latency_timer);
-    struct latencies l;
-    child_board(a->child, &a->processes.board);
-    quantiles(a, "receipt_seconds", a->receipts, l.receipt);
-    quantiles(a, "delivery_seconds", a->deliveries, l.delivery);
-    collector_set_latencies(&a->api->collector, &l);
-    loop_timer_start(a->loop, timer, loop_now(a->loop) + HISTORY_STEP_S * USEC_S);
+    struct latencies l = processes_latencies(a->processes);
+    collector_set_latencies(a->services.collector, &l);
+    loop_timer_start(a->loop, timer, loop_now(a->loop) + COLLECTOR_STEP_S * USEC_S);
 }
 
 static void on_beat(struct loop_timer *timer) {
@@ -342,6 +313,31 @@ static void on_child(struct loop_watch *watch, short ready) {
             loop_stop(a->loop);
         else if (e.kind == CHILD_EVENT_KEYS && !renew_keys(a))
             log_error("cannot store credentials in memory: %s", strerror(errno));
+}
+
+static const struct router_handlers handlers = {.api_action = api_action_of,
+                                                .management_refusal = management_refusal,
+                                                .management_prefix = management_prefix_of,
+                                                .page = page_answer};
+
+/* server: the gateway's "host:port". */
+static bool open_services(struct admin *a, const char *server, struct err_detail *detail) {
+    struct services *s = &a->services;
+    *s = (struct services){.config = child_config(a->child), .logins = a->logins};
+    mr_error error;
+    mr_client_options options = {
+        .struct_size = sizeof options, .servers = server, .name = "dashboard", .credentials = a->credentials.path};
+    if (mr_client_open(&options, &s->client, &error) != MR_OK) {
+        err_set(detail, ERR_IO, "%s", error.text);
+        return false;
+    }
+    if (s->logins) /* only this node knows its own key */
+        proxy_stay_home(s->client);
+    s->collector = collector_new(s->client);
+    s->management = management_new(s->config, s->client, s->logins, collector_rates(s->collector));
+    s->api = api_new(s->client, s->logins, s->collector);
+    router_start(&(struct router_options){&handlers, s->logins, s->client, s->config->open_start_page});
+    return true;
 }
 
 static bool open_all(struct admin *a, struct err_detail *detail) {
@@ -362,7 +358,7 @@ static bool open_all(struct admin *a, struct err_detail *detail) {
                                                         .name = "dashboard",
                                                         .port = "admin",
                                                         .users_max = ADMIN_USERS_MAX,
-                                                        .clients_max = room_size(),
+                                                        .clients_max = http_room_size(),
                                                         .has_left = has_left});
     if (tls && !(keyfile_open(&a->credentials) && renew_keys(a))) {
         err_set(detail, ERR_IO, "cannot store credentials in memory: %s", strerror(errno));
@@ -375,20 +371,22 @@ static bool open_all(struct admin *a, struct err_detail *detail) {
     options.tls = false;
     if (options.address.text[0] && !(a->plain_port.http = http_open(&options, detail)))
         return false;
-    a->api = api_open(config, server, a->credentials.path, a->logins, detail);
-    a->workers = a->api ? workers_start(a->api, detail) : NULL;
+    if (!open_services(a, server, detail))
+        return false;
+    a->workers = workers_start(&a->services, detail);
     return a->workers;
 }
 
 int admin_main(struct child *child) {
-    static struct admin a; /* the board is large */
+    static struct admin a; /* threads use it until the process ends */
     struct err_detail detail = {0};
     loop_block_signals();
     list_budget_start();
     proxy_set_token(child_token());
     proxy_set_node(local_node);
     proxy_keep_to_site();
-    a.processes.child = a.child = child;
+    a.child = child;
+    a.processes = processes_new(child);
     if (!open_all(&a, &detail)) {
         log_error("admin cannot start: %s", detail.text);
         return 1;

@@ -13,19 +13,25 @@ endforeach
 page_files = custom_target('page_files', output: 'page_files.c', capture: true, input: page_inputs,
   command: [find_program('compile-page'), meson.current_source_dir() / 'page', '@INPUT@'])
 
+admin_sources = files(
+  'fair_queue.c', 'main.c', 'page.c', 'workers.c',
+  'api/actions.c', 'api/api.c', 'api/call.c', 'api/lists.c', 'api/messages.c', 'api/own_rights.c',
+  'management/cluster.c', 'management/connections.c', 'management/exchange_figures.c', 'management/exchanges.c',
+  'management/export.c', 'management/health.c', 'management/import.c', 'management/limits.c', 'management/listing.c',
+  'management/management.c', 'management/messages.c', 'management/policies.c', 'management/properties.c',
+  'management/queues.c', 'management/safeguards.c', 'management/setting_texts.c', 'management/settings.c',
+  'management/users.c', 'management/vhosts.c',
+  'collector/collector.c', 'collector/exchange_metrics.c', 'collector/history.c', 'collector/mailbox_history.c',
+  'collector/mailbox_metrics.c', 'collector/rates.c', 'collector/vhost_metrics.c', 'collector/watched.c',
+  'metrics/metrics.c', 'metrics/processes.c',
+  'router/errors.c', 'router/router.c',
+  'http/door.c', 'http/head.c', 'http/http.c', 'http/late_escapes.c', 'http/room.c', 'http/tls.c',
+  'budget/charge.c', 'budget/list_budget.c',
+)
 admin_dependencies = [wire, config, front, supervisor, client_json, definitions, dep_microhttpd, dep_gnutls, dep_threads, dep_xxhash,
   dep_sodium]
 admin = declare_dependency(
   link_with: [
-    static_library('admin', 'api/actions.c', 'api/api.c', 'api/call.c', 'router/errors.c', 'collector/history.c', 'http/http.c', 'http/tls.c', 'api/lists.c',
-      'collector/mailbox_history.c', 'collector/mailbox_metrics.c', 'main.c', 'api/messages.c', 'metrics/metrics.c', 'page.c', 'metrics/processes.c', page_files,
-      'management/management.c', 'management/cluster.c', 'management/exchanges.c', 'management/listing.c', 'management/queues.c',
-      'management/connections.c', 'management/health.c', 'management/safeguards.c',
-      'management/vhosts.c', 'collector/rates.c', 'collector/vhost_metrics.c', 'http/door.c', 'http/head.c', 'http/room.c', 'fair_queue.c', 'budget/list_budget.c',
-      'collector/collector.c', 'api/own_rights.c', 'router/router.c', 'workers.c', 'management/messages.c', 'management/properties.c',
-      'management/exchange_figures.c', 'collector/exchange_metrics.c', 'budget/charge.c', 'http/late_escapes.c', 'collector/watched.c',
-      'management/export.c', 'management/import.c', 'management/limits.c', 'management/policies.c', 'management/users.c',
-      'management/settings.c', 'management/setting_texts.c',
-      include_directories: root, dependencies: admin_dependencies),
+    static_library('admin', admin_sources, page_files, include_directories: root, dependencies: admin_dependencies),
     libmailroom_internal],
   include_directories: root, dependencies: [admin_dependencies, amqp, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])

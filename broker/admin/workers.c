@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/workers.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/router/errors.h"
 #include "admin/fair_queue.h"
+#include "admin/router/router.h"
 #include "base/minmax.h"
 #include "base/now.h"
 #include "base/xalloc.h"
@@ -15,6 +16,18 @@ enum {
     VALUE_BYTES = 128, /* jansson's memory for each key or value that json_count finds */
     TEXT_COPIES = 3    /* of a body's texts: in the parser, in the value, and in the message */
 };
+
+/* Numbers of threads. */
+enum {
+    EXPLAINERS = 4,
+    REDRIVERS = 6,
+    MANAGERS = 6, /* for each kind of management_work, */
+    LISTERS = 4   /* except MANAGEMENT_READS_ALL */
+};
+
+_Static_assert(LISTERS + API_SNAPSHOTS <= LIST_BUDGET_LISTS_MAX, "the budget counts all lists");
+
+enum { CACHED_MAX = 32, CACHED_BYTES = 2 << 20 }; /* the replies that one thread keeps */
 
 struct cached {
     char *target; /* identity, method, path and arguments */
@@ -26,14 +39,14 @@ struct cached {
 
 /* A thread that handles one request after the other. */
 struct worker {
-    struct api *api;
-    struct lane *lane;
-    struct cached cached[API_CACHED_MAX];
+    const struct services *services;
+    struct fair_queue *queue;
+    struct cached cached[CACHED_MAX];
 };
 
 struct workers {
-    struct api *api;
-    struct worker explainers[API_EXPLAINERS];
+    const struct services *services;
+    struct worker explainers[EXPLAINERS];
     struct worker changer;
     struct worker redriver; /* a redrive can take minutes; several threads share it, without its cache */
     struct worker managers[MANAGEMENT_WORKS]; /* several threads share each, without its cache */
@@ -47,8 +60,8 @@ static struct cached *cached_of(struct worker *w, struct http_request *request, 
     struct text target = {0};
     text_add(&target, "%s\n%s %s", identity, http_method(request), http_target(request));
     struct cached *oldest = w->cached;
-    for (struct cached *c = w->cached; c < w->cached + API_CACHED_MAX; c++) {
-        if (!api_is_current(w->api, c->at_ms)) {
+    for (struct cached *c = w->cached; c < w->cached + CACHED_MAX; c++) {
+        if (!api_is_current(w->services->api, c->at_ms)) {
             free(c->text);
             c->text = NULL;
         }
@@ -66,7 +79,7 @@ static struct cached *cached_of(struct worker *w, struct http_request *request, 
 
 static size_t cached_bytes(const struct worker *w) {
     size_t sum = 0;
-    for (const struct cached *c = w->cached; c < w->cached + API_CACHED_MAX; c++)
+    for (const struct cached *c = w->cached; c < w->cached + CACHED_MAX; c++)
         sum += c->text ? c->size : 0;
     return sum;
 }
@@ -74,13 +87,13 @@ static size_t cached_bytes(const struct worker *w) {
 static struct http_answer reply_of_api(struct worker *w, struct http_request *request,
                                        const struct caller *caller) {
     bool too_large = http_argument(request, "at"); /* a whole message */
-    bool kept = !http_posted(request) && !too_large && api_terms_of(request).work != WORK_AT_ONCE;
+    bool kept = !http_posted(request) && !too_large && api_work_of(request) != WORK_AT_ONCE;
     struct cached once = {0}, *c = kept ? cached_of(w, request, caller->identity) : &once;
     if (!c->text)
-        c->text = api_answer(w->api, request, caller, &c->status, &c->at_ms);
+        c->text = api_answer(w->services->api, request, caller, &c->status, &c->at_ms);
     struct http_answer answer = {.status = c->status, .type = "application/json"};
     c->size = strlen(c->text);
-    if (kept && cached_bytes(w) <= API_CACHED_BYTES) {
+    if (kept && cached_bytes(w) <= CACHED_BYTES) {
         text_add_bytes(&answer.body, c->text, c->size);
     } else {
         answer.body = (struct text){c->text, c->size, c->size + 1};
@@ -95,12 +108,13 @@ static struct http_answer reply(void *worker, struct http_request *request) {
     struct caller caller;
     if (!caller_begin(&caller, request, &answer))
         return answer;
-    answer = router_is_management(request) ? management_answer(&w->api->management, request, caller.client)
-                                           : reply_of_api(w, request, &caller);
+    answer = router_is_management(request)
+                 ? management_answer(w->services->management, request, caller.client)
+                 : reply_of_api(w, request, &caller);
     caller_review(&caller, request, &answer);
     caller_end(&caller);
     if (http_posted(request)) { /* the change has been made, so its reply is never refused */
-        w->api->changed_ms = now_ms();
+        api_note_change(w->services->api);
     } else if (!charge_reply(http_charge(request), answer.body.size)) {
         text_free(&answer.body);
         answer = router_no_room(request);
@@ -110,23 +124,16 @@ static struct http_answer reply(void *worker, struct http_request *request) {
 
 /* ---- threads ---- */
 
-_Static_assert(API_COLLECT_MS_MAX + API_CALL_MS < API_METRICS_MS,
-               "metrics are replaced before they are too old");
-
 static void *run(void *worker) {
     struct worker *w = worker;
     for (int64_t next_ms = now_ms();;) {
-        int64_t again_ms = api_drop_snapshots(w->api);
-        lane_serve(w->lane, MIN(again_ms, next_ms));
+        int64_t again_ms = api_drop_snapshots(w->services->api);
+        fair_queue_serve(w->queue, MIN(again_ms, next_ms));
         if (now_ms() < next_ms)
             continue;
-        int64_t start = now_ms();
-        if (w->api->logins)
-            logins_sweep(w->api->logins);
-        collector_run(&w->api->collector);
-        int64_t period = (now_ms() - start) * 100 / API_COLLECT_PERCENT;
-        period = MIN(period, API_COLLECT_MS_MAX);
-        next_ms = start + MAX(period, HISTORY_STEP_S * 1000);
+        if (w->services->logins)
+            logins_sweep(w->services->logins);
+        next_ms = collector_run(w->services->collector);
     }
     return NULL;
 }
@@ -135,7 +142,7 @@ static void *serve(void *worker) {
     enum { IDLE_WAIT_MS = 3600 * 1000 };
     struct worker *w = worker;
     for (;;)
-        lane_serve(w->lane, now_ms() + IDLE_WAIT_MS);
+        fair_queue_serve(w->queue, now_ms() + IDLE_WAIT_MS);
     return NULL;
 }
 
@@ -143,7 +150,7 @@ static void *serve(void *worker) {
 static struct worker *worker_for(struct workers *all, struct http_request *request) {
     if (router_is_management(request))
         return &all->managers[management_work_of(request)];
-    enum api_work work = api_terms_of(request).work;
+    enum api_work work = api_work_of(request);
     if (http_posted(request))
         return work == WORK_REDRIVE ? &all->redriver : &all->changer;
     if (work != WORK_ONE_MAILBOX)
@@ -151,15 +158,15 @@ static struct worker *worker_for(struct workers *all, struct http_request *reque
     size_t sum = 0; /* the same thread always gets the same path, because it has the cached reply */
     for (const char *at = http_path(request); *at; at++)
         sum += (unsigned char)*at;
-    return &all->explainers[sum % API_EXPLAINERS];
+    return &all->explainers[sum % EXPLAINERS];
 }
 
-static struct need need_of(const struct api *a, struct http_request *request) {
+static struct need need_of(const struct services *s, struct http_request *request) {
     const struct text *body = http_posted(request);
     struct need need = {0};
     if (body)
         need.input = json_count(body->data, body->size) * VALUE_BYTES + body->size * TEXT_COPIES;
-    need.reserve = router_is_management(request) ? management_reserve_of(&a->management, request)
+    need.reserve = router_is_management(request) ? management_reserve_of(s->management, request)
                                                  : api_reserve_of(request);
     return need;
 }
@@ -176,18 +183,18 @@ static struct http_answer refusal_of_size(struct http_request *request, size_t b
 void workers_handle(void *ctx, struct http_request *request) {
     struct workers *all = ctx;
     struct worker *w = worker_for(all, request);
-    struct need need = need_of(all->api, request);
+    struct need need = need_of(all->services, request);
     struct http_answer answer;
-    if (!all->api->logins && !http_posted(request)) /* changes are refused then, and share one account */
-        router_choose_account(request, all->api->client);
+    if (!all->services->logins && !http_posted(request)) /* changes are refused then, and share one account */
+        router_choose_account(request, all->services->client);
     if (http_lacks_room(request)) {
         answer = router_no_room(request);
-    } else if (need.input > all->api->management.config->memory_bytes_max) {
+    } else if (need.input > all->services->config->memory_bytes_max) {
         answer = refusal_of_size(request, need.input);
     } else if (!w) {
         answer = reply(&all->main, request);
     } else {
-        lane_add(w->lane, request, need);
+        fair_queue_add(w->queue, request, need);
         return;
     }
     http_reply(request, &answer);
@@ -195,30 +202,30 @@ void workers_handle(void *ctx, struct http_request *request) {
 
 static int start(struct workers *all, struct worker *w, void *(*work)(void *worker), unsigned threads) {
     pthread_t thread;
-    w->api = all->api;
-    w->lane = lane_new(
-        &(struct lane_options){.threads = threads,
-                               .costly = w == &all->managers[MANAGEMENT_READS_ALL] || w == &all->redriver,
-                               .answer = reply,
-                               .ctx = w});
+    w->services = all->services;
+    w->queue = fair_queue_new(&(struct fair_queue_options){
+        .threads = threads,
+        .costly = w == &all->managers[MANAGEMENT_READS_ALL] || w == &all->redriver,
+        .answer = reply,
+        .ctx = w});
     int e = 0;
     while (threads-- && !e)
         e = pthread_create(&thread, NULL, work, w);
     return e;
 }
 
-struct workers *workers_start(struct api *api, struct err_detail *detail) {
+struct workers *workers_start(const struct services *services, struct err_detail *detail) {
     struct workers *all = xcalloc(1, sizeof *all);
-    all->api = api;
+    all->services = services;
     int e = start(all, &all->main, run, 1);
-    for (int i = 0; i < API_EXPLAINERS && !e; i++)
+    for (int i = 0; i < EXPLAINERS && !e; i++)
         e = start(all, &all->explainers[i], serve, 1);
     if (!e)
         e = start(all, &all->changer, serve, 1);
     if (!e)
-        e = start(all, &all->redriver, serve, API_REDRIVERS);
+        e = start(all, &all->redriver, serve, REDRIVERS);
     for (int i = 0; i < MANAGEMENT_WORKS && !e; i++)
-        e = start(all, &all->managers[i], serve, i == MANAGEMENT_READS_ALL ? API_LISTERS : API_MANAGERS);
+        e = start(all, &all->managers[i], serve, i == MANAGEMENT_READS_ALL ? LISTERS : MANAGERS);
     if (!e)
         return all;
     err_set(detail, ERR_IO, "cannot start a thread: %s", strerror(e));

@@ -7,9 +7,20 @@
 #define MAILROOM_ADMIN_WORKERS_H
 
 #include "admin/api/api.h"
+#include "admin/management/management.h"
 
-/* NULL: see *detail. The process must then end, because some threads may run. */
-struct workers *workers_start(struct api *api, struct err_detail *detail);
+/* What the threads work with. All of these last as long as the process. */
+struct services {
+    const struct config *config;
+    mr_client *client;     /* the node's own */
+    struct logins *logins; /* NULL: nobody has to log in */
+    struct collector *collector;
+    struct management *management;
+    struct api *api;
+};
+
+/* NULL: *detail says why. The process must then end, because some threads may run. */
+struct workers *workers_start(const struct services *services, struct err_detail *detail);
 /* An http_async_handler for all paths below MANAGEMENT_PREFIX; ctx is the struct workers. */
 void workers_handle(void *ctx, struct http_request *request);
 

@@ -8,20 +8,19 @@
 #include <string.h>
 #include <time.h>
 
+#include "admin/collector/state.h"
 #include "cluster_story.h"
 #include "shell.h"
 
 enum { MAILBOXES = 6, STEPS = 80 };
 
 static struct view {
-    struct collector collector;
-    struct rates rates;
+    struct collector *collector;
     struct text text;
 } of_changes, of_all;
 
 static void view_open(struct view *v) {
-    pthread_mutex_init(&v->rates.lock, NULL);
-    collector_init(&v->collector, cluster_client(c, 0), &v->rates);
+    v->collector = collector_new(cluster_client(c, 0));
 }
 
 static void views_open(void) {
@@ -30,8 +29,8 @@ static void views_open(void) {
 }
 
 static void views_close(void) {
-    mr_client_close(of_changes.collector.client, 0, NULL);
-    mr_client_close(of_all.collector.client, 0, NULL);
+    mr_client_close(of_changes.collector->client, 0, NULL);
+    mr_client_close(of_all.collector->client, 0, NULL);
 }
 
 /* The exported counts of deliveries depend on the moments of the collections, so the leaders' own count is
@@ -39,27 +38,27 @@ static void views_close(void) {
 static void describe(struct view *v, const mr_stats *stats, int64_t now_us) {
     struct text metrics = {0};
     text_free(&v->text);
-    mailbox_metrics_write(&v->collector.mailboxes, now_us, &metrics);
+    mailbox_metrics_write(&v->collector->mailboxes, now_us, &metrics);
     for (char *rest = metrics.data, *line; (line = strsep(&rest, "\n"));)
         if (line[0] != '#' && !strstr(line, "delivered_messages") && !strstr(line, "timed_out_messages"))
             text_add(&v->text, "%s\n", line);
-    struct tally_marks *marks = watched_marks(&v->collector.watched, stats, false);
+    struct tally_marks *marks = watched_marks(&v->collector->watched, stats, false);
     for (const struct tally_mark *m = marks->items; m < marks->items + marks->count; m++) {
-        struct rate r = rates_get(&v->rates, m->name);
+        struct rate r = rates_get(collector_rates(v->collector), m->name);
         text_add(&v->text, "%s: delivered %zu, rates %g %g %g %g %g\n", m->name, (size_t)m->sums.delivered,
                  r.published, r.delivered, r.acked, r.ready, r.unacked);
     }
-    text_add(&v->text, "ready %zu\n", (size_t)v->collector.watched.ready);
+    text_add(&v->text, "ready %zu\n", (size_t)v->collector->watched.ready);
     free(marks);
     text_free(&metrics);
 }
 
 static bool views_agree(void) {
     const mr_stats *stats;
-    of_all.collector.watched.in_step = false;
-    collector_run(&of_all.collector);
-    collector_run(&of_changes.collector);
-    if (mr_stats_get(of_all.collector.client, NULL, CLUSTER_WAIT_MS, &stats, NULL) != MR_OK)
+    of_all.collector->watched.in_step = false;
+    collector_run(of_all.collector);
+    collector_run(of_changes.collector);
+    if (mr_stats_get(of_all.collector->client, NULL, CLUSTER_WAIT_MS, &stats, NULL) != MR_OK)
         return false;
     int64_t now_us = (int64_t)time(NULL) * 1000000;
     describe(&of_changes, stats, now_us);

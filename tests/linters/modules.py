@@ -19,6 +19,13 @@ MAY_USE: Table = {
     'broker/gateway': {
     },
     'broker/admin': {
+        'budget': [],
+        'http': ['budget'],
+        'router': ['http', 'budget'],
+        'metrics': [],
+        'collector': ['metrics', 'budget'],
+        'management': ['collector', 'router', 'http', 'budget'],
+        'api': ['management', 'collector', 'router', 'http', 'budget'],
     },
 }
 # These folders hold independent parts, each with a header of its own.

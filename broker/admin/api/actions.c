@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/api/actions.h"
 
-#include "admin/router/errors.h"
 #include "admin/api/messages.h"
+#include "admin/router/router.h"
 #include "client/json/declared.h"
 #include "client/json/record.h"
 #include "model/settings.h"

@@ -8,12 +8,12 @@
 #include <time.h>
 
 #include "admin/api/actions.h"
-#include "admin/router/errors.h"
 #include "admin/api/lists.h"
-#include "admin/management/management.h"
 #include "admin/api/messages.h"
 #include "admin/api/own_rights.h"
-#include "admin/management/setting_texts.h"
+#include "admin/management/management.h"
+#include "admin/router/router.h"
+#include "base/check.h"
 #include "base/now.h"
 #include "base/xalloc.h"
 #include "client/json/events.h"
@@ -21,6 +21,29 @@
 #include "client/lib/proxy/proxy.h"
 #include "model/settings.h"
 #include "supervisor/child.h"
+
+struct api_terms {
+    enum user_action action; /* MAY_ASK: it runs on the user's connection; otherwise on the node's */
+    enum api_work work;
+};
+
+struct snapshot {
+    char identity[sizeof(struct caller){0}.identity]; /* "": it has all mailboxes */
+    const mr_stats *stats;                            /* NULL: none */
+    int64_t at_ms;
+};
+
+struct api {
+    mr_client *client;
+    struct logins *logins; /* NULL: nobody has to log in */
+    struct collector *collector;
+    _Atomic int64_t changed_ms;               /* replies from before the last change are not used again */
+    struct snapshot snapshots[API_SNAPSHOTS]; /* only for the thread of WORK_MAIN and WORK_LIST */
+};
+
+void api_note_change(struct api *a) {
+    a->changed_ms = now_ms();
+}
 
 bool api_is_current(const struct api *a, int64_t at_ms) {
     return at_ms > a->changed_ms && now_ms() - at_ms <= API_CACHED_MS;
@@ -62,7 +85,7 @@ static json_t *get_mailboxes(struct api *a, struct call *c, mr_error *error) {
     if (!stats)
         return NULL;
     double seconds;
-    struct tally_marks *before = collector_marks(&a->collector, stats, c->since_ms, &seconds);
+    struct tally_marks *before = collector_marks(a->collector, stats, c->since_ms, &seconds);
     json_t *json = lists_mailboxes(c, stats, before, seconds, error);
     free(before);
     return json;
@@ -86,7 +109,7 @@ static json_t *get_settings_table(struct api *a, struct call *c, mr_error *error
 }
 
 static json_t *get_mailbox_settings(struct api *a, struct call *c, mr_error *error) {
-    return setting_texts_of_mailbox(c, error);
+    return setting_texts_of_mailbox(c->client, c->name, error);
 }
 
 static json_t *get_explanation(struct api *a, struct call *c, mr_error *error) {
@@ -110,7 +133,7 @@ static json_t *get_mailbox_history(struct api *a, struct call *c, mr_error *erro
     if (mr_mailbox_show(c->client, c->name, API_CALL_MS, &info, error) != MR_OK)
         return NULL;
     mr_info_free(info);
-    return mailbox_history_json(&a->collector.mailbox_history, c->name);
+    return collector_mailbox_history(a->collector, c->name);
 }
 
 static json_t *get_deaths(struct api *a, struct call *c, mr_error *error) {
@@ -152,7 +175,7 @@ static json_t *get_connections(struct api *a, struct call *c, mr_error *error) {
 }
 
 static json_t *get_history(struct api *a, struct call *c, mr_error *error) {
-    return history_json(&a->collector.history);
+    return collector_history(a->collector);
 }
 
 /* It asks no other process. */
@@ -215,9 +238,17 @@ static const struct path *route_of(struct call *c) {
     return NULL;
 }
 
-struct api_terms api_terms_of(struct http_request *request) {
+static struct api_terms terms_of(struct http_request *request) {
     const struct path *r = route_of(&(struct call){.request = request});
     return r ? r->terms : (struct api_terms){MAY_OBSERVE};
+}
+
+enum user_action api_action_of(struct http_request *request) {
+    return terms_of(request).action;
+}
+
+enum api_work api_work_of(struct http_request *request) {
+    return terms_of(request).work;
 }
 
 size_t api_reserve_of(struct http_request *request) {
@@ -283,6 +314,7 @@ char *api_answer(struct api *a, struct http_request *request, const struct calle
     if (r) {
         error = (mr_error){0};
         c->client = r->terms.action == MAY_ASK ? caller->client : a->client;
+        CHECK(!r->post || c->client == caller->client);
         if (r->terms.work == WORK_LIST)
             list_budget_take(http_charge(request));
         json = r->post ? post(a, r, c, &error) : r->get(a, c, &error);
@@ -312,22 +344,10 @@ int64_t api_drop_snapshots(struct api *a) {
     return again_ms;
 }
 
-struct api *api_open(const struct config *config, const char *server, const char *credentials,
-                     struct logins *logins, struct err_detail *detail) {
+struct api *api_new(mr_client *client, struct logins *logins, struct collector *collector) {
     struct api *a = xcalloc(1, sizeof *a);
+    a->client = client;
     a->logins = logins;
-    mr_error error;
-    mr_client_options options = {
-        .struct_size = sizeof options, .servers = server, .name = "dashboard", .credentials = credentials};
-    if (mr_client_open(&options, &a->client, &error) != MR_OK) {
-        err_set(detail, ERR_IO, "%s", error.text);
-        free(a);
-        return NULL;
-    }
-    if (logins) /* only this node knows its own key */
-        proxy_stay_home(a->client);
-    a->management = (struct management){config, a->client, logins, {.lock = PTHREAD_MUTEX_INITIALIZER}};
-    collector_init(&a->collector, a->client, &a->management.rates);
-    router_start(logins, a->client, config->open_start_page);
+    a->collector = collector;
     return a;
 }

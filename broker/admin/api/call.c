@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "admin/router/errors.h"
+#include "admin/router/router.h"
 #include "client/json/declared.h"
 
 json_t *call_invalid(mr_error *error, const char *what, const char *expected) {

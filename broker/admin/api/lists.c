@@ -5,9 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/api/api.h"
-#include "admin/budget/list_budget.h"
 #include "admin/api/own_rights.h"
+#include "admin/budget/budget.h"
 #include "base/xalloc.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/api/api.h"
 #include "base/codec.h"
 #include "base/states.h"
 #include "client/json/json.h"

@@ -4,11 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/api/api.h"
+#include "admin/management/management.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
 #include "client/lib/proxy/proxy.h"
 #include "front/access.h"
+#include "front/declare.h"
 
 static json_t *hosts_to_create_in(const struct call *c, mr_error *error) {
     const mr_vhost_list *list;

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/budget/charge.h"
+#include "admin/budget/budget.h"
 
 #include <pthread.h>
 #include <stdio.h>
 
+#include "base/check.h"
 #include "base/log.h"
 #include "base/units.h"
 #include "base/xalloc.h"
@@ -153,6 +154,7 @@ void charge_free(struct charge *c) {
 }
 
 void charge_to_host(struct charge *c, const char *prefix) {
+    CHECK(!c->reserve && !c->overdraws);
     pthread_mutex_lock(&lock);
     size_t body = c->body;
     leave(c);

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/budget/list_budget.h"
+#include "admin/budget/budget.h"
 
 #include <malloc.h>
 #include <pthread.h>
 
-#include "admin/api/api.h"
+#include "base/check.h"
 #include "base/minmax.h"
+#include "model/vhosts.h"
 
 enum {
+    MS_MIN = 2000,
     MS_MAX = 30000,
     MS_PER_MAILBOX = 1,
     QUEUES_MARGIN_MS = 4000,
@@ -16,7 +18,7 @@ enum {
     MAPPED_BYTES = 1 << 20 /* a larger block returns to the system when it is freed */
 };
 
-static _Atomic int64_t deadline_ms = API_CALL_MS;
+static _Atomic int64_t deadline_ms = MS_MIN;
 static _Atomic uint64_t mailboxes, bindings;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -33,7 +35,7 @@ static void set_deadline(int64_t ms) {
 }
 
 void list_budget_adapt(size_t count) {
-    set_deadline(API_CALL_MS + MS_PER_MAILBOX * (int64_t)count);
+    set_deadline(MS_MIN + MS_PER_MAILBOX * (int64_t)count);
     mailboxes = count;
 }
 
@@ -61,7 +63,7 @@ int64_t list_budget_queues_ms(void) {
 }
 
 bool list_budget_is_tight(void) {
-    return (int64_t)list_budget_bytes() * (API_SNAPSHOTS + API_LISTERS) > charges_now().spare;
+    return (int64_t)list_budget_bytes() * LIST_BUDGET_LISTS_MAX > charges_now().spare;
 }
 
 void list_budget_take(const struct charge *c) {
@@ -80,6 +82,7 @@ void list_budget_return(const struct charge *c) {
     if (!charge_overdraws(c))
         return;
     pthread_mutex_lock(&lock);
+    CHECK(returned < asked);
     returned++;
     pthread_cond_broadcast(&changed);
     pthread_mutex_unlock(&lock);

@@ -6,15 +6,30 @@
 #include <string.h>
 #include <time.h>
 
-#include "admin/api/api.h"
+#include "admin/budget/budget.h"
 #include "admin/collector/exchange_metrics.h"
-#include "admin/metrics/metrics.h"
+#include "admin/collector/state.h"
 #include "admin/collector/vhost_metrics.h"
+#include "admin/metrics/metrics.h"
+#include "base/minmax.h"
 #include "base/now.h"
+#include "base/xalloc.h"
 #include "client/json/tally.h"
 #include "client/lib/proxy/proxy.h"
+#include "front/access.h"
+#include "model/settings.h"
 
-enum { COUNT_MS = 1000 };
+enum {
+    COUNT_MS = 1000,       /* deadline of a request for counts */
+    CALL_MS = 2000,        /* deadline of other requests */
+    RATE_MS_MIN = 2000,    /* rates over a shorter time would jump */
+    METRICS_MS = 15000,    /* older metrics are left out */
+    BUSY_PERCENT = 1,      /* at most this share of the time is spent on collecting, */
+    PERIOD_MS_MAX = 12000, /* but collections are at most this far apart */
+};
+
+_Static_assert(PERIOD_MS_MAX + CALL_MS < METRICS_MS, "metrics are replaced before they are too old");
+_Static_assert((int)COLLECTOR_STEP_S == HISTORY_STEP_S, "a collection gives one step of the history");
 
 static const struct series {
     int kind;
@@ -48,7 +63,7 @@ static struct text other_metrics(const struct collector *c) {
     const mr_traffic_list *traffic;
     if (mr_connection_counts(c->client, NULL, NULL, COUNT_MS, &counts, NULL) == MR_OK)
         add_users(counts, &t);
-    if (proxy_vhosts_known(c->client, NULL, API_CALL_MS, &vhosts, NULL) == MR_OK) {
+    if (proxy_vhosts_known(c->client, NULL, CALL_MS, &vhosts, NULL) == MR_OK) {
         mr_vhosts_add_counts(vhosts, counts);
         list_budget_count_bindings(vhosts);
         vhost_metrics_add(vhosts, &t);
@@ -105,7 +120,7 @@ static void add_metrics(struct collector *c, mr_client *reader, struct text *out
 
 void collector_metrics(struct collector *c, mr_client *reader, struct text *out) {
     pthread_mutex_lock(&c->lock);
-    if (c->metrics_ms && now_ms() - c->metrics_ms < API_METRICS_MS)
+    if (c->metrics_ms && now_ms() - c->metrics_ms < METRICS_MS)
         add_metrics(c, reader, out);
     pthread_mutex_unlock(&c->lock);
 }
@@ -121,11 +136,28 @@ static void on_deleted(void *collector, const char *mailbox) {
     struct collector *c = collector;
     mailbox_metrics_forget(&c->mailboxes, mailbox);
     mailbox_history_forget(&c->mailbox_history, mailbox);
-    rates_forget(c->rates, mailbox);
+    rates_forget(&c->rates, mailbox);
 }
 
-void collector_init(struct collector *c, mr_client *client, struct rates *rates) {
-    *c = (struct collector){client, rates, PTHREAD_MUTEX_INITIALIZER, .watched = {on_deleted, c}};
+struct collector *collector_new(mr_client *client) {
+    struct collector *c = xcalloc(1, sizeof *c);
+    c->client = client;
+    c->watched = (struct watched){on_deleted, c};
+    pthread_mutex_init(&c->lock, NULL);
+    pthread_mutex_init(&c->rates.lock, NULL);
+    return c;
+}
+
+struct rates *collector_rates(struct collector *c) {
+    return &c->rates;
+}
+
+json_t *collector_history(const struct collector *c) {
+    return history_json(&c->history);
+}
+
+json_t *collector_mailbox_history(const struct collector *c, const char *mailbox) {
+    return mailbox_history_json(&c->mailbox_history, mailbox);
 }
 
 static struct tally_marks *marks_of(const struct collector *c, const mr_stats *stats, bool before_last) {
@@ -134,7 +166,7 @@ static struct tally_marks *marks_of(const struct collector *c, const mr_stats *s
 
 struct tally_marks *collector_marks(const struct collector *c, const mr_stats *stats, int64_t at_ms,
                                     double *seconds) {
-    bool before_last = at_ms - c->collected[0].at_ms < API_RATE_MS_MIN && c->collected[1].known;
+    bool before_last = at_ms - c->collected[0].at_ms < RATE_MS_MIN && c->collected[1].known;
     *seconds = (double)(at_ms - c->collected[before_last].at_ms) / 1000;
     return marks_of(c, stats, before_last);
 }
@@ -142,7 +174,7 @@ struct tally_marks *collector_marks(const struct collector *c, const mr_stats *s
 /* Sets the rates of the listed mailboxes, and their sums in `values`. */
 static void take_rates(struct collector *c, const mr_stats *stats, int64_t at_ms, double *values) {
     if (!stats || !stats->complete) {
-        rates_set(c->rates, NULL);
+        rates_set(&c->rates, NULL);
         mailbox_history_add(&c->mailbox_history, time(NULL), NULL);
         return;
     }
@@ -156,7 +188,7 @@ static void take_rates(struct collector *c, const mr_stats *stats, int64_t at_ms
         values[HISTORY_delivered_per_s] += isnan(m->delivered_per_s) ? 0 : m->delivered_per_s;
         values[HISTORY_acked_per_s] += isnan(m->acked_per_s) ? 0 : m->acked_per_s;
     }
-    rates_set(c->rates, &t);
+    rates_set(&c->rates, &t);
     mailbox_history_add(&c->mailbox_history, time(NULL), &t);
     tally_free(&t);
     free(marks);
@@ -177,7 +209,7 @@ static void take_news(struct collector *c, const struct proxy_stats *news) {
     pthread_mutex_unlock(&c->lock);
 }
 
-void collector_run(struct collector *c) {
+static void collect(struct collector *c) {
     double values[HISTORY_SERIES_COUNT] = {NAN, NAN, NAN, NAN};
     pthread_mutex_lock(&c->lock);
     memcpy(&values[HISTORY_receipt_p50_s], &c->latencies, sizeof c->latencies);
@@ -197,4 +229,12 @@ void collector_run(struct collector *c) {
     c->collected[1] = c->collected[0];
     c->collected[0] = (struct collected){news.stats != NULL, at_ms};
     mr_info_free(news.stats);
+}
+
+int64_t collector_run(struct collector *c) {
+    int64_t start = now_ms();
+    collect(c);
+    int64_t period = (now_ms() - start) * 100 / BUSY_PERCENT;
+    period = MIN(period, PERIOD_MS_MAX);
+    return start + MAX(period, COLLECTOR_STEP_S * 1000);
 }

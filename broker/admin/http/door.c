@@ -17,13 +17,13 @@
 
 enum { PER_TURN = 8 };
 
-struct caller {
+struct arrival {
     int fd;
     struct sockaddr_storage address;
     socklen_t address_size;
     struct guest *guest;
     usec_t deadline;
-    struct caller *prev, *next;
+    struct arrival *prev, *next;
 };
 
 static void watch_listener(struct door *d, int operation, uint32_t events) {
@@ -38,28 +38,28 @@ void door_open(struct door *d, struct MHD_Daemon *daemon, struct room *room) {
     watch_listener(d, EPOLL_CTL_ADD, EPOLLIN);
 }
 
-static void caller_end(struct door *d, struct caller *c, bool enters) {
+static void arrival_end(struct door *d, struct arrival *c, bool enters) {
     epoll_ctl(d->fd, EPOLL_CTL_DEL, c->fd, NULL);
     room_leave(d->room, c->guest);
     if (enters) /* if this fails, it closes the socket */
         MHD_add_connection(d->daemon, c->fd, (struct sockaddr *)&c->address, c->address_size);
     else
         close(c->fd);
-    DL_DELETE(d->callers, c);
+    DL_DELETE(d->arrivals, c);
     free(c);
 }
 
 void door_close(struct door *d) {
-    for (struct caller *c = d->callers, *next; c; c = next) {
+    for (struct arrival *c = d->arrivals, *next; c; c = next) {
         next = c->next;
-        caller_end(d, c, false);
+        arrival_end(d, c, false);
     }
     close(d->listener);
     close(d->fd);
 }
 
 static bool accept_one(struct door *d) {
-    struct caller new = {.address_size = sizeof new.address, .deadline = clock_now() + HTTP_IDLE_S *USEC_S};
+    struct arrival new = {.address_size = sizeof new.address, .deadline = clock_now() + HTTP_IDLE_S *USEC_S};
     new.fd = accept4(d->listener, (struct sockaddr *)&new.address, &new.address_size,
                      SOCK_CLOEXEC | SOCK_NONBLOCK);
     if (new.fd < 0) {
@@ -69,12 +69,12 @@ static bool accept_one(struct door *d) {
         }
         return false;
     }
-    struct caller *c = xmalloc(sizeof *c);
+    struct arrival *c = xmalloc(sizeof *c);
     *c = new;
     c->guest = room_enter(d->room, c->fd, (struct sockaddr *)&c->address);
-    DL_APPEND(d->callers, c);
+    DL_APPEND(d->arrivals, c);
     if (epoll_ctl(d->fd, EPOLL_CTL_ADD, c->fd, &(struct epoll_event){EPOLLIN, {.ptr = c}}) != 0)
-        caller_end(d, c, true);
+        arrival_end(d, c, true);
     return true;
 }
 
@@ -84,15 +84,15 @@ void door_turn(struct door *d) {
     int count = epoll_wait(d->fd, events, PER_TURN, 0), accepts = 0;
     for (int i = 0; i < count; i++) {
         if (events[i].data.ptr)
-            caller_end(d, events[i].data.ptr, !(events[i].events & EPOLLHUP));
+            arrival_end(d, events[i].data.ptr, !(events[i].events & EPOLLHUP));
         else
             accepts = PER_TURN;
     }
-    if (count == PER_TURN) /* more callers may have spoken, and must not be closed as silent */
+    if (count == PER_TURN) /* more arrivals may have spoken, and must not be closed as silent */
         return;
-    for (struct caller *c = d->callers, *next; c && c->deadline <= now; c = next) {
+    for (struct arrival *c = d->arrivals, *next; c && c->deadline <= now; c = next) {
         next = c->next;
-        caller_end(d, c, false);
+        arrival_end(d, c, false);
     }
     if (d->paused_until && d->paused_until <= now) {
         d->paused_until = 0;
@@ -103,8 +103,8 @@ void door_turn(struct door *d) {
 }
 
 usec_t door_wait(const struct door *d) {
-    if (!d->paused_until && !d->callers)
+    if (!d->paused_until && !d->arrivals)
         return USEC_NEVER;
-    usec_t wait = (d->paused_until ? d->paused_until : d->callers->deadline) - clock_now();
+    usec_t wait = (d->paused_until ? d->paused_until : d->arrivals->deadline) - clock_now();
     return MAX(wait, 0);
 }

@@ -17,7 +17,7 @@ struct door {
     usec_t paused_until; /* after a lack of descriptors; 0: it accepts */
     struct MHD_Daemon *daemon;
     struct room *room;
-    struct caller *callers; /* oldest first */
+    struct arrival *arrivals; /* oldest first */
 };
 
 /* Takes over the daemon's listening socket. */

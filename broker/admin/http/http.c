@@ -16,10 +16,10 @@
 
 #include "admin/http/door.h"
 #include "admin/http/head.h"
-#include "admin/http/tls.h"
 #include "admin/http/late_escapes.h"
-#include "config/address.h"
+#include "admin/http/tls.h"
 #include "base/check.h"
+#include "config/address.h"
 #include "base/xalloc.h"
 #include "wire/loop.h"
 
@@ -162,6 +162,7 @@ static void resume(struct http_request *r) {
 }
 
 void http_reply(struct http_request *r, const struct http_answer *answer) {
+    CHECK(r->charge);
     text_free(&r->upload);
     charge_finish(r->charge, answer->body.size);
     r->reply = reply_new(answer);
@@ -579,7 +580,7 @@ struct http *http_open(const struct http_options *options, struct err_detail *de
                      (found->ai_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0);
     h->daemon = MHD_start_daemon(
         flags, 0, NULL, NULL, on_access, h, MHD_OPTION_SOCK_ADDR, found->ai_addr, MHD_OPTION_CONNECTION_LIMIT,
-        5 * room_size() /* more than the room admits */,
+        5 * http_room_size() /* more than the room admits */,
         MHD_OPTION_NOTIFY_CONNECTION, on_connection, h, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
         (size_t)HTTP_CONNECTION_BYTES_MAX, MHD_OPTION_NOTIFY_COMPLETED, on_completed, NULL,
         MHD_OPTION_URI_LOG_CALLBACK, on_target, h,

@@ -6,7 +6,10 @@
  * Pages of other web sites are refused: requests that they start (Origin), and requests for their own
  * host name with our address (Host); a guard decides about the latter. Only open pages are for everybody.
  *
- * A request that has arrived gets a reply, and a health probe always gets through (admin/http/room.h).
+ * Invariants:
+ * - A request that has arrived gets exactly one reply. The reply takes over the request's charge.
+ * - Only a connection without a complete request is closed to make room, so a health probe gets through.
+ * - With a guard, only open pages are served before http_admit.
  */
 #ifndef MAILROOM_ADMIN_HTTP_H
 #define MAILROOM_ADMIN_HTTP_H
@@ -14,8 +17,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "admin/budget/charge.h"
+#include "admin/budget/budget.h"
 #include "config/config.h"
+#include "config/key_texts.h"
 #include "base/err.h"
 #include "base/units.h"
 #include "front/text.h"
@@ -40,7 +44,7 @@ struct http_answer {
     const char *etag; /* in quotes: the browser caches the body until it changes; NULL: no caching */
     struct text body;
     struct text location; /* of what a POST has created; empty: none */
-    size_t late_bytes;    /* that admin/http/late_escapes.h adds to the body */
+    size_t late_bytes;    /* that late escapes add to the body */
 };
 
 /* Makes an empty answer the refusal for too many requests. */
@@ -67,7 +71,7 @@ struct http_options {
     bool (*is_ours)(void *ctx, const char *host);
     http_guard guard; /* NULL: serve all requests */
     void *ctx;
-    bool tls; /* HTTPS, with the certificate of admin/http/tls.h */
+    bool tls; /* HTTPS, with the certificate of http_tls_renew */
 };
 
 /* NULL: the address cannot be bound, see *detail. */
@@ -124,5 +128,17 @@ usec_t http_wait(const struct http *h);
 void http_turn(struct http *h);
 /* The actual port. */
 uint16_t http_port(const struct http *h);
+
+/* The number of silent connections that a port keeps. Twice as many may be served. */
+unsigned http_room_size(void);
+
+/* Accept TLS 1.2 beside 1.3. Call it before http_open. */
+void http_tls_configure(bool allow_1_2, bool always); /* always: tls.clients.always */
+/* Copy the certificates and keys. Call it before http_open, and later on the thread of http_turn. */
+void http_tls_renew(const struct key_texts *texts);
+
+/* Adds UTF-8 to an answer's body, as the inside of a JSON string. Control characters are escaped only while
+ * the body is sent, so the rest of the body must have none. Returns the amount to add to `late_bytes`. */
+size_t late_escapes_add(struct text *t, const char *utf8, size_t size);
 
 #endif

@@ -7,10 +7,7 @@
 #ifndef MAILROOM_ADMIN_LATE_ESCAPES_H
 #define MAILROOM_ADMIN_LATE_ESCAPES_H
 
-#include "front/text.h"
-
-/* Adds UTF-8 as the inside of a JSON string. Returns how many further bytes the late escapes will take. */
-size_t late_escapes_add(struct text *t, const char *utf8, size_t size);
+#include "admin/http/http.h"
 
 /* Zeroed: the start of the text. */
 struct late_cursor {

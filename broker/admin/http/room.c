@@ -8,6 +8,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#include "admin/http/http.h"
 #include "base/xalloc.h"
 
 struct origin {
@@ -24,7 +25,7 @@ struct guest {
     struct guest *prev, *next;
 };
 
-unsigned room_size(void) {
+unsigned http_room_size(void) {
     enum { SHARES = 5 }; /* four for the guests, and one for the rest of the process */
     struct rlimit limit;
     bool scarce = getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur / SHARES < ROOM_SIZE_MAX;
@@ -49,7 +50,7 @@ static void take_out(struct room *room, struct guest *g) {
 }
 
 bool room_move(struct room *room, struct guest *g, enum guest_state state) {
-    if (state == GUEST_SERVED && room->counts[state] >= 2 * room_size())
+    if (state == GUEST_SERVED && room->counts[state] >= 2 * http_room_size())
         return false;
     if (g->state != GUEST_EVICTED) {
         take_out(room, g);
@@ -85,7 +86,7 @@ struct guest *room_enter(struct room *room, int fd, const struct sockaddr *from)
     g->origin = origin;
     origin->guests++;
     add(room, g, GUEST_SILENT);
-    while (room->counts[GUEST_SILENT] > room_size())
+    while (room->counts[GUEST_SILENT] > http_room_size())
         evict(room);
     return g;
 }

@@ -12,9 +12,9 @@
 enum { ROOM_SIZE_MAX = 512 };
 
 enum guest_state {
-    GUEST_SILENT, /* has sent no complete request, or has no login; at most room_size() */
+    GUEST_SILENT, /* has sent no complete request, or has no login; at most http_room_size() */
     GUEST_LOGIN,  /* waits for the guard, which has its own bound */
-    GUEST_SERVED, /* waits for a reply or reads it; at most twice room_size() */
+    GUEST_SERVED, /* waits for a reply or reads it; at most twice http_room_size() */
     GUEST_EVICTED,
     GUEST_STATES
 };
@@ -24,8 +24,6 @@ struct room {
     unsigned counts[GUEST_STATES];
 };
 
-/* ROOM_SIZE_MAX, or less if the process has few descriptors. */
-unsigned room_size(void);
 /* A new, silent connection. In a full room, the address with the most silent ones loses its oldest. */
 struct guest *room_enter(struct room *room, int fd, const struct sockaddr *from);
 void room_leave(struct room *room, struct guest *g);

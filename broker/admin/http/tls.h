@@ -7,13 +7,9 @@
 #include <gnutls/abstract.h>
 #include <stdbool.h>
 
-#include "config/key_texts.h"
+#include "admin/http/http.h"
 
-/* Accept TLS 1.2 beside 1.3. Call it before http_open. */
-void http_tls_configure(bool allow_1_2, bool always); /* always: tls.clients.always */
 const char *http_tls_priorities(void);
-/* Copy the certificates and keys. Call it before http_open, and later on the thread of http_turn. */
-void http_tls_renew(const struct key_texts *texts);
 /* A gnutls_certificate_retrieve_function3. */
 int http_tls_find(gnutls_session_t session, const struct gnutls_cert_retr_st *info, gnutls_pcert_st **chain,
                   unsigned *chain_size, gnutls_ocsp_data_st **ocsp, unsigned *ocsp_size,

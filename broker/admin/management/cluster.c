@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "admin/management/exchange_figures.h"
-#include "admin/management/management.h"
+#include "admin/management/inquiry.h"
 #include "base/states.h"
 #include "client/json/json.h"
 #include "client/lib/admin/site_status.h"

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/router/errors.h"
-#include "admin/management/management.h"
+#include "admin/management/inquiry.h"
+#include "admin/router/router.h"
 #include "base/states.h"
 #include "client/json/arguments.h"
 #include "client/json/json.h"

@@ -3,7 +3,7 @@
 #ifndef MAILROOM_ADMIN_EXCHANGE_FIGURES_H
 #define MAILROOM_ADMIN_EXCHANGE_FIGURES_H
 
-#include "admin/management/management.h"
+#include "admin/management/inquiry.h"
 #include "client/lib/admin/admin.h"
 
 /* A list that cannot be read now is NULL, and its fields are left out. */

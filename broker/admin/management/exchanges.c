@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "admin/management/exchange_figures.h"
-#include "admin/management/management.h"
+#include "admin/management/inquiry.h"
 #include "client/json/arguments.h"
 #include "client/json/json.h"
 #include "client/json/traffic.h"

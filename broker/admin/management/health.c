@@ -2,7 +2,7 @@
 /* The health checks of the management API. Each judges the node that answers, by the cluster's status. */
 #include <string.h>
 
-#include "admin/management/management.h"
+#include "admin/management/inquiry.h"
 #include "base/states.h"
 #include "client/json/json.h"
 #include "client/lib/admin/site_status.h"

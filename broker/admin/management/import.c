@@ -2,8 +2,8 @@
 /* Changes by the management API that go through client/definitions/: an import, or one entry of one. */
 #include <string.h>
 
-#include "admin/router/errors.h"
 #include "admin/management/provisioning.h"
+#include "admin/router/router.h"
 #include "base/log.h"
 
 enum {

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/management/management.h"
+#include "admin/management/inquiry.h"
 #include "base/expression.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"

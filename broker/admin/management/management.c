@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/api/api.h"
-#include "admin/router/errors.h"
 #include "admin/management/properties.h"
 #include "admin/management/provisioning.h"
+#include "admin/router/router.h"
+#include "base/check.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
 
@@ -303,6 +303,7 @@ static bool run(struct inquiry *q) {
     if ((route == overview_get || route == vhosts_list) && access_allows(own, MAY_OBSERVE, "") &&
         !access_allows(own, MAY_SEE_ALL, ""))
         q->by.client = q->all->client; /* RabbitMQ's tag monitoring shows the totals of all virtual hosts */
+    CHECK(q->by.client == own || !http_posted(q->request));
     bool lists = r->reads_all && route == r->get;
     if (lists)
         list_budget_take(http_charge(q->request));
@@ -337,6 +338,13 @@ static void refuse(struct inquiry *q) {
     text_free(&q->answer.location);
     text_add(&q->answer.body, "%s", line);
     free(line);
+}
+
+struct management *management_new(const struct config *config, mr_client *client, struct logins *logins,
+                                  struct rates *rates) {
+    struct management *m = xmalloc(sizeof *m);
+    *m = (struct management){config, client, logins, rates};
+    return m;
 }
 
 struct http_answer management_refusal(struct http_request *request, const mr_error *error) {

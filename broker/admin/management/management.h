@@ -1,31 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * /api/: the part of RabbitMQ's management API that tools use.
- * docs/reference/management-api.md lists the routes.
- * Each request runs on the connection of its user, and waits for the cluster.
+ * /api/: the part of RabbitMQ's management API that tools use. docs/reference/management-api.md lists the
+ * routes. A request waits for the cluster, on any thread but the loop's.
+ *
+ * Invariants:
+ * - The module's state is constant. Requests share nothing else, and no reply is cached.
+ * - A change needs a login, and runs on the connection of its user, so the gateway decides the rights.
+ * - A change does not begin after its client has left.
  */
 #ifndef MAILROOM_ADMIN_MANAGEMENT_H
 #define MAILROOM_ADMIN_MANAGEMENT_H
 
 #include <jansson.h>
 
-#include "admin/http/http.h"
-#include "admin/budget/list_budget.h"
-#include "admin/collector/rates.h"
+#include "admin/collector/collector.h"
 #include "admin/router/router.h"
-#include "front/access.h"
-#include "front/declare.h"
-#include "front/logins.h"
-#include "model/vhosts.h"
 
-enum { MANAGEMENT_CALL_MS = 2000 };
-
-struct management {
-    const struct config *config;
-    mr_client *client;     /* the node's own, which may observe */
-    struct logins *logins; /* NULL: nobody has to log in */
-    struct rates rates;
-};
+/* client: the node's own. logins NULL: nobody has to log in. The result lasts as long as the process. */
+struct management *management_new(const struct config *config, mr_client *client, struct logins *logins,
+                                  struct rates *rates);
 
 /* Each kind has its own threads. */
 enum management_work {
@@ -38,7 +31,7 @@ enum management_work {
 };
 
 enum management_work management_work_of(const struct http_request *request);
-/* See struct need. */
+/* An upper estimate of the memory for building the reply. */
 size_t management_reserve_of(const struct management *m, const struct http_request *request);
 /* Gives the prefix of the path's virtual host. Returns false if the path names none. */
 bool management_prefix_of(struct management_path *path, char prefix[ROUTE_PREFIX_BYTES]);
@@ -46,116 +39,16 @@ struct http_answer management_answer(struct management *m, struct http_request *
 /* The reply to a request that was not admitted. */
 struct http_answer management_refusal(struct http_request *request, const mr_error *error);
 
-/* ---- for the files of this API ---- */
+/* ---- rules and forms that /api/v1/ shares ---- */
 
-/* A reply that is a list. Items are kept as text, because a json_t takes several times as much. */
-struct listing {
-    struct listed *items;
-    size_t count, capacity;
-    size_t total;     /* with those that the filter has removed */
-    size_t bytes;     /* of the items */
-    char *unmatched;  /* the wanted name, if its match is put off */
-    usec_t looked_at; /* whether the client still waits */
-    /* If set, it is shown each item, and the route writes the body itself. */
-    void (*divert)(void *arg, json_t *item);
-    void *divert_arg;
-};
-
-struct policy;
-
-struct inquiry {
-    struct declarer by; /* has the error */
-    struct management *all;
-    struct http_request *request;
-    struct management_path path;
-    const char *vhost; /* NULL: the path names none */
-    char prefix[ROUTE_PREFIX_BYTES];
-    bool dry_run, if_empty, if_unused;
-    json_t *input;          /* of a change */
-    amqp_table_t arguments; /* of the input */
-    amqp_pool_t pool;
-    struct http_answer answer;
-    json_t *object; /* the reply, unless it is a list or has no body */
-    struct listing list;
-    const struct policy *policy_settings; /* see struct definitions_options */
-    json_t *policies;                     /* their definitions, for queues; NULL: not read */
-};
-
-/* Returns false if there is an error. Sets `object`, or a status other than 200, or adds to the list or body.
- */
-typedef bool management_route(struct inquiry *q);
-
-/* management_list.c: with the arguments name, use_regex, sort, sort_reverse, columns, page and page_size */
-bool listing_check(struct inquiry *q);
-bool listing_goes_on(struct inquiry *q); /* false: the request has failed, or its client has left */
-/* Counts an item; name NULL: it has none. False: the filter removes it, or the request has failed. */
-bool listing_wants(struct inquiry *q, const char *name);
-void listing_keep(struct inquiry *q, json_t *item); /* a wanted one; takes ownership */
-void listing_add(struct inquiry *q, json_t *item);  /* both */
-bool listing_write(struct inquiry *q);              /* or the object; frees both */
-
-/* management.c */
-bool inquiry_flag(const struct inquiry *q, const char *argument);
-bool inquiry_not_found(struct inquiry *q);
-/* Charges the list and the reply so far, and `more` bytes. Without room, the request fails. */
-bool inquiry_has_room(struct inquiry *q, size_t more);
-/* Does the stored name belong to the virtual host of the path, if that has one? */
-bool inquiry_covers(const struct inquiry *q, const char *stored);
-json_t *inquiry_vhost(const struct inquiry *q, const char *stored);
-void text_add_escaped(struct text *t, const char *name); /* for a URL */
-
-/* management_safeguards.c */
-bool safeguard_is_dry_run(const char *name);                      /* also if it is misspelt */
-bool safeguards_read(struct inquiry *q, management_route *route); /* sets dry_run, if_empty and if_unused */
-
-/* management_queues.c */
-struct totals {
-    struct queue_counts counts;
-    struct rate rate;
-    uint64_t queues, redelivered;
-};
-void totals_add(struct totals *t, struct management *m, const mr_mailbox_stats *stats);
-void set_count_and_rate(json_t *object, const char *name, uint64_t count, double per_s);
-void totals_set_messages(json_t *object, const struct totals *t);
-json_t *totals_message_stats(const struct totals *t);
-bool stats_get(struct inquiry *q, const mr_stats **stats); /* fails if they are not complete */
-bool is_listed_queue(const char *mailbox, const char *declared_name);
-/* Writes STREAM/NAME. False: that name is too long, or means an ordinary queue among `all`. */
-bool subscription_queue_name(const mr_mailbox_list *all, const char *stream, const char *subscription,
-                             char name[ROUTE_NAME_BYTES]);
-management_route queues_list, queues_detailed, queue_get, queue_put, queue_remove, queue_empty;
-
-/* management_exchanges.c */
-/* "KEY", "KEY~HASH", or "~" for no key and no arguments. Free it. */
+/* Whether an argument of this name asks for a dry run, even if the name is misspelt. */
+bool safeguard_is_dry_run(const char *name);
+/* Names a binding in a path: "KEY", "KEY~HASH", or "~" for no key and no arguments. The caller frees the
+ * result. */
 char *properties_key(const char *key, const char *hash);
-bool exchanges_count(struct inquiry *q, const json_t *vhosts, size_t *count);
-management_route exchanges_list, exchange_get, exchange_put, exchange_remove;
-management_route bindings_list, bindings_of_queue, bindings_of_exchange, bindings_between;
-management_route binding_get, binding_post, binding_remove;
-
-/* management_messages.c */
-management_route exchange_publish, queue_fetch;
-size_t queue_fetch_reserve(const struct management *m);
-
-/* management_vhosts.c */
-/* Those that the user may use, as the keys of an object; NULL: error. */
-json_t *vhosts_known(struct inquiry *q);
-bool vhost_exists(struct inquiry *q); /* that of the path; false: error */
-management_route vhosts_list, vhost_get, vhost_put, vhost_remove;
-
-/* management_cluster.c */
-management_route overview_get, nodes_list, node_get, node_memory, aliveness_get;
-management_route cluster_name_get, feature_flags_list, feature_flag_enable;
-
-/* management_connections.c */
-bool connections_count(struct inquiry *q, size_t *connections, size_t *channels);
-management_route connections_list, connections_of_user, connections_remove, connection_get, connection_remove;
-management_route channels_list, channels_of_connection, channel_get, consumers_list;
-
-/* management_health.c */
-/* The ports of this node; with its status, only those that a ready process serves. */
-json_t *listeners_of(const struct management *m, const mr_node_info *node);
-management_route health_alarms, health_local_alarms, health_service, health_node, health_quorum;
-management_route health_port, health_protocol, health_certificates;
+/* The fields of the dashboard's forms for settings. */
+json_t *setting_texts_table(void);
+/* A mailbox's values for those fields. Returns NULL after an error. */
+json_t *setting_texts_of_mailbox(mr_client *client, const char *name, mr_error *error);
 
 #endif

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/router/errors.h"
-#include "admin/http/late_escapes.h"
+#include "admin/http/http.h"
 #include "admin/management/properties.h"
 #include "admin/management/provisioning.h"
+#include "admin/router/router.h"
 #include "amqp/v091/content.h"
 #include "base/base64.h"
 #include "base/log.h"

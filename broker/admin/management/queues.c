@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/router/errors.h"
-#include "admin/management/management.h"
+#include "admin/management/inquiry.h"
+#include "admin/router/router.h"
 #include "base/states.h"
 #include "client/json/arguments.h"
 #include "client/json/json.h"
@@ -95,7 +95,7 @@ static void count_traffic(struct queue_counts *n, const struct shown_traffic *tr
 
 static struct totals totals_of_mailbox(struct management *m, const mr_mailbox_stats *stats) {
     const mr_subscription_stats *s = queue_stats_of(stats);
-    struct totals t = {.rate = rates_get(&m->rates, stats->name)};
+    struct totals t = {.rate = rates_get(m->rates, stats->name)};
     if (stats->stream) {
         t.counts.messages = stats->messages + stats->retained;
         t.counts.consumers = (uint32_t)stats->readers_count;
@@ -130,7 +130,7 @@ void totals_add(struct totals *t, struct management *m, const mr_mailbox_stats *
     add_queue(t, &queue);
     for (size_t i = 0; stats->stream && i < stats->subscriptions_count; i++) {
         const mr_subscription_stats *s = stats->subscriptions[i];
-        queue = totals_of_subscription(s, rates_of_subscription(&m->rates, stats->name, s->name));
+        queue = totals_of_subscription(s, rates_of_subscription(m->rates, stats->name, s->name));
         /* The stream has counted these messages. */
         queue.counts.published = queue.counts.messages = queue.counts.unacked = 0;
         queue.rate.published = queue.rate.ready = queue.rate.unacked = 0;
@@ -166,7 +166,7 @@ static struct figures figures_in_list(struct management *m, const mr_mailbox_sta
 
 static struct figures figures_of_subscription(struct management *m, const mr_mailbox_stats *stream,
                                               const mr_subscription_stats *s) {
-    struct rate rate = rates_of_subscription(&m->rates, stream->name, s->name);
+    struct rate rate = rates_of_subscription(m->rates, stream->name, s->name);
     return (struct figures){.totals = totals_of_subscription(s, rate),
                             .node = stream->leader,
                             .bytes = stream->bytes,
@@ -178,7 +178,7 @@ static struct figures figures_of_subscription(struct management *m, const mr_mai
 
 static struct figures figures_of(struct management *m, const mr_mailbox_info *info,
                                  const struct queue_mailbox *queue) {
-    struct figures f = {{queue_counts_of(info, queue), rates_get(&m->rates, info->name)}, ""};
+    struct figures f = {{queue_counts_of(info, queue), rates_get(m->rates, info->name)}, ""};
     for (size_t i = 0; i < info->partitions_count; i++) {
         const mr_partition_info *p = info->partitions[i];
         f.node = i ? f.node : p->leader;
@@ -198,7 +198,7 @@ static struct figures figures_of(struct management *m, const mr_mailbox_info *in
         return f;
     f.of_subscription = queue->subscription[0];
     if (f.of_subscription) {
-        f.totals.rate = rates_of_subscription(&m->rates, info->name, queue->subscription);
+        f.totals.rate = rates_of_subscription(m->rates, info->name, queue->subscription);
     } else if (info->partitions_count) {
         f.traffic = shown_partition_of(info->partitions[0])->traffic;
         f.bytes = info->partitions[0]->disk_bytes;

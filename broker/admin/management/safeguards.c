@@ -5,7 +5,7 @@
 #include <ctype.h>
 #include <string.h>
 
-#include "admin/management/management.h"
+#include "admin/management/inquiry.h"
 #include "admin/management/provisioning.h"
 
 struct reading {

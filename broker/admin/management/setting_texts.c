@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/api/api.h"
+#include "admin/management/inquiry.h"
 #include "client/json/json.h"
 #include "client/lib/admin/admin.h"
 #include "model/policies.h"
@@ -154,9 +154,9 @@ static bool is_shown(const struct setting *row, const struct mailbox_settings *s
     return !s->stream || suits_streams(row);
 }
 
-json_t *setting_texts_of_mailbox(const struct call *c, mr_error *error) {
+json_t *setting_texts_of_mailbox(mr_client *client, const char *name, mr_error *error) {
     const mr_mailbox_info *info;
-    if (mr_mailbox_show(c->client, c->name, API_CALL_MS, &info, error) != MR_OK)
+    if (mr_mailbox_show(client, name, MANAGEMENT_CALL_MS, &info, error) != MR_OK)
         return NULL;
     const struct declaration d = internal_declaration(info->declared);
     struct mailbox_settings s = internal_in_force(info->declared);

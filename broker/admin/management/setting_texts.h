@@ -4,7 +4,8 @@
 #ifndef MAILROOM_ADMIN_SETTING_TEXTS_H
 #define MAILROOM_ADMIN_SETTING_TEXTS_H
 
-#include "admin/api/call.h"
+#include <jansson.h>
+
 #include "model/arguments.h"
 #include "model/settings.h"
 
@@ -18,9 +19,5 @@ const struct setting *setting_labelled(const char *label);
 json_t *setting_texts(const struct mailbox_settings *s, uint32_t fields);
 /* Appends a sentence for each argument without an effect. */
 void warn_of_arguments(json_t *warnings, struct arguments all, bool stream);
-
-/* The replies to GET settings and GET mailboxes/NAME/settings. */
-json_t *setting_texts_table(void);
-json_t *setting_texts_of_mailbox(const struct call *c, mr_error *error);
 
 #endif

@@ -6,9 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/router/errors.h"
 #include "admin/management/provisioning.h"
 #include "admin/management/setting_texts.h"
+#include "admin/router/router.h"
 #include "base/level.h"
 #include "client/definitions/policy_limits.h"
 #include "client/definitions/values.h"

@@ -7,7 +7,10 @@
  *   # TYPE mailroom_sessions_opened_total counter
  *   mailroom_sessions_opened_total{role="gateway",index="0"} 12
  *
- * Pure: segments in, text out.
+ * Invariants:
+ * - The values come from the supervisor's board, shared memory and /proc. No process is asked, so they are
+ *   available even if one hangs.
+ * - The functions metrics_* are pure: segments in, text out.
  */
 #ifndef MAILROOM_ADMIN_METRICS_H
 #define MAILROOM_ADMIN_METRICS_H
@@ -16,6 +19,8 @@
 #include <stdint.h>
 
 #include "front/text.h"
+#include "supervisor/board.h"
+#include "supervisor/child.h"
 
 /* A process of this node. */
 struct metrics_process {
@@ -39,5 +44,19 @@ void metrics_head(struct text *out, const char *name, const char *type, const ch
 /* Also reads segments of other releases: metrics are matched by name. */
 void metrics_counters(struct text *out, const struct metrics_process *processes, size_t count);
 void metrics_processes(struct text *out, const struct metrics_process *processes, size_t count);
+
+/* ---- the node's own processes; for the loop's thread ---- */
+
+/* Median and 99th percentile, in seconds; NAN: no data. */
+struct latencies {
+    double receipt[2], delivery[2];
+};
+
+/* The result lasts as long as the process. */
+struct processes *processes_new(const struct child *child);
+/* List all processes; returns their number. Strings and segments are valid until the next child_next. */
+size_t processes_list(struct processes *p, struct metrics_process out[TREE_CHILDREN_MAX]);
+/* Returns the latencies since the last call. */
+struct latencies processes_latencies(struct processes *p);
 
 #endif

@@ -1,11 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/metrics/processes.h"
+#include "admin/metrics/metrics.h"
 
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/counters.h"
+#include "base/xalloc.h"
 #include "supervisor/process_block.h"
+
+struct processes {
+    const struct child *child;
+    struct board_view board;
+    uint64_t receipts[COUNTERS_BUCKETS], deliveries[COUNTERS_BUCKETS]; /* at the last processes_latencies */
+};
+
+struct processes *processes_new(const struct child *child) {
+    struct processes *p = xcalloc(1, sizeof *p);
+    p->child = child;
+    return p;
+}
 
 /* "PID (NAME) STATE ...": utime and stime are fields 14 and 15; NAME may contain anything. */
 static double cpu_seconds(int pid) {
@@ -57,4 +72,32 @@ size_t processes_list(struct processes *p, struct metrics_process out[TREE_CHILD
                                           .memory_bytes = b->pid ? memory_bytes(b->pid) : 0};
     }
     return n;
+}
+
+/* p50 and p99 of what this node's histograms have counted since the last call; NAN: no data. */
+static void quantiles(struct processes *p, const char *name, uint64_t before[COUNTERS_BUCKETS], double out[2]) {
+    uint64_t now[COUNTERS_BUCKETS] = {0}, new[COUNTERS_BUCKETS], all = 0;
+    for (uint32_t i = 0; i < p->board.processes_count; i++) {
+        const struct board_process *b = &p->board.processes[i];
+        const void *segment = child_counters_of(p->child, b->role, b->index);
+        struct counters_sample s;
+        for (size_t at = 0; segment && counters_next(segment, COUNTERS_SEGMENT_BYTES, &at, &s);)
+            for (size_t k = 0; s.histogram && strcmp(s.name, name) == 0 && k < COUNTERS_BUCKETS; k++)
+                now[k] += __atomic_load_n(&s.histogram->buckets[k], __ATOMIC_RELAXED);
+    }
+    for (size_t k = 0; k < COUNTERS_BUCKETS; k++) {
+        new[k] = now[k] > before[k] ? now[k] - before[k] : 0; /* the counter restarts with the process */
+        all += new[k];
+    }
+    memcpy(before, now, sizeof now);
+    out[0] = all ? (double)buckets_quantile(new, COUNTERS_BUCKETS, COUNTERS_BUCKET_BITS, 0.5) / 1e6 : NAN;
+    out[1] = all ? (double)buckets_quantile(new, COUNTERS_BUCKETS, COUNTERS_BUCKET_BITS, 0.99) / 1e6 : NAN;
+}
+
+struct latencies processes_latencies(struct processes *p) {
+    struct latencies l;
+    child_board(p->child, &p->board);
+    quantiles(p, "receipt_seconds", p->receipts, l.receipt);
+    quantiles(p, "delivery_seconds", p->deliveries, l.delivery);
+    return l;
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/router/errors.h"
+#include "admin/router/router.h"
 
 #include "client/json/json.h"
 

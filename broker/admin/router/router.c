@@ -7,12 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/api/api.h"
-#include "admin/router/errors.h"
-#include "admin/page.h"
+#include "base/check.h"
 #include "base/log.h"
 #include "client/lib/proxy/proxy.h"
 #include "config/address.h"
+#include "front/table.h"
 #include "model/users.h"
 
 /* To log out, the dashboard asks for this path. The challenge makes the browser replace its login by this
@@ -26,14 +25,11 @@ enum {
     PUBLISH_BYTES_MAX = 2 * MIB
 };
 
-static struct logins *logins;
-static mr_client *own_client;
-static bool start_page_is_open;
+static struct router_options router;
 
-void router_start(struct logins *all, mr_client *own, bool open_start_page) {
-    start_page_is_open = open_start_page;
-    logins = all;
-    own_client = own;
+void router_start(const struct router_options *options) {
+    CHECK(!router.handlers);
+    router = *options;
 }
 
 /* ---- paths ---- */
@@ -79,7 +75,7 @@ bool router_is_management(const struct http_request *request) {
 
 struct http_answer router_refusal(struct http_request *request, const mr_error *error) {
     if (router_is_management(request))
-        return management_refusal(request, error);
+        return router.handlers->management_refusal(request, error);
     struct http_answer answer = {.status = error_status(error), .type = "application/json"};
     char *text = error_json(error);
     text_add(&answer.body, "%s", text);
@@ -97,7 +93,7 @@ static bool may_request(mr_client *client, struct http_request *request, mr_erro
     bool metrics = strcmp(http_path(request), "/metrics") == 0;
     enum user_action action = metrics ? MAY_OBSERVE : MAY_ASK;
     if (bytes_start_with(bytes_text(http_path(request)), API_PREFIX))
-        action = api_terms_of(request).action;
+        action = router.handlers->api_action(request);
     if (access_of(client).stored && !metrics) {
         error_of(error, MR_EUNAVAILABLE,
                  "this node has reached no majority since its start, and serves only /metrics to its users");
@@ -119,14 +115,13 @@ static bool is_remote(const struct http_request *request) {
     return !http_host_is_listed(request) || !address_is_local(peer);
 }
 
-/* The rights are checked each time, because they may change while a request waits for a worker. */
 bool caller_begin(struct caller *c, struct http_request *request, struct http_answer *refusal) {
     mr_error error = {0};
-    *c = (struct caller){own_client};
-    if (!logins)
+    *c = (struct caller){router.own_client};
+    if (!router.logins)
         return true;
     c->client =
-        logins_acquire(logins, http_user(request), http_password(request), is_remote(request), &error);
+        logins_acquire(router.logins, http_user(request), http_password(request), is_remote(request), &error);
     if (!c->client || !may_request(c->client, request, &error)) {
         caller_end(c);
         *refusal = router_refusal(request, &error);
@@ -141,15 +136,15 @@ bool caller_begin(struct caller *c, struct http_request *request, struct http_an
 void caller_review(const struct caller *c, struct http_request *request, struct http_answer *answer) {
     static const mr_error ended = {
         .code = MR_ELOGIN, .advice = MR_FATAL, .text = "this login is no longer valid"};
-    if (answer->status < 500 || http_posted(request) || !logins || !proxy_is_expelled(c->client))
+    if (answer->status < 500 || http_posted(request) || !router.logins || !proxy_is_expelled(c->client))
         return;
     text_free(&answer->body);
     *answer = router_refusal(request, &ended);
 }
 
 void caller_end(struct caller *c) {
-    if (logins && c->client)
-        logins_release(logins, c->client);
+    if (router.logins && c->client)
+        logins_release(router.logins, c->client);
 }
 
 /* ---- admission ---- */
@@ -178,7 +173,7 @@ static bool prefix_in_path(const struct http_request *request, char prefix[ROUTE
     if (!management_path_parse(http_target(request), &path))
         return false;
     if (router_is_management(request))
-        return management_prefix_of(&path, prefix);
+        return router.handlers->management_prefix(&path, prefix);
     const char *mailbox = path.parts[2];
     snprintf(prefix, ROUTE_PREFIX_BYTES, "%.*s", (int)route_prefix_size(mailbox), mailbox);
     return strcmp(path.parts[1], "mailboxes") == 0 && name_valid(mailbox);
@@ -221,9 +216,9 @@ void router_admit(void *ctx, struct http_request *request) {
     const char *path = http_path(request);
     bool listed = http_host_is_listed(request), logs_out = strcmp(path, LOGOUT_PATH) == 0;
     bool logged_out = user_is(request, LOGOUT_USER) && !http_password(request)[0];
-    if (start_page_is_open && listed && !http_user(request) && strcmp(path, "/") == 0) {
+    if (router.open_start_page && listed && !http_user(request) && strcmp(path, "/") == 0) {
         struct http_answer page = {.status = 200};
-        page_answer(path, &page);
+        router.handlers->page(path, &page);
         http_reply(request, &page);
         return;
     }
@@ -237,6 +232,6 @@ void router_admit(void *ctx, struct http_request *request) {
     bool counts = !logs_out && !logged_out && (listed || !well_known);
     char peer[PEER_BYTES];
     http_peer(request, peer, sizeof peer);
-    logins_check(logins, counts ? http_user(request) : NULL, http_password(request), peer, is_remote(request),
-                 on_login, request);
+    logins_check(router.logins, counts ? http_user(request) : NULL, http_password(request), peer,
+                 is_remote(request), on_login, request);
 }

@@ -1,10 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The way in for both HTTP APIs: a request's login, its path, and the API that answers it. Any thread. */
+/*
+ * The way in for both HTTP APIs: a request's login, its path, its account, and the form of a refusal. Any
+ * thread.
+ *
+ * Invariants:
+ * - router_start runs once, before any request. The router's state is constant afterwards.
+ * - Rights are checked at admission and again by caller_begin, because they may change while a request waits.
+ * - Each successful caller_begin is followed by one caller_end.
+ */
 #ifndef MAILROOM_ADMIN_ROUTER_H
 #define MAILROOM_ADMIN_ROUTER_H
 
 #include "admin/http/http.h"
+#include "front/access.h"
 #include "front/logins.h"
+#include "model/route.h"
 
 #define MANAGEMENT_PREFIX "/api/"
 #define API_PREFIX        "/api/v1/"
@@ -23,8 +33,24 @@ bool management_path_parse(const char *target, struct management_path *out);
 bool router_matches(const char *pattern, const struct management_path *path);
 bool router_is_management(const struct http_request *request);
 
-/* Once, before any request. logins NULL: nobody has to log in, and all use the node's own client. */
-void router_start(struct logins *logins, mr_client *own, bool open_start_page);
+/* What the router asks of the APIs and the dashboard. */
+struct router_handlers {
+    /* The right that a request below API_PREFIX needs. */
+    enum user_action (*api_action)(struct http_request *request);
+    struct http_answer (*management_refusal)(struct http_request *request, const mr_error *error);
+    /* Gives the prefix of the path's virtual host. Returns false if the path names none. */
+    bool (*management_prefix)(struct management_path *path, char prefix[ROUTE_PREFIX_BYTES]);
+    bool (*page)(const char *path, struct http_answer *out);
+};
+
+struct router_options {
+    const struct router_handlers *handlers;
+    struct logins *logins; /* NULL: nobody has to log in, and all use own_client */
+    mr_client *own_client;
+    bool open_start_page;
+};
+
+void router_start(const struct router_options *options);
 /* An http_guard. */
 void router_admit(void *ctx, struct http_request *request);
 
@@ -46,5 +72,14 @@ bool caller_begin(struct caller *c, struct http_request *request, struct http_an
 /* A read that has failed because its login ended meanwhile gets the refusal of that login. */
 void caller_review(const struct caller *c, struct http_request *request, struct http_answer *answer);
 void caller_end(struct caller *c);
+
+/* ---- a failed call to the cluster as an HTTP response ---- */
+
+#define ERROR_NEEDS_LOGIN "changes need a login, and this node has none: set up tls, or use the command line"
+
+void error_of(mr_error *error, int code, const char *format, ...) __attribute__((format(printf, 3, 4)));
+unsigned error_status(const mr_error *error);
+/* {"error":{...}}, malloc'ed. */
+char *error_json(const mr_error *error);
 
 #endif

@@ -203,7 +203,8 @@ class Management(harness.Case):
         self.assertEqual(node.http('/api/queues'), (200, '[]'))
 
     def test_every_route_is_documented(self):
-        table = (harness.ROOT / 'broker/admin/management/management.c').read_text().split('routes[] = {')[1].split('};')[0]
+        source = (harness.ROOT / 'broker/admin/management/management.c').read_text()
+        table = source.split('routes[] = {')[1].split('};')[0]
         page = (harness.ROOT / 'docs/reference/management-api.md').read_text()
         documented = [path for rows in re.findall(r'^\| path \|(.*?)\n\n', page, re.M | re.S)
                       for row in re.findall(r'^\| (`.*?) \|', rows, re.M) for path in re.findall('`(.*?)`', row)]

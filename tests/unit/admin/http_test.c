@@ -26,7 +26,7 @@ static int beyond_small_room(int fd) {
     int moved = fcntl(fd, F_DUPFD, 5 * ROOM);
     close(fd);
     setrlimit(RLIMIT_NOFILE, &(struct rlimit){(rlim_t)5 * ROOM, limit.rlim_max});
-    cr_assert_eq(room_size(), ROOM);
+    cr_assert_eq(http_room_size(), ROOM);
     return moved;
 }
 
