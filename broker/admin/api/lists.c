@@ -12,7 +12,7 @@
 #include "client/json/json.h"
 #include "client/json/tally.h"
 #include "client/json/traffic.h"
-#include "client/lib/admin/connections.h"
+#include "client/lib/connections/connections.h"
 #include "client/lib/proxy/proxy.h"
 
 /* ---- virtual hosts ---- */

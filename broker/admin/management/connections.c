@@ -16,7 +16,7 @@
 #include "base/states.h"
 #include "client/json/arguments.h"
 #include "client/json/json.h"
-#include "client/lib/admin/connections.h"
+#include "client/lib/connections/connections.h"
 #include "client/lib/admin/site_status.h"
 
 enum {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A connection's channels and consumers, for a list of connections. */
 #include "amqp/v091/channel.h"
-#include "client/lib/admin/connections.h"
+#include "client/lib/connections/connections.h"
 
 static uint64_t place_of(const struct channel *ch, uint32_t consumer_serial) {
     return (uint64_t)ch->serial << 32 | consumer_serial;

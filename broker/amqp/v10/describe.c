@@ -7,7 +7,7 @@
 
 #include "amqp/arguments.h"
 #include "amqp/v10/engine.h"
-#include "client/lib/admin/connections.h"
+#include "client/lib/connections/connections.h"
 
 void engine_keep_properties(struct connection *c, const struct amqp_value *map) {
     amqp_pool_t pool;

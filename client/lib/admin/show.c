@@ -11,7 +11,7 @@
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin/admin_private.h"
-#include "client/lib/admin/verdict.h"
+#include "client/lib/verdict/verdict.h"
 #include "client/lib/show_private.h"
 #include "wire/shown_times.h"
 #include "wire/unreadable.h"

@@ -13,7 +13,7 @@
 #include "base/now.h"
 #include "base/states.h"
 #include "base/xalloc.h"
-#include "client/lib/admin/verdict.h"
+#include "client/lib/verdict/verdict.h"
 #include "client/lib/diagnose/explain.h"
 #include "client/lib/show_private.h"
 #include "model/dead_letter_causes.h"

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/lib/admin/verdict.h"
+#include "client/lib/verdict/verdict.h"
 
 enum { TEXT_BYTES = VERDICT_TEXT_BYTES };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/admin/admin_private.h"
-#include "client/lib/admin/connections.h"
+#include "client/lib/connections/connections.h"
 #include "client/lib/consume/consume_state.h"
 
 ProtobufCBinaryData proxy_consumer_id(mr_consumer *consumer) {

@@ -108,7 +108,7 @@ class Verdicts(harness.Case):
 class Advice(unittest.TestCase):
     def test_no_advice_destroys_messages(self):
         texts = re.findall('action: (.*)', (harness.ROOT / 'deploy/monitoring/alerts.yaml').read_text())
-        for path in 'client/lib/admin/verdict.c', 'client/lib/diagnose/explain.c', 'client/lib/diagnose/explain_partitions.c', \
+        for path in 'client/lib/verdict/verdict.c', 'client/lib/diagnose/explain.c', 'client/lib/diagnose/explain_partitions.c', \
                     'broker/shard/core/budget.c', 'broker/controller/core/warnings.c':
             texts += [re.sub(r'"\s*"', '', text) for text in STRING.findall((harness.ROOT / path).read_text())]
         self.assertGreater(len(texts), 100)

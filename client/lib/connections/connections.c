@@ -6,7 +6,7 @@
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin/admin_private.h"
-#include "client/lib/admin/connections.h"
+#include "client/lib/connections/connections.h"
 #include "client/lib/admin/site_status.h"
 
 enum { NODE_MS = 3000 }; /* for a page, when all nodes are asked */

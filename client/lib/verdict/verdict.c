@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/lib/admin/verdict.h"
+#include "client/lib/verdict/verdict.h"
 #include "base/minmax.h"
 #include "base/states.h"
 #include "client/lib/show_private.h"
