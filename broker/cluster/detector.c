@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
+#include "config/failure_times.h"
 
 struct process {
     struct {
@@ -182,16 +183,15 @@ static usec_t alive_at(const struct process *p) {
     return p->heard_at > p->vouched_at ? p->heard_at : p->vouched_at;
 }
 
-static usec_t timeout_of(const struct detector *d, const struct process *p) {
-    return d->timeout * (p->distant ? DETECTOR_DISTANT_FACTOR : 1);
+static struct failure_times times_of(const struct detector *d, const struct process *p) {
+    return failure_times(d->timeout * (p->distant ? FAILURE_DISTANT_FACTOR : 1));
 }
 
 /* When the process changes its state if it stays silent. */
 static usec_t next_change(const struct detector *d, const struct process *p) {
     if (p->health == DETECTOR_GONE || p->health == DETECTOR_DEAD)
         return USEC_NEVER;
-    usec_t timeout = timeout_of(d, p);
-    return alive_at(p) + timeout + (p->health == DETECTOR_UP ? 0 : timeout / 2);
+    return alive_at(p) + (p->health == DETECTOR_UP ? times_of(d, p).suspect : times_of(d, p).dead);
 }
 
 static void process_set_health(struct detector *d, struct process *p, enum detector_health to, usec_t now,
@@ -285,12 +285,12 @@ void detector_tick(struct detector *d, usec_t now, struct detector_changes *out)
     for (struct process *p = d->processes; p; p = p->hh.next) {
         if (late >= d->heartbeat) /* this process was suspended and has read nothing meanwhile */
             p->heard_at = earlier(now, alive_at(p) + late);
-        usec_t silent = now - alive_at(p), timeout = timeout_of(d, p);
+        usec_t silent = now - alive_at(p);
         if (p->health == DETECTOR_GONE || p->health == DETECTOR_DEAD)
             continue;
-        if (silent >= timeout + timeout / 2)
+        if (silent >= times_of(d, p).dead)
             process_set_health(d, p, DETECTOR_DEAD, now, out);
-        else if (silent >= timeout && p->health == DETECTOR_UP)
+        else if (silent >= times_of(d, p).suspect && p->health == DETECTOR_UP)
             process_set_health(d, p, DETECTOR_SUSPECT, now, out);
         d->change_at = earlier(d->change_at, next_change(d, p));
     }

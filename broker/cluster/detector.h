@@ -34,7 +34,6 @@
 enum {
     DETECTOR_CONTROLLER = -1,               /* process index of a node's controller */
     DETECTOR_CONTROLLER_GRACE_US = 1000000, /* how long a controller may be away */
-    DETECTOR_DISTANT_FACTOR = 4,            /* of the timeout, for nodes at another site */
     DETECTOR_PROCESSES_MAX = 128 * 65
 };
 

@@ -66,6 +66,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/units.h"
+#include "config/failure_times.h"
 
 #define CONFIG_TRIAL_US     (86400 * USEC_S)
 #define CONFIG_TRIAL_US_MAX (36500 * CONFIG_TRIAL_US)
@@ -170,10 +171,8 @@ struct config_errors {
 enum err config_parse(const char *file_name, const void *text, size_t size, struct config *out,
                       struct config_errors *errors);
 void config_free(struct config *config);
-/* How long a node may route by its table of exchanges after it has caught up (controller/core/leases.c).
- * Longer than it takes to notice a silent controller, elect another one, and renew the lease there. */
-static inline usec_t config_routes_lease(const struct config *config) {
-    return 2 * config->timeout + 1500 * USEC_MS;
+static inline struct failure_times config_times(const struct config *config) {
+    return failure_times(config->timeout);
 }
 /* Whether a variable MAILROOMD_... is set. */
 bool config_in_environment(void);

@@ -41,14 +41,14 @@ static struct link_options link_options(const struct controller_process *p) {
                                  .frame_bytes = HELLO_BYTES_MAX,
                                  .header_bytes = FRAME_HEADER_BYTES_MAX,
                                  .queued_bytes = PROCESS_LINK_QUEUED_BYTES,
-                                 .silent = link_silent_for(p->config->timeout)};
+                                 .silent = config_times(p->config).silent_link};
 }
 
 /* For a link that this side dials. to: NULL if the metadata do not have the node. */
 static struct link_options link_options_to(const struct controller_process *p, const struct metadata_node *to) {
     struct link_options options = link_options(p);
     if (sites_distant(&p->controller, to))
-        options.silent *= DETECTOR_DISTANT_FACTOR;
+        options.silent *= FAILURE_DISTANT_FACTOR;
     return options;
 }
 

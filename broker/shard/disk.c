@@ -129,7 +129,7 @@ static void report_stall(struct shard_process *p) {
     if (p->disk_stalled == p->shard.progress.stalled || journal_folder_gone(p->shard.journal))
         return;
     p->disk_stalled = !p->disk_stalled;
-    duration_format(PROGRESS_TIMEOUTS * p->config->timeout, limit);
+    duration_format(p->shard.times.stalled, limit);
     if (p->disk_stalled)
         log_event(LOG_ERROR, EVENT_DISK_STALLED, "",
                   "the disk of %s has not completed a write or a read for %s; other replicas take over "

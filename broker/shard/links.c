@@ -26,7 +26,7 @@ struct link_options links_options(struct shard_process *p) {
                                  .header_bytes = FRAME_HEADER_BYTES_MAX,
                                  .queued_bytes = PROCESS_LINK_QUEUED_BYTES,
                                  .share_room = &p->link_shares,
-                                 .silent = link_silent_for(p->config->timeout)};
+                                 .silent = config_times(p->config).silent_link};
 }
 
 struct hello links_hello(void) {

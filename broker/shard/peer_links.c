@@ -147,7 +147,7 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
         if (p->peer.sibling)
             options.link.silent = USEC_NEVER;
         else if (m->distant)
-            options.link.silent *= DETECTOR_DISTANT_FACTOR;
+            options.link.silent *= FAILURE_DISTANT_FACTOR;
         struct err_detail detail;
         p->dialer = dialer_new(process->loop, p->url, &options, &detail);
         if (!p->dialer)

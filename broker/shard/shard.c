@@ -311,7 +311,7 @@ struct shard_process *shard_process_open(struct child *child, int *exit_code) {
     p->shard.host = p;
     p->shard.level = mailroom_level;
     shard_use_level(&p->shard, node_level(p->config)); /* its controller may be down */
-    p->shard.failure_timeout = p->config->timeout;
+    p->shard.times = config_times(p->config);
     p->shard.consumer_timeout = p->config->consumer_timeout;
     p->shard.crashes_max = CHILD_CRASHES_QUARANTINE;
     p->shard.next_request = 1;

@@ -116,10 +116,9 @@ unsigned old_free_seat(const struct supervisor *s) {
 
 /* Returns amqp.close_when_cut_off, but at least the time that an election may take. */
 static uint32_t cut_off_ms(const struct config *c) {
-    enum { ELECTION_TIMEOUTS = 3 };
     if (!c->close_when_cut_off)
         return 0;
-    int64_t ms = c->close_when_cut_off / USEC_MS, least = c->timeout / USEC_MS * ELECTION_TIMEOUTS;
+    int64_t ms = c->close_when_cut_off / USEC_MS, least = config_times(c).failover / USEC_MS;
     if (ms < least)
         ms = least;
     return ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX;

@@ -43,12 +43,6 @@ struct worker;
 
 #define LINK_PROGRESS_USEC (200 * USEC_MS)
 
-/* link_options.silent for a node with this failure timeout. It is longer than that timeout, so that the
- * controllers decide first. */
-static inline usec_t link_silent_for(usec_t timeout) {
-    return 2 * timeout > LINK_SILENT_USEC_DEFAULT ? 2 * timeout : LINK_SILENT_USEC_DEFAULT;
-}
-
 enum {
     LINK_PEER_BYTES = 128,         /* a peer's address as text */
     LINK_COALESCE_BYTES_MAX = 1023 /* smaller bodies are copied next to their header */

@@ -30,7 +30,7 @@ struct peer *controllers_member(const struct controller *c, member_t m) {
 
 const struct peer *controllers_heard_lately(const struct controller *c, member_t m) {
     const struct peer *p = controllers_member(c, m);
-    return p && p->link && controller_now(c) - p->heard_at <= 2 * c->config->timeout ? p : NULL;
+    return p && p->link && controller_now(c) - p->heard_at <= config_times(c->config).lost_touch ? p : NULL;
 }
 
 /* A controller may connect before the metadata or the configuration names it. */
@@ -154,7 +154,7 @@ enum err controllers_claim(struct controller *c, const char *name, member_t memb
         return ERR_OK;
     /* the detector watches the nodes in the metadata, which a starting process does not have yet */
     bool alive = n ? detector_usable(detector_process(c->detector, n->id, DETECTOR_CONTROLLER))
-                   : controller_now(c) - p->heard_at <= c->config->timeout;
+                   : controller_now(c) - p->heard_at <= config_times(c->config).suspect;
     if (!alive)
         return ERR_OK;
     return name_in_use(name, p->introduced ? p->introduction.node.cluster_address : p->address, detail);
@@ -174,7 +174,7 @@ enum err controllers_replaceable(struct controller *c, const struct node_info *i
 void controllers_name_taken(struct controller *c, const char *text) {
     const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
     const char *address = c->config->advertise_cluster.text;
-    usec_t now = controller_now(c), wait = CONTROLLER_NAME_TAKEN_US + 3 * c->config->timeout;
+    usec_t now = controller_now(c), wait = CONTROLLER_NAME_TAKEN_US + config_times(c->config).failover;
     if (!c->name_taken_at || now - c->name_taken_at > CONTROLLER_NAME_TAKEN_US)
         c->name_taken_since = now;
     c->name_taken_at = now;
@@ -269,7 +269,7 @@ void controllers_free(struct controller *c) {
 Mr__Heartbeat *heartbeat_new(struct controller *c) {
     Mr__Heartbeat *m = PART(c, heartbeat, .node = (char *)c->config->node, .sequence = ++c->heartbeats,
                             .sent_at = controller_now(c), .applied = exchanges_visible_index(c),
-                            .leases_index = leases_index(c), .lease_us = config_routes_lease(c->config),
+                            .leases_index = leases_index(c), .lease_us = config_times(c->config).routes_lease,
                             .client_address = (char *)c->config->advertise_client.text,
                             .admin_address = (char *)c->config->advertise_admin.text,
                             .term = election_leading(c->election) ? replica_epoch(c->replica) : 0,
@@ -290,12 +290,10 @@ void heartbeat_send(struct controller *c) {
     Mr__Heartbeat *m = heartbeat_new(c);
     c->applied_sent = m->applied;
     c->beat_wanted = false;
-    /* short enough that a node counts as failed only after several lost heartbeats */
-    usec_t quarter = c->config->timeout / 4;
-    c->beat_due = m->sent_at + (c->config->heartbeat < quarter ? c->config->heartbeat : quarter);
+    c->beat_due = m->sent_at + MIN(c->config->heartbeat, config_times(c->config).heartbeat_max);
     bool to_both_sites = m->sent_at >= c->sites.beat_due;
     if (to_both_sites)
-        c->sites.beat_due = m->sent_at + (quarter < SITES_BEAT_US / 2 ? 2 * quarter : SITES_BEAT_US);
+        c->sites.beat_due = m->sent_at + MIN(2 * config_times(c->config).heartbeat_max, SITES_BEAT_US);
     PEERS_EACH(c, p)
     if (p->link && (to_both_sites || !sites_apart(c, metadata_node_of(c->metadata, p->member, NULL))))
         frame_send_heartbeat(p->link->link, m, NULL, 0);
@@ -342,7 +340,7 @@ void on_heartbeat(struct controller_link *l, const void *message, struct body *b
 
 /* A busy process also replies late, so the estimate falls at once and rises in steps. */
 static void note_round_trip(struct controller *c, struct peer *from, usec_t took) {
-    took = took < c->config->timeout / 2 ? took : c->config->timeout / 2;
+    took = MIN(took, config_times(c->config).round_trip_max);
     from->round_trip = took < from->round_trip ? took : (from->round_trip + took) / 2;
     c->round_trip = 0;
     PEERS_EACH(c, p)

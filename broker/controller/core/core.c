@@ -174,8 +174,8 @@ bool controller_confirmed(const struct controller *c) {
     if (c->leads || !c->caught_up || !leader || !leader->link)
         return c->leads;
     bool distant = sites_distant(c, metadata_node_of(c->metadata, leader->member, NULL));
-    return controller_now(c) - leader->heard_at <=
-           (distant ? DETECTOR_DISTANT_FACTOR : 2) * c->config->timeout;
+    const struct failure_times times = config_times(c->config);
+    return controller_now(c) - leader->heard_at <= (distant ? times.distant_lost_touch : times.lost_touch);
 }
 
 bool controller_settled(const struct controller *c) {
@@ -228,12 +228,12 @@ void controller_on_timer(struct controller *c) {
 }
 
 usec_t controller_beat_interval(const struct controller *c) {
-    usec_t at_rest = c->config->timeout * 2 / 3; /* the shards answer before they would be suspected */
+    usec_t at_rest = config_times(c->config).resting_beat;
     if (controller_rests(c))
         return at_rest < REST_BEAT_US_MAX ? at_rest : REST_BEAT_US_MAX;
     usec_t half = c->config->heartbeat / 2;
     /* A third of the election timeout, but no longer than nodes with the default timeout expect. */
-    if (c->config->timeout >= 12 * ELECTION_HEARTBEAT_US_MAX)
+    if (config_times(c->config).election >= 6 * ELECTION_HEARTBEAT_US_MAX)
         return 2 * (half < ELECTION_HEARTBEAT_US_MAX ? half : ELECTION_HEARTBEAT_US_MAX);
     return half < ELECTION_HEARTBEAT_US_MAX ? half : ELECTION_HEARTBEAT_US_MAX;
 }
@@ -279,7 +279,7 @@ void controller_open(struct controller *c, struct journal *journal, member_t sel
     c->changes.exchange_edits = &c->news.bytes;
     group_open(c);
     fence_open(c);
-    c->inherited_until = controller_now(c) + config_routes_lease(c->config);
+    c->inherited_until = controller_now(c) + config_times(c->config).routes_lease;
     c->routes_index = metadata_index(c->metadata);
     c->exchanges_changed = 1; /* the earlier process may have ended before it sent the table */
     c->exchanges_differ = true;

@@ -571,7 +571,7 @@ void group_form(struct controller *c) {
     c->log = NULL;
     open_log(c, true);
     c->empty = false;
-    c->election = election_new(c->replica, &c->rng, c->config->timeout / 2, controller_now(c));
+    c->election = election_new(c->replica, &c->rng, config_times(c->config).election, controller_now(c));
     controller_say(c, LOG_DEBUG, "all nodes in 'initial' are running: forming cluster %s",
                    c->config->cluster);
     election_stand(c->election, controller_now(c), &c->replica_effects, &c->election_effects);
@@ -584,7 +584,7 @@ void group_resign(struct controller *c) {
     if (replica_leading(c->replica))
         replica_on_seal(c->replica, &higher, controller_now(c), &c->replica_effects);
     election_free(c->election);
-    c->election = election_new(c->replica, &c->rng, c->config->timeout / 2, controller_now(c));
+    c->election = election_new(c->replica, &c->rng, config_times(c->config).election, controller_now(c));
     group_run(c);
 }
 
@@ -613,7 +613,7 @@ void group_open(struct controller *c) {
     forming_check_folder(c);
     dial_logged_nodes(c);
     c->empty = replica_last_index(c->replica) == 0 && replica_promise(c->replica) == 0;
-    c->election = election_new(c->replica, &c->rng, c->config->timeout / 2, now);
+    c->election = election_new(c->replica, &c->rng, config_times(c->config).election, now);
     metadata_changes_clear(&c->changes);
     sites_changed(c);
     node_events_changed(c, &(struct metadata_changes){.everything = true});

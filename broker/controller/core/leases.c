@@ -46,7 +46,7 @@ static void give_up_lease(struct controller *c, usec_t now) {
 }
 
 void leases_turn(struct controller *c) {
-    usec_t now = controller_now(c), length = config_routes_lease(c->config);
+    usec_t now = controller_now(c), length = config_times(c->config).routes_lease;
     if (now < c->lease_renew_at || metadata_level(c->metadata) < LEVEL_SAFETY || c->stopping)
         return;
     if (!is_wanted(c)) {
@@ -60,7 +60,7 @@ void leases_turn(struct controller *c) {
 }
 
 void leases_renewed(struct controller *c, usec_t asked_at) {
-    usec_t length = config_routes_lease(c->config), until = asked_at + length - length / LEASE_MARGIN;
+    usec_t length = config_times(c->config).routes_lease, until = asked_at + length - length / LEASE_MARGIN;
     if (until <= c->lease_until || !c->caught_up || !is_wanted(c))
         return;
     c->lease_until = until;
@@ -113,7 +113,7 @@ static bool may_have_older(struct controller *c, const struct metadata_node *n, 
         return false;
     if (sites_apart(c, n) && (p ? p->no_lease_after : 0) >= metadata_sites(c->metadata)->operation)
         return false;
-    usec_t length = config_routes_lease(c->config);
+    usec_t length = config_times(c->config).routes_lease;
     if (heard && heard->lease_us > length)
         length = heard->lease_us;
     usec_t renewed = p && p->caught_up_at > c->led_since ? p->caught_up_at : c->led_since;
@@ -126,7 +126,7 @@ bool leases_follow(struct controller *c, const struct request *r) {
     if (MUTATED(route_leases_not_waited))
         return true;
     if (leases_index(c) < r->leases_index &&
-        controller_now(c) - r->applied_at < config_routes_lease(c->config))
+        controller_now(c) - r->applied_at < config_times(c->config).routes_lease)
         return false;
     for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
         if (may_have_older(c, metadata_node_at(c->metadata, i), r))

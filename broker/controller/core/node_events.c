@@ -88,7 +88,7 @@ void node_events_changed(struct controller *c, const struct metadata_changes *m)
 /* ---- the failure detector ---- */
 
 static void report_lost(struct controller *c, const struct metadata_node *n, const struct node_seen *s) {
-    if (s->silent < c->config->timeout)
+    if (s->silent < config_times(c->config).suspect)
         controller_event(c, LOG_WARN, EVENT_NODE_LOST, n->info.name,
                          "node %s is down: it refuses connections", n->info.name);
     else
@@ -122,7 +122,7 @@ void node_events_lead(struct controller *c, uint64_t epoch) {
     for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);
         const struct node_seen *s = seen_node(c, n);
-        if (s->lost && n->state != NODE_LEFT && s->lost_at + c->config->timeout >= c->leader_heard_at)
+        if (s->lost && n->state != NODE_LEFT && s->lost_at + config_times(c->config).suspect >= c->leader_heard_at)
             report_lost(c, n, s);
     }
 }

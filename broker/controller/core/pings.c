@@ -4,21 +4,13 @@
 #include "base/minmax.h"
 #include "controller/core/core.h"
 
-/* In relation to the failure timeout. */
-enum {
-    PINGS = 3,          /* so many fall into that time */
-    DISTANT_PINGS = 2,  /* the same, to the other site */
-    LATE_PART = 4,      /* an answer is late after this part */
-    FRESH_TWELFTHS = 7, /* the age of evidence that has waited for a ping and a heartbeat, with a margin */
-    DOUBT_TIMEOUTS = 10 /* how long a late answer is remembered */
-};
-
 static bool is_apart(const struct controller *c, const struct shard_peer *s) {
     return sites_apart(c, metadata_node(c->metadata, s->node));
 }
 
 static bool is_late(const struct controller *c, const struct shard_pings *pings) {
-    return pings->awaited_since && controller_now(c) - pings->awaited_since >= c->config->timeout / LATE_PART;
+    return pings->awaited_since &&
+           controller_now(c) - pings->awaited_since >= config_times(c->config).late_answer;
 }
 
 /* ---- pings ---- */
@@ -34,7 +26,7 @@ static bool is_vouched_for(const struct controller *c, const struct shard_pings 
     usec_t now = controller_now(c);
     if (election_leading(c->election) || !pings->vouched_at || now < pings->doubted_until)
         return false;
-    return now - pings->vouched_at <= c->config->timeout * FRESH_TWELFTHS / 12;
+    return now - pings->vouched_at <= config_times(c->config).fresh_voucher;
 }
 
 /* Rounds down, but not to 0. */
@@ -44,12 +36,13 @@ static usec_t whole_steps(usec_t time, usec_t step) {
 
 /* Pings are due at multiples of their period, so that they and their answers share wake-ups. */
 static bool is_due(const struct controller *c, const struct shard_peer *s, usec_t beat) {
-    usec_t period = c->config->timeout / (is_apart(c, s) ? DISTANT_PINGS : PINGS);
+    const struct failure_times times = config_times(c->config);
+    usec_t period = is_apart(c, s) ? times.distant_ping : times.ping;
     period = whole_steps(period + beat / 2, beat);
     if (is_vouched_for(c, &s->pings)) {
         if (s->own)
             return false;
-        period = whole_steps(c->config->timeout, period);
+        period = whole_steps(times.vouched_ping, period);
     }
     return controller_now(c) / period != s->pings.sent_at / period;
 }
@@ -60,7 +53,7 @@ void pings_send_due(struct controller *c) {
         if (!s->link.link)
             continue;
         if (is_late(c, &s->pings))
-            s->pings.doubted_until = controller_now(c) + DOUBT_TIMEOUTS * c->config->timeout;
+            s->pings.doubted_until = controller_now(c) + config_times(c->config).doubt;
         if (is_due(c, s, beat))
             send_ping(c, s);
     }

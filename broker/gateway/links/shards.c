@@ -233,12 +233,12 @@ static bool may_be_silence(const struct shard_link *l, const struct link_end *en
     if (end->cause != LINK_END_PEER)
         return end->cause == LINK_END_TIMEOUT;
     bool remote = strcmp(l->node, g->config->node) != 0;
-    return remote && loop_now(g->loop) - l->up_since >= link_silent_for(g->config->timeout);
+    return remote && loop_now(g->loop) - l->up_since >= config_times(g->config).silent_link;
 }
 
 static void count_silence(struct shard_link *l, const struct link_end *end) {
     struct gateway *g = l->gateway;
-    bool soon = loop_now(g->loop) - l->down_since < 3 * link_silent_for(g->config->timeout);
+    bool soon = loop_now(g->loop) - l->down_since < config_times(g->config).repeated_silence;
     l->silences = !may_be_silence(l, end) ? 0 : soon ? l->silences + 1 : 1;
     if (l->silences < 2)
         return;
@@ -272,7 +272,7 @@ static void connect_to(struct shard_link *l, const char *url) {
         .handlers = &dialer_handlers,
         .ctx = l,
         .link = {.security = security_of_nodes(l->gateway->options.security),
-                 .silent = link_silent_for(l->gateway->config->timeout),
+                 .silent = config_times(l->gateway->config).silent_link,
                  .frame_bytes = FRAME_BYTES_DEFAULT,
                  .header_bytes = FRAME_HEADER_BYTES_MAX,
                  .share_room = &l->gateway->shard_shares,
@@ -385,7 +385,7 @@ static const struct shard_link *unreachable_leader(const struct gateway *g, usec
  * The map is then outdated: that shard may lead the partitions that the map still assigns to this node. */
 static const struct shard_link *unreachable_successor(const struct gateway *g, usec_t now) {
     const struct shard_link *l;
-    usec_t long_ago = now - link_silent_for(g->config->timeout);
+    usec_t long_ago = now - config_times(g->config).silent_link;
     if (g->lease_until > long_ago)
         return NULL;
     DL_FOREACH(g->shards, l) {

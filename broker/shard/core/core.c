@@ -382,7 +382,7 @@ void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_
                              .read = on_read};
     rlogs_set_step(&s->logs, RLOG_STEP_BATCHES);
     shard_use_level(s, s->cluster_level); /* for the journal */
-    usec_t lease = s->failure_timeout / 3 < SHARD_LEASE_US_MAX ? s->failure_timeout / 3 : SHARD_LEASE_US_MAX;
+    usec_t lease = s->times.leader_lease;
     s->opened_at = shard_now(s);
     s->lease_extension = lease > REPLICA_LEASE_US ? lease - REPLICA_LEASE_US : 0;
     history_open(&s->logs, s->lease_extension, s->opened_at);
@@ -402,7 +402,7 @@ void shard_open_partition(struct hosted_partition *h, bool only_copy) {
                                                   .settings = h->settings,
                                                   .logs = &s->logs,
                                                   .level = s->level,
-                                                  .failure_timeout = s->failure_timeout,
+                                                  .failure_timeout = s->times.suspect,
                                                   .contact = &s->contact,
                                                   .append_entries = s->append_entries,
                                                   .only_copy = only_copy,

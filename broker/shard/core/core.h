@@ -18,6 +18,7 @@
 #include "base/events.h"
 #include "base/shared.h"
 #include "cluster/control.h"
+#include "config/failure_times.h"
 #include "journal/journal.h"
 #include "model/exchange_news.h"
 #include "proto/batch.h"
@@ -44,7 +45,6 @@
 
 enum {
     SHARD_CONFIRM_US = 50000,  /* lease confirmations to peers, a quarter of the lease */
-    SHARD_LEASE_US_MAX = 10000000,
     SHARD_LOAD_US = 50000,     /* how often loads are sent to gateways, at most */
     SHARD_RECLAIM_US = 100000, /* how often to look for space to reclaim */
     SHARD_LOOK_US = 3000,      /* processor time for one slice of a periodic look at many partitions */
@@ -257,7 +257,8 @@ struct shard {
     struct journal *journal;
     member_t self;
     uint32_t level; /* release level of this process (base/level.h) */
-    usec_t failure_timeout, consumer_timeout;
+    struct failure_times times;
+    usec_t consumer_timeout;
     unsigned crashes_max;  /* a partition that has crashed the shard this often in a row is quarantined */
     size_t append_entries; /* replica_options; 0: as many as fit */
 

@@ -228,7 +228,7 @@ static void on_confirm(struct shard_link *l, struct hosted_partition *none, cons
     if (journal_suspects(s->journal) || (s->logs.history.set_back && !s->records_complete))
         return;
     usec_t wanted = ((const Mr__Confirm *)message)->extension_us;
-    wanted = wanted < SHARD_LEASE_US_MAX ? wanted : SHARD_LEASE_US_MAX;
+    wanted = wanted < FAILURE_LEASE_US_MAX ? wanted : FAILURE_LEASE_US_MAX;
     if (s->cluster_level >= LEVEL_OLDEST)
         m.extension_us =
             history_extension(&s->logs, wanted > s->lease_extension ? wanted : s->lease_extension);
@@ -251,7 +251,7 @@ static void on_confirm_reply(struct shard_link *l, struct hosted_partition *none
                              struct body *body) {
     const Mr__ConfirmReply *m = message;
     struct shard *s = l->shard;
-    if (m->sent_at > shard_now(s) || m->extension_us < 0 || m->extension_us > SHARD_LEASE_US_MAX)
+    if (m->sent_at > shard_now(s) || m->extension_us < 0 || m->extension_us > FAILURE_LEASE_US_MAX)
         return;
     l->peer->progress.probed &= !body;
     if (l == l->peer->link)

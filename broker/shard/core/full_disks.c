@@ -137,7 +137,7 @@ static bool awaits_hand_over(struct hosted_partition *h) {
     if (full_disks_has_clear_room(h->shard) || !majority_has_room(h))
         return false;
     if (!h->hand_over_by)
-        h->hand_over_by = now + h->shard->failure_timeout + HAND_OVER_US;
+        h->hand_over_by = now + h->shard->times.suspect + HAND_OVER_US;
     return now < h->hand_over_by;
 }
 

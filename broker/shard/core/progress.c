@@ -12,7 +12,7 @@
 #include "testing/mutation.h"
 
 static bool is_overdue(const struct shard *s, usec_t since) {
-    return s->progress.awake - since >= PROGRESS_TIMEOUTS * s->failure_timeout;
+    return s->progress.awake - since >= s->times.stalled;
 }
 
 /* Only a probe that fails after the deadline shows that the outage has lasted. */
@@ -69,7 +69,7 @@ void progress_answered(struct shard *s, struct peer *p, usec_t sent_at) {
         return;
     bool is_late = shard_now(s) - sent_at > REPLICA_RETRY_US / 2;
     p->progress.answered = sent_at;
-    p->progress.busy_until = is_late ? s->progress.awake + s->failure_timeout : 0;
+    p->progress.busy_until = is_late ? s->progress.awake + s->times.recent_progress : 0;
 }
 
 static bool is_busy(const struct shard *s, const struct peer *p) {
@@ -88,7 +88,7 @@ void progress_postpone_probes(struct hosted_partition *h) {
 /* The peer catches up as fast as the window of its link allows. */
 static bool catches_up(const struct hosted_partition *h, const struct peer *p) {
     return p && replica_peer_paced(h->partition->replica, p->member) &&
-           shard_now(h->shard) - p->window.moved_at < h->shard->failure_timeout;
+           shard_now(h->shard) - p->window.moved_at < h->shard->times.recent_progress;
 }
 
 static bool majority_receives(const struct hosted_partition *h, const struct replica_set *set) {
@@ -262,7 +262,7 @@ void progress_check(struct shard *s) {
 
 bool progress_awaits_copy(const struct hosted_partition *h, uint64_t member) {
     const struct replica *r = h->partition->replica;
-    if (!h->progress.watched || h->shard->progress.awake - h->progress.moved_at < h->shard->failure_timeout)
+    if (!h->progress.watched || h->shard->progress.awake - h->progress.moved_at < h->shard->times.recent_progress)
         return false;
     return replica_peer_paced(r, member) && replica_peer_needed(r, member);
 }

@@ -3,7 +3,7 @@
  * Notices that a shard is alive but achieves nothing, and reports it to the controller, which moves the
  * leaders.
  *
- *   stalled   a write or a read has waited for the disk for PROGRESS_TIMEOUTS failure timeouts, or the disk
+ *   stalled   a write or a read has waited for the disk for failure_times.stalled, or the disk
  *             has refused all reads for as long
  *   stuck     a leader has waited as long for a commit, or for the lease that its consumers need
  *
@@ -24,7 +24,7 @@
 
 #include "base/units.h"
 
-enum { PROGRESS_TIMEOUTS = 2, PROGRESS_REPORT_US = 200000 };
+enum { PROGRESS_REPORT_US = 200000 };
 
 struct hosted_partition;
 struct peer;

@@ -39,5 +39,5 @@ bool shard_may_promise(struct hosted_partition *h) {
         const struct peer *p = peers_find(s, set->members[i]);
         met += set->members[i] == s->self || (p && p->met);
     }
-    return met == set->count || (met * 2 >= set->count && shard_now(s) - s->opened_at >= s->failure_timeout);
+    return met == set->count || (met * 2 >= set->count && shard_now(s) - s->opened_at >= s->times.suspect);
 }

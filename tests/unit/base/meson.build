@@ -11,6 +11,7 @@ foreach name, uses : {
   'memory': [config],
   'counters': [base],
   'config': [config],
+  'failure_times': [config],
   'log': [base],
 }
   test(name, executable(name + '_test', name + '_test.c', include_directories: root,

@@ -707,7 +707,7 @@ Test(controller_core, an_exchange_is_confirmed_when_all_gateways_and_shards_have
     world_request(h, 2, &(struct command){.type = COMMAND_EXCHANGE, .exchange.exchange = "b"}, 0);
     world_run(w, h->core.lease_until - w->now - WORLD_STEP_US);
     cr_assert_eq(h->answers_count, 1, "its gateway may still route by the old table");
-    world_run(w, config_routes_lease(h->core.config));
+    world_run(w, config_times(h->core.config).routes_lease);
     cr_expect(h->answers_count == 2 && h->answers[1].code == ERR_OK);
     world_free(w);
 }

@@ -56,7 +56,7 @@ Test(controller_sites, only_the_active_site_votes) {
 Test(controller_sites, the_old_site_has_a_lease_only_while_it_has_clients) {
     struct world *w = two_sites(2);
     struct host *old = &w->hosts[0], *west = &w->hosts[1];
-    usec_t lease = config_routes_lease(&old->config);
+    usec_t lease = config_times(&old->config).routes_lease;
     cr_expect_eq(west->core.lease_until, 0);
     cr_expect(declares_alone(old, 'a'));
     switch_to_west(w);

@@ -102,7 +102,7 @@ static void open_core(struct real_shard *s) {
                              .host = s,
                              .level = RELEASE_LEVEL,
                              .cluster_level = LEVEL_OLDEST,
-                             .failure_timeout = 600 * USEC_MS,
+                             .times = failure_times(600 * USEC_MS),
                              .crashes_max = 3};
     shard_open(&s->core, journal, SELF, recovered.start, 0);
 }
