@@ -28,7 +28,7 @@ static bool can_relay(const struct replica *r) {
     for (size_t i = 0; i < r->peers_count; i++) {
         const struct peer *p = &r->peers[i];
         const struct window *w = pace_window(r, p);
-        bool knows_relays = w && w->takes_parts; /* both came with the same release */
+        bool knows_relays = w && w->level >= LEVEL_RESILIENCE;
         if (p->learner && (!p->up || p->damaged || p->wait.waits || !knows_relays))
             return false;
     }

@@ -54,8 +54,8 @@ static bool fetch_policies(struct outlook *o, const char *vhost, mr_error *error
         return true;
     if (internal_policies(o->view.client, vhost, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
         return false;
-    o->typed = list->keeps_definitions;
-    o->lowest_counts = !list->lengthens_streams;
+    o->typed = list->level >= LEVEL_TENANTS;
+    o->lowest_counts = list->level < LEVEL_RESILIENCE;
     o->has_all_policies = !vhost;
     for (size_t i = 0; i < list->count; i++)
         if (!host_of(o, list->by_age[i].prefix)->has_policies)

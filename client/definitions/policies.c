@@ -64,9 +64,9 @@ struct wanted {
 bool cluster_switches_dispatch(struct apply *a) {
     const struct policy_list *list = NULL;
     if (a->policies)
-        return a->policies->lengthens_streams; /* which needs the same level */
+        return a->policies->level >= LEVEL_RESILIENCE;
     internal_policies(a->client, "/", MR_TIMEOUT_DEFAULT, &list, NULL);
-    bool switches = !list || list->lengthens_streams;
+    bool switches = !list || list->level >= LEVEL_RESILIENCE;
     mr_info_free(list);
     return switches;
 }
@@ -183,7 +183,7 @@ static bool policy_apply(struct apply *a, const struct policy *p) {
     bool is_typed = p->target > POLICY_TO_QUORUM || json_object_get(wanted, "definition");
     /* Release 0.3 writes no pins, so its files leave an equal policy as it is. */
     bool gains_pin = old && old->typed && needs_pin(p) && !is_typed && !a->document->before_pins;
-    if (is_typed && !a->policies->keeps_definitions) {
+    if (is_typed && a->policies->level < LEVEL_TENANTS) {
         document_error(a->document, NULL, "for its definition or apply-to, " TEXT_UNFINISHED);
     } else if (p->fields & SETTINGS_DISPATCH && !cluster_switches_dispatch(a)) {
         document_error(a->document, NULL, "for its dispatch, " TEXT_UNFINISHED);

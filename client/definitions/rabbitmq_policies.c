@@ -266,7 +266,7 @@ static void check_keys(struct document *d, const struct rabbitmq_policy *p) {
 bool cluster_keeps_definitions(struct apply *a) {
     const struct policy_list *list = NULL;
     internal_policies(a->client, "/", MR_TIMEOUT_DEFAULT, &list, &a->error);
-    bool keeps = list && list->keeps_definitions;
+    bool keeps = list && list->level >= LEVEL_TENANTS;
     mr_info_free(list);
     return keeps;
 }

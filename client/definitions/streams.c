@@ -15,7 +15,7 @@ static bool is_repetition(const struct apply *a) {
 bool streams_await_policy(struct apply *a, const struct policy *p) {
     struct outlook *o = price_outlook(a->result->price);
     struct planned_mailbox planned;
-    if (!a->of_rabbitmq || is_repetition(a) || !a->policies->lengthens_streams)
+    if (!a->of_rabbitmq || is_repetition(a) || a->policies->level < LEVEL_RESILIENCE)
         return false;
     if (p->flags & POLICY_OPERATOR || !(p->fields & (SETTINGS_RETAIN | SETTINGS_MAX_BYTES)))
         return false;

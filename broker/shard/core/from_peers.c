@@ -392,7 +392,7 @@ void peers_up(struct shard_link *l, struct peer *p) {
     l->peer = p;
     p->link = l;
     window_reset(&p->window);
-    p->window.takes_parts = link_level(l->link) >= LEVEL_RESILIENCE;
+    p->window.level = link_level(l->link);
     marks_ask(l->link, &s->logs, p->member);
     shard_clock_ask(s, p);
     budget_received(s, p, NULL);

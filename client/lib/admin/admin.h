@@ -8,6 +8,7 @@
 #ifndef MAILROOM_CLIENT_INTERNAL_H
 #define MAILROOM_CLIENT_INTERNAL_H
 
+#include "base/level.h"
 #include "client/include/mailroom.h"
 #include "model/exchanges.h"
 #include "model/policies.h"
@@ -81,8 +82,7 @@ struct policy_list {
     const struct policy *by_age;          /* oldest first */
     const struct policy *const *policies; /* the same ones: highest priority first, then oldest first */
     size_t total;                         /* of all virtual hosts */
-    bool keeps_definitions;               /* the cluster has LEVEL_TENANTS */
-    bool lengthens_streams;               /* the cluster has LEVEL_RESILIENCE */
+    unsigned level;                       /* of the cluster, but only from LEVEL_SAFETY to LEVEL_RESILIENCE */
 };
 /* Lists the policies of a virtual host, or of all if `vhost` is NULL. Free the list with mr_info_free. */
 MR_API int internal_policies(mr_client *client, const char *vhost, int64_t timeout_ms,

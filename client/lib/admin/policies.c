@@ -134,7 +134,11 @@ static const struct policy_list *list_new(const struct policy_scope *all, size_t
     }
     qsort(sorted, all->count, sizeof(struct policy *), by_priority);
     struct policy_list *list = info_public(info);
-    *list = (struct policy_list){all->count, by_age, sorted, total, m->policies_typed, m->policies_lengthen};
+    *list = (struct policy_list){all->count, by_age, sorted, total, LEVEL_SAFETY};
+    if (m->policies_typed)
+        list->level = LEVEL_TENANTS;
+    if (m->policies_lengthen)
+        list->level = LEVEL_RESILIENCE;
     return list;
 }
 
@@ -195,7 +199,7 @@ static const mr_full_policy_list *list_to_public(const struct policy_list *all, 
     }
     mr_full_policy_list *list = info_public(info);
     *list = (mr_full_policy_list){all->count, (const mr_full_policy *const *)items, all->total,
-                                  all->keeps_definitions};
+                                  all->level >= LEVEL_TENANTS};
     mr_info_free(all);
     return list;
 }

@@ -35,7 +35,7 @@ static struct harness *after_missing(int entries) {
     first_epoch(h, SET(1, 2, 3));
     window_reset(&window);
     window.size_max = WINDOW_PIECE_BYTES;
-    window.takes_parts = true;
+    window.level = LEVEL_RESILIENCE;
     replica_set_windows(node_of(h, 1)->r, window_to, NULL);
     replica_peer_down(node_of(h, 1)->r, 3, h->now, NULL);
     for (int i = 0; i < entries; i++)
@@ -92,7 +92,7 @@ Test(pace, an_entry_is_sent_again_if_any_part_is_lost) {
 }
 
 STORY(pace, an_earlier_release_gets_whole_entries_one_at_a_time, after_missing(3)) {
-    window.takes_parts = false;
+    window.level = LEVEL_TENANTS;
     cr_assert_eq(catch_up(h, -1) / LARGE_BYTES, 1);
 }
 
