@@ -244,8 +244,7 @@ static void encode_mailbox_update(const struct command *c, struct encoder *e) {
     encode_string(e, c->mailbox_update.name);
     if (c->mailbox_update.fields & SETTINGS_REPLICAS)
         encoder_needs(e, LEVEL_REMOVAL);
-    if (c->mailbox_update.fields & SETTINGS_DISPATCH)
-        encoder_needs(e, LEVEL_RESILIENCE);
+    encoder_needs(e, settings_fields_level(c->mailbox_update.fields));
     encode_varint(e, c->mailbox_update.fields);
     settings_encode(&c->mailbox_update.settings, e);
 }

@@ -116,8 +116,7 @@ void policy_encode_at(const struct policy *p, unsigned level, struct encoder *e)
     encode_string(e, p->pattern);
     encode_u64(e, (uint64_t)p->priority);
     encode_varint(e, p->flags | (typed ? ENCODED_TYPED : 0));
-    if (p->fields & SETTINGS_DISPATCH)
-        encoder_needs(e, LEVEL_RESILIENCE);
+    encoder_needs(e, settings_fields_level(p->fields));
     encode_varint(e, p->fields);
     settings_encode(&p->settings, e);
     if (typed) {
@@ -139,8 +138,7 @@ bool policy_decode(struct decoder *d, struct policy *out) {
     out->priority = (int64_t)decode_u64(d);
     out->flags = (uint32_t)decode_varint(d);
     out->fields = (uint32_t)decode_varint(d);
-    bool valid =
-        settings_decode(d, &out->settings) && !out->settings.keeps_unrouted && !out->settings.stream_cap;
+    bool valid = settings_decode(d, &out->settings) && !settings_have_derived(&out->settings);
     out->typed = out->flags & ENCODED_TYPED;
     out->flags &= ~(uint32_t)ENCODED_TYPED;
     out->target = out->typed ? decode_u8(d) : policy_target_of(out->flags);

@@ -10,7 +10,8 @@
 #include "model/queue_names.h"
 #include "model/removal.h"
 
-enum { POLICY_PATTERN_BYTES_MAX = 2048, POLICY_FIELDS = 2 * SETTINGS_DISPATCH - 1 };
+enum { POLICY_PATTERN_BYTES_MAX = 2048 };
+#define POLICY_FIELDS settings_fields_at(UINT32_MAX)
 
 #define POLICY_KEY_ALTERNATE "alternate-exchange"
 #define POLICY_KEY_STRATEGY  "dead-letter-strategy"

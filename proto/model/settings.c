@@ -7,14 +7,16 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "base/minmax.h"
 
 /*
  * Format 1: u8 format, then the values of the rows without a level, in order.
  * Format 2: the same, then (varint row, value) for each later row that is on, in order, then varint 0.
- * A value is a varint or a string.
+ * A value is a varint or a string; a bare flag has none.
  */
 enum { FORMAT_POSITIONAL = 1, FORMAT_TAGGED = 2 };
-enum { ROW_KEEPS_UNROUTED = 127 /* has no value */, ROW_STREAM_CAP }; /* these follow the table's rows */
+enum { FIRST_DERIVED_NUMBER = 127 };
+_Static_assert(SETTINGS_COUNT <= (int)FIRST_DERIVED_NUMBER, "two rows would share a number");
 
 static const char *const durability_names[] = {"synced", "written", "none", NULL};
 static const char *const route_names[] = {"round-robin", "least-loaded", "key", NULL};
@@ -22,10 +24,10 @@ static const char *const dispatch_names[] = {"round-robin", "least-loaded", "key
 static const char *const overflow_names[] = {"reject", "drop-oldest", NULL};
 static const char *const dead_letter_on_names[] = {"expired", "overflow", NULL};
 
-const struct setting settings_table[SETTINGS_COUNT] = {
+const struct setting settings_table[SETTINGS_STORED] = {
 #define X(type, field, name, text, ...)                                                                      \
     {SETTING_##type, SETTING_PLACE(struct mailbox_settings, field), #name, .help = text, __VA_ARGS__},
-    SETTINGS_TABLE(X, X)
+    SETTINGS_TABLE(X, X) SETTINGS_DERIVED(X, X)
 #undef X
 };
 
@@ -148,25 +150,62 @@ void settings_merge(struct mailbox_settings *to, const struct mailbox_settings *
     }
 }
 
+static bool setting_differs(const struct setting *row, const struct mailbox_settings *a,
+                            const struct mailbox_settings *b) {
+    if (setting_is_text(row))
+        return strcmp(setting_text(a, row->place), setting_text(b, row->place)) != 0;
+    return setting_get(a, row->place) != setting_get(b, row->place);
+}
+
 const char *settings_difference(const struct mailbox_settings *a, const struct mailbox_settings *b) {
     SETTINGS_FOREACH(row) {
-        if (setting_is_text(row) ? strcmp(setting_text(a, row->place), setting_text(b, row->place)) != 0
-                                 : setting_get(a, row->place) != setting_get(b, row->place))
+        if (setting_differs(row, a, b))
             return row->option + 2;
     }
     return NULL;
 }
 
 bool settings_equal(const struct mailbox_settings *a, const struct mailbox_settings *b) {
-    return !settings_difference(a, b) && a->keeps_unrouted == b->keeps_unrouted &&
-           a->stream_cap == b->stream_cap;
+    SETTINGS_FOREACH_STORED(row) {
+        if (setting_differs(row, a, b))
+            return false;
+    }
+    return true;
+}
+
+static uint32_t update_level(const struct setting *row) {
+    return row->update == SETTINGS_DISPATCH ? LEVEL_RESILIENCE : row->level;
+}
+
+uint32_t settings_fields_at(uint32_t level) {
+    uint32_t fields = 0;
+    SETTINGS_FOREACH(row) {
+        if (update_level(row) <= MAX(level, LEVEL_OLDEST))
+            fields |= row->update;
+    }
+    return fields;
+}
+
+uint32_t settings_fields_level(uint32_t fields) {
+    uint32_t level = 0;
+    SETTINGS_FOREACH(row) {
+        if (row->update & fields)
+            level = MAX(level, update_level(row));
+    }
+    return level > LEVEL_OLDEST ? level : 0;
+}
+
+bool settings_have_derived(const struct mailbox_settings *s) {
+    SETTINGS_FOREACH_DERIVED(row) {
+        if (setting_is_on(row, s))
+            return true;
+    }
+    return false;
 }
 
 uint32_t settings_level(const struct mailbox_settings *s) {
-    uint32_t level = s->keeps_unrouted ? LEVEL_TENANTS : LEVEL_FIRST;
-    if (s->stream_cap)
-        level = LEVEL_RESILIENCE;
-    SETTINGS_FOREACH(row) {
+    uint32_t level = LEVEL_FIRST;
+    SETTINGS_FOREACH_STORED(row) {
         if (row->level > level && setting_is_on(row, s))
             level = row->level;
     }
@@ -235,26 +274,25 @@ enum err settings_check_switch(enum dispatch from, enum dispatch to, struct err_
                    dispatch_name(dispatch_is_switchable(from) ? to : from));
 }
 
+static uint64_t number_of(const struct setting *row) {
+    uint64_t position = (uint64_t)(row - settings_table);
+    return position < SETTINGS_COUNT ? position : FIRST_DERIVED_NUMBER + position - SETTINGS_COUNT;
+}
+
 void settings_encode(const struct mailbox_settings *s, struct encoder *e) {
     uint32_t level = settings_level(s);
     bool tagged = level > LEVEL_FIRST;
     encoder_needs(e, level);
     encode_u8(e, tagged ? FORMAT_TAGGED : FORMAT_POSITIONAL);
-    SETTINGS_FOREACH(row) {
+    SETTINGS_FOREACH_STORED(row) {
         if (row->level && !setting_is_on(row, s))
             continue;
         if (row->level)
-            encode_varint(e, (uint64_t)(row - settings_table));
+            encode_varint(e, number_of(row));
         if (setting_is_text(row))
             encode_string(e, setting_text(s, row->place));
-        else
+        else if (!row->is_bare)
             encode_varint(e, setting_get(s, row->place));
-    }
-    if (s->keeps_unrouted)
-        encode_varint(e, ROW_KEEPS_UNROUTED);
-    if (s->stream_cap) {
-        encode_varint(e, ROW_STREAM_CAP);
-        encode_varint(e, s->stream_cap);
     }
     if (tagged)
         encode_varint(e, 0);
@@ -264,7 +302,7 @@ static void setting_decode(const struct setting *row, struct decoder *d, struct 
     if (setting_is_text(row))
         decode_string(d, (char *)out + row->place.offset, row->place.size);
     else
-        setting_put(out, row->place, decode_varint(d));
+        setting_put(out, row->place, row->is_bare ? 1 : decode_varint(d));
     /* A stored command may hold other invalid values of format 1: it was refused when it was applied. */
     if ((row->words || row->level) && !d->failed && !setting_valid(row, out))
         d->failed = true;
@@ -275,21 +313,18 @@ bool settings_decode(struct decoder *d, struct mailbox_settings *out) {
     uint8_t format = decode_u8(d);
     if (format != FORMAT_POSITIONAL && format != FORMAT_TAGGED)
         return false;
-    uint64_t next = 0;
-    while (!settings_table[next].level)
-        setting_decode(&settings_table[next++], d, out);
-    for (uint64_t row; format == FORMAT_TAGGED && (row = decode_varint(d)); next = row + 1) {
-        if (row < next)
+    const struct setting *row = settings_table, *end = settings_table + SETTINGS_STORED;
+    while (!row->level)
+        setting_decode(row++, d, out);
+    for (uint64_t number; format == FORMAT_TAGGED && (number = decode_varint(d));) {
+        while (row < end && number_of(row) != number)
+            row++;
+        if (row == end)
             return false;
-        if (row == ROW_KEEPS_UNROUTED)
-            out->keeps_unrouted = true;
-        else if (row == ROW_STREAM_CAP && out->stream)
-            out->stream_cap = decode_varint(d);
-        else if (row < SETTINGS_COUNT)
-            setting_decode(&settings_table[row], d, out);
-        else
-            return false;
+        setting_decode(row++, d, out);
     }
+    if (out->stream_cap && !out->stream)
+        return false;
     return !d->failed;
 }
 

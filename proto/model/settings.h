@@ -70,12 +70,8 @@ enum setting_type {
 struct mailbox_settings {
 #define X(type, field, ...) SETTING_FIELD_##type(field);
     SETTINGS_TABLE(X, X)
+    SETTINGS_DERIVED(X, X)
 #undef X
-    /* A dead letter without a route waits for one. Only settings_in_force sets this, so it has no row. */
-    bool keeps_unrouted;
-    /* The size that an operator policy gives to a stream: publishers wait while the unsettled messages take
-     * more. This has no row either, and clients are not told. */
-    uint64_t stream_cap;
 };
 
 /* The mailbox keeps messages that all its subscriptions have settled. */
@@ -116,16 +112,23 @@ struct setting {
     uint32_t update;          /* enum settings_field; 0: fixed at creation */
     uint32_t level;           /* the release level that added it; 0: the first */
     bool starts_range;        /* this row and the next are typed as MIN..MAX */
+    bool is_bare;             /* a flag that is stored as its number alone */
 };
 
 #define X(...) +1
-enum { SETTINGS_COUNT = 0 SETTINGS_TABLE(X, X) };
+enum { SETTINGS_COUNT = 0 SETTINGS_TABLE(X, X), SETTINGS_STORED = SETTINGS_COUNT SETTINGS_DERIVED(X, X) };
 #undef X
 
-extern const struct setting settings_table[SETTINGS_COUNT];
+extern const struct setting settings_table[SETTINGS_STORED];
 
+/* The settings that users choose; the derived ones; both kinds. */
 #define SETTINGS_FOREACH(row)                                                                                \
     for (const struct setting *row = settings_table; row < settings_table + SETTINGS_COUNT; row++)
+#define SETTINGS_FOREACH_DERIVED(row)                                                                        \
+    for (const struct setting *row = settings_table + SETTINGS_COUNT;                                        \
+         row < settings_table + SETTINGS_STORED; row++)
+#define SETTINGS_FOREACH_STORED(row)                                                                         \
+    for (const struct setting *row = settings_table; row < settings_table + SETTINGS_STORED; row++)
 
 static inline bool setting_is_text(const struct setting *row) {
     return row->type >= SETTING_NAME;
@@ -161,6 +164,11 @@ bool settings_equal(const struct mailbox_settings *a, const struct mailbox_setti
 const char *settings_difference(const struct mailbox_settings *a, const struct mailbox_settings *b);
 /* Copy the settings that `fields` (enum settings_field) names. */
 void settings_merge(struct mailbox_settings *to, const struct mailbox_settings *from, uint32_t fields);
+/* The fields that an update or a policy may name at a level, from LEVEL_OLDEST on. */
+uint32_t settings_fields_at(uint32_t level);
+/* The level that an update or a policy needs to name these fields; 0: LEVEL_OLDEST will do. */
+uint32_t settings_fields_level(uint32_t fields);
+bool settings_have_derived(const struct mailbox_settings *s);
 /* The release level that a process needs to understand these settings. */
 uint32_t settings_level(const struct mailbox_settings *s);
 /* ERR_INVALID: a value is out of range. */

@@ -196,7 +196,7 @@ static void merge_policies(const struct policy *const policies[POLICY_LAYERS], c
         if (!p)
             continue;
         strcpy(d->policies[i].name, p->name);
-        for (uint32_t field = 1; field <= POLICY_FIELDS; field *= 2) {
+        for (uint32_t field = 1; field && field <= p->fields; field *= 2) {
             if (!(p->fields & field) || !policy_wins(&p->settings, field, mailbox, d, out))
                 continue;
             struct mailbox_settings next = *out;

@@ -3,8 +3,8 @@
  * The table of mailbox settings. The struct, its codec, checks, comparison and conversions, the options of
  * the command line with their help and manual page, and the JSON fields all come from it.
  *
- * To add a setting, append a row, add a field to Settings in client.proto and to mr_settings in mailroom.h,
- * and write the rule that uses it. A row's position is its number in stored data: never reorder rows.
+ * To add a setting, append a row to SETTINGS_BY_NAME, and give Settings in client.proto its field
+ * (docs/contributing.md). A row's position is its number in stored data: never reorder rows.
  *
  * Mixed releases: a new setting has a level and is off (zero) by default. While it is off, it is not
  * encoded, so earlier releases can read the result. Turning it on is refused until the cluster has its
@@ -13,7 +13,7 @@
 #ifndef MAILROOM_MODEL_SETTINGS_TABLE_H
 #define MAILROOM_MODEL_SETTINGS_TABLE_H
 
-/* The settings that an update changes; MR_UPDATE_* in mailroom.h. */
+/* The settings that an update changes. Those of mr_settings are MR_UPDATE_* in mailroom.h. */
 enum settings_field {
     SETTINGS_MAX_MESSAGES = 1,
     SETTINGS_MAX_BYTES = 2,
@@ -32,6 +32,7 @@ enum settings_field {
     SETTINGS_EXPIRES = 16384,
     SETTINGS_DISPATCH = 32768 /* only between the modes of dispatch_is_switchable, from LEVEL_RESILIENCE on */
 };
+enum { SETTINGS_STRUCT_FIELDS = 2 * SETTINGS_DISPATCH - 1 }; /* all that mr_settings has */
 
 /*
  * A row is FIXED at creation or CHANGING: (type, field of struct mailbox_settings, public name, help, other
@@ -39,7 +40,10 @@ enum settings_field {
  * and JSON. A row without help has no option of its own.
  */
 /* clang-format off */
-#define SETTINGS_TABLE(FIXED, CHANGING)                                                                      \
+#define SETTINGS_TABLE(FIXED, CHANGING) SETTINGS_OF_STRUCT(FIXED, CHANGING) SETTINGS_BY_NAME(FIXED, CHANGING)
+
+/* The members of the public mr_settings. That struct cannot grow, so this part is closed. */
+#define SETTINGS_OF_STRUCT(FIXED, CHANGING)                                                                  \
     FIXED(U32, partitions, partitions,                                                                       \
         "  --partitions N       1 to 1024 partitions (default 1); their number cannot be changed\n",         \
         .option = "--partitions", .min = 1, .max = MAILBOX_PARTITIONS_MAX, .initial = 1)                     \
@@ -151,11 +155,22 @@ enum settings_field {
         .option = "--quorum", .level = LEVEL_JOBS)                                                           \
     /* with limit_ready: no message may wait, unless another limit is set */                                 \
     FIXED(FLAG, limit_zero, limit_zero, "",                                                                  \
-        .option = "--limit-zero", .level = LEVEL_JOBS)                                                       \
+        .option = "--limit-zero", .level = LEVEL_JOBS)
+
+/* Later settings, which C programs reach by name. */
+#define SETTINGS_BY_NAME(FIXED, CHANGING)                                                                    \
     FIXED(FLAG, stream, stream,                                                                              \
         "  --stream             a history for readers: one partition, no subscription 'default', and\n"      \
         "                       messages stay for ever unless --retain is given\n",                          \
         .option = "--stream", .level = LEVEL_TENANTS)
+
+/* Nobody can choose these settings: settings_in_force derives them from policies and arguments. Frames carry
+ * only the SENT ones. In stored data, their numbers begin at 127. */
+#define SETTINGS_DERIVED(SENT, UNSENT)                                                                       \
+    /* a dead letter without a route waits for one */                                                        \
+    SENT(FLAG, keeps_unrouted, keeps_unrouted, "", .is_bare = true, .level = LEVEL_TENANTS)                  \
+    /* an operator policy's size for a stream: publishers wait while the unsettled messages take more */     \
+    UNSENT(SIZE, stream_cap, stream_cap, "", .level = LEVEL_RESILIENCE)
 /* clang-format on */
 
 #endif

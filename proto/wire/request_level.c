@@ -15,11 +15,17 @@ static unsigned level_of_settings(const Mr__Settings *m) {
     return m && settings_read_message(m, &settings) ? settings_level(&settings) : 0;
 }
 
+static unsigned level_of_update(const Mr__MailboxUpdate *m) {
+    unsigned of_fields = settings_fields_level(settings_named_fields(m));
+    unsigned of_values = level_of_settings(m->settings);
+    return MAX(of_fields, of_values);
+}
+
 static unsigned level_of_policy(const Mr__PolicyChange *m) {
     struct policy policy;
     struct decoder d = decoder_of(m->policy.data, m->policy.len);
-    if (policy_decode(&d, &policy) && policy.fields & SETTINGS_DISPATCH)
-        return LEVEL_RESILIENCE;
+    if (policy_decode(&d, &policy) && settings_fields_level(policy.fields))
+        return settings_fields_level(policy.fields);
     return m->target || strlen(m->definition) > strlen("{}") ? LEVEL_TENANTS : LEVEL_SAFETY;
 }
 
@@ -43,9 +49,7 @@ unsigned request_parts_level(const Mr__Request *m) {
     case MR__REQUEST__WHAT_MAILBOX_IGNORED:
         return level_of_settings(m->mailbox_ignored->settings);
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
-        if (m->mailbox_update->fields & SETTINGS_DISPATCH)
-            return LEVEL_RESILIENCE;
-        return level_of_settings(m->mailbox_update->settings);
+        return level_of_update(m->mailbox_update);
     case MR__REQUEST__WHAT_POLICY_CHANGE:
         return level_of_policy(m->policy_change);
     case MR__REQUEST__WHAT_MAILBOX_PEEK:

@@ -3,17 +3,22 @@
 
 #include <string.h>
 
-static const struct setting_place places[SETTINGS_COUNT] = {
+/* A setting that frames do not carry has the size 0. */
+static const struct setting_place places[SETTINGS_STORED] = {
 #define X(type, field, name, ...) SETTING_PLACE(Mr__Settings, SETTING_MEMBER_##type(name, _us)),
-    SETTINGS_TABLE(X, X)
+#define UNSENT(...) {0, 0},
+    SETTINGS_TABLE(X, X) SETTINGS_DERIVED(X, UNSENT)
+#undef UNSENT
 #undef X
 };
 
 bool settings_read_message(const Mr__Settings *in, struct mailbox_settings *out) {
     bool valid = true;
     memset(out, 0, sizeof *out);
-    SETTINGS_FOREACH(row) {
+    SETTINGS_FOREACH_STORED(row) {
         struct setting_place place = places[row - settings_table];
+        if (!place.size)
+            continue;
         if (setting_is_text(row)) {
             const char *text;
             memcpy(&text, (const char *)in + place.offset, sizeof text);
@@ -25,15 +30,15 @@ bool settings_read_message(const Mr__Settings *in, struct mailbox_settings *out)
         }
         valid &= !row->level || setting_valid(row, out); /* as settings_decode demands */
     }
-    out->keeps_unrouted = in->keeps_unrouted;
     return valid;
 }
 
 void settings_fill_message(const struct mailbox_settings *in, Mr__Settings *out) {
     mr__settings__init(out);
-    out->keeps_unrouted = in->keeps_unrouted;
-    SETTINGS_FOREACH(row) {
+    SETTINGS_FOREACH_STORED(row) {
         struct setting_place place = places[row - settings_table];
+        if (!place.size)
+            continue;
         const char *text = setting_text(in, row->place);
         if (setting_is_text(row))
             memcpy((char *)out + place.offset, &text, sizeof text);

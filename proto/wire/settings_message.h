@@ -11,4 +11,9 @@ bool settings_read_message(const Mr__Settings *in, struct mailbox_settings *out)
 /* Strings point into `in`. */
 void settings_fill_message(const struct mailbox_settings *in, Mr__Settings *out);
 
+/* A program that sets the highest bit, as in ~0, means only the members of its mr_settings. */
+static inline uint32_t settings_named_fields(const Mr__MailboxUpdate *m) {
+    return m->fields > INT32_MAX ? m->fields & SETTINGS_STRUCT_FIELDS : m->fields;
+}
+
 #endif

@@ -20,7 +20,7 @@
 /* in NULL: the defaults. */
 static bool settings_of(const Mr__Settings *in, struct mailbox_settings *out) {
     settings_default(out);
-    return !in || (!in->keeps_unrouted && settings_read_message(in, out));
+    return !in || (settings_read_message(in, out) && !settings_have_derived(out));
 }
 
 static bool name_fits(const char *name, char *out) {
@@ -162,7 +162,7 @@ static bool policy_of(const struct controller *c, const Mr__PolicyChange *m, str
 
 static bool update_of(const Mr__MailboxUpdate *m, struct command *out) {
     out->type = COMMAND_MAILBOX_UPDATE;
-    out->mailbox_update.fields = m->fields;
+    out->mailbox_update.fields = settings_named_fields(m);
     return name_fits(m->name, out->mailbox_update.name) &&
            settings_of(m->settings, &out->mailbox_update.settings);
 }
@@ -370,8 +370,10 @@ static void on_policy_list(struct controller_link *l, const Mr__Request *m) {
         route_prefix(m->policy_list->vhost, prefix);
         scope = policies_of_host(table, prefix);
     }
-    /* the tools of release 0.4 stop at a policy with a setting that they do not know */
-    uint32_t hidden = m->policy_list->knows_dispatch ? 0 : SETTINGS_DISPATCH;
+    /* the tools of an earlier release stop at a policy with a setting that they do not know */
+    uint32_t hidden = POLICY_FIELDS & ~settings_fields_at(m->policy_list->level);
+    if (m->policy_list->knows_dispatch)
+        hidden &= ~(uint32_t)SETTINGS_DISPATCH;
     policies_encode_at(scope, m->policy_list->level, hidden, &e);
     bool typed = metadata_level(l->controller->metadata) >= LEVEL_TENANTS;
     controller_respond(l, m->request,

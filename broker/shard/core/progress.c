@@ -262,7 +262,8 @@ void progress_check(struct shard *s) {
 
 bool progress_awaits_copy(const struct hosted_partition *h, uint64_t member) {
     const struct replica *r = h->partition->replica;
-    if (!h->progress.watched || h->shard->progress.awake - h->progress.moved_at < h->shard->times.recent_progress)
+    if (!h->progress.watched ||
+        h->shard->progress.awake - h->progress.moved_at < h->shard->times.recent_progress)
         return false;
     return replica_peer_paced(r, member) && replica_peer_needed(r, member);
 }

@@ -172,7 +172,7 @@ static int list_at(mr_client *c, unsigned level, const char *vhost, int64_t time
 
 int internal_policies(mr_client *c, const char *vhost, int64_t timeout_ms, const struct policy_list **list,
                       mr_error *error) {
-    return list_at(c, LEVEL_TENANTS, vhost, timeout_ms, list, error);
+    return list_at(c, RELEASE_LEVEL, vhost, timeout_ms, list, error);
 }
 
 /* Frees `all`, and returns NULL for NULL. item_size is that of the struct which the caller knows, because a

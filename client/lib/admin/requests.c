@@ -63,8 +63,9 @@ int mr_overflow_parse(const char *word) {
 struct mailbox_settings settings_to_send(const struct mailbox_settings *settings) {
     struct mailbox_settings s = *settings;
     s.no_default |= s.stream;
-    s.keeps_unrouted = false;
-    s.stream_cap = 0;
+    SETTINGS_FOREACH_DERIVED(row) {
+        setting_put(&s, row->place, 0);
+    }
     SETTINGS_FOREACH(row) { /* whole milliseconds, so that mr_settings can repeat each stored value */
         if (row->type == SETTING_DURATION)
             setting_put(&s, row->place, (setting_get(&s, row->place) + USEC_MS - 1) / USEC_MS * USEC_MS);

@@ -93,11 +93,7 @@ static bool is_short_copy(const mr_settings *in) {
 
 /* Of an update, only the named settings are read. A program cannot name one that its struct lacks. */
 static int named_copy(mr_settings *out, const mr_settings *in, unsigned fields, mr_error *error) {
-    unsigned known = 0;
-    SETTINGS_FOREACH(row) {
-        known |= row->update;
-    }
-    int code = flags_check(fields, known, "fields", error);
+    int code = flags_check(fields, SETTINGS_STRUCT_FIELDS, "fields", error);
     if (code != MR_OK)
         return code;
     SETTINGS_FOREACH(row) {

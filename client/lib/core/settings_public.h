@@ -6,13 +6,11 @@
 #include "client/include/mailroom.h"
 #include "model/settings.h"
 
-/* Where mr_settings keeps a setting. That struct cannot grow, so `stream` is a value of `no_default`. */
+/* Where mr_settings keeps a setting. The size is 0 for a setting without a member. */
 static inline struct setting_place setting_public(const struct setting *row) {
     static const struct setting_place places[SETTINGS_COUNT] = {
 #define X(type, field, name, ...) SETTING_PLACE(mr_settings, SETTING_MEMBER_##type(name, _ms)),
-#define stream                    no_default
-        SETTINGS_TABLE(X, X)
-#undef stream
+        SETTINGS_OF_STRUCT(X, X)
 #undef X
     };
     return places[row - settings_table];
@@ -22,6 +20,8 @@ static inline struct setting_place setting_public(const struct setting *row) {
 static inline void settings_to_public(const struct mailbox_settings *in, mr_settings *out) {
     *out = (mr_settings){.struct_size = sizeof *out};
     SETTINGS_FOREACH(row) {
+        if (!setting_public(row).size)
+            continue;
         if (setting_is_text(row)) {
             setting_put_text(out, setting_public(row), setting_text(in, row->place));
         } else {
@@ -42,7 +42,7 @@ static inline enum err settings_from_public(const mr_settings *in, struct mailbo
                        in->struct_size);
     SETTINGS_FOREACH(row) {
         struct setting_place place = setting_public(row);
-        if (!in || place.offset + place.size > in->struct_size)
+        if (!in || !place.size || place.offset + place.size > in->struct_size)
             continue;
         if (!setting_is_text(row)) {
             uint64_t value = setting_get(in, place);

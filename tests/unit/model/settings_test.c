@@ -35,6 +35,9 @@ Test(settings, each_survives_storage_frames_and_the_public_struct) {
         Mr__Settings message;
         settings_fill_message(&stored, &message);
         cr_assert(settings_read_message(&message, &sent));
+        cr_assert(settings_equal(&s, &sent), "%s", row->name);
+        if (!setting_public(row).size && !s.stream)
+            continue;
         mr_settings visible;
         settings_to_public(&sent, &visible);
         cr_assert_eq(settings_from_public(&visible, &returned, NULL), ERR_OK);
@@ -77,6 +80,35 @@ Test(settings, format_1_keeps_its_bytes_and_unknown_rows_are_refused) {
     bytes[0] = 2;
     struct decoder d = decoder_of(bytes, sizeof bytes);
     cr_assert(!settings_decode(&d, &(struct mailbox_settings){0}));
+}
+
+Test(settings, derived_rows_keep_their_bytes) {
+    const uint8_t tail[] = {30, 1, 127, 0x80, 1, 9, 0};
+    const struct mailbox_settings s = {.stream = true, .keeps_unrouted = true, .stream_cap = 9};
+    struct mailbox_settings back;
+    struct encoder e = {0};
+    settings_encode(&s, &e);
+    cr_assert_arr_eq(e.data + e.size - sizeof tail, tail, sizeof tail);
+    struct decoder d = decoder_of(e.data, e.size);
+    cr_assert(settings_decode(&d, &back) && back.keeps_unrouted && back.stream_cap == 9);
+    encoder_free(&e);
+    Mr__Settings message;
+    settings_fill_message(&s, &message);
+    cr_assert(settings_read_message(&message, &back) && back.keeps_unrouted && !back.stream_cap);
+}
+
+Test(settings, a_later_row_has_a_level_and_a_bit_of_its_own_and_is_off) {
+    uint32_t taken = 0;
+    SETTINGS_FOREACH(row) {
+        if (!setting_public(row).size) {
+            cr_assert(row->level >= row[-1].level, "%s needs the newest .level", row->name);
+            cr_assert(!row->initial, "%s must be off by default", row->name);
+            cr_assert(!(row->update & taken), "%s needs a free bit for .update", row->name);
+        }
+        taken |= row->update;
+    }
+    cr_assert_eq(settings_fields_at(LEVEL_RESILIENCE), SETTINGS_STRUCT_FIELDS);
+    cr_assert_eq(settings_fields_at(LEVEL_TENANTS), SETTINGS_STRUCT_FIELDS & ~SETTINGS_DISPATCH);
 }
 
 Test(settings, the_padding_of_the_first_public_struct_turns_nothing_on) {
