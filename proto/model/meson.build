@@ -17,6 +17,7 @@ model_sources = files(
   'ranking.c',
   'route.c',
   'setting_notes.c',
+  'setting_words.c',
   'settings.c',
   'settings_in_force.c',
   'topics.c',
