@@ -761,6 +761,36 @@ MR_API void mr_settings_default(mr_settings *settings, size_t struct_size);
 MR_API int mr_mailbox_ensure(mr_client *client, const char *mailbox, const mr_settings *settings,
                              int64_t timeout_ms, mr_error *error);
 
+/* A setting in the words of `mailroom mailbox create`: {"ttl", "5m"}, {"retry-backoff", "1s..5m"},
+ * {"stream", "true"}. Every option has this form, also one for which mr_settings has no member. */
+typedef struct mr_setting {
+    const char *name; /* the option; "--" may be left out */
+    const char *value;
+} mr_setting;
+
+/* Like mr_mailbox_ensure, with `count` settings by name. The others get their defaults.
+ *   MR_EINVALID  a name is unknown, or a value is wrong; the text says which, and what is expected */
+MR_API int mr_mailbox_ensure_with(mr_client *client, const char *mailbox, const mr_setting *settings,
+                                  size_t count, int64_t timeout_ms, mr_error *error);
+
+/* Change the named settings of a mailbox, all or none. Like mr_mailbox_update, this call does not ask before a
+ * lower limit removes messages.
+ *   MR_EINVALID   a name is unknown, a value is wrong, a setting is fixed at creation, or `count` is 0
+ *   MR_ENOTFOUND  the mailbox is missing
+ *   MR_EVERSION   a node is too old for a setting */
+MR_API int mr_mailbox_update_with(mr_client *client, const char *mailbox, const mr_setting *settings,
+                                  size_t count, int64_t timeout_ms, mr_error *error);
+
+enum { MR_SETTING_BYTES = 256 }; /* enough for any value and its final zero */
+
+/* Write the value of a setting that is in force, after policies, into the `size` bytes at `value`. The text
+ * is valid in an mr_setting. Any right on the mailbox is enough.
+ *   MR_EINVALID   the name is unknown
+ *   MR_ENOTFOUND  the mailbox is missing
+ *   MR_ETOOLARGE  the value does not fit */
+MR_API int mr_mailbox_setting(mr_client *client, const char *mailbox, const char *name, char *value,
+                              size_t size, int64_t timeout_ms, mr_error *error);
+
 /* Create a mailbox with exactly these settings. Also MR_OK if it exists with the same ones; with others,
  * MR_EEXISTS. After MR_UPDATE_DISPATCH, round-robin and least-loaded count as the same, and the mode stays.
  * settings may be NULL for the defaults. */

@@ -2,7 +2,7 @@ mailroom_sources = files(
   'core/abi.c', 'publish/broadcast.c', 'publish/batch_encode.c', 'publish/pacing.c', 'drain.c', 'publish/flush.c', 'consume/notices.c', 'connections/connections.c', 'core/fork.c', 'core/host.c',
   'publish/attributes.c', 'consume/fetch.c', 'consume/lease.c', 'publish/mailboxes.c', 'tools/origins.c', 'tools/redrive.c', 'tools/redrive_guard.c', 'tools/capacity.c', 'tools/view.c', 'admin/set_aside.c', 'reply/reply.c', 'publish/router.c', 'consume/temporary.c', 'core/turns.c',
   'session/calls.c', 'client.c', 'session/connect.c', 'consume/consumer.c', 'session/credentials.c', 'consume/credit.c', 'consume/surplus.c',
-  'admin/declared.c', 'consume/delivery.c', 'admin/ensure.c', 'core/error.c', 'publish/find.c', 'publish/traffic.c',
+  'admin/declared.c', 'consume/delivery.c', 'admin/ensure.c', 'admin/named_settings.c', 'core/error.c', 'publish/find.c', 'publish/traffic.c',
   'admin/exchanges.c', 'diagnose/explain.c', 'diagnose/explain_partitions.c', 'diagnose/explain_readers.c', 'diagnose/holders.c', 'tools/recover.c', 'admin/peek.c', 'admin/policies.c', 'admin/price.c', 'admin/vhosts.c', 'publish/publish.c', 'admin/requests.c', 'tools/restore.c',
   'consume/readable.c', 'consume/reader.c', 'publish/reroute.c', 'publish/route.c', 'publish/router_table.c', 'publish/sender.c', 'session/session.c', 'consume/settle.c', 'admin/show.c', 'session/sites.c', 'admin/snapshot.c', 'publish/stalled.c', 'publish/at_limit.c', 'admin/users.c', 'verdict/verdict.c', 'core/waiter.c', 'consume/worker.c')
 

@@ -79,3 +79,40 @@ const char *option_expected(const struct setting *row, char out[SETTING_EXPECTED
            : option_is_pair(row) ? "a duration (1h) or a size (1GiB)"
                                  : setting_expected(row, out);
 }
+
+const struct setting *option_named(const char *name) {
+    SETTINGS_FOREACH(row) {
+        bool matches = choice_equal(name, row->option) || choice_equal(name, row->option + strlen("--"));
+        if (matches && row->help[0])
+            return row;
+    }
+    return NULL;
+}
+
+void option_format(const struct setting *row, const struct mailbox_settings *s, char out[OPTION_TEXT_BYTES]) {
+    char first[SETTING_EXPECTED_BYTES], second[SETTING_EXPECTED_BYTES];
+    if (!option_is_pair(row) || !setting_is_on(row + 1, s))
+        snprintf(out, OPTION_TEXT_BYTES, "%s", setting_format(row, s, first));
+    else if (!setting_is_on(row, s))
+        snprintf(out, OPTION_TEXT_BYTES, "%s", setting_format(row + 1, s, second));
+    else
+        snprintf(out, OPTION_TEXT_BYTES, "%s%s%s", setting_format(row, s, first),
+                 row->starts_range ? ".." : ",", setting_format(row + 1, s, second));
+}
+
+bool option_parse_joined(const struct setting *row, const char *text, struct mailbox_settings *s) {
+    if (option_parse(row, text, s))
+        return true;
+    if (!option_is_pair(row) || row->starts_range)
+        return false;
+    char duration[SETTING_EXPECTED_BYTES] = "";
+    size_t size = strcspn(text, ",");
+    if (!text[size] || size >= sizeof duration)
+        return false;
+    memcpy(duration, text, size);
+    if (strchr(duration, 'M'))
+        return false; /* minutes, months or megabytes */
+    if (!setting_parse(row, duration, s) || !setting_is_on(row, s))
+        return false; /* "0,5GiB" has a decimal comma */
+    return setting_parse(row + 1, text + size + 1, s);
+}

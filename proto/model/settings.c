@@ -110,6 +110,8 @@ const char *setting_expected(const struct setting *row, char out[SETTING_EXPECTE
                  row->max ? duration_format((usec_t)row->max, most) : "");
     } else if (row->type == SETTING_SIZE) {
         snprintf(out, room, "a number of bytes or one with KiB, MiB or GiB, like 64MiB");
+    } else if (row->type == SETTING_FLAG) {
+        snprintf(out, room, "true or false");
     } else if (setting_max(row) == UINT64_MAX) {
         snprintf(out, room, "a number");
     } else {

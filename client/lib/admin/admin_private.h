@@ -71,4 +71,8 @@ struct exchanges;
 /* Replaces *table, which may be zeroed, unless it has the version of the cluster's exchanges. */
 int exchanges_update(mr_client *c, int64_t timeout_ms, struct exchanges *table, mr_error *error);
 
+/* ensure.c: with NULL for `settings`, a new mailbox gets the defaults, and any kind of mailbox will do. */
+int mailbox_ensure(mr_client *c, const char *mailbox, const struct mailbox_settings *settings,
+                   int64_t timeout_ms, mr_error *error);
+
 #endif

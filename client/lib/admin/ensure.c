@@ -39,21 +39,23 @@ static int look_up(mr_client *c, const char *mailbox, const struct mailbox_setti
     return code;
 }
 
-int mr_mailbox_ensure(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
-                      mr_error *error) {
+int mailbox_ensure(mr_client *c, const char *mailbox, const struct mailbox_settings *settings,
+                   int64_t timeout_ms, mr_error *error) {
     struct mailbox_settings wanted;
     struct err_detail detail;
     usec_t deadline;
     int code = client_wait_start(c, timeout_ms, &deadline, error);
-    if (code == MR_OK)
-        code = settings_take(settings, NULL, &wanted, error);
     if (code != MR_OK)
         return code;
+    if (settings)
+        wanted = settings_to_send(settings);
+    else
+        settings_default(&wanted);
     if (settings_check(&wanted, &detail) != ERR_OK)
         return error_from(error, &detail);
     const struct mailbox_creation creation = {mailbox, &wanted};
     for (int i = 0; i < ATTEMPTS; i++) {
-        code = look_up(c, mailbox, settings ? &wanted : NULL, deadline, error);
+        code = look_up(c, mailbox, settings, deadline, error);
         if (code != MR_ENOTFOUND)
             return code;
         if (!name_valid(mailbox)) /* a queue address only finds a mailbox */
@@ -63,4 +65,13 @@ int mr_mailbox_ensure(mr_client *c, const char *mailbox, const mr_settings *sett
             return code;
     }
     return error_set(error, MR_EUNAVAILABLE, "other clients keep creating and deleting mailbox %s", mailbox);
+}
+
+int mr_mailbox_ensure(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
+                      mr_error *error) {
+    struct mailbox_settings wanted;
+    int code = settings_take(settings, NULL, &wanted, error);
+    if (code != MR_OK)
+        return code;
+    return mailbox_ensure(c, mailbox, settings ? &wanted : NULL, timeout_ms, error);
 }

@@ -8,6 +8,10 @@ import harness
 import earlier
 
 SOURCE = (harness.ROOT / 'tests/system/library/abi/ensures.c').read_text()
+BY_NAME = (harness.ROOT / 'tests/system/library/abi/by_name.c').read_text()
+# A value for each option, by its name or else by the placeholder in its help.
+SAMPLES = {'': 'true', 'N': '5', 'DUR': '90m', 'SIZE': '3GiB', 'MIN..MAX': '1s..5m', 'durability': 'written',
+           'MODE': 'least-loaded', 'overflow': 'drop-oldest'}
 
 
 class Ensure(harness.Case):
@@ -18,6 +22,7 @@ class Ensure(harness.Case):
         super().setUpClass()
         cls.library = earlier.with_new_library()
         cls.ensures = cls.compile('ensures', SOURCE)
+        cls.by_name = cls.compile('by_name', BY_NAME)
 
     @classmethod
     def compile(cls, name, source):
@@ -43,6 +48,45 @@ class Ensure(harness.Case):
         self.do('mailbox update @ --max-messages 7')
         self.assertEqual((self.ensure(5), self.ensure('any'), self.shown()['max_messages']), ('OK', 'OK', 7))
         self.assertEqual(self.ensure('any', 'no name'), 'INVALID')
+
+    def call(self, *words, user=None):
+        return harness.run([self.by_name, *words], env=self.cluster.environment(user) | self.library).stdout.strip()
+
+    def test_each_option_means_the_same_by_name(self):
+        options = re.findall(r'^  --([a-z-]+) ?(\S*)', self.cluster.cli('help mailbox create').stdout, re.M)
+        options = options[options.index(('partitions', 'N')):]
+        self.assertGreater(len(options), 20)
+        for n, (name, placeholder) in enumerate(options):
+            value = SAMPLES.get(name) or SAMPLES.get(placeholder, placeholder)
+            self.cluster.cli(f'mailbox create cli{n} --{name} {value if placeholder else ""}')
+            self.assertEqual(self.call('ensure', f'c{n}', name, value), 'OK')
+            self.assertEqual(self.call('read', f'cli{n}', name), f'OK {value}')
+        listed = {mailbox.pop('name'): mailbox for mailbox in self.cluster.json('mailbox list')['mailboxes']}
+        for n in range(len(options)):
+            self.assertEqual(listed[f'c{n}'] | {'queue': ''}, listed[f'cli{n}'] | {'queue': ''})
+
+    def test_an_update_by_name_changes_only_what_it_names(self):
+        self.assertEqual(self.call('ensure', self.name, 'ttl', '1h', 'max-messages', '5'), 'OK')
+        self.assertEqual(self.call('update', self.name, '--Max_Messages', '7', 'retain', '2h, 1 GiB'), 'OK')
+        self.assertEqual(self.call('ensure', self.name, 'max-messages', '5'), 'OK')
+        self.do('policy set @ ^@$ --max-deliveries 3')
+        user = self.cluster.user('worker', f'--consume {self.name}')
+        for name, value in ('ttl', '1h'), ('max-messages', '7'), ('retain', '2h,1GiB'), ('max-deliveries', '3'):
+            self.assertEqual(self.call('read', self.name, name, user=user), f'OK {value}')
+        self.assertRegex(self.call('update', self.name, 'ttl', '0s', user=user), '^DENIED')
+
+    def test_a_wrong_setting_is_named_and_changes_nothing(self):
+        self.call('ensure', self.name)
+        for words, text in (('tll 1h', "unknown setting 'tll'"), ('owner 1', 'unknown setting'),
+                            ('ttl 5', "ttl '5' is not valid, expected a number with"), ('ttl', 'ttl has no value'),
+                            ('retain 0,5GiB', 'a duration'), ('stream maybe', 'true or false'),
+                            ('partitions 2', 'partitions is fixed'), ('dispatch key', 'dispatch key is fixed')):
+            self.assertRegex(self.call('update', self.name, 'max-messages', '9', *words.split()), f'^INVALID .*{text}')
+        self.assertEqual(self.call('read', self.name, 'max-messages', '2'), 'OK 0')
+        self.assertRegex(self.call('read', self.name, 'max-messages', '1'), '^TOO_LARGE')
+        self.assertRegex(self.call('read', 'missing', 'ttl'), '^NOT_FOUND')
+        self.assertRegex(self.call('update', self.name), '^INVALID')
+        self.assertRegex(self.call('ensure', self.name, 'stream', 'true'), '^EXISTS')
 
     def test_programs_with_different_settings_start_at_once(self):
         programs = [self.cluster.spawn([self.ensures, self.name, str(limit)], env=self.library, stdin=subprocess.PIPE)
