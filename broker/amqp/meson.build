@@ -4,7 +4,7 @@ subdir('v10')
 amqp_dependencies = [wire, config, front, security, supervisor, dep_proton, dep_rabbitmq, dep_threads]
 amqp = declare_dependency(
   link_with: [
-    static_library('amqp', 'admission.c', 'bell.c', 'clients.c', 'connection.c', 'holding.c', 'jobs.c', 'listing.c',
+    static_library('amqp', 'admission.c', 'consumer_watch.c', 'clients.c', 'connection.c', 'holding.c', 'jobs.c', 'listing.c',
       'cut_off.c', 'main.c', 'arguments.c', 'message.c', 'reading.c', 'retire.c', 'stream.c',
       'backstop.c', 'intake.c', 'memory.c', 'shortages.c', 'supply.c', 'turns.c', 'value.c', 'vhosts.c', v091_sources, v10_sources,
       include_directories: root, dependencies: amqp_dependencies,

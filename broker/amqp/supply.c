@@ -13,7 +13,7 @@
  * The terms tighten at once, but in steps, and loosen only at a timer: each change is sent for every
  * consumer.
  */
-#include "amqp/bell.h"
+#include "amqp/consumer_watch.h"
 #include "amqp/server.h"
 #include "base/minmax.h"
 

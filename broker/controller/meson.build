@@ -5,7 +5,7 @@ controller_core_sources = files(
   'core/safe_point.c', 'core/pings.c', 'core/reach.c', 'core/comparison.c', 'core/recovery.c', 'core/damage.c',
   'core/core.c', 'core/group.c', 'core/group_messages.c', 'core/controllers.c', 'core/shards.c', 'core/forming.c',
   'core/node_events.c', 'core/requests.c', 'core/from_gateways.c', 'core/status.c', 'core/audit.c', 'core/sites.c',
-  'core/exchanges.c', 'core/leases.c', 'core/set_back.c', 'core/vhosts.c', 'core/warnings.c',
+  'core/exchanges.c', 'core/leases.c', 'core/rollback_check.c', 'core/vhosts.c', 'core/warnings.c',
   'core/readiness.c', 'core/may_go.c', 'core/stored.c', 'core/capacity.c', 'core/second_cluster.c', 'core/trial.c')
 controller_core = declare_dependency(
   link_with: static_library('controller_core', controller_core_sources,

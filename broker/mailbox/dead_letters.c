@@ -9,7 +9,7 @@
  *
  * In logs of release 0.1, one DEAD_LETTER_STARTED entry for each message takes the place of the first two.
  *
- * lanes.c sends the intents and ends them.
+ * target_queues.c sends the intents and ends them.
  */
 #include <stdlib.h>
 #include <string.h>

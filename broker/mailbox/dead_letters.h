@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Between dead_letters.c, which reads dying messages and proposes their intents, and lanes.c, which sends. */
+/* Between dead_letters.c, which reads dying messages and proposes their intents, and target_queues.c, which sends. */
 #ifndef MAILROOM_MAILBOX_DEAD_LETTERS_H
 #define MAILROOM_MAILBOX_DEAD_LETTERS_H
 
@@ -19,7 +19,7 @@ void intent_propose(struct dispatcher *d, struct entry_intent plan);
 usec_t dead_letters_pause(struct dispatcher *d, usec_t *pause);
 void dead_letters_wake(struct dispatcher *d, usec_t at);
 
-/* lanes.c */
+/* target_queues.c */
 void lanes_propose(struct dispatcher *d);     /* the entries that end intents */
 void lanes_add_intents(struct dispatcher *d); /* those that were committed since */
 void lanes_send(struct dispatcher *d);

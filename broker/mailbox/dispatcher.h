@@ -664,7 +664,7 @@ void dead_letters_retry(struct dispatcher *d); /* the settings have changed */
 void dead_letters_read(struct dispatcher *d, uint64_t index, struct body *body);
 void dead_letters_free(struct dispatcher *d);
 
-/* lanes.c */
+/* target_queues.c */
 void dead_letter_forget(struct dispatcher *d, uint64_t intent);
 size_t lanes_memory(const struct dispatcher *d);
 

@@ -21,7 +21,7 @@ struct letters {
     struct heap_node timer;
     usec_t pause, retry_at;
     enum err error; /* of reading or routing */
-    /* lanes.c */
+    /* target_queues.c */
     struct letter *open; /* hash */
     struct lane *lanes;  /* hash */
     size_t copies, packed_bytes;

@@ -1,5 +1,5 @@
 mailbox_sources = files(
-  'admit.c', 'asking.c', 'clock.c', 'lanes.c', 'ledger_clocks.c', 'ledger_last_deliveries.c',
+  'admit.c', 'asking.c', 'clock.c', 'target_queues.c', 'ledger_clocks.c', 'ledger_last_deliveries.c',
   'consumers.c', 'dead_letters.c', 'deaths.c', 'deliver.c', 'dispatcher.c', 'entries.c', 'expiry.c',
   'hold.c', 'holders.c', 'keys.c', 'ledger.c', 'ledger_batches.c', 'ledger_checkpoint.c', 'ledger_read.c', 'ledger_merged.c', 'merging.c',
     'ledger_dead_letters.c', 'ledger_ids.c',

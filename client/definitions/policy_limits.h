@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "client/definitions/outlook.h"
+#include "client/definitions/change_plan.h"
 
 /* Returns a list of texts, at most one for each limit. `given` names a policy that the outlook has. */
 json_t *policy_limit_warnings(const struct outlook *o, const struct policy *given);

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "client/definitions/outlook.h"
+#include "client/definitions/change_plan.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
 #include "model/dead_letter_key.h"

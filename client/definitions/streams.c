@@ -4,7 +4,7 @@
 
 #include "base/level.h"
 #include "client/definitions/apply.h"
-#include "client/definitions/outlook.h"
+#include "client/definitions/change_plan.h"
 
 /* A restore, and the import at a node's start, repeat what was decided earlier. */
 static bool is_repetition(const struct apply *a) {

@@ -11,7 +11,7 @@
 
 #include <uthash.h>
 
-#include "amqp/bell.h"
+#include "amqp/consumer_watch.h"
 #include "amqp/due.h"
 #include "amqp/reading.h"
 #include "amqp/server.h"

@@ -8,7 +8,7 @@
 #include <proton/delivery.h>
 #include <proton/link.h>
 
-#include "amqp/bell.h"
+#include "amqp/consumer_watch.h"
 #include "amqp/due.h"
 #include "amqp/message.h"
 #include "amqp/reading.h"

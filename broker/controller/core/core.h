@@ -72,7 +72,7 @@ struct controller_link {
     bool remote;              /* to or from the cluster port */
     uint64_t id;              /* unique within the process */
     struct peer *peer;        /* LINK_CONTROLLER */
-    bool asked, set_back;     /* LINK_CONTROLLER: see set_back.c */
+    bool asked, set_back;     /* LINK_CONTROLLER: see rollback_check.c */
     struct shard_peer *shard; /* LINK_SHARD */
     unsigned index;           /* LINK_GATEWAY: among those of the node */
     /* The gateway and own shards: metadata indexes of the exchanges that were sent, and that are in use. */
@@ -449,7 +449,7 @@ void group_send_election(struct controller *c, const struct election_effect *e);
 
 /* ---- controllers.c: other controllers ---- */
 controller_handler on_heartbeat, on_heartbeat_reply;
-controller_handler on_history; /* set_back.c */
+controller_handler on_history; /* rollback_check.c */
 void controller_history_turn(struct controller *c);
 /* NULL: unknown. */
 struct peer *controllers_named(struct controller *c, const char *name);

@@ -376,7 +376,7 @@ void peers_forget(struct shard *s, uint64_t partition); /* its mailbox is delete
  * REPLICA_LEASE_US. This is what remains of the difference: the controller waits for it during a seal. */
 usec_t peers_extension(const struct hosted_partition *h);
 
-/* ---- set_back.c; for the files of this folder ---- */
+/* ---- rollback_check.c; for the files of this folder ---- */
 
 void set_back_receive(struct shard_link *l, const Mr__History *m);
 void set_back_turn(struct shard *s);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/definitions/outlook.h"
+#include "client/definitions/change_plan.h"
 
 #include <stdio.h>
 #include <stdlib.h>

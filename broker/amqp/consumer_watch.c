@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "amqp/bell.h"
+#include "amqp/consumer_watch.h"
 
 #include <stdlib.h>
 
