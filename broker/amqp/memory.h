@@ -50,16 +50,16 @@ struct tenant {
 
 /* The deliveries that wait for one connection. */
 struct supply {
-    struct bell *bells;      /* of its consumers */
-    bool withheld;           /* its consumers get nothing until the client has caught up */
-    bool silent;             /* the client has sent nothing since its last large message was written */
-    bool fetches;            /* the client has asked for messages with basic.get or a drain */
-    bool awaits_fetch;       /* see connection_may_fetch */
-    bool has_large;          /* a large message was begun since nothing waited */
-    bool writes_large;       /* the same, since the output was empty */
-    size_t output_bytes;     /* as charged */
-    size_t stuck_bytes;      /* of large messages that wait until the client reads */
-    uint64_t received_bytes; /* of the stream, when the last large message was written */
+    struct consumer_watch *watches; /* of its consumers */
+    bool withheld;                  /* its consumers get nothing until the client has caught up */
+    bool silent;                    /* the client has sent nothing since its last large message was written */
+    bool fetches;                   /* the client has asked for messages with basic.get or a drain */
+    bool awaits_fetch;              /* see connection_may_fetch */
+    bool has_large;                 /* a large message was begun since nothing waited */
+    bool writes_large;              /* the same, since the output was empty */
+    size_t output_bytes;            /* as charged */
+    size_t stuck_bytes;             /* of large messages that wait until the client reads */
+    uint64_t received_bytes;        /* of the stream, when the last large message was written */
 };
 
 /* memory.c */

@@ -134,7 +134,7 @@ void connection_review_supply(struct connection *c, size_t output_bytes, bool fu
     if (withheld == own->withheld && message_bytes(c) == message_bytes_before)
         return;
     own->withheld = withheld;
-    bells_limit(c);
+    consumer_watches_limit(c);
 }
 
 void supply_end(struct connection *c) {
@@ -171,8 +171,8 @@ static bool is_stricter(struct supply_terms a, struct supply_terms b) {
 static void set_terms(struct tenant *t, struct supply_terms terms) {
     t->supply = terms;
     for (struct connection *c = t->connections; c; c = c->next_in_host) {
-        bells_limit(c);
-        bells_ring(c);
+        consumer_watches_limit(c);
+        consumer_watches_notify(c);
     }
 }
 
@@ -180,7 +180,7 @@ static void set_terms(struct tenant *t, struct supply_terms terms) {
 static void recount(const struct tenant *t) {
     for (struct connection *c = t->connections; c; c = c->next_in_host) {
         if (c->memory[USE_DELIVERIES].used)
-            bells_recount(c);
+            consumer_watches_recount(c);
         if (c->supply.stuck_bytes || c->supply.awaits_fetch)
             connection_dirty(c);
     }

@@ -561,14 +561,30 @@ static bool may_delete(struct declarer *d, const struct queue_request *r) {
                                      r->queue.name, d->vhost, obstacle);
 }
 
-bool delete_queue(struct declarer *d, struct queue_request *r) {
+static void check_and_delete(struct declarer *d, struct queue_request *r) {
     struct queue_mailbox *q = &r->queue;
-    if (declare_permitted(d, MAY_MANAGE, "queue", q->name) && queue_resolve(d, q) && q->exists &&
-        queue_unlocked(d, q) && count(d, r) && may_delete(d, r))
-        r->deleted = (q->subscription[0]
-                          ? mr_subscription_delete(d->client, q->mailbox, q->subscription, MR_TIMEOUT_DEFAULT,
-                                                   &d->error)
-                          : mr_mailbox_delete(d->client, q->mailbox, MR_TIMEOUT_DEFAULT, &d->error)) == MR_OK;
+    if (!declare_permitted(d, MAY_MANAGE, "queue", q->name))
+        return;
+    if (!queue_resolve(d, q))
+        return;
+    if (!q->exists)
+        return;
+    if (!queue_unlocked(d, q))
+        return;
+    if (!count(d, r))
+        return;
+    if (!may_delete(d, r))
+        return;
+    int code;
+    if (q->subscription[0])
+        code = mr_subscription_delete(d->client, q->mailbox, q->subscription, MR_TIMEOUT_DEFAULT, &d->error);
+    else
+        code = mr_mailbox_delete(d->client, q->mailbox, MR_TIMEOUT_DEFAULT, &d->error);
+    r->deleted = code == MR_OK;
+}
+
+bool delete_queue(struct declarer *d, struct queue_request *r) {
+    check_and_delete(d, r);
     if (r->deleted) /* an exchange that ends with this queue is meant to end */
         unbound_forget(d->unbound, NULL);
     if (d->error.code == MR_ENOTFOUND)

@@ -26,7 +26,7 @@ enum {
     BINDINGS_US_MAX = 60000000,
     UNROUTED_PAUSE_US = 100,    /* for each letter that waits for a route, between two tries of all */
     ROUTING_STEPS_MAX = 200000, /* in one turn; the last message may exceed it */
-    TARGET_STEPS = 16,          /* for writing a target to the log, and for its lane */
+    TARGET_STEPS = 16,          /* for writing a target to the log, and for its target queue */
     OPEN_COPIES_MAX = 65536,    /* pairs of intent and target; the last intent may exceed it */
     INTENT_BYTES = 1 << 20,     /* of its messages; the first may be larger */
     GATHER_BYTES = 4 << 20      /* of the batches that are read for one intent */
@@ -347,13 +347,13 @@ static bool route(struct queue *q) {
 void dead_letters_turn(struct dispatcher *d) {
     struct letters *all = &d->letters;
     struct fetched *f, *next;
-    lanes_propose(d);
+    target_queues_propose(d);
     if (!all->due)
         return;
     all->due = false;
     if (all->retry_at > d->now)
         dead_letters_wake(d, all->retry_at);
-    lanes_add_intents(d);
+    target_queues_add_intents(d);
     bool had_room = has_room(d);
     for (size_t i = 0; i < d->queues_count && has_room(d); i++) { /* the queues take turns */
         struct queue *q = d->queues[all->next_queue % d->queues_count];
@@ -363,7 +363,7 @@ void dead_letters_turn(struct dispatcher *d) {
         all->due |= has_untried(q);
         all->next_queue++;
     }
-    lanes_send(d);
+    target_queues_send(d);
     all->due |= !had_room && has_room(d);
     HASH_ITER(hh, all->fetched, f, next) { /* an intent in flight will need its batches again */
         if (!f->needed &&
@@ -377,12 +377,12 @@ void dead_letters_turn(struct dispatcher *d) {
 void dead_letters_retry(struct dispatcher *d) {
     for (size_t i = 0; i < d->queues_count; i++)
         d->queues[i]->unrouted.below = 0;
-    lanes_retry(d);
+    target_queues_retry(d);
     d->letters.due = true;
 }
 
 void dead_letters_free(struct dispatcher *d) {
-    lanes_free(d);
+    target_queues_free(d);
     while (d->letters.fetched)
         fetched_free(&d->letters, d->letters.fetched);
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Between dead_letters.c, which reads dying messages and proposes their intents, and target_queues.c, which sends. */
+/* Between dead_letters.c, which reads dying messages and proposes their intents, and target_queues.c, which
+ * sends. */
 #ifndef MAILROOM_MAILBOX_DEAD_LETTERS_H
 #define MAILROOM_MAILBOX_DEAD_LETTERS_H
 
@@ -20,10 +21,10 @@ usec_t dead_letters_pause(struct dispatcher *d, usec_t *pause);
 void dead_letters_wake(struct dispatcher *d, usec_t at);
 
 /* target_queues.c */
-void lanes_propose(struct dispatcher *d);     /* the entries that end intents */
-void lanes_add_intents(struct dispatcher *d); /* those that were committed since */
-void lanes_send(struct dispatcher *d);
-void lanes_retry(struct dispatcher *d); /* without waiting for the end of their pauses */
-void lanes_free(struct dispatcher *d);
+void target_queues_propose(struct dispatcher *d);     /* the entries that end intents */
+void target_queues_add_intents(struct dispatcher *d); /* those that were committed since */
+void target_queues_send(struct dispatcher *d);
+void target_queues_retry(struct dispatcher *d); /* without waiting for the end of their pauses */
+void target_queues_free(struct dispatcher *d);
 
 #endif

@@ -666,7 +666,7 @@ void dead_letters_free(struct dispatcher *d);
 
 /* target_queues.c */
 void dead_letter_forget(struct dispatcher *d, uint64_t intent);
-size_t lanes_memory(const struct dispatcher *d);
+size_t target_queues_memory(const struct dispatcher *d);
 
 /* deaths.c */
 struct dying_message {

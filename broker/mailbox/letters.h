@@ -22,14 +22,14 @@ struct letters {
     usec_t pause, retry_at;
     enum err error; /* of reading or routing */
     /* target_queues.c */
-    struct letter *open; /* hash */
-    struct lane *lanes;  /* hash */
+    struct letter *open;                /* hash */
+    struct target_queue *target_queues; /* hash */
     size_t copies, packed_bytes;
     size_t recent, recent_bytes; /* copies without a reply that were sent in this period */
     usec_t period_start;
     struct patience patience;
-    struct {               /* over all lanes; it may take several turns */
-        struct lane *next; /* NULL: none is in progress */
+    struct {                       /* over all target queues; it may take several turns */
+        struct target_queue *next; /* NULL: none is in progress */
         enum err refusal;
         bool overtaking;
     } pass;

@@ -286,7 +286,7 @@ bool mailbox_is_history(const struct mailbox *m) {
 }
 
 static size_t dispatcher_memory(const struct dispatcher *d) {
-    size_t sum = scheduler_memory(d) + expiry_memory(d) + d->letters.fetched_bytes + lanes_memory(d) +
+    size_t sum = scheduler_memory(d) + expiry_memory(d) + d->letters.fetched_bytes + target_queues_memory(d) +
                  HASH_COUNT(d->publishers) * (sizeof(struct publisher) + ALLOCATION_BYTES);
     size_t leases = d->timers.count;
     sum += ranges_memory(&d->merging.due);

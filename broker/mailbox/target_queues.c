@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Sends dead letters. Each target of an intent gets one batch, a copy. The copies of a subscription for one
- * target form a lane. They share a producer, and their sequences follow from the intents' places in the log.
- * `after` keeps them in order, so that none is mistaken for a duplicate of a later one. After a refusal, the
- * lane waits for some time and then starts again with its oldest copy. Other lanes go on.
+ * target form a target queue. They share a producer, and their sequences follow from the intents' places in
+ * the log. `after` keeps them in order, so that none is mistaken for a duplicate of a later one. After a
+ * refusal, the queue waits for some time and then starts again with its oldest copy. Other queues go on.
  *
- * A copy that will not be stored must leave its lane by a log entry before a later one is sent. Otherwise,
+ * A copy that will not be stored must leave its queue by a log entry before a later one is sent. Otherwise,
  * the next leader would send it again, and take the answer "duplicate" for success.
  *
  *   the target is gone, or no longer bound   the copy is skipped. If all are, the intent is cancelled
@@ -24,8 +24,8 @@
 
 enum {
     PARTIAL_PAUSE_US = 5000,
-    LANE_BYTES = 4 << 20,       /* in flight; the last copy may exceed it, like the next two */
-    RECENT_BYTES_MAX = 4 << 20, /* in flight on all lanes */
+    QUEUE_BYTES = 4 << 20,      /* in flight; the last copy may exceed it, like the next two */
+    RECENT_BYTES_MAX = 4 << 20, /* in flight on all queues */
     PACKED_BYTES_MAX = 8 << 20,
     RECENT_COPIES_MAX = 256,
     PERIOD_US = 1000000,      /* at least; copies of earlier periods do not count (base/patience.h) */
@@ -36,7 +36,7 @@ enum copy_state { COPY_UNSENT, COPY_SENT, COPY_STORED, COPY_SKIPPED, COPY_TO_SPL
 
 struct copy {
     struct letter *letter;
-    struct lane *lane; /* NULL: it has left */
+    struct target_queue *queue; /* NULL: it has left */
     struct copy *prev, *next;
     enum copy_state state;
     uint32_t bytes;
@@ -48,20 +48,20 @@ struct letter { /* what this leader has done for an intent */
     uint64_t intent, sequence;
     UT_hash_handle hh;
     struct batch_builder packed;
-    size_t skipped_left; /* skipped copies that have left their lanes */
+    size_t skipped_left; /* skipped copies that have left their queues */
     bool ended;          /* the entry that ends it is due or proposed */
     size_t count, in_state[COPY_STATES];
     struct copy copies[]; /* one for each target */
 };
 
-struct lane_key {
+struct target_queue_key {
     uint64_t subscription, target;
     uint32_t partition;
     uint16_t direct, aside;
 };
 
-struct lane {
-    struct lane_key key;
+struct target_queue {
+    struct target_queue_key key;
     UT_hash_handle hh;
     struct copy *copies; /* oldest first */
     enum err error;      /* why the target has refused; until it stores a copy */
@@ -87,7 +87,7 @@ static void copy_set(struct copy *c, enum copy_state state) {
     c->letter->in_state[c->state = state]++;
 }
 
-/* ---- intents enter and leave their lanes ---- */
+/* ---- intents enter and leave their queues ---- */
 
 /* Each message of an intent has a number, so that a target with little room can store some of them. The batch
  * has that of its last. The epoch keeps them rising when a log has gone back and uses its indexes again. */
@@ -98,17 +98,19 @@ static uint64_t sequence_of(const struct dead_letter *l) {
     return l->plan.direct_reason ? l->intent : l->intent - counter + counter * MAILBOX_INTENT_MESSAGES_MAX;
 }
 
-static struct lane *lane_for(struct dispatcher *d, const struct entry_intent *plan, const char *target) {
-    struct lane_key key = {plan->subscription, batch_key_hash(target, strlen(target)), plan->target_partition,
-                           plan->direct_reason != 0, (plan->flags & INTENT_ASIDE) != 0};
-    struct lane *lane;
-    HASH_FIND(hh, d->letters.lanes, &key, sizeof key, lane);
-    if (!lane) {
-        lane = xcalloc(1, sizeof *lane);
-        lane->key = key;
-        HASH_ADD(hh, d->letters.lanes, key, sizeof key, lane);
+static struct target_queue *target_queue_for(struct dispatcher *d, const struct entry_intent *plan,
+                                             const char *target) {
+    struct target_queue_key key = {plan->subscription, batch_key_hash(target, strlen(target)),
+                                   plan->target_partition, plan->direct_reason != 0,
+                                   (plan->flags & INTENT_ASIDE) != 0};
+    struct target_queue *queue;
+    HASH_FIND(hh, d->letters.target_queues, &key, sizeof key, queue);
+    if (!queue) {
+        queue = xcalloc(1, sizeof *queue);
+        queue->key = key;
+        HASH_ADD(hh, d->letters.target_queues, key, sizeof key, queue);
     }
-    return lane;
+    return queue;
 }
 
 static void letter_new(struct dispatcher *d, const struct dead_letter *l) {
@@ -122,13 +124,13 @@ static void letter_new(struct dispatcher *d, const struct dead_letter *l) {
     for (size_t i = 0; i < count; i++) {
         struct copy *c = &sent->copies[i];
         c->letter = sent;
-        c->lane = lane_for(d, &l->plan, l->plan.targets[i]);
+        c->queue = target_queue_for(d, &l->plan, l->plan.targets[i]);
         c->routes_checked = l->plan.routes;
-        DL_APPEND(c->lane->copies, c);
+        DL_APPEND(c->queue->copies, c);
     }
 }
 
-void lanes_add_intents(struct dispatcher *d) {
+void target_queues_add_intents(struct dispatcher *d) {
     const struct dead_letter *oldest = d->ledger->dead_letters, *from = NULL;
     for (const struct dead_letter *l = oldest ? oldest->prev : NULL;
          from != oldest && !letter_find(d, l->intent); l = l->prev)
@@ -138,12 +140,12 @@ void lanes_add_intents(struct dispatcher *d) {
 }
 
 static void copy_leave(struct copy *c) {
-    if (!c->lane)
+    if (!c->queue)
         return;
-    if (c == c->lane->copies)
-        c->lane->pause = c->lane->retry_at = 0;
-    DL_DELETE(c->lane->copies, c);
-    c->lane = NULL;
+    if (c == c->queue->copies)
+        c->queue->pause = c->queue->retry_at = 0;
+    DL_DELETE(c->queue->copies, c);
+    c->queue = NULL;
 }
 
 static void unpack(struct dispatcher *d, struct letter *l) {
@@ -164,9 +166,9 @@ void dead_letter_forget(struct dispatcher *d, uint64_t intent) {
     free(l);
 }
 
-size_t lanes_memory(const struct dispatcher *d) {
+size_t target_queues_memory(const struct dispatcher *d) {
     return HASH_COUNT(d->letters.open) * sizeof(struct letter) + d->letters.copies * sizeof(struct copy) +
-           HASH_COUNT(d->letters.lanes) * sizeof(struct lane) + d->letters.packed_bytes;
+           HASH_COUNT(d->letters.target_queues) * sizeof(struct target_queue) + d->letters.packed_bytes;
 }
 
 /* ---- the end of an intent ---- */
@@ -184,7 +186,7 @@ static void end_if_complete(struct dispatcher *d, const struct dead_letter *l, c
     bool all = sent->in_state[COPY_STORED] + sent->in_state[COPY_SKIPPED] == sent->count;
     for (size_t i = number_of(c); stored && sent->skipped_left < sent->in_state[COPY_SKIPPED]; i++) {
         struct copy *other = &sent->copies[i % sent->count];
-        if (other->state == COPY_SKIPPED && other->lane) { /* a false "duplicate" can no longer lose it */
+        if (other->state == COPY_SKIPPED && other->queue) { /* a false "duplicate" can no longer lose it */
             copy_leave(other);
             sent->skipped_left++;
         }
@@ -208,8 +210,8 @@ static bool outdated(const struct dispatcher *d, const struct dead_letter *l) {
 }
 
 /* The target refuses, and the setting was corrected since. */
-static void cancel_outdated(struct dispatcher *d, const struct lane *lane) {
-    for (struct copy *c = lane->copies; c && outdated(d, intent_of(d, c)); c = c->next)
+static void cancel_outdated(struct dispatcher *d, const struct target_queue *queue) {
+    for (struct copy *c = queue->copies; c && outdated(d, intent_of(d, c)); c = c->next)
         if (!c->letter->ended && !c->letter->in_state[COPY_SENT])
             letter_end(d, c->letter, &d->letters.cancelled);
 }
@@ -219,7 +221,7 @@ static void split_if_possible(struct dispatcher *d, struct letter *l) {
     if (l->in_state[COPY_SENT])
         return;
     for (size_t i = l->count; i--;)
-        if (l->copies[i].state == COPY_UNSENT && l->copies[i].lane->error == ERR_OK)
+        if (l->copies[i].state == COPY_UNSENT && l->copies[i].queue->error == ERR_OK)
             return;
     letter_end(d, l, &d->letters.splitting);
 }
@@ -244,7 +246,7 @@ static void split(struct dispatcher *d, const struct dead_letter *l) {
     free(plan.targets);
 }
 
-void lanes_propose(struct dispatcher *d) {
+void target_queues_propose(struct dispatcher *d) {
     struct letters *all = &d->letters;
     if (all->done.size)
         propose(d, (struct proposal){.type = ENTRY_DEAD_LETTER_DONE}, encoder_body(&all->done));
@@ -327,7 +329,7 @@ static bool pack(struct dispatcher *d, const struct dead_letter *l, struct lette
 
 /* All leaders must use the same producer id. Two names of one mailbox must not share it. */
 static struct producer_id producer_of(const struct dispatcher *d, const struct copy *c) {
-    const struct lane_key *key = &c->lane->key;
+    const struct target_queue_key *key = &c->queue->key;
     struct producer_id id;
     uint8_t sequence[sizeof(uint64_t)];
     put_u64(sequence, c->letter->sequence);
@@ -340,7 +342,7 @@ static struct producer_id producer_of(const struct dispatcher *d, const struct c
 static void send_copy(struct dispatcher *d, const struct dead_letter *l, struct copy *c) {
     struct letter *sent = c->letter;
     struct producer_id producer = producer_of(d, c);
-    uint64_t after = c == c->lane->copies ? 0 : c->prev->letter->sequence;
+    uint64_t after = c == c->queue->copies ? 0 : c->prev->letter->sequence;
     batch_finish(&sent->packed, &producer, sent->sequence, after, log_time(d),
                  BATCH_FLAG_DEAD_LETTER | (l->plan.epoch ? BATCH_FLAG_ORIGIN : 0));
     struct mailbox_effect *e = effect_add(d->fx, MAILBOX_DEAD_LETTER);
@@ -363,18 +365,18 @@ static bool window_is_full(const struct letters *all) {
 }
 
 /* False: a batch is being read, or too much is packed. */
-static bool lane_send(struct dispatcher *d, struct lane *lane) {
-    struct copy *c = lane->copies;
-    size_t most = lane->key.aside ? 1 : MAILBOX_DEAD_LETTERS_MAX, bytes = 0;
-    if (lane->error != ERR_OK && has_level(d, LEVEL_JOBS))
-        cancel_outdated(d, lane);
-    if (lane->error != ERR_OK && c->state == COPY_UNSENT && !c->letter->ended && !check_routes(d, c))
+static bool target_queue_send(struct dispatcher *d, struct target_queue *queue) {
+    struct copy *c = queue->copies;
+    size_t most = queue->key.aside ? 1 : MAILBOX_DEAD_LETTERS_MAX, bytes = 0;
+    if (queue->error != ERR_OK && has_level(d, LEVEL_JOBS))
+        cancel_outdated(d, queue);
+    if (queue->error != ERR_OK && c->state == COPY_UNSENT && !c->letter->ended && !check_routes(d, c))
         return false;
     if (c->state == COPY_TO_SPLIT && !c->letter->ended)
         split_if_possible(d, c->letter);
-    if (lane->retry_at > d->now)
+    if (queue->retry_at > d->now)
         return true;
-    for (; c && most-- && bytes < LANE_BYTES && c->state <= COPY_SENT && !c->letter->ended; c = c->next) {
+    for (; c && most-- && bytes < QUEUE_BYTES && c->state <= COPY_SENT && !c->letter->ended; c = c->next) {
         struct letter *sent = c->letter;
         if (c->state == COPY_UNSENT) {
             const struct dead_letter *l = intent_of(d, c);
@@ -389,26 +391,26 @@ static bool lane_send(struct dispatcher *d, struct lane *lane) {
     return true;
 }
 
-/* Visits the lanes from `lane` on, until the window is full. Returns the next one. */
-static struct lane *pass_on(struct dispatcher *d, struct lane *lane) {
+/* Visits the queues from `queue` on, until the window is full. Returns the next one. */
+static struct target_queue *pass_on(struct dispatcher *d, struct target_queue *queue) {
     struct letters *all = &d->letters;
     bool may_send = true;
-    for (struct lane *next; lane && !window_is_full(all); lane = next) {
-        next = lane->hh.next;
-        if (!lane->copies) {
-            HASH_DEL(all->lanes, lane);
-            free(lane);
+    for (struct target_queue *next; queue && !window_is_full(all); queue = next) {
+        next = queue->hh.next;
+        if (!queue->copies) {
+            HASH_DEL(all->target_queues, queue);
+            free(queue);
             continue;
         }
-        may_send = may_send && lane_send(d, lane);
-        if (lane->retry_at > d->now)
-            dead_letters_wake(d, lane->retry_at);
+        may_send = may_send && target_queue_send(d, queue);
+        if (queue->retry_at > d->now)
+            dead_letters_wake(d, queue->retry_at);
         if (all->pass.refusal == ERR_OK)
-            all->pass.refusal = lane->error;
+            all->pass.refusal = queue->error;
         all->pass.overtaking |=
-            lane->key.aside || (lane->error != ERR_OK && d->latest_settings.dead_letter_exchange[0]);
+            queue->key.aside || (queue->error != ERR_OK && d->latest_settings.dead_letter_exchange[0]);
     }
-    if (!lane) {
+    if (!queue) {
         all->refusal = all->pass.refusal;
         if (all->refusal == ERR_OK)
             all->dead_end_ahead = 0;
@@ -416,16 +418,16 @@ static struct lane *pass_on(struct dispatcher *d, struct lane *lane) {
         all->pass.refusal = ERR_OK;
         all->pass.overtaking = false;
     }
-    return lane;
+    return queue;
 }
 
 static usec_t period_end(const struct letters *all) {
     return patience_end(&all->patience, all->period_start, PERIOD_US);
 }
 
-void lanes_send(struct dispatcher *d) {
+void target_queues_send(struct dispatcher *d) {
     struct letters *all = &d->letters;
-    lanes_add_intents(d);
+    target_queues_add_intents(d);
     if (d->now >= period_end(all)) {
         all->period_start = d->now;
         all->recent = all->recent_bytes = 0;
@@ -433,7 +435,7 @@ void lanes_send(struct dispatcher *d) {
     if (all->pass.next)
         all->pass.next = pass_on(d, all->pass.next);
     if (!all->pass.next)
-        all->pass.next = pass_on(d, all->lanes);
+        all->pass.next = pass_on(d, all->target_queues);
     if (window_is_full(all))
         dead_letters_wake(d, period_end(all));
 }
@@ -441,19 +443,19 @@ void lanes_send(struct dispatcher *d) {
 /* ---- replies ---- */
 
 static void refused(struct dispatcher *d, struct copy *c, enum err code) {
-    struct lane *lane = c->lane;
+    struct target_queue *queue = c->queue;
     copy_set(c, COPY_UNSENT);
     if (code == ERR_STALE) { /* the target has stored a part, so it may soon have room again */
-        lane->pause = PARTIAL_PAUSE_US;
+        queue->pause = PARTIAL_PAUSE_US;
         code = ERR_FULL;
     }
-    if ((code != ERR_OUT_OF_ORDER && code != ERR_FORGOTTEN) || lane->error == ERR_OK)
-        lane->error = code;
-    if (lane->retry_at <= d->now)
-        lane->retry_at = dead_letters_pause(d, &lane->pause);
-    if (lane->key.aside) {
-        DL_DELETE(lane->copies, c);
-        DL_APPEND(lane->copies, c);
+    if ((code != ERR_OUT_OF_ORDER && code != ERR_FORGOTTEN) || queue->error == ERR_OK)
+        queue->error = code;
+    if (queue->retry_at <= d->now)
+        queue->retry_at = dead_letters_pause(d, &queue->pause);
+    if (queue->key.aside) {
+        DL_DELETE(queue->copies, c);
+        DL_APPEND(queue->copies, c);
     }
 }
 
@@ -471,12 +473,12 @@ void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, en
     }
     if (code == ERR_OK) {
         patience_note_reply(&d->letters.patience, c->sent_at, d->now);
-        c->lane->error = ERR_OK;
+        c->queue->error = ERR_OK;
         copy_set(c, COPY_STORED);
         copy_leave(c);
     } else if (code == ERR_NOT_FOUND && deleted(d, &l->plan, l->plan.targets[copy])) {
         copy_set(c, COPY_SKIPPED);
-    } else if ((code == ERR_TOO_LARGE || code == ERR_INVALID) && !c->lane->key.aside &&
+    } else if ((code == ERR_TOO_LARGE || code == ERR_INVALID) && !c->queue->key.aside &&
                has_level(d, LEVEL_SAFETY)) {
         copy_set(c, COPY_TO_SPLIT);
     } else {
@@ -489,18 +491,18 @@ void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, en
     d->letters.due = true;
 }
 
-void lanes_retry(struct dispatcher *d) {
-    for (struct lane *lane = d->letters.lanes; lane; lane = lane->hh.next)
-        lane->retry_at = 0;
+void target_queues_retry(struct dispatcher *d) {
+    for (struct target_queue *queue = d->letters.target_queues; queue; queue = queue->hh.next)
+        queue->retry_at = 0;
 }
 
-void lanes_free(struct dispatcher *d) {
-    struct lane *lane, *next;
+void target_queues_free(struct dispatcher *d) {
+    struct target_queue *queue, *next;
     while (d->letters.open)
         dead_letter_forget(d, d->letters.open->intent);
-    HASH_ITER(hh, d->letters.lanes, lane, next) {
-        HASH_DEL(d->letters.lanes, lane);
-        free(lane);
+    HASH_ITER(hh, d->letters.target_queues, queue, next) {
+        HASH_DEL(d->letters.target_queues, queue);
+        free(queue);
     }
     encoder_free(&d->letters.done);
     encoder_free(&d->letters.cancelled);

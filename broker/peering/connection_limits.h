@@ -37,7 +37,7 @@ struct claim {
 struct places {
     struct loop *loop;
     struct link *controller;
-    bool lacks_limits; /* all clients wait a moment for the controller to name them */
+    bool lacks_limits; /* The controller has not sent the limits yet. New clients wait briefly. */
     struct census_entry *own, *limits;
     struct claim *queued, *asked; /* for the next census, and for the one under way */
     uint64_t number;

@@ -32,10 +32,10 @@ static uint64_t keeps_up(const struct peer *p) {
     return p->up && p->mode == PEER_STREAM && p->pace.live;
 }
 
-static enum window_lane lane_of(const struct replica *r, const struct peer *p) {
+static enum traffic_class traffic_class_of(const struct replica *r, const struct peer *p) {
     if (!p->learner && !p->standby && !sets_majority(r, keeps_up, true))
-        return LANE_NEEDED;
-    return p->pace.copied_bytes < SEAT_BYTES ? LANE_SHORT : LANE_LONG;
+        return TRAFFIC_NEEDED;
+    return p->pace.copied_bytes < SEAT_BYTES ? TRAFFIC_SHORT : TRAFFIC_LONG;
 }
 
 /* What has been read is sent before the seat is given up, so only seated copies hold memory. */
@@ -55,11 +55,11 @@ bool peer_window_open(struct replica *r, struct peer *p, usec_t now) {
         pace->claim = xcalloc(1, sizeof *pace->claim);
         pace->claim->owner = r->windows_owner;
     }
-    enum window_lane lane = lane_of(r, p);
-    bool became_needed = lane == LANE_NEEDED && pace->claim->lane != lane;
+    enum traffic_class traffic = traffic_class_of(r, p);
+    bool became_needed = traffic == TRAFFIC_NEEDED && pace->claim->traffic != traffic;
     bool turn_is_over = pace->claim->sent_bytes >= SEAT_BYTES && !holds_entries(p);
     if (!pace->claim->window || became_needed || turn_is_over)
-        window_join(w, pace->claim, lane, now);
+        window_join(w, pace->claim, traffic, now);
     return window_ask(pace->claim, now);
 }
 

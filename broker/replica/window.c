@@ -31,7 +31,7 @@ enum {
 
 void window_reset(struct window *w) {
     struct window fresh = {.size = WINDOW_PIECE_BYTES, .base_delay = USEC_NEVER, .seated = w->seated};
-    memcpy(fresh.lanes, w->lanes, sizeof fresh.lanes);
+    memcpy(fresh.classes, w->classes, sizeof fresh.classes);
     free(w->pings);
     *w = fresh;
 }
@@ -44,25 +44,26 @@ void window_free(struct window *w) {
 
 /* ---- seats ---- */
 
-static void fill_seats(struct window *w, enum window_lane lane) {
-    while (w->lanes[lane].line && w->lanes[lane].taken < WINDOW_SEATS_MIN + w->lanes[lane].extra_seats) {
-        struct window_claim *claim = w->lanes[lane].line;
-        DL_DELETE(w->lanes[lane].line, claim);
+static void fill_seats(struct window *w, enum traffic_class traffic) {
+    while (w->classes[traffic].line &&
+           w->classes[traffic].taken < WINDOW_SEATS_MIN + w->classes[traffic].extra_seats) {
+        struct window_claim *claim = w->classes[traffic].line;
+        DL_DELETE(w->classes[traffic].line, claim);
         DL_APPEND(w->seated, claim);
         claim->seated = true;
-        w->lanes[lane].taken++;
+        w->classes[traffic].taken++;
     }
 }
 
-void window_join(struct window *w, struct window_claim *claim, enum window_lane lane, usec_t now) {
+void window_join(struct window *w, struct window_claim *claim, enum traffic_class traffic, usec_t now) {
     if (now - w->used_at > IDLE_US + w->last_delay)
         w->size = MIN(w->size, WINDOW_PIECE_BYTES);
     if (!w->seated && now - w->pause_until > IDLE_US)
         w->rounds = w->arrived_bytes = 0;
     window_leave(claim);
-    *claim = (struct window_claim){.window = w, .owner = claim->owner, .lane = lane};
-    DL_APPEND(w->lanes[lane].line, claim);
-    fill_seats(w, lane);
+    *claim = (struct window_claim){.window = w, .owner = claim->owner, .traffic = traffic};
+    DL_APPEND(w->classes[traffic].line, claim);
+    fill_seats(w, traffic);
 }
 
 void window_leave(struct window_claim *claim) {
@@ -71,18 +72,18 @@ void window_leave(struct window_claim *claim) {
         return;
     claim->window = NULL;
     if (!claim->seated) {
-        DL_DELETE(w->lanes[claim->lane].line, claim);
+        DL_DELETE(w->classes[claim->traffic].line, claim);
         return;
     }
     DL_DELETE(w->seated, claim);
-    w->lanes[claim->lane].taken--;
+    w->classes[claim->traffic].taken--;
     /* Tiny copies spend their time waiting for reads and turns, so more of them are seated at once. */
-    unsigned *extra = &w->lanes[claim->lane].extra_seats;
-    if (claim->sent_bytes >= WINDOW_PIECE_BYTES || !w->lanes[claim->lane].line)
+    unsigned *extra = &w->classes[claim->traffic].extra_seats;
+    if (claim->sent_bytes >= WINDOW_PIECE_BYTES || !w->classes[claim->traffic].line)
         *extra = 0;
     else if (claim->sent_bytes && WINDOW_SEATS_MIN + *extra < WINDOW_SEATS_MAX)
         ++*extra;
-    fill_seats(w, claim->lane);
+    fill_seats(w, claim->traffic);
 }
 
 /* The copies that have sent go behind the others. */
@@ -111,7 +112,7 @@ static bool fills(const struct window *w, size_t size) {
 }
 
 static bool has_room(const struct window *w, const struct window_claim *claim, usec_t now) {
-    return !fills(w, usable_size(w)) && (now >= w->pause_until || claim->lane == LANE_NEEDED);
+    return !fills(w, usable_size(w)) && (now >= w->pause_until || claim->traffic == TRAFFIC_NEEDED);
 }
 
 size_t window_piece_bytes(const struct window *w) {

@@ -9,8 +9,8 @@
  * The window grows while that delay is short, and shrinks otherwise. A window of less than one piece means a
  * pause after each piece.
  *
- * A copy needs a seat before it reads or sends, which bounds the memory. Each lane has its own seats and its
- * own line for them. The seated copies send in rotation.
+ * A copy needs a seat before it reads or sends, which bounds the memory. Each traffic class has its own seats
+ * and its own line for them. The seated copies send in rotation.
  *
  * Pure, and for one thread. A zeroed window is closed until window_reset.
  */
@@ -27,22 +27,22 @@
 enum {
     WINDOW_PIECE_BYTES = 65536, /* the usual size of a piece, and of a new window */
     WINDOW_BYTES_MAX = 32 << 20,
-    WINDOW_SEATS_MIN = 2, /* of a lane */
+    WINDOW_SEATS_MIN = 2, /* of a traffic class */
     WINDOW_SEATS_MAX = 32 /* while its copies are smaller than a piece */
 };
 
-enum window_lane {
-    LANE_NEEDED, /* no majority commits without this copy, so it ignores pauses */
-    LANE_SHORT,  /* the copy has just begun, and may be small */
-    LANE_LONG,
-    LANE_COUNT
+enum traffic_class {
+    TRAFFIC_NEEDED, /* no majority commits without this copy, so it ignores pauses */
+    TRAFFIC_SHORT,  /* the copy has just begun, and may be small */
+    TRAFFIC_LONG,
+    TRAFFIC_COUNT
 };
 
 /* The place of one copy in a line, or on a seat. */
 struct window_claim {
     struct window *window; /* NULL: it has no place */
     void *owner;
-    enum window_lane lane;
+    enum traffic_class traffic;
     bool seated;
     bool asks;         /* it was refused, and is woken in its turn */
     bool has_sent;     /* since the last ping */
@@ -89,7 +89,7 @@ struct window {
     struct {
         struct window_claim *line;
         unsigned taken, extra_seats;
-    } lanes[LANE_COUNT];
+    } classes[TRAFFIC_COUNT];
 };
 
 /* ---- for the owner of the link ---- */
@@ -109,8 +109,8 @@ void window_ponged(struct window *w, usec_t delay, usec_t now);
 
 /* ---- for the copies ---- */
 
-/* Puts the claim at the end of that lane's line. It gives up an earlier place. */
-void window_join(struct window *w, struct window_claim *claim, enum window_lane lane, usec_t now);
+/* Puts the claim at the end of that traffic class's line. It gives up an earlier place. */
+void window_join(struct window *w, struct window_claim *claim, enum traffic_class traffic, usec_t now);
 void window_leave(struct window_claim *claim);
 /* Whether the copy may send or read a piece now. If not, `asks` is set. */
 bool window_ask(struct window_claim *claim, usec_t now);

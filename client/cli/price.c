@@ -144,7 +144,7 @@ static void warn_of_change(const struct cli *cli, struct price *p, const struct 
     struct mailbox_settings in_force;
     mr_error unused;
     if (c->kind == CHANGE_POLICY_SET) {
-        json_t *warnings = policy_limit_warnings(price_outlook(p), &c->policy);
+        json_t *warnings = policy_limit_warnings(price_plan(p), &c->policy);
         for (size_t i = 0; i < json_array_size(warnings); i++)
             cli_warn(cli, "%s", json_string_value(json_array_get(warnings, i)));
         json_decref(warnings);

@@ -15,18 +15,19 @@
 
 /* ---- policies ---- */
 
-bool outlook_policy(const struct outlook *o, const struct policy *in, struct policy *out, mr_error *error) {
+bool change_plan_policy(const struct change_plan *plan, const struct policy *in, struct policy *out,
+                        mr_error *error) {
     struct err_detail detail = {0};
     struct wrong_argument wrong = {0};
     *out = *in;
     out->typed = false;
     out->flags = (in->flags & POLICY_OPERATOR) | policy_flags_of(in->target);
     bool needs_type = in->definition.size || in->target > POLICY_TO_QUORUM;
-    if (needs_type || (o->typed && in->typed))
+    if (needs_type || (plan->typed && in->typed))
         wrong = policy_define(out, in->target, in->definition);
     if (wrong.name)
         err_set(&detail, ERR_INVALID, "wrong %s, expected %s", wrong.name, wrong.expected);
-    else if (needs_type && !o->typed)
+    else if (needs_type && !plan->typed)
         err_set(&detail, ERR_VERSION, TEXT_UNFINISHED);
     else if (policy_check(out, &detail) == ERR_OK)
         return true;
@@ -35,130 +36,131 @@ bool outlook_policy(const struct outlook *o, const struct policy *in, struct pol
     return false;
 }
 
-static struct outlook_host *host_of(struct outlook *o, const char *stored_name) {
-    struct outlook_host *h;
-    HASH_FIND(hh, o->hosts, stored_name, route_prefix_size(stored_name), h);
+static struct change_plan_host *host_of(struct change_plan *plan, const char *stored_name) {
+    struct change_plan_host *h;
+    HASH_FIND(hh, plan->hosts, stored_name, route_prefix_size(stored_name), h);
     if (!h) {
         h = xcalloc(1, sizeof *h);
         memcpy(h->prefix, stored_name, route_prefix_size(stored_name));
-        HASH_ADD(hh, o->hosts, prefix, strlen(h->prefix), h);
+        HASH_ADD(hh, plan->hosts, prefix, strlen(h->prefix), h);
     }
     return h;
 }
 
 /* vhost NULL: of all hosts that lack theirs. */
-static bool fetch_policies(struct outlook *o, const char *vhost, mr_error *error) {
+static bool fetch_policies(struct change_plan *plan, const char *vhost, mr_error *error) {
     const struct policy_list *list;
     struct err_detail unused;
-    if (o->has_all_policies)
+    if (plan->has_all_policies)
         return true;
-    if (internal_policies(o->view.client, vhost, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
+    if (internal_policies(plan->view.client, vhost, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
         return false;
-    o->typed = list->level >= LEVEL_TENANTS;
-    o->lowest_counts = list->level < LEVEL_RESILIENCE;
-    o->has_all_policies = !vhost;
+    plan->typed = list->level >= LEVEL_TENANTS;
+    plan->lowest_counts = list->level < LEVEL_RESILIENCE;
+    plan->has_all_policies = !vhost;
     for (size_t i = 0; i < list->count; i++)
-        if (!host_of(o, list->by_age[i].prefix)->has_policies)
-            policies_put(&o->policies, &list->by_age[i], &unused);
+        if (!host_of(plan, list->by_age[i].prefix)->has_policies)
+            policies_put(&plan->policies, &list->by_age[i], &unused);
     mr_info_free(list);
     return !error->code;
 }
 
 /* ---- mailboxes ---- */
 
-static struct outlook_mailbox *find(const struct outlook *o, const char *name) {
-    struct outlook_mailbox *m;
-    HASH_FIND_STR(o->mailboxes, name, m);
+static struct change_plan_mailbox *find(const struct change_plan *plan, const char *name) {
+    struct change_plan_mailbox *m;
+    HASH_FIND_STR(plan->mailboxes, name, m);
     return m;
 }
 
-struct outlook_mailbox *outlook_create(struct outlook *o, const char *name, const char *arguments) {
-    struct outlook_mailbox *m = xcalloc(1, sizeof *m);
+struct change_plan_mailbox *change_plan_add_mailbox(struct change_plan *plan, const char *name,
+                                                    const char *arguments) {
+    struct change_plan_mailbox *m = xcalloc(1, sizeof *m);
     name_copy(m->name, name);
     m->arguments = arguments ? xstrdup(arguments) : NULL;
-    HASH_ADD_STR(o->mailboxes, name, m);
+    HASH_ADD_STR(plan->mailboxes, name, m);
     return m;
 }
 
-static void add_mailbox(struct outlook *o, const mr_mailbox_info *info) {
-    if (find(o, info->name))
+static void add_mailbox(struct change_plan *plan, const mr_mailbox_info *info) {
+    if (find(plan, info->name))
         return;
-    struct outlook_mailbox *m = outlook_create(o, info->name, NULL);
-    struct outlook_host *h = host_of(o, m->name);
+    struct change_plan_mailbox *m = change_plan_add_mailbox(plan, info->name, NULL);
+    struct change_plan_host *h = host_of(plan, m->name);
     m->info = info;
     m->next_in_host = h->mailboxes;
     h->mailboxes = m;
 }
 
 /* Uses the list of all mailboxes, if the view has it. */
-static bool list_mailboxes(struct outlook *o, const char *vhost, mr_error *error) {
-    const mr_mailbox_list *list = o->view.all ? o->view.all : view_list(&o->view, vhost, error);
+static bool list_mailboxes(struct change_plan *plan, const char *vhost, mr_error *error) {
+    const mr_mailbox_list *list = plan->view.all ? plan->view.all : view_list(&plan->view, vhost, error);
     if (!list)
         return false;
     for (size_t i = 0; i < list->count; i++) {
-        add_mailbox(o, list->mailboxes[i]);
-        host_of(o, list->mailboxes[i]->name)->has_mailboxes = true;
+        add_mailbox(plan, list->mailboxes[i]);
+        host_of(plan, list->mailboxes[i]->name)->has_mailboxes = true;
     }
     return true;
 }
 
-struct outlook_host *outlook_host(struct outlook *o, const char *vhost, mr_error *error) {
+struct change_plan_host *change_plan_host(struct change_plan *plan, const char *vhost, mr_error *error) {
     char prefix[ROUTE_PREFIX_BYTES];
     vhost = vhost && vhost[0] ? vhost : "/";
     route_prefix(vhost, prefix);
-    struct outlook_host *h = host_of(o, prefix);
-    h->has_policies = h->has_policies || fetch_policies(o, vhost, error);
-    h->has_mailboxes = h->has_mailboxes || (h->has_policies && list_mailboxes(o, vhost, error));
+    struct change_plan_host *h = host_of(plan, prefix);
+    h->has_policies = h->has_policies || fetch_policies(plan, vhost, error);
+    h->has_mailboxes = h->has_mailboxes || (h->has_policies && list_mailboxes(plan, vhost, error));
     return error->code ? NULL : h;
 }
 
 /* If the list lacks a mailbox, a lookup tells whether it is new, missing or hidden. */
-static const mr_mailbox_info *fetch_mailbox(struct outlook *o, const char *name, mr_error *error) {
-    const mr_mailbox_info *info = view_find(&o->view, name, error);
+static const mr_mailbox_info *fetch_mailbox(struct change_plan *plan, const char *name, mr_error *error) {
+    const mr_mailbox_info *info = view_find(&plan->view, name, error);
     if (info || error->code)
         return info;
-    const struct view_mailbox *shown = view_show(&o->view, name, error);
+    const struct view_mailbox *shown = view_show(&plan->view, name, error);
     if (!shown)
         return NULL;
     *error = shown->absence;
     return shown->info;
 }
 
-struct outlook_mailbox *outlook_mailbox(struct outlook *o, const char *name, mr_error *error) {
-    if (!find(o, name)) {
-        const mr_mailbox_info *info = fetch_mailbox(o, name, error);
+struct change_plan_mailbox *change_plan_mailbox(struct change_plan *plan, const char *name, mr_error *error) {
+    if (!find(plan, name)) {
+        const mr_mailbox_info *info = fetch_mailbox(plan, name, error);
         if (!info)
             return NULL;
-        add_mailbox(o, info);
+        add_mailbox(plan, info);
         name = info->name;
     }
-    struct outlook_mailbox *m = find(o, name);
+    struct change_plan_mailbox *m = find(plan, name);
     bool needs_policies = !m->info || m->info->declared->policy[0] || m->info->declared->operator_policy[0];
-    if (needs_policies && !o->policies_hidden && !host_of(o, name)->has_policies &&
-        !fetch_policies(o, NULL, error)) {
-        o->policies_hidden = error->code == MR_EDENIED || error->code == MR_EVERSION;
-        if (o->policies_hidden)
+    if (needs_policies && !plan->policies_hidden && !host_of(plan, name)->has_policies &&
+        !fetch_policies(plan, NULL, error)) {
+        plan->policies_hidden = error->code == MR_EDENIED || error->code == MR_EVERSION;
+        if (plan->policies_hidden)
             error->code = MR_OK;
     }
     return error->code ? NULL : m;
 }
 
-static void free_mailbox(struct outlook_mailbox *m) {
+static void free_mailbox(struct change_plan_mailbox *m) {
     free(m->arguments);
     free(m->planned);
     free(m);
 }
 
-void outlook_free(struct outlook *o) {
-    HASH_FREE_ALL(o->mailboxes, free_mailbox);
-    HASH_FREE_ALL(o->hosts, free);
-    policies_free(&o->policies);
-    view_close(&o->view);
+void change_plan_free(struct change_plan *plan) {
+    HASH_FREE_ALL(plan->mailboxes, free_mailbox);
+    HASH_FREE_ALL(plan->hosts, free);
+    policies_free(&plan->policies);
+    view_close(&plan->view);
 }
 
 /* ---- settings in force ---- */
 
-static const char *policy_name(const struct outlook_mailbox *m, enum policy_layer layer) {
+static const char *policy_name(const struct change_plan_mailbox *m, enum policy_layer layer) {
     if (m->planned)
         return m->planned->policies[layer];
     return layer == POLICY_ORDINARY ? m->info->declared->policy : m->info->declared->operator_policy;
@@ -176,19 +178,19 @@ static bool matches(const struct policy *p, const char *mailbox, const char *dec
     return result == EXPRESSION_YES || result == EXPRESSION_PENDING;
 }
 
-bool outlook_matches(const struct outlook_mailbox *m, const struct policy *p) {
+bool change_plan_matches(const struct change_plan_mailbox *m, const struct policy *p) {
     return matches(p, m->name, m->info->settings->declared_name);
 }
 
-bool outlook_concerns(const struct outlook_mailbox *m, const struct tried_policy *tried) {
+bool change_plan_concerns(const struct change_plan_mailbox *m, const struct tried_policy *tried) {
     const struct policy *p = &tried->policy;
     return strcmp(policy_name(m, policy_layer(p)), p->name) == 0 ||
-           (!tried->deleted && outlook_matches(m, p));
+           (!tried->deleted && change_plan_matches(m, p));
 }
 
-void outlook_choose(const struct outlook *o, const struct outlook_mailbox *m,
-                    const struct tried_policy *tried, struct planned_mailbox *p) {
-    const struct policy_scope *scope = policies_of_host(&o->policies, m->name);
+void change_plan_choose(const struct change_plan *plan, const struct change_plan_mailbox *m,
+                        const struct tried_policy *tried, struct planned_mailbox *p) {
+    const struct policy_scope *scope = policies_of_host(&plan->policies, m->name);
     const struct policy *best[POLICY_LAYERS] = {0},
                         *setting = tried && !tried->deleted ? &tried->policy : NULL;
     for (size_t i = 0; i <= scope->count; i++) { /* a replaced policy keeps its place; a new one comes last */
@@ -232,12 +234,12 @@ static usec_t configured_timeout(const mr_declared *mailbox) {
     return internal_in_force(mailbox).ack_timeout;
 }
 
-void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
-                    const struct tried_policy *tried, struct planned_mailbox *p) {
+void change_plan_derive(const struct change_plan *plan, const struct change_plan_mailbox *m,
+                        const struct tried_policy *tried, struct planned_mailbox *p) {
     const struct policy *policies[POLICY_LAYERS];
     struct policy hidden[POLICY_LAYERS];
     struct declaration d = {
-        .own = p->own, .chosen = p->chosen, .lowest_counts = o->lowest_counts || p->lowest_counts};
+        .own = p->own, .chosen = p->chosen, .lowest_counts = plan->lowest_counts || p->lowest_counts};
     struct encoder scratch = {0};
     const char *arguments = m->info ? m->info->declared->arguments : m->arguments;
     if (m->info && !mr_declared_complete(m->info->declared))
@@ -245,7 +247,7 @@ void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
     else if (arguments && arguments_from_text(arguments, &scratch))
         declaration_set_arguments(&d, arguments_in(&scratch));
     for (int i = 0; i < POLICY_LAYERS; i++) {
-        policies[i] = policies_find(&o->policies, m->name, i, p->policies[i]);
+        policies[i] = policies_find(&plan->policies, m->name, i, p->policies[i]);
         if (is_tried(tried, i, p->policies[i]))
             policies[i] = &tried->policy;
         else if (!policies[i] && p->policies[i][0] && m->info)
@@ -259,7 +261,8 @@ void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
     encoder_free(&scratch);
 }
 
-void outlook_planned(const struct outlook *o, const struct outlook_mailbox *m, struct planned_mailbox *out) {
+void change_plan_state_of(const struct change_plan *plan, const struct change_plan_mailbox *m,
+                          struct planned_mailbox *out) {
     if (m->planned) {
         *out = *m->planned;
         return;
@@ -268,11 +271,11 @@ void outlook_planned(const struct outlook *o, const struct outlook_mailbox *m, s
     out->own = internal_declaration(m->info->declared).own;
     for (int i = 0; i < POLICY_LAYERS; i++)
         snprintf(out->policies[i], sizeof out->policies[i], "%s", policy_name(m, i));
-    outlook_derive(o, m, NULL, out);
+    change_plan_derive(plan, m, NULL, out);
     const struct mailbox_settings now = internal_in_force(m->info->declared);
     if (now.stream && settings_retain_less(&out->in_force, &now)) { /* an upgrade has kept the retention */
         out->lowest_counts = true;
-        outlook_derive(o, m, NULL, out);
+        change_plan_derive(plan, m, NULL, out);
     }
     out->lowest_counted_before = out->lowest_counts;
     out->replacing_before = out->replacing;

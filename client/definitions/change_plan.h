@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The changes that price.c has planned for mailboxes and policies, on top of a view of the cluster. The
- * outlook fetches only the virtual hosts that it needs. */
-#ifndef MAILROOM_DEFINITIONS_OUTLOOK_H
-#define MAILROOM_DEFINITIONS_OUTLOOK_H
+ * plan fetches only the virtual hosts that it needs. */
+#ifndef MAILROOM_DEFINITIONS_CHANGE_PLAN_H
+#define MAILROOM_DEFINITIONS_CHANGE_PLAN_H
 
 #include <uthash.h>
 
@@ -26,27 +26,27 @@ struct planned_mailbox {
     struct retention costliest;                   /* at the change that has given `price` */
 };
 
-struct outlook_mailbox {
+struct change_plan_mailbox {
     char name[NAME_BYTES_MAX + 1];
     const mr_mailbox_info *info;     /* NULL: it is new */
     char *arguments;                 /* of a new one; may be NULL */
     struct planned_mailbox *planned; /* NULL: no change concerns it */
-    struct outlook_mailbox *next_in_host;
+    struct change_plan_mailbox *next_in_host;
     UT_hash_handle hh;
 };
 
-struct outlook_host {
+struct change_plan_host {
     char prefix[ROUTE_PREFIX_BYTES];
     bool has_policies, has_mailboxes;
-    struct outlook_mailbox *mailboxes; /* without the new ones */
+    struct change_plan_mailbox *mailboxes; /* without the new ones */
     UT_hash_handle hh;
 };
 
 /* Starts as 0, but for `view`. */
-struct outlook {
+struct change_plan {
     struct cluster_view view;
-    struct outlook_mailbox *mailboxes;
-    struct outlook_host *hosts;
+    struct change_plan_mailbox *mailboxes;
+    struct change_plan_host *hosts;
     struct policies policies;
     const struct exchanges *planned_exchanges; /* see price_plan_exchanges */
     bool has_all_policies, policies_hidden;    /* the user may not list them */
@@ -55,13 +55,15 @@ struct outlook {
 };
 
 /* These two return NULL after an error. */
-struct outlook_host *outlook_host(struct outlook *o, const char *vhost, mr_error *error);
-struct outlook_mailbox *outlook_mailbox(struct outlook *o, const char *name, mr_error *error);
-struct outlook_mailbox *outlook_create(struct outlook *o, const char *name, const char *arguments);
-void outlook_free(struct outlook *o);
+struct change_plan_host *change_plan_host(struct change_plan *plan, const char *vhost, mr_error *error);
+struct change_plan_mailbox *change_plan_mailbox(struct change_plan *plan, const char *name, mr_error *error);
+struct change_plan_mailbox *change_plan_add_mailbox(struct change_plan *plan, const char *name,
+                                                    const char *arguments);
+void change_plan_free(struct change_plan *plan);
 
 /* As the cluster would store it. */
-bool outlook_policy(const struct outlook *o, const struct policy *in, struct policy *out, mr_error *error);
+bool change_plan_policy(const struct change_plan *plan, const struct policy *in, struct policy *out,
+                        mr_error *error);
 
 /* A policy that is tried, and is not in the table yet. */
 struct tried_policy {
@@ -70,15 +72,16 @@ struct tried_policy {
 };
 
 /* The mailbox after the changes so far. */
-void outlook_planned(const struct outlook *o, const struct outlook_mailbox *m, struct planned_mailbox *out);
+void change_plan_state_of(const struct change_plan *plan, const struct change_plan_mailbox *m,
+                          struct planned_mailbox *out);
 /* Whether the pattern matches a mailbox that exists. */
-bool outlook_matches(const struct outlook_mailbox *m, const struct policy *p);
+bool change_plan_matches(const struct change_plan_mailbox *m, const struct policy *p);
 /* Whether the policy has the mailbox, or matches it. */
-bool outlook_concerns(const struct outlook_mailbox *m, const struct tried_policy *tried);
+bool change_plan_concerns(const struct change_plan_mailbox *m, const struct tried_policy *tried);
 /* The first sets the names of the policies, the second the settings in force. tried may be NULL. */
-void outlook_choose(const struct outlook *o, const struct outlook_mailbox *m,
-                    const struct tried_policy *tried, struct planned_mailbox *p);
-void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
-                    const struct tried_policy *tried, struct planned_mailbox *p);
+void change_plan_choose(const struct change_plan *plan, const struct change_plan_mailbox *m,
+                        const struct tried_policy *tried, struct planned_mailbox *p);
+void change_plan_derive(const struct change_plan *plan, const struct change_plan_mailbox *m,
+                        const struct tried_policy *tried, struct planned_mailbox *p);
 
 #endif

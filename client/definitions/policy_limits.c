@@ -15,7 +15,7 @@ static uint64_t value_of(const struct mailbox_settings *s, enum limit limit) {
 }
 
 /* Returns why the limit has no effect on the mailbox. NULL: it has one, or is not meant for this mailbox. */
-static const char *obstacle(const struct policy *p, const struct outlook_mailbox *m, enum limit limit) {
+static const char *obstacle(const struct policy *p, const struct change_plan_mailbox *m, enum limit limit) {
     const struct planned_mailbox *next = m->planned;
     uint64_t wanted = value_of(&p->settings, limit), in_force = value_of(&next->in_force, limit);
     if (!wanted || wanted == in_force)
@@ -23,7 +23,7 @@ static const char *obstacle(const struct policy *p, const struct outlook_mailbox
     if (strcmp(next->policies[policy_layer(p)], p->name) != 0) {
         bool covers_streams =
             p->target == POLICY_TO_ALL || p->target == POLICY_TO_QUEUES || p->target == POLICY_TO_STREAMS;
-        if (!next->own.stream || !covers_streams || !outlook_matches(m, p))
+        if (!next->own.stream || !covers_streams || !change_plan_matches(m, p))
             return NULL;
         return policy_is_for_streams(p)
                    ? "another policy goes first"
@@ -42,12 +42,12 @@ static const char *obstacle(const struct policy *p, const struct outlook_mailbox
     return "its own setting goes first; change that with 'mailroom mailbox update'";
 }
 
-static void warn_of_limit(json_t *warnings, const struct outlook *o, const struct policy *p,
+static void warn_of_limit(json_t *warnings, const struct change_plan *plan, const struct policy *p,
                           enum limit limit) {
     static const char *const options[LIMITS] = {"the age of --retain", "the size of --retain", "--max-bytes"};
-    const struct outlook_mailbox *first = NULL;
+    const struct change_plan_mailbox *first = NULL;
     size_t others = 0;
-    for (const struct outlook_mailbox *m = o->mailboxes; m; m = m->hh.next) {
+    for (const struct change_plan_mailbox *m = plan->mailboxes; m; m = m->hh.next) {
         if (!m->planned || !obstacle(p, m, limit))
             continue;
         if (first)
@@ -65,8 +65,8 @@ static void warn_of_limit(json_t *warnings, const struct outlook *o, const struc
 }
 
 /* Names the first mailbox that the policy leaves with such a limit. */
-static void warn_of_drops(json_t *warnings, const struct outlook *o, const struct policy *p) {
-    for (const struct outlook_mailbox *m = o->mailboxes; m; m = m->hh.next) {
+static void warn_of_drops(json_t *warnings, const struct change_plan *plan, const struct policy *p) {
+    for (const struct change_plan_mailbox *m = plan->mailboxes; m; m = m->hh.next) {
         if (!m->planned || strcmp(m->planned->policies[policy_layer(p)], p->name) != 0)
             continue;
         const char *warning = settings_drop_warning(&m->planned->in_force, p->fields);
@@ -77,13 +77,13 @@ static void warn_of_drops(json_t *warnings, const struct outlook *o, const struc
     }
 }
 
-json_t *policy_limit_warnings(const struct outlook *o, const struct policy *given) {
-    const struct policy *p = policies_find(&o->policies, given->prefix, policy_layer(given), given->name);
+json_t *policy_limit_warnings(const struct change_plan *plan, const struct policy *given) {
+    const struct policy *p = policies_find(&plan->policies, given->prefix, policy_layer(given), given->name);
     json_t *warnings = json_array();
     if (!p)
         return warnings;
     for (enum limit limit = 0; limit < LIMITS; limit++)
-        warn_of_limit(warnings, o, p, limit);
-    warn_of_drops(warnings, o, p);
+        warn_of_limit(warnings, plan, p, limit);
+    warn_of_drops(warnings, plan, p);
     return warnings;
 }

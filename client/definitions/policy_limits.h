@@ -7,7 +7,7 @@
 
 #include "client/definitions/change_plan.h"
 
-/* Returns a list of texts, at most one for each limit. `given` names a policy that the outlook has. */
-json_t *policy_limit_warnings(const struct outlook *o, const struct policy *given);
+/* Returns a list of texts, at most one for each limit. `given` names a policy that the plan has. */
+json_t *policy_limit_warnings(const struct change_plan *plan, const struct policy *given);
 
 #endif

@@ -17,7 +17,7 @@ enum { LOOKUPS_MAX = 4 };   /* then all mailboxes are listed, which does not wai
 enum { ASKED_SINGLY = 64 }; /* then the statistics tell which mailboxes need no question */
 
 struct price {
-    struct outlook outlook;
+    struct change_plan plan;
     size_t asked;
     const mr_stats *stats;
     char refusal[2 * PRICE_TEXT_BYTES];
@@ -30,7 +30,7 @@ struct attempt {
     mr_error *error;
     bool refused;
     struct altered {
-        struct outlook_mailbox *mailbox;
+        struct change_plan_mailbox *mailbox;
         struct planned_mailbox *planned;
     } * items;
     size_t count, capacity;
@@ -38,7 +38,7 @@ struct attempt {
 
 struct price *price_new(mr_client *client) {
     struct price *p = xcalloc(1, sizeof *p);
-    p->outlook.view =
+    p->plan.view =
         (struct cluster_view){.client = client, .timeout_ms = MR_TIMEOUT_DEFAULT, .lookups_max = LOOKUPS_MAX};
     return p;
 }
@@ -46,13 +46,13 @@ struct price *price_new(mr_client *client) {
 void price_free(struct price *p) {
     if (!p)
         return;
-    outlook_free(&p->outlook);
+    change_plan_free(&p->plan);
     mr_info_free(p->stats);
     free(p);
 }
 
-struct outlook *price_outlook(struct price *p) {
-    return &p->outlook;
+struct change_plan *price_plan(struct price *p) {
+    return &p->plan;
 }
 
 static bool exceeds(const mr_price *price, enum price_limit limit) {
@@ -68,7 +68,7 @@ static void add_difference(json_t *all, const char *setting, const char *from, c
                                              "to", json_name(to)));
 }
 
-static json_t *differences(const struct outlook_mailbox *m, const struct planned_mailbox *p) {
+static json_t *differences(const struct change_plan_mailbox *m, const struct planned_mailbox *p) {
     static const char *const strategies[] = {"at-most-once", "at-least-once"};
     char from[SETTING_EXPECTED_BYTES], to[SETTING_EXPECTED_BYTES];
     const struct mailbox_settings now = internal_in_force(m->info->declared);
@@ -86,7 +86,7 @@ static json_t *differences(const struct outlook_mailbox *m, const struct planned
     return all;
 }
 
-static json_t *mailbox_json(const struct outlook_mailbox *m, const struct planned_mailbox *p) {
+static json_t *mailbox_json(const struct change_plan_mailbox *m, const struct planned_mailbox *p) {
     const mr_price *price = &p->price;
     json_t *out = json_pack("{s:s, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:b, s:b}", "mailbox", m->name,
                             "settings", differences(m, p), "deleted", p->deleted, "loses_messages",
@@ -106,7 +106,7 @@ static json_t *mailbox_json(const struct outlook_mailbox *m, const struct planne
 json_t *price_json(const struct price *p) {
     json_t *all = json_array();
     uint64_t removed = 0;
-    for (const struct outlook_mailbox *m = p->outlook.mailboxes; m; m = m->hh.next) {
+    for (const struct change_plan_mailbox *m = p->plan.mailboxes; m; m = m->hh.next) {
         if (!m->info || !m->planned)
             continue;
         json_t *one = mailbox_json(m, m->planned);
@@ -120,7 +120,7 @@ json_t *price_json(const struct price *p) {
 }
 
 bool price_concerns_messages(const struct price *p) {
-    for (const struct outlook_mailbox *m = p->outlook.mailboxes; m; m = m->hh.next)
+    for (const struct change_plan_mailbox *m = p->plan.mailboxes; m; m = m->hh.next)
         if (m->planned && exceeds(&m->planned->price, PRICE_KEEPS_LIVES))
             return true;
     return false;
@@ -179,7 +179,7 @@ static int by_name(const void *name, const void *item) {
 /* False: the mailbox's leaders have to be asked. Each question would wait for a missing leader. */
 static bool known_from_stats(struct price *p, const char *name, bool retains, mr_price *out) {
     if (p->asked++ == ASKED_SINGLY)
-        mr_stats_get(p->outlook.view.client, NULL, MR_TIMEOUT_DEFAULT, &p->stats, NULL);
+        mr_stats_get(p->plan.view.client, NULL, MR_TIMEOUT_DEFAULT, &p->stats, NULL);
     const mr_mailbox_stats *const *found =
         p->stats ? bsearch(name, p->stats->mailboxes, p->stats->count, sizeof(void *), by_name) : NULL;
     if (!found)
@@ -191,7 +191,7 @@ static bool known_from_stats(struct price *p, const char *name, bool retains, mr
 
 /* Returns NULL if the dead letters need no exchange, or if the user may not list the exchanges. */
 static const struct exchanges *exchanges_for(struct price *p, const struct mailbox_settings *s) {
-    return s->dead_letter_exchange[0] ? view_exchanges(&p->outlook.view, NULL) : NULL;
+    return s->dead_letter_exchange[0] ? view_exchanges(&p->plan.view, NULL) : NULL;
 }
 
 /* Tells whether every dead letter reaches a target or waits for one, by the present or the planned bindings.
@@ -201,7 +201,7 @@ static enum forecast_answer route_answer(struct price *p, const struct mailbox_s
     const struct exchanges *present = exchanges_for(p, s);
     struct routes unused = {0};
     enum forecast_cause now = forecast_targets(present, s, key, &unused);
-    enum forecast_cause planned = forecast_targets(p->outlook.planned_exchanges, s, key, &unused);
+    enum forecast_cause planned = forecast_targets(p->plan.planned_exchanges, s, key, &unused);
     routes_free(&unused);
     if (now == FORECAST_NO_TARGET)
         return FORECAST_LOST;
@@ -214,7 +214,7 @@ static enum forecast_answer route_answer(struct price *p, const struct mailbox_s
 }
 
 /* A leader assumes that dead letters have a route. So a new route that may drop them counts as no target. */
-static void judge_route(struct price *p, const struct outlook_mailbox *m, struct planned_mailbox *next) {
+static void judge_route(struct price *p, const struct change_plan_mailbox *m, struct planned_mailbox *next) {
     const struct mailbox_settings now = internal_in_force(m->info->declared);
     const struct mailbox_settings *after = &next->in_force;
     bool same_route = strcmp(now.dead_letter_exchange, after->dead_letter_exchange) == 0 &&
@@ -234,7 +234,7 @@ static void find_crowded_target(struct price *p, const struct exchanges *table,
     mr_error unknown_target;
     forecast_targets(table, &next->in_force, dead_letter_key_fixed(next->in_force.dead_letter_key), &targets);
     for (size_t i = 0; i < targets.count && !next->crowded[0]; i++) {
-        const char *target = view_resolve(&p->outlook.view, targets.items[i].mailbox, &unknown_target);
+        const char *target = view_resolve(&p->plan.view, targets.items[i].mailbox, &unknown_target);
         if (!target || !price_settings(p, target, &s, &unknown_target))
             continue;
         if (settings_drop_oldest(&s))
@@ -247,11 +247,11 @@ static void follow_dead_letters(struct price *p, struct planned_mailbox *next) {
     if (route_answer(p, &next->in_force) == FORECAST_LOST)
         next->price.dead_letters = 0;
     find_crowded_target(p, exchanges_for(p, &next->in_force), next);
-    find_crowded_target(p, p->outlook.planned_exchanges, next);
+    find_crowded_target(p, p->plan.planned_exchanges, next);
 }
 
-static mr_price count(struct price *p, const struct outlook_mailbox *m, const struct planned_mailbox *next,
-                      mr_error *error) {
+static mr_price count(struct price *p, const struct change_plan_mailbox *m,
+                      const struct planned_mailbox *next, mr_error *error) {
     const struct mailbox_settings now = internal_in_force(m->info->declared);
     struct mailbox_settings asked = next->in_force;
     mr_price price = {0};
@@ -263,7 +263,7 @@ static mr_price count(struct price *p, const struct outlook_mailbox *m, const st
         known_from_stats(p, m->name, retains, &price))
         return price;
     bool drops_unrouted = now.keeps_unrouted && !next->in_force.keeps_unrouted;
-    int code = internal_mailbox_price(p->outlook.view.client, m->name, next->deleted ? NULL : &asked,
+    int code = internal_mailbox_price(p->plan.view.client, m->name, next->deleted ? NULL : &asked,
                                       drops_unrouted, MR_TIMEOUT_DEFAULT, &reply, error);
     price = reply ? *reply : (mr_price){.incomplete = code != MR_ENOTFOUND};
     if (code == MR_ENOTFOUND || code == MR_EDENIED)
@@ -278,7 +278,7 @@ static mr_price count(struct price *p, const struct outlook_mailbox *m, const st
 }
 
 /* A later change does not bring back what an earlier one has removed, so the highest price stays. */
-static void alter(struct attempt *a, struct outlook_mailbox *m, const struct planned_mailbox *next) {
+static void alter(struct attempt *a, struct change_plan_mailbox *m, const struct planned_mailbox *next) {
     struct planned_mailbox *copy = memcpy(xmalloc(sizeof *copy), next, sizeof *copy);
     char text[PRICE_TEXT_BYTES];
     xgrow(&a->items, &a->capacity, a->count + 1, sizeof *a->items);
@@ -300,7 +300,7 @@ static void alter(struct attempt *a, struct outlook_mailbox *m, const struct pla
     json_decref(json);
 }
 
-bool price_is_transient(struct price *p, const struct outlook_mailbox *stream, mr_error *error) {
+bool price_is_transient(struct price *p, const struct change_plan_mailbox *stream, mr_error *error) {
     const struct planned_mailbox *last = stream->planned;
     if (!last->price.removed || !retention_shrinks(retention_of(&last->in_force), last->costliest))
         return false;
@@ -316,7 +316,7 @@ bool price_has_risen(struct price *p) {
     mr_info_free(p->stats);
     p->stats = NULL;
     p->asked = 0;
-    for (const struct outlook_mailbox *m = p->outlook.mailboxes; m; m = m->hh.next) {
+    for (const struct change_plan_mailbox *m = p->plan.mailboxes; m; m = m->hh.next) {
         if (!m->info || !m->planned)
             continue;
         mr_price *shown = &m->planned->price, now = count(p, m, m->planned, &(mr_error){0});
@@ -333,7 +333,7 @@ bool price_has_risen(struct price *p) {
 /* ---- changes ---- */
 
 void price_plan_exchanges(struct price *p, const struct exchanges *table) {
-    p->outlook.planned_exchanges = table;
+    p->plan.planned_exchanges = table;
 }
 
 static bool goes_on(const struct attempt *a) {
@@ -347,35 +347,35 @@ static void check(struct attempt *a, enum err code, const struct err_detail *det
 }
 
 static void try_policy(struct attempt *a, const struct change *c) {
-    struct outlook *o = &a->price->outlook;
+    struct change_plan *plan = &a->price->plan;
     struct tried_policy tried = {.deleted = c->kind == CHANGE_POLICY_DELETE};
     struct err_detail detail;
     struct planned_mailbox next;
-    struct outlook_host *h = outlook_host(o, c->policy.vhost, a->error);
+    struct change_plan_host *h = change_plan_host(plan, c->policy.vhost, a->error);
     if (!h)
         return;
-    outlook_policy(o, &c->policy, &tried.policy, a->error);
-    for (struct outlook_mailbox *m = h->mailboxes; m && goes_on(a); m = m->next_in_host) {
-        if (!outlook_concerns(m, &tried))
+    change_plan_policy(plan, &c->policy, &tried.policy, a->error);
+    for (struct change_plan_mailbox *m = h->mailboxes; m && goes_on(a); m = m->next_in_host) {
+        if (!change_plan_concerns(m, &tried))
             continue;
-        outlook_planned(o, m, &next);
-        outlook_choose(o, m, &tried, &next);
-        outlook_derive(o, m, &tried, &next);
+        change_plan_state_of(plan, m, &next);
+        change_plan_choose(plan, m, &tried, &next);
+        change_plan_derive(plan, m, &tried, &next);
         alter(a, m, &next);
     }
     if (goes_on(a))
-        check(a, (tried.deleted ? policies_remove : policies_put)(&o->policies, &tried.policy, &detail),
+        check(a, (tried.deleted ? policies_remove : policies_put)(&plan->policies, &tried.policy, &detail),
               &detail);
 }
 
 static void try_update(struct attempt *a, const struct change *c) {
-    struct outlook *o = &a->price->outlook;
-    struct outlook_mailbox *m = outlook_mailbox(o, c->name, a->error);
+    struct change_plan *plan = &a->price->plan;
+    struct change_plan_mailbox *m = change_plan_mailbox(plan, c->name, a->error);
     struct err_detail detail;
     struct planned_mailbox next;
     if (!m)
         return;
-    outlook_planned(o, m, &next);
+    change_plan_state_of(plan, m, &next);
     if (c->fields & SETTINGS_DISPATCH)
         check(a, settings_check_switch(next.own.dispatch, c->settings.dispatch, &detail), &detail);
     if (a->error->code)
@@ -385,7 +385,7 @@ static void try_update(struct attempt *a, const struct change *c) {
     check(a, settings_check(&next.own, &detail), &detail);
     if (!goes_on(a))
         return;
-    outlook_derive(o, m, NULL, &next);
+    change_plan_derive(plan, m, NULL, &next);
     alter(a, m, &next);
 }
 
@@ -395,12 +395,12 @@ static void try_deletion(struct attempt *a, const char *vhost) {
     if (strcmp(vhost, "/") == 0)
         check(a, err_set(&detail, ERR_INVALID, "the virtual host / cannot be deleted"), &detail);
     else
-        mr_vhosts(a->price->outlook.view.client, vhost, MR_TIMEOUT_DEFAULT, &found, a->error);
-    struct outlook_host *h = found ? outlook_host(&a->price->outlook, vhost, a->error) : NULL;
+        mr_vhosts(a->price->plan.view.client, vhost, MR_TIMEOUT_DEFAULT, &found, a->error);
+    struct change_plan_host *h = found ? change_plan_host(&a->price->plan, vhost, a->error) : NULL;
     mr_info_free(found);
     struct planned_mailbox next;
-    for (struct outlook_mailbox *m = h ? h->mailboxes : NULL; m && goes_on(a); m = m->next_in_host) {
-        outlook_planned(&a->price->outlook, m, &next);
+    for (struct change_plan_mailbox *m = h ? h->mailboxes : NULL; m && goes_on(a); m = m->next_in_host) {
+        change_plan_state_of(&a->price->plan, m, &next);
         next.deleted = true;
         alter(a, m, &next);
     }
@@ -427,7 +427,7 @@ bool price_add(struct price *p, const struct change *c, enum price_limit limit, 
 
 void price_create(struct price *p, const char *mailbox, const struct mailbox_settings *own,
                   const char *arguments, unsigned chosen) {
-    struct outlook_mailbox *m = outlook_create(&p->outlook, mailbox, arguments);
+    struct change_plan_mailbox *m = change_plan_add_mailbox(&p->plan, mailbox, arguments);
     m->planned = xcalloc(1, sizeof *m->planned);
     m->planned->chosen = chosen;
     m->planned->own = *own;
@@ -436,13 +436,13 @@ void price_create(struct price *p, const char *mailbox, const struct mailbox_set
 bool price_settings(struct price *p, const char *mailbox, struct mailbox_settings *out, mr_error *error) {
     struct planned_mailbox planned;
     *error = (mr_error){0};
-    const struct outlook_mailbox *m = outlook_mailbox(&p->outlook, mailbox, error);
+    const struct change_plan_mailbox *m = change_plan_mailbox(&p->plan, mailbox, error);
     if (!m)
         return false;
-    outlook_planned(&p->outlook, m, &planned);
+    change_plan_state_of(&p->plan, m, &planned);
     if (!m->info) {
-        outlook_choose(&p->outlook, m, NULL, &planned);
-        outlook_derive(&p->outlook, m, NULL, &planned);
+        change_plan_choose(&p->plan, m, NULL, &planned);
+        change_plan_derive(&p->plan, m, NULL, &planned);
     }
     *out = planned.in_force;
     return true;

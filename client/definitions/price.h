@@ -12,8 +12,8 @@
 #include "client/lib/admin/admin.h"
 
 struct exchanges;
-struct outlook;
-struct outlook_mailbox;
+struct change_plan;
+struct change_plan_mailbox;
 struct price;
 
 enum price_limit {
@@ -50,9 +50,9 @@ bool price_has_risen(struct price *p);
 /* The settings in force after all changes. */
 bool price_settings(struct price *p, const char *mailbox, struct mailbox_settings *out, mr_error *error);
 /* The mailboxes and policies after all changes. */
-struct outlook *price_outlook(struct price *p);
+struct change_plan *price_plan(struct price *p);
 /* True: between two changes, the stream would lose messages that its final retention keeps. */
-bool price_is_transient(struct price *p, const struct outlook_mailbox *stream, mr_error *error);
+bool price_is_transient(struct price *p, const struct change_plan_mailbox *stream, mr_error *error);
 
 bool price_concerns_messages(const struct price *p); /* some go, may go, or go sooner */
 /* A new value; docs/reference/definitions.md has the fields. */

@@ -13,27 +13,27 @@ static bool is_repetition(const struct apply *a) {
 
 /* Applying a cluster's own export must change nothing, so only RabbitMQ's format counts. */
 bool streams_await_policy(struct apply *a, const struct policy *p) {
-    struct outlook *o = price_outlook(a->result->price);
+    struct change_plan *plan = price_plan(a->result->price);
     struct planned_mailbox planned;
     if (!a->of_rabbitmq || is_repetition(a) || a->policies->level < LEVEL_RESILIENCE)
         return false;
     if (p->flags & POLICY_OPERATOR || !(p->fields & (SETTINGS_RETAIN | SETTINGS_MAX_BYTES)))
         return false;
-    const struct outlook_host *h = outlook_host(o, p->vhost, &a->error);
-    for (const struct outlook_mailbox *m = h ? h->mailboxes : NULL; m; m = m->next_in_host) {
+    const struct change_plan_host *h = change_plan_host(plan, p->vhost, &a->error);
+    for (const struct change_plan_mailbox *m = h ? h->mailboxes : NULL; m; m = m->next_in_host) {
         if (!internal_is_stream(m->info->declared) || strcmp(m->info->declared->policy, p->name) != 0)
             continue;
-        outlook_planned(o, m, &planned);
+        change_plan_state_of(plan, m, &planned);
         if (planned.lowest_counted_before)
             return true;
     }
     return false;
 }
 
-static void report_outranked(struct apply *a, const struct outlook_mailbox *m,
+static void report_outranked(struct apply *a, const struct change_plan_mailbox *m,
                              const struct planned_mailbox *p) {
     const char *policy = p->policies[POLICY_ORDINARY];
-    bool on_trial = price_outlook(a->result->price)->lowest_counts;
+    bool on_trial = price_plan(a->result->price)->lowest_counts;
     bool asks_for_more =
         p->replacing.age_us > p->replacing_before.age_us || p->replacing.bytes > p->replacing_before.bytes;
     bool may_be_export = !m->info && !a->of_rabbitmq;
@@ -46,15 +46,15 @@ static void report_outranked(struct apply *a, const struct outlook_mailbox *m,
 }
 
 void streams_check(struct apply *a) {
-    struct outlook *o = price_outlook(a->result->price);
-    for (const struct outlook_mailbox *m = o->mailboxes; m && !a->error.code; m = m->hh.next) {
+    struct change_plan *plan = price_plan(a->result->price);
+    for (const struct change_plan_mailbox *m = plan->mailboxes; m && !a->error.code; m = m->hh.next) {
         if (!m->planned || !m->planned->own.stream)
             continue;
         struct planned_mailbox p = *m->planned;
         document_place(a->document, "stream", m->name);
-        if (!m->info && outlook_mailbox(o, m->name, &a->error)) {
-            outlook_choose(o, m, NULL, &p);
-            outlook_derive(o, m, NULL, &p);
+        if (!m->info && change_plan_mailbox(plan, m->name, &a->error)) {
+            change_plan_choose(plan, m, NULL, &p);
+            change_plan_derive(plan, m, NULL, &p);
         }
         if (p.lowest_counts)
             report_outranked(a, m, &p);

@@ -271,7 +271,7 @@ static bool check_definition(struct inquiry *q, uint32_t own_fields) {
 json_t *policy_settings_warnings(const struct inquiry *q, struct price *price) {
     struct policy named;
     policy_init(&named, q->vhost, q->path.parts[2], policy_path_is_of_operator(q));
-    json_t *warnings = policy_limit_warnings(price_outlook(price), &named);
+    json_t *warnings = policy_limit_warnings(price_plan(price), &named);
     for (size_t i = 0; i < json_array_size(warnings); i++)
         json_array_set_new(warnings, i, without_dashes(json_string_value(json_array_get(warnings, i))));
     return warnings;

@@ -101,7 +101,7 @@ void subscriber_retire(struct subscriber *k) {
         ch->favoured = NULL;
     k->cancelled = true;
     remove_due(k);
-    bell_stop(&k->bell);
+    consumer_watch_stop(&k->watch);
     if (k->unacked)
         return;
     if (k->fetching) {
@@ -190,7 +190,7 @@ static bool subscriber_turn(struct subscriber *k) {
         subscriber_retire(k);
         return false;
     }
-    bell_recount(k->bell);
+    consumer_watch_recount(k->watch);
     prefetch_set_credit(k);
     return true;
 }
@@ -333,7 +333,7 @@ static void on_opened(struct channel *ch, struct call *call) {
     k->serial = ++ch->all->connection->serial;
     ch->all->connection->consumers++;
     prefetch_consuming(k);
-    k->bell = bell_new(ch->all->connection, k->consumer, on_readable, k);
+    k->watch = consumer_watch_new(ch->all->connection, k->consumer, on_readable, k);
     k->readable = true; /* it stays set until the consumer has no more messages */
     add_due(k);
     if (!o->nowait)

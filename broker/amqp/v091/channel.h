@@ -56,7 +56,7 @@ struct subscriber {
     struct channel *channel;
     char queue[CHANNEL_TEXT_BYTES], tag[CHANNEL_TEXT_BYTES];
     mr_consumer *consumer;
-    struct bell *bell;
+    struct consumer_watch *watch;
     struct step *fetching; /* NULL: no fetch is in progress */
     uint32_t credit;
     uint32_t window;      /* credit for a client without a prefetch limit */

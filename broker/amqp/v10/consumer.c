@@ -331,7 +331,7 @@ static bool has_room(const struct consumer *k) {
 }
 
 bool consumer_can_send(const struct consumer *k) {
-    bool open = k->bell && !(pn_link_state(k->link) & PN_LOCAL_CLOSED);
+    bool open = k->watch && !(pn_link_state(k->link) & PN_LOCAL_CLOSED);
     return has_room_for_piece(k) || (open && k->readable && has_room(k));
 }
 
@@ -424,7 +424,7 @@ void consumer_turn(struct consumer *k) {
         engine_send(k->engine);
     if (code != MR_OK && code != MR_ETIMEOUT) {
         engine_refuse(k->link, engine_condition(code), error.text);
-        bell_stop(&k->bell);
+        consumer_watch_stop(&k->watch);
         return;
     }
     reclaim_presettled(k);
@@ -438,17 +438,17 @@ void consumer_turn(struct consumer *k) {
         mr_consumer_credit(k->consumer, credit ? credit : MR_CREDIT_NONE, NULL);
     }
     settle_decided(k);
-    bell_recount(k->bell);
+    consumer_watch_recount(k->watch);
 }
 
 void consumer_wait(struct consumer *k) {
     /* no event tells the link that there is room again, or that a drain can go on */
-    bool waits = k->bell && pn_link_credit(k->link) > 0 && (!has_room(k) || pn_link_get_drain(k->link));
+    bool waits = k->watch && pn_link_credit(k->link) > 0 && (!has_room(k) || pn_link_get_drain(k->link));
     bool goes_on = consumer_can_send(k);
     bool has_unsent = k->sending || pn_link_queued(k->link); /* charges_review looks only at due links */
     if (!waits && !has_unsent && !goes_on && !k->woken)
         DUE_REMOVE(k->engine->due_consumers, k, due);
-    if (!k->bell)
+    if (!k->watch)
         return;
     struct connection *c = k->engine->connection;
     if (k->settled && k->sending) { /* at the end of its lease, the message would be delivered twice */
@@ -537,7 +537,7 @@ void consumer_close(struct consumer *k, bool clean) {
     if (k->fetch)
         k->fetch->owner = NULL;
     k->engine->connection->consumers -= k->consumer != NULL;
-    bell_stop(&k->bell);
+    consumer_watch_stop(&k->watch);
     if (awaited)
         leave_after_settlements(k);
     else

@@ -62,7 +62,7 @@ static void on_joined(struct loop_event *event) {
         check_reader(k, r);
     if (k && !r->error.code) {
         k->consumer = r->consumer;
-        k->bell = bell_new(r->connection, k->consumer, on_ready, k);
+        k->watch = consumer_watch_new(r->connection, k->consumer, on_ready, k);
         consumer_wake(k);
         r->connection->consumers++;
         if (k->reads) /* each filter is applied, or the link would have been refused */

@@ -52,7 +52,7 @@ struct consumer {
     pn_link_t *link;
     mr_consumer *consumer; /* NULL: it has not joined yet */
     struct reply *opening;
-    struct bell *bell; /* NULL: it has not joined, or has ended */
+    struct consumer_watch *watch; /* NULL: it has not joined, or has ended */
     bool readable;     /* the library may have messages for it */
     uint32_t credit;   /* maximum number of unsettled messages */
     bool settled;      /* messages count as acknowledged when they are sent */

@@ -533,7 +533,7 @@ void shard_turn(struct shard *s) {
     pump_partitions(s, now);
     replay_turn(s);
     unfinished |= s->dirty_first || journal_unfinished(s->journal);
-    set_back_turn(s);
+    rollback_check_turn(s);
     rlogs_flush(&s->logs);
     unfinished |= rlogs_unreported(&s->logs);
     copies_flushed(s);

@@ -378,8 +378,8 @@ usec_t peers_extension(const struct hosted_partition *h);
 
 /* ---- rollback_check.c; for the files of this folder ---- */
 
-void set_back_receive(struct shard_link *l, const Mr__History *m);
-void set_back_turn(struct shard *s);
+void rollback_check_receive(struct shard_link *l, const Mr__History *m);
+void rollback_check_turn(struct shard *s);
 bool shard_may_promise(struct hosted_partition *h); /* false: ignore the seal; the controller repeats it */
 
 /* ---- from_controllers.c ---- */

@@ -329,7 +329,7 @@ static void link_checked(struct shard_link *l) {
 
 static void on_history(struct shard_link *l, struct hosted_partition *none, const void *message,
                        struct body *body) {
-    set_back_receive(l, message);
+    rollback_check_receive(l, message);
     if (l->asked && !l->checked && l == l->peer->link)
         link_checked(l);
 }

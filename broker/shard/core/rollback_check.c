@@ -6,7 +6,7 @@
 #include "peering/replication.h"
 #include "shard/core/core.h"
 
-void set_back_receive(struct shard_link *l, const Mr__History *m) {
+void rollback_check_receive(struct shard_link *l, const Mr__History *m) {
     struct shard *s = l->shard;
     if (marks_receive(&s->logs, l->peer->member, m, shard_now(s))) {
         shard_event(s, LOG_ERROR, EVENT_DISK_SET_BACK, "", TEXT_SET_BACK);
@@ -19,7 +19,7 @@ void set_back_receive(struct shard_link *l, const Mr__History *m) {
         marks_tell(shard_out(l), &s->logs, false);
 }
 
-void set_back_turn(struct shard *s) {
+void rollback_check_turn(struct shard *s) {
     if (!history_turn(&s->logs, shard_now(s)))
         return;
     for (struct peer *p = s->peers; p; p = p->hh.next)

@@ -14,7 +14,7 @@ void windows_attach(struct hosted_partition *h) {
 }
 
 static void wake_copies(struct window *w, usec_t now) {
-    struct hosted_partition *woken[LANE_COUNT * WINDOW_SEATS_MAX];
+    struct hosted_partition *woken[TRAFFIC_COUNT * WINDOW_SEATS_MAX];
     size_t count = 0;
     for (const struct window_claim *claim = w->seated; claim; claim = claim->next)
         if (claim->asks && window_admits(w, claim, now))

@@ -35,7 +35,7 @@ struct missing_partition {
     struct held *held;
     bool holds_last;     /* the backup's last message, at its old offset */
     bool reused_offsets; /* a later message has an offset of the backup */
-    uint64_t skipped;    /* so many first lines are not missing */
+    uint64_t skipped;    /* Number of leading backup lines that need no restore. */
     uint64_t read, absent, doubled;
 };
 

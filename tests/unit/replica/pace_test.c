@@ -113,8 +113,8 @@ STORY(pace, a_copy_without_replies_gives_up_its_seat, after_missing(12)) {
 STORY(pace, a_copy_changes_its_lane_when_the_majority_needs_it, after_missing(2)) {
     for (int round = 0; round < 4; round++)
         round_trip(h, false);
-    cr_assert_eq(window.seated->lane, LANE_SHORT);
+    cr_assert_eq(window.seated->traffic, TRAFFIC_SHORT);
     replica_peer_down(node_of(h, 1)->r, 2, h->now, NULL);
     round_trip(h, false);
-    cr_assert_eq(window.seated->lane, LANE_NEEDED);
+    cr_assert_eq(window.seated->traffic, TRAFFIC_NEEDED);
 }

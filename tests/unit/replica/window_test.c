@@ -48,7 +48,7 @@ static void start(int count, int mbit, int round_trip_ms) {
     for (struct link *l = links; l < links + count; l++) {
         *l = (struct link){0};
         open_window(&l->window, net.round_trip);
-        window_join(&l->window, &l->copy, LANE_LONG, 0);
+        window_join(&l->window, &l->copy, TRAFFIC_LONG, 0);
     }
 }
 
@@ -151,7 +151,7 @@ Test(window, an_unused_window_starts_small_again) {
     start(1, 1000, 40);
     run(3);
     cr_assert_gt(links->window.size, 1 << 20);
-    window_join(&links->window, &links->copy, LANE_SHORT, net.now + 5000 * USEC_MS);
+    window_join(&links->window, &links->copy, TRAFFIC_SHORT, net.now + 5000 * USEC_MS);
     cr_assert_eq(links->window.size, PIECE);
 }
 
@@ -193,12 +193,12 @@ Test(window, few_copies_are_seated_and_a_short_one_passes_the_long_ones) {
     start(1, 20, 40);
     window_leave(&links->copy);
     for (int i = 0; i < 1000; i++) {
-        window_join(&links->window, &many[i], LANE_LONG, 0);
+        window_join(&links->window, &many[i], TRAFFIC_LONG, 0);
         cr_assert_eq(window_ask(&many[i], 0), i < WINDOW_SEATS_MIN);
     }
-    window_join(&links->window, &small, LANE_SHORT, 0);
+    window_join(&links->window, &small, TRAFFIC_SHORT, 0);
     cr_assert(window_ask(&small, 0));
-    window_join(&links->window, &many[0], LANE_LONG, 0);
+    window_join(&links->window, &many[0], TRAFFIC_LONG, 0);
     cr_assert_not(many[0].seated);
     cr_assert(window_ask(&many[WINDOW_SEATS_MIN], 0));
 }
@@ -206,7 +206,7 @@ Test(window, few_copies_are_seated_and_a_short_one_passes_the_long_ones) {
 Test(window, seated_copies_send_in_rotation) {
     static struct window_claim other;
     start(1, 20, 40);
-    window_join(&links->window, &other, LANE_LONG, 0);
+    window_join(&links->window, &other, TRAFFIC_LONG, 0);
     window_sent(&links->copy, PIECE, 0);
     cr_assert_not(window_ask(&other, 0));
     cr_assert_eq(window_deadline(&links->window, 0), USEC_NEVER);
@@ -223,7 +223,7 @@ Test(window, a_pause_spares_a_needed_copy_and_a_share_of_live_traffic) {
     deliver(&links->copy, PIECE, 1000 * USEC_MS);
     cr_assert_not(window_ask(&links->copy, 0));
     cr_assert_geq(window_deadline(w, 0), 1000 * USEC_MS);
-    window_join(w, &needed, LANE_NEEDED, 0);
+    window_join(w, &needed, TRAFFIC_NEEDED, 0);
     cr_assert(window_ask(&needed, 0));
     window_live(w, 8 * PIECE);
     cr_assert(window_ask(&links->copy, 0));
