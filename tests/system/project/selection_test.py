@@ -1,0 +1,38 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The names by which tests/run selects system tests."""
+
+import sys
+import unittest
+
+import harness
+
+sys.path.append(str(harness.ROOT / 'tests'))
+from runner import suites, system  # noqa: E402
+
+
+def selected(name):
+    return [job.removeprefix('system:') for job in system.TESTS if suites.selects(name, job)]
+
+
+class Selection(unittest.TestCase):
+    def test_a_subject_selects_exactly_its_folder(self):
+        for subject in system.SUBJECTS:
+            files = (system.FOLDER / subject).glob('*_test.py')
+            self.assertCountEqual(selected(f'system:{subject}'), [path.stem.removesuffix('_test') for path in files])
+
+    def test_the_suite_cluster_is_no_subject(self):
+        self.assertEqual(selected('cluster'), [])
+
+    def test_former_names_select_their_tests(self):
+        for name, former in system.FORMER_NAMES.items():
+            self.assertEqual(selected(former), [name])
+            self.assertIn(name, selected(f'system:{former}'))
+
+    def test_marks_reach_the_runner(self):
+        self.assertIn('system:balance', suites.TAKE_LONG)
+        self.assertNotIn('system:selection', suites.TAKE_LONG)
+        self.assertTrue(suites.system_test('system:shared_core', 'build').alone)
+
+
+if __name__ == '__main__':
+    harness.main()
