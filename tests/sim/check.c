@@ -361,7 +361,7 @@ void checker_partition_apply(struct process *p, struct partition *at, const stru
     if (entry->epoch < at->promotion.epoch) /* a promotion applies only some of the remaining entries */
         return;
     if (entry->type == ENTRY_LOST) {
-        recovery_skips(p, at->id, entry->index);
+        recovery_skips(p, at, entry->index);
         return;
     }
     struct log *l = check_log_at(p, at->id);

@@ -119,7 +119,7 @@ void aftermath_scrub(struct sim *s);
 /* Recovers the partitions that cannot go on by themselves. False: nothing is guaranteed for one of them. */
 bool recovery_attempt(struct sim *s);
 /* The only replica applies its log without this entry. */
-void recovery_skips(struct process *p, uint64_t partition, uint64_t index);
+void recovery_skips(struct process *p, const struct partition *at, uint64_t index);
 /* The messages of this batch are dropped. */
 void recovery_gives_up(struct process *p, uint64_t partition, uint64_t index);
 

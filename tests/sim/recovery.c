@@ -74,9 +74,32 @@ void recovery_gives_up(struct process *p, uint64_t partition, uint64_t index) {
     l->slots[index].given_up = true;
 }
 
-void recovery_skips(struct process *p, uint64_t partition, uint64_t index) {
-    struct log *l = check_log_at(p, partition);
-    recovery_gives_up(p, partition, index);
+static bool has_subscription(const struct partition *at, const char *name) {
+    struct subscription_stats stats;
+    for (size_t i = 0; mailbox_subscription_stats(at->mailbox, i, &stats); i++)
+        if (strcmp(stats.name, name) == 0)
+            return true;
+    return false;
+}
+
+/* A subscription that was created after a lost entry gets a new number, so its acks no longer count. */
+static void forget_later_acks(struct sim *s, const struct partition *at, struct log *l) {
+    const struct box *b = clients_box_of(s, at->id);
+    for (int i = 0; b && i < SIM_SUBSCRIPTIONS_MAX; i++) {
+        if (has_subscription(at, b->subscriptions[i]))
+            continue;
+        for (size_t offset = 0; offset < l->histories_capacity[i]; offset++)
+            l->histories[i][offset].acked = false;
+    }
+}
+
+void recovery_skips(struct process *p, const struct partition *at, uint64_t index) {
+    struct log *l = check_log_at(p, at->id);
+    recovery_gives_up(p, at->id, index);
+    if (!p->sim->sites) {
+        forget_later_acks(p->sim, at, l);
+        p->sim->clients->dead_letters_lost = true; /* the entry may have counted one that is stored */
+    }
     for (uint64_t i = index; i <= l->applied; i++) /* earlier replicas had other states there */
         l->slots[i].state = 0;
 }
