@@ -117,11 +117,11 @@ static void on_stream(struct loop_watch *watch, short ready) {
 
 void connection_accept(struct server *s, int fd, bool plain) {
     char most[ERR_DETAIL_BYTES];
-    size_t count = server_census(s).all;
+    size_t count = server_seat_counts(s).all;
     if (count >= SERVER_CONNECTIONS_MAX || s->strangers == SERVER_STRANGERS_MAX) {
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "amqp",
-                  "refused an AMQP connection: there are %zu already, %zu of them without a login%s",
-                  count, s->strangers, places_most(&s->places, most));
+                  "refused an AMQP connection: there are %zu already, %zu of them without a login%s", count,
+                  s->strangers, connection_limits_most(&s->connection_limits, most));
         close(fd);
         return;
     }

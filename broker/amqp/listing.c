@@ -49,7 +49,7 @@ void listing_count_publish(struct connection *c, struct destination to, size_t b
 }
 
 static bool is_asked_for(const struct connection *c, const Mr__ConnectionsGet *m) {
-    bool is_open = c->place.held > 0;
+    bool is_open = c->slot.held > 0;
     return c->client && (is_open || !m->detail) && (!m->user[0] || strcmp(m->user, c->user) == 0) &&
            (!m->vhost[0] || strcmp(m->vhost, c->vhost[0] ? c->vhost : "/") == 0);
 }
@@ -130,15 +130,15 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     const Mr__Request *request = frame_read_request(link, frame);
     if (welcome && hello_welcomed(link, &ours, welcome, &agreed) == ERR_OK) {
         dialer_settled(s->controller);
-        places_connect(&s->places, link);
+        connection_limits_connect(&s->connection_limits, link);
     }
-    places_receive(&s->places, link, frame);
+    connection_limits_receive(&s->connection_limits, link, frame);
     if (request)
         roster_answer(&(struct roster){list_connections, close_connection}, s, link, request);
 }
 
 static void on_down(void *ctx, struct dialer *dialer, const struct link_end *end, bool was_up) {
-    places_connect(&((struct server *)ctx)->places, NULL);
+    connection_limits_connect(&((struct server *)ctx)->connection_limits, NULL);
 }
 
 void listing_dial(struct server *s) {
@@ -158,7 +158,7 @@ void listing_peer_up(struct server *s, const struct child_peer *peer) {
     if (s->controller)
         dialer_free(s->controller);
     s->controller = NULL;
-    places_connect(&s->places, NULL);
+    connection_limits_connect(&s->connection_limits, NULL);
     snprintf(s->controller_url, sizeof s->controller_url, "ipc://%s", peer->path);
     listing_dial(s);
 }

@@ -71,7 +71,7 @@ static void pause_port(struct port *p, usec_t pause, void (*then)(struct loop_ti
 static void refuse_waiting(struct port *p) {
     struct server *s = p->server;
     char text[ERR_DETAIL_BYTES];
-    const char *most = places_most(&s->places, text);
+    const char *most = connection_limits_most(&s->connection_limits, text);
     if (s->spare >= 0)
         close(s->spare);
     for (int i = 0, fd; i < BACKLOG && (fd = accept4(p->watch.fd, NULL, NULL, SOCK_CLOEXEC)) >= 0; i++) {
@@ -92,8 +92,8 @@ static bool accept_one(struct port *p) {
     return fd >= 0;
 }
 
-struct census server_census(const struct server *s) {
-    struct census c = {s->connections_count, s->connections_count};
+struct seat_counts server_seat_counts(const struct server *s) {
+    struct seat_counts c = {s->connections_count, s->connections_count};
     unsigned position = 0;
     for (const struct child_peer *p; (p = child_next_peer(s->child, &position));) {
         if (!child_is_amqp(p->role))
@@ -116,7 +116,7 @@ static void on_deferred_accept(struct loop_timer *timer) {
 static void on_accept(struct loop_watch *watch, short ready) {
     struct port *p = PORT_OF(watch, watch);
     for (int i = 0; i < ACCEPTS; i++) {
-        size_t fewest = server_census(p->server).fewest;
+        size_t fewest = server_seat_counts(p->server).fewest;
         if (p->server->connections_count > fewest + fewest / 16) {
             pause_port(p, DEFER_USEC, on_deferred_accept);
             return;
@@ -295,7 +295,7 @@ static void on_child(struct loop_watch *watch, short ready) {
 static bool open_all(struct amqp *a, struct err_detail *detail) {
     struct server *s = &a->server;
     bool tls = s->config->tls_folder[0], secure = tls && s->config->tls_mode == TLS_REQUIRE;
-    s->places = (struct places){.loop = s->loop, .lacks_limits = true};
+    s->connection_limits = (struct connection_limits){.loop = s->loop, .lacks_limits = true};
     address_local(&s->config->listen_client, 0, a->address, sizeof a->address);
     if (secure)
         s->logins = logins_new(&(struct logins_options){.server = a->address,

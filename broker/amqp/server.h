@@ -142,7 +142,7 @@ struct server {
     int spare; /* a descriptor that is given up to refuse a connection when there is no other */
     struct retirement retirement;
     struct cut_off cut_off;
-    struct places places;
+    struct connection_limits connection_limits;
     uint64_t accepted;
     struct dialer *controller; /* listing.c; NULL: not dialled */
     char controller_url[CHILD_PATH_BYTES + 8];
@@ -199,7 +199,7 @@ struct connection {
     struct tenant *tenant;                          /* of that host */
     struct connection *prev_in_host, *next_in_host; /* in tenant.connections */
     struct connection *prev_in_line, *next_in_line; /* in overdraft.line; prev_in_line NULL: it is not */
-    struct claim place, channels; /* admission.c */
+    struct claim slot, channels;                    /* admission.c */
     connection_admitted admitted;
     uint64_t id;                     /* for `connection close` */
     usec_t since;                    /* wall clock */
@@ -220,11 +220,11 @@ struct connection {
 /* main.c */
 mr_client *server_anonymous(struct server *s);
 /* The connections of the node's amqp processes. */
-struct census {
+struct seat_counts {
     size_t all;
     size_t fewest; /* of one that accepts */
 };
-struct census server_census(const struct server *s);
+struct seat_counts server_seat_counts(const struct server *s);
 
 /* retire.c */
 /* Reads the role of the node's site again, and returns retirement.inactive. */
@@ -243,7 +243,7 @@ const char *cut_off_refusal(struct server *s);
 void admit_connection(struct connection *c, const char *prefix, connection_admitted admitted);
 void admit_channel(struct connection *c, connection_admitted admitted);
 bool admission_waits(const struct connection *c);
-/* Frees its places. Call it before the client learns of the close. */
+/* Frees its slots. Call it before the client learns of the close. */
 void admission_end(struct connection *c);
 
 /* listing.c */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The controller's part in the limits of connections and channels (peering/connection_limits.h). It tells the limits to
- * its node's gateways and amqp processes, here called fronts. For a census, it asks these and the other
- * controllers, which ask their own, and adds the answers up. No majority is needed.
+ * The controller's part in the limits of connections and channels (peering/connection_limits.h). It tells the
+ * limits to its node's gateways and amqp processes, here called fronts. For a count, it asks these and the
+ * other controllers, which ask their own, and adds the answers up. No majority is needed.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +22,7 @@
 
 enum { FRONTS_MAX = 2 * TREE_CHILDREN_MAX, ROUNDS_MAX = 1024, CLIENTS_ROUNDS_MAX = 8, FRAME_LIMITS = 8192 };
 
-struct census_round {
+struct count_round {
     struct loop_timer timer; /* first */
     struct controller_process *process;
     uint64_t number;
@@ -31,8 +31,8 @@ struct census_round {
     bool incomplete;
     uint64_t *awaited; /* ids of links */
     size_t awaited_count, awaited_capacity;
-    struct census_entry *sums;
-    struct census_round *prev, *next;
+    struct connection_count *sums;
+    struct count_round *prev, *next;
 };
 
 /* NULL: there is none with this index, or it runs an earlier release. */
@@ -44,13 +44,13 @@ static struct controller_link *front_at(struct controller_process *p, unsigned i
 
 /* ---- limits ---- */
 
-static void set_limit(struct census_entry *e, uint64_t most) {
+static void set_limit(struct connection_count *e, uint64_t most) {
     e->item.limited = true;
     e->item.limit = most < UINT32_MAX ? (uint32_t)most : UINT32_MAX;
 }
 
-static void send_limits(struct controller_link *l, struct census_entry *limits, bool replaces) {
-    Mr__CensusItem **items = census_items(limits);
+static void send_limits(struct controller_link *l, struct connection_count *limits, bool replaces) {
+    Mr__CensusItem **items = count_table_items(limits);
     size_t count = HASH_COUNT(limits);
     for (size_t at = 0; at < count || (replaces && !at); at += FRAME_LIMITS)
         SEND(l->link, census_limits, .items = items + at, .replaces = replaces && !at,
@@ -58,34 +58,34 @@ static void send_limits(struct controller_link *l, struct census_entry *limits, 
     free(items);
 }
 
-void census_front_up(struct controller_process *p, struct controller_link *l) {
-    if (p->census.told && link_level(l->link) >= LEVEL_TENANTS)
-        send_limits(l, p->census.limits, true);
+void connection_counts_front_up(struct controller_process *p, struct controller_link *l) {
+    if (p->counts.told && link_level(l->link) >= LEVEL_TENANTS)
+        send_limits(l, p->counts.limits, true);
 }
 
 /* most UINT64_MAX: none. */
-static void update_limit(struct census_state *s, enum census_kind kind, const char *name, uint64_t most) {
-    struct census_entry *e = census_of(&s->limits, kind, name);
+static void update_limit(struct connection_counts *s, enum count_kind kind, const char *name, uint64_t most) {
+    struct connection_count *e = count_table_of(&s->limits, kind, name);
     if (most != UINT64_MAX) {
         set_limit(e, most);
-        set_limit(census_of(&s->news, kind, name), most);
+        set_limit(count_table_of(&s->news, kind, name), most);
         return;
     }
     if (e->item.limited)
-        census_of(&s->news, kind, name)->item.limited = false;
-    census_remove(&s->limits, e);
+        count_table_of(&s->news, kind, name)->item.limited = false;
+    count_table_remove(&s->limits, e);
 }
 
 /* u NULL: it is deleted. */
-static void update_user(struct census_state *s, const char *name, const struct user *u) {
+static void update_user(struct connection_counts *s, const char *name, const struct user *u) {
     for (int i = 0; i < USER_LIMITS; i++)
-        update_limit(s, i == USER_CHANNELS ? CENSUS_CHANNELS : CENSUS_USER, name,
+        update_limit(s, i == USER_CHANNELS ? COUNT_OF_CHANNELS : COUNT_OF_USER, name,
                      u && u->limits[i].set ? u->limits[i].most : UINT64_MAX);
 }
 
-void census_changed(void *host, const struct metadata_changes *changes) {
+void connection_counts_changed(void *host, const struct metadata_changes *changes) {
     struct controller_process *p = host;
-    struct census_state *s = &p->census;
+    struct connection_counts *s = &p->counts;
     const struct users *users = metadata_users(p->controller.metadata);
     s->told &= !changes->everything && users->version <= s->users_version + 1;
     if (s->told && users->version != s->users_version)
@@ -93,26 +93,27 @@ void census_changed(void *host, const struct metadata_changes *changes) {
     s->users_version = users->version;
     for (size_t i = 0; s->told && i < changes->vhosts_count; i++) {
         const struct vhost *v = metadata_vhost(p->controller.metadata, changes->vhosts[i]);
-        update_limit(s, CENSUS_VHOST, changes->vhosts[i], v ? v->limits[VHOST_CONNECTIONS] : VHOST_UNLIMITED);
+        update_limit(s, COUNT_OF_VHOST, changes->vhosts[i],
+                     v ? v->limits[VHOST_CONNECTIONS] : VHOST_UNLIMITED);
     }
 }
 
-static void read_all_limits(struct census_state *s, const struct metadata *m) {
+static void read_all_limits(struct connection_counts *s, const struct metadata *m) {
     const struct users *users = metadata_users(m);
-    census_clear(&s->limits);
+    count_table_clear(&s->limits);
     s->users_version = users->version;
     for (size_t i = 0; i < users->count; i++)
         if (users->items[i].has_limits)
             update_user(s, users->items[i].name, &users->items[i]);
     VHOSTS_EACH(metadata_vhosts(m), v) {
         if (v->limits[VHOST_CONNECTIONS] != VHOST_UNLIMITED)
-            set_limit(census_of(&s->limits, CENSUS_VHOST, v->prefix), v->limits[VHOST_CONNECTIONS]);
+            set_limit(count_table_of(&s->limits, COUNT_OF_VHOST, v->prefix), v->limits[VHOST_CONNECTIONS]);
     }
 }
 
 /* Until this controller has caught up, the fronts keep the limits that its predecessor has told them. */
-void census_turn(struct controller_process *p) {
-    struct census_state *s = &p->census;
+void connection_counts_turn(struct controller_process *p) {
+    struct connection_counts *s = &p->counts;
     if (!s->started_at)
         s->started_at = loop_now(p->loop);
     if (!p->controller.caught_up || (s->told && !s->news))
@@ -123,40 +124,40 @@ void census_turn(struct controller_process *p) {
         if (front_at(p, i))
             send_limits(front_at(p, i), s->told ? s->news : s->limits, !s->told);
     s->told = true;
-    census_clear(&s->news);
+    count_table_clear(&s->news);
 }
 
 /* ---- counting ---- */
 
 /* A client gets the limits too, and the names of virtual hosts instead of their prefixes. */
-static void complete_for_client(struct census_round *r) {
-    struct census_entry *shown = NULL;
-    for (const struct census_entry *e = r->sums; e; e = e->hh.next) {
-        const struct census_entry *limit = census_find(r->process->census.limits, e->item.key);
-        struct census_entry *out;
+static void complete_for_client(struct count_round *r) {
+    struct connection_count *shown = NULL;
+    for (const struct connection_count *e = r->sums; e; e = e->hh.next) {
+        const struct connection_count *limit = count_table_find(r->process->counts.limits, e->item.key);
+        struct connection_count *out;
         char name[ROUTE_NAME_BYTES];
-        if (e->item.key[0] == CENSUS_VHOST) {
+        if (e->item.key[0] == COUNT_OF_VHOST) {
             const struct vhost *v = metadata_vhost(r->process->controller.metadata, e->item.key + 1);
             route_vhost(e->item.key + 1, name);
-            out = census_of(&shown, CENSUS_VHOST, v ? v->name : name);
+            out = count_table_of(&shown, COUNT_OF_VHOST, v ? v->name : name);
         } else {
-            out = census_at(&shown, e->item.key);
+            out = count_table_at(&shown, e->item.key);
         }
         out->item.held += e->item.held;
         if (limit)
             set_limit(out, limit->item.limit);
     }
-    census_clear(&r->sums);
+    count_table_clear(&r->sums);
     r->sums = shown;
 }
 
 static void finish(struct loop_timer *timer) {
-    struct census_round *r = (struct census_round *)timer;
+    struct count_round *r = (struct count_round *)timer;
     struct controller_process *p = r->process;
     struct controller_link *l = controller_link_by_id(&p->controller, r->asker);
     if (r->for_client)
         complete_for_client(r);
-    Mr__Census *m = NEW(census, .number = r->asker_number, .items = census_items(r->sums),
+    Mr__Census *m = NEW(census, .number = r->asker_number, .items = count_table_items(r->sums),
                         .n_items = HASH_COUNT(r->sums), .incomplete = r->incomplete || r->awaited_count);
     if (l && r->for_client)
         controller_respond(l, r->asker_number, NEW(response, .census = m));
@@ -164,21 +165,21 @@ static void finish(struct loop_timer *timer) {
         frame_send_census(l->link, m, NULL, 0);
     free(m->items);
     loop_timer_stop(p->loop, &r->timer);
-    DL_DELETE(p->census.rounds, r);
-    p->census.rounds_count--;
-    p->census.clients_rounds -= r->for_client;
-    census_clear(&r->sums);
+    DL_DELETE(p->counts.rounds, r);
+    p->counts.rounds_count--;
+    p->counts.clients_rounds -= r->for_client;
+    count_table_clear(&r->sums);
     free(r->awaited);
     free(r);
 }
 
-static void ask(struct census_round *r, struct controller_link *l, const Mr__CensusAsk *m) {
+static void ask(struct count_round *r, struct controller_link *l, const Mr__CensusAsk *m) {
     SEND(l->link, census_ask, .number = r->number, .keys = m->keys, .n_keys = m->n_keys);
     xgrow(&r->awaited, &r->awaited_capacity, r->awaited_count + 1, sizeof *r->awaited);
     r->awaited[r->awaited_count++] = l->id;
 }
 
-/* The clients of a dead node need their places elsewhere before their messages go to other consumers. */
+/* The clients of a dead node need their slots elsewhere before their messages go to other consumers. */
 static bool is_gone(const struct controller *c, const struct peer *peer) {
     const struct metadata_node *n = metadata_node_named(c->metadata, peer->name);
     bool long_silent =
@@ -186,7 +187,7 @@ static bool is_gone(const struct controller *c, const struct peer *peer) {
     return long_silent || (n && detector_dead_since(c->detector, n->id) != USEC_NEVER);
 }
 
-static void ask_peers(struct census_round *r, const Mr__CensusAsk *m) {
+static void ask_peers(struct count_round *r, const Mr__CensusAsk *m) {
     struct controller *c = &r->process->controller;
     PEERS_EACH(c, peer) {
         if (is_gone(c, peer) || sites_apart(c, metadata_node_named(c->metadata, peer->name)))
@@ -197,23 +198,23 @@ static void ask_peers(struct census_round *r, const Mr__CensusAsk *m) {
     }
 }
 
-/* A front counts its own places itself. */
-static struct census_round *begin(struct controller_process *p, struct controller_link *from,
-                                  const Mr__CensusAsk *m, bool for_client, usec_t timeout) {
-    struct census_round *r = xcalloc(1, sizeof *r);
+/* A front counts its own slots itself. */
+static struct count_round *begin(struct controller_process *p, struct controller_link *from,
+                                 const Mr__CensusAsk *m, bool for_client, usec_t timeout) {
+    struct count_round *r = xcalloc(1, sizeof *r);
     usec_t now = loop_now(p->loop);
-    if (p->census.rounds_count == ROUNDS_MAX)
-        finish(&p->census.rounds->timer);
-    *r = (struct census_round){.timer.fire = finish,
-                               .process = p,
-                               .number = ++p->census.number,
-                               .asker = from->id,
-                               .asker_number = m->number,
-                               .for_client = for_client,
-                               .incomplete = now - p->census.started_at < START_US};
-    DL_APPEND(p->census.rounds, r);
-    p->census.rounds_count++;
-    p->census.clients_rounds += for_client;
+    if (p->counts.rounds_count == ROUNDS_MAX)
+        finish(&p->counts.rounds->timer);
+    *r = (struct count_round){.timer.fire = finish,
+                              .process = p,
+                              .number = ++p->counts.number,
+                              .asker = from->id,
+                              .asker_number = m->number,
+                              .for_client = for_client,
+                              .incomplete = now - p->counts.started_at < START_US};
+    DL_APPEND(p->counts.rounds, r);
+    p->counts.rounds_count++;
+    p->counts.clients_rounds += for_client;
     for (unsigned i = 0; i < FRONTS_MAX; i++) {
         struct controller_link *l = front_at(p, i);
         if (l && (l != from || for_client))
@@ -225,7 +226,7 @@ static struct census_round *begin(struct controller_process *p, struct controlle
     return r;
 }
 
-static void take_answer(struct census_round *r, uint64_t link, const Mr__Census *m) {
+static void take_answer(struct count_round *r, uint64_t link, const Mr__Census *m) {
     size_t i = 0;
     while (i < r->awaited_count && r->awaited[i] != link)
         i++;
@@ -233,64 +234,65 @@ static void take_answer(struct census_round *r, uint64_t link, const Mr__Census 
         return;
     r->awaited[i] = r->awaited[--r->awaited_count];
     r->incomplete |= m->incomplete;
-    census_add(&r->sums, m);
+    count_table_add(&r->sums, m);
     if (!r->awaited_count)
         finish(&r->timer);
 }
 
-void census_receive(struct controller_process *p, struct controller_link *l, const struct frame *frame) {
+void connection_counts_receive(struct controller_process *p, struct controller_link *l,
+                               const struct frame *frame) {
     const void *m = frame_read(l->link, frame);
-    struct census_round *r = NULL;
+    struct count_round *r = NULL;
     if (m && frame->type == FRAME_CENSUS_ASK)
         begin(p, l, m, false, l->kind == LINK_CONTROLLER ? NODE_US : CLUSTER_US);
     else if (m)
-        DL_SEARCH_SCALAR(p->census.rounds, r, number, ((const Mr__Census *)m)->number);
+        DL_SEARCH_SCALAR(p->counts.rounds, r, number, ((const Mr__Census *)m)->number);
     if (r)
         take_answer(r, l->id, m);
 }
 
-void census_link_gone(struct controller_process *p, uint64_t link) {
-    struct census_round *r, *next;
-    DL_FOREACH_SAFE(p->census.rounds, r, next) {
+void connection_counts_link_gone(struct controller_process *p, uint64_t link) {
+    struct count_round *r, *next;
+    DL_FOREACH_SAFE(p->counts.rounds, r, next) {
         take_answer(r, link, NEW(census, .incomplete = true));
     }
 }
 
-void census_serve(struct controller_process *p, struct controller_link *l, uint64_t number,
-                  const Mr__Request *m) {
+void connection_counts_serve(struct controller_process *p, struct controller_link *l, uint64_t number,
+                             const Mr__Request *m) {
     enum { KEYS_MAX = 16 };
     char *keys[KEYS_MAX];
-    struct census_entry *sums = NULL;
+    struct connection_count *sums = NULL;
     size_t count = m->connection_count->n_keys;
     if (metadata_level(p->controller.metadata) < LEVEL_TENANTS) {
         controller_refuse(l, number, ERR_VERSION, TEXT_UNFINISHED);
         return;
     }
-    if (p->census.clients_rounds == CLIENTS_ROUNDS_MAX) { /* they must not delay admissions */
+    if (p->counts.clients_rounds == CLIENTS_ROUNDS_MAX) { /* they must not delay admissions */
         controller_refuse(l, number, ERR_BUSY, "too many counts of connections in progress; try again");
         return;
     }
     for (size_t i = 0; i < count; i++) {
         const char *key = m->connection_count->keys[i];
         if (i == KEYS_MAX || strlen(key) > ROUTE_NAME_BYTES) {
-            census_clear(&sums);
+            count_table_clear(&sums);
             controller_refuse(l, number, ERR_INVALID, "too many names, or one is too long");
             return;
         }
-        struct vhost host = vhost_named(key[0] == CENSUS_VHOST ? key + 1 : "/");
-        keys[i] =
-            (key[0] == CENSUS_VHOST ? census_of(&sums, CENSUS_VHOST, host.prefix) : census_at(&sums, key))
-                ->item.key;
+        struct vhost host = vhost_named(key[0] == COUNT_OF_VHOST ? key + 1 : "/");
+        keys[i] = (key[0] == COUNT_OF_VHOST ? count_table_of(&sums, COUNT_OF_VHOST, host.prefix)
+                                            : count_table_at(&sums, key))
+                      ->item.key;
     }
-    for (const struct census_entry *e = p->census.limits; e && !count; e = e->hh.next)
-        census_at(&sums, e->item.key);
+    for (const struct connection_count *e = p->counts.limits; e && !count; e = e->hh.next)
+        count_table_at(&sums, e->item.key);
     usec_t timeout = MIN(m->deadline_us / 2, CLUSTER_US);
     begin(p, l, NEW(census_ask, .number = number, .keys = keys, .n_keys = count), true, timeout)->sums = sums;
 }
 
-void census_close(struct controller_process *p) {
-    while (p->census.rounds)
-        finish(&p->census.rounds->timer);
-    census_clear(&p->census.limits);
-    census_clear(&p->census.news);
+void connection_counts_close(struct controller_process *p) {
+    while (p->counts.rounds)
+        finish(&p->counts.rounds->timer);
+    count_table_clear(&p->counts.limits);
+    count_table_clear(&p->counts.news);
 }

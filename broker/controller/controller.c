@@ -178,7 +178,7 @@ static void processes(void *host, Mr__Heartbeat *m) {
 }
 
 static void on_metadata_changed(void *host, const struct metadata_changes *changes) {
-    census_changed(host, changes);
+    connection_counts_changed(host, changes);
     traffic_forget_deleted(host, changes);
 }
 
@@ -240,7 +240,7 @@ static void on_turn(void *ctx, struct loop *loop) {
     (void)loop;
     child_beat(p->child);
     controller_turn(&p->controller);
-    census_turn(p);
+    connection_counts_turn(p);
     child_readiness(p->child, p->controller.readiness.state, p->controller.readiness.reason);
     if (controller_settled(&p->controller))
         child_settled(p->child);
@@ -366,7 +366,7 @@ void controller_process_close(struct controller_process *p) {
     controller_hang_up(&p->controller);
     node_requests_close(p);
     traffic_close(p);
-    census_close(p);
+    connection_counts_close(p);
     links_hang_up(p);
     loop_drain(p->loop, PROCESS_STOP_US);
     security_close(&p->security);

@@ -176,14 +176,14 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
     if (controller) {
         controllers_up(&l->link, m->identity);
     } else if (strcmp(m->identity->role, "amqp") == 0) {
-        /* it stays LINK_NEW: it only talks to node_requests.c and census.c */
+        /* it stays LINK_NEW: it only talks to node_requests.c and connection_counts.c */
         process_of(c)->seat_links[1][m->identity->instance % TREE_CHILDREN_MAX] = l->link.id;
-        census_front_up(process_of(c), &l->link);
+        connection_counts_front_up(process_of(c), &l->link);
     } else {
         l->link.kind = LINK_GATEWAY;
         l->link.index = m->identity->index % CONFIG_FRONTS_MAX;
         process_of(c)->seat_links[0][l->link.index] = l->link.id;
-        census_front_up(process_of(c), &l->link);
+        connection_counts_front_up(process_of(c), &l->link);
         status_map(&l->link);
     }
 }
@@ -228,7 +228,7 @@ static void remove_link(struct process_link *l) {
     if (l->dialled)
         l->dialled->dialled = NULL;
     controller_link_remove(&l->link);
-    census_link_gone(process_of(l->link.controller), l->link.id);
+    connection_counts_link_gone(process_of(l->link.controller), l->link.id);
     free(l);
 }
 
@@ -264,7 +264,7 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     } else if (frame->type == FRAME_TRAFFIC && (l->front || l->link.kind == LINK_CONTROLLER)) {
         traffic_receive(process_of(l->link.controller), &l->link, frame_read_traffic(link, frame));
     } else if (counts && (l->front || l->link.kind == LINK_CONTROLLER)) {
-        census_receive(process_of(l->link.controller), &l->link, frame);
+        connection_counts_receive(process_of(l->link.controller), &l->link, frame);
     } else if (l->link.kind != LINK_NEW) {
         controller_receive(&l->link, frame);
     } else if (frame->type == FRAME_HELLO && !l->dialled) {

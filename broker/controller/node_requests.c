@@ -303,7 +303,7 @@ void node_requests_serve(void *host, struct controller_link *l, uint64_t number,
         traffic_serve(host, l, number, m->exchange_traffic->exchange);
         break;
     case MR__REQUEST__WHAT_CONNECTION_COUNT:
-        census_serve(host, l, number, m);
+        connection_counts_serve(host, l, number, m);
         break;
     case MR__REQUEST__WHAT_CONNECTION_LIST:
         relay(l, number, m, m->connection_list->from);

@@ -23,12 +23,12 @@ enum {
 };
 
 /* connection_counts.c */
-struct census_state {
+struct connection_counts {
     usec_t started_at;
     bool told; /* the fronts have `limits`, but for `news` */
-    struct census_entry *limits, *news;
+    struct connection_count *limits, *news;
     uint64_t users_version;
-    struct census_round *rounds; /* oldest first */
+    struct count_round *rounds; /* oldest first */
     size_t rounds_count, clients_rounds;
     uint64_t number;
 };
@@ -40,7 +40,7 @@ struct controller_process {
     struct loop *loop;
     struct security security;
     struct spare spare;
-    struct census_state census;
+    struct connection_counts counts;
     struct exchange_sums *traffic; /* traffic.c, as the next */
     size_t exchanges_count;        /* after the last change of the metadata */
     struct loop_ticket synced; /* from the journal's thread */
@@ -85,12 +85,14 @@ void traffic_serve(struct controller_process *p, struct controller_link *l, uint
 void traffic_close(struct controller_process *p);
 
 /* ---- connection_counts.c ---- */
-void census_changed(void *host, const struct metadata_changes *changes);
-void census_turn(struct controller_process *p);
-void census_front_up(struct controller_process *p, struct controller_link *l);
-void census_receive(struct controller_process *p, struct controller_link *l, const struct frame *frame);
-void census_link_gone(struct controller_process *p, uint64_t link);
-void census_serve(struct controller_process *p, struct controller_link *l, uint64_t number, const Mr__Request *m);
-void census_close(struct controller_process *p);
+void connection_counts_changed(void *host, const struct metadata_changes *changes);
+void connection_counts_turn(struct controller_process *p);
+void connection_counts_front_up(struct controller_process *p, struct controller_link *l);
+void connection_counts_receive(struct controller_process *p, struct controller_link *l,
+                               const struct frame *frame);
+void connection_counts_link_gone(struct controller_process *p, uint64_t link);
+void connection_counts_serve(struct controller_process *p, struct controller_link *l, uint64_t number,
+                             const Mr__Request *m);
+void connection_counts_close(struct controller_process *p);
 
 #endif

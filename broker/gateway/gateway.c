@@ -168,7 +168,7 @@ struct gateway *gateway_new(const struct gateway_options *options, struct err_de
     const struct config_address *a = &c->listen_client;
     char url[CONFIG_HOST_BYTES_MAX + 32];
     g->options = *options;
-    g->loop = g->places.loop = options->loop;
+    g->loop = g->connection_limits.loop = options->loop;
     g->config = c;
     g->count = c->gateways ? c->gateways : 1;
     g->options.security = options->security ? options->security : &g->no_security;
@@ -219,7 +219,7 @@ void gateway_free(struct gateway *g) {
     map_free(&g->map);
     vhosts_free(&g->vhosts);
     passwords_free(g);
-    places_free(&g->places);
+    connection_limits_free(&g->connection_limits);
     users_free(&g->users);
     exchanges_free(&g->exchanges);
     encoder_free(&g->routes.news.bytes);

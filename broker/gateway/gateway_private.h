@@ -140,7 +140,7 @@ struct session {
     bool has_digest; /* it has logged in with the password of this imported hash: */
     uint8_t digest[USER_KEY_BYTES];
     struct rights rights;
-    struct claim place; /* among its user's connections */
+    struct claim slot;    /* among its user's connections */
     bool rights_due;      /* see rights_check_later */
     uint64_t rights_told; /* user.digest */
     const char *action; /* the request that is being denied; NULL: none */
@@ -205,7 +205,7 @@ struct shard_link {
 };
 
 /* The time until which a change may begin (wire/requests.h). */
-struct permit {
+struct start_deadline {
     enum request_kind kind;
     usec_t until;  /* 0: not known yet */
     usec_t pinged; /* when a client that names no such time was asked whether it is still there */
@@ -217,7 +217,7 @@ struct request {
     uint64_t session; /* its number */
     uint64_t client_request;
     usec_t deadline;
-    struct permit permit;
+    struct start_deadline start;
     Mr__Request *message; /* owned */
     bool sent;
     bool sent_before; /* on an earlier connection: it may have been applied */
@@ -279,7 +279,7 @@ struct gateway {
     struct routing routes;
     struct traffic_report traffic;
     struct passwords passwords;
-    struct places places;
+    struct connection_limits connection_limits;
     unsigned count;             /* of the node's gateways, which share its limits equally */
     bool routes_current;        /* the map was confirmed at least once */
     usec_t lease_until;         /* of the table */
@@ -365,9 +365,9 @@ void gateway_leader_found(struct gateway *g, struct map_partition *p);
 void gateway_mailbox_removed(struct gateway *g, struct map_mailbox *box);
 
 /* ---- permit.c ---- */
-struct permit permit_begin(const struct session *s, const Mr__Request *m);
+struct start_deadline start_deadline_begin(const struct session *s, const Mr__Request *m);
 /* The client has answered the ping that was sent at this time. */
-void permit_ponged(struct permit *p, usec_t sent_at);
+void start_deadline_ponged(struct start_deadline *p, usec_t sent_at);
 
 /* ---- sessions.c ---- */
 bool sessions_open(struct gateway *g, const char *url, struct err_detail *detail);

@@ -185,8 +185,8 @@ WRAP(bool, proxy_is_stalled, mr_client *c) {
     return false;
 }
 
-WRAP(struct census, server_census, const struct server *s) {
-    return (struct census){0};
+WRAP(struct seat_counts, server_seat_counts, const struct server *s) {
+    return (struct seat_counts){0};
 }
 
 WRAP(unsigned, child_seat, const struct child *child) {

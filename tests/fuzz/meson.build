@@ -19,7 +19,7 @@ if get_option('fuzz')
   foreach name : ['mr_consumer_open_async', 'mr_consumer_fetch_async', 'mr_mailbox_find_async', 'proxy_settle',
       'proxy_publish', 'jobs_add', 'mr_consumer_next', 'mr_message_free', 'proxy_watch',
       'mr_consumer_close_async', 'proxy_extend', 'server_anonymous', 'access_allows',
-      'mr_client_blocked', 'proxy_is_stalled', 'server_census', 'child_seat', 'listing_dial',
+      'mr_client_blocked', 'proxy_is_stalled', 'server_seat_counts', 'child_seat', 'listing_dial',
       'retire_check', 'proxy_consumes_stream', 'proxy_memory_of', 'proxy_limit_supply',
       'proxy_payload', 'proxy_payload_bytes']
     fuzz_wrapped += '-Wl,--wrap=' + name

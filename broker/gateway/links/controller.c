@@ -40,14 +40,14 @@ static bool is_too_new(const struct gateway *g, const Mr__Request *m) {
 }
 
 static void request_send(struct gateway *g, struct request *r) {
-    if (r->sent || !r->permit.until || !g->controller_link || !link_is_open(g->controller_link))
+    if (r->sent || !r->start.until || !g->controller_link || !link_is_open(g->controller_link))
         return;
     r->too_new = is_too_new(g, r->message);
     if (r->too_new)
         return;
     r->message->request = r->number;
     r->message->deadline_us = r->deadline - loop_now(g->loop);
-    r->message->expires = r->permit.until;
+    r->message->expires = r->start.until;
     r->sent = frame_send_request(g->controller_link, r->message, NULL, 0) == ERR_OK;
 }
 
@@ -66,8 +66,8 @@ void controller_forward(struct session *s, const Mr__Request *message, usec_t de
     r->session = s->number;
     r->client_request = message->request;
     r->deadline = deadline;
-    r->permit = permit_begin(s, message);
-    if (!forwarded.id && r->permit.kind == REQUEST_CHANGES)
+    r->start = start_deadline_begin(s, message);
+    if (!forwarded.id && r->start.kind == REQUEST_CHANGES)
         forwarded.id = new_id(g, r->number);
     r->message = message_copy(&forwarded);
     s->requests++;
@@ -79,7 +79,7 @@ void controller_ponged(const struct session *s, usec_t sent_at) {
     for (struct request *r = s->gateway->requests; r; r = r->hh.next) {
         if (r->session != s->number)
             continue;
-        permit_ponged(&r->permit, sent_at);
+        start_deadline_ponged(&r->start, sent_at);
         request_send(s->gateway, r);
     }
 }
@@ -144,7 +144,7 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
         m->code = ERR_OK;
         m->text = (char *)"";
     }
-    if (r->sent_before && m->code == ERR_UNAVAILABLE && r->permit.kind != REQUEST_READS)
+    if (r->sent_before && m->code == ERR_UNAVAILABLE && r->start.kind != REQUEST_READS)
         m->code = ERR_TIMEOUT; /* the client must not conclude that nothing was changed */
     m->request = r->client_request;
     m->clock = loop_now(g->loop);
@@ -364,7 +364,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
         return;
     dialer_settled(g->controller);
     g->controller_link = link;
-    places_connect(&g->places, link);
+    connection_limits_connect(&g->connection_limits, link);
     counters_add(COUNTER_links, 1);
     HASH_ITER(hh, g->requests, r, tmp) {
         request_send(g, r);
@@ -398,7 +398,7 @@ static void on_up(void *ctx, struct dialer *dialer, struct link *link) {
 
 static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     struct gateway *g = ctx;
-    if (!places_receive(&g->places, link, frame))
+    if (!connection_limits_receive(&g->connection_limits, link, frame))
         frame_dispatch(g->controller_link ? from_controller : before_welcome, g, link, frame);
 }
 
@@ -408,7 +408,7 @@ static void mark_down(struct gateway *g) {
     if (!g->controller_link)
         return;
     g->controller_link = NULL;
-    places_connect(&g->places, NULL);
+    connection_limits_connect(&g->connection_limits, NULL);
     g->oldest_change.confirm = g->newest_change.confirm = 0;
     g->parked.next_round_at = 0;
     g->map.receiving = false;

@@ -67,9 +67,9 @@ struct partition_query *query_new(const struct query_type *type, struct session 
     q->mailbox = box->id;
     q->deadline = type->timeout ? MIN(deadline, loop_now(g->loop) + type->timeout) : deadline;
     q->client_deadline = deadline;
-    q->permit = permit_begin(s, m);
-    if (q->permit.until && q->permit.until < q->deadline)
-        q->deadline = q->permit.until;
+    q->start = start_deadline_begin(s, m);
+    if (q->start.until && q->start.until < q->deadline)
+        q->deadline = q->start.until;
     q->count = q->left = box->partition_count;
     q->parts = xcalloc(q->count, sizeof *q->parts);
     return q;
@@ -152,7 +152,7 @@ void partition_queries_leader_lost(struct gateway *g, const struct map_partition
 void partition_queries_ponged(const struct session *s, usec_t sent_at) {
     for (struct partition_query *q = s->gateway->queries; q; q = q->hh.next)
         if (q->session == s->number)
-            permit_ponged(&q->permit, sent_at); /* the next tick sends it */
+            start_deadline_ponged(&q->start, sent_at); /* the next tick sends it */
 }
 
 static bool is_overdue(struct gateway *g, const struct partition_query *q, const struct map_mailbox *box) {

@@ -18,10 +18,10 @@
 static enum err send_purge(struct partition_query *q, const struct map_partition *p, struct shard_link *l) {
     struct query_part *part = &q->parts[p->number];
     usec_t now = loop_now(l->gateway->loop);
-    if (now >= q->permit.until || (part->epoch == p->epoch && now < part->expires))
+    if (now >= q->start.until || (part->epoch == p->epoch && now < part->expires))
         return ERR_BUSY;
     part->epoch = p->epoch;
-    part->expires = MIN(now + REQUEST_COPY_US, q->permit.until);
+    part->expires = MIN(now + REQUEST_COPY_US, q->start.until);
     usec_t expires = remote_clock_at(&l->clock, part->expires);
     /* without the shard's clock, a copy that has expired long ago asks for it */
     return SEND(l->link, purge_partition, .request = q->number, .partition = p->id, .aside = q->aside,

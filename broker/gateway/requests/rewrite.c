@@ -67,7 +67,7 @@ static void hide_newer_rules(ProtobufCBinaryData *table) {
 }
 
 static bool is_own_count(const struct session *s, const char *key) {
-    if (key[0] != CENSUS_VHOST)
+    if (key[0] != COUNT_OF_VHOST)
         return key[0] && strcmp(key + 1, s->user) == 0;
     struct vhost host = vhost_named(key + 1);
     return rights_allow(s, MAY_SEE_HOST, host.prefix);

@@ -8,8 +8,8 @@
  */
 #include "gateway/gateway_private.h"
 
-struct permit permit_begin(const struct session *s, const Mr__Request *m) {
-    struct permit p = {.kind = request_kind(m->what_case), .until = m->expires};
+struct start_deadline start_deadline_begin(const struct session *s, const Mr__Request *m) {
+    struct start_deadline p = {.kind = request_kind(m->what_case), .until = m->expires};
     if (p.kind == REQUEST_READS) {
         p.until = USEC_NEVER;
     } else if (!p.until) {
@@ -19,7 +19,7 @@ struct permit permit_begin(const struct session *s, const Mr__Request *m) {
     return p;
 }
 
-void permit_ponged(struct permit *p, usec_t sent_at) {
+void start_deadline_ponged(struct start_deadline *p, usec_t sent_at) {
     if (!p->until && sent_at >= p->pinged)
         p->until = p->kind == REQUEST_ONCE ? USEC_NEVER : p->pinged + REQUEST_COPY_US;
 }

@@ -169,7 +169,7 @@ void greeting_end(struct session *s) {
     loop_timer_stop(s->gateway->loop, &s->refusal);
     stranger_remove(s);
     free_hello(s);
-    claim_end(&s->gateway->places, &s->place);
+    claim_end(&s->gateway->connection_limits, &s->slot);
 }
 
 /* The amqp and admin processes count their clients themselves. Those of other nodes come while their own
@@ -181,8 +181,8 @@ static bool is_of_a_node(const struct session *s) {
     return s->internal || (s->hello->token && address_is_local(link_peer(s->link)));
 }
 
-static void on_place(struct claim *place, const Mr__CensusItem *reached) {
-    struct session *s = (struct session *)((char *)place - offsetof(struct session, place));
+static void on_slot(struct claim *slot, const Mr__CensusItem *reached) {
+    struct session *s = (struct session *)((char *)slot - offsetof(struct session, slot));
     char text[ERR_DETAIL_BYTES];
     s->visit = s->gateway->site.refusal[0] ? VISIT_CURRENT : VISIT_NONE;
     if (s->visit && !s->hello->may_visit) {
@@ -202,12 +202,12 @@ static void on_place(struct claim *place, const Mr__CensusItem *reached) {
 /* After a valid login. */
 static void admit(struct session *s) {
     if (s->rights.of_cluster && !is_of_a_node(s) && !s->gateway->site.refusal[0])
-        claim_under(&s->gateway->places, &s->place, CENSUS_USER, s->user);
+        claim_under(&s->gateway->connection_limits, &s->slot, COUNT_OF_USER, s->user);
     if (s->user[0]) /* only greeted sessions follow the table of users */
         s->rights = (struct rights){0};
     stranger_remove(s);
-    s->place.decided = on_place;
-    claim_more(&s->gateway->places, &s->place);
+    s->slot.decided = on_slot;
+    claim_more(&s->gateway->connection_limits, &s->slot);
 }
 
 static void on_refusal(struct loop_timer *timer) {
@@ -224,7 +224,7 @@ static void on_refusal(struct loop_timer *timer) {
 
 void greeting_reply(struct session *s) {
     struct gateway *g = s->gateway;
-    if (!s->hello || s->place.list || loop_timer_started(&s->refusal))
+    if (!s->hello || s->slot.list || loop_timer_started(&s->refusal))
         return;
     enum err e = rights_login(s, s->hello->login);
     if (e == ERR_OK) {

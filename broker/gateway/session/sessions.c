@@ -251,7 +251,8 @@ static void on_accepted(void *ctx, struct listener *listener, struct link *link)
         counters_add(COUNTER_sessions_refused, 1);
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "sessions",
                   "refused the connection from %s: this %s has %d clients, which is its limit%s",
-                  link_peer(link), g->count > 1 ? "gateway" : "node", most, places_most(&g->places, text));
+                  link_peer(link), g->count > 1 ? "gateway" : "node", most,
+                  connection_limits_most(&g->connection_limits, text));
         frame_send_failure(link, 0, ERR_BUSY, "too many sessions on this gateway");
         link_close(link, ERR_BUSY, "too many sessions on this gateway");
         return;
@@ -269,7 +270,7 @@ static void on_accepted(void *ctx, struct listener *listener, struct link *link)
 }
 
 void session_end(struct session *s, enum err code, const char *text) {
-    claim_end(&s->gateway->places, &s->place);
+    claim_end(&s->gateway->connection_limits, &s->slot);
     frame_send_failure(s->link, 0, code, text);
     link_close(s->link, code, text);
 }
