@@ -28,6 +28,7 @@ int gateway_main(struct child *child);
  * cannot start, and the process ends with *exit_code. */
 struct gateway_process *gateway_process_open(struct child *child, int *exit_code);
 void gateway_process_close(struct gateway_process *p);
+const struct gateway *gateway_of_process(const struct gateway_process *p);
 
 /* ---- the gateway without its process, also for tests ---- */
 

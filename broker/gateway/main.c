@@ -4,15 +4,30 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "config/memory.h"
 #include "base/xalloc.h"
-#include "gateway/gateway_private.h"
+#include "config/memory.h"
+#include "gateway/gateway.h"
+#include "peering/security.h"
 #include "supervisor/child.h"
 #include "supervisor/footprint.h"
-#include "wire/worker.h"
+#include "wire/loop.h"
 #include "wire/turn_meter.h"
+#include "wire/worker.h"
 
 #define MAIN_DRAIN_US (1 * USEC_S)
+
+struct gateway_process {
+    struct child *child;
+    struct loop *loop;
+    struct gateway *gateway;
+    struct security security;
+    struct loop_watch watch;
+    struct loop_timer beat;
+};
+
+const struct gateway *gateway_of_process(const struct gateway_process *p) {
+    return p->gateway;
+}
 
 static void on_turn(void *ctx, struct loop *loop) {
     struct gateway_process *p = ctx;

@@ -17,6 +17,14 @@ MAY_USE: Table = {
     'client/lib': {
     },
     'broker/gateway': {
+        'core': [],
+        'context': ['core'],
+        'links': ['core', 'context'],
+        'session': ['core', 'context', 'links'],
+        'routes': ['core', 'context', 'links', 'session'],
+        'publish': ['core', 'context', 'links', 'session', 'routes'],
+        'consume': ['core', 'context', 'links', 'session'],
+        'requests': ['core', 'context', 'links', 'session', 'routes', 'consume'],
     },
     'broker/admin': {
         'budget': [],

@@ -2,7 +2,9 @@
 /* Looks into gateways: all credit has returned when no messages are left; the table of exchanges. */
 #include <stdio.h>
 
-#include "gateway/gateway_private.h"
+#include "gateway/consume/private.h"
+#include "gateway/gateway.h"
+#include "gateway/routes/routes.h"
 #include "sim.h"
 
 bool credit_returned(struct sim *s, char *reason, size_t size) {
@@ -10,7 +12,8 @@ bool credit_returned(struct sim *s, char *reason, size_t size) {
         const struct process *p = sim_gateway(s, i);
         if (!p->up)
             continue;
-        for (const struct consumer *c = p->gateway->gateway->consumers.by_key; c; c = c->hh.next) {
+        for (const struct consumer *c = gateway_of_process(p->gateway)->consume->consumers.by_key; c;
+             c = c->hh.next) {
             if (c->held + c->acking == 0 && (c->lent == 0 || c->parts[0].keeps))
                 continue;
             snprintf(reason, size,
@@ -23,6 +26,6 @@ bool credit_returned(struct sim *s, char *reason, size_t size) {
 }
 
 const struct exchanges *gateway_table(const struct process *p, usec_t *until) {
-    *until = p->gateway->gateway->lease_until;
-    return &p->gateway->gateway->exchanges;
+    *until = gateway_of_process(p->gateway)->lease_until;
+    return routes_table(gateway_of_process(p->gateway));
 }

@@ -19,7 +19,7 @@
 #include "base/log.h"
 #include "base/shared.h"
 #include "base/xalloc.h"
-#include "gateway/gateway_private.h"
+#include "gateway/consume/private.h"
 #include "gateway/consume/readers.h"
 #include "testing/mutation.h"
 
@@ -38,7 +38,7 @@ static ProtobufCBinaryData id_bytes(const uint8_t id[CONSUMER_ID_BYTES]) {
 
 struct consumer *session_consumer(const struct session *s, uint32_t handle) {
     struct consumer *c;
-    HASH_FIND(hh_handle, s->consumers, &handle, sizeof handle, c);
+    HASH_FIND(hh_handle, s->consume->consumers, &handle, sizeof handle, c);
     return c;
 }
 
@@ -49,7 +49,7 @@ bool leads(const struct shard_link *l, const struct map_partition *p) {
 
 struct consumer *find_named(const struct shard_link *l, const struct map_partition *p,
                             const ProtobufCBinaryData *id, const char *subscription) {
-    const struct consumers *t = &l->gateway->consumers;
+    const struct consumers *t = &l->gateway->consume->consumers;
     if (!leads(l, p) || id->len != CONSUMER_ID_BYTES)
         return NULL;
     const struct group *group = consumers_group(t, p->mailbox->id, subscription);
@@ -99,7 +99,7 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     m.client = c->client;
     m.host = (char *)(uintptr_t)(s && !c->host[0] ? link_peer(s->link) : c->host);
     m.user = (char *)(uintptr_t)(s ? s->user : "");
-    m.owner = rights_owner(p->mailbox, owner); /* on_subscribe has checked it */
+    m.owner = owner_id(p->mailbox, owner); /* on_subscribe has checked it */
     m.sole = c->sole;
     m.passive = c->passive;
     m.only_moves = c->only_moves;
@@ -118,7 +118,7 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     if (c->starts)
         reader_fill_attach(c, p->number, &m, &start);
     if (frame_send_attach(l->link, &m, NULL, 0) == ERR_OK)
-        consumer_attaching(&g->consumers, c, p->number, p->epoch);
+        consumer_attaching(&g->consume->consumers, c, p->number, p->epoch);
     forward_choice(c, p, l);
     free(m.held);
     free(held);
@@ -193,7 +193,7 @@ void on_attach_reply(void *ctx, struct link *link, const void *header, struct bo
     if (!c || (m->connection && m->connection != c->connection))
         return;
     if (m->code == ERR_OK && (!c->starts || position_started(c, p->number, m->position, m->epoch))) {
-        consumer_attached(&g->consumers, c, p->number);
+        consumer_attached(&g->consume->consumers, c, p->number);
         reader_report_later(g, c);
         if (p->number == 0 || c->starts) {
             c->newcomer = false;
@@ -208,7 +208,7 @@ void on_attach_reply(void *ctx, struct link *link, const void *header, struct bo
         /* The shard does not lead yet, or does not know the subscription yet: Led, the next retry or the
          * map will attach the consumer. ERR_EXISTS: the consumer has reconnected through another gateway;
          * its session here is dead and will time out. */
-        consumer_idle(&g->consumers, c, p->number);
+        consumer_idle(&g->consume->consumers, c, p->number);
     }
 }
 
@@ -254,8 +254,8 @@ static void send_consumer_end(struct gateway *g, const struct consumer *c, enum 
 static void remove_consumer(struct gateway *g, struct consumer *c) {
     struct session *s = sessions_find(g, c->session);
     if (s)
-        HASH_DELETE(hh_handle, s->consumers, c);
-    consumers_remove(&g->consumers, c);
+        HASH_DELETE(hh_handle, s->consume->consumers, c);
+    consumers_remove(&g->consume->consumers, c);
     counters_sub(COUNTER_consumers, 1);
 }
 
@@ -287,9 +287,9 @@ void on_detached(void *ctx, struct link *link, const void *header, struct body *
                  m->code ? (enum err)m->code : ERR_CLOSED, err_text((int)m->code));
 }
 
-void consume_session_ended(struct session *s) {
+void consume_detach_all(struct session *s) {
     struct consumer *c, *tmp;
-    HASH_ITER(hh_handle, s->consumers, c, tmp) {
+    HASH_ITER(hh_handle, s->consume->consumers, c, tmp) {
         detach(s->gateway, c, false);
         remove_consumer(s->gateway, c);
     }
@@ -299,7 +299,7 @@ void consume_check_rights(struct session *s) {
     struct gateway *g = s->gateway;
     struct consumer *c, *tmp;
     char text[ERR_DETAIL_BYTES];
-    HASH_ITER(hh_handle, s->consumers, c, tmp) {
+    HASH_ITER(hh_handle, s->consume->consumers, c, tmp) {
         const struct map_mailbox *box = map_find_id(&g->map, c->group->mailbox);
         rights_begin(s);
         const char *subscription = is_readers_group(c->group->subscription) ? NULL : c->group->subscription;
@@ -331,7 +331,7 @@ static void announce_ack_timeout(struct gateway *g, const struct group *group, c
 }
 
 void consume_check_subscriptions(struct gateway *g, const struct map_mailbox *box) {
-    struct group *group = consumers_groups(&g->consumers, box->id);
+    struct group *group = consumers_groups(&g->consume->consumers, box->id);
     while (group) {
         struct group *next = group->next_of_mailbox;
         bool readers = is_readers_group(group->subscription);
@@ -359,9 +359,9 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
                       const char *subscription, bool mute) {
     struct gateway *g = s->gateway;
     uint8_t id[CONSUMER_ID_BYTES];
-    rights_consumer_id(s, m->consumer_id.data, id);
-    const struct group *group = consumers_group(&g->consumers, box->id, subscription);
-    struct consumer *c = group ? consumers_find(&g->consumers, group, id) : NULL;
+    consumer_id_for_shards(s, m->consumer_id.data, id);
+    const struct group *group = consumers_group(&g->consume->consumers, box->id, subscription);
+    struct consumer *c = group ? consumers_find(&g->consume->consumers, group, id) : NULL;
     if (c && m->connection && m->connection < c->connection) {
         frame_send_failure(s->link, m->request, ERR_CLOSED, TEXT_RECONNECTED);
         return;
@@ -373,8 +373,8 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
         send_consumer_end(g, c, ERR_CLOSED, TEXT_RECONNECTED);
     if (c)
         remove_consumer(g, c);
-    c = consumers_add(&g->consumers, box->id, subscription, (uint32_t)box->partition_count, id,
-                      *m->client ? m->client : s->name, m->credit, &s->lent_bytes);
+    c = consumers_add(&g->consume->consumers, box->id, subscription, (uint32_t)box->partition_count, id,
+                      *m->client ? m->client : s->name, m->credit, &s->consume->lent_bytes);
     if (!c) {
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "consumers",
                   "refused a consumer of %s: too many on this node", link_peer(s->link));
@@ -386,13 +386,13 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
         const Mr__Held *h = m->held[i];
         struct unacked_range range = {
             .first = h->first_offset, .count = h->count, .epoch = h->epoch, .number = h->delivery_number};
-        consumer_present(&g->consumers, c, h->partition, &range);
+        consumer_present(&g->consume->consumers, c, h->partition, &range);
     }
     c->session = s->number;
     c->handle = m->consumer;
     c->connection = m->connection;
-    HASH_ADD(hh_handle, s->consumers, handle, sizeof c->handle, c);
-    c->gate = &s->gate;
+    HASH_ADD(hh_handle, s->consume->consumers, handle, sizeof c->handle, c);
+    c->gate = &s->consume->gate;
     snprintf(c->host, sizeof c->host, "%s", m->host);
     c->mute = mute;
     c->sole = m->flags & SUBSCRIBE_SOLE;
@@ -404,7 +404,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->hung = m->hung;
     c->newcomer = !m->mailbox_id;
     c->partial = m->n_held >= SUBSCRIBE_RANGES_MAX;
-    consumer_bytes_until(&g->consumers, c, m->bytes_until);
+    consumer_bytes_until(&g->consume->consumers, c, m->bytes_until);
     reader_set_starts(c, m);
     c->any_order =
         !c->starts && box->settings.dispatch != DISPATCH_EXCLUSIVE && box->settings.dispatch != DISPATCH_KEY;
@@ -468,7 +468,7 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
         frame_send_failure(link, m->request, ERR_INVALID, "a held delivery does not belong to this mailbox");
         return;
     }
-    if (HASH_CNT(hh_handle, s->consumers) >= SESSION_CONSUMERS_MAX)
+    if (HASH_CNT(hh_handle, s->consume->consumers) >= SESSION_CONSUMERS_MAX)
         frame_send_failure(link, m->request, ERR_BUSY, "too many consumers in this session");
     else if (!m->mailbox_id && !consumer_share_has_room(s->gateway, box, text)) /* a reconnection needs none */
         frame_send_failure(link, m->request, ERR_LIMIT, text);
@@ -485,9 +485,10 @@ void on_credit(void *ctx, struct link *link, const void *header, struct body *bo
     uint32_t before = c->credit;
     uint64_t credit = m->credit || !m->more ? m->credit : (uint64_t)c->credit + m->more;
     c->message_bytes_max = m->message_bytes_max;
-    consumer_bytes_until(&s->gateway->consumers, c, m->bytes_until);
+    consumer_bytes_until(&s->gateway->consume->consumers, c, m->bytes_until);
     if (credit != before)
-        consumer_credit(&s->gateway->consumers, c, credit < UINT32_MAX ? (uint32_t)credit : UINT32_MAX);
+        consumer_credit(&s->gateway->consume->consumers, c,
+                        credit < UINT32_MAX ? (uint32_t)credit : UINT32_MAX);
     if (m->passive && !c->passive) {
         c->passive = true;
         c->sole = false;
@@ -498,7 +499,8 @@ void on_credit(void *ctx, struct link *link, const void *header, struct body *bo
     }
     struct part *only = &c->parts[0];
     if (only->keeps && only->lent && credit < before && consume_lend(s->gateway, only, NEW(lend, .drain = true)))
-        consumer_draining(&s->gateway->consumers, c, 0, 0); /* the leader would not return it by itself */
+        consumer_draining(&s->gateway->consume->consumers, c, 0,
+                          0); /* the leader would not return it by itself */
     if (m->fetch)
         fetch_begin(s, c, m->fetch);
 }
@@ -538,8 +540,8 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
         .first = d->first_offset, .count = d->count, .epoch = d->epoch, .number = d->delivery_number};
     struct consumer *c = find_named(l, p, &m->consumer_id, m->subscription);
     struct session *s = c ? sessions_find(g, c->session) : NULL;
-    if (!s || (c->starts && !position_advance(&g->consumers, c, p->number, &run, d->skipped)) ||
-        !consumer_delivered(&g->consumers, c, p->number, &run, body->size)) {
+    if (!s || (c->starts && !position_advance(&g->consume->consumers, c, p->number, &run, d->skipped)) ||
+        !consumer_delivered(&g->consume->consumers, c, p->number, &run, body->size)) {
         /* meanwhile, the consumer has left or the leader has changed */
         if (!is_readers_group(m->subscription))
             release(l, m);
@@ -554,12 +556,12 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
     d->ack_timeout_us = p->mailbox->settings.ack_timeout;
     if (d->crc == 0)
         d->crc = crc32c(0, body->data, body->size);
-    if (HASH_CNT(hh_handle, s->consumers) == 1) /* its client would keep the bytes for nobody */
+    if (HASH_CNT(hh_handle, s->consume->consumers) == 1) /* its client would keep the bytes for nobody */
         body = body_unshared(body);
     enum err e = frame_send_delivery(s->link, d, &body, 1);
     if (e == ERR_OK) {
         counters_add(COUNTER_delivered_messages, d->count);
-        s->delivered += d->count;
+        s->consume->delivered += d->count;
     }
     if (e == ERR_TOO_LARGE)
         end_consumer(g, c, false, ERR_TOO_LARGE, "a message is larger than this client accepts");
@@ -569,7 +571,7 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
 
 void consume_mailbox_removed(struct gateway *g, const struct map_mailbox *box) {
     struct group *group;
-    while ((group = consumers_groups(&g->consumers, box->id)))
+    while ((group = consumers_groups(&g->consume->consumers, box->id)))
         end_group(g, group, map_lacks(&g->map), TEXT_MAILBOX_DELETED);
     settle_mailbox_removed(g, box);
 }
@@ -580,7 +582,7 @@ void consume_leader_found(struct gateway *g, struct map_partition *p) {
     struct shard_link *l = p->mailbox ? shards_leader(g, p) : NULL;
     if (!l)
         return;
-    for (struct group *group = consumers_groups(&g->consumers, p->mailbox->id); group;
+    for (struct group *group = consumers_groups(&g->consume->consumers, p->mailbox->id); group;
          group = group->next_of_mailbox) {
         struct consumer *c;
         DL_FOREACH(group->consumers, c) {
@@ -594,19 +596,19 @@ void consume_leader_found(struct gateway *g, struct map_partition *p) {
 void consume_leader_lost(struct gateway *g, struct map_partition *p) {
     if (!p->mailbox)
         return;
-    for (struct group *group = consumers_groups(&g->consumers, p->mailbox->id); group;
+    for (struct group *group = consumers_groups(&g->consume->consumers, p->mailbox->id); group;
          group = group->next_of_mailbox) {
         struct consumer *c;
         DL_FOREACH(group->consumers, c) {
-            consumer_idle(&g->consumers, c, p->number);
+            consumer_idle(&g->consume->consumers, c, p->number);
         }
     }
-    pending_acks_lost(&g->pending_acks, p->mailbox->id, p->number);
+    pending_acks_lost(&g->consume->pending_acks, p->mailbox->id, p->number);
 }
 
 void consume_retry(struct gateway *g) {
     struct consumer *c, *tmp;
-    DL_FOREACH_SAFE2(g->consumers.unfinished, c, tmp, next_unfinished) {
+    DL_FOREACH_SAFE2(g->consume->consumers.unfinished, c, tmp, next_unfinished) {
         const struct map_mailbox *box = map_find_id(&g->map, c->group->mailbox);
         if (box && c->parts_open < c->group->partitions)
             attach_everywhere(g, c, box);
@@ -614,7 +616,7 @@ void consume_retry(struct gateway *g) {
         fetch_continue(g, c);
         if (box && !c->sole && c->answer_at <= loop_now(g->loop))
             answer_subscribe(g, c, box);
-        consumer_unfinished(&g->consumers, c,
+        consumer_unfinished(&g->consume->consumers, c,
                             c->parts_open < c->group->partitions || c->fetch.partitions || c->answer_at);
     }
     settle_retry(g);

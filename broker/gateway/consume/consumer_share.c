@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
-#include "gateway/gateway_private.h"
+#include "gateway/consume/private.h"
 #include "model/queue_names.h"
 #include "model/vhost_share.h"
 #include "model/vhosts.h"
@@ -18,7 +18,7 @@ static uint64_t parts_of_host(const struct gateway *g, const char *stored_name) 
     char prefix[ROUTE_PREFIX_BYTES] = "";
     uint64_t parts = 0;
     memcpy(prefix, stored_name, route_prefix_size(stored_name));
-    for (const struct group_list *l = g->consumers.mailboxes; l; l = l->hh.next) {
+    for (const struct group_list *l = g->consume->consumers.mailboxes; l; l = l->hh.next) {
         const struct map_mailbox *box = map_find_id(&g->map, l->mailbox);
         if (!box || !vhost_contains(prefix, box->name))
             continue;
@@ -32,7 +32,7 @@ bool consumer_share_has_room(const struct gateway *g, const struct map_mailbox *
                              char text[ERR_DETAIL_BYTES]) {
     char vhost[ROUTE_NAME_BYTES];
     uint64_t capacity = g->config->memory_bytes_max / PART_BYTES;
-    uint64_t total = g->consumers.parts + box->partition_count;
+    uint64_t total = g->consume->consumers.parts + box->partition_count;
     if (total <= vhost_share(capacity, 0))
         return true;
     uint64_t own = parts_of_host(g, box->name) + box->partition_count;

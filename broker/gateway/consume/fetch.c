@@ -5,7 +5,7 @@
  * messages. Each fetch starts with another partition.
  */
 #include "base/minmax.h"
-#include "gateway/gateway_private.h"
+#include "gateway/consume/private.h"
 
 enum { FETCH_STEP_MESSAGES = 1024, FETCH_STEP_BYTES = 4 << 20 };
 
@@ -26,7 +26,8 @@ void fetch_continue(struct gateway *g, struct consumer *c) {
     while (f->partitions && f->got && c->parts[f->at].state == PART_IDLE)
         next_partition(g, c); /* messages do not wait for a partition without a leader */
     const struct part *part = &c->parts[f->at];
-    if (!f->partitions || part->state != PART_ATTACHED || part->drains || consumer_paused(&g->consumers, c))
+    if (!f->partitions || part->state != PART_ATTACHED || part->drains ||
+        consumer_paused(&g->consume->consumers, c))
         return;
     uint32_t left = f->wanted > f->got ? f->wanted - f->got : 0, most = f->single ? 1 : FETCH_STEP_MESSAGES;
     f->asked = MIN(left, most);
@@ -34,7 +35,7 @@ void fetch_continue(struct gateway *g, struct consumer *c) {
     if (consume_lend(g, part,
                      NEW(lend, .more = f->asked, .drain = true,
                          .message_bytes = f->asked > 1 ? FETCH_STEP_BYTES / f->asked : 0))) {
-        consumer_draining(&g->consumers, c, f->at, f->asked);
+        consumer_draining(&g->consume->consumers, c, f->at, f->asked);
         f->sent = true;
     }
 }
@@ -43,7 +44,7 @@ void fetch_begin(struct session *s, struct consumer *c, uint32_t most) {
     struct gateway *g = s->gateway;
     c->fetch = (struct fetch){
         .partitions = c->group->partitions, .at = c->fetch.at, .wanted = most == FETCH_NOTHING ? 0 : most};
-    consumer_unfinished(&g->consumers, c, true);
+    consumer_unfinished(&g->consume->consumers, c, true);
     fetch_continue(g, c);
 }
 

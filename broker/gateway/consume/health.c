@@ -8,7 +8,7 @@
  */
 #include "model/health.h"
 #include "base/level.h"
-#include "gateway/gateway_private.h"
+#include "gateway/consume/private.h"
 
 static void tell_leader(struct gateway *g, const struct map_mailbox *box, const struct part *part,
                         enum health_news news) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The frames by which leaders ask for credit, get it and return it. core/consumers.h decides how much. */
+#include "gateway/consume/private.h"
 #include "gateway/core/favourites.h"
-#include "gateway/gateway_private.h"
 
 Mr__Workload workload_message(const struct gateway *g, const struct part *part) {
     struct workload_report report = favourites_report(part, loop_now(g->loop));
@@ -21,17 +21,17 @@ void on_ready(void *ctx, struct link *link, const void *header, struct body *bod
     const struct map_partition *p = map_find_partition(&l->gateway->map, m->partition);
     if (!leads(l, p))
         return;
-    struct group *group = consumers_group(&l->gateway->consumers, p->mailbox->id, m->subscription);
+    struct group *group = consumers_group(&l->gateway->consume->consumers, p->mailbox->id, m->subscription);
     struct consumer *named = find_named(l, p, &m->consumer_id, m->subscription);
     if (group && !m->consumer_id.len)
-        favourites_guess(&l->gateway->consumers, group, p->number, m->messages, m->message_bytes,
+        favourites_guess(&l->gateway->consume->consumers, group, p->number, m->messages, m->message_bytes,
                          loop_now(l->gateway->loop));
     if (named)
-        consumer_ready(&l->gateway->consumers, named, p->number, m->messages, m->message_bytes);
+        consumer_ready(&l->gateway->consume->consumers, named, p->number, m->messages, m->message_bytes);
     else if (group && m->any)
-        consumers_ready_any(&l->gateway->consumers, group, p->number, m->messages, m->message_bytes);
+        consumers_ready_any(&l->gateway->consume->consumers, group, p->number, m->messages, m->message_bytes);
     else if (group && !m->consumer_id.len)
-        consumers_ready(&l->gateway->consumers, group, p->number, m->messages, m->message_bytes);
+        consumers_ready(&l->gateway->consume->consumers, group, p->number, m->messages, m->message_bytes);
 }
 
 void on_credit_back(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -40,7 +40,7 @@ void on_credit_back(void *ctx, struct link *link, const void *header, struct bod
     const struct map_partition *p = map_find_partition(&l->gateway->map, m->partition);
     struct consumer *c = find_named(l, p, &m->consumer_id, m->subscription);
     if (c)
-        consumer_credit_back(&l->gateway->consumers, c, p->number, m->credit);
+        consumer_credit_back(&l->gateway->consume->consumers, c, p->number, m->credit);
     if (c && m->drained)
         fetch_drained(l->gateway, c, p->number, m->ready);
 }
@@ -79,14 +79,14 @@ void lending_send_credit(struct gateway *g, struct consumer *c) {
 }
 
 void consume_turn(struct gateway *g) {
-    consumers_pump(&g->consumers, send_lend, g);
+    consumers_pump(&g->consume->consumers, send_lend, g);
 }
 
 void consume_pause(struct session *s, bool paused) {
-    s->gate.closed = paused;
-    while (!paused && s->gate.paused) {
-        struct consumer *c = s->gate.paused;
-        consumer_pause(&s->gateway->consumers, c, false);
+    s->consume->gate.closed = paused;
+    while (!paused && s->consume->gate.paused) {
+        struct consumer *c = s->consume->gate.paused;
+        consumer_pause(&s->gateway->consume->consumers, c, false);
         fetch_continue(s->gateway, c);
     }
 }

@@ -5,12 +5,12 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "gateway/gateway_private.h"
+#include "gateway/consume/private.h"
 
 /* `mailbox show` prints consumer ids, and a client that sends such an id takes over the consumer. So the
  * same id means another consumer for another user. */
-void rights_consumer_id(const struct session *s, const uint8_t id[CONSUMER_ID_BYTES],
-                        uint8_t out[CONSUMER_ID_BYTES]) {
+void consumer_id_for_shards(const struct session *s, const uint8_t id[CONSUMER_ID_BYTES],
+                            uint8_t out[CONSUMER_ID_BYTES]) {
     static_assert(CONSUMER_ID_BYTES >= crypto_generichash_BYTES_MIN, "a hash as long as an id");
     uint8_t both[CONSUMER_ID_BYTES + NAME_BYTES_MAX];
     size_t name = strlen(s->user);
@@ -28,7 +28,7 @@ static bool id_parse(const char *hex, uint8_t out[CONSUMER_ID_BYTES]) {
            sodium_hex2bin(out, CONSUMER_ID_BYTES, hex, size, NULL, NULL, NULL) == 0;
 }
 
-ProtobufCBinaryData rights_owner(const struct map_mailbox *box, uint8_t out[CONSUMER_ID_BYTES]) {
+ProtobufCBinaryData owner_id(const struct map_mailbox *box, uint8_t out[CONSUMER_ID_BYTES]) {
     return (ProtobufCBinaryData){id_parse(box->settings.owner, out) ? CONSUMER_ID_BYTES : 0, out};
 }
 
@@ -36,7 +36,7 @@ void owner_hash(const struct session *s, char *hex) {
     uint8_t id[CONSUMER_ID_BYTES], hashed[CONSUMER_ID_BYTES];
     if (!id_parse(hex, id))
         return;
-    rights_consumer_id(s, id, hashed);
+    consumer_id_for_shards(s, id, hashed);
     sodium_bin2hex(hex, 2 * sizeof id + 1, hashed, sizeof hashed);
 }
 
@@ -50,10 +50,10 @@ bool owner_is_mute(const struct session *s, const struct map_mailbox *box) {
 bool owner_lets_read(const struct session *s, const struct map_mailbox *box, ProtobufCBinaryData owner,
                      char text[ERR_DETAIL_BYTES]) {
     uint8_t wanted[CONSUMER_ID_BYTES], given[CONSUMER_ID_BYTES];
-    if (!rights_owner(box, wanted).len)
+    if (!owner_id(box, wanted).len)
         return true;
     if (owner.len == sizeof given) {
-        rights_consumer_id(s, owner.data, given);
+        consumer_id_for_shards(s, owner.data, given);
         if (sodium_memcmp(wanted, given, sizeof given) == 0)
             return true;
     }
@@ -65,10 +65,10 @@ bool owner_lets_change(const struct session *s, const char *mailbox, char text[E
     const struct gateway *g = s->gateway;
     const struct map_mailbox *box = map_find(&g->map, mailbox);
     uint8_t id[CONSUMER_ID_BYTES];
-    if (s->rights.all || !box || !rights_owner(box, id).len)
+    if (s->rights.all || !box || !owner_id(box, id).len)
         return true;
-    const struct group *group = consumers_group(&g->consumers, box->id, "default");
-    const struct consumer *owner = group ? consumers_find(&g->consumers, group, id) : NULL;
+    const struct group *group = consumers_group(&g->consume->consumers, box->id, "default");
+    const struct consumer *owner = group ? consumers_find(&g->consume->consumers, group, id) : NULL;
     if (owner && owner->session == s->number)
         return true;
     return rights_deny(s, text, "change mailbox '%s': it belongs to another connection", box->name);

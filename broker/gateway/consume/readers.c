@@ -95,10 +95,10 @@ void reader_report(struct gateway *g, struct consumer *c) {
 }
 
 static void on_reports_due(struct loop_timer *timer) {
-    struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, reader_reports.timer));
-    struct reader_reports *due = &g->reader_reports;
+    struct gateway *g = ENCLOSING(timer, struct consuming, reader_reports.timer)->gateway;
+    struct reader_reports *due = &g->consume->reader_reports;
     for (size_t i = 0; i < due->count; i++) {
-        struct consumer *c = consumers_numbered(&g->consumers, due->consumers[i]);
+        struct consumer *c = consumers_numbered(&g->consume->consumers, due->consumers[i]);
         if (c)
             reader_report(g, c);
     }
@@ -106,7 +106,7 @@ static void on_reports_due(struct loop_timer *timer) {
 }
 
 void reader_report_later(struct gateway *g, struct consumer *c) {
-    struct reader_reports *due = &g->reader_reports;
+    struct reader_reports *due = &g->consume->reader_reports;
     if (!c->starts || c->report_due)
         return;
     c->report_due = true;
@@ -124,7 +124,8 @@ void reader_settle(struct session *s, const Mr__Settle *m, struct consumer *c,
         results[i] = SETTLEMENT_DONE;
         if (!settlement_ends(items[i].kind))
             continue;
-        uint64_t count = consumer_settled(&s->gateway->consumers, c, items[i].partition, &items[i].range);
+        uint64_t count =
+            consumer_settled(&s->gateway->consume->consumers, c, items[i].partition, &items[i].range);
         if (!items[i].unseen)
             c->parts[items[i].partition].settled += (uint32_t)count;
     }

@@ -3,8 +3,8 @@
 #ifndef MAILROOM_GATEWAY_READERS_H
 #define MAILROOM_GATEWAY_READERS_H
 
+#include "gateway/consume/private.h"
 #include "gateway/core/positions.h"
-#include "gateway/gateway_private.h"
 
 /* Why the mailbox cannot have this reader; or ERR_OK. name: what its address has resolved to. */
 enum err reader_refusal(const struct map *map, const struct map_mailbox *box, const struct map_resolved *name,

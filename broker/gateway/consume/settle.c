@@ -10,7 +10,7 @@
 
 #include "base/counters.h"
 #include "base/xalloc.h"
-#include "gateway/gateway_private.h"
+#include "gateway/consume/private.h"
 #include "gateway/consume/readers.h"
 #include "model/annotations.h"
 
@@ -66,10 +66,10 @@ static void reply_settle(struct gateway *g, struct pending_ack *done) {
         m.request = done->request;
         m.resent = (ProtobufCBinaryData){done->resent ? done->count : 0, done->resent};
         m.results = (ProtobufCBinaryData){done->count, done->results};
-        s->settle_items -= weight_of(done);
+        s->consume->settle_items -= weight_of(done);
         frame_send_settled(s->link, &m, NULL, 0);
     }
-    pending_acks_remove(&g->pending_acks, done);
+    pending_acks_remove(&g->consume->pending_acks, done);
 }
 
 /* A nacked message has to be ready again before the next delivery, so only acks count. */
@@ -90,13 +90,13 @@ static void begin_settle(struct session *s, const Mr__Settle *m, struct consumer
     struct ack_consumer sender = {.number = c->number};
     memcpy(sender.id, c->key.id, sizeof sender.id);
     name_copy(sender.subscription, c->group->subscription);
-    struct pending_ack *pending = pending_acks_begin(&g->pending_acks, s->number, m->request, &sender,
-                                                     c->group->mailbox, items, m->n_items);
+    struct pending_ack *pending = pending_acks_begin(&g->consume->pending_acks, s->number, m->request,
+                                                     &sender, c->group->mailbox, items, m->n_items);
     struct ack_part *part;
-    s->settle_items += weight_of(pending);
+    s->consume->settle_items += weight_of(pending);
     for (size_t i = 0; i < m->n_items; i++) {
         measure(c, &items[i], loop_now(g->loop));
-        consumer_acking(&g->consumers, c, frees_early(c, &items[i]));
+        consumer_acking(&g->consume->consumers, c, frees_early(c, &items[i]));
     }
     DL_FOREACH(pending->parts, part) {
         part->sent = send_part(g, part);
@@ -114,7 +114,7 @@ void on_settle(void *ctx, struct link *link, const void *header, struct body *bo
         frame_send_failure(link, m->request, ERR_NOT_FOUND, "the consumer is closed");
         return;
     }
-    if (s->settle_items + m->n_items > PENDING_ACKS_OWNER_ITEMS_MAX ||
+    if (s->consume->settle_items + m->n_items > PENDING_ACKS_OWNER_ITEMS_MAX ||
         m->n_items > SESSION_SETTLE_ITEMS_MAX) {
         frame_send_failure(link, m->request, ERR_BUSY, "too many settlements in progress in this session");
         return;
@@ -151,7 +151,7 @@ void on_settle(void *ctx, struct link *link, const void *header, struct body *bo
 static void on_settled(void *ctx, const struct pending_ack *s, const struct settlement *item,
                        enum settlement_result result) {
     struct gateway *g = ctx;
-    struct consumer *c = consumers_numbered(&g->consumers, s->consumer.number);
+    struct consumer *c = consumers_numbered(&g->consume->consumers, s->consumer.number);
     if (result == SETTLEMENT_TOO_LATE)
         counters_add(COUNTER_settled_late_messages, item->range.count);
     else if (item->kind == SETTLEMENT_ACK)
@@ -161,20 +161,21 @@ static void on_settled(void *ctx, const struct pending_ack *s, const struct sett
     else if (item->kind == SETTLEMENT_REJECT)
         counters_add(COUNTER_rejected_messages, item->range.count);
     if (c)
-        consumer_acking(&g->consumers, c, -frees_early(c, item));
+        consumer_acking(&g->consume->consumers, c, -frees_early(c, item));
     if (c && settlement_ends(item->kind))
-        consumer_settled(&g->consumers, c, item->partition, &item->range);
+        consumer_settled(&g->consume->consumers, c, item->partition, &item->range);
 }
 
 void on_shard_settle_reply(void *ctx, struct link *link, const void *header, struct body *body) {
     struct shard_link *l = ctx;
     struct gateway *g = l->gateway;
     const Mr__ShardSettleReply *m = header;
-    struct ack_part *part = pending_acks_find(&g->pending_acks, m->request);
+    struct ack_part *part = pending_acks_find(&g->consume->pending_acks, m->request);
     if (!part)
         return; /* release() needs no reply, or the session has ended */
     struct pending_ack *s = part->ack;
-    if (!pending_acks_answer(&g->pending_acks, part, m->results.data, m->results.len, on_settled, g)) {
+    if (!pending_acks_answer(&g->consume->pending_acks, part, m->results.data, m->results.len, on_settled,
+                             g)) {
         link_refuse(link, ERR_PROTOCOL,
                     "SHARD_SETTLE_REPLY: the number of results differs from the number of items");
         return;
@@ -185,17 +186,17 @@ void on_shard_settle_reply(void *ctx, struct link *link, const void *header, str
 
 void settle_mailbox_removed(struct gateway *g, const struct map_mailbox *box) {
     struct pending_ack *s;
-    while ((s = pending_acks_of(&g->pending_acks, box->id, NULL)))
+    while ((s = pending_acks_of(&g->consume->pending_acks, box->id, NULL)))
         reply_settle(g, s); /* items without a reply get the result "unknown" */
 }
 
 void settle_leader_found(struct gateway *g, const struct map_partition *p) {
-    pending_acks_send(&g->pending_acks, p->mailbox->id, p->number, send_part, g);
+    pending_acks_send(&g->consume->pending_acks, p->mailbox->id, p->number, send_part, g);
 }
 
 void settle_retry(struct gateway *g) {
     struct pending_ack *s;
-    DL_FOREACH(g->pending_acks.all, s) {
+    DL_FOREACH(g->consume->pending_acks.all, s) {
         struct ack_part *part;
         DL_FOREACH(s->parts, part) {
             if (!part->sent)

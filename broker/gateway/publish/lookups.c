@@ -14,7 +14,7 @@
 #include "base/minmax.h"
 #include "base/states.h"
 #include "base/xalloc.h"
-#include "gateway/gateway_private.h"
+#include "gateway/publish/private.h"
 #include "model/removal.h"
 
 enum { LOADS_PER_TICK = 8 }; /* for each mailbox whose loads have changed */
@@ -40,7 +40,7 @@ static bool needs_loads(const struct session *s, const struct map_mailbox *box) 
 
 static struct lookup *lookup_find(const struct session *s, uint64_t mailbox) {
     struct lookup *l;
-    HASH_FIND(hh, s->lookups, &mailbox, sizeof mailbox, l);
+    HASH_FIND(hh, s->publish->lookups, &mailbox, sizeof mailbox, l);
     return l;
 }
 
@@ -52,7 +52,7 @@ static void unfollow(struct lookup *l) {
 
 static void lookup_free(struct session *s, struct lookup *l) {
     unfollow(l);
-    HASH_DEL(s->lookups, l);
+    HASH_DEL(s->publish->lookups, l);
     free(l);
 }
 
@@ -60,12 +60,12 @@ static void lookup_free(struct session *s, struct lookup *l) {
 static struct lookup *remember(struct session *s, struct map_mailbox *box) {
     struct lookup *l = lookup_find(s, box->id);
     if (!l) {
-        if (HASH_COUNT(s->lookups) == SESSION_LOOKUPS_MAX)
-            lookup_free(s, s->lookups);
+        if (HASH_COUNT(s->publish->lookups) == SESSION_LOOKUPS_MAX)
+            lookup_free(s, s->publish->lookups);
         l = xcalloc(1, sizeof *l);
         *l = (struct lookup){.mailbox = box->id, .session = s, .partitions = box->partition_count};
         name_copy(l->name, box->name);
-        HASH_ADD(hh, s->lookups, mailbox, sizeof l->mailbox, l);
+        HASH_ADD(hh, s->publish->lookups, mailbox, sizeof l->mailbox, l);
     }
     unfollow(l);
     l->version = box->loads_version;
@@ -155,7 +155,7 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
 
 /* A client of release 0.1 does not follow a mailbox that was created again, so the gateway does that for it.
  */
-struct map_mailbox *session_mailbox(const struct session *s, uint64_t id) {
+struct map_mailbox *lookups_mailbox(const struct session *s, uint64_t id) {
     struct map_mailbox *box = map_find_id(&s->gateway->map, id);
     const struct lookup *old = !box && link_level(s->link) < LEVEL_JOBS ? lookup_find(s, id) : NULL;
     struct map_mailbox *now = old ? map_find(&s->gateway->map, old->name) : NULL;
@@ -215,7 +215,7 @@ void lookups_mailbox_removed(struct map_mailbox *box) {
 
 void lookups_forget_session(struct session *s) {
     struct lookup *l, *next;
-    HASH_ITER(hh, s->lookups, l, next) {
+    HASH_ITER(hh, s->publish->lookups, l, next) {
         lookup_free(s, l);
     }
 }

@@ -12,9 +12,9 @@
 #include "base/codec.h"
 #include "base/counters.h"
 #include "base/log.h"
-#include "base/xalloc.h"
 #include "base/reason.h"
-#include "gateway/gateway_private.h"
+#include "base/xalloc.h"
+#include "gateway/publish/private.h"
 #include "proto/batch.h"
 #include "proto/batch_body.h"
 
@@ -34,7 +34,7 @@ static uint64_t messages_in(const struct body *batch) {
 
 static void refuse(struct session *s, uint64_t request, const struct body *batch, enum err code,
                    const char *text, const Mr__Refused *by_leader) {
-    struct publish_result *result = session_add_result(s, request);
+    struct publish_result *result = results_add(s, request);
     result->code = code;
     result->last = by_leader ? by_leader->last : 0;
     result->reason = by_leader ? by_leader->reason : REASON_NONE;
@@ -80,13 +80,13 @@ static const char *limit_error(const struct session *s, size_t size, enum err *c
     const struct gateway *g = s->gateway;
     /* to a newer client, NO_MEMORY means that no attempt was stored, which only the leader knows */
     *code = link_level(s->link) < LEVEL_JOBS ? ERR_NO_MEMORY : ERR_BUSY;
-    if (g->inflight.bytes + g->parked_bytes + size > g->publish_bytes) {
+    if (publish_buffered_bytes(g) + size > g->publish_bytes) {
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "memory",
                   "publishes are refused: messages without a receipt have reached this node's memory limit");
         return TEXT_GATEWAY_FULL;
     }
     *code = ERR_BUSY;
-    if (inflight_owner_bytes(&g->inflight, s->number) + s->parked_bytes + size > g->window_bytes)
+    if (inflight_owner_bytes(&g->publish->inflight, s->number) + parked_bytes_of(s) + size > g->window_bytes)
         return "too many messages without a receipt in this session";
     return NULL;
 }
@@ -95,7 +95,7 @@ static const char *limit_error(const struct session *s, size_t size, enum err *c
 static bool must_give_way(const struct gateway *g, const struct map_partition *p, size_t size) {
     if (size <= GATEWAY_QUEUE_SMALL_BYTES || loop_now(g->loop) >= p->at_limit_until)
         return false;
-    return g->inflight.bytes + size > g->publish_bytes / 2;
+    return g->publish->inflight.bytes + size > g->publish_bytes / 2;
 }
 
 static void note_limit(struct gateway *g, const struct publish *refused) {
@@ -118,7 +118,7 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
     struct session *s = ctx;
     struct gateway *g = s->gateway;
     const Mr__Publish *m = header;
-    struct map_mailbox *box = session_mailbox(s, m->mailbox_id);
+    struct map_mailbox *box = lookups_mailbox(s, m->mailbox_id);
     struct map_partition *p =
         box && m->partition < box->partition_count ? box->partitions[m->partition] : NULL;
     if (m->last_of.len) {
@@ -134,7 +134,7 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         return;
     }
     if (!error)
-        error = limit_error(s, inflight_price(&g->inflight, s->number, body), &code);
+        error = limit_error(s, inflight_price(&g->publish->inflight, s->number, body), &code);
     if (error) {
         refuse(s, m->request, body, code, error, NULL);
         return;
@@ -158,18 +158,19 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         refuse(s, m->request, body, ERR_QUARANTINED, "", NULL);
         return;
     }
-    struct publish *added = inflight_add(&g->inflight, s->number, m->request, p->id, body, loop_now(g->loop));
+    struct publish *added =
+        inflight_add(&g->publish->inflight, s->number, m->request, p->id, body, loop_now(g->loop));
     struct publish_receipt receipt;
     added->never_drops = m->never_drops;
     added->return_after = m->return_after_ms * USEC_MS;
-    if (added->return_after && inflight_resume(&g->inflight, added, &receipt)) {
+    if (added->return_after && inflight_resume(&g->publish->inflight, added, &receipt)) {
         complete_publish(g, added, &receipt);
         free(receipt.known);
     }
     counters_add(COUNTER_published_messages, messages_in(body));
-    s->published += messages_in(body);
-    s->published_bytes += body->size;
-    s->last_target = box->id;
+    s->publish->published += messages_in(body);
+    s->publish->published_bytes += body->size;
+    s->publish->last_target = box->id;
     if (box->id == m->mailbox_id)
         lookups_published(s, box);
 }
@@ -189,11 +190,11 @@ static bool send_one(void *ctx, const struct publish *p) {
 
 void publish_turn(struct gateway *g) {
     struct publish_queue *q;
-    while ((q = inflight_next_pending(&g->inflight))) {
+    while ((q = inflight_next_pending(&g->publish->inflight))) {
         const struct map_partition *p = map_find_partition(&g->map, q->partition);
         struct shard_link *l = p ? shards_leader(g, p) : NULL;
         if (l)
-            inflight_send(&g->inflight, q, send_one, l);
+            inflight_send(&g->publish->inflight, q, send_one, l);
     }
 }
 
@@ -217,7 +218,7 @@ static void complete_publish(struct gateway *g, struct publish *p, const struct 
     struct session *s = sessions_find(g, p->owner);
     usec_t now = loop_now(g->loop), age = now - p->began_at;
     if (s) {
-        struct publish_result *result = session_add_result(s, p->request);
+        struct publish_result *result = results_add(s, p->request);
         result->base_offset = r->base_offset;
         result->duplicate = r->duplicate;
         result->spare_messages = r->spare_messages;
@@ -232,20 +233,20 @@ static void complete_publish(struct gateway *g, struct publish *p, const struct 
     }
     map_measure(&g->map, p->queue->partition, age);
     p->queue->receipt_at = now;
-    inflight_receipted(&g->inflight, p);
+    inflight_receipted(&g->publish->inflight, p);
 }
 
 static void handle_receipt(struct shard_link *l, const Mr__Receipt *r) {
     struct gateway *g = l->gateway;
-    struct publish *p = inflight_find(&g->inflight, r->request);
+    struct publish *p = inflight_find(&g->publish->inflight, r->request);
     struct publish_receipt receipt = {r->base_offset, r->duplicate, r->known, r->n_known,
                                       r->spare_messages, r->spare_bytes};
     if (!p) { /* the publish was returned too early, its session has ended, or another attempt got the reply */
-        inflight_late_reply(&g->inflight, r->request, &receipt);
+        inflight_late_reply(&g->publish->inflight, r->request, &receipt);
         shards_unawaited_reply(l);
         return;
     }
-    patience_note_reply(&l->patience, p->began_at, loop_now(g->loop));
+    shards_awaited_reply(l, p->began_at);
     complete_publish(g, p, &receipt);
 }
 
@@ -256,7 +257,7 @@ static void fail_publish(struct gateway *g, struct publish *p, enum err code, co
         refuse(s, p->request, p->body, code, text, by_leader);
     else
         send_forward_reply(g, p->owner, p->request, code, text, by_leader);
-    inflight_remove(&g->inflight, p);
+    inflight_remove(&g->publish->inflight, p);
 }
 
 /* Batches that wait at a limit must not take the memory of other tenants. */
@@ -267,21 +268,21 @@ static usec_t busy_patience(uint32_t reason) {
 }
 
 static void handle_refused(struct gateway *g, const Mr__Refused *r) {
-    struct publish *p = inflight_find(&g->inflight, r->request);
+    struct publish *p = inflight_find(&g->publish->inflight, r->request);
     if (!p)
-        inflight_late_reply(&g->inflight, r->request, NULL);
+        inflight_late_reply(&g->publish->inflight, r->request, NULL);
     if (!p || inflight_outdated(p, r->request))
         return;
     if (r->reason == REASON_VHOST_FULL)
         note_limit(g, p);
     bool long_busy = r->code == ERR_BUSY && inflight_age(p, loop_now(g->loop)) >= busy_patience(r->reason);
-    if (long_busy || !inflight_refused(&g->inflight, p, (enum err)r->code, loop_now(g->loop))) {
+    if (long_busy || !inflight_refused(&g->publish->inflight, p, (enum err)r->code, loop_now(g->loop))) {
         fail_publish(g, p, (enum err)r->code, r->text, r);
         return;
     }
     usec_t at = p->queue->retry_at;
-    if (at && (!loop_timer_started(&g->retry_timer) || at < g->retry_timer.at))
-        loop_timer_start(g->loop, &g->retry_timer, at);
+    if (at && (!loop_timer_started(&g->publish->retry_timer) || at < g->publish->retry_timer.at))
+        loop_timer_start(g->loop, &g->publish->retry_timer, at);
 }
 
 void on_shard_receipts(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -294,8 +295,8 @@ void on_shard_receipts(void *ctx, struct link *link, const void *header, struct 
 }
 
 void on_publish_retry(struct loop_timer *timer) {
-    struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, retry_timer));
-    usec_t next = inflight_tick(&g->inflight, loop_now(g->loop));
+    struct gateway *g = ENCLOSING(timer, struct publishing, retry_timer)->gateway;
+    usec_t next = inflight_tick(&g->publish->inflight, loop_now(g->loop));
     if (next != USEC_NEVER)
         loop_timer_start(g->loop, timer, next);
 }
@@ -320,7 +321,7 @@ static void return_stalled(struct gateway *g, const struct publish_queue *q, use
         if (p->held || !l ||
             (link_queued_bytes(l->link) < p->body->size &&
              shards_give_up(l, now - inflight_age(p, now), p->return_after))) {
-            inflight_remember(&g->inflight, p);
+            inflight_remember(&g->publish->inflight, p);
             give_up(g, p);
         }
     }
@@ -330,9 +331,9 @@ static void return_stalled(struct gateway *g, const struct publish_queue *q, use
 static void visit_queues(struct gateway *g, usec_t now) {
     enum { PAUSE_US = 20 }; /* for each queue, so that visits take a few percent of a core */
     struct publish_queue *q, *next;
-    g->inflight.visit_at = now + (usec_t)HASH_COUNT(g->inflight.queues) * PAUSE_US;
+    g->publish->inflight.visit_at = now + (usec_t)HASH_COUNT(g->publish->inflight.queues) * PAUSE_US;
     map_cool(&g->map);
-    HASH_ITER(hh, g->inflight.queues, q, next) {
+    HASH_ITER(hh, g->publish->inflight.queues, q, next) {
         if (q->first)
             map_measure(&g->map, q->partition, inflight_age(q->first, now));
         return_stalled(g, q, now);
@@ -342,26 +343,26 @@ static void visit_queues(struct gateway *g, usec_t now) {
 void publish_tick(struct gateway *g) {
     struct publish *p;
     usec_t now = loop_now(g->loop);
-    if (now >= g->inflight.visit_at)
+    if (now >= g->publish->inflight.visit_at)
         visit_queues(g, now);
-    while ((p = inflight_expired(&g->inflight, now)))
+    while ((p = inflight_expired(&g->publish->inflight, now)))
         give_up(g, p);
 }
 
 void publish_refuse_all(struct gateway *g, const struct map_partition *p, enum err code, const char *text) {
     struct publish *first;
-    while ((first = inflight_first(&g->inflight, p->id)))
+    while ((first = inflight_first(&g->publish->inflight, p->id)))
         fail_publish(g, first, code, text, NULL);
 }
 
 void publish_quarantined(struct gateway *g, const struct map_partition *p) {
     struct publish *first;
-    while ((first = inflight_first(&g->inflight, p->id)))
+    while ((first = inflight_first(&g->publish->inflight, p->id)))
         fail_publish(g, first, first->was_sent ? ERR_UNKNOWN : ERR_QUARANTINED, err_text(ERR_QUARANTINED), NULL);
 }
 
 void publish_without_room(struct gateway *g, const struct map_partition *p) {
-    for (struct publish *at = inflight_first(&g->inflight, p->id), *next; at; at = next) {
+    for (struct publish *at = inflight_first(&g->publish->inflight, p->id), *next; at; at = next) {
         next = at->next;
         /* An earlier client would conclude that its attempts on other connections are not stored either. */
         const struct session *s = sessions_find(g, at->owner);
@@ -386,9 +387,10 @@ void on_forward_publish(void *ctx, struct link *link, const void *header, struct
     else if (!box || !box->partitions[number])
         send_forward_reply(g, l->owner, m->request, box ? ERR_UNAVAILABLE : map_lacks(&g->map),
                            "dead-letter mailbox not found", NULL);
-    else if (g->inflight.bytes + body->size > g->publish_bytes)
+    else if (g->publish->inflight.bytes + body->size > g->publish_bytes)
         send_forward_reply(g, l->owner, m->request, ERR_NO_MEMORY, TEXT_GATEWAY_FULL, NULL);
     else
-        inflight_add(&g->inflight, l->owner, m->request, box->partitions[number]->id, body, loop_now(g->loop))
+        inflight_add(&g->publish->inflight, l->owner, m->request, box->partitions[number]->id, body,
+                     loop_now(g->loop))
             ->only_moves = m->only_moves;
 }

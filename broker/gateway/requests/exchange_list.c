@@ -1,9 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/*
- * The table of exchanges in one piece, as far as a user may see it: for `exchange list`, and for libraries of
- * earlier releases, which route by all of it. The copy for routing has every binding, but it names only the
- * mailboxes that the user can reach.
- */
+/* The reply to `exchange list`: the table of exchanges, as far as a user may see it. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,65 +7,6 @@
 #include "gateway/requests/lists.h"
 
 enum { LIST_PIECE_BYTES = 2 << 20 }; /* a small table is never cut */
-
-/* Libraries below LEVEL_SAFETY take a larger table for malformed. */
-bool exchange_list_fits(const struct session *s) {
-    return link_level(s->link) >= LEVEL_SAFETY || s->gateway->exchanges.bytes <= EXCHANGES_SMALL_BYTES_MAX;
-}
-
-/* ---- for libraries of release 0.2 ---- */
-
-static bool open_further(const struct exchanges *x, const char *name, struct exchanges *open) {
-    const struct exchange *e = exchanges_find(x, name);
-    return e && !exchanges_find(open, name) && exchanges_put(open, e);
-}
-
-/* Collects the exchanges that the user may publish to, and those that they lead to. */
-static void open_exchanges(const struct session *s, const struct exchanges *x, struct exchanges *open) {
-    EXCHANGES_EACH(x, e) {
-        if (rights_on_exchange(s, MAY_PUBLISH, e->name, NULL))
-            exchanges_put(open, e);
-    }
-    for (bool again = true; again;) {
-        again = false;
-        EXCHANGES_EACH(open, e) {
-            again |= open_further(x, e->alternate, open);
-            BINDINGS_EACH(exchanges_find(x, e->name), b) {
-                again |= b->to_exchange && open_further(x, b->mailbox, open);
-            }
-        }
-    }
-}
-
-static void encode_for_user(const struct session *s, struct encoder *out) {
-    const struct exchanges *x = &s->gateway->exchanges;
-    struct exchanges copy = {.version = x->version}, open = {0};
-    open_exchanges(s, x, &open);
-    EXCHANGES_EACH(x, original) {
-        struct exchange *e = exchanges_put(&copy, original);
-        bool is_open = exchanges_find(&open, e->name);
-        e->foreign = !rights_on_exchange(s, MAY_PUBLISH, e->name, NULL);
-        BINDINGS_EACH(original, each) {
-            struct binding b = *each;
-            b.foreign = !b.to_exchange && !rights_on_mailbox(s, MAY_ROUTE, b.mailbox, NULL);
-            if (b.foreign && !is_open)
-                b.mailbox = EXCHANGE_HIDDEN_MAILBOX;
-            exchanges_put_binding(&copy, e, &b);
-        }
-    }
-    exchanges_encode_at(&copy, LEVEL_JOBS, out);
-    exchanges_free(&copy);
-    exchanges_free(&open);
-}
-
-void exchange_list_for_routing(const struct session *s, struct encoder *out) {
-    if (s->rights.all)
-        exchanges_encode_at(&s->gateway->exchanges, LEVEL_JOBS, out);
-    else
-        encode_for_user(s, out);
-}
-
-/* ---- the list ---- */
 
 /* Clients of release 0.1 route by the list, so they get all bindings of an exchange that they can use. */
 static bool sees_whole(const struct session *s, const struct exchange *e) {
@@ -146,7 +83,7 @@ static bool is_whole_table(const struct survey *v) {
 
 static enum list_step gather(void *ctx, usec_t until) {
     struct survey *v = ctx;
-    const struct exchanges *x = &v->session->gateway->exchanges;
+    const struct exchanges *x = routes_table(v->session->gateway);
     rights_begin(v->session);
     if (client_has_it(v) || is_whole_table(v))
         return LIST_READY;
@@ -185,14 +122,14 @@ static enum err send_seen(void *ctx, const struct session *s, Mr__Response *m,
     const struct survey *v = ctx;
     struct encoder table = {0};
     m->what_case = MR__RESPONSE__WHAT_EXCHANGES;
-    if (!exchange_list_fits(s)) {
+    if (!routes_table_fits(s)) {
         m->code = ERR_TOO_LARGE;
         m->text = (char *)TEXT_TABLE_TOO_LARGE;
     } else if (routes_may_poll(s)) { /* it must not route by a filtered list */
         m->code = ERR_UNAVAILABLE;
         m->text = (char *)TEXT_CATCHING_UP;
     } else if (!client_has_it(v)) {
-        exchanges_encode_at(is_whole_table(v) ? &s->gateway->exchanges : &v->seen, list_level(s), &table);
+        exchanges_encode_at(is_whole_table(v) ? routes_table(s->gateway) : &v->seen, list_level(s), &table);
     }
     enum err e = send_pieces(s, m, &table);
     encoder_free(&table);
@@ -214,6 +151,6 @@ void exchange_list_begin(struct session *s, uint64_t request, usec_t deadline, c
         .prepare = gather, .send = send_seen, .end = survey_free, .without_mailboxes = true};
     struct survey *v = xmalloc(sizeof *v);
     *v = (struct survey){
-        .session = s, .what = message_copy(what), .seen.version = s->gateway->exchanges.version};
+        .session = s, .what = message_copy(what), .seen.version = routes_table(s->gateway)->version};
     lists_add(s, request, deadline, "", &kind, v);
 }

@@ -79,9 +79,7 @@ static enum list_step check_rights(struct list *l, usec_t until) {
 
 /* Deliveries stop at a lower limit, so they do not keep a list waiting. */
 static bool client_is_behind(const struct session *s) {
-    const struct gateway *g = s->gateway;
-    size_t limit = g->queued > g->queue_bytes ? GATEWAY_QUEUE_SMALL_BYTES : GATEWAY_QUEUE_PAUSE_BYTES;
-    return link_queued_bytes(s->link) > 2 * limit;
+    return link_queued_bytes(s->link) > 2 * sessions_queue_limit(s->gateway);
 }
 
 static bool some_created(const struct list *l) {
@@ -139,10 +137,10 @@ static enum list_step step(struct list *l, usec_t until) {
 static void list_end(struct list_party *party, struct list *l) {
     DL_DELETE(party->lists, l);
     if (!party->lists) {
-        DL_DELETE(l->session->gateway->list_parties, party);
+        DL_DELETE(l->session->gateway->requests->list_parties, party);
         free(party);
     }
-    l->session->requests--;
+    l->session->requests->count--;
     if (l->kind->end)
         l->kind->end(l->ctx);
     free(l->ids);
@@ -151,7 +149,7 @@ static void list_end(struct list_party *party, struct list *l) {
 
 /* NULL: all lists are paused. */
 static struct list *next_list(const struct gateway *g, struct list_party **party) {
-    for (*party = g->list_parties; *party; *party = (*party)->next) {
+    for (*party = g->requests->list_parties; *party; *party = (*party)->next) {
         struct list *l = (*party)->lists;
         for (int i = 0; l && i < PARTY_LISTS_MAX; i++, l = l->next)
             if (l->paused_until <= loop_now(g->loop))
@@ -161,25 +159,25 @@ static struct list *next_list(const struct gateway *g, struct list_party **party
 }
 
 static void on_timer(struct loop_timer *timer) {
-    struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, list_timer));
+    struct gateway *g = ENCLOSING(timer, struct requests, list_timer)->gateway;
     usec_t now = loop_now(g->loop), until = clock_now() + SLICE_US;
     struct list_party *party;
     struct list *l;
     while ((l = next_list(g, &party)) && clock_now() < until) {
-        DL_DELETE(g->list_parties, party);
-        DL_APPEND(g->list_parties, party);
+        DL_DELETE(g->requests->list_parties, party);
+        DL_APPEND(g->requests->list_parties, party);
         enum list_step result = step(l, until);
         if (result == LIST_PAUSE)
             l->paused_until = now + MATCHER_AGAIN_US;
         else if (result == LIST_END)
             list_end(party, l);
     }
-    if (g->list_parties)
+    if (g->requests->list_parties)
         loop_timer_start(g->loop, timer, l ? now : now + MATCHER_AGAIN_US);
 }
 
 static struct list_party *party_of(const struct session *s) {
-    struct list_party *party = s->gateway->list_parties;
+    struct list_party *party = s->gateway->requests->list_parties;
     while (party && !lists_same_party(party->lists->session, s))
         party = party->next;
     return party;
@@ -194,12 +192,12 @@ void lists_add(struct session *s, uint64_t request, usec_t deadline, const char 
         .session = s, .request = request, .deadline = deadline, .only = only, .kind = kind, .ctx = ctx};
     if (!party) {
         party = xcalloc(1, sizeof *party);
-        DL_APPEND(g->list_parties, party);
+        DL_APPEND(g->requests->list_parties, party);
     }
     DL_APPEND(party->lists, l);
-    s->requests++;
-    g->list_timer.fire = on_timer;
-    loop_timer_start(g->loop, &g->list_timer, loop_now(g->loop));
+    s->requests->count++;
+    g->requests->list_timer.fire = on_timer;
+    loop_timer_start(g->loop, &g->requests->list_timer, loop_now(g->loop));
 }
 
 void lists_forget_session(const struct session *s) {

@@ -9,7 +9,7 @@
 #ifndef MAILROOM_GATEWAY_LISTS_H
 #define MAILROOM_GATEWAY_LISTS_H
 
-#include "gateway/gateway_private.h"
+#include "gateway/requests/private.h"
 
 enum list_step { LIST_GO_ON, LIST_PAUSE /* see rights_pending */, LIST_READY, LIST_END };
 
@@ -38,6 +38,8 @@ void lists_forget_session(const struct session *s);
 /* Sessions of one user share their turns. Without logins, each session has its own. */
 bool lists_same_party(const struct session *a, const struct session *b);
 
+/* mailbox_list.c. vhost "": all virtual hosts. */
+void mailbox_list_begin(struct session *s, uint64_t request, usec_t deadline, const char *vhost);
 /* exchange_list.c */
 void exchange_list_begin(struct session *s, uint64_t request, usec_t deadline, const Mr__ExchangeList *what);
 

@@ -12,13 +12,13 @@
 void query_free(struct gateway *g, struct partition_query *q) {
     struct session *s = sessions_find(g, q->session);
     if (s)
-        s->requests--;
+        s->requests->count--;
     for (size_t i = 0; i < q->count; i++)
         if (q->parts[i].show)
             mr__partition_show__free_unpacked(q->parts[i].show, NULL);
     mr__price_ask__free_unpacked(q->price, NULL);
     mr__mailbox_set_aside__free_unpacked(q->aside, NULL);
-    HASH_DEL(g->queries, q);
+    HASH_DEL(g->requests->queries, q);
     free(q->parts);
     free(q);
 }
@@ -83,8 +83,8 @@ void query_only(struct partition_query *q, uint32_t partition) {
 
 void begin_query(struct session *s, struct partition_query *q, const struct map_mailbox *box) {
     struct gateway *g = s->gateway;
-    s->requests++;
-    HASH_ADD(hh, g->queries, number, sizeof q->number, q);
+    s->requests->count++;
+    HASH_ADD(hh, g->requests->queries, number, sizeof q->number, q);
     send_queries(g, q, box);
 }
 
@@ -105,7 +105,7 @@ struct query_part *query_find_part(struct gateway *g, uint64_t number, uint64_t 
                                    struct partition_query **out) {
     const struct map_partition *p = map_find_partition(&g->map, partition);
     struct partition_query *q;
-    HASH_FIND(hh, g->queries, &number, sizeof number, q);
+    HASH_FIND(hh, g->requests->queries, &number, sizeof number, q);
     if (!q || !p || !p->mailbox || p->mailbox->id != q->mailbox || q->parts[p->number].state == QUERY_DONE)
         return NULL;
     *out = q;
@@ -122,7 +122,7 @@ void on_show_partition_reply(void *ctx, struct link *link, const void *header, s
     struct shard_link *l = ctx;
     struct gateway *g = l->gateway;
     const Mr__ShowPartitionReply *m = header;
-    l->peeks -= m->knows_peek && l->peeks;
+    l->queries->peeks -= m->knows_peek && l->queries->peeks;
     struct partition_query *q;
     struct query_part *part = query_find_part(g, m->request, m->partition, &q);
     if (part && q->type->on_shown)
@@ -135,7 +135,7 @@ void on_show_partition_reply(void *ctx, struct link *link, const void *header, s
 
 void partition_queries_leader_found(struct gateway *g, const struct map_partition *p) {
     struct partition_query *q, *tmp;
-    HASH_ITER(hh, g->queries, q, tmp) {
+    HASH_ITER(hh, g->requests->queries, q, tmp) {
         if (p->mailbox && q->mailbox == p->mailbox->id)
             send_query(g, q, p);
     }
@@ -143,14 +143,14 @@ void partition_queries_leader_found(struct gateway *g, const struct map_partitio
 
 void partition_queries_leader_lost(struct gateway *g, const struct map_partition *p) {
     struct partition_query *q, *tmp;
-    HASH_ITER(hh, g->queries, q, tmp) {
+    HASH_ITER(hh, g->requests->queries, q, tmp) {
         if (p->mailbox && q->mailbox == p->mailbox->id && q->parts[p->number].state == QUERY_SENT)
             q->parts[p->number].state = QUERY_WAITING;
     }
 }
 
 void partition_queries_ponged(const struct session *s, usec_t sent_at) {
-    for (struct partition_query *q = s->gateway->queries; q; q = q->hh.next)
+    for (struct partition_query *q = s->gateway->requests->queries; q; q = q->hh.next)
         if (q->session == s->number)
             start_deadline_ponged(&q->start, sent_at); /* the next tick sends it */
 }
@@ -163,7 +163,7 @@ static bool is_overdue(struct gateway *g, const struct partition_query *q, const
 
 void partition_queries_tick(struct gateway *g) {
     struct partition_query *q, *tmp;
-    HASH_ITER(hh, g->queries, q, tmp) {
+    HASH_ITER(hh, g->requests->queries, q, tmp) {
         const struct map_mailbox *box = map_find_id(&g->map, q->mailbox);
         if (!box || is_overdue(g, q, box))
             finish_query(g, q);
@@ -174,7 +174,7 @@ void partition_queries_tick(struct gateway *g) {
 
 void partition_queries_forget_session(struct gateway *g, const struct session *s) {
     struct partition_query *q, *tmp;
-    HASH_ITER(hh, g->queries, q, tmp) {
+    HASH_ITER(hh, g->requests->queries, q, tmp) {
         if (q->session == s->number)
             query_free(g, q);
     }

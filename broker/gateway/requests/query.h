@@ -7,7 +7,7 @@
 #ifndef MAILROOM_GATEWAY_QUERY_H
 #define MAILROOM_GATEWAY_QUERY_H
 
-#include "gateway/gateway_private.h"
+#include "gateway/requests/private.h"
 
 struct query_part {
     enum query_state state;

@@ -3,11 +3,11 @@
 #include "gateway/requests/query.h"
 
 static enum err send_peek(struct partition_query *q, const struct map_partition *p, struct shard_link *l) {
-    if (l->peeks >= SHARD_PEEKS_MAX)
+    if (l->queries->peeks >= SHARD_PEEKS_MAX)
         return ERR_BUSY;
     enum err code = SEND(l->link, show_partition, .request = q->number, .partition = p->id, .peek = &q->peek);
     if (code == ERR_OK)
-        l->peeks++;
+        l->queries->peeks++;
     return code;
 }
 
@@ -60,7 +60,7 @@ static void begin_peek(struct session *s, const Mr__Request *m, const struct map
     q->peek.name = (char *)(uintptr_t)protobuf_c_empty_string;
     q->peek.base.n_unknown_fields = 0;
     q->peek.subscription = q->subscription;
-    q->peek.owner = rights_owner(box, q->owner);
+    q->peek.owner = owner_id(box, q->owner);
     query_only(q, q->peek.partition);
     begin_query(s, q, box);
 }

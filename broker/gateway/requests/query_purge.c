@@ -22,7 +22,7 @@ static enum err send_purge(struct partition_query *q, const struct map_partition
         return ERR_BUSY;
     part->epoch = p->epoch;
     part->expires = MIN(now + REQUEST_COPY_US, q->start.until);
-    usec_t expires = remote_clock_at(&l->clock, part->expires);
+    usec_t expires = remote_clock_at(&l->queries->clock, part->expires);
     /* without the shard's clock, a copy that has expired long ago asks for it */
     return SEND(l->link, purge_partition, .request = q->number, .partition = p->id, .aside = q->aside,
                 .ready_of = q->subscription, .expires = expires ? expires : 1);
@@ -32,7 +32,7 @@ void on_purge_partition_reply(void *ctx, struct link *link, const void *header, 
     struct shard_link *l = ctx;
     struct gateway *g = l->gateway;
     const Mr__PurgePartitionReply *m = header;
-    remote_clock_set(&l->clock, m->clock, loop_now(g->loop));
+    remote_clock_set(&l->queries->clock, m->clock, loop_now(g->loop));
     struct partition_query *q;
     struct query_part *part = query_find_part(g, m->request, m->partition, &q);
     if (!part)

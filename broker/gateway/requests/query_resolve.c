@@ -11,7 +11,7 @@ static void reply_resolved(const struct session *s, uint64_t request, const stru
     Mr__Settings settings;
     resolved.mailbox = (char *)(uintptr_t)mailbox;
     resolved.subscription = (char *)(uintptr_t)subscription;
-    const struct vhost *host = vhosts_find(&s->gateway->vhosts, mailbox);
+    const struct vhost *host = vhosts_find(&s->gateway->requests->vhosts, mailbox);
     resolved.default_quorum = host && host->default_queue_type == VHOST_TYPE_QUORUM;
     resolved.keeps_arguments = s->gateway->map.level >= LEVEL_TENANTS;
     resolved.switches_dispatch = s->gateway->map.level >= LEVEL_RESILIENCE;

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "gateway/gateway_private.h"
+#include "gateway/requests/private.h"
 #include "model/permissions.h"
 
 static bool may_change(const struct session *s, enum user_action action, const char *mailbox, char *text) {
@@ -122,7 +122,7 @@ static bool may_change_exchange(const struct session *s, enum user_action action
                (!c.alternate[0] || may_connect(s, c.exchange, c.alternate, text));
     if (c.binding.to_exchange)
         return may_connect(s, c.exchange, c.binding.mailbox, text);
-    bool exists = c.action == EXCHANGE_BIND && exchanges_bound(&s->gateway->exchanges, &c);
+    bool exists = c.action == EXCHANGE_BIND && exchanges_bound(routes_table(s->gateway), &c);
     return may_change(s, MAY_FEED, c.binding.mailbox, text) &&
            (exists || rights_on_exchange(s, MAY_BIND_FROM, c.exchange, text));
 }
@@ -132,7 +132,7 @@ static bool sees_whole_user(const struct session *s, const Mr__UserChange *m, ch
     struct user_change change;
     if (link_level(s->link) >= LEVEL_SAFETY || !user_change_decode(m->change.data, m->change.len, &change))
         return true;
-    const struct user *u = users_find(&s->gateway->users, change.user.name);
+    const struct user *u = users_find(logins_users(s->gateway), change.user.name);
     user_free(&change.user);
     if (!u || change.removed)
         return true;
@@ -223,8 +223,8 @@ bool rights_allow_request(struct session *s, const Mr__Request *m, char text[ERR
         return true;
     snprintf(text, ERR_DETAIL_BYTES, PERMISSION_TEXT_PENDING);
     describe(m, action, sizeof action);
-    s->action = action;
+    rights_name_request(s, action);
     may_request(s, m, text);
-    s->action = NULL;
+    rights_name_request(s, NULL);
     return false;
 }

@@ -52,9 +52,9 @@ bool response_split(const struct session *s, Mr__Response *m, size_t *bytes, siz
 static bool needs_catch_up(const struct gateway *g, const Mr__Request *m) {
     switch (m->what_case) {
     case MR__REQUEST__WHAT_MAILBOX_PEEK:
-        return m->mailbox_peek->whole && routes_lease(g) <= loop_now(g->loop);
+        return m->mailbox_peek->whole && gateway_lease(g) <= loop_now(g->loop);
     case MR__REQUEST__WHAT_MAILBOX_RESOLVE:
-        return routes_lease(g) <= loop_now(g->loop);
+        return gateway_lease(g) <= loop_now(g->loop);
     default: /* until the cluster has formed, the controller says what it waits for */
         return request_row(m->what_case)->catches_up && g->map.level >= LEVEL_OLDEST;
     }
@@ -87,7 +87,7 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
     }
     if (code)
         request_reply(s->gateway, s->number, m->request, code, text);
-    else if (s->requests >= SESSION_REQUESTS_MAX)
+    else if (s->requests->count >= SESSION_REQUESTS_MAX)
         request_reply(s->gateway, s->number, m->request, ERR_BUSY,
                       "too many requests in progress in this session");
     else if (m->what_case == MR__REQUEST__WHAT__NOT_SET)
@@ -98,5 +98,5 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
     else if (request_row(m->what_case)->server == SERVED_BY_GATEWAY)
         handlers[m->what_case](s, m, deadline);
     else
-        controller_forward(s, m, deadline);
+        forward_begin(s, m, deadline);
 }

@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "gateway/gateway_private.h"
+#include "gateway/requests/private.h"
+#include "model/permissions.h"
+#include "peering/connection_counts.h"
 
 /* ---- requests ---- */
 
@@ -88,9 +90,23 @@ static void hide_targets(Mr__Connections *list) {
     }
 }
 
+static void hide_other_traffic(const struct session *s, Mr__Response *response) {
+    Mr__Traffic *m = response->traffic;
+    size_t kept = 0;
+    rights_begin(s);
+    for (size_t i = 0; i < m->n_exchanges; i++)
+        if (rights_on_exchange(s, MAY_SEE, m->exchanges[i]->name, NULL))
+            m->exchanges[kept++] = m->exchanges[i];
+    m->n_exchanges = kept;
+    if (rights_pending(s)) {
+        response->code = rights_refusal(s);
+        response->text = (char *)PERMISSION_TEXT_PENDING;
+    }
+}
+
 void rewrite_response(const struct session *s, Mr__Response *m) {
     if (m->traffic)
-        traffic_hide_others(s, m);
+        hide_other_traffic(s, m);
     if (m->census && !rights_allow(s, MAY_OBSERVE, ""))
         hide_other_counts(s, m->census);
     if (m->what_case == MR__RESPONSE__WHAT_USERS && link_level(s->link) < LEVEL_SAFETY)

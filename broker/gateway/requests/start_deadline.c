@@ -6,7 +6,7 @@
  * repeated it at another node, and returned. So the gateway sends a ping first. A client that answers is
  * still here, and stays at least as long as it waits for a silent gateway.
  */
-#include "gateway/gateway_private.h"
+#include "gateway/requests/private.h"
 
 struct start_deadline start_deadline_begin(const struct session *s, const Mr__Request *m) {
     struct start_deadline p = {.kind = request_kind(m->what_case), .until = m->expires};

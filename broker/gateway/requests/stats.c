@@ -14,8 +14,8 @@
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "gateway/requests/dead_letter_roles.h"
-#include "gateway/gateway_private.h"
 #include "gateway/requests/lists.h"
+#include "gateway/requests/private.h"
 #include "gateway/requests/stats_watch.h"
 #include "wire/shown_times.h"
 
@@ -99,11 +99,11 @@ static void request_free(struct gateway *g, struct stats_request *r) {
     struct session *s = sessions_find(g, r->session);
     struct sum *sum, *tmp;
     if (s)
-        s->requests--;
+        s->requests->count--;
     HASH_ITER(hh, r->sums, sum, tmp) {
         sum_free(r, sum);
     }
-    DL_DELETE(g->stats, r);
+    DL_DELETE(g->requests->stats, r);
     if (r->watch)
         watch_end(r->watch, r->answered && !r->incomplete);
     roles_clear(&r->own_roles);
@@ -295,7 +295,7 @@ static void look_at(void *ctx, const struct map_mailbox *box, bool listed) {
     if (r->step == SURVEY_CHANGES)
         roles_update(r->roles, box, &m);
     else
-        roles_add(r->roles, &r->gateway->map, &r->gateway->exchanges, box, &m);
+        roles_add(r->roles, &r->gateway->map, routes_table(r->gateway), box, &m);
     if (listed)
         r->incomplete |= m.unanswered > 0;
     else
@@ -310,7 +310,7 @@ static uint64_t *select_mailboxes(void *ctx, size_t *count) {
 /* Selects the mailboxes whose roles have changed through others. False: it needs another call. */
 static bool review_roles(struct stats_request *r, usec_t until) {
     const struct map_mailbox *changed;
-    while (roles_review(r->roles, &r->gateway->map, &r->gateway->exchanges, &changed)) {
+    while (roles_review(r->roles, &r->gateway->map, routes_table(r->gateway), &changed)) {
         if (changed && changed_names_add(&r->watch->selected, changed->name)) {
             changed_names_add(&r->watch->pending, changed->name); /* in case no attempt is left */
             r->widened = true;
@@ -439,18 +439,18 @@ static struct stats_shard *find_shard(const struct stats_request *r, const struc
 static void send_show(struct gateway *g, struct shard_link *l) {
     struct stats_request *r;
     Mr__ShowLed m = MR__SHOW_LED__INIT;
-    if (l->show_request)
+    if (l->queries->show_request)
         return;
     m.request = gateway_next_number(g);
-    DL_FOREACH(g->stats, r) {
+    DL_FOREACH(g->requests->stats, r) {
         struct stats_shard *part = find_shard(r, l);
         if (!part || part->state != QUERY_WAITING)
             continue;
-        if (l->show_request && r->step != SURVEY_ALL)
+        if (l->queries->show_request && r->step != SURVEY_ALL)
             continue;
         part->state = QUERY_SENT;
-        l->show_request = m.request;
-        l->show_sent_at = loop_now(g->loop);
+        l->queries->show_request = m.request;
+        l->queries->show_sent_at = loop_now(g->loop);
         if (r->step == SURVEY_ALL)
             continue;
         m.changed_since = r->step == FIND_CHANGES ? watch_mark_of(r->watch, l) : 0;
@@ -458,23 +458,23 @@ static void send_show(struct gateway *g, struct shard_link *l) {
         m.n_partitions = r->partitions_count;
         break;
     }
-    if (l->show_request)
+    if (l->queries->show_request)
         frame_send_show_led(l->link, &m, NULL, 0);
 }
 
 static void send_shows(struct gateway *g, struct stats_request *r) {
     struct shard_link *l;
     size_t count;
-    DL_COUNT(g->shards, l, count);
+    DL_COUNT(shards_first(g), l, count);
     r->shards = xrealloc(r->shards, (count + 1) * sizeof *r->shards);
     r->count = 0;
-    DL_FOREACH(g->shards, l) {
+    DL_FOREACH(shards_first(g), l) {
         if (l->link && link_is_open(l->link) && (!r->node[0] || strcmp(l->node, r->node) == 0))
             r->shards[r->count++] = (struct stats_shard){l->owner, QUERY_WAITING};
     }
     r->left = r->count;
     r->retry_at = 0;
-    DL_FOREACH(g->shards, l) {
+    DL_FOREACH(shards_first(g), l) {
         if (find_shard(r, l))
             send_show(g, l);
     }
@@ -526,7 +526,7 @@ static enum err check_request(const struct session *s, const char *node, char te
     const struct stats_request *r;
     const struct map_node *n;
     int count = 0, most = 2 * STATS_REQUESTS_MAX;
-    DL_FOREACH(g->stats, r) {
+    DL_FOREACH(g->requests->stats, r) {
         count++;
         if (lists_same_party(sessions_find(g, r->session), s))
             most = STATS_REQUESTS_MAX;
@@ -562,8 +562,8 @@ void stats_begin(struct session *s, const Mr__Request *m, usec_t deadline) {
     r->deadline = show_deadline < deadline ? show_deadline : deadline;
     snprintf(r->node, sizeof r->node, "%s", m->stats->node);
     snprintf(r->mailbox, sizeof r->mailbox, "%s", m->stats->mailbox);
-    s->requests++;
-    DL_APPEND(g->stats, r);
+    s->requests->count++;
+    DL_APPEND(g->requests->stats, r);
     if (!only_changes) {
         survey_all(g, r);
         return;
@@ -578,13 +578,13 @@ void on_show_led_reply(void *ctx, struct link *link, const void *header, struct 
     struct gateway *g = l->gateway;
     const Mr__ShowLedReply *m = header;
     struct stats_request *r, *tmp;
-    if (m->request != l->show_request)
+    if (m->request != l->queries->show_request)
         return;
     /* A request waits on for a shard that is replying, or whose late reply to an earlier request has ended. */
-    usec_t took = m->last ? loop_now(g->loop) - l->show_sent_at : 0;
+    usec_t took = m->last ? loop_now(g->loop) - l->queries->show_sent_at : 0;
     bool is_slow = took > SHOW_TIMEOUT_US / 2 && took < PATIENCE_USEC_MAX;
     usec_t patient_until = loop_now(g->loop) + SHOW_TIMEOUT_US + took;
-    DL_FOREACH_SAFE(g->stats, r, tmp) {
+    DL_FOREACH_SAFE(g->requests->stats, r, tmp) {
         struct stats_shard *part = find_shard(r, l);
         bool waits_on = part && (m->last ? is_slow && part->state == QUERY_WAITING : part->state != QUERY_DONE);
         if (waits_on && r->deadline < patient_until)
@@ -609,7 +609,7 @@ void on_show_led_reply(void *ctx, struct link *link, const void *header, struct 
             end_step(g, r);
     }
     if (m->last) {
-        l->show_request = 0;
+        l->queries->show_request = 0;
         send_show(g, l);
     }
 }
@@ -627,7 +627,7 @@ static void skip_disconnected(const struct gateway *g, struct stats_request *r) 
 
 void stats_tick(struct gateway *g) {
     struct stats_request *r, *tmp;
-    DL_FOREACH_SAFE(g->stats, r, tmp) {
+    DL_FOREACH_SAFE(g->requests->stats, r, tmp) {
         usec_t now = loop_now(g->loop);
         if (r->listing)
             continue;
@@ -645,7 +645,7 @@ void stats_tick(struct gateway *g) {
 
 void stats_forget_session(struct gateway *g, const struct session *s) {
     struct stats_request *r, *tmp;
-    DL_FOREACH_SAFE(g->stats, r, tmp) {
+    DL_FOREACH_SAFE(g->requests->stats, r, tmp) {
         if (r->session == s->number)
             request_free(g, r);
     }

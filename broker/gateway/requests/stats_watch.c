@@ -41,7 +41,7 @@ static void clear_names(struct changed_names *set) {
 }
 
 static void on_map_change(void *gateway, const struct map_mailbox *box) {
-    for (struct stats_watch *w = ((struct gateway *)gateway)->watches; w; w = w->next)
+    for (struct stats_watch *w = ((struct gateway *)gateway)->requests->watches; w; w = w->next)
         if (!w->pending.overflowed)
             changed_names_add(&w->pending, box->name);
 }
@@ -102,7 +102,7 @@ void watch_take_reply(struct stats_watch *w, const struct shard_link *l, const M
 
 bool watch_knows_changes(const struct stats_watch *w) {
     size_t links = 0;
-    for (const struct shard_link *l = w->gateway->shards; l; l = l->next) {
+    for (const struct shard_link *l = shards_first(w->gateway); l; l = l->next) {
         if (!l->link || !link_is_open(l->link))
             continue;
         if (!watch_mark_of(w, l))
@@ -116,7 +116,7 @@ bool watch_knows_changes(const struct stats_watch *w) {
 
 static struct stats_watch *watch_of(const struct session *s) {
     struct stats_watch *w;
-    LL_SEARCH_SCALAR(s->gateway->watches, w, session, s->number);
+    LL_SEARCH_SCALAR(s->gateway->requests->watches, w, session, s->number);
     return w;
 }
 
@@ -125,12 +125,12 @@ static struct stats_watch *watch_new(const struct session *s) {
     struct gateway *g = s->gateway;
     struct stats_watch *w;
     int count;
-    LL_COUNT(g->watches, w, count);
+    LL_COUNT(g->requests->watches, w, count);
     if (count >= WATCHES_MAX && !s->of_admin)
         return NULL;
     w = xmalloc(sizeof *w);
     *w = (struct stats_watch){.gateway = g, .session = s->number};
-    LL_PREPEND(g->watches, w);
+    LL_PREPEND(g->requests->watches, w);
     g->map.observer = on_map_change;
     g->map.observer_ctx = g;
     return w;
@@ -157,9 +157,9 @@ struct stats_watch *watch_begin(struct session *s, const Mr__StatsGet *what, boo
     for (size_t i = 0; i < what->n_also && !w->selected.overflowed; i++)
         if (name_valid(what->also[i]))
             changed_names_add(&w->selected, what->also[i]);
-    w->roles.outdated |= w->map_version != g->map.version || w->exchanges_version != g->exchanges.version;
+    w->roles.outdated |= w->map_version != g->map.version || w->exchanges_version != routes_table(g)->version;
     w->map_version = g->map.version;
-    w->exchanges_version = g->exchanges.version;
+    w->exchanges_version = routes_table(g)->version;
     *only_changes = what->only_changes && w->in_step && watch_knows_changes(w);
     return w;
 }
@@ -180,7 +180,7 @@ void watch_forget_session(const struct session *s) {
     struct stats_watch *w = watch_of(s);
     if (!w)
         return;
-    LL_DELETE(s->gateway->watches, w);
+    LL_DELETE(s->gateway->requests->watches, w);
     watch_reset(w);
     clear_names(&w->pending);
     free(w);

@@ -11,7 +11,7 @@
 #define MAILROOM_GATEWAY_STATS_WATCH_H
 
 #include "gateway/requests/dead_letter_roles.h"
-#include "gateway/gateway_private.h"
+#include "gateway/requests/private.h"
 
 struct changed_name {
     UT_hash_handle hh;

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/requests/vhosts.h"
-
+/* The gateway's copy of the records of virtual hosts, and their lists for clients. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/xalloc.h"
+#include "gateway/requests/private.h"
 
 static void tell_end(struct gateway *g, const char *prefix) {
-    for (struct session *s = g->sessions; s; s = s->hh.next)
+    for (struct session *s = sessions_first(g); s; s = s->hh.next)
         if (s->greeted && link_level(s->link) >= LEVEL_TENANTS && rights_allow(s, MAY_ENTER, prefix))
             SEND(s->link, vhost_ended, .prefix = (char *)prefix);
 }
@@ -20,17 +20,17 @@ void vhosts_follow_map(struct gateway *g, const Mr__MapVhosts *m) {
         vhosts_put(&range, v);
         free(v);
     }
-    const struct vhost *old = vhosts_from(&g->vhosts, m->from);
+    const struct vhost *old = vhosts_from(&g->requests->vhosts, m->from);
     while (old && (!m->before[0] || strcmp(old->prefix, m->before) < 0)) {
         const struct vhost *now = vhosts_find(&range, old->prefix), *next = vhost_next(old);
         bool ended = !now || now->made != old->made;
         if (ended && old->prefix[0])
             tell_end(g, old->prefix);
-        vhosts_remove(&g->vhosts, old->prefix);
+        vhosts_remove(&g->requests->vhosts, old->prefix);
         old = next;
     }
     VHOSTS_EACH(&range, v) {
-        vhosts_put(&g->vhosts, v);
+        vhosts_put(&g->requests->vhosts, v);
     }
     vhosts_free(&range);
 }

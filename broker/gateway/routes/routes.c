@@ -13,7 +13,7 @@
 
 #include "base/log.h"
 #include "base/xalloc.h"
-#include "gateway/gateway_private.h"
+#include "gateway/routes/private.h"
 #include "gateway/routes/views.h"
 
 /* A session that routes. Changes are counted by gateway.routes.changes. */
@@ -34,10 +34,6 @@ struct route_client {
     struct route_client *prev, *next, *prev_waiting, *next_waiting;
 };
 
-usec_t routes_lease(const struct gateway *g) {
-    return g->map.superseded ? 0 : g->lease_until;
-}
-
 bool routes_may_poll(const struct session *s) {
     return s->router && !s->router->sent;
 }
@@ -55,27 +51,27 @@ static void push_table(struct route_client *r, struct encoder *whole) {
     struct session *s = r->view.session;
     struct gateway *g = s->gateway;
     struct encoder own = {0}, *table = s->rights.all ? whole : &own;
-    if (!g->routes_current || !link_is_open(s->link))
+    if (!g->routes->current || !link_is_open(s->link))
         return;
-    if (!exchange_list_fits(s)) { /* the reply to its poll says why */
+    if (!routes_table_fits(s)) { /* the reply to its poll says why */
         if (r->sent)
             session_end(s, ERR_UNAVAILABLE, TEXT_TABLE_TOO_LARGE);
         else
             tell_to_poll(r);
         return;
     }
-    if (r->sent == g->routes.changes || r->seen < r->sent ||
-        (!r->sent && routes_lease(g) <= loop_now(g->loop)))
+    if (r->sent == g->routes->changes || r->seen < r->sent ||
+        (!r->sent && gateway_lease(g) <= loop_now(g->loop)))
         return;
     rights_begin(s);
     if (!table->size)
-        exchange_list_for_routing(s, table);
+        whole_table_encode(s, table);
     if (rights_pending(s)) {
         rights_check_later(s);
         encoder_free(&own);
         return;
     }
-    r->sent = g->routes.changes;
+    r->sent = g->routes->changes;
     SEND(s->link, routes, .number = r->sent, .table = {table->size, table->data});
     encoder_free(&own);
 }
@@ -86,9 +82,9 @@ static void end_older(const struct route_client *r) {
         session_end(s, ERR_UNAVAILABLE, "the table of exchanges may be outdated");
 }
 
-void on_lease_end(struct loop_timer *timer) {
-    struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, lease_timer));
-    for (struct route_client *r = g->routes.older; r; r = r->next)
+static void on_lease_end(struct loop_timer *timer) {
+    struct gateway *g = ENCLOSING(timer, struct routing, lease_timer)->gateway;
+    for (struct route_client *r = g->routes->older; r; r = r->next)
         end_older(r);
 }
 
@@ -101,25 +97,25 @@ static bool has_lease(const struct route_client *r) {
 static void set_behind(struct route_client *r, bool behind) {
     struct gateway *g = r->view.session->gateway;
     if (behind && !r->behind)
-        DL_APPEND(g->routes.behind, r);
+        DL_APPEND(g->routes->behind, r);
     else if (!behind && r->behind)
-        DL_DELETE(g->routes.behind, r);
+        DL_DELETE(g->routes->behind, r);
     r->behind = behind;
 }
 
 static void set_waiting(struct route_client *r, bool waiting) {
     struct gateway *g = r->view.session->gateway;
     if (waiting && !r->waiting)
-        DL_APPEND2(g->routes.waiting, r, prev_waiting, next_waiting);
+        DL_APPEND2(g->routes->waiting, r, prev_waiting, next_waiting);
     else if (!waiting && r->waiting)
-        DL_DELETE2(g->routes.waiting, r, prev_waiting, next_waiting);
+        DL_DELETE2(g->routes->waiting, r, prev_waiting, next_waiting);
     r->waiting = waiting;
 }
 
 static void on_outdated(struct view *v) {
     struct route_client *r = v->session->router;
     if (!r->first_unsent)
-        r->first_unsent = v->session->gateway->routes.changes;
+        r->first_unsent = v->session->gateway->routes->changes;
     if (has_lease(r))
         set_behind(r, true);
 }
@@ -129,7 +125,7 @@ static bool lacks_something(const struct route_client *r) {
 }
 
 static bool has_room(const struct gateway *g) {
-    return g->routes.updates_bytes < g->queue_bytes;
+    return g->routes->updates_bytes < g->queue_bytes;
 }
 
 /* A large update waits while those of other sessions use too much memory. */
@@ -151,11 +147,11 @@ static void update_begin(struct route_client *r) {
     r->answered = r->question;
     r->first_unseen = r->first_unsent;
     r->first_unsent = 0;
-    g->routes.updates_bytes += r->update.size;
+    g->routes->updates_bytes += r->update.size;
 }
 
 static void update_end(struct route_client *r) {
-    r->view.session->gateway->routes.updates_bytes -= r->update.size;
+    r->view.session->gateway->routes->updates_bytes -= r->update.size;
     encoder_free(&r->update);
     r->updating = false;
 }
@@ -165,7 +161,7 @@ static void push_edits(struct route_client *r) {
     struct session *s = r->view.session;
     struct gateway *g = s->gateway;
     Mr__Routes m = MR__ROUTES__INIT;
-    if (!g->routes_current || r->seen != r->sent)
+    if (!g->routes->current || r->seen != r->sent)
         return;
     if (!r->updating && lacks_something(r) && (has_lease(r) || r->wants_lease || r->answered != r->question))
         update_begin(r);
@@ -180,10 +176,10 @@ static void push_edits(struct route_client *r) {
         r->update_sent += m.edits.len;
         r->sent++;
     }
-    usec_t left = routes_lease(g) - loop_now(g->loop);
+    usec_t left = gateway_lease(g) - loop_now(g->loop);
     if (r->wants_lease && left > 0 && !m.more && !lacks_something(r)) {
         r->wants_lease = false;
-        r->lease_until = routes_lease(g);
+        r->lease_until = gateway_lease(g);
         m.lease_us = left;
     }
     m.number = r->sent;
@@ -203,8 +199,8 @@ void routes_retry(struct session *s) {
 }
 
 static void push_waiting(struct gateway *g) {
-    while (g->routes.waiting && has_room(g)) {
-        struct route_client *r = g->routes.waiting;
+    while (g->routes->waiting && has_room(g)) {
+        struct route_client *r = g->routes->waiting;
         set_waiting(r, false);
         push_edits(r);
     }
@@ -212,16 +208,16 @@ static void push_waiting(struct gateway *g) {
 
 static void push_changes(struct gateway *g) {
     struct encoder whole = {0};
-    for (struct route_client *r = g->routes.behind; r; r = r->next)
+    for (struct route_client *r = g->routes->behind; r; r = r->next)
         push_edits(r);
-    for (struct route_client *r = g->routes.older; r; r = r->next)
+    for (struct route_client *r = g->routes->older; r; r = r->next)
         push_table(r, &whole);
     encoder_free(&whole);
 }
 
 /* For what is rare, and concerns all. */
 static void push_all(struct gateway *g, bool table_replaced) {
-    for (struct session *s = g->sessions; s; s = s->hh.next) {
+    for (struct session *s = sessions_first(g); s; s = s->hh.next) {
         struct route_client *r = s->router;
         if (!r || r->older)
             continue;
@@ -236,21 +232,9 @@ static void push_all(struct gateway *g, bool table_replaced) {
 
 /* ---- from the controller ---- */
 
-/* True: there was no lease, so sessions may wait for this one. */
-static bool renew(struct gateway *g, usec_t until) {
-    bool had_none = g->lease_until <= loop_now(g->loop);
-    if (until > g->lease_until && !g->map.receiving)
-        g->lease_until = until;
-    if (g->lease_until)
-        loop_timer_start(g->loop, &g->lease_timer, g->lease_until);
-    return had_none && g->lease_until > loop_now(g->loop);
-}
-
 /* A message without a route is confirmed too, so no client of a second cluster may keep its table. */
-void routes_supersede(struct gateway *g, bool superseded) {
-    bool begins = superseded && !g->map.superseded;
-    g->map.superseded = superseded;
-    for (struct session *s = begins ? g->sessions : NULL; s; s = s->hh.next)
+void routes_supersede(struct gateway *g) {
+    for (struct session *s = sessions_first(g); s; s = s->hh.next)
         if (s->router && s->router->sent && link_is_open(s->link))
             session_end(s, ERR_UNAVAILABLE, TEXT_SUPERSEDED);
 }
@@ -259,29 +243,29 @@ static bool take_table(struct gateway *g, struct decoder d) {
     struct exchanges table = {0};
     if (!exchanges_decode(&d, &table))
         return false;
-    exchanges_free(&g->exchanges);
-    g->exchanges = table;
-    g->routes.changes++;
+    exchanges_free(&g->routes->exchanges);
+    g->routes->exchanges = table;
+    g->routes->changes++;
     push_all(g, true);
     return true;
 }
 
 static bool take_edits(struct gateway *g, struct decoder d, uint64_t version) {
-    g->routes.changes++;
+    g->routes->changes++;
     for (struct exchange_change edit; exchange_edit_next(&d, &edit);) {
-        exchanges_edit(&g->exchanges, &edit);
+        exchanges_edit(&g->routes->exchanges, &edit);
         views_edit(g, &edit, on_outdated);
     }
     if (d.failed)
         return false;
-    g->exchanges.version = version;
+    g->routes->exchanges.version = version;
     push_changes(g);
     return true;
 }
 
 void routes_follow_news(struct gateway *g, struct link *link, const Mr__Map *m, bool older_map) {
-    struct exchange_news *n = &g->routes.news;
-    uint64_t version = g->exchanges.version;
+    struct exchange_news *n = &g->routes->news;
+    uint64_t version = g->routes->exchanges.version;
     enum news_state state = exchange_news_add(n, m->exchange_news.data, m->exchange_news.len, version);
     struct decoder d = decoder_of(n->bytes.data, n->bytes.size);
     bool fine = state != NEWS_BROKEN;
@@ -297,12 +281,14 @@ void routes_follow_news(struct gateway *g, struct link *link, const Mr__Map *m, 
         link_refuse(link, ERR_PROTOCOL, "MAP: changes of the exchanges are malformed or missing");
 }
 
-void routes_follow_map(struct gateway *g, const Mr__Map *m) {
-    bool first = !g->routes_current && g->map.confirmed;
-    bool resumed = renew(g, m->lease_until);
-    g->routes_current |= first;
+void routes_follow_map(struct gateway *g, const Mr__Map *m, bool resumed) {
+    bool first = !g->routes->current && g->map.confirmed;
+    g->routes->lease_timer.fire = on_lease_end;
+    if (g->lease_until)
+        loop_timer_start(g->loop, &g->routes->lease_timer, g->lease_until);
+    g->routes->current |= first;
     bool users = m->users.len || m->user_change.len;
-    g->routes.changes += first || users;
+    g->routes->changes += first || users;
     if (first || users || resumed)
         push_all(g, false);
 }
@@ -312,14 +298,14 @@ void routes_follow_map(struct gateway *g, const Mr__Map *m) {
 static bool all_have(struct gateway *g, const struct confirmation *change) {
     bool in_time = loop_now(g->loop) < change->deadline;
     struct route_client *r, *next;
-    DL_FOREACH_SAFE(g->routes.behind, r, next) {
+    DL_FOREACH_SAFE(g->routes->behind, r, next) {
         uint64_t first = r->first_unseen ? r->first_unseen : r->first_unsent;
         if (!has_lease(r))
             set_behind(r, false);
         else if (in_time && first <= change->routes && link_is_open(r->view.session->link))
             return false;
     }
-    DL_FOREACH(g->routes.older, r) {
+    DL_FOREACH(g->routes->older, r) {
         if (!r->sent || r->seen >= change->routes || !link_is_open(r->view.session->link))
             continue;
         if (in_time)
@@ -331,13 +317,17 @@ static bool all_have(struct gateway *g, const struct confirmation *change) {
 
 void routes_confirm(struct gateway *g, uint64_t confirm) {
     if (confirm)
-        *(g->oldest_change.confirm ? &g->newest_change : &g->oldest_change) =
-            (struct confirmation){confirm, g->routes.changes, routes_lease(g)};
-    while (g->oldest_change.confirm && all_have(g, &g->oldest_change)) {
-        SEND(g->controller_link, applied, .confirm = g->oldest_change.confirm);
-        g->oldest_change = g->newest_change;
-        g->newest_change.confirm = 0;
+        *(g->routes->oldest_change.confirm ? &g->routes->newest_change : &g->routes->oldest_change) =
+            (struct confirmation){confirm, g->routes->changes, gateway_lease(g)};
+    while (g->routes->oldest_change.confirm && all_have(g, &g->routes->oldest_change)) {
+        SEND(controller_connected(g), applied, .confirm = g->routes->oldest_change.confirm);
+        g->routes->oldest_change = g->routes->newest_change;
+        g->routes->newest_change.confirm = 0;
     }
+}
+
+void routes_controller_down(struct gateway *g) {
+    g->routes->oldest_change.confirm = g->routes->newest_change.confirm = 0;
 }
 
 /* ---- from clients ---- */
@@ -348,7 +338,7 @@ static struct route_client *router_new(struct session *s) {
     r->older = link_level(s->link) < LEVEL_SAFETY;
     view_rights_changed(&r->view);
     if (r->older)
-        DL_APPEND(s->gateway->routes.older, r);
+        DL_APPEND(s->gateway->routes->older, r);
     return r;
 }
 
@@ -357,7 +347,7 @@ void routes_forget_session(struct session *s) {
     if (!r)
         return;
     if (r->older)
-        DL_DELETE(s->gateway->routes.older, r);
+        DL_DELETE(s->gateway->routes->older, r);
     set_behind(r, false);
     set_waiting(r, false);
     update_end(r);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The counts of exchanges (wire/traffic.h): who may add to them, and who sees them. */
-#include "gateway/gateway_private.h"
+/* The counts of exchanges (wire/traffic.h): clients report them, and the controller gets their sums. */
+#include "gateway/routes/private.h"
 #include "model/permissions.h"
 
 /* A user with rules for mailboxes needs no right on an exchange to publish through it. */
@@ -21,22 +21,13 @@ void on_traffic(void *ctx, struct link *link, const void *header, struct body *b
     }
     for (size_t i = 0; i < m->n_exchanges; i++) {
         const Mr__ExchangeTraffic *x = m->exchanges[i];
-        bool exists = exchanges_find(&s->gateway->exchanges, x->name) || exchange_is_built_in(x->name);
+        bool exists =
+            exchanges_find(&s->gateway->routes->exchanges, x->name) || exchange_is_built_in(x->name);
         if (exists && may_have_published(s, x->name))
-            traffic_add(&s->gateway->traffic, x->name, x->counts, x->key);
+            traffic_add(&s->gateway->routes->traffic, x->name, x->counts, x->key);
     }
 }
 
-void traffic_hide_others(const struct session *s, Mr__Response *response) {
-    Mr__Traffic *m = response->traffic;
-    size_t kept = 0;
-    rights_begin(s);
-    for (size_t i = 0; i < m->n_exchanges; i++)
-        if (rights_on_exchange(s, MAY_SEE, m->exchanges[i]->name, NULL))
-            m->exchanges[kept++] = m->exchanges[i];
-    m->n_exchanges = kept;
-    if (rights_pending(s)) {
-        response->code = rights_refusal(s);
-        response->text = (char *)PERMISSION_TEXT_PENDING;
-    }
+void routes_send_traffic(struct gateway *g) {
+    traffic_send(&g->routes->traffic, controller_connected(g));
 }

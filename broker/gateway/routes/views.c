@@ -17,7 +17,7 @@
 #include <utlist.h>
 
 #include "base/xalloc.h"
-#include "gateway/gateway_private.h"
+#include "gateway/routes/private.h"
 
 enum {
     EDIT_BYTES = 48,            /* a typical one */
@@ -52,7 +52,7 @@ static uint64_t log_end(const struct watched *of) {
 }
 
 static size_t whole_bytes(const struct gateway *g, const struct watched *of) {
-    const struct exchange *e = exchanges_find(&g->exchanges, of->name);
+    const struct exchange *e = exchanges_find(&g->routes->exchanges, of->name);
     return e ? e->count * EDIT_BYTES : 0;
 }
 
@@ -69,12 +69,12 @@ static void outdate(struct watch *w) {
 static struct watched *watched_of(struct gateway *g, const char *name) {
     struct watched *of;
     size_t size = strlen(name);
-    HASH_FIND(hh, g->routes.watched, name, size, of);
+    HASH_FIND(hh, g->routes->watched, name, size, of);
     if (!of) {
         of = xcalloc(1, sizeof *of + size + 1);
         memcpy(of->name, name, size + 1);
         of->log_start = 1;
-        HASH_ADD_KEYPTR(hh, g->routes.watched, of->name, size, of);
+        HASH_ADD_KEYPTR(hh, g->routes->watched, of->name, size, of);
     }
     return of;
 }
@@ -101,7 +101,7 @@ static void watch_free(struct view *v, struct watch *w) {
     free(w);
     if (--of->watches)
         return;
-    HASH_DEL(v->session->gateway->routes.watched, of);
+    HASH_DEL(v->session->gateway->routes->watched, of);
     encoder_free(&of->log);
     free(of);
 }
@@ -157,12 +157,12 @@ bool view_rights_changed(struct view *v) {
 
 void views_edit(struct gateway *g, const struct exchange_change *edit, void (*outdated)(struct view *v)) {
     struct watched *of;
-    HASH_FIND_STR(g->routes.watched, edit->exchange, of);
+    HASH_FIND_STR(g->routes->watched, edit->exchange, of);
     if (!of)
         return;
     struct exchange_change routing = *edit;
     routing.declared = (struct as_declared){0};
-    if (edit->action == EXCHANGE_UNBIND && exchanges_bound(&g->exchanges, &routing))
+    if (edit->action == EXCHANGE_UNBIND && exchanges_bound(&g->routes->exchanges, &routing))
         return; /* a twin keeps the route */
     size_t kept = LOG_BYTES_MIN + whole_bytes(g, of) / 2;
     if (of->log.size > 2 * kept) {
@@ -198,10 +198,10 @@ static void lead_to(const struct watch *from, const char *name) {
 /* Different mailboxes keep different names, so that a later edit removes the right binding. */
 static void hide(struct gateway *g, char mailbox[NAME_BYTES_MAX + 1]) {
     uint8_t hash[crypto_shorthash_BYTES];
-    static_assert(sizeof g->routes.hiding_key == crypto_shorthash_KEYBYTES, "a key for this hash");
-    if (sodium_is_zero(g->routes.hiding_key, sizeof g->routes.hiding_key))
-        crypto_shorthash_keygen(g->routes.hiding_key);
-    crypto_shorthash(hash, (const uint8_t *)mailbox, strlen(mailbox), g->routes.hiding_key);
+    static_assert(sizeof g->routes->hiding_key == crypto_shorthash_KEYBYTES, "a key for this hash");
+    if (sodium_is_zero(g->routes->hiding_key, sizeof g->routes->hiding_key))
+        crypto_shorthash_keygen(g->routes->hiding_key);
+    crypto_shorthash(hash, (const uint8_t *)mailbox, strlen(mailbox), g->routes->hiding_key);
     snprintf(mailbox, NAME_BYTES_MAX + 1, "%c%016" PRIx64, EXCHANGE_HIDDEN_MARK, get_u64(hash));
 }
 
@@ -224,7 +224,7 @@ static void add_edit(const struct watch *w, struct exchange_change *edit) {
 }
 
 static void add_whole(const struct watch *w) {
-    const struct exchange *e = exchanges_find(&w->view->session->gateway->exchanges, w->of->name);
+    const struct exchange *e = exchanges_find(&w->view->session->gateway->routes->exchanges, w->of->name);
     struct exchange_change edit = {.action = EXCHANGE_DELETE};
     name_copy(edit.exchange, w->of->name);
     if (e)

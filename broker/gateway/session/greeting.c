@@ -13,14 +13,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "config/address.h"
 #include "base/counters.h"
 #include "base/log.h"
-#include "model/login.h"
-#include "model/password.h"
 #include "base/utf8.h"
 #include "base/xalloc.h"
-#include "gateway/gateway_private.h"
+#include "config/address.h"
+#include "gateway/session/private.h"
+#include "model/login.h"
+#include "model/password.h"
 #include "wire/refusal.h"
 
 #define LOGIN_REFUSAL_US      (1 * USEC_S)
@@ -35,11 +35,11 @@
 
 static void stranger_remove(struct session *s) {
     struct gateway *g = s->gateway;
-    if (!s->stranger)
+    if (!s->own->stranger)
         return;
-    s->stranger = false;
-    g->strangers[s->stranger_index] = g->strangers[--g->strangers_count];
-    g->strangers[s->stranger_index]->stranger_index = s->stranger_index;
+    s->own->stranger = false;
+    g->sessions->strangers[s->own->stranger_index] = g->sessions->strangers[--g->sessions->strangers_count];
+    g->sessions->strangers[s->own->stranger_index]->own->stranger_index = s->own->stranger_index;
 }
 
 /* If the stranger's network already has too many, first closes one of the older ones; if there are too many
@@ -49,15 +49,17 @@ static void stranger_add(struct session *s) {
     usec_t now = loop_now(g->loop);
     struct session *victim = NULL;
     uint64_t neighbours = 0;
-    for (unsigned i = 0; i < g->strangers_count; i++) {
-        struct session *other = g->strangers[i];
-        if (other->network == s->network && other->stranger_since < now - STRANGER_PROTECTED_US &&
+    for (unsigned i = 0; i < g->sessions->strangers_count; i++) {
+        struct session *other = g->sessions->strangers[i];
+        if (other->own->network == s->own->network &&
+            other->own->stranger_since < now - STRANGER_PROTECTED_US &&
             loop_random(g->loop, ++neighbours) == 0)
             victim = other;
     }
     if (neighbours < STRANGERS_NETWORK_MAX)
-        victim =
-            g->strangers_count == STRANGERS_MAX ? g->strangers[loop_random(g->loop, STRANGERS_MAX)] : NULL;
+        victim = g->sessions->strangers_count == STRANGERS_MAX
+                     ? g->sessions->strangers[loop_random(g->loop, STRANGERS_MAX)]
+                     : NULL;
     if (victim) {
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "strangers",
                   "closed the connection from %s: " TEXT_STRANGERS, link_peer(victim->link));
@@ -65,10 +67,10 @@ static void stranger_add(struct session *s) {
         stranger_remove(victim);
         session_end(victim, ERR_BUSY, TEXT_STRANGERS);
     }
-    s->stranger = true;
-    s->stranger_since = now;
-    s->stranger_index = g->strangers_count;
-    g->strangers[g->strangers_count++] = s;
+    s->own->stranger = true;
+    s->own->stranger_since = now;
+    s->own->stranger_index = g->sessions->strangers_count;
+    g->sessions->strangers[g->sessions->strangers_count++] = s;
 }
 
 static void greet_locally(struct session *s, const char *role) {
@@ -79,8 +81,8 @@ static void greet_locally(struct session *s, const char *role) {
     }
     link_name_peer(s->link, "127.0.0.1:0"); /* readers of lists and events expect "host:port" */
     login_challenge(challenge);
-    login_local_binding(challenge, s->binding);
-    s->has_binding = true;
+    login_local_binding(challenge, s->own->binding);
+    s->own->has_binding = true;
     SEND(s->link, login_terms, .challenge = {sizeof challenge, challenge});
 }
 
@@ -88,15 +90,15 @@ void greeting_begin(struct session *s) {
     if (link_role(s->link))
         greet_locally(s, link_role(s->link));
     else
-        s->has_binding = link_binding(s->link, s->binding);
-    s->network = address_network(link_peer(s->link));
+        s->own->has_binding = link_binding(s->link, s->own->binding);
+    s->own->network = address_network(link_peer(s->link));
     stranger_add(s);
 }
 
 /* ---- welcome ---- */
 
 static bool reaches_cluster(const struct gateway *g) {
-    return g->map.confirmed && routes_lease(g) > loop_now(g->loop);
+    return g->map.confirmed && gateway_lease(g) > loop_now(g->loop);
 }
 
 void on_client_ping(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -119,7 +121,8 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
     m.message_bytes_max = g->message_bytes_max;
     m.window_bytes = g->window_bytes;
     m.clock = loop_now(g->loop);
-    m.sound = reaches_cluster(g) && !g->stopping && !g->cut_off && m.clock >= g->next_redirect;
+    m.sound =
+        reaches_cluster(g) && !g->stopping && !g->sessions->cut_off && m.clock >= g->sessions->next_redirect;
     m.gateways = g->count;
     m.addresses = addresses; /* of the nodes to which the client library may connect instead */
     site_welcome(s, &m, &site);
@@ -127,8 +130,8 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
         return;
     utf8_copy(s->name, sizeof s->name, hello->name);
     s->greeted = true;
-    s->without_tls = g->config->tls_folder[0] && !s->has_binding;
-    counters_add(COUNTER_sessions_plain, s->without_tls);
+    s->own->without_tls = g->config->tls_folder[0] && !s->own->has_binding;
+    counters_add(COUNTER_sessions_plain, s->own->without_tls);
     stranger_remove(s);
     rights_tell(s);
     if (g->stopping) {
@@ -142,7 +145,7 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
 
 static void refuse(struct session *s, enum err code) {
     char host[LINK_PEER_BYTES];
-    const Mr__Login *login = s->hello->login;
+    const Mr__Login *login = s->own->hello->login;
     const char *text = code == ERR_UNAVAILABLE ? TEXT_CATCHING_UP
                        : login                 ? err_text(ERR_LOGIN)
                                : "login required: this cluster accepts only clients with credentials";
@@ -150,7 +153,7 @@ static void refuse(struct session *s, enum err code) {
         log_event(LOG_WARN, EVENT_LOGIN_REFUSED, refusal_host(s->link, host),
                   "refused the connection from %s: %s '%.128s'", link_peer(s->link),
                   login ? "unknown user or wrong credentials of user" : "no login from client",
-                  login ? login->user : s->hello->name);
+                  login ? login->user : s->own->hello->name);
     counters_add(COUNTER_sessions_refused, 1);
     session_end(s, code, text);
 }
@@ -158,34 +161,35 @@ static void refuse(struct session *s, enum err code) {
 /* ---- hello ---- */
 
 static void free_hello(struct session *s) {
-    if (s->hello && s->hello->login && s->hello->login->password.len)
-        explicit_bzero(s->hello->login->password.data, s->hello->login->password.len);
-    if (s->hello)
-        mr__hello__free_unpacked(s->hello, NULL);
-    s->hello = NULL;
+    if (s->own->hello && s->own->hello->login && s->own->hello->login->password.len)
+        explicit_bzero(s->own->hello->login->password.data, s->own->hello->login->password.len);
+    if (s->own->hello)
+        mr__hello__free_unpacked(s->own->hello, NULL);
+    s->own->hello = NULL;
 }
 
 void greeting_end(struct session *s) {
-    loop_timer_stop(s->gateway->loop, &s->refusal);
+    loop_timer_stop(s->gateway->loop, &s->own->refusal);
     stranger_remove(s);
     free_hello(s);
-    claim_end(&s->gateway->connection_limits, &s->slot);
+    claim_end(&s->gateway->sessions->connection_limits, &s->own->slot);
 }
 
 /* The amqp and admin processes count their clients themselves. Those of other nodes come while their own
  * gateway is away. */
 static bool is_of_a_node(const struct session *s) {
-    for (const struct map_shard *shard = s->gateway->map.shards; shard && s->hello->token; shard = shard->hh.next)
-        if (address_network(shard->address) == s->network)
+    for (const struct map_shard *shard = s->gateway->map.shards; shard && s->own->hello->token;
+         shard = shard->hh.next)
+        if (address_network(shard->address) == s->own->network)
             return true;
-    return s->internal || (s->hello->token && address_is_local(link_peer(s->link)));
+    return s->internal || (s->own->hello->token && address_is_local(link_peer(s->link)));
 }
 
 static void on_slot(struct claim *slot, const Mr__CensusItem *reached) {
-    struct session *s = (struct session *)((char *)slot - offsetof(struct session, slot));
+    struct session *s = ENCLOSING(slot, struct session_private, slot)->session;
     char text[ERR_DETAIL_BYTES];
-    s->visit = s->gateway->site.refusal[0] ? VISIT_CURRENT : VISIT_NONE;
-    if (s->visit && !s->hello->may_visit) {
+    s->own->visit = s->gateway->site.refusal[0] ? VISIT_CURRENT : VISIT_NONE;
+    if (s->own->visit && !s->own->hello->may_visit) {
         session_end(s, ERR_UNAVAILABLE, s->gateway->site.refusal);
     } else if (reached) {
         claim_refusal(reached, s->user, "", link_peer(s->link), text);
@@ -194,7 +198,7 @@ static void on_slot(struct claim *slot, const Mr__CensusItem *reached) {
     } else if (s->user[0] && !rights_update(s)) { /* the user may have changed meanwhile */
         refuse(s, ERR_LOGIN);
     } else {
-        send_welcome(s, s->hello);
+        send_welcome(s, s->own->hello);
     }
     free_hello(s);
 }
@@ -202,52 +206,53 @@ static void on_slot(struct claim *slot, const Mr__CensusItem *reached) {
 /* After a valid login. */
 static void admit(struct session *s) {
     if (s->rights.of_cluster && !is_of_a_node(s) && !s->gateway->site.refusal[0])
-        claim_under(&s->gateway->connection_limits, &s->slot, COUNT_OF_USER, s->user);
+        claim_under(&s->gateway->sessions->connection_limits, &s->own->slot, COUNT_OF_USER, s->user);
     if (s->user[0]) /* only greeted sessions follow the table of users */
         s->rights = (struct rights){0};
     stranger_remove(s);
-    s->slot.decided = on_slot;
-    claim_more(&s->gateway->connection_limits, &s->slot);
+    s->own->slot.decided = on_slot;
+    claim_more(&s->gateway->sessions->connection_limits, &s->own->slot);
 }
 
 static void on_refusal(struct loop_timer *timer) {
-    struct session *s = (struct session *)((char *)timer - offsetof(struct session, refusal));
-    enum err e = link_is_open(s->link) ? rights_login(s, s->hello->login) : ERR_CLOSED;
+    struct session *s = ENCLOSING(timer, struct session_private, refusal)->session;
+    enum err e = link_is_open(s->link) ? rights_login(s, s->own->hello->login) : ERR_CLOSED;
     if (e == ERR_OK) {
         admit(s);
         return;
     }
     if (e != ERR_CLOSED)
-        refuse(s, s->salt_unsure && !s->of_admin ? ERR_UNAVAILABLE : e);
+        refuse(s, s->own->salt_unsure && !s->of_admin ? ERR_UNAVAILABLE : e);
     free_hello(s);
 }
 
 void greeting_reply(struct session *s) {
     struct gateway *g = s->gateway;
-    if (!s->hello || s->slot.list || loop_timer_started(&s->refusal))
+    if (!s->own->hello || s->own->slot.list || loop_timer_started(&s->own->refusal))
         return;
-    enum err e = rights_login(s, s->hello->login);
+    enum err e = rights_login(s, s->own->hello->login);
     if (e == ERR_OK) {
         admit(s);
         return;
     }
-    if (!s->stranger)
+    if (!s->own->stranger)
         stranger_add(s);
     usec_t now = loop_now(g->loop), wait = LOGIN_REFUSAL_US;
-    if (e == ERR_LOGIN && s->internal && s->hello->admitted_before && !s->salt_unsure) {
+    if (e == ERR_LOGIN && s->internal && s->own->hello->admitted_before && !s->own->salt_unsure) {
         wait = 0; /* no guess */
     } else if (e == ERR_LOGIN) {
-        if (now - g->failures_since > LOGIN_PERIOD_US) {
-            memset(g->failures, 0, sizeof g->failures);
-            g->failures_since = now;
+        if (now - g->sessions->failures_since > LOGIN_PERIOD_US) {
+            memset(g->sessions->failures, 0, sizeof g->sessions->failures);
+            g->sessions->failures_since = now;
         }
         /* networks can share a counter; at worst, a refusal is delayed longer than necessary */
-        unsigned *failures = &g->failures[s->network * 0x9e3779b97f4a7c15u >> (64 - LOGIN_COUNTERS_BITS)];
+        unsigned *failures =
+            &g->sessions->failures[s->own->network * 0x9e3779b97f4a7c15u >> (64 - LOGIN_COUNTERS_BITS)];
         if (++*failures > (LOGIN_FAILURES_MAX + g->count - 1) / g->count)
             wait = LOGIN_REFUSAL_LONG_US;
     }
-    s->refusal.fire = on_refusal;
-    loop_timer_start(g->loop, &s->refusal, now + wait);
+    s->own->refusal.fire = on_refusal;
+    loop_timer_start(g->loop, &s->own->refusal, now + wait);
 }
 
 void on_login_ask(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -259,20 +264,21 @@ void on_login_ask(void *ctx, struct link *link, const void *header, struct body 
     } else if (!g->map.known) {
         session_end(s, ERR_UNAVAILABLE, TEXT_CATCHING_UP);
     } else {
-        s->salt_unsure = map_lacks(&g->map) != ERR_NOT_FOUND;
-        password_salt(&g->users, m->user, g->cluster_id, s->salt);
-        SEND(link, login_terms, .salt = {sizeof s->salt, s->salt}, .has_hashes = g->passwords.wanted);
+        s->own->salt_unsure = map_lacks(&g->map) != ERR_NOT_FOUND;
+        password_salt(&g->sessions->users, m->user, g->cluster_id, s->own->salt);
+        SEND(link, login_terms, .salt = {sizeof s->own->salt, s->own->salt},
+             .has_hashes = g->sessions->passwords.wanted);
     }
 }
 
 void on_hello(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
-    if (s->hello) {
+    if (s->own->hello) {
         link_refuse(link, ERR_PROTOCOL, "HELLO sent twice");
         return;
     }
-    s->hello = message_copy(header);
-    if (!s->hello)
+    s->own->hello = message_copy(header);
+    if (!s->own->hello)
         link_close(link, ERR_NO_MEMORY, "out of memory");
     else if (s->gateway->map.known)
         greeting_reply(s);

@@ -19,7 +19,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "config/address.h"
-#include "gateway/gateway_private.h"
+#include "gateway/session/private.h"
 #include "model/password_hash.h"
 
 /* ---- logins ---- */
@@ -30,9 +30,9 @@ static bool login_optional(const struct gateway *g) {
 }
 
 static bool is_own_node(const struct gateway *g, const struct session *s) {
-    return g->administrators && strcmp(s->user, USER_NODE) == 0 &&
-           (memcmp(s->key, g->node_keys[0], USER_KEY_BYTES) == 0 ||
-            memcmp(s->key, g->node_keys[1], USER_KEY_BYTES) == 0);
+    return g->sessions->administrators && strcmp(s->user, USER_NODE) == 0 &&
+           (memcmp(s->own->key, g->sessions->node_keys[0], USER_KEY_BYTES) == 0 ||
+            memcmp(s->own->key, g->sessions->node_keys[1], USER_KEY_BYTES) == 0);
 }
 
 static int64_t wall_seconds(const struct session *s) {
@@ -40,28 +40,28 @@ static int64_t wall_seconds(const struct session *s) {
 }
 
 static bool key_valid(const struct session *s, const struct user *u) {
-    return !s->has_key || user_has_key(u, s->key, wall_seconds(s)) ||
-           (s->has_digest && user_has_key(u, s->digest, wall_seconds(s)));
+    return !s->own->has_key || user_has_key(u, s->own->key, wall_seconds(s)) ||
+           (s->own->has_digest && user_has_key(u, s->own->digest, wall_seconds(s)));
 }
 
 /* The amqp and admin processes have separate sessions for their clients on other machines. */
 static bool address_fits(const struct session *s, const struct user *u) {
     bool same_machine = link_role(s->link) || address_is_local(link_peer(s->link));
-    bool local = !s->for_remote && ((s->internal && s->has_key) || same_machine);
+    bool local = !s->own->for_remote && ((s->internal && s->own->has_key) || same_machine);
     return local || user_allows(u, MAY_LOG_IN_REMOTELY, (struct user_object){0}) == ANSWER_YES;
 }
 
 bool rights_update(struct session *s) {
     const struct gateway *g = s->gateway;
-    const struct user *u = users_find(&g->users, s->user);
+    const struct user *u = users_find(&g->sessions->users, s->user);
     s->rights = (struct rights){0};
-    if (s->has_key && login_administrator(g->administrators, s->user, s->key))
+    if (s->own->has_key && login_administrator(g->sessions->administrators, s->user, s->own->key))
         s->rights.user = user_unrestricted;
-    else if (s->has_key && is_own_node(g, s))
+    else if (s->own->has_key && is_own_node(g, s))
         s->rights.user = user_observer;
     else if (!u || !key_valid(s, u) || !address_fits(s, u))
         return false;
-    else if (g->users_current || s->visit == VISIT_OUTDATED || s->visit == VISIT_ENDING ||
+    else if (g->sessions->users_current || s->own->visit == VISIT_OUTDATED || s->own->visit == VISIT_ENDING ||
              g->site.role == MR__SITE_ROLE__SITE_STANDS_BY ||
              (g->site.switching && user_allows(u, MAY_ADMINISTER, (struct user_object){0}) == ANSWER_YES))
         s->rights = (struct rights){.user = u, .of_cluster = true};
@@ -74,17 +74,18 @@ bool rights_update(struct session *s) {
 }
 
 static bool signature_valid(const struct session *s, const Mr__Login *l) {
-    return user_name_valid(l->user) && l->key.len == USER_KEY_BYTES && s->has_binding &&
-           login_verify(l->key.data, s->binding, l->user, l->signature.data, l->signature.len);
+    return user_name_valid(l->user) && l->key.len == USER_KEY_BYTES && s->own->has_binding &&
+           login_verify(l->key.data, s->own->binding, l->user, l->signature.data, l->signature.len);
 }
 
 enum err rights_login(struct session *s, const Mr__Login *login) {
     s->rights = (struct rights){0};
-    s->has_key = login != NULL;
+    s->own->has_key = login != NULL;
     const char *role = link_role(s->link);
-    s->internal = role || (s->hello->token && s->hello->token == s->gateway->options.token);
-    s->of_admin = role ? strcmp(role, "admin") == 0 : s->internal && strcmp(s->hello->name, "dashboard") == 0;
-    s->for_remote = s->hello->for_remote;
+    s->internal = role || (s->own->hello->token && s->own->hello->token == s->gateway->token);
+    s->of_admin =
+        role ? strcmp(role, "admin") == 0 : s->internal && strcmp(s->own->hello->name, "dashboard") == 0;
+    s->own->for_remote = s->own->hello->for_remote;
     s->user[0] = 0;
     if (!login && login_optional(s->gateway)) {
         s->rights = (struct rights){.user = user_unrestricted, .all = true};
@@ -94,15 +95,16 @@ enum err rights_login(struct session *s, const Mr__Login *login) {
         return ERR_LOGIN;
     snprintf(s->user, sizeof s->user, "%s", login ? login->user : USER_ANONYMOUS);
     if (login)
-        memcpy(s->key, login->key.data, USER_KEY_BYTES);
+        memcpy(s->own->key, login->key.data, USER_KEY_BYTES);
     const struct user_key *digest = login ? passwords_check(s->gateway, login) : NULL;
-    s->has_digest = digest != NULL;
+    s->own->has_digest = digest != NULL;
     if (digest)
-        memcpy(s->digest, digest->key, USER_KEY_BYTES);
+        memcpy(s->own->digest, digest->key, USER_KEY_BYTES);
     if (rights_update(s))
         return ERR_OK;
     /* This node may not know a new user yet. The admin port serves through an outage, so it cannot wait. */
-    bool certain = map_lacks(&s->gateway->map) == ERR_NOT_FOUND || (s->of_admin && s->gateway->users.count);
+    bool certain =
+        map_lacks(&s->gateway->map) == ERR_NOT_FOUND || (s->of_admin && s->gateway->sessions->users.count);
     return certain ? ERR_LOGIN : ERR_UNAVAILABLE;
 }
 
@@ -112,9 +114,9 @@ void rights_tell(struct session *s) {
     struct user_change told = {.user = *u};
     uint64_t digest = r->of_cluster ? u->digest + (r->stored != NULL) : 1u + r->all;
     struct encoder e = {0};
-    if (!s->user[0] || link_level(s->link) < LEVEL_SAFETY || digest == s->rights_told)
+    if (!s->user[0] || link_level(s->link) < LEVEL_SAFETY || digest == s->own->rights_told)
         return;
-    s->rights_told = digest;
+    s->own->rights_told = digest;
     if (!r->of_cluster)
         name_copy(told.user.name, "user"); /* USER_NODE would not be decoded */
     told.user.keys_count = 0;
@@ -131,17 +133,17 @@ void rights_tell(struct session *s) {
 
 /* An import has put a hash with the same salt in place of the session's key. It may be the same password. */
 static bool may_prove_again(const struct session *s) {
-    const struct user_key *digest = password_hash_of(users_find(&s->gateway->users, s->user));
+    const struct user_key *digest = password_hash_of(users_find(&s->gateway->sessions->users, s->user));
     uint8_t salt[PASSWORD_SALT_BYTES];
     return s->internal && digest && password_label_parse(digest->label, salt) &&
-           memcmp(salt, s->salt, sizeof salt) == 0;
+           memcmp(salt, s->own->salt, sizeof salt) == 0;
 }
 
 static void end_invalid_login(struct session *s) {
     s->rights = (struct rights){0};
     if (!link_is_open(s->link))
         return;
-    controller_confirm_own_change(s);
+    s->gateway->handlers->login_revoked(s);
     if (may_prove_again(s)) {
         session_end(s, ERR_CLOSED, "the password has to be checked again");
         return;
@@ -156,15 +158,15 @@ static void end_invalid_login(struct session *s) {
 /* changed: the only user that has changed; NULL: any. */
 static void recheck_sessions(struct gateway *g, const char *changed) {
     struct session *s, *tmp;
-    HASH_ITER(hh, g->sessions, s, tmp) {
+    HASH_ITER(hh, g->sessions->all, s, tmp) {
         if (!s->greeted || !s->user[0])
             continue;
         if (changed && strcmp(s->user, changed) != 0 && !s->rights.stored) {
             if (s->rights.of_cluster) /* its place in the table may be another */
-                s->rights.user = users_find(&g->users, s->user);
+                s->rights.user = users_find(&g->sessions->users, s->user);
         } else if (rights_update(s)) {
             rights_tell(s);
-            consume_check_rights(s);
+            g->handlers->rights_changed(s);
         } else {
             end_invalid_login(s);
         }
@@ -172,22 +174,21 @@ static void recheck_sessions(struct gateway *g, const char *changed) {
 }
 
 static void on_rights_due(struct loop_timer *timer) {
-    struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, rights_timer));
-    for (struct session *s = g->sessions; s; s = s->hh.next) {
-        if (!s->rights_due)
+    struct gateway *g = ENCLOSING(timer, struct sessions, rights_timer)->gateway;
+    for (struct session *s = g->sessions->all; s; s = s->hh.next) {
+        if (!s->own->rights_due)
             continue;
-        s->rights_due = false;
-        consume_check_rights(s);
-        routes_retry(s);
+        s->own->rights_due = false;
+        g->handlers->rights_due(s);
     }
 }
 
 void rights_check_later(struct session *s) {
     struct gateway *g = s->gateway;
-    s->rights_due = true;
-    g->rights_timer.fire = on_rights_due;
-    if (!loop_timer_started(&g->rights_timer))
-        loop_timer_start(g->loop, &g->rights_timer, loop_now(g->loop) + GATEWAY_TICK_US);
+    s->own->rights_due = true;
+    g->sessions->rights_timer.fire = on_rights_due;
+    if (!loop_timer_started(&g->sessions->rights_timer))
+        loop_timer_start(g->loop, &g->sessions->rights_timer, loop_now(g->loop) + GATEWAY_TICK_US);
 }
 
 void rights_scan(struct session *s) {
@@ -196,30 +197,30 @@ void rights_scan(struct session *s) {
         end_invalid_login(s);
 }
 
-void rights_set_users(struct gateway *g, const void *table, size_t size) {
+static void set_users(struct gateway *g, const void *table, size_t size) {
     struct decoder d = decoder_of(table, size);
     struct users users = {0};
     if (!users_decode(&d, &users)) {
         log_error("cluster map: the table of users is malformed, the previous one stays in use");
         return;
     }
-    users_free(&g->users);
-    g->users = users;
+    users_free(&g->sessions->users);
+    g->sessions->users = users;
     passwords_users_changed(g);
     recheck_sessions(g, NULL);
 }
 
-void rights_change_user(struct gateway *g, const void *bytes, size_t size) {
+static void change_user(struct gateway *g, const void *bytes, size_t size) {
     struct user_change change;
     if (!user_change_decode(bytes, size, &change)) {
         log_error("cluster map: the change of a user is malformed");
         return;
     }
-    if (change.version >= g->users.version) { /* a restarted controller repeats changes */
-        bool had_hash = password_hash_of(users_find(&g->users, change.user.name));
-        users_put(&g->users, &change);
+    if (change.version >= g->sessions->users.version) { /* a restarted controller repeats changes */
+        bool had_hash = password_hash_of(users_find(&g->sessions->users, change.user.name));
+        users_put(&g->sessions->users, &change);
         if (password_hash_of(&change.user))
-            g->passwords.wanted = true;
+            g->sessions->passwords.wanted = true;
         else if (had_hash)
             passwords_users_changed(g);
         recheck_sessions(g, change.user.name);
@@ -227,21 +228,31 @@ void rights_change_user(struct gateway *g, const void *bytes, size_t size) {
     user_free(&change.user);
 }
 
-void rights_users_current(struct gateway *g) {
-    g->users_current = true;
+void logins_follow_map(struct gateway *g, const Mr__Map *m) {
+    if (m->users.len)
+        set_users(g, m->users.data, m->users.len);
+    if (m->user_change.len)
+        change_user(g, m->user_change.data, m->user_change.len);
+    if (m->stored || g->sessions->users_current)
+        return;
+    g->sessions->users_current = true;
     recheck_sessions(g, NULL);
 }
 
-void gateway_keys(struct gateway *g, const struct key_texts *texts) {
+const struct users *logins_users(const struct gateway *g) {
+    return &g->sessions->users;
+}
+
+void logins_set_keys(struct gateway *g, const struct key_texts *texts) {
     struct login_secret secret;
-    bool first = !g->administrators;
-    free(g->administrators);
-    g->administrators = xstrdup(texts->administrators);
+    bool first = !g->sessions->administrators;
+    free(g->sessions->administrators);
+    g->sessions->administrators = xstrdup(texts->administrators);
     login_secret_derive(texts->key, &secret);
-    memcpy(g->node_keys[1], g->node_keys[0], USER_KEY_BYTES);
-    login_public(&secret, g->node_keys[0]);
+    memcpy(g->sessions->node_keys[1], g->sessions->node_keys[0], USER_KEY_BYTES);
+    login_public(&secret, g->sessions->node_keys[0]);
     login_secret_wipe(&secret);
     if (first)
-        memcpy(g->node_keys[1], g->node_keys[0], USER_KEY_BYTES);
+        memcpy(g->sessions->node_keys[1], g->sessions->node_keys[0], USER_KEY_BYTES);
     recheck_sessions(g, NULL);
 }

@@ -15,8 +15,14 @@
 #include <utlist.h>
 #include <xxhash.h>
 
+#include "base/body.h"
 #include "base/xalloc.h"
-#include "gateway/gateway_private.h"
+#include "gateway/session/private.h"
+
+/* How long a frame waits: */
+#define SESSION_CONFIRM_US  (1 * USEC_S)  /* while the map is not confirmed */
+#define SESSION_CATCH_UP_US (2 * USEC_S)  /* while the controller fails to say when the map is current */
+#define SESSION_OVERLOAD_US (10 * USEC_S) /* while the controller's reply is only late */
 
 /* The number of a round's request is this plus the round. Other requests stay below it. */
 #define ROUND_REQUESTS ((uint64_t)1 << 62)
@@ -36,6 +42,14 @@ struct parked {
     struct parked *next_of_session, *prev_of_session;
 };
 
+size_t parked_bytes(const struct gateway *g) {
+    return g->sessions->parked.bytes;
+}
+
+size_t parked_bytes_of(const struct session *s) {
+    return s->own->parked_bytes;
+}
+
 uint64_t parked_name(const char *mailbox) {
     return XXH64(mailbox, strlen(mailbox), 0);
 }
@@ -50,13 +64,13 @@ static void move_to(struct parked *p, struct parked **list) {
 
 /* If this or is_overdue holds for a frame, it holds for all that arrived earlier. */
 static bool is_certain(const struct gateway *g, const struct parked *p) {
-    return g->map.confirmed && p->round <= g->parked.rounds_done;
+    return g->map.confirmed && p->round <= g->sessions->parked.rounds_done;
 }
 
 static bool is_overdue(const struct gateway *g, const struct parked *p) {
-    usec_t wait = !g->map.confirmed   ? SESSION_CONFIRM_US
-                  : g->parked.failing ? SESSION_CATCH_UP_US
-                                      : SESSION_OVERLOAD_US;
+    usec_t wait = !g->map.confirmed             ? SESSION_CONFIRM_US
+                  : g->sessions->parked.failing ? SESSION_CATCH_UP_US
+                                                : SESSION_OVERLOAD_US;
     return p->arrived + wait <= loop_now(g->loop);
 }
 
@@ -64,30 +78,31 @@ static bool is_overdue(const struct gateway *g, const struct parked *p) {
 static struct parked *park(struct session *s, struct body *body) {
     struct gateway *g = s->gateway;
     size_t extra =
-        s->parked_count < SESSION_PARKED_ANY_SIZE ? 0 : sizeof(struct parked) + s->frame->header_size;
-    if (s->parked_count >= SESSION_PARKED_MAX || g->parked.extra_bytes + extra > g->window_bytes)
+        s->own->parked_count < SESSION_PARKED_ANY_SIZE ? 0 : sizeof(struct parked) + s->frame->header_size;
+    if (s->own->parked_count >= SESSION_PARKED_MAX ||
+        g->sessions->parked.extra_bytes + extra > g->window_bytes)
         return NULL;
     struct parked *p = xcalloc(1, sizeof *p);
     *p = (struct parked){.session = s,
                          .type = s->frame->type,
-                         .round = g->parked.rounds_started + 1,
+                         .round = g->sessions->parked.rounds_started + 1,
                          .arrived = loop_now(g->loop),
                          .extra_bytes = extra,
                          .header = body_copy(s->frame->header, s->frame->header_size),
                          .body = body_keep(body)};
-    s->parked_count++;
-    s->parked_bytes += body ? body->size : 0;
-    g->parked_bytes += extra + (body ? body->size : 0);
-    g->parked.extra_bytes += extra;
-    DL_APPEND(g->parked.all, p);
-    DL_APPEND2(s->parked, p, prev_of_session, next_of_session);
+    s->own->parked_count++;
+    s->own->parked_bytes += body ? body->size : 0;
+    g->sessions->parked.bytes += extra + (body ? body->size : 0);
+    g->sessions->parked.extra_bytes += extra;
+    DL_APPEND(g->sessions->parked.all, p);
+    DL_APPEND2(s->own->parked, p, prev_of_session, next_of_session);
     return p;
 }
 
 bool session_park(struct session *s, uint64_t awaited, struct body *body, enum err *code,
                   char text[ERR_DETAIL_BYTES]) {
     struct gateway *g = s->gateway;
-    struct parked *p = s->again;
+    struct parked *p = s->own->again;
     if (p && is_certain(g, p))
         return false;
     if (p ? is_overdue(g, p) : !s->frame || !(p = park(s, body))) {
@@ -97,7 +112,7 @@ bool session_park(struct session *s, uint64_t awaited, struct body *body, enum e
         return false;
     }
     p->awaited = awaited;
-    move_to(p, &g->parked.by_awaited[awaited % PARKED_BUCKETS]);
+    move_to(p, &g->sessions->parked.by_awaited[awaited % PARKED_BUCKETS]);
     return true;
 }
 
@@ -109,22 +124,22 @@ static void unpark(struct gateway *g, struct parked *p, bool handle) {
         .type = p->type, .header = p->header->data, .header_size = p->header->size, .body = p->body};
     size_t bytes = p->body ? p->body->size : 0;
     move_to(p, NULL);
-    s->parked_bytes -= bytes; /* a publish must not count twice against the limits */
-    g->parked_bytes -= bytes;
-    s->again = p;
+    s->own->parked_bytes -= bytes; /* a publish must not count twice against the limits */
+    g->sessions->parked.bytes -= bytes;
+    s->own->again = p;
     if (handle && link_is_open(s->link))
         session_handle(s, &frame);
-    s->again = NULL;
+    s->own->again = NULL;
     if (p->list) {
-        s->parked_bytes += bytes;
-        g->parked_bytes += bytes;
+        s->own->parked_bytes += bytes;
+        g->sessions->parked.bytes += bytes;
         return;
     }
-    DL_DELETE(g->parked.all, p);
-    DL_DELETE2(s->parked, p, prev_of_session, next_of_session);
-    s->parked_count--;
-    g->parked_bytes -= p->extra_bytes;
-    g->parked.extra_bytes -= p->extra_bytes;
+    DL_DELETE(g->sessions->parked.all, p);
+    DL_DELETE2(s->own->parked, p, prev_of_session, next_of_session);
+    s->own->parked_count--;
+    g->sessions->parked.bytes -= p->extra_bytes;
+    g->sessions->parked.extra_bytes -= p->extra_bytes;
     body_drop(p->header);
     body_drop(p->body);
     free(p);
@@ -132,9 +147,9 @@ static void unpark(struct gateway *g, struct parked *p, bool handle) {
 
 static void wake(struct gateway *g, uint64_t awaited) {
     struct parked *p, *next;
-    DL_FOREACH_SAFE2(g->parked.by_awaited[awaited % PARKED_BUCKETS], p, next, next_listed) {
+    DL_FOREACH_SAFE2(g->sessions->parked.by_awaited[awaited % PARKED_BUCKETS], p, next, next_listed) {
         if (p->awaited == awaited)
-            move_to(p, &g->parked.woken);
+            move_to(p, &g->sessions->parked.woken);
     }
 }
 
@@ -144,7 +159,7 @@ void parked_mailbox_changed(struct gateway *g, const struct map_mailbox *box) {
 }
 
 void parked_retry(struct gateway *g) {
-    struct parked_frames *t = &g->parked;
+    struct parked_frames *t = &g->sessions->parked;
     while (t->woken)
         unpark(g, t->woken, true);
     while (t->all && (is_certain(g, t->all) || is_overdue(g, t->all)))
@@ -152,24 +167,27 @@ void parked_retry(struct gateway *g) {
 }
 
 void parked_forget_session(struct session *s) {
-    while (s->parked)
-        unpark(s->gateway, s->parked, false);
+    while (s->own->parked)
+        unpark(s->gateway, s->own->parked, false);
 }
 
 void parked_turn(struct gateway *g) {
-    struct parked_frames *t = &g->parked;
+    struct parked_frames *t = &g->sessions->parked;
     Mr__Empty empty = MR__EMPTY__INIT;
-    if (!t->all || t->all->prev->round <= t->rounds_done || g->map.level < LEVEL_OLDEST ||
-        !g->controller_link || loop_now(g->loop) < t->next_round_at)
+    if (!t->all || t->all->prev->round <= t->rounds_done)
+        return;
+    if (g->map.level < LEVEL_OLDEST || !controller_connected(g))
+        return;
+    if (loop_now(g->loop) < t->next_round_at)
         return;
     t->rounds_started++;
     t->next_round_at = loop_now(g->loop) + SESSION_CATCH_UP_US;
-    SEND(g->controller_link, request, .request = ROUND_REQUESTS + t->rounds_started,
+    SEND(controller_connected(g), request, .request = ROUND_REQUESTS + t->rounds_started,
          .deadline_us = SESSION_CATCH_UP_US, .what_case = MR__REQUEST__WHAT_CATCH_UP, .catch_up = &empty);
 }
 
 bool parked_caught_up(struct gateway *g, const Mr__Response *m) {
-    struct parked_frames *t = &g->parked;
+    struct parked_frames *t = &g->sessions->parked;
     uint64_t round = m->request - ROUND_REQUESTS;
     if (m->request < ROUND_REQUESTS || round > t->rounds_started)
         return false;

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "gateway/gateway_private.h"
+#include "gateway/session/private.h"
 #include "model/password_hash.h"
 
 #define RETRY_US (100 * USEC_MS)
@@ -27,13 +27,13 @@ static void forget(struct passwords *all, struct replacement *r) {
 }
 
 static bool is_due(const struct gateway *g, const struct replacement *r) {
-    const struct user_key *digest = password_hash_of(users_find(&g->users, r->user));
+    const struct user_key *digest = password_hash_of(users_find(&g->sessions->users, r->user));
     return digest && password_hash_fits(digest, r->hash.bytes, r->hash.size);
 }
 
 static void on_timer(struct loop_timer *timer) {
-    struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, passwords.timer));
-    struct passwords *all = &g->passwords;
+    struct gateway *g = ENCLOSING(timer, struct sessions, passwords.timer)->gateway;
+    struct passwords *all = &g->sessions->passwords;
     while (all->due && !is_due(g, all->due))
         forget(all, all->due);
     struct replacement *r = all->due;
@@ -41,8 +41,8 @@ static void on_timer(struct loop_timer *timer) {
     if (!r)
         return;
     all->request = gateway_next_number(g);
-    if (g->controller_link)
-        SEND(g->controller_link, request, .request = all->request, .deadline_us = REQUEST_COPY_US,
+    if (controller_connected(g))
+        SEND(controller_connected(g), request, .request = all->request, .deadline_us = REQUEST_COPY_US,
              .expires = until, .by = r->user, .what_case = MR__REQUEST__WHAT_PASSWORD_REPLACE,
              .password_replace = NEW(password_replace, .user = r->user, .hash = {r->hash.size, r->hash.bytes},
                                      .key = {sizeof r->key, r->key}));
@@ -50,7 +50,7 @@ static void on_timer(struct loop_timer *timer) {
 }
 
 bool passwords_answered(struct gateway *g, const Mr__Response *m) {
-    struct passwords *all = &g->passwords;
+    struct passwords *all = &g->sessions->passwords;
     if (!all->due || m->request != all->request)
         return false;
     if (m->code == ERR_DENIED || m->code == ERR_FULL)
@@ -60,8 +60,8 @@ bool passwords_answered(struct gateway *g, const Mr__Response *m) {
 }
 
 const struct user_key *passwords_check(struct gateway *g, const Mr__Login *login) {
-    const struct user_key *digest = password_hash_of(users_find(&g->users, login->user));
-    struct passwords *all = &g->passwords;
+    const struct user_key *digest = password_hash_of(users_find(&g->sessions->users, login->user));
+    struct passwords *all = &g->sessions->passwords;
     struct replacement *known;
     if (!digest || !login->password.len || login->password.len > PASSWORD_BYTES_MAX)
         return NULL;
@@ -84,13 +84,13 @@ const struct user_key *passwords_check(struct gateway *g, const Mr__Login *login
 }
 
 void passwords_users_changed(struct gateway *g) {
-    g->passwords.wanted = false;
-    for (size_t i = 0; i < g->users.count && !g->passwords.wanted; i++)
-        g->passwords.wanted = password_hash_of(&g->users.items[i]) != NULL;
+    g->sessions->passwords.wanted = false;
+    for (size_t i = 0; i < g->sessions->users.count && !g->sessions->passwords.wanted; i++)
+        g->sessions->passwords.wanted = password_hash_of(&g->sessions->users.items[i]) != NULL;
 }
 
 void passwords_free(struct gateway *g) {
-    loop_timer_stop(g->loop, &g->passwords.timer);
-    while (g->passwords.due)
-        forget(&g->passwords, g->passwords.due);
+    loop_timer_stop(g->loop, &g->sessions->passwords.timer);
+    while (g->sessions->passwords.due)
+        forget(&g->sessions->passwords, g->sessions->passwords.due);
 }

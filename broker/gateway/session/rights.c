@@ -7,19 +7,23 @@
 #include <stdio.h>
 
 #include "base/log.h"
-#include "gateway/gateway_private.h"
+#include "gateway/session/private.h"
 #include "model/permissions.h"
 
 void rights_begin(const struct session *s) {
-    s->gateway->match_pending = s->gateway->match_limited = false;
+    s->gateway->sessions->match_pending = s->gateway->sessions->match_limited = false;
 }
 
 bool rights_pending(const struct session *s) {
-    return s->gateway->match_pending;
+    return s->gateway->sessions->match_pending;
 }
 
 enum err rights_refusal(const struct session *s) {
     return rights_pending(s) ? ERR_UNAVAILABLE : ERR_DENIED;
+}
+
+void rights_name_request(struct session *s, const char *request) {
+    s->own->action = request;
 }
 
 /* The event's subject is the user, so that one user cannot displace the events of others. */
@@ -32,13 +36,13 @@ bool rights_deny(const struct session *s, char text[ERR_DETAIL_BYTES], const cha
         return false;
     }
     int used = snprintf(text, ERR_DETAIL_BYTES, "%suser '%.64s' may not ",
-                        s->gateway->match_limited ? PERMISSION_TEXT_LIMIT : "", s->user[0] ? s->user : USER_ANONYMOUS);
+                        s->gateway->sessions->match_limited ? PERMISSION_TEXT_LIMIT : "",
+                        s->user[0] ? s->user : USER_ANONYMOUS);
     va_start(args, format);
     vsnprintf(text + used, ERR_DETAIL_BYTES - (size_t)used, format, args);
     va_end(args);
-    log_event(LOG_WARN, EVENT_DENIED, s->user, "denied %s%sfrom %s: %s", s->action ? s->action : "",
-              s->action ? " " : "",
-              link_peer(s->link), text);
+    log_event(LOG_WARN, EVENT_DENIED, s->user, "denied %s%sfrom %s: %s", s->own->action ? s->own->action : "",
+              s->own->action ? " " : "", link_peer(s->link), text);
     return false;
 }
 
@@ -51,8 +55,8 @@ bool rights_on(const struct session *s, enum user_action action, struct user_obj
     enum user_answer answer = user_allows(s->rights.user, action, o);
     if (answer == ANSWER_YES)
         return true;
-    s->gateway->match_pending |= answer == ANSWER_PENDING;
-    s->gateway->match_limited |= answer == ANSWER_LIMIT;
+    s->gateway->sessions->match_pending |= answer == ANSWER_PENDING;
+    s->gateway->sessions->match_limited |= answer == ANSWER_LIMIT;
     if (answer == ANSWER_LIMIT) /* lists and routes have no refusal that could say so */
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, s->user,
                   PERMISSION_TEXT_LIMIT "user '%.64s' gets no right on %.128s", s->user, o.stored);
@@ -110,26 +114,4 @@ bool rights_on_address(const struct session *s, enum user_action action, const c
 bool rights_on_exchange(const struct session *s, enum user_action action, const char *name,
                         char text[ERR_DETAIL_BYTES]) {
     return rights_on(s, action, (struct user_object){OBJECT_EXCHANGE, name}, text);
-}
-
-enum err rights_publish(const struct session *s, const char *exchange, const char *mailbox,
-                        char text[ERR_DETAIL_BYTES]) {
-    if (s->gateway->map.superseded) {
-        if (text)
-            snprintf(text, ERR_DETAIL_BYTES, TEXT_SUPERSEDED);
-        return ERR_DENIED;
-    }
-    if (!exchange[0])
-        return rights_on_mailbox(s, MAY_PUBLISH, mailbox, text) ? ERR_OK : rights_refusal(s);
-    if (!rights_on_exchange(s, MAY_PUBLISH, exchange, text))
-        return rights_refusal(s);
-    const struct exchange *e = exchanges_find(&s->gateway->exchanges, exchange);
-    if (e && e->internal) {
-        rights_deny(s, text, "publish to internal exchange '%s'", exchange);
-        return ERR_DENIED;
-    }
-    bool bound = route_reaches(&s->gateway->exchanges, exchange, mailbox);
-    if (!bound && text)
-        snprintf(text, ERR_DETAIL_BYTES, "mailbox '%.100s' is not bound to exchange '%.100s'", mailbox, exchange);
-    return bound ? ERR_OK : map_lacks(&s->gateway->map);
 }

@@ -1,88 +1,83 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/session/site.h"
-
+/*
+ * The rules of a gateway whose site is not the active one.
+ *
+ * Such a gateway welcomes clients only for a visit, in which they may send some requests and nothing else.
+ * Libraries that know no visits are refused, and try their next address.
+ *
+ *   the site becomes   sessions that were served                       visits
+ *   the standby        get GOAWAY, and are served until they leave     get GOAWAY when they have
+ *   superseded         end at once                                     their replies
+ *   active             stay
+ */
 #include <stdio.h>
 #include <string.h>
 
 #include "base/states.h"
-#include "gateway/gateway_private.h"
+#include "gateway/session/private.h"
 
 #define SITE_LINGER_US (150 * USEC_S) /* longer than the amqp process takes to close its connections */
 
-static void describe(struct gateway *g, const Mr__MapSite *m) {
-    struct site *site = &g->site;
-    bool knows_successor = m->active[0] && strcmp(m->active, m->own) != 0;
-    snprintf(site->name, sizeof site->name, "%s", m->own);
-    if (m->role == MR__SITE_ROLE__SITE_SERVES)
-        site->refusal[0] = 0;
-    else
-        snprintf(site->refusal, sizeof site->refusal, "site %.64s %s: the active site is %.64s", m->own,
-                 m->role == MR__SITE_ROLE__SITE_STANDS_BY ? "stands by" : "is superseded",
-                 knows_successor ? m->active : "the one that was promoted");
-}
-
 /* The remaining clients need the lease on the exchanges. */
 static void ask_for_lease(struct gateway *g, usec_t until) {
-    if (until && g->controller_link)
-        SEND(g->controller_link, applied, .serves_until = until);
+    if (until && controller_connected(g))
+        SEND(controller_connected(g), applied, .serves_until = until);
 }
 
 void site_follow_map(struct gateway *g, const Mr__MapSite *m) {
-    struct site *site = &g->site;
+    const struct site *site = &g->site;
     if (!m)
         return;
     bool promoted = m->generation != site->generation;
-    site->switching = m->switching;
-    describe(g, m);
+    bool changed = promoted || m->role != site->role;
+    site_set(g, m);
     ask_for_lease(g, site->lingers_until);
-    if (m->role == site->role && !promoted)
+    if (!changed)
         return;
-    site->role = m->role;
-    site->generation = m->generation;
-    site->changed = true;
-    site->lingers_until = 0;
-    for (struct session *s = g->sessions; s; s = s->hh.next) {
+    g->sessions->site_changed = true;
+    site_linger(g, 0);
+    for (struct session *s = g->sessions->all; s; s = s->hh.next) {
         if (!s->greeted || !link_is_open(s->link))
             continue;
-        if (s->visit) {
-            s->visit = VISIT_OUTDATED;
+        if (s->own->visit) {
+            s->own->visit = VISIT_OUTDATED;
         } else if (promoted || m->role == MR__SITE_ROLE__SITE_SUPERSEDED) {
             session_end(s, ERR_UNAVAILABLE, site->refusal[0] ? site->refusal : "this site was promoted");
         } else if (site->refusal[0]) {
-            SEND(s->link, goaway, .text = site->refusal);
-            site->lingers_until = loop_now(g->loop) + SITE_LINGER_US;
+            SEND(s->link, goaway, .text = g->site.refusal);
+            site_linger(g, loop_now(g->loop) + SITE_LINGER_US);
         }
     }
     ask_for_lease(g, site->lingers_until);
 }
 
 static void send_visits_away(struct gateway *g) {
-    g->site.changed = false;
-    for (struct session *s = g->sessions; s; s = s->hh.next) {
-        if (s->visit == VISIT_OUTDATED && s->requests) {
-            g->site.changed = true;
-        } else if (s->visit == VISIT_OUTDATED) {
-            s->visit = VISIT_ENDING;
+    g->sessions->site_changed = false;
+    for (struct session *s = g->sessions->all; s; s = s->hh.next) {
+        if (s->own->visit == VISIT_OUTDATED && g->handlers->has_requests(s)) {
+            g->sessions->site_changed = true;
+        } else if (s->own->visit == VISIT_OUTDATED) {
+            s->own->visit = VISIT_ENDING;
             SEND(s->link, goaway, .text = (char *)"the role of this site has changed");
         }
     }
 }
 
 static void end_lingering(struct gateway *g) {
-    for (struct session *s = g->sessions; s; s = s->hh.next) {
-        if (!s->greeted || s->visit || !link_is_open(s->link))
+    for (struct session *s = g->sessions->all; s; s = s->hh.next) {
+        if (!s->greeted || s->own->visit || !link_is_open(s->link))
             continue;
         if (loop_now(g->loop) < g->site.lingers_until)
             return;
         session_end(s, ERR_UNAVAILABLE, g->site.refusal);
     }
-    g->site.lingers_until = 0;
+    site_linger(g, 0);
     ask_for_lease(g, loop_now(g->loop));
     shards_follow_map(g);
 }
 
 void site_tick(struct gateway *g) {
-    if (g->site.changed)
+    if (g->sessions->site_changed)
         send_visits_away(g);
     if (g->site.lingers_until)
         end_lingering(g);
@@ -103,8 +98,8 @@ void site_welcome(const struct session *s, Mr__Welcome *m, Mr__WelcomeSite *site
     add_addresses(&g->map, true, m);
     site->name = g->site.name;
     site->refusal = g->site.refusal;
-    m->site = g->site.name[0] || s->visit ? site : NULL;
-    if (s->visit) /* it needs no lease */
+    m->site = g->site.name[0] || s->own->visit ? site : NULL;
+    if (s->own->visit) /* it needs no lease */
         m->sound = !g->stopping;
 }
 
@@ -119,16 +114,10 @@ static bool visit_may_ask(Mr__SiteRole role, Mr__Request__WhatCase what) {
 
 bool site_refuses(const struct session *s, const Mr__Request *m) {
     struct gateway *g = s->gateway;
-    if (!s->visit || (s->visit == VISIT_CURRENT && visit_may_ask(g->site.role, m->what_case)))
+    if (!s->own->visit || (s->own->visit == VISIT_CURRENT && visit_may_ask(g->site.role, m->what_case)))
         return false;
-    bool current = s->visit == VISIT_CURRENT; /* otherwise the client asks again in its next session */
+    bool current = s->own->visit == VISIT_CURRENT; /* otherwise the client asks again in its next session */
     SEND(s->link, response, .request = m->request, .code = current ? ERR_SITE : ERR_UNAVAILABLE,
          .text = g->site.refusal, .not_begun = true, .clock = loop_now(g->loop));
     return true;
-}
-
-bool site_uses_node(const struct gateway *g, const char *node) {
-    const struct map_node *n;
-    HASH_FIND_STR(g->map.nodes, node, n);
-    return !(n && n->stands_by) && (g->site.role != MR__SITE_ROLE__SITE_STANDS_BY || g->site.lingers_until);
 }

@@ -10,7 +10,10 @@
 
 #include "client/lib/proxy/proxy.h"
 #include "front/access.h"
-#include "gateway/gateway_private.h"
+#include "gateway/handlers.h"
+#include "gateway/publish/private.h"
+#include "gateway/requests/private.h"
+#include "gateway/session/private.h"
 
 #define COUNT(list) (sizeof(list) / sizeof *(list))
 #define OWNER       "0123456789abcdef0123456789abcdef"
@@ -65,7 +68,8 @@ static struct object {
                {"vh.a.amq.default"},
                {"vh.b.orders", "orders"}};
 
-static struct gateway gateway;
+static struct gateway gateway = {.handlers = &gateway_handlers};
+static struct session_private private_parts[COUNT(kinds)];
 static struct session sessions[COUNT(kinds)];
 static FILE *recorded;
 static bool differs;
@@ -227,19 +231,24 @@ static void add_user(size_t number) {
     u.rules_count = k.rule.rights != 0;
     if (k.vhost)
         user_permit(&u, k.vhost, k.expressions);
-    gateway.users.items = users;
-    users[gateway.users.count++] = u;
-    *s = (struct session){.gateway = &gateway, .number = number, .greeted = true};
+    gateway.sessions->users.items = users;
+    users[gateway.sessions->users.count++] = u;
+    *s = (struct session){
+        .gateway = &gateway, .number = number, .greeted = true, .own = &private_parts[number]};
+    consume_session_opened(s);
     name_copy(s->user, u.name);
-    HASH_ADD(hh, gateway.sessions, number, sizeof s->number, s);
+    HASH_ADD(hh, gateway.sessions->all, number, sizeof s->number, s);
 }
 
 int main(int argc, char **argv) {
     if (argc > 1 && !(recorded = fopen(argv[1], "r")))
         return 2;
+    sessions_init(&gateway, 0, 0);
+    routing_init(&gateway);
+    consume_init(&gateway, 0);
     for (size_t i = 0; i < COUNT(kinds); i++)
         add_user(i);
-    rights_users_current(&gateway);
+    logins_follow_map(&gateway, NEW(map, .stored = false));
     route_name_tag(objects[0].name, sizeof objects[0].name, "another");
     for (size_t i = 0; i < COUNT(objects); i++) {
         struct mailbox_settings settings;

@@ -12,7 +12,8 @@
 
 #include "base/xalloc.h"
 #include "client/include/mailroom.h"
-#include "gateway/gateway_private.h"
+#include "gateway/links/private.h"
+#include "gateway/session/private.h"
 #include "real_shard.h"
 #include "world.h"
 
@@ -52,7 +53,7 @@ static void close_sessions(struct node *n) {
     struct session *s, *tmp;
     if (n->faults % 100 != 5)
         return;
-    HASH_ITER(hh, n->world->gateway->sessions, s, tmp) {
+    HASH_ITER(hh, n->world->gateway->sessions->all, s, tmp) {
         if (s->greeted)
             link_close(s->link, ERR_UNAVAILABLE, "reconnect");
     }
@@ -226,10 +227,10 @@ Test(flow, consumers_keep_their_messages_when_sessions_break) {
 static bool is_cut_off_from_second_shard(struct gateway *g, bool alive) {
     map_shard_put(&g->map, 12, "n2", 0, "127.0.0.1:1", alive);
     g->lease_until = USEC_NEVER;
-    for (struct shard_link *l = g->shards; l; l = l->next)
-        l->down_since = l->runs_since = 0;
-    shards_scan(g);
-    return g->cut_off;
+    for (struct shard_link *l = shards_first(g); l; l = l->next)
+        l->own->down_since = l->own->runs_since = 0;
+    redirects_scan(g);
+    return g->sessions->cut_off;
 }
 
 STORY(flow, a_leader_that_is_known_to_be_dead_sends_no_clients_away, world_ready()) {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The gateway's work for one client does not grow with the number of others. Work is counted, not timed. */
 #include "base/reason.h"
-#include "gateway/gateway_private.h"
+#include "gateway/handlers.h"
+#include "gateway/publish/private.h"
+#include "gateway/session/private.h"
 #include "world.h"
 
 enum { POOL = 6, POOL_P0 = 60 };
@@ -70,7 +72,7 @@ STORY(loads, reach_a_publisher_that_was_idle_before_its_turn, world_ready()) {
     connect_all(w, "pool");
     run_until_idle(w);
     map_load(&w->gateway->map, POOL_P0, 9000);
-    struct session *s = w->gateway->sessions;
+    struct session *s = sessions_first(w->gateway);
     uint64_t before = loop_stats(w->loop)->frames_out;
     on_publish(s, s->link, NEW(publish, .request = 2, .mailbox_id = POOL, .exchange = ""), body);
     cr_assert_eq(loop_stats(w->loop)->frames_out - before, 1);
@@ -90,10 +92,10 @@ STORY(loads, come_with_the_return_of_a_batch_that_may_move, world_ready()) {
     add_mailbox(w, POOL, "pool", ROUTE_ROUND_ROBIN);
     connect_all(w, "pool");
     map_find_partition(&w->gateway->map, POOL_P0)->leader = 0;
-    struct session *s = w->gateway->sessions;
+    struct session *s = sessions_first(w->gateway);
     on_publish(s, s->link, NEW(publish, .request = 2, .mailbox_id = POOL, .exchange = "", .may_move = true),
                body);
-    cr_assert_eq(w->gateway->inflight.count, 0);
+    cr_assert_eq(w->gateway->publish->inflight.count, 0);
     Mr__Receipts *answers = (Mr__Receipts *)end_expect(&w->clients[0], FRAME_RECEIPTS);
     cr_assert_eq(answers->refused[0]->reason, REASON_PARTITION_DOWN);
     cr_assert_eq(w->clients[0].loads, 1);
@@ -113,7 +115,7 @@ STORY(parked, a_map_wakes_only_the_frames_that_name_its_mailboxes, world_ready()
     for (int i = 0; i < WAITING; i++)
         look_up(c, "never");
     look_up(c, "late");
-    UNTIL(w->loop, w->gateway->sessions->parked_count == WAITING + 1);
+    UNTIL(w->loop, sessions_first(w->gateway)->own->parked_count == WAITING + 1);
     add_mailbox(w, 7, "other", ROUTE_ROUND_ROBIN);
     cr_assert_eq(handled_again, 0);
     add_mailbox(w, 8, "late", ROUTE_ROUND_ROBIN);
@@ -127,10 +129,10 @@ STORY(parked, a_late_reply_counts_for_the_frames_before_its_round, world_ready()
     look_up(c, "never");
     uint64_t first = next_round(w);
     look_up(c, "later");
-    UNTIL(w->loop, w->gateway->sessions->parked_count == 2);
-    w->gateway->parked.next_round_at = 0; /* as if the reply were overdue */
+    UNTIL(w->loop, sessions_first(w->gateway)->own->parked_count == 2);
+    w->gateway->sessions->parked.next_round_at = 0; /* as if the reply were overdue */
     cr_assert_neq(next_round(w), first);
     SEND(w->controller.link, response, .request = first);
     cr_assert_eq(((Mr__Fail *)end_expect(c, FRAME_FAIL))->code, ERR_NOT_FOUND);
-    cr_assert_eq(w->gateway->sessions->parked_count, 1);
+    cr_assert_eq(sessions_first(w->gateway)->own->parked_count, 1);
 }

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Whether a session may publish to a mailbox, directly or through an exchange. */
+#include <stdio.h>
+
+#include "gateway/publish/private.h"
+#include "gateway/routes/routes.h"
+
+enum err rights_publish(const struct session *s, const char *exchange, const char *mailbox,
+                        char text[ERR_DETAIL_BYTES]) {
+    if (s->gateway->map.superseded) {
+        if (text)
+            snprintf(text, ERR_DETAIL_BYTES, TEXT_SUPERSEDED);
+        return ERR_DENIED;
+    }
+    if (!exchange[0])
+        return rights_on_mailbox(s, MAY_PUBLISH, mailbox, text) ? ERR_OK : rights_refusal(s);
+    if (!rights_on_exchange(s, MAY_PUBLISH, exchange, text))
+        return rights_refusal(s);
+    const struct exchange *e = exchanges_find(routes_table(s->gateway), exchange);
+    if (e && e->internal) {
+        rights_deny(s, text, "publish to internal exchange '%s'", exchange);
+        return ERR_DENIED;
+    }
+    bool bound = route_reaches(routes_table(s->gateway), exchange, mailbox);
+    if (!bound && text)
+        snprintf(text, ERR_DETAIL_BYTES, "mailbox '%.100s' is not bound to exchange '%.100s'", mailbox,
+                 exchange);
+    return bound ? ERR_OK : map_lacks(&s->gateway->map);
+}

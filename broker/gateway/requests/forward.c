@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Requests that the controller serves. A request waits for the link until its deadline, and is sent again
+ * if the link breaks before the reply. */
+#include <stdlib.h>
+#include <string.h>
+
+#include <xxhash.h>
+
+#include "base/xalloc.h"
+#include "gateway/requests/lists.h"
+#include "wire/request_level.h"
+
+struct request {
+    uint64_t number;  /* the gateway's request number */
+    uint64_t session; /* its number */
+    uint64_t client_request;
+    usec_t deadline;
+    struct start_deadline start;
+    Mr__Request *message; /* owned */
+    bool sent;
+    bool sent_before; /* on an earlier connection: it may have been applied */
+    bool too_new;     /* for the controller: the next tick refuses the request */
+    UT_hash_handle hh;
+};
+
+static void request_free(struct gateway *g, struct request *r) {
+    struct session *s = sessions_find(g, r->session);
+    if (s)
+        s->requests->count--;
+    HASH_DEL(g->requests->forwarded, r);
+    mr__request__free_unpacked(r->message, NULL);
+    free(r);
+}
+
+/* While a node changes its release, the controller may be older than the gateway. Such a controller would
+ * drop the parts that it does not know, or may overlook that the cluster lacks their level. */
+static bool is_too_new(const struct gateway *g, const Mr__Request *m) {
+    if (link_level(controller_connected(g)) >= mailroom_level)
+        return false;
+    unsigned level = request_parts_level(m);
+    return level > LEVEL_OLDEST && level > g->map.level;
+}
+
+static void request_send(struct gateway *g, struct request *r) {
+    struct link *controller = controller_connected(g);
+    if (r->sent || !r->start.until)
+        return;
+    if (!controller || !link_is_open(controller))
+        return;
+    r->too_new = is_too_new(g, r->message);
+    if (r->too_new)
+        return;
+    r->message->request = r->number;
+    r->message->deadline_us = r->deadline - loop_now(g->loop);
+    r->message->expires = r->start.until;
+    r->sent = frame_send_request(controller, r->message, NULL, 0) == ERR_OK;
+}
+
+/* For a client that gives none. Controllers repeat requests too. */
+static uint64_t new_id(const struct gateway *g, uint64_t number) {
+    uint64_t unique[] = {g->instance, number, (uint64_t)loop_now(g->loop)};
+    return XXH64(g->config->node, strlen(g->config->node), XXH64(unique, sizeof unique, 0));
+}
+
+void forward_begin(struct session *s, const Mr__Request *message, usec_t deadline) {
+    struct gateway *g = s->gateway;
+    Mr__Request forwarded = *message;
+    forwarded.by = s->user;
+    struct request *r = xcalloc(1, sizeof *r);
+    r->number = gateway_next_number(g);
+    r->session = s->number;
+    r->client_request = message->request;
+    r->deadline = deadline;
+    r->start = start_deadline_begin(s, message);
+    if (!forwarded.id && r->start.kind == REQUEST_CHANGES)
+        forwarded.id = new_id(g, r->number);
+    r->message = message_copy(&forwarded);
+    s->requests->count++;
+    HASH_ADD(hh, g->requests->forwarded, number, sizeof r->number, r);
+    request_send(g, r);
+}
+
+void forward_ponged(const struct session *s, usec_t sent_at) {
+    for (struct request *r = s->gateway->requests->forwarded; r; r = r->hh.next) {
+        if (r->session != s->number)
+            continue;
+        start_deadline_ponged(&r->start, sent_at);
+        request_send(s->gateway, r);
+    }
+}
+
+void requests_controller_up(struct gateway *g) {
+    for (struct request *r = g->requests->forwarded; r; r = r->hh.next)
+        request_send(g, r);
+}
+
+void requests_controller_down(struct gateway *g) {
+    for (struct request *r = g->requests->forwarded; r; r = r->hh.next) {
+        r->sent_before |= r->sent;
+        r->sent = false;
+    }
+}
+
+void requests_take_response(struct gateway *g, Mr__Response *m) {
+    struct request *r;
+    HASH_FIND(hh, g->requests->forwarded, &m->request, sizeof m->request, r);
+    if (!r)
+        return; /* it has timed out, or its session has ended */
+    struct session *s = sessions_find(g, r->session);
+    Mr__Request__WhatCase what = r->message->what_case;
+    if (r->sent_before && m->code == ERR_NOT_FOUND && request_row(what)->done_before == ERR_NOT_FOUND) {
+        /* an earlier attempt, whose reply was lost, has already deleted the object */
+        m->code = ERR_OK;
+        m->text = (char *)"";
+    }
+    if (r->sent_before && m->code == ERR_UNAVAILABLE && r->start.kind != REQUEST_READS)
+        m->code = ERR_TIMEOUT; /* the client must not conclude that nothing was changed */
+    m->request = r->client_request;
+    m->clock = loop_now(g->loop);
+    if (s && (what == MR__REQUEST__WHAT_VHOST_LIST || what == MR__REQUEST__WHAT_VHOST_KNOWN)) {
+        r->sent = false;
+        if (vhosts_pass_page(s, r->message->vhost_list, m))
+            request_send(g, r);
+        else
+            request_free(g, r);
+        return;
+    }
+    bool exchanges = what == MR__REQUEST__WHAT_EXCHANGE_LIST && m->what_case == MR__RESPONSE__WHAT_EXCHANGES;
+    if (s)
+        rewrite_response(s, m);
+    if (s && m->mailbox_list && what == MR__REQUEST__WHAT_MAILBOX_LIST)
+        mailbox_list_begin(s, m->request, r->deadline, r->message->mailbox_list->vhost);
+    else if (s && exchanges)
+        exchange_list_begin(s, m->request, r->deadline, r->message->exchange_list);
+    else if (s && frame_send_response(s->link, m, NULL, 0) == ERR_TOO_LARGE)
+        request_reply(g, r->session, r->client_request, ERR_TOO_LARGE, TEXT_LARGE_REPLY);
+    request_free(g, r);
+}
+
+void forward_tick(struct gateway *g) {
+    struct request *r, *tmp;
+    usec_t now = loop_now(g->loop);
+    HASH_ITER(hh, g->requests->forwarded, r, tmp) {
+        if (r->too_new) /* the map may have brought a higher level since */
+            request_send(g, r);
+        if (r->too_new && g->map.confirmed) {
+            request_reply(g, r->session, r->client_request, ERR_VERSION, TEXT_UNFINISHED);
+            request_free(g, r);
+            continue;
+        }
+        if (r->deadline > now)
+            continue;
+        request_reply(g, r->session, r->client_request, ERR_TIMEOUT,
+                      r->sent || r->sent_before
+                          ? "no reply from the controller in time: the request may have been applied"
+                          : "timed out before the controller could be reached");
+        request_free(g, r);
+    }
+}
+
+/* Without the parts that a change may leave as they are. */
+static void encode_rights_and_keys(struct user u, struct encoder *e) {
+    u.has_limits = false;
+    u.hash_check = 0;
+    u.tag_names = NULL;
+    user_change_encode(&(struct user_change){.user = u}, e);
+}
+
+static bool has_taken_effect(const struct gateway *g, const struct user_change *c) {
+    const struct user *now = users_find(logins_users(g), c->user.name);
+    struct encoder wanted = {0}, has = {0};
+    if (!now || c->removed)
+        return !now && c->removed;
+    encode_rights_and_keys(c->user, &wanted);
+    encode_rights_and_keys(*now, &has);
+    bool same = wanted.size == has.size && memcmp(wanted.data, has.data, has.size) == 0;
+    encoder_free(&wanted);
+    encoder_free(&has);
+    return same;
+}
+
+void requests_confirm_own_change(const struct session *s) {
+    struct gateway *g = s->gateway;
+    for (struct request *r = s->requests->count ? g->requests->forwarded : NULL; r; r = r->hh.next) {
+        struct user_change c;
+        if (r->session != s->number || r->message->what_case != MR__REQUEST__WHAT_USER_CHANGE ||
+            !user_change_decode(r->message->user_change->change.data, r->message->user_change->change.len,
+                                &c))
+            continue;
+        if (strcmp(c.user.name, s->user) == 0 && has_taken_effect(g, &c))
+            request_reply(g, r->session, r->client_request, ERR_OK, "");
+        user_free(&c.user);
+    }
+}
+
+void forward_forget_session(struct gateway *g, const struct session *s) {
+    struct request *r, *tmp;
+    HASH_ITER(hh, g->requests->forwarded, r, tmp) {
+        if (r->session == s->number)
+            request_free(g, r);
+    }
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The state of the requests, and the calls between the files of this module. */
+#ifndef MAILROOM_GATEWAY_REQUESTS_PRIVATE_H
+#define MAILROOM_GATEWAY_REQUESTS_PRIVATE_H
+
+#include "base/patience.h"
+#include "base/remote_clock.h"
+#include "gateway/consume/consume.h"
+#include "gateway/links/links.h"
+#include "gateway/requests/requests.h"
+#include "gateway/routes/routes.h"
+#include "model/vhosts.h"
+#include "wire/requests.h"
+#include "wire/settings_message.h"
+
+enum {
+    SESSION_REQUESTS_MAX = 1024,    /* in progress; the library sends no more */
+    SHARD_PEEKS_MAX = 8,            /* without a reply: for each, a shard copies 1 MiB within one turn */
+    RESPONSE_FRAME_BYTES = 1048576, /* longer lists continue in the next frame */
+    RESPONSES_QUEUED_MAX = 50331648 /* bytes; 3/4 of the session's send queue. Longer lists are refused */
+};
+
+#define REQUEST_DEADLINE_US     (10 * USEC_S) /* for requests without a deadline */
+#define REQUEST_DEADLINE_MAX_US (600 * USEC_S)
+#define SHOW_TIMEOUT_US         (1 * USEC_S) /* for partitions that do not reply */
+
+/* How far a question to a partition or a shard is. */
+enum query_state { QUERY_WAITING, QUERY_SENT, QUERY_DONE };
+
+/* The time until which a change may begin (wire/requests.h). */
+struct start_deadline {
+    enum request_kind kind;
+    usec_t until;  /* 0: not known yet */
+    usec_t pinged; /* when a client that names no such time was asked whether it is still there */
+};
+
+struct session_requests {
+    size_t count; /* in progress */
+};
+
+struct shard_queries {
+    uint64_t show_request; /* the ShowLed that the shard is replying to; 0: none */
+    usec_t show_sent_at;   /* of that ShowLed */
+    unsigned peeks;        /* without a reply */
+    struct remote_clock clock;
+};
+
+struct requests {
+    struct gateway *gateway;
+    struct request *forwarded;       /* to the controller, by number */
+    struct partition_query *queries; /* by number */
+    struct stats_request *stats;
+    struct stats_watch *watches;
+    struct list_party *list_parties; /* the first one has the next turn */
+    struct loop_timer list_timer;
+    struct vhosts vhosts; /* from the map */
+};
+
+/* ---- requests.c ---- */
+/* Replies to a client's Request. The session may have ended. */
+void request_reply(struct gateway *g, uint64_t session, uint64_t request, enum err code, const char *text);
+/* Divides a response with a long list into several frames, which the client joins. Call this before an item
+ * of that size is added to the list. True: the frame is full and was sent, so start an empty list. *bytes is
+ * 0 at first. The caller sends the last frame. Earlier releases get one frame, or ERR_TOO_LARGE. */
+bool response_split(const struct session *s, Mr__Response *m, size_t *bytes, size_t item);
+
+/* ---- request_rights.c ---- */
+enum { DEAD_LETTER_FIELDS = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY };
+bool rights_allow_request(struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]);
+
+/* ---- rewrite.c ---- */
+/* Completes the settings of a request in place. False: the request needs a missing mailbox. */
+bool rewrite_request(const struct session *s, const Mr__Request *m, struct declaration *scratch);
+/* The settings for clients, without the owner's id. Strings point into the map. */
+void rewrite_settings(const struct map_mailbox *box, Mr__Settings *out);
+/* Removes what the session may not see from the controller's response, except from a list of mailboxes. */
+void rewrite_response(const struct session *s, Mr__Response *m);
+
+/* ---- start_deadline.c ---- */
+struct start_deadline start_deadline_begin(const struct session *s, const Mr__Request *m);
+/* The client has answered the ping that was sent at this time. */
+void start_deadline_ponged(struct start_deadline *p, usec_t sent_at);
+
+/* ---- forward.c ---- */
+/* Copies the message. */
+void forward_begin(struct session *s, const Mr__Request *message, usec_t deadline);
+void forward_ponged(const struct session *s, usec_t sent_at);
+void forward_tick(struct gateway *g);
+void forward_forget_session(struct gateway *g, const struct session *s);
+
+/* ---- vhosts.c ---- */
+/* Passes on what the user may see of one page. True: send the request again, for the next page. */
+bool vhosts_pass_page(const struct session *s, Mr__VhostList *request, const Mr__Response *page);
+
+/* ---- partition_queries.c ---- */
+void partition_queries_ponged(const struct session *s, usec_t sent_at);
+void partition_queries_tick(struct gateway *g);
+void partition_queries_forget_session(struct gateway *g, const struct session *s);
+
+/* ---- query_show.c ---- */
+/* Whether the map's state is more accurate than the state that the leader has reported. */
+bool partition_state_differs(const char *known, const char *reported);
+Mr__PartitionShow *partition_show_copy(const Mr__PartitionShow *show);
+
+/* ---- stats.c ---- */
+void stats_begin(struct session *s, const Mr__Request *m, usec_t deadline);
+void stats_tick(struct gateway *g);
+void stats_forget_session(struct gateway *g, const struct session *s);
+
+#endif

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The start and end of the module, and its tick. */
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+#include "gateway/routes/private.h"
+
+void routing_init(struct gateway *g) {
+    g->routes = xcalloc(1, sizeof *g->routes);
+    g->routes->gateway = g;
+}
+
+void routing_free(struct gateway *g) {
+    struct routing *t = g->routes;
+    CHECK(!t->watched);
+    CHECK(t->updates_bytes == 0);
+    loop_timer_stop(g->loop, &t->lease_timer);
+    exchanges_free(&t->exchanges);
+    encoder_free(&t->news.bytes);
+    free(t);
+}
+
+const struct exchanges *routes_table(const struct gateway *g) {
+    return &g->routes->exchanges;
+}
+
+enum tick_need routes_tick_need(const struct gateway *g) {
+    if (g->routes->oldest_change.confirm)
+        return TICK_SOON;
+    return g->routes->traffic.rows ? TICK_AT_RETRY : TICK_AT_SCAN;
+}
+
+void routes_tick(struct gateway *g) {
+    routes_confirm(g, 0);
+    if (controller_connected(g) && loop_now(g->loop) >= g->routes->traffic.due)
+        routes_send_traffic(g);
+}

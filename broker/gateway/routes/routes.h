@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Keeps the table of exchanges, and sends each client that routes its part of the table, under a lease.
+ *
+ * Invariants:
+ * - A client's lease ends no later than this node's.
+ * - A change is confirmed only when each client that it concerns has the change, or has no lease.
+ * - Views and updates take memory only while their sessions exist.
+ */
+#ifndef MAILROOM_GATEWAY_ROUTES_ROUTES_H
+#define MAILROOM_GATEWAY_ROUTES_ROUTES_H
+
+#include "gateway/session/session.h"
+#include "model/exchanges.h"
+
+#define TEXT_TABLE_TOO_LARGE                                                                                 \
+    "the cluster has more than 1 MiB of exchanges and bindings: upgrade this client's library to 0.3"
+
+void routing_init(struct gateway *g);
+void routing_free(struct gateway *g);
+enum tick_need routes_tick_need(const struct gateway *g);
+void routes_tick(struct gateway *g);
+const struct exchanges *routes_table(const struct gateway *g);
+
+/* ---- the controller ---- */
+/* older_map: the controller is behind this gateway. */
+void routes_follow_news(struct gateway *g, struct link *link, const Mr__Map *m, bool older_map);
+/* resumed: the map has brought a lease, and this node had none. */
+void routes_follow_map(struct gateway *g, const Mr__Map *m, bool resumed);
+/* Takes Map.confirm, which may be 0, and confirms the changes that the clients have. */
+void routes_confirm(struct gateway *g, uint64_t confirm);
+/* The cluster has just been superseded: ends the sessions that have a table. */
+void routes_supersede(struct gateway *g);
+void routes_controller_down(struct gateway *g);
+/* Sends the counts of exchanges to the controller now. */
+void routes_send_traffic(struct gateway *g);
+
+/* ---- sessions ---- */
+void on_routes_seen(void *ctx, struct link *link, const void *header, struct body *body);
+void on_traffic(void *ctx, struct link *link, const void *header, struct body *body);
+/* Whether the client's library can read the whole table. */
+bool routes_table_fits(const struct session *s);
+/* Whether the client wants to route but was sent no table, so that it may ask for a list instead. */
+bool routes_may_poll(const struct session *s);
+/* Continues after a pending match of the user's rights. */
+void routes_retry(struct session *s);
+void routes_forget_session(struct session *s);
+
+#endif

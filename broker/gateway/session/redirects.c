@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Sends clients to other nodes while this node cannot reach a leader, or its own controller. */
+#include <stdio.h>
+
+#include "base/log.h"
+#include "base/minmax.h"
+#include "gateway/session/private.h"
+
+#define GATEWAY_ORPHANED_US (10 * USEC_S) /* without the node's controller: longer than its restart takes */
+#define GATEWAY_REDIRECT_US (5 * USEC_S)  /* the longest pause between two redirects */
+
+static void note_redirect(struct gateway *g, const char *why, usec_t pause) {
+    g->sessions->next_redirect = loop_now(g->loop) + pause;
+    log_warn("%s: sending clients to other nodes", why);
+}
+
+/* Other gateways may reach the shard. Clients connect to them, or to this one again if they have no choice.
+ */
+static void redirect_clients(const struct shard_link *l, usec_t pause) {
+    char why[ERR_DETAIL_BYTES];
+    snprintf(why, sizeof why, "this node cannot reach node %s, shard/%u", l->node, l->index);
+    note_redirect(l->gateway, why, pause);
+    sessions_goaway(l->gateway, why);
+}
+
+static bool may_redirect(const struct gateway *g) {
+    return !g->stopping && !g->site.refusal[0] && g->sessions->all &&
+           loop_now(g->loop) >= g->sessions->next_redirect;
+}
+
+void redirects_shard_silent(const struct shard_link *l) {
+    if (may_redirect(l->gateway))
+        redirect_clients(l, GATEWAY_REDIRECT_US);
+}
+
+static bool has_other_nodes(const struct gateway *g) {
+    if (g->map.known)
+        return HASH_COUNT(g->map.nodes) > 1;
+    return g->config->initial_count > 1 || g->config->join_count;
+}
+
+/* Clients that are being served stay, because the other nodes may lack their controllers too. */
+static void redirect_waiting_clients(struct gateway *g) {
+    const char *why = "the controller of this node does not run";
+    struct session *s, *tmp;
+    HASH_ITER(hh, g->sessions->all, s, tmp) {
+        bool waits = !g->map.known || s->own->parked || g->handlers->has_requests(s);
+        if (!waits || s->own->sent_away)
+            continue;
+        if (may_redirect(g))
+            note_redirect(g, why, GATEWAY_REDIRECT_US);
+        session_goaway(s, why);
+    }
+}
+
+/* A controller that cannot read its journal does not start. Then this gateway gets no map and no replies. */
+static void check_own_controller(struct gateway *g, usec_t now) {
+    if (controller_connected(g))
+        g->sessions->controller_missed_since = 0;
+    else if (!g->sessions->controller_missed_since)
+        g->sessions->controller_missed_since = loop_now(g->loop);
+    else if (now - g->sessions->controller_missed_since > GATEWAY_ORPHANED_US && has_other_nodes(g) &&
+             may_redirect(g))
+        redirect_waiting_clients(g);
+}
+
+void redirects_scan(struct gateway *g) {
+    usec_t now = loop_now(g->loop) - loop_late(g->loop);
+    const struct shard_link *leader = shards_unreachable_leader(g, now);
+    const struct shard_link *unreachable = leader ? leader : shards_unreachable_successor(g, now);
+    if (!g->sessions->cut_off)
+        g->sessions->cut_off_since = now;
+    g->sessions->cut_off = unreachable != NULL;
+    /* The first pauses are short, because the other end of a broken path sends its clients here. */
+    usec_t pause = leader ? MIN(now - g->sessions->cut_off_since, GATEWAY_REDIRECT_US) : GATEWAY_REDIRECT_US;
+    if (unreachable && may_redirect(g))
+        redirect_clients(unreachable, pause);
+    check_own_controller(g, now);
+}
