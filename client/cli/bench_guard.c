@@ -8,7 +8,7 @@
 #include "base/codec.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
-#include "client/lib/tools/capacity.h"
+#include "client/lib/tools/tools.h"
 #include "model/removal.h"
 
 #define MARK "mrb1" /* the name of a header */

@@ -7,7 +7,7 @@
 #include "base/states.h"
 #include "client/cli/price.h"
 #include "client/lib/show_private.h"
-#include "client/lib/tools/recover.h"
+#include "client/lib/tools/tools.h"
 
 /* consent: NULL if the command lacks these options. */
 static int settings_parse(struct cli *cli, char **argv, struct settings_args *s, struct settings_targets *t,

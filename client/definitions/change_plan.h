@@ -6,7 +6,7 @@
 
 #include <uthash.h>
 
-#include "client/lib/tools/view.h"
+#include "client/lib/tools/tools.h"
 #include "model/policy_table.h"
 #include "model/route.h"
 

@@ -8,7 +8,7 @@
 #define MAILROOM_DEFINITIONS_EXISTING_H
 
 #include "client/definitions/definitions.h"
-#include "client/lib/tools/view.h"
+#include "client/lib/tools/tools.h"
 
 struct apply;
 

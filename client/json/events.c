@@ -12,7 +12,7 @@
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
-#include "client/lib/admin/site_status.h"
+#include "client/lib/admin/admin.h"
 
 enum { EVENTS_NODE_MS = 2000 }; /* if several nodes are asked, slower ones are skipped */
 

@@ -3,8 +3,6 @@
  * The first half of closing a client: workers finish, consumers leave, and what is open gets its result.
  * mr_client_close waits for these steps. mr_client_drain_async checks them in each turn.
  */
-#include <inttypes.h>
-
 #include "client/lib/client.h"
 
 static void drain_begin(mr_client *c) {
@@ -16,8 +14,9 @@ static void drain_begin(mr_client *c) {
 }
 
 static bool drain_is_over(const mr_client *c) {
-    return c->drained ||
-           (!c->backlog.open && !c->batches && !c->completing && consumers_ended(c) && !c->calls);
+    if (c->life->drained)
+        return true;
+    return publisher_is_idle(c) && consumers_ended(c) && !calls_count(c) && !callbacks_owe_results(c);
 }
 
 static int drain_result(const mr_client *c, bool finished, mr_error *error) {
@@ -28,13 +27,7 @@ static int drain_result(const mr_client *c, bool finished, mr_error *error) {
         return error_set(error, MR_EUNKNOWN,
                          "closed before all requests were answered: they may have been applied%s",
                          while_unreachable(c));
-    if (!c->unseen)
-        return MR_OK;
-    error_set(error, c->first_unseen.code, "%" PRIu64 " message%s without a callback failed, first for %s",
-              c->unseen, c->unseen == 1 ? "" : "s", c->first_unseen.text);
-    if (error)
-        error->advice = c->unseen_maybe ? MR_MAYBE : c->first_unseen.advice;
-    return c->first_unseen.code;
+    return publisher_unseen_error(c, error);
 }
 
 int drain_wait(mr_client *c, usec_t deadline, mr_error *error) {
@@ -46,18 +39,19 @@ int drain_wait(mr_client *c, usec_t deadline, mr_error *error) {
 }
 
 void drain_check(mr_client *c, usec_t now) {
-    struct callback *b = c->draining;
-    if (!b)
+    struct callback *b = c->life->drain;
+    if (!c->draining)
         return;
-    if (!c->workers && !c->stopping)
+    if (workers_have_ended(c) && !c->stopping)
         drain_begin(c);
-    c->drained = c->stopping && drain_is_over(c);
-    if (!c->drained && now < b->until) {
+    c->life->drained = c->stopping && drain_is_over(c);
+    if (!c->life->drained && now < b->until) {
         client_wake(c, b->until);
         return;
     }
-    drain_result(c, !c->workers, &b->error);
-    c->draining = NULL;
+    drain_result(c, workers_have_ended(c), &b->error);
+    c->draining = false;
+    c->life->drain = NULL;
     callback_push(c, b);
 }
 
@@ -67,12 +61,13 @@ int mr_client_drain_async(mr_client *c, int64_t timeout_ms, mr_done done, void *
     if (code != MR_OK)
         return code;
     client_lock(c);
-    if (c->finishing) {
+    if (workers_are_stopping(c)) {
         code = error_set(error, MR_ECANCELLED, TEXT_CLOSING);
     } else {
-        c->draining = callback_copy(&callback);
+        c->draining = true;
+        c->life->drain = callback_copy(&callback);
         workers_stop(c);
-        if (!c->workers)
+        if (workers_have_ended(c))
             drain_begin(c);
         client_kick(c);
     }

@@ -1,10 +1,36 @@
 mailroom_sources = files(
-  'core/abi.c', 'publish/broadcast.c', 'publish/batch_encode.c', 'publish/pacing.c', 'drain.c', 'publish/flush.c', 'consume/notices.c', 'connections/connections.c', 'core/fork.c', 'core/host.c',
-  'publish/attributes.c', 'consume/fetch.c', 'consume/lease.c', 'publish/mailboxes.c', 'tools/origins.c', 'tools/redrive.c', 'tools/redrive_guard.c', 'tools/capacity.c', 'tools/view.c', 'admin/set_aside.c', 'reply/reply.c', 'publish/router.c', 'consume/temporary.c', 'core/turns.c',
-  'session/calls.c', 'client.c', 'session/connect.c', 'consume/consumer.c', 'session/credentials.c', 'consume/credit.c', 'consume/surplus.c',
-  'admin/declared.c', 'consume/delivery.c', 'admin/ensure.c', 'admin/named_settings.c', 'core/error.c', 'publish/find.c', 'publish/traffic.c',
-  'admin/exchanges.c', 'diagnose/explain.c', 'diagnose/explain_partitions.c', 'diagnose/explain_readers.c', 'diagnose/holders.c', 'tools/recover.c', 'admin/peek.c', 'admin/policies.c', 'admin/price.c', 'admin/vhosts.c', 'publish/publish.c', 'admin/requests.c', 'tools/restore.c',
-  'consume/readable.c', 'consume/reader.c', 'publish/reroute.c', 'publish/route.c', 'publish/router_table.c', 'publish/sender.c', 'session/session.c', 'consume/settle.c', 'admin/show.c', 'session/sites.c', 'admin/snapshot.c', 'publish/stalled.c', 'publish/at_limit.c', 'admin/users.c', 'verdict/verdict.c', 'core/waiter.c', 'consume/worker.c')
+  'client.c', 'drain.c', 'handlers.c',
+
+  'core/abi.c', 'core/backlog.c', 'core/callbacks.c', 'core/details.c', 'core/error.c', 'core/fork.c',
+  'core/handle.c', 'core/host.c', 'core/info.c', 'core/timers.c', 'core/turns.c', 'core/waiter.c',
+
+  'session/calls.c', 'session/connect.c', 'session/credentials.c', 'session/options.c', 'session/session.c',
+  'session/sites.c', 'session/status.c',
+
+  'publish/at_limit.c', 'publish/attributes.c', 'publish/batch_encode.c', 'publish/broadcast.c', 'publish/find.c',
+  'publish/flush.c', 'publish/mailboxes.c', 'publish/pacing.c', 'publish/publish.c', 'publish/publisher.c',
+  'publish/reroute.c', 'publish/route.c', 'publish/router.c', 'publish/router_table.c', 'publish/sender.c',
+  'publish/stalled.c', 'publish/traffic.c',
+
+  'consume/attributes.c', 'consume/consumer.c', 'consume/consuming.c', 'consume/credit.c', 'consume/delivery.c',
+  'consume/fetch.c', 'consume/lease.c', 'consume/notices.c', 'consume/readable.c', 'consume/reader.c',
+  'consume/reply_consumer.c', 'consume/settle.c', 'consume/surplus.c', 'consume/temporary.c', 'consume/worker.c',
+
+  'reply/reply.c',
+
+  'verdict/verdict.c',
+
+  'admin/declared.c', 'admin/ensure.c', 'admin/exchanges.c', 'admin/named_settings.c', 'admin/peek.c',
+  'admin/policies.c', 'admin/price.c', 'admin/requests.c', 'admin/set_aside.c', 'admin/show.c', 'admin/snapshot.c',
+  'admin/temporary.c', 'admin/traffic.c', 'admin/users.c', 'admin/vhosts.c',
+
+  'connections/connections.c',
+
+  'diagnose/explain.c', 'diagnose/explain_partitions.c', 'diagnose/explain_readers.c', 'diagnose/holders.c',
+
+  'tools/capacity.c', 'tools/origins.c', 'tools/recover.c', 'tools/redrive.c', 'tools/redrive_guard.c',
+  'tools/restore.c', 'tools/view.c',
+)
 
 # Everything is compiled hidden but what is marked MR_API; of that, the map exports only mr_*.
 libmailroom = shared_library('mailroom', mailroom_sources,
@@ -43,7 +69,7 @@ endforeach
 
 # The static library with the calls of internal.h and proxy.h, for the command line and the broker's own processes.
 if with_broker or with_cli
-  proxy_calls = static_library('proxy', 'proxy/proxy.c', 'proxy/proxy_connections.c',
+  proxy_calls = static_library('proxy', 'proxy/proxy.c', 'connections/proxy_connections.c',
     include_directories: [root, include_directories('../include')], dependencies: [base, batch, login, wire])
   libmailroom_internal = custom_target('libmailroom-internal.a', command: [one_object, '*', one_object_args],
     input: [libmailroom.extract_all_objects(recursive: false), proxy_calls.extract_all_objects(recursive: false)],

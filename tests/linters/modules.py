@@ -15,6 +15,17 @@ Table = dict[str, dict[str, list[str]]]
 
 MAY_USE: Table = {
     'client/lib': {
+        'core': [],
+        'session': ['core'],
+        'publish': ['core', 'session'],
+        'consume': ['core', 'session'],
+        'reply': ['core', 'session', 'publish', 'consume'],
+        'verdict': ['core'],
+        'admin': ['core', 'session', 'publish', 'consume', 'verdict'],
+        'connections': ['core', 'session', 'consume', 'admin'],
+        'diagnose': ['core', 'session', 'verdict', 'admin'],
+        'tools': ['core', 'session', 'publish', 'consume', 'admin'],
+        'proxy': ['core', 'session', 'publish', 'consume', 'admin'],
     },
     'broker/gateway': {
         'core': [],
@@ -37,7 +48,7 @@ MAY_USE: Table = {
     },
 }
 # These folders hold independent parts, each with a header of its own.
-COLLECTIONS = {'broker/gateway/core'}
+COLLECTIONS = {'client/lib/core', 'broker/gateway/core'}
 
 INCLUDE = re.compile(r'^#include "([^"]+)"', re.M)
 FUNCTION = re.compile(r'^(?!typedef)(static )?[A-Za-z_][\w *]*?[ *](\w+)\([^;{}]*\)\s*([;{])', re.M)
@@ -84,7 +95,8 @@ class Parent:
             if used is None or used == module:
                 continue
             yield from self.check_order(module, used, match)
-            if used and path != self.header_of(used) and f'{self.path}/{used}' not in COLLECTIONS:
+            is_part = f'{self.path}/{used}' in COLLECTIONS and not path.endswith('_private.h')
+            if used and path != self.header_of(used) and not is_part:
                 yield match.start(), f'{match[1]}: outsiders include only {self.header_of(used)}'
 
     def check_calls(self, source: Source, module: str) -> Findings:

@@ -6,7 +6,7 @@
 #include "admin/management/inquiry.h"
 #include "base/states.h"
 #include "client/json/json.h"
-#include "client/lib/admin/site_status.h"
+#include "client/lib/admin/admin.h"
 #include "model/exchange_arguments.h"
 #include "supervisor/child.h"
 

@@ -16,8 +16,8 @@
 #include "base/states.h"
 #include "client/json/arguments.h"
 #include "client/json/json.h"
+#include "client/lib/admin/admin.h"
 #include "client/lib/connections/connections.h"
-#include "client/lib/admin/site_status.h"
 
 enum {
     NAME_BYTES = 2 * ROUTE_NAME_BYTES,

@@ -5,7 +5,7 @@
 #include "admin/management/inquiry.h"
 #include "base/states.h"
 #include "client/json/json.h"
-#include "client/lib/admin/site_status.h"
+#include "client/lib/admin/admin.h"
 
 enum { LISTENERS = 6, PORT_MAX = 65535, DAY_S = 86400 };
 

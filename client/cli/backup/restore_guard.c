@@ -9,7 +9,7 @@
 #include "base/minmax.h"
 #include "base/now.h"
 #include "base/xalloc.h"
-#include "client/lib/tools/capacity.h"
+#include "client/lib/tools/tools.h"
 #include "model/removal.h"
 
 enum {

@@ -6,7 +6,7 @@
 #include "client/cli/backup/folder.h"
 #include "client/cli/backup/missing.h"
 #include "client/definitions/definitions.h"
-#include "client/lib/tools/view.h"
+#include "client/lib/tools/tools.h"
 
 struct restore_guard { /* the caller sets the first five fields */
     struct cluster_view view;

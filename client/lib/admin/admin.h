@@ -1,15 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The library's calls with the types of model/, for the command line and the broker's own processes. The
- * public structs cannot grow, so they lack some of what the cluster knows; these calls lose nothing.
+ * Administration: builds requests, and converts their responses into the public structs of mailroom.h.
  *
- * Only libmailroom-internal.a exports them. Timeouts and errors are those of the public functions.
+ * Those structs cannot grow, so they lack some of what the cluster knows. The calls here have the types of
+ * model/, and lose nothing. They are for the command line, the broker and the library's higher modules; the
+ * installed library does not export them. Timeouts and errors are those of the public functions.
+ *
+ * Invariants:
+ * - The module keeps no state in the client. A result owns all its memory, and may outlive the client.
+ * - Requests are built and responses are read on the caller's thread, which must not hold the client's lock.
  */
-#ifndef MAILROOM_CLIENT_INTERNAL_H
-#define MAILROOM_CLIENT_INTERNAL_H
+#ifndef MAILROOM_CLIENT_ADMIN_H
+#define MAILROOM_CLIENT_ADMIN_H
 
 #include "base/level.h"
 #include "client/include/mailroom.h"
+#include "client/lib/admin/site_status.h"
 #include "model/exchanges.h"
 #include "model/policies.h"
 #include "model/users.h"
@@ -116,5 +122,37 @@ MR_API int internal_exchange_change(mr_client *client, const struct exchange_cha
 static inline struct arguments declared_arguments(const mr_as_declared *d) {
     return (struct arguments){d->arguments, d->arguments_size};
 }
+
+/* --- for the library's higher modules --- */
+
+/* Replaces *table, which may be zeroed, unless it has the version of the cluster's exchanges. */
+int exchanges_update(mr_client *c, int64_t timeout_ms, struct exchanges *table, mr_error *error);
+
+/* A place among the messages of a mailbox. Scheduled ones are ordered by due time, offset and partition; the
+ * others by partition and offset. */
+struct proxy_place {
+    uint32_t partition;
+    uint64_t offset;
+    int64_t due_us;
+};
+
+/* Peeks from a place on. `gaps` may be NULL. */
+int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool scheduled,
+              struct proxy_place from, uint32_t count, uint32_t payload_bytes, struct gaps *gaps,
+              int64_t timeout_ms, const mr_peeked_list **list, mr_error *error);
+/* Peeks at the message at this place. Without a subscription, the message is a scheduled one. */
+int peek_one(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place at,
+             uint64_t body_from, int64_t timeout_ms, const mr_peeked_list **list, mr_error *error);
+
+/* Reads the statistics, or only those of changed mailboxes and of the mailboxes in `also`. */
+int stats_watch(mr_client *c, bool only_changes, const char **also, size_t also_count, int64_t timeout_ms,
+                const mr_stats **stats);
+
+/* Lists virtual hosts from what the node knows, also without a majority. */
+int vhosts_known(mr_client *c, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
+                 mr_error *error);
+/* Sets the process's one function that vhosts_ended calls. Call it before the first client is opened. */
+void vhosts_set_watcher(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx);
+void vhosts_ended(mr_client *client, const char *prefix); /* with the lock */
 
 #endif

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "client/lib/admin/admin_private.h"
-#include "client/lib/publish/publish_private.h"
+#include "client/lib/publish/publish.h"
 #include "model/exchange_arguments.h"
 #include "model/queue_names.h"
 

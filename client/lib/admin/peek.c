@@ -9,6 +9,8 @@
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin/admin_private.h"
+#include "client/lib/consume/consume.h"
+#include "client/lib/core/details.h"
 
 enum { READ_PAGE_MESSAGES = 4096 };
 
@@ -185,9 +187,9 @@ static int peek_begin(struct peek *p, const char *mailbox, const char *subscript
     p->what.subscription = (char *)(uintptr_t)(subscription ? subscription : "default");
     p->end = UINT64_MAX;
     client_lock(p->client);
-    const mr_consumer *owner = temporary_owner(p->client, mailbox);
+    const uint8_t *owner = temporary_owner_id(p->client, mailbox);
     if (owner)
-        p->what.owner = (ProtobufCBinaryData){sizeof p->owner, memcpy(p->owner, owner->id, sizeof p->owner)};
+        p->what.owner = (ProtobufCBinaryData){sizeof p->owner, memcpy(p->owner, owner, sizeof p->owner)};
     client_unlock(p->client);
     return MR_OK;
 }
@@ -396,4 +398,37 @@ int internal_mailbox_read_from(mr_client *c, const char *mailbox, uint64_t *offs
         code = check_same_mailbox(&p, info, flags & MR_READ_SCHEDULED, error);
     mr_info_free(info);
     return code;
+}
+
+void peeked_attributes(struct info *info, const Mr__PeekedMessage *in, mr_peeked *out) {
+    struct batch_attributes a;
+    attributes_read((struct batch_string){(const char *)in->attributes.data, in->attributes.len}, &a);
+    out->priority = a.priority;
+    out->due_us = in->due ? in->due : a.due;
+    out->ttl_ms = ttl_ms_of(a.ttl);
+    if (!a.id.size && !a.deaths.size)
+        return;
+    const struct details *d = details_fill(&a, info_piece(info, details_bytes(&a)));
+    out->id = d->id;
+    out->deaths = d->deaths;
+    out->deaths_count = d->deaths_count;
+}
+
+int peek_one(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place at,
+             uint64_t body_from, int64_t timeout_ms, const mr_peeked_list **list, mr_error *error) {
+    Mr__Response *response;
+    Mr__MailboxPeek *what = NEW(mailbox_peek, .name = (char *)mailbox,
+                                .subscription = (char *)(subscription ? subscription : "default"),
+                                .scheduled = !subscription, .partition = at.partition, .from = at.offset,
+                                .from_due = at.due_us, .messages = 1, .whole = true, .body_from = body_from);
+    *list = NULL;
+    int code = name_check("mailbox", mailbox, error);
+    if (code == MR_OK)
+        code = call_run(client, MR__REQUEST__WHAT_MAILBOX_PEEK, what, timeout_ms, &response, error);
+    if (code != MR_OK)
+        return code;
+    if (response->n_peeked && response->peeked[0]->offset == at.offset)
+        return info_read(MR__REQUEST__WHAT_MAILBOX_PEEK, response, list, error);
+    mr__response__free_unpacked(response, NULL);
+    return error_set(error, MR_ENOTFOUND, "the message is not there any more");
 }

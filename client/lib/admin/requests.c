@@ -4,21 +4,12 @@
 
 #include "client/lib/admin/admin_private.h"
 #include "client/lib/core/settings_public.h"
+#include "client/lib/publish/publish.h"
 #include "model/arguments.h"
 #include "model/settings.h"
 #include "wire/settings_message.h"
 
 /* --- settings --------------------------------------------------------------- */
-
-void mr_settings_default(mr_settings *out, size_t struct_size) {
-    struct mailbox_settings d;
-    settings_default(&d);
-    mr_settings s;
-    settings_to_public(&d, &s);
-    memset(out, 0, struct_size);
-    memcpy(out, &s, struct_size < sizeof s ? struct_size : sizeof s);
-    out->struct_size = struct_size;
-}
 
 static bool in_range(int v, int most) {
     return v >= 0 && v <= most;
@@ -580,4 +571,13 @@ int mr_node_upgrade(mr_client *c, const char *node, const char *binary, int64_t 
 int mr_node_upgrade_closing(mr_client *c, const char *node, const char *binary, int64_t timeout_ms,
                             uint64_t *operation, mr_error *error) {
     return node_upgrade(c, node, binary, true, timeout_ms, operation, error);
+}
+
+int stats_watch(mr_client *c, bool only_changes, const char **also, size_t also_count, int64_t timeout_ms,
+                const mr_stats **stats) {
+    Mr__StatsGet *what = NEW(stats_get, .watch = true, .only_changes = only_changes, .also = (char **)also,
+                             .n_also = also_count);
+    Mr__Response *response;
+    int code = call_run(c, MR__REQUEST__WHAT_STATS, what, timeout_ms, &response, NULL);
+    return code == MR_OK ? info_read(MR__REQUEST__WHAT_STATS, response, stats, NULL) : code;
 }

@@ -223,13 +223,3 @@ void mr_snapshot_close(mr_snapshot *s) {
     free(s->contacts);
     free(s);
 }
-
-uint64_t mr_client_cluster_id(mr_client *client) {
-    NO_CANCEL;
-    if (!client)
-        return 0;
-    client_lock(client);
-    uint64_t id = client->cluster_id;
-    client_unlock(client);
-    return id;
-}

@@ -236,10 +236,8 @@ static int change_send(mr_client *c, const struct user_change *change, usec_t de
     Mr__UserChange what = MR__USER_CHANGE__INIT;
     what.change = (ProtobufCBinaryData){bytes.size, bytes.data};
     client_lock(c);
-    if (c->credentials.user[0]) {
-        login_public(&c->credentials.secret, key);
-        login_sign_change(&c->credentials.secret, c->credentials.cluster, bytes.data, bytes.size, signature);
-        name_copy(author, c->credentials.user);
+    if (session_sign_change(c, &bytes, key, signature)) {
+        name_copy(author, session_login_status(c).name);
         what.author = author;
         what.key = (ProtobufCBinaryData){sizeof key, key};
         what.signature = (ProtobufCBinaryData){sizeof signature, signature};

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Virtual hosts. */
-#include "client/lib/admin/vhosts.h"
-
 #include <assert.h>
 #include <stdlib.h>
 
@@ -115,8 +113,8 @@ static bool item_read(struct info *info, const Mr__VhostInfo *in, mr_vhost *out)
     return true;
 }
 
-int vhosts_get(mr_client *c, Mr__Request__WhatCase what_case, const char *name, int64_t timeout_ms,
-               const mr_vhost_list **list, mr_error *error) {
+static int vhosts_get(mr_client *c, Mr__Request__WhatCase what_case, const char *name, int64_t timeout_ms,
+                      const mr_vhost_list **list, mr_error *error) {
     Mr__VhostList what = MR__VHOST_LIST__INIT;
     Mr__Response *m;
     struct vhost unused;
@@ -164,6 +162,11 @@ void mr_vhosts_add_counts(const mr_vhost_list *list, const mr_connection_count_l
         if (found)
             (*found)->usage[VHOST_CONNECTIONS] = n->open;
     }
+}
+
+int vhosts_known(mr_client *c, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
+                 mr_error *error) {
+    return vhosts_get(c, MR__REQUEST__WHAT_VHOST_KNOWN, name, timeout_ms, list, error);
 }
 
 /* ---- deleted hosts ---- */

@@ -5,9 +5,9 @@
 #include "base/minmax.h"
 #include "base/states.h"
 #include "base/xalloc.h"
-#include "client/lib/admin/admin_private.h"
+#include "client/lib/admin/admin.h"
 #include "client/lib/connections/connections.h"
-#include "client/lib/admin/site_status.h"
+#include "client/lib/session/session.h"
 
 enum { NODE_MS = 3000 }; /* for a page, when all nodes are asked */
 

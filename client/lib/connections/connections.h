@@ -1,6 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Connections with their details, for admin and amqp. Like proxy.h, this is not part of the installed
- * library. */
+/*
+ * Lists and closes the connections of the nodes. The admin and amqp processes get more details here than
+ * mailroom.h offers. The installed library does not export these calls.
+ *
+ * Invariants:
+ * - A listing runs on the caller's thread, and keeps no state in the client.
+ * - A node is read page by page, and each page has a deadline.
+ */
 #ifndef MAILROOM_CLIENT_CONNECTIONS_H
 #define MAILROOM_CLIENT_CONNECTIONS_H
 

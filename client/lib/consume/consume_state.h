@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The state of a consumer and of its messages. The client's lock guards it; client.h has the functions. */
-#ifndef MAILROOM_CLIENT_CONSUMER_H
-#define MAILROOM_CLIENT_CONSUMER_H
+/* The state of a consumer and of its messages. The client's lock guards it. */
+#ifndef MAILROOM_CLIENT_CONSUME_STATE_H
+#define MAILROOM_CLIENT_CONSUME_STATE_H
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -71,12 +71,12 @@ struct settlement { /* consecutive messages of one run, settled in the same way 
     bool overdue;             /* the lease had ended before the program settled; only with `settled` */
     struct body *annotations; /* if set, count is 1 */
     usec_t sent_at;
-    uint32_t round; /* in consumer.backlog */
+    uint32_t round; /* in consumer_settlements.backlog */
 };
 
 struct settle_frame {                 /* a SETTLE in flight */
-    struct settle_frame *prev, *next; /* in consumer.frames */
-    UT_hash_handle hh;                /* in client.settles */
+    struct settle_frame *prev, *next; /* in consumer_settlements.frames */
+    UT_hash_handle hh;                /* in consuming.settles */
     mr_consumer *consumer;
     uint64_t request;
     size_t count;
@@ -97,17 +97,66 @@ struct credit_round { /* measures how long the program takes for half of the cre
     bool used_up; /* the program had to wait, because the credit was used up */
 };
 
+/* How much the cluster may send to a consumer (credit.c, surplus.c). */
+struct consumer_credit {
+    uint32_t limit;          /* how many unsettled messages the cluster may send to it */
+    uint32_t sent, sent_max; /* last value sent to the gateway; highest one in this session */
+    bool adapts;             /* the limit follows the speed of the program */
+    bool lowered;            /* the program has lowered the credit, and not fetched since */
+    enum { PAUSE_NONE, PAUSE_PAUSED, PAUSE_RESUMING } pause; /* after a surplus was returned */
+    usec_t paused_at;
+    bool withheld;              /* the gateway is told a credit of 0 */
+    uint32_t message_bytes_max; /* larger messages wait in the cluster; 0: no limit */
+    bool limits_changed;        /* the gateway needs a Credit for them */
+    struct credit_round round;
+    uint32_t message_bytes;         /* recent average */
+    uint64_t taken, taken_at_check; /* messages handed out: now, and at the last check */
+    usec_t check_at;                /* next check of the credit; 0: none */
+    size_t buffer_bytes;            /* limits consumer.queued_bytes; 0: no limit */
+    uint64_t received_bytes;        /* since the last Subscribe */
+    uint64_t bytes_until_sent;      /* the last Credit.bytes_until */
+};
+
+/* When the leases of a consumer's messages are renewed (lease.c). */
+struct consumer_leases {
+    usec_t timeout;   /* the mailbox's ack timeout; 0: unknown */
+    usec_t tick_at;   /* leases_tick has work then */
+    usec_t renew;     /* for how long a lease is renewed; 0: not at all */
+    usec_t active_at; /* when the program last took or settled a message */
+    usec_t extend_at; /* leases_extend does nothing before */
+};
+
+/* The settlements that the cluster has not confirmed yet (settle.c). */
+struct consumer_settlements {
+    struct settlement *pending; /* not sent yet */
+    size_t pending_count, pending_capacity;
+    size_t unconfirmed;        /* items in `pending` and `frames`, without renewals */
+    uint32_t pending_messages; /* that the program has settled since the last frame */
+    bool renewals;             /* `pending` has renewals */
+    usec_t retry_at;           /* pause before a retry; 0: none */
+    usec_t backoff;
+    bool urgent;                 /* something pending is no plain ack, or the program waits for it */
+    bool gathering;              /* acks wait for consuming.acks_at; the consumer stays dirty meanwhile */
+    bool ack_may_wait;           /* as in its last Delivery */
+    bool lazy_acks;              /* acks gather for longer */
+    bool free_nacks;             /* MR_CONSUMER_FREE_NACKS */
+    struct backlog backlog;      /* of settlements */
+    struct settle_frame *frames; /* in flight, oldest first */
+    uint32_t frames_count;
+};
+
 struct mr_consumer {
-    UT_hash_handle hh;        /* in client.consumers, by handle */
-    UT_hash_handle hh_asking; /* in client.consumers_asking */
-    struct heap_node timer;   /* in client.timers, unless it has ended */
+    UT_hash_handle hh;        /* in consuming.consumers, by handle */
+    UT_hash_handle hh_asking; /* in consuming.asking */
+    struct heap_node timer;   /* in the client's timers, unless it has ended */
     mr_client *client;        /* holds a reference */
-    atomic_int refs;          /* handle, client.consumers, own thread, runs, calls in progress */
+    atomic_int refs;          /* handle, consuming.consumers, own thread, runs, calls in progress */
     enum consumer_state state;
     bool opened;              /* has subscribed successfully before */
     struct callback *opening; /* for mr_consumer_open_async; NULL: it was called */
     bool leaving;             /* closing: hands out nothing, waits for settlements, then unsubscribes */
     bool orphan;              /* its handle is closed */
+    bool internal;            /* the program does not know it */
     uint32_t handle;
     uint8_t id[16];
     uint8_t shown_id[16], shown_id_size; /* in statistics; fixed once it is opened. Size 0: not known */
@@ -126,59 +175,28 @@ struct mr_consumer {
     int32_t priority;
     struct callback *fetch; /* of mr_consumer_fetch_async */
     uint32_t fetch_most;
-    bool fetch_sent;                       /* no reply yet, even if the fetch has timed out */
-    uint32_t credit;                       /* how many unsettled messages the cluster may send to it */
-    uint32_t credit_sent, credit_sent_max; /* last value sent to the gateway; highest one in this session */
-    bool adapts;                           /* see credit.c */
-    bool of_stream;                        /* its mailbox is a stream */
-    bool hung;                             /* as the gateway has last said; the next gateway is told */
-    bool any_order;                        /* messages may be released in any order */
-    bool lowered;                          /* the program has lowered the credit, and not fetched since */
-    enum { PAUSE_NONE, PAUSE_PAUSED, PAUSE_RESUMING } pause; /* see surplus.c */
-    usec_t paused_at;
-    bool withheld;              /* see struct proxy_supply */
-    uint32_t message_bytes_max; /* likewise */
-    bool limits_changed;        /* the gateway needs a Credit for them */
-    struct credit_round round;
-    uint32_t message_bytes;         /* recent average */
-    uint64_t taken, taken_at_check; /* messages handed out: now, and at the last check */
-    usec_t check_at;                /* next check of the credit; 0: none */
+    bool fetch_sent; /* no reply yet, even if the fetch has timed out */
+    bool of_stream;  /* its mailbox is a stream */
+    bool hung;       /* as the gateway has last said; the next gateway is told */
+    bool any_order;  /* messages may be released in any order */
     mr_error end;
     uint64_t request;
     usec_t retry_at;
     usec_t backoff;
     struct err_detail refusal;
-    usec_t lease;      /* the mailbox's ack timeout; 0: unknown */
-    usec_t lease_at;   /* leases_tick has work then */
-    usec_t renew;      /* for how long a lease is renewed; 0: not at all */
-    usec_t active_at;  /* when the program last took or settled a message */
     bool returning;    /* waiting messages were released whose order matters; not confirmed yet */
-    bool renewals;     /* `pending` has renewals */
-    bool free_nacks;   /* MR_CONSUMER_FREE_NACKS */
-    usec_t extend_at;  /* leases_extend does nothing before */
     struct run *runs;  /* those with messages that are not both settled and freed */
     struct run *queue; /* those with messages to hand out */
     uint32_t held;     /* messages queued or handed out; without those being settled */
     uint32_t queued;   /* of these: not handed out */
     size_t record_bytes, queue_record_bytes; /* of the structs in `runs` and `queue` */
     size_t queued_bytes;                     /* of the runs in `queue` */
-    size_t buffer_bytes;                     /* their limit; 0: none */
-    uint64_t received_bytes;                 /* since the last Subscribe */
-    uint64_t bytes_until_sent;               /* see consumer_bytes_until */
     uint32_t unsettled;                      /* held or being settled; limited by the credit */
-    struct settlement *pending;              /* not sent yet */
-    size_t pending_count, pending_capacity;
-    size_t unconfirmed;        /* items in `pending` and `frames`, without renewals */
-    uint32_t pending_messages; /* that the program has settled since the last frame */
-    usec_t settle_at;          /* pause before a retry; 0: none */
-    usec_t settle_backoff;
-    bool settle_urgent;          /* something pending is no plain ack, or the program waits for it */
-    bool settle_gathering;       /* acks wait for client.acks_at; the consumer stays dirty meanwhile */
-    bool ack_may_wait;           /* as in its last Delivery */
-    bool lazy_acks;              /* see proxy_ack_lazily */
-    struct backlog backlog;      /* of settlements */
-    struct settle_frame *frames; /* in flight, oldest first */
-    uint32_t frames_count;
+
+    struct consumer_credit credit;
+    struct consumer_leases leases;
+    struct consumer_settlements settlements;
+
     bool dirty;
     mr_consumer *dirty_next;
     pthread_cond_t changed;
@@ -198,6 +216,21 @@ struct mr_consumer {
 
 struct mr_temporary { /* its owner is a consumer without credit */
     mr_consumer consumer;
+};
+
+struct client_consuming {
+    mr_consumer *consumers;
+    mr_consumer *dirty;
+    mr_consumer *asking; /* those that are subscribing or unsubscribing, by request */
+    uint32_t live;       /* those that have not ended */
+    uint32_t fetches;    /* in progress */
+    struct settle_frame *settles;
+    usec_t acks_at;      /* acks that are not urgent gather until then */
+    usec_t lazy_acks_at; /* replaces acks_at for consumers with `lazy_acks` */
+    uint32_t handles;
+    uint32_t workers;             /* threads that run `consume`, of all consumers */
+    bool finishing;               /* closing: it waits for these threads */
+    uint64_t delivered, too_late; /* for mr_client_count */
 };
 
 #endif

@@ -11,9 +11,8 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
-#include "client/lib/client.h"
+#include "client/lib/consume/consume_private.h"
 #include "client/lib/consume/reader.h"
-#include "client/lib/proxy/proxy.h"
 #include "model/settings.h"
 
 #define CONSUMER_PAUSE_MIN_USEC (10 * USEC_MS)
@@ -31,7 +30,7 @@ void consumer_drop(mr_consumer *k) {
     }
     pthread_cond_destroy(&k->changed);
     pthread_cond_destroy(&k->available);
-    free(k->pending);
+    free(k->settlements.pending);
     free(k->mailbox);
     free(k->subscription);
     free(k->name);
@@ -42,12 +41,24 @@ void consumer_drop(mr_consumer *k) {
     client_drop(c);
 }
 
+mr_client *consumer_client(const mr_consumer *k) {
+    return k->client;
+}
+
+ProtobufCBinaryData consumer_shown_id(mr_consumer *k) {
+    return (ProtobufCBinaryData){k->shown_id_size, k->shown_id};
+}
+
+bool consumer_is_of_stream(const mr_consumer *k) {
+    return k->of_stream;
+}
+
 void consumer_dirty(mr_consumer *k) {
     if (k->dirty || k->state == CONSUMER_ENDED)
         return;
     k->dirty = true;
-    k->dirty_next = k->client->consumers_dirty;
-    k->client->consumers_dirty = k;
+    k->dirty_next = k->client->consuming->dirty;
+    k->client->consuming->dirty = k;
     atomic_fetch_add(&k->refs, 1);
 }
 
@@ -58,14 +69,14 @@ static bool is_asking(const mr_consumer *k) {
 static void set_state(mr_consumer *k, enum consumer_state state) {
     mr_client *c = k->client;
     if (is_asking(k))
-        HASH_DELETE(hh_asking, c->consumers_asking, k);
+        HASH_DELETE(hh_asking, c->consuming->asking, k);
     k->state = state;
     if (is_asking(k)) {
         k->request = client_request(c);
-        HASH_ADD(hh_asking, c->consumers_asking, request, sizeof k->request, k);
+        HASH_ADD(hh_asking, c->consuming->asking, request, sizeof k->request, k);
     } else if (state == CONSUMER_ENDED) {
-        heap_remove(&c->timers, &k->timer);
-        c->consumers_live--;
+        client_timer_remove(c, &k->timer);
+        c->consuming->live--;
     }
 }
 
@@ -94,7 +105,7 @@ static void opening_failed(mr_consumer *k, const mr_error *error) {
 /* --- ending -------------------------------------------------------------------- */
 
 static void consumer_remove(mr_consumer *k) {
-    HASH_DEL(k->client->consumers, k);
+    HASH_DEL(k->client->consuming->consumers, k);
     consumer_drop(k);
 }
 
@@ -109,7 +120,7 @@ static void consumer_end(mr_consumer *k, int code, const char *text) {
     notice_consumer_ended(k);
     fetch_done(k, 0, code, text);
     if (k->role == ROLE_REPLIES)
-        replies_ended(k);
+        k->client->handlers->replies_ended(k->client, &k->end);
     if (k->opening)
         opening_failed(k, &k->end);
     consumer_notify(k);
@@ -117,10 +128,6 @@ static void consumer_end(mr_consumer *k, int code, const char *text) {
     if (k->orphan)
         consumer_remove(k);
     consumer_drop(k);
-}
-
-bool consumers_ended(const mr_client *c) {
-    return !c->consumers_live;
 }
 
 static void consumer_leave(mr_consumer *k) {
@@ -140,19 +147,19 @@ bool consumer_works(const mr_consumer *k) {
 }
 
 void consumers_leave(mr_client *c) {
-    for (mr_consumer *k = c->consumers; k; k = k->hh.next)
+    for (mr_consumer *k = c->consuming->consumers; k; k = k->hh.next)
         consumer_leave(k);
 }
 
 void consumers_abort(mr_client *c, int code, const char *text) {
     mr_consumer *k, *next;
-    HASH_ITER(hh, c->consumers, k, next)
+    HASH_ITER(hh, c->consuming->consumers, k, next)
     consumer_end(k, code, text);
 }
 
 void consumers_close(mr_client *c) {
     mr_consumer *k, *next;
-    HASH_ITER(hh, c->consumers, k, next) {
+    HASH_ITER(hh, c->consuming->consumers, k, next) {
         bool handle = !k->orphan;
         k->orphan = true;
         consumer_remove(k);
@@ -164,14 +171,14 @@ void consumers_close(mr_client *c) {
 /* --- subscribing ------------------------------------------------------------ */
 
 static uint32_t credit_offered(const mr_consumer *k) {
-    return k->pause == PAUSE_NONE && !k->withheld ? k->credit : 0;
+    return k->credit.pause == PAUSE_NONE && !k->credit.withheld ? k->credit.limit : 0;
 }
 
 static void subscribe(mr_consumer *k) {
     mr_client *c = k->client;
     Mr__Subscribe m = MR__SUBSCRIBE__INIT;
     struct queue_names names;
-    if (k->reader ? link_level(c->session->link) < LEVEL_TENANTS /* such a gateway ignores `starts` */
+    if (k->reader ? link_level(session_link(c)) < LEVEL_TENANTS /* such a gateway ignores `starts` */
                   : session_is_older(c) && k->flags & MR_CONSUMER_EXCLUSIVE) {
         err_set(&k->refusal, ERR_VERSION, TEXT_UPGRADE, k->reader ? "readers" : "exclusive consumers");
         consumer_end(k, MR_EVERSION, k->refusal.text);
@@ -197,15 +204,15 @@ static void subscribe(mr_consumer *k) {
     m.host = k->host;
     k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
     k->fetch_sent = false;
-    m.credit = k->credit_sent = k->credit_sent_max = credit_offered(k);
-    k->received_bytes = 0;
-    k->limits_changed = k->message_bytes_max > 0; /* Subscribe has no such field */
-    m.bytes_until = k->bytes_until_sent = consumer_bytes_until(k);
+    m.credit = k->credit.sent = k->credit.sent_max = credit_offered(k);
+    k->credit.received_bytes = 0;
+    k->credit.limits_changed = k->credit.message_bytes_max > 0; /* Subscribe has no such field */
+    m.bytes_until = k->credit.bytes_until_sent = consumer_bytes_until(k);
     m.client = k->name;
     m.held = runs_held(k, &m.n_held);
     m.connection = ++k->connection;
     m.starts = k->reader ? reader_starts(k->reader, &m.n_starts) : NULL;
-    frame_send_subscribe(c->session->link, &m, NULL, 0);
+    frame_send_subscribe(session_link(c), &m, NULL, 0);
     free(m.starts);
     free(m.held);
 }
@@ -216,7 +223,7 @@ static void unsubscribe(mr_consumer *k) {
     m.lost = k->lost;
     m.unseen = !k->gave_up && !runs_handed(k);
     set_state(k, CONSUMER_UNSUBSCRIBING);
-    frame_send_unsubscribe(k->client->session->link, &m, NULL, 0);
+    frame_send_unsubscribe(session_link(k->client), &m, NULL, 0);
 }
 
 /* Older gateways do not know `credit`. They only understand `more`, which can only raise it. */
@@ -225,28 +232,28 @@ void consumer_send_credit(mr_consumer *k, uint32_t fetch) {
     m.fetch = fetch;
     m.passive = k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
     m.consumer = k->handle;
-    m.credit = k->credit_sent = credit_offered(k);
-    m.bytes_until = k->bytes_until_sent = consumer_bytes_until(k);
-    m.message_bytes_max = k->message_bytes_max;
-    k->limits_changed = false;
-    if (m.credit > k->credit_sent_max) {
-        m.more = m.credit - k->credit_sent_max;
-        k->credit_sent_max = m.credit;
+    m.credit = k->credit.sent = credit_offered(k);
+    m.bytes_until = k->credit.bytes_until_sent = consumer_bytes_until(k);
+    m.message_bytes_max = k->credit.message_bytes_max;
+    k->credit.limits_changed = false;
+    if (m.credit > k->credit.sent_max) {
+        m.more = m.credit - k->credit.sent_max;
+        k->credit.sent_max = m.credit;
     }
-    frame_send_credit(k->client->session->link, &m, NULL, 0);
+    frame_send_credit(session_link(k->client), &m, NULL, 0);
 }
 
 static void consumer_pump(mr_consumer *k, usec_t now) {
     bool through = k->leaving && settle_idle(k) && !consumer_works(k);
     if (k->state == CONSUMER_STALE && through) {
         consumer_end(k, MR_ECANCELLED, "the consumer was closed");
-    } else if (!session_is_open(k->client) || k->client->sites.refusal[0]) {
+    } else if (!session_is_open(k->client) || session_site_refusal(k->client)) {
         return; /* when one opens, consumers_lost marks all as dirty */
     } else if (k->state == CONSUMER_STALE && !k->retry_at) {
         subscribe(k);
     } else if (k->state == CONSUMER_READY) {
         surplus_check(k, now);
-        if (credit_offered(k) != k->credit_sent || consumer_bytes_due(k) || k->limits_changed ||
+        if (credit_offered(k) != k->credit.sent || consumer_bytes_due(k) || k->credit.limits_changed ||
             (k->flags & MR_CONSUMER_PASSIVE && !k->passive_sent))
             consumer_send_credit(k, 0);
         settle_pump(k, now);
@@ -262,22 +269,22 @@ static void consumer_pump(mr_consumer *k, usec_t now) {
  */
 void consumers_pump(mr_client *c, usec_t now) {
     mr_consumer *k = NULL, *next;
-    for (; c->consumers_dirty; c->consumers_dirty = next) {
-        next = c->consumers_dirty->dirty_next;
-        c->consumers_dirty->dirty_next = k;
-        k = c->consumers_dirty;
+    for (; c->consuming->dirty; c->consuming->dirty = next) {
+        next = c->consuming->dirty->dirty_next;
+        c->consuming->dirty->dirty_next = k;
+        k = c->consuming->dirty;
     }
     for (; k; k = next) {
         next = k->dirty_next;
-        k->dirty = k->settle_gathering = false;
+        k->dirty = k->settlements.gathering = false;
         consumer_pump(k, now);
         consumer_drop(k);
     }
 }
 
 void consumers_forget(mr_client *c) {
-    mr_consumer *k = c->consumers_dirty, *next;
-    c->consumers_dirty = NULL;
+    mr_consumer *k = c->consuming->dirty, *next;
+    c->consuming->dirty = NULL;
     for (; k; k = next) {
         next = k->dirty_next;
         consumer_drop(k);
@@ -289,8 +296,8 @@ void consumer_tick(mr_consumer *k, usec_t now) {
         consumer_wake(k, k->retry_at);
     else
         k->retry_at = 0;
-    if (k->settle_at > now)
-        consumer_wake(k, k->settle_at);
+    if (k->settlements.retry_at > now)
+        consumer_wake(k, k->settlements.retry_at);
     if (k->opening && now < k->opening->until) {
         consumer_wake(k, k->opening->until);
     } else if (k->opening) {
@@ -307,7 +314,7 @@ void consumer_tick(mr_consumer *k, usec_t now) {
 
 void consumers_lost(mr_client *c) {
     mr_consumer *k, *next;
-    HASH_ITER(hh, c->consumers, k, next) {
+    HASH_ITER(hh, c->consuming->consumers, k, next) {
         settle_lost(k);
         k->retry_at = 0;
         consumer_dirty(k);
@@ -320,12 +327,12 @@ void consumers_lost(mr_client *c) {
 
 static mr_consumer *consumer_find(mr_client *c, uint32_t handle) {
     mr_consumer *k;
-    HASH_FIND(hh, c->consumers, &handle, sizeof handle, k);
+    HASH_FIND(hh, c->consuming->consumers, &handle, sizeof handle, k);
     return k;
 }
 
-void on_subscribed(struct session *s, const Mr__Subscribed *m) {
-    mr_consumer *k = consumer_find(s->client, m->consumer);
+void on_subscribed(mr_client *c, const Mr__Subscribed *m) {
+    mr_consumer *k = consumer_find(c, m->consumer);
     if (k && k->state == CONSUMER_READY && m->request == 0) { /* the settings or the health have changed */
         leases_set_timeout(k, m->ack_timeout_us);
         k->hung = m->hung;
@@ -334,7 +341,7 @@ void on_subscribed(struct session *s, const Mr__Subscribed *m) {
         return;
     const char *wrong = k->reader ? reader_subscribed(k, m) : NULL;
     if (wrong) {
-        session_refuse(s, "SUBSCRIBED of a reader: %s", wrong);
+        session_refuse(c, "SUBSCRIBED of a reader: %s", wrong);
         return;
     }
     set_state(k, CONSUMER_READY);
@@ -377,14 +384,14 @@ static void consumer_refused(mr_consumer *k, int code, const char *text) {
 
 bool subscribe_failed(mr_client *c, uint64_t request, int code, const char *text) {
     mr_consumer *k;
-    HASH_FIND(hh_asking, c->consumers_asking, &request, sizeof request, k);
+    HASH_FIND(hh_asking, c->consuming->asking, &request, sizeof request, k);
     if (k)
         consumer_refused(k, code, text);
     return k != NULL;
 }
 
-void on_consumer_end(struct session *s, const Mr__ConsumerEnd *m) {
-    mr_consumer *k = consumer_find(s->client, m->consumer);
+void on_consumer_end(mr_client *c, const Mr__ConsumerEnd *m) {
+    mr_consumer *k = consumer_find(c, m->consumer);
     if (k && k->state != CONSUMER_STALE && k->state != CONSUMER_ENDED)
         consumer_refused(k, (int)m->code, m->text);
 }
@@ -401,7 +408,7 @@ mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_o
     mr_consumer *k = xcalloc(1, sizeof *k);
     client_keep(c);
     k->client = c;
-    atomic_init(&k->refs, 2); /* handle, client.consumers */
+    atomic_init(&k->refs, 2); /* handle, consuming.consumers */
     memcpy(k->id, id, sizeof k->id);
     k->mailbox = xstrdup(mailbox);
     k->subscription = xstrdup(o->subscription ? o->subscription : "default");
@@ -409,26 +416,26 @@ mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_o
     k->host = xstrdup(o->host ? o->host : "");
     k->flags = o->flags & ~(unsigned)(MR_CONSUMER_FREE_NACKS | MR_CONSUMER_READER);
     k->reader = reader_new(o);
-    k->free_nacks = o->flags & MR_CONSUMER_FREE_NACKS;
+    k->settlements.free_nacks = o->flags & MR_CONSUMER_FREE_NACKS;
     k->priority = o->priority;
-    k->buffer_bytes = o->buffer_bytes;
+    k->credit.buffer_bytes = o->buffer_bytes;
     k->has_owner = o->owner != NULL;
     if (o->owner)
         memcpy(k->owner, o->owner->consumer.id, sizeof k->owner);
     k->threads = o->threads;
-    k->renew = worker_renewal(o);
-    k->lease_at = USEC_NEVER;
+    k->leases.renew = worker_renewal(o);
+    k->leases.tick_at = USEC_NEVER;
     uint32_t credit = o->credit && o->credit < o->threads ? o->threads : o->credit;
     credit_init(k, o->flags & MR_CONSUMER_PASSIVE ? MR_CREDIT_NONE : credit);
     k->consume = o->consume;
     k->ended = o->ended;
     k->ctx = o->ctx;
     k->fd = -1;
-    k->handle = ++c->handles;
-    c->consumers_live++;
+    k->handle = ++c->consuming->handles;
+    c->consuming->live++;
     steady_cond_init(&k->changed);
     steady_cond_init(&k->available);
-    HASH_ADD(hh, c->consumers, handle, sizeof k->handle, k);
+    HASH_ADD(hh, c->consuming->consumers, handle, sizeof k->handle, k);
     consumer_dirty(k);
     client_kick(c);
     return k;
@@ -460,9 +467,8 @@ int consumer_wait_open(mr_consumer *k, usec_t deadline, mr_error *error) {
 /* Checks everything and creates the consumer. If it returns MR_OK, the client is locked. */
 static int consumer_begin(mr_client *c, const char *mailbox, const mr_consumer_options *options,
                           int64_t timeout_ms, usec_t *deadline, mr_consumer **consumer, mr_error *error) {
-    _Static_assert((int)PROXY_CONSUMER_AUTOMATIC == (int)SUBSCRIBE_AUTOMATIC, "the flag is passed on");
     unsigned known = MR_CONSUMER_EXCLUSIVE | MR_CONSUMER_PASSIVE | MR_CONSUMER_FREE_NACKS |
-                     MR_CONSUMER_READER | PROXY_CONSUMER_AUTOMATIC;
+                     MR_CONSUMER_READER | SUBSCRIBE_AUTOMATIC;
     mr_consumer_options o;
     uint8_t id[16];
     int code = options_copy(&o, sizeof o, options, "options", error);
@@ -485,7 +491,7 @@ static int consumer_begin(mr_client *c, const char *mailbox, const mr_consumer_o
     if (code != MR_OK)
         return code;
     client_lock(c);
-    if (c->stopping || (c->finishing && o.consume)) {
+    if (c->stopping || (c->consuming->finishing && o.consume)) {
         client_unlock(c);
         return error_set(error, MR_ECANCELLED, TEXT_CLOSING);
     }
@@ -533,7 +539,8 @@ int consumer_open_with(mr_client *c, const char *mailbox, const mr_consumer_opti
     atomic_fetch_add(&k->refs, 1);
     code = consumer_wait_open(k, deadline, error);
     if (code == MR_OK && k->consume)
-        code = c->finishing ? error_set(error, MR_ECANCELLED, TEXT_CLOSING) : workers_start(k, error);
+        code =
+            c->consuming->finishing ? error_set(error, MR_ECANCELLED, TEXT_CLOSING) : workers_start(k, error);
     bool closed = k->orphan; /* by mr_client_close */
     if (code == MR_OK)
         *consumer = k;
@@ -549,54 +556,6 @@ int consumer_open_with(mr_client *c, const char *mailbox, const mr_consumer_opti
 int mr_consumer_open(mr_client *c, const char *mailbox, const mr_consumer_options *options,
                      int64_t timeout_ms, mr_consumer **consumer, mr_error *error) {
     return consumer_open_with(c, mailbox, options, 0, timeout_ms, consumer, error);
-}
-
-static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr_error *error) {
-    for (;;) {
-        if (k->state == CONSUMER_ENDED)
-            return error_set(error, k->end.code, "%s", k->end.text);
-        if (k->leaving)
-            return error_set(error, MR_ECANCELLED, "the consumer is closing");
-        if (k->stopped)
-            return error_set(error, MR_ECANCELLED, "the consumer was stopped");
-        *message = run_pop(k, clock_now());
-        if (*message) {
-            k->client->counts.delivered++;
-            return MR_OK;
-        }
-        k->takers++;
-        credit_used_up(k);
-        surplus_resume(k);
-        bool in_time = steady_wait(&k->available, &k->client->lock, deadline);
-        k->takers--;
-        if (!in_time)
-            return error_set(error, MR_ETIMEOUT, "no message arrived in time%s", while_unreachable(k->client));
-    }
-}
-
-int mr_consumer_next(mr_consumer *k, int64_t timeout_ms, mr_message **message, mr_error *error) {
-    error_clear(error);
-    if (argument_check(message, "message", error) != MR_OK)
-        return MR_EINVALID;
-    *message = NULL;
-    if (!k)
-        return argument_check(k, "consumer", error);
-    mr_client *c = k->client;
-    usec_t deadline = 0;
-    int code = timeout_ms == 0 ? client_check(c, error) : client_check_wait(c, error);
-    if (code == MR_OK && timeout_ms != 0)
-        code = deadline_of(c, timeout_ms, &deadline, error);
-    if (code != MR_OK)
-        return code;
-    client_lock(c);
-    atomic_fetch_add(&k->refs, 1);
-    code = next_locked(k, deadline, message, error);
-    if (k->queue)
-        pthread_cond_signal(&k->available);
-    consumer_update_fd(k);
-    client_unlock(c);
-    consumer_drop(k);
-    return code;
 }
 
 int mr_consumer_error(mr_consumer *k, mr_error *error) {
@@ -623,18 +582,16 @@ int mr_consumer_flush(mr_consumer *k, int64_t timeout_ms, mr_error *error) {
         return code;
     client_lock(c);
     settle_hurry(k);
-    flush_begin(&k->backlog, &f);
+    flush_begin(&k->settlements.backlog, &f);
     while (f.left && steady_wait(&k->changed, &c->lock, deadline)) {
     }
-    flush_end(&k->backlog, &f);
-    uint64_t callbacks = c->callbacks_pushed;
+    flush_end(&k->settlements.backlog, &f);
     if (f.left)
         code = error_set(error, MR_ETIMEOUT,
                          "timed out waiting for settlements to be confirmed; the library keeps retrying them%s",
                          while_unreachable(c));
-    while (code == MR_OK && c->callbacks_done < callbacks)
-        if (!steady_wait(&c->changed, &c->lock, deadline))
-            code = error_set(error, MR_ETIMEOUT, TEXT_BLOCKED);
+    else if (!callbacks_wait(c, deadline))
+        code = error_set(error, MR_ETIMEOUT, TEXT_BLOCKED);
     client_unlock(c);
     return code;
 }

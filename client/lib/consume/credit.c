@@ -15,7 +15,7 @@
  * Above all, no thread waits for lack of credit: it covers the messages that the program has, and one for each
  * thread in mr_consumer_next.
  */
-#include "client/lib/client.h"
+#include "client/lib/consume/consume_private.h"
 
 enum {
     CREDIT_MIN = 2, /* one being processed, one in transit */
@@ -44,93 +44,96 @@ static uint32_t credit_least(const mr_consumer *k) {
 }
 
 void credit_init(mr_consumer *k, uint32_t credit) {
-    k->adapts = credit == 0;
-    k->credit = k->adapts ? credit_least(k) : credit == MR_CREDIT_NONE ? 0 : credit;
+    k->credit.adapts = credit == 0;
+    k->credit.limit = k->credit.adapts ? credit_least(k) : credit == MR_CREDIT_NONE ? 0 : credit;
 }
 
 uint32_t credit_max(const mr_consumer *k) {
-    return k->adapts ? CREDIT_ADAPTED_MAX : k->credit_sent_max;
+    return k->credit.adapts ? CREDIT_ADAPTED_MAX : k->credit.sent_max;
 }
 
 static void credit_set(mr_consumer *k, uint64_t credit) {
-    uint64_t fit = k->message_bytes ? CREDIT_ADAPTED_BYTES_MAX / k->message_bytes : CREDIT_ADAPTED_MAX;
+    uint64_t fit =
+        k->credit.message_bytes ? CREDIT_ADAPTED_BYTES_MAX / k->credit.message_bytes : CREDIT_ADAPTED_MAX;
     if (credit > fit)
         credit = fit;
     if (credit > CREDIT_ADAPTED_MAX)
         credit = CREDIT_ADAPTED_MAX;
     if (credit < credit_least(k))
         credit = credit_least(k);
-    if (credit == k->credit)
+    if (credit == k->credit.limit)
         return;
-    k->credit = (uint32_t)credit;
+    k->credit.limit = (uint32_t)credit;
     consumer_dirty(k);
     client_kick(k->client);
 }
 
 void credit_delivered(mr_consumer *k, uint32_t count, size_t bytes) {
-    if (k->adapts) {
+    if (k->credit.adapts) {
         size_t each = bytes / count;
-        k->message_bytes = each > k->message_bytes ? each : (k->message_bytes * 7 + each) / 8;
-        credit_set(k, k->credit); /* larger messages: allow fewer */
+        k->credit.message_bytes =
+            each > k->credit.message_bytes ? each : (k->credit.message_bytes * 7 + each) / 8;
+        credit_set(k, k->credit.limit); /* larger messages: allow fewer */
     }
-    if (k->check_at)
+    if (k->credit.check_at)
         return;
-    k->taken_at_check = k->taken;
-    k->check_at = loop_now(k->client->loop) + CREDIT_CHECK_USEC;
-    consumer_wake(k, k->check_at);
+    k->credit.taken_at_check = k->credit.taken;
+    k->credit.check_at = loop_now(k->client->loop) + CREDIT_CHECK_USEC;
+    consumer_wake(k, k->credit.check_at);
 }
 
 void credit_settled(mr_consumer *k) {
-    k->round.settled++;
+    k->credit.round.settled++;
 }
 
 void credit_used_up(mr_consumer *k) {
-    k->round.used_up |= (uint64_t)k->unsettled * 4 >= k->credit; /* otherwise there are no more messages */
-    if (k->adapts)
-        credit_set(k, k->credit);
+    k->credit.round.used_up |=
+        (uint64_t)k->unsettled * 4 >= k->credit.limit; /* otherwise there are no more messages */
+    if (k->credit.adapts)
+        credit_set(k, k->credit.limit);
 }
 
 void credit_taken(mr_consumer *k, usec_t now) {
-    k->taken++;
-    if (!k->adapts)
+    k->credit.taken++;
+    if (!k->credit.adapts)
         return;
-    struct credit_round *r = &k->round;
+    struct credit_round *r = &k->credit.round;
     if (r->taken++ == 0)
         r->since = now;
-    if (r->taken <= k->credit / 2)
+    if (r->taken <= k->credit.limit / 2)
         return;
     bool fast = now - r->since <= (r->used_up ? CREDIT_USED_UP_USEC : CREDIT_FAST_USEC);
-    uint64_t more = 2ull * k->credit;
+    uint64_t more = 2ull * k->credit.limit;
     if (k->threads && r->settled <= r->taken / 2) /* they have only begun their jobs */
-        more = k->credit;
+        more = k->credit.limit;
     else if (r->settled < r->taken / 2 && more > CREDIT_TAKEN_MAX)
-        more = k->credit > CREDIT_TAKEN_MAX ? k->credit : CREDIT_TAKEN_MAX;
+        more = k->credit.limit > CREDIT_TAKEN_MAX ? k->credit.limit : CREDIT_TAKEN_MAX;
     *r = (struct credit_round){0};
     if (fast)
         credit_set(k, more);
 }
 
 void credit_check(mr_consumer *k, usec_t now) {
-    if (!k->check_at)
+    if (!k->credit.check_at)
         return;
-    if (now < k->check_at) {
-        consumer_wake(k, k->check_at);
+    if (now < k->credit.check_at) {
+        consumer_wake(k, k->credit.check_at);
         return;
     }
-    k->check_at = 0;
+    k->credit.check_at = 0;
     if (!k->queue)
         return;
-    uint64_t taken = k->taken - k->taken_at_check;
+    uint64_t taken = k->credit.taken - k->credit.taken_at_check;
     uint64_t keep = taken + !k->threads;
-    if (k->adapts && k->queued > 2 * keep) {
+    if (k->credit.adapts && k->queued > 2 * keep) {
         uint64_t spare = k->queued - keep;
         credit_set(k, k->unsettled > spare ? k->unsettled - spare : 0);
         if (k->any_order)
             runs_release(k, (uint32_t)keep);
     }
-    k->taken_at_check = k->taken;
-    k->check_at = now + CREDIT_CHECK_USEC;
-    consumer_wake(k, k->check_at);
+    k->credit.taken_at_check = k->credit.taken;
+    k->credit.check_at = now + CREDIT_CHECK_USEC;
+    consumer_wake(k, k->credit.check_at);
 }
 
 int mr_consumer_credit(mr_consumer *k, uint32_t credit, mr_error *error) {
@@ -141,13 +144,23 @@ int mr_consumer_credit(mr_consumer *k, uint32_t credit, mr_error *error) {
     if (code != MR_OK)
         return code;
     client_lock(k->client);
-    uint32_t before = k->credit;
+    uint32_t before = k->credit.limit;
     credit_init(k, k->stopped ? MR_CREDIT_NONE : credit);
-    if (k->credit != before) {
+    if (k->credit.limit != before) {
         surplus_credit_changed(k, before);
         consumer_dirty(k);
         client_kick(k->client);
     }
     client_unlock(k->client);
     return MR_OK;
+}
+
+void consumer_limit_supply(mr_consumer *k, bool withheld, size_t buffer_bytes, uint32_t message_bytes) {
+    k->credit.limits_changed |= buffer_bytes < k->credit.buffer_bytes / 2;
+    k->credit.limits_changed |= message_bytes != k->credit.message_bytes_max;
+    k->credit.withheld = withheld;
+    k->credit.buffer_bytes = buffer_bytes;
+    k->credit.message_bytes_max = message_bytes;
+    consumer_dirty(k);
+    client_kick(k->client);
 }

@@ -10,9 +10,8 @@
 
 #include "base/shared.h"
 #include "base/xalloc.h"
-#include "client/lib/client.h"
+#include "client/lib/consume/consume_private.h"
 #include "client/lib/consume/reader.h"
-#include "client/lib/proxy/proxy.h"
 #include "model/settings.h"
 
 /* The cluster may exceed the credit: when a lease expires, it counts the message as returned, but we
@@ -28,7 +27,8 @@ enum {
 /* After a broadcast, each of a proxy's consumers takes the same message, however small its buffer is. The bytes can
  * arrive unshared, as from an earlier release. */
 static struct body *keep_once(const mr_consumer *k, struct body *body, uint32_t crc) {
-    bool may_repeat = k->buffer_bytes && k->client->consumers_live > 1 && body->size >= SHARED_BYTES_MIN;
+    bool may_repeat =
+        k->credit.buffer_bytes && k->client->consuming->live > 1 && body->size >= SHARED_BYTES_MIN;
     body_keep(body);
     return may_repeat && body->form == BODY_PLAIN ? body_unite(body, crc) : body;
 }
@@ -95,27 +95,27 @@ static const char *delivery_error(const mr_consumer *k, const Mr__Delivery *m, c
     return k->reader ? reader_delivery_error(k->reader, m) : NULL;
 }
 
-void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
+void on_delivery(mr_client *c, const Mr__Delivery *m, struct body *body) {
     mr_consumer *k;
-    HASH_FIND(hh, s->client->consumers, &m->consumer, sizeof m->consumer, k);
+    HASH_FIND(hh, c->consuming->consumers, &m->consumer, sizeof m->consumer, k);
     if (!k || (k->state != CONSUMER_READY && k->state != CONSUMER_SUBSCRIBING))
         return; /* closing: unsubscribing releases the unsettled messages */
     const char *wrong = delivery_error(k, m, body);
     if (wrong) {
-        session_refuse(s, "DELIVERY of %u messages: %s", m->count, wrong);
+        session_refuse(c, "DELIVERY of %u messages: %s", m->count, wrong);
         return;
     }
     struct run *r = run_new(k, m, body);
     if (!r) {
-        session_refuse(s, "DELIVERY of %u messages: they do not add up to its %zu bytes", m->count,
+        session_refuse(c, "DELIVERY of %u messages: they do not add up to its %zu bytes", m->count,
                        body->size);
         return;
     }
     if (k->reader)
         reader_advance(r, m);
-    if (k->ack_may_wait && !m->ack_may_wait) /* the pool needs the credit of its gathered acks */
-        s->client->acks_at = 0;
-    k->ack_may_wait = m->ack_may_wait;
+    if (k->settlements.ack_may_wait && !m->ack_may_wait) /* the pool needs the credit of its gathered acks */
+        c->consuming->acks_at = 0;
+    k->settlements.ack_may_wait = m->ack_may_wait;
     leases_set_timeout(k, m->ack_timeout_us);
     lease_delivered(r);
     DL_APPEND(k->runs, r);
@@ -125,15 +125,15 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
     k->queued += r->count;
     k->queued_bytes += r->bytes;
     k->queue_record_bytes += record_bytes(r);
-    k->received_bytes += r->bytes;
+    k->credit.received_bytes += r->bytes;
     k->unsettled += r->count;
     credit_delivered(k, r->count, body->size);
-    bool overtakes = (k->returning && !r->delivery_number) || (k->pause != PAUSE_NONE && !k->fetch);
+    bool overtakes = (k->returning && !r->delivery_number) || (k->credit.pause != PAUSE_NONE && !k->fetch);
     if (k->role == ROLE_REPLIES)
-        replies_take(k);
+        c->handlers->replies_arrived(c, k);
     else if (!k->orphan && (k->stopped || overtakes))
         run_release(r);
-    else if (k->flags & MR_CONSUMER_PASSIVE && !k->credit && !(k->fetch && k->fetch_most))
+    else if (k->flags & MR_CONSUMER_PASSIVE && !k->credit.limit && !(k->fetch && k->fetch_most))
         runs_release(k, k->queued - r->count); /* it was on its way at a cancel, or its fetch has timed out */
     surplus_check(k, r->received);
     if (k->fd_set && k->readable) /* a proxy counts the bytes that wait */
@@ -150,13 +150,20 @@ size_t runs_queued_bytes(const mr_consumer *k) {
     return k->queue_record_bytes + bodies;
 }
 
+size_t runs_taken_bytes(const mr_consumer *k) {
+    if (k->held <= k->queued) /* the records only wait for the settlements' confirmation */
+        return 0;
+    return k->record_bytes - k->queue_record_bytes;
+}
+
 uint64_t consumer_bytes_until(const mr_consumer *k) {
-    uint64_t most = k->received_bytes + (k->buffer_bytes < INT64_MAX ? k->buffer_bytes : INT64_MAX);
-    return !k->buffer_bytes ? 0 : most > k->queued_bytes ? most - k->queued_bytes : 1;
+    uint64_t most =
+        k->credit.received_bytes + (k->credit.buffer_bytes < INT64_MAX ? k->credit.buffer_bytes : INT64_MAX);
+    return !k->credit.buffer_bytes ? 0 : most > k->queued_bytes ? most - k->queued_bytes : 1;
 }
 
 bool consumer_bytes_due(const mr_consumer *k) {
-    return consumer_bytes_until(k) > k->bytes_until_sent + k->buffer_bytes / 4;
+    return consumer_bytes_until(k) > k->credit.bytes_until_sent + k->credit.buffer_bytes / 4;
 }
 
 static void run_dequeue(mr_consumer *k, struct run *r) {
@@ -362,7 +369,21 @@ int mr_message_redelivered(const mr_message *m) {
     return m->run->redelivered;
 }
 
-uint32_t proxy_returns(const mr_message *m) {
+const struct batch_message *delivered_view(const mr_message *m) {
+    return &m->view;
+}
+
+bool delivered_is_unverified(const mr_message *m) {
+    return m->run->unverified;
+}
+
+struct body *delivered_payload(const mr_message *m) {
+    struct body *run = m->run->body;
+    const uint8_t *start = (const uint8_t *)m->view.payload.data;
+    return body_slice(run, (size_t)(start - run->data), m->view.payload.size);
+}
+
+uint32_t delivered_returns(const mr_message *m) {
     return m->run->redelivered ? m->run->delivery_number : 0;
 }
 
@@ -429,7 +450,7 @@ void mr_message_free(mr_message *m) {
     m->freed = true;
     bool last = false;
     if (m->state == MESSAGE_HANDED)
-        settle_add(m, r->consumer->free_nacks ? MR_NACK : MR_RELEASE, 0, NULL, NULL, NULL);
+        settle_add(m, r->consumer->settlements.free_nacks ? MR_NACK : MR_RELEASE, 0, NULL, NULL, NULL);
     else if (m->state == MESSAGE_SETTLED)
         last = run_unuse(r);
     client_unlock(c);

@@ -5,7 +5,7 @@
  */
 #include "base/minmax.h"
 #include "base/xalloc.h"
-#include "client/lib/client.h"
+#include "client/lib/consume/consume_private.h"
 
 void fetch_done(mr_consumer *k, uint64_t ready, int code, const char *text) {
     if (!k->fetch)
@@ -14,7 +14,7 @@ void fetch_done(mr_consumer *k, uint64_t ready, int code, const char *text) {
     error_set(&k->fetch->error, code, "%s", text);
     callback_push(k->client, k->fetch);
     k->fetch = NULL;
-    k->client->fetches--;
+    k->client->consuming->fetches--;
 }
 
 static void fetch_unsupported(mr_consumer *k) {
@@ -44,9 +44,9 @@ void fetch_tick(mr_consumer *k, usec_t now) {
     }
 }
 
-void on_fetched(struct session *s, const Mr__Fetched *m) {
+void on_fetched(mr_client *c, const Mr__Fetched *m) {
     mr_consumer *k;
-    HASH_FIND(hh, s->client->consumers, &m->consumer, sizeof m->consumer, k);
+    HASH_FIND(hh, c->consuming->consumers, &m->consumer, sizeof m->consumer, k);
     if (!k || !k->fetch_sent)
         return;
     k->fetch_sent = false;
@@ -76,10 +76,10 @@ int mr_consumer_fetch_async(mr_consumer *consumer, uint32_t most, int64_t timeou
     } else {
         consumer->fetch = xmalloc(sizeof *consumer->fetch);
         *consumer->fetch = (struct callback){.fetched = fetched, .ctx = ctx, .until = deadline};
-        consumer->lowered = false;
+        consumer->credit.lowered = false;
         consumer->fetch_most = MIN(most, MR_CREDIT_MAX);
         consumer_dirty(consumer);
-        c->fetches++;
+        c->consuming->fetches++;
         consumer_wake(consumer, deadline);
         client_kick(c);
     }

@@ -10,7 +10,7 @@
  * are released as "stalled", so that a standby can take over.
  */
 #include "base/minmax.h"
-#include "client/lib/client.h"
+#include "client/lib/consume/consume_private.h"
 
 enum { RENEWALS_PER_LEASE = 3, EXTENSIONS_PER_LEASE = 4 };
 
@@ -19,13 +19,13 @@ static usec_t after(usec_t at, usec_t span) {
 }
 
 static usec_t period(const mr_consumer *k) {
-    return k->lease / RENEWALS_PER_LEASE + 1;
+    return k->leases.timeout / RENEWALS_PER_LEASE + 1;
 }
 
 static void look_at(mr_consumer *k, usec_t at) {
-    if (!k->lease || at >= k->lease_at)
+    if (!k->leases.timeout || at >= k->leases.tick_at)
         return;
-    k->lease_at = at;
+    k->leases.tick_at = at;
     consumer_wake(k, at);
 }
 
@@ -34,27 +34,28 @@ static void look_at(mr_consumer *k, usec_t at) {
 void lease_delivered(struct run *r) {
     mr_consumer *k = r->consumer;
     for (uint32_t i = 0; i < r->count; i++)
-        r->messages[i].lease = (struct lease){.until = k->lease ? after(r->received, k->lease) : USEC_NEVER,
-                                              .renew_at = r->received + period(k)};
-    look_at(k, r->received + (k->any_order ? k->lease / 2 : period(k)));
+        r->messages[i].lease =
+            (struct lease){.until = k->leases.timeout ? after(r->received, k->leases.timeout) : USEC_NEVER,
+                           .renew_at = r->received + period(k)};
+    look_at(k, r->received + (k->any_order ? k->leases.timeout / 2 : period(k)));
 }
 
 void lease_handed(mr_message *m, usec_t now) {
     mr_consumer *k = m->run->consumer;
-    k->active_at = now;
-    if (!k->renew)
+    k->leases.active_at = now;
+    if (!k->leases.renew)
         return;
-    m->lease.renew_until = after(now, k->renew);
+    m->lease.renew_until = after(now, k->leases.renew);
     look_at(k, m->lease.renew_at);
 }
 
 usec_t lease_asked(mr_message *m, usec_t length) {
     mr_consumer *k = m->run->consumer;
     usec_t now = clock_now();
-    if (length && length < k->lease && now < m->lease.renew_until)
-        length = k->lease; /* a shorter one could end before the next renewal */
-    m->lease.asked_until = after(now, length ? length : k->lease);
-    m->lease.outlasts = length > k->lease;
+    if (length && length < k->leases.timeout && now < m->lease.renew_until)
+        length = k->leases.timeout; /* a shorter one could end before the next renewal */
+    m->lease.asked_until = after(now, length ? length : k->leases.timeout);
+    m->lease.outlasts = length > k->leases.timeout;
     m->lease.renew_at = now + period(k);
     if (m->lease.outlasts)
         look_at(k, m->lease.renew_at);
@@ -69,9 +70,9 @@ void lease_answered(const struct settlement *item, int result) {
     if (result != MR_SETTLE_DONE)
         l->until = 0;
     else if (item->renewal && !l->outlasts) /* the timeout may have been lowered meanwhile */
-        l->until = after(item->sent_at, MIN(item->delay, k->lease));
-    else if (item->delay || k->lease)
-        l->until = after(item->sent_at, item->delay ? item->delay : k->lease);
+        l->until = after(item->sent_at, MIN(item->delay, k->leases.timeout));
+    else if (item->delay || k->leases.timeout)
+        l->until = after(item->sent_at, item->delay ? item->delay : k->leases.timeout);
     if (!item->renewal)
         return;
     l->renewing = false;
@@ -79,14 +80,14 @@ void lease_answered(const struct settlement *item, int result) {
 }
 
 void leases_extend(mr_consumer *k, usec_t now) {
-    if (now < k->extend_at)
+    if (now < k->leases.extend_at)
         return;
-    k->extend_at = now + k->lease / EXTENSIONS_PER_LEASE;
+    k->leases.extend_at = now + k->leases.timeout / EXTENSIONS_PER_LEASE;
     for (struct run *r = k->runs; r; r = r->next) {
         for (mr_message *m = r->messages; m < r->messages + r->next_index; m++) {
             if (m->state != MESSAGE_HANDED || m->freed)
                 continue;
-            m->lease.renew_until = MAX(m->lease.renew_until, after(now, k->lease));
+            m->lease.renew_until = MAX(m->lease.renew_until, after(now, k->leases.timeout));
             look_at(k, m->lease.renew_at);
         }
     }
@@ -104,8 +105,8 @@ void leases_resume(mr_consumer *k) {
 void leases_set_timeout(mr_consumer *k, usec_t timeout) {
     if (timeout <= 0 || k->reader)
         return;
-    bool shorter = timeout < k->lease;
-    k->lease = timeout;
+    bool shorter = timeout < k->leases.timeout;
+    k->leases.timeout = timeout;
     if (!shorter)
         return;
     usec_t now = loop_now(k->client->loop), granted_until = after(now, timeout);
@@ -117,7 +118,7 @@ void leases_set_timeout(mr_consumer *k, usec_t timeout) {
             m->lease.renew_at = 0;
         }
     }
-    k->extend_at = 0;
+    k->leases.extend_at = 0;
     look_at(k, 0);
 }
 
@@ -143,8 +144,8 @@ static void renew(mr_message *m, usec_t wanted_until, usec_t now) {
         look_at(k, l->renew_at);
         return;
     }
-    usec_t length = MAX(l->asked_until, MIN(wanted_until, after(now, k->lease))) - now;
-    l->outlasts = l->asked_until - now > k->lease;
+    usec_t length = MAX(l->asked_until, MIN(wanted_until, after(now, k->leases.timeout))) - now;
+    l->outlasts = l->asked_until - now > k->leases.timeout;
     l->renew_at = now + period(k);
     l->renewing = length > 0;
     if (l->renewing)
@@ -167,21 +168,21 @@ static usec_t renew_handed(mr_consumer *k, usec_t now) {
 
 /* Later messages must not overtake these, so those that are on their way are released too. */
 static void return_in_order(mr_consumer *k, bool stalled) {
-    size_t first = k->pending_count;
+    size_t first = k->settlements.pending_count;
     runs_release(k, 0);
-    for (size_t i = first; i < k->pending_count; i++)
-        k->pending[i].stalled = stalled;
+    for (size_t i = first; i < k->settlements.pending_count; i++)
+        k->settlements.pending[i].stalled = stalled;
     k->returning = true;
 }
 
 static void keep_waiting(mr_consumer *k, usec_t alive_until, usec_t now) {
-    alive_until = MAX(alive_until, after(MAX(k->active_at, k->queue->received), k->lease));
+    alive_until = MAX(alive_until, after(MAX(k->leases.active_at, k->queue->received), k->leases.timeout));
     if (now < alive_until) {
         for (struct run *r = k->queue; r; r = r->queue_next)
             for (uint32_t i = r->next_index; i < r->end; i++)
                 renew(&r->messages[i], USEC_NEVER, now);
         look_at(k, alive_until);
-    } else if (!session_is_open(k->client) || link_level(k->client->session->link) >= LEVEL_SAFETY) {
+    } else if (!session_is_open(k->client) || link_level(session_link(k->client)) >= LEVEL_SAFETY) {
         return_in_order(k, true);
     } /* an earlier release replaces a stalled consumer only when its leases run out */
 }
@@ -196,20 +197,20 @@ void leases_drop_ended(mr_consumer *k, usec_t now) {
 }
 
 void leases_tick(mr_consumer *k, usec_t now) {
-    if (now < k->lease_at) {
-        consumer_wake(k, k->lease_at);
+    if (now < k->leases.tick_at) {
+        consumer_wake(k, k->leases.tick_at);
         return;
     }
-    k->lease_at = USEC_NEVER;
+    k->leases.tick_at = USEC_NEVER;
     usec_t alive_until = renew_handed(k, now);
     if (k->leaving)
         return; /* unsubscribing releases the waiting ones */
     leases_drop_ended(k, now);
     if (k->any_order) {
-        while (k->queue && k->queue->received + k->lease / 2 <= now)
+        while (k->queue && k->queue->received + k->leases.timeout / 2 <= now)
             run_release(k->queue);
         if (k->queue)
-            look_at(k, k->queue->received + k->lease / 2);
+            look_at(k, k->queue->received + k->leases.timeout / 2);
     } else if (k->queue) {
         keep_waiting(k, alive_until, now);
     }

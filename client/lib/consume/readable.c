@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Wakes whoever waits for a consumer's next message: threads, the descriptor of mr_consumer_fd, a proxy. */
+/* Waiting for a consumer's next message: in a thread, on the descriptor of mr_consumer_fd, or as a proxy. */
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "base/check.h"
-#include "client/lib/client.h"
+#include "client/lib/consume/consume_private.h"
 
 static bool hands_out(const mr_consumer *k) {
     return !k->stopped && !k->leaving && k->state != CONSUMER_ENDED;
@@ -50,4 +50,61 @@ int mr_consumer_fd(mr_consumer *k) {
     int fd = k->fd;
     client_unlock(k->client);
     return fd;
+}
+
+void consumer_set_readable(mr_consumer *k, void (*readable)(void *ctx), void *ctx) {
+    k->readable = readable;
+    k->readable_ctx = ctx;
+    if (readable && k->fd_set)
+        readable(ctx);
+    consumer_notify(k);
+}
+
+static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr_error *error) {
+    for (;;) {
+        if (k->state == CONSUMER_ENDED)
+            return error_set(error, k->end.code, "%s", k->end.text);
+        if (k->leaving)
+            return error_set(error, MR_ECANCELLED, "the consumer is closing");
+        if (k->stopped)
+            return error_set(error, MR_ECANCELLED, "the consumer was stopped");
+        *message = run_pop(k, clock_now());
+        if (*message) {
+            k->client->consuming->delivered++;
+            return MR_OK;
+        }
+        k->takers++;
+        credit_used_up(k);
+        surplus_resume(k);
+        bool in_time = steady_wait(&k->available, &k->client->lock, deadline);
+        k->takers--;
+        if (!in_time)
+            return error_set(error, MR_ETIMEOUT, "no message arrived in time%s",
+                             while_unreachable(k->client));
+    }
+}
+
+int mr_consumer_next(mr_consumer *k, int64_t timeout_ms, mr_message **message, mr_error *error) {
+    error_clear(error);
+    if (argument_check(message, "message", error) != MR_OK)
+        return MR_EINVALID;
+    *message = NULL;
+    if (!k)
+        return argument_check(k, "consumer", error);
+    mr_client *c = k->client;
+    usec_t deadline = 0;
+    int code = timeout_ms == 0 ? client_check(c, error) : client_check_wait(c, error);
+    if (code == MR_OK && timeout_ms != 0)
+        code = deadline_of(c, timeout_ms, &deadline, error);
+    if (code != MR_OK)
+        return code;
+    client_lock(c);
+    atomic_fetch_add(&k->refs, 1);
+    code = next_locked(k, deadline, message, error);
+    if (k->queue)
+        pthread_cond_signal(&k->available);
+    consumer_update_fd(k);
+    client_unlock(c);
+    consumer_drop(k);
+    return code;
 }

@@ -7,7 +7,7 @@
 #ifndef MAILROOM_CLIENT_READER_H
 #define MAILROOM_CLIENT_READER_H
 
-#include "client/lib/client.h"
+#include "client/lib/consume/consume_private.h"
 
 int reader_options_check(const mr_consumer_options *o, mr_error *error);
 /* NULL: the options are not those of a reader. Free it with free(). */

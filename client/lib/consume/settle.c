@@ -11,7 +11,7 @@
 
 #include "base/body.h"
 #include "base/xalloc.h"
-#include "client/lib/client.h"
+#include "client/lib/consume/consume_private.h"
 
 #define SETTLE_GATHER_USEC    (5 * USEC_MS)
 #define SETTLE_LAZY_USEC      (40 * USEC_MS)
@@ -31,37 +31,40 @@ enum {
 /* --- accepting ------------------------------------------------------------------ */
 
 static bool settle_merges(const struct settlement *last, const mr_message *m, int kind, usec_t delay) {
-    return last->round == m->run->consumer->backlog.round && last->run == m->run && last->kind == kind && last->delay == delay && !last->settled &&
+    return last->round == m->run->consumer->settlements.backlog.round && last->run == m->run &&
+           last->kind == kind && last->delay == delay && !last->settled &&
            last->first + last->count == m->index && kind != MR_EXTEND && !last->stalled;
 }
 
 static void settle_push(mr_consumer *k, const struct settlement *item) {
-    xgrow(&k->pending, &k->pending_capacity, k->pending_count + 1, sizeof *k->pending);
-    k->pending[k->pending_count++] = *item;
+    xgrow(&k->settlements.pending, &k->settlements.pending_capacity, k->settlements.pending_count + 1,
+          sizeof *k->settlements.pending);
+    k->settlements.pending[k->settlements.pending_count++] = *item;
 }
 
 static void settle_push_new(mr_consumer *k, struct settlement item) {
-    item.round = k->backlog.round;
-    backlog_add(&k->backlog, item.round);
+    item.round = k->settlements.backlog.round;
+    backlog_add(&k->settlements.backlog, item.round);
     settle_push(k, &item);
 }
 
 static bool settle_ready(const mr_consumer *k) {
-    return k->pending_count && k->frames_count < SETTLE_FRAMES_MAX &&
-           (k->pending_count >= (size_t)k->frames_count * SETTLE_STEP_ITEMS || k->renewals ||
-            k->pending_messages > k->credit / SETTLE_CREDIT_SHARE);
+    return k->settlements.pending_count && k->settlements.frames_count < SETTLE_FRAMES_MAX &&
+           (k->settlements.pending_count >= (size_t)k->settlements.frames_count * SETTLE_STEP_ITEMS ||
+            k->settlements.renewals ||
+            k->settlements.pending_messages > k->credit.limit / SETTLE_CREDIT_SHARE);
 }
 
 /* Neither the program, nor a request, nor the next delivery depends on the pending settlements. */
 static bool settle_may_gather(const mr_consumer *k) {
-    bool needs_credit = k->unsettled > k->credit / 2 && !k->ack_may_wait;
-    return !k->settle_urgent && (k->any_order || k->reader) && !needs_credit && !k->leaving &&
-           !k->fetch && !k->client->calls;
+    bool needs_credit = k->unsettled > k->credit.limit / 2 && !k->settlements.ack_may_wait;
+    return !k->settlements.urgent && (k->any_order || k->reader) && !needs_credit && !k->leaving &&
+           !k->fetch && !calls_count(k->client);
 }
 
 void settle_hurry(mr_consumer *k) {
-    k->settle_urgent = k->pending_count > 0;
-    if (k->settle_gathering)
+    k->settlements.urgent = k->settlements.pending_count > 0;
+    if (k->settlements.gathering)
         client_kick(k->client);
 }
 
@@ -73,27 +76,28 @@ int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *
     if (m->state != MESSAGE_HANDED)
         return error_set(error, MR_ESETTLED, "%s", err_text(ERR_SETTLED));
     if (kind == MR_EXTEND) {
-        if (k->pending_count > (size_t)credit_max(k) + SETTLE_PENDING_SLACK)
+        if (k->settlements.pending_count > (size_t)credit_max(k) + SETTLE_PENDING_SLACK)
             return error_set(error, MR_EBUSY, "too many settlements are waiting to be sent (%zu)",
-                             k->pending_count);
+                             k->settlements.pending_count);
         r->busy++;
         delay = lease_asked(m, delay);
     } else {
         m->state = MESSAGE_SETTLING;
         k->held -= k->held > 0;
-        k->pending_messages++;
+        k->settlements.pending_messages++;
         if (kind != MR_RELEASE)
             credit_settled(k);
         if (k->queue && !k->any_order && m->index < r->next_index)
-            k->active_at = clock_now();
+            k->leases.active_at = clock_now();
     }
-    struct settlement *last = k->pending_count ? &k->pending[k->pending_count - 1] : NULL;
+    struct settlement *last =
+        k->settlements.pending_count ? &k->settlements.pending[k->settlements.pending_count - 1] : NULL;
     if (last && !settled && settle_merges(last, m, kind, delay)) {
         last->count++;
     } else {
         settle_push_new(k, (struct settlement){r, m->index, 1, kind, delay, false, settled, ctx,
                                                .overdue = settled && m->lease.until <= clock_now()});
-        k->unconfirmed++;
+        k->settlements.unconfirmed++;
     }
     if (settled || kind != MR_ACK)
         settle_hurry(k);
@@ -108,7 +112,7 @@ void settle_renew(mr_message *m, usec_t length) {
     mr_consumer *k = m->run->consumer;
     m->run->busy++;
     settle_push_new(k, (struct settlement){m->run, m->index, 1, MR_EXTEND, length, .renewal = true});
-    k->renewals = k->settle_urgent = true;
+    k->settlements.renewals = k->settlements.urgent = true;
 }
 
 static int settle_check(const mr_message *m, int kind, int64_t delay_ms, mr_error *error) {
@@ -209,24 +213,25 @@ int mr_release(mr_message *m) {
 /* Moves the items of the next frame to the front, and returns their number. A frame has one reply, so renewals
  * share it only with items of their partition: one without a leader must not cost the others their leases. */
 static size_t settle_choose(mr_consumer *k) {
-    size_t most = k->pending_count < SETTLE_FRAME_ITEMS_MAX ? k->pending_count : SETTLE_FRAME_ITEMS_MAX;
+    size_t most = k->settlements.pending_count < SETTLE_FRAME_ITEMS_MAX ? k->settlements.pending_count
+                                                                        : SETTLE_FRAME_ITEMS_MAX;
     for (size_t i = 0, bytes = 0; i < most; i++) {
-        bytes += k->pending[i].annotations ? k->pending[i].annotations->size : 0;
+        bytes += k->settlements.pending[i].annotations ? k->settlements.pending[i].annotations->size : 0;
         if (bytes > SETTLE_ANNOTATIONS_BYTES)
             most = i + 1;
     }
-    if (!k->renewals)
+    if (!k->settlements.renewals)
         return most;
     struct settlement *others = xcalloc(most, sizeof *others);
-    uint32_t partition = k->pending[0].run->partition;
+    uint32_t partition = k->settlements.pending[0].run->partition;
     size_t n = 0;
     for (size_t i = 0; i < most; i++) {
-        if (k->pending[i].run->partition == partition)
-            k->pending[n++] = k->pending[i];
+        if (k->settlements.pending[i].run->partition == partition)
+            k->settlements.pending[n++] = k->settlements.pending[i];
         else
-            others[i - n] = k->pending[i];
+            others[i - n] = k->settlements.pending[i];
     }
-    memcpy(k->pending + n, others, (most - n) * sizeof *others);
+    memcpy(k->settlements.pending + n, others, (most - n) * sizeof *others);
     free(others);
     return n;
 }
@@ -239,16 +244,17 @@ static void settle_send(mr_consumer *k, usec_t now) {
     f->consumer = k;
     f->request = client_request(c);
     f->count = n;
-    memcpy(f->items, k->pending, n * sizeof f->items[0]);
-    k->pending_count -= n;
-    if (!k->pending_count) {
-        k->pending_messages = 0;
-        k->settle_urgent = k->renewals = false;
+    memcpy(f->items, k->settlements.pending, n * sizeof f->items[0]);
+    k->settlements.pending_count -= n;
+    if (!k->settlements.pending_count) {
+        k->settlements.pending_messages = 0;
+        k->settlements.urgent = k->settlements.renewals = false;
     }
-    memmove(k->pending, k->pending + n, k->pending_count * sizeof *k->pending);
-    DL_APPEND(k->frames, f);
-    k->frames_count++;
-    HASH_ADD(hh, c->settles, request, sizeof f->request, f);
+    memmove(k->settlements.pending, k->settlements.pending + n,
+            k->settlements.pending_count * sizeof *k->settlements.pending);
+    DL_APPEND(k->settlements.frames, f);
+    k->settlements.frames_count++;
+    HASH_ADD(hh, c->consuming->settles, request, sizeof f->request, f);
     Mr__Settlement *items = xcalloc(n, sizeof *items);
     Mr__Settlement **list = xcalloc(n, sizeof *list);
     for (size_t i = 0; i < n; i++) {
@@ -274,7 +280,7 @@ static void settle_send(mr_consumer *k, usec_t now) {
     m.consumer = k->handle;
     m.n_items = n;
     m.items = list;
-    frame_send_settle(c->session->link, &m, NULL, 0);
+    frame_send_settle(session_link(c), &m, NULL, 0);
     free(list);
     free(items);
 }
@@ -286,54 +292,56 @@ static void settle_outdated(mr_consumer *k) {
     size_t kept = 0;
     if (!k->runs || !k->runs->outdated)
         return;
-    for (size_t i = 0; i < k->pending_count; i++) {
-        if (k->pending[i].run->outdated)
-            item_done(k->client, &k->pending[i], MR_SETTLE_TOO_LATE, NULL);
+    for (size_t i = 0; i < k->settlements.pending_count; i++) {
+        if (k->settlements.pending[i].run->outdated)
+            item_done(k->client, &k->settlements.pending[i], MR_SETTLE_TOO_LATE, NULL);
         else
-            k->pending[kept++] = k->pending[i];
+            k->settlements.pending[kept++] = k->settlements.pending[i];
     }
-    if (kept < k->pending_count && settle_idle(k)) {
+    if (kept < k->settlements.pending_count && settle_idle(k)) {
         k->returning = false;
         consumer_dirty(k);
         client_kick(k->client);
         pthread_cond_broadcast(&k->changed);
     }
-    k->pending_count = kept;
+    k->settlements.pending_count = kept;
 }
 
 void settle_pump(mr_consumer *k, usec_t now) {
     settle_outdated(k);
-    if (k->settle_at > now) {
-        consumer_wake(k, k->settle_at);
+    if (k->settlements.retry_at > now) {
+        consumer_wake(k, k->settlements.retry_at);
         return;
     }
-    k->settle_at = 0;
+    k->settlements.retry_at = 0;
     mr_client *c = k->client;
     if (settle_ready(k) && settle_may_gather(k)) {
-        bool lazy = k->lazy_acks && k->lease >= USEC_S;
-        usec_t *at = lazy ? &c->lazy_acks_at : &c->acks_at, pause = lazy ? SETTLE_LAZY_USEC : SETTLE_GATHER_USEC;
+        bool lazy = k->settlements.lazy_acks && k->leases.timeout >= USEC_S;
+        usec_t *at = lazy ? &c->consuming->lazy_acks_at : &c->consuming->acks_at,
+               pause = lazy ? SETTLE_LAZY_USEC : SETTLE_GATHER_USEC;
         if (now >= *at)
             *at = now + pause;
-        k->settle_gathering = now > *at - pause; /* all consumers send in one turn */
-        if (lazy && k->settle_gathering)
+        k->settlements.gathering = now > *at - pause; /* all consumers send in one turn */
+        if (lazy && k->settlements.gathering)
             client_wake(c, *at);
     }
-    if (k->settle_gathering) {
+    if (k->settlements.gathering) {
         consumer_dirty(k);
         return;
     }
-    while (settle_ready(k) || (k->pending_count && k->fetch && !k->fetch_sent)) /* a fetch sees them all */
+    while (settle_ready(k) ||
+           (k->settlements.pending_count && k->fetch && !k->fetch_sent)) /* a fetch sees them all */
         settle_send(k, now);
 }
 
 bool settle_idle(const mr_consumer *k) {
-    return !k->unconfirmed;
+    return !k->settlements.unconfirmed;
 }
 
 static void settle_frame_remove(struct settle_frame *f) {
-    DL_DELETE(f->consumer->frames, f);
-    f->consumer->frames_count--;
-    HASH_DEL(f->consumer->client->settles, f);
+    DL_DELETE(f->consumer->settlements.frames, f);
+    f->consumer->settlements.frames_count--;
+    HASH_DEL(f->consumer->client->consuming->settles, f);
 }
 
 /* No reply: put its items back at the front, in their order. */
@@ -342,19 +350,21 @@ static void settle_frame_requeue(struct settle_frame *f) {
     settle_frame_remove(f);
     for (size_t i = 0; i < f->count; i++) {
         f->items[i].resent = true;
-        k->renewals |= f->items[i].renewal;
+        k->settlements.renewals |= f->items[i].renewal;
     }
-    xgrow(&k->pending, &k->pending_capacity, k->pending_count + f->count, sizeof *k->pending);
-    memmove(k->pending + f->count, k->pending, k->pending_count * sizeof *k->pending);
-    memcpy(k->pending, f->items, f->count * sizeof f->items[0]);
-    k->pending_count += f->count;
+    xgrow(&k->settlements.pending, &k->settlements.pending_capacity, k->settlements.pending_count + f->count,
+          sizeof *k->settlements.pending);
+    memmove(k->settlements.pending + f->count, k->settlements.pending,
+            k->settlements.pending_count * sizeof *k->settlements.pending);
+    memcpy(k->settlements.pending, f->items, f->count * sizeof f->items[0]);
+    k->settlements.pending_count += f->count;
     free(f);
 }
 
 void settle_lost(mr_consumer *k) {
-    while (k->frames)
-        settle_frame_requeue(k->frames->prev); /* the last one first */
-    k->settle_at = k->settle_backoff = 0;
+    while (k->settlements.frames)
+        settle_frame_requeue(k->settlements.frames->prev); /* the last one first */
+    k->settlements.retry_at = k->settlements.backoff = 0;
 }
 
 /* --- replies --------------------------------------------------------------------- */
@@ -371,11 +381,11 @@ static void item_done(mr_client *c, const struct settlement *item, int result, c
         callback_push(c, b);
     }
     body_drop(item->annotations);
-    r->consumer->unconfirmed -= !item->renewal;
+    r->consumer->settlements.unconfirmed -= !item->renewal;
     if (result == MR_SETTLE_TOO_LATE && !item->renewal && item->first < r->next_index &&
         item->first < r->end) /* otherwise the library has settled it for itself */
         notice_too_late(item);
-    if (backlog_remove(&r->consumer->backlog, item->round, 1))
+    if (backlog_remove(&r->consumer->settlements.backlog, item->round, 1))
         pthread_cond_broadcast(&r->consumer->changed);
     bool last = false;
     if (item->kind == MR_EXTEND)
@@ -390,11 +400,11 @@ static void item_done(mr_client *c, const struct settlement *item, int result, c
 void settle_cancel(mr_consumer *k, int code, const char *text) {
     mr_error error;
     error_set(&error, code, "%s", text);
-    while (k->frames)
-        settle_frame_requeue(k->frames->prev);
-    for (size_t i = 0; i < k->pending_count; i++)
-        item_done(k->client, &k->pending[i], -1, &error);
-    k->pending_count = 0;
+    while (k->settlements.frames)
+        settle_frame_requeue(k->settlements.frames->prev);
+    for (size_t i = 0; i < k->settlements.pending_count; i++)
+        item_done(k->client, &k->settlements.pending[i], -1, &error);
+    k->settlements.pending_count = 0;
     client_kick(k->client);
 }
 
@@ -409,9 +419,9 @@ static bool results_valid(const struct settle_frame *f, const ProtobufCBinaryDat
 
 static void settle_retry_later(mr_consumer *k) {
     usec_t now = loop_now(k->client->loop);
-    k->settle_at =
-        now + backoff_next(k->client, &k->settle_backoff, SETTLE_PAUSE_MIN_USEC, SETTLE_PAUSE_MAX_USEC);
-    consumer_wake(k, k->settle_at);
+    k->settlements.retry_at =
+        now + backoff_next(k->client, &k->settlements.backoff, SETTLE_PAUSE_MIN_USEC, SETTLE_PAUSE_MAX_USEC);
+    consumer_wake(k, k->settlements.retry_at);
 }
 
 /* "Already settled" does not say by whom: a leader remembers only the latest redeliveries. */
@@ -423,13 +433,13 @@ static int result_for_program(const struct settlement *item, int result) {
     return item->resent ? MR_SETTLE_DONE : result; /* by an earlier attempt of ours */
 }
 
-void on_settled(struct session *s, const Mr__Settled *m) {
+void on_settled(mr_client *c, const Mr__Settled *m) {
     struct settle_frame *f;
-    HASH_FIND(hh, s->client->settles, &m->request, sizeof m->request, f);
+    HASH_FIND(hh, c->consuming->settles, &m->request, sizeof m->request, f);
     if (!f)
         return;
     if (!results_valid(f, &m->results)) {
-        session_refuse(s, "SETTLED with %zu results, expected %zu known ones", m->results.len, f->count);
+        session_refuse(c, "SETTLED with %zu results, expected %zu known ones", m->results.len, f->count);
         return;
     }
     mr_consumer *k = f->consumer;
@@ -441,7 +451,7 @@ void on_settled(struct session *s, const Mr__Settled *m) {
         item->resent |= i < m->resent.len && m->resent.data[i];
         if (result == SETTLE_RESULT_RETRY) {
             item->resent = true;
-            k->renewals |= item->renewal;
+            k->settlements.renewals |= item->renewal;
             settle_push(k, item);
             again = true;
         } else {
@@ -454,7 +464,7 @@ void on_settled(struct session *s, const Mr__Settled *m) {
     if (again)
         settle_retry_later(k);
     else
-        k->settle_backoff = 0;
+        k->settlements.backoff = 0;
     consumer_dirty(k);
     if (!settle_idle(k))
         return;
@@ -464,11 +474,28 @@ void on_settled(struct session *s, const Mr__Settled *m) {
 
 bool settle_failed(mr_client *c, uint64_t request) {
     struct settle_frame *f;
-    HASH_FIND(hh, c->settles, &request, sizeof request, f);
+    HASH_FIND(hh, c->consuming->settles, &request, sizeof request, f);
     if (!f)
         return false;
     mr_consumer *k = f->consumer;
     settle_frame_requeue(f);
     settle_retry_later(k);
     return true;
+}
+
+int settle_strictly(mr_message *m, int kind, usec_t delay, struct body *annotations, mr_settled settled,
+                    void *ctx, mr_error *error) {
+    mr_consumer *k = m->run->consumer;
+    client_lock(k->client);
+    int code = settle_add(m, kind, delay, settled, ctx, error);
+    if (code == MR_OK)
+        k->settlements.pending[k->settlements.pending_count - 1].annotations = body_keep(annotations);
+    if (code == MR_OK && (kind == MR_ACK || kind == MR_REJECT))
+        k->settlements.pending[k->settlements.pending_count - 1].strict = true;
+    client_unlock(k->client);
+    return code;
+}
+
+void consumer_ack_lazily(mr_consumer *k) {
+    k->settlements.lazy_acks = true;
 }

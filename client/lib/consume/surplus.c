@@ -11,7 +11,7 @@
  * then PAUSED, and has no credit at its gateway. When the proxy asks for a message, the consumer is RESUMING
  * until the returns are confirmed, so that later messages do not overtake the returned ones.
  */
-#include "client/lib/client.h"
+#include "client/lib/consume/consume_private.h"
 
 #define ABOVE_CREDIT_USEC (100 * USEC_MS)
 #define RESUMING_USEC     (1 * USEC_S) /* at most: a partition without a leader must not stop the others */
@@ -21,24 +21,24 @@ static bool is_proxy(const mr_consumer *k) {
 }
 
 static usec_t return_time(const mr_consumer *k) {
-    bool above_credit = k->lowered && k->held > k->credit;
+    bool above_credit = k->credit.lowered && k->held > k->credit.limit;
     if (!above_credit || !k->queue || !k->any_order || k->leaving)
         return USEC_NEVER;
-    bool active_since = is_proxy(k) && k->active_at > k->queue->received;
-    return (active_since ? k->active_at : k->queue->received) + ABOVE_CREDIT_USEC;
+    bool active_since = is_proxy(k) && k->leases.active_at > k->queue->received;
+    return (active_since ? k->leases.active_at : k->queue->received) + ABOVE_CREDIT_USEC;
 }
 
 /* How many waiting messages are within the credit. */
 static uint32_t room(const mr_consumer *k) {
     uint32_t working = k->held > k->queued ? k->held - k->queued : 0;
-    return k->credit > working ? k->credit - working : 0;
+    return k->credit.limit > working ? k->credit.limit - working : 0;
 }
 
 void surplus_check(mr_consumer *k, usec_t now) {
-    if (k->pause == PAUSE_RESUMING && (settle_idle(k) || now >= k->paused_at + RESUMING_USEC))
-        k->pause = PAUSE_NONE;
-    else if (k->pause == PAUSE_RESUMING)
-        consumer_wake(k, k->paused_at + RESUMING_USEC);
+    if (k->credit.pause == PAUSE_RESUMING && (settle_idle(k) || now >= k->credit.paused_at + RESUMING_USEC))
+        k->credit.pause = PAUSE_NONE;
+    else if (k->credit.pause == PAUSE_RESUMING)
+        consumer_wake(k, k->credit.paused_at + RESUMING_USEC);
     usec_t at = return_time(k);
     if (at == USEC_NEVER)
         return;
@@ -49,22 +49,26 @@ void surplus_check(mr_consumer *k, usec_t now) {
     } else if (room(k)) { /* the proxy may take more */
         consumer_wake(k, now + ABOVE_CREDIT_USEC);
     } else {
-        k->pause = PAUSE_PAUSED;
-        k->paused_at = now;
+        k->credit.pause = PAUSE_PAUSED;
+        k->credit.paused_at = now;
         runs_release(k, 0);
     }
 }
 
 void surplus_credit_changed(mr_consumer *k, uint32_t before) {
-    k->lowered = !k->adapts && !k->fetch && (k->lowered || k->credit < before);
-    if (!is_proxy(k) && k->any_order && k->held > k->credit)
+    k->credit.lowered = !k->credit.adapts && !k->fetch && (k->credit.lowered || k->credit.limit < before);
+    if (!is_proxy(k) && k->any_order && k->held > k->credit.limit)
         runs_release(k, room(k));
 }
 
 void surplus_resume(mr_consumer *k) {
-    if (k->pause != PAUSE_PAUSED)
+    if (k->credit.pause != PAUSE_PAUSED)
         return;
-    k->pause = PAUSE_RESUMING;
+    k->credit.pause = PAUSE_RESUMING;
     consumer_dirty(k);
     client_kick(k->client);
+}
+
+bool consumer_has_returned(const mr_consumer *k) {
+    return k->credit.pause == PAUSE_PAUSED;
 }

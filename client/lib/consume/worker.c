@@ -2,7 +2,7 @@
 /* The threads that run a consumer's `consume` callback, and how they are stopped. */
 #include <string.h>
 
-#include "client/lib/client.h"
+#include "client/lib/consume/consume_private.h"
 
 static _Thread_local mr_consumer *working_for;
 
@@ -37,7 +37,7 @@ static void worker_leave(mr_consumer *k, const mr_error *why) {
         k->ended(k->ctx, why);
         client_lock(c);
     }
-    c->workers--;
+    c->consuming->workers--;
     if (--k->running == 0) {
         consumer_dirty(k);
         client_kick(c);
@@ -70,7 +70,7 @@ int workers_start(mr_consumer *k, mr_error *error) {
         }
         pthread_detach(thread);
         atomic_fetch_add(&k->refs, 1); /* the thread begins by waiting for the lock */
-        k->client->workers++;
+        k->client->consuming->workers++;
     } while (++k->running < k->threads);
     return MR_OK;
 }
@@ -95,18 +95,26 @@ void mr_consumer_stop(mr_consumer *k) {
 }
 
 void workers_stop(mr_client *c) {
-    c->finishing = true;
-    for (mr_consumer *k = c->consumers; k; k = k->hh.next)
+    c->consuming->finishing = true;
+    for (mr_consumer *k = c->consuming->consumers; k; k = k->hh.next)
         if (k->consume)
             consumer_stop(k);
+}
+
+bool workers_are_stopping(const mr_client *c) {
+    return c->consuming->finishing;
+}
+
+bool workers_have_ended(const mr_client *c) {
+    return !c->consuming->workers;
 }
 
 bool workers_finish(mr_client *c, usec_t deadline) {
     uint32_t own = working_for && working_for->client == c; /* a callback may close its client */
     workers_stop(c);
-    while (c->workers > own && steady_wait(&c->changed, &c->lock, deadline)) {
+    while (c->consuming->workers > own && steady_wait(&c->changed, &c->lock, deadline)) {
     }
-    for (mr_consumer *k = c->consumers; k; k = k->hh.next)
+    for (mr_consumer *k = c->consuming->consumers; k; k = k->hh.next)
         k->gave_up |= k->running > 0;
-    return c->workers == own;
+    return c->consuming->workers == own;
 }

@@ -11,7 +11,7 @@
 
 #include "base/crc.h"
 #include "base/minmax.h"
-#include "client/lib/client.h"
+#include "client/lib/core/core.h"
 #include "client/lib/core/settings_public.h"
 
 enum { STRUCT_BYTES_MAX = 65536 }; /* a larger struct_size is an uninitialised one */
@@ -63,6 +63,16 @@ enum {
 };
 static_assert(FIRST_MARK + TAG_BYTES < SETTINGS_BYTES_0_1, "the first mark needs padding");
 static_assert(SECOND_MARK + TAG_BYTES <= offsetof(mr_settings, limit_ready), "the second mark needs padding");
+
+void mr_settings_default(mr_settings *out, size_t struct_size) {
+    struct mailbox_settings d;
+    settings_default(&d);
+    mr_settings s;
+    settings_to_public(&d, &s);
+    memset(out, 0, struct_size);
+    memcpy(out, &s, struct_size < sizeof s ? struct_size : sizeof s);
+    out->struct_size = struct_size;
+}
 
 void settings_give(const struct mailbox_settings *in, mr_settings *out) {
     uint8_t *bytes = (uint8_t *)out;

@@ -4,8 +4,8 @@
  * Each item carries the round in which it was accepted, and each flush starts a new round. A flush counts
  * down the items of its own and earlier rounds, so later work does not delay it. All need the lock.
  */
-#ifndef MAILROOM_CLIENT_FLUSH_H
-#define MAILROOM_CLIENT_FLUSH_H
+#ifndef MAILROOM_CLIENT_BACKLOG_H
+#define MAILROOM_CLIENT_BACKLOG_H
 
 #include <stdbool.h>
 #include <stdint.h>

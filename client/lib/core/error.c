@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/lib/client.h"
+#include "client/lib/core/core.h"
 #include "model/settings.h"
 
 const char *mr_version(void) {
@@ -77,22 +77,6 @@ int deadline_of(mr_client *c, int64_t timeout_ms, usec_t *deadline, mr_error *er
         timeout_ms = c->timeout_ms;
     *deadline = now + (timeout_ms > most / USEC_MS ? most : timeout_ms * USEC_MS);
     return MR_OK;
-}
-
-const char *while_unreachable(const mr_client *c) {
-    static _Thread_local char text[TROUBLE_BYTES + 32];
-    if (session_is_open(c))
-        return "";
-    snprintf(text, sizeof text, "; no node is reachable: %s", c->trouble);
-    return text;
-}
-
-const char *waiting_for(const mr_client *c, const struct err_detail *refusal) {
-    if (!session_is_open(c))
-        return while_unreachable(c) + strlen("; ");
-    if (c->trouble[0])
-        return c->trouble;
-    return refusal && refusal->code ? refusal->text : TEXT_NO_REPLY;
 }
 
 /* Temporary errors: nothing was applied and the cause goes away by itself, so the library retries

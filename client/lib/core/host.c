@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/xalloc.h"
-#include "client/lib/client.h"
+#include "client/lib/core/core.h"
 #include "wire/nng/trial.h"
 
 enum { HOST_THREADS_OWN = 2 };       /* the client's, and one that looks up a name or stretches a password */

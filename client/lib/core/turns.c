@@ -3,7 +3,7 @@
  */
 #include <limits.h>
 
-#include "client/lib/client.h"
+#include "client/lib/core/core_private.h"
 
 /* How long a thread that may or may not run the loop waits for another one to make a turn. */
 #define TURNS_HANDOVER_USEC (250 * USEC_MS)
@@ -22,17 +22,17 @@ static uint64_t thread_number(void) {
 /* A program may borrow the loop for another thread, or pass it around. Only a turn shows that. */
 bool client_runs_loop(mr_client *c) {
     uint64_t self = thread_number();
-    if (c->runner == self && c->runners != RUNNERS_ONE) {
+    if (c->core->runner == self && c->core->runners != RUNNERS_ONE) {
         usec_t deadline = clock_now() + TURNS_HANDOVER_USEC;
         client_kick(c);
-        while (c->runner == self && steady_wait(&c->changed, &c->lock, deadline)) {
+        while (c->core->runner == self && steady_wait(&c->changed, &c->lock, deadline)) {
         }
     }
-    return c->runner == self;
+    return c->core->runner == self;
 }
 
 int client_check_loop(mr_client *c, mr_error *error) {
-    if (c->runner != thread_number())
+    if (c->core->runner != thread_number())
         return MR_OK;
     client_lock(c);
     bool runs = client_runs_loop(c);
@@ -45,11 +45,11 @@ int client_check_loop(mr_client *c, mr_error *error) {
 
 static void runner_note(mr_client *c) {
     uint64_t self = thread_number();
-    if (c->runner == self && c->runners != RUNNERS_NONE)
+    if (c->core->runner == self && c->core->runners != RUNNERS_NONE)
         return;
     client_lock(c);
-    c->runners = c->runners == RUNNERS_NONE ? RUNNERS_ONE : RUNNERS_SEVERAL;
-    c->runner = self;
+    c->core->runners = c->core->runners == RUNNERS_NONE ? RUNNERS_ONE : RUNNERS_SEVERAL;
+    c->core->runner = self;
     pthread_cond_broadcast(&c->changed);
     client_unlock(c);
 }
@@ -63,11 +63,11 @@ void turns_run(mr_client *c) {
     for (bool closed = false; !closed;) {
         loop_run(c->loop);
         client_lock(c);
-        c->parked = true;
+        c->core->parked = true;
         pthread_cond_broadcast(&c->changed);
-        while (c->borrowed)
-            pthread_cond_wait(&c->returned, &c->lock);
-        c->parked = false;
+        while (c->core->borrowed)
+            pthread_cond_wait(&c->core->returned, &c->lock);
+        c->core->parked = false;
         closed = c->closed;
         client_unlock(c);
     }
@@ -82,18 +82,18 @@ int mr_client_borrow_loop(mr_client *c, int *fd, mr_error *error) {
         return code;
     usec_t deadline = clock_now() + CLIENT_GRACE_USEC;
     client_lock(c);
-    if (c->borrowed) {
+    if (c->core->borrowed) {
         client_unlock(c);
         return error_set(error, MR_EUSAGE, "the client's loop is borrowed already");
     }
-    c->borrowed = true;
-    if (!c->parked)
+    c->core->borrowed = true;
+    if (!c->core->parked)
         loop_stop(c->loop);
-    while (!c->parked && steady_wait(&c->changed, &c->lock, deadline)) {
+    while (!c->core->parked && steady_wait(&c->changed, &c->lock, deadline)) {
     }
-    bool borrowed = c->borrowed = c->parked;
-    c->runner = borrowed ? thread_number() : 0;
-    c->runners = RUNNERS_NONE;
+    bool borrowed = c->core->borrowed = c->core->parked;
+    c->core->runner = borrowed ? thread_number() : 0;
+    c->core->runners = RUNNERS_NONE;
     client_unlock(c);
     *fd = borrowed ? loop_descriptor(c->loop) : -1;
     return borrowed ? MR_OK : error_set(error, MR_ETIMEOUT, TEXT_BLOCKED);
@@ -101,7 +101,7 @@ int mr_client_borrow_loop(mr_client *c, int *fd, mr_error *error) {
 
 /* Only the borrower changes `borrowed`, so it reads it without the lock. */
 static bool may_turn(mr_client *c) {
-    return client_check_poll(c, 0, NULL) == MR_OK && c->borrowed;
+    return client_check_poll(c, 0, NULL) == MR_OK && c->core->borrowed;
 }
 
 int mr_client_turn(mr_client *c) {
@@ -124,8 +124,8 @@ void mr_client_return_loop(mr_client *c) {
     if (!may_turn(c))
         return;
     client_lock(c);
-    c->borrowed = false;
-    c->runner = 0;
-    pthread_cond_signal(&c->returned);
+    c->core->borrowed = false;
+    c->core->runner = 0;
+    pthread_cond_signal(&c->core->returned);
     client_unlock(c);
 }

@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/now.h"
 #include "base/xalloc.h"
-#include "client/lib/client.h"
+#include "client/lib/core/core.h"
 
 void steady_cond_init(pthread_cond_t *cond) {
     pthread_condattr_t attr;
@@ -47,7 +47,8 @@ static void waiter_unlock_drop(struct waiter *w) {
     pthread_cond_destroy(&w->done_cond);
     pthread_mutex_destroy(&w->lock);
     free(w->answer);
-    mr_message_free(w->reply);
+    if (w->reply)
+        w->free_reply(w->reply);
     free(w);
 }
 

@@ -18,7 +18,8 @@ struct waiter {
     mr_receipt receipt;
     int result; /* of a settlement */
     mr_message *reply;
-    uint8_t *answer; /* of a request: the packed Response */
+    void (*free_reply)(mr_message *reply); /* for a reply that the caller has not taken */
+    uint8_t *answer;                       /* of a request: the packed Response */
     size_t answer_size;
     void *ctx; /* of call_async */
 };

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/lib/verdict/verdict.h"
+#include "client/lib/diagnose/diagnose.h"
 
 enum { TEXT_BYTES = VERDICT_TEXT_BYTES };
 

@@ -3,7 +3,7 @@
 #ifndef MAILROOM_LIB_HOLDERS_H
 #define MAILROOM_LIB_HOLDERS_H
 
-#include "client/lib/verdict/verdict.h"
+#include "client/lib/diagnose/diagnose.h"
 
 enum shortage { SHORT_OF_MEMORY, SHORT_OF_DISK, SHORT_IN_VHOST /* that of `mailbox` */ };
 

@@ -4,15 +4,19 @@
 #include <string.h>
 
 #include "base/level.h"
-#include "client/lib/admin/admin_private.h"
-#include "client/lib/admin/vhosts.h"
-#include "client/lib/publish/publish_private.h"
-#include "client/lib/publish/router.h"
+#include "client/lib/admin/admin.h"
+#include "client/lib/consume/consume.h"
+#include "client/lib/publish/publish.h"
+#include "client/lib/session/session.h"
+#include "model/exchange_news.h"
 #include "model/password.h"
 #include "model/password_turns.h"
+#include "wire/local.h"
 #include "wire/settings_message.h"
 
 #define DEADLINE_STEP_USEC (250 * USEC_MS) /* only patient messages with equal deadlines share a batch */
+
+_Static_assert((int)PROXY_CONSUMER_AUTOMATIC == (int)SUBSCRIBE_AUTOMATIC, "the flag is passed on");
 
 int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange, const char *name,
                   const mr_publication *message, int64_t deadline, mr_published published, void *ctx,
@@ -28,9 +32,7 @@ int proxy_publish(mr_client *client, struct proxy_account *account, const char *
         o.entry.deadline =
             deadline == USEC_NEVER ? deadline : (deadline / DEADLINE_STEP_USEC + 1) * DEADLINE_STEP_USEC;
         client_lock(client);
-        client->joined_stalled = false;
-        code = router_publish(client, exchange, name, &o, false, error);
-        *stalled = client->joined_stalled;
+        code = router_publish_patient(client, exchange, name, &o, stalled, error);
         client_unlock(client);
     }
     encoder_free(&o.deaths);
@@ -58,26 +60,12 @@ int proxy_peek(mr_client *client, const char *mailbox, const char *subscription,
 
 int proxy_peek_one(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place at,
                    uint64_t body_from, int64_t timeout_ms, const mr_peeked_list **list, mr_error *error) {
-    Mr__Response *response;
-    Mr__MailboxPeek *what = NEW(mailbox_peek, .name = (char *)mailbox,
-                                .subscription = (char *)(subscription ? subscription : "default"),
-                                .scheduled = !subscription, .partition = at.partition, .from = at.offset,
-                                .from_due = at.due_us, .messages = 1, .whole = true, .body_from = body_from);
-    *list = NULL;
-    int code = name_check("mailbox", mailbox, error);
-    if (code == MR_OK)
-        code = call_run(client, MR__REQUEST__WHAT_MAILBOX_PEEK, what, timeout_ms, &response, error);
-    if (code != MR_OK)
-        return code;
-    if (response->n_peeked && response->peeked[0]->offset == at.offset)
-        return info_read(MR__REQUEST__WHAT_MAILBOX_PEEK, response, list, error);
-    mr__response__free_unpacked(response, NULL);
-    return error_set(error, MR_ENOTFOUND, "the message is not there any more");
+    return peek_one(client, mailbox, subscription, at, body_from, timeout_ms, list, error);
 }
 
 void proxy_stay_home(mr_client *client) {
     client_lock(client);
-    client->connector.stays_home = true;
+    session_stay_home(client);
     client_unlock(client);
 }
 
@@ -87,14 +75,14 @@ void proxy_allow_password_turns(unsigned further) {
 
 void proxy_password_proved(mr_client *client) {
     client_lock(client);
-    uint64_t turn = client->credentials.password ? client->credentials.password->turn : 0;
+    uint64_t turn = session_login_status(client).password_turn;
     client_unlock(client);
     password_turn_proved(turn);
 }
 
 void proxy_await_verdict(mr_client *client, int64_t ms) {
     client_lock(client);
-    client->verdict_usec = ms * USEC_MS;
+    session_extend_first_login(client, ms * USEC_MS);
     client_unlock(client);
 }
 
@@ -103,7 +91,7 @@ int proxy_await_user(mr_client *client, int64_t timeout_ms, mr_error *error) {
     bool told;
     client_lock(client);
     do
-        told = client->credentials.told.name[0];
+        told = session_login_status(client).user != NULL;
     while (!told && steady_wait(&client->changed, &client->lock, deadline));
     client_unlock(client);
     return told ? MR_OK
@@ -112,34 +100,29 @@ int proxy_await_user(mr_client *client, int64_t timeout_ms, mr_error *error) {
 
 const struct user *proxy_user_lock(mr_client *client, bool *logs_in) {
     client_lock(client);
-    *logs_in = client->credentials.user[0];
-    return client->credentials.told.name[0] ? &client->credentials.told : NULL;
+    struct login_status login = session_login_status(client);
+    *logs_in = login.name[0];
+    return login.user;
 }
 
 bool proxy_user_is_stored(const mr_client *client) {
-    return client->credentials.told_stored;
+    return session_login_status(client).user_is_stored;
 }
 
 bool proxy_user_is_of_node(const mr_client *client) {
-    return client->credentials.told_of_node;
+    return session_login_status(client).user_is_of_node;
 }
 
 bool proxy_is_expelled(mr_client *client) {
     client_lock(client);
-    bool expelled = client->credentials.expelled;
+    bool expelled = session_login_status(client).expelled;
     client_unlock(client);
     return expelled;
 }
 
 bool proxy_probe_gateway(mr_client *client) {
-    bool succeeded = false;
     client_lock(client);
-    if (session_is_open(client)) {
-        succeeded = client->session->probe_succeeded;
-        client->session->probe_succeeded = false;
-        client->session->probe_due = true;
-        client_kick(client);
-    }
+    bool succeeded = session_probe_gateway(client);
     client_unlock(client);
     return succeeded;
 }
@@ -150,15 +133,12 @@ void proxy_user_unlock(mr_client *client) {
 
 int proxy_stats_watch(mr_client *client, const struct proxy_stats_query *query, int64_t timeout_ms,
                       struct proxy_stats *out) {
-    Mr__StatsGet *what = NEW(stats_get, .watch = true, .only_changes = query->only_changes,
-                             .also = (char **)query->also, .n_also = query->also_count);
-    Mr__Response *response;
     *out = (struct proxy_stats){0};
-    int code = call_run(client, MR__REQUEST__WHAT_STATS, what, timeout_ms, &response, NULL);
-    if (code == MR_OK)
-        code = info_read(MR__REQUEST__WHAT_STATS, response, &out->stats, NULL);
+    int code =
+        stats_watch(client, query->only_changes, query->also, query->also_count, timeout_ms, &out->stats);
     if (code != MR_OK)
         return code;
+    const Mr__Response *response = info_response(out->stats);
     out->only_changes = response->only_changes;
     out->deleted = response->deleted;
     out->deleted_count = response->n_deleted;
@@ -167,7 +147,7 @@ int proxy_stats_watch(mr_client *client, const struct proxy_stats_query *query, 
 
 int proxy_vhosts_known(mr_client *client, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
                        mr_error *error) {
-    return vhosts_get(client, MR__REQUEST__WHAT_VHOST_KNOWN, name, timeout_ms, list, error);
+    return vhosts_known(client, name, timeout_ms, list, error);
 }
 
 void proxy_watch_vhosts(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx) {
@@ -176,8 +156,7 @@ void proxy_watch_vhosts(void (*ended)(void *ctx, mr_client *client, const char *
 
 void proxy_prefer_gateway(mr_client *client, unsigned number) {
     client_lock(client);
-    client->connector.seat = number + 1;
-    client_wake(client, 0);
+    session_prefer_gateway(client, number);
     client_unlock(client);
 }
 
@@ -192,34 +171,20 @@ struct loop *proxy_borrow_loop(mr_client *client) {
 }
 
 void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx) {
-    client_lock(consumer->client);
-    consumer->readable = readable;
-    consumer->readable_ctx = ctx;
-    if (readable && consumer->fd_set)
-        readable(ctx);
-    consumer_notify(consumer);
-    client_unlock(consumer->client);
+    client_lock(consumer_client(consumer));
+    consumer_set_readable(consumer, readable, ctx);
+    client_unlock(consumer_client(consumer));
 }
 
 int proxy_settle(mr_message *m, int kind, int64_t delay_ms, struct body *annotations, mr_settled settled,
                  void *ctx, mr_error *error) {
-    mr_consumer *k = m->run->consumer;
-    client_lock(k->client);
-    int code = settle_add(m, kind, delay_ms * USEC_MS, settled, ctx, error);
-    if (code == MR_OK)
-        k->pending[k->pending_count - 1].annotations = body_keep(annotations);
-    if (code == MR_OK && (kind == MR_ACK || kind == MR_REJECT))
-        k->pending[k->pending_count - 1].strict = true;
-    client_unlock(k->client);
-    return code;
+    return settle_strictly(m, kind, delay_ms * USEC_MS, annotations, settled, ctx, error);
 }
 
 struct proxy_memory proxy_memory_of(mr_consumer *consumer) {
-    client_lock(consumer->client);
-    struct proxy_memory bytes = {.waiting = runs_queued_bytes(consumer)};
-    if (consumer->held > consumer->queued) /* otherwise they only wait for the settlements' confirmation */
-        bytes.taken = consumer->record_bytes - consumer->queue_record_bytes;
-    client_unlock(consumer->client);
+    client_lock(consumer_client(consumer));
+    struct proxy_memory bytes = {.waiting = runs_queued_bytes(consumer), .taken = runs_taken_bytes(consumer)};
+    client_unlock(consumer_client(consumer));
     return bytes;
 }
 
@@ -228,41 +193,37 @@ size_t proxy_payload_bytes(const struct body *payload) {
 }
 
 void proxy_limit_supply(mr_consumer *consumer, struct proxy_supply supply) {
-    client_lock(consumer->client);
-    consumer->limits_changed |= supply.buffer_bytes < consumer->buffer_bytes / 2;
-    consumer->limits_changed |= supply.message_bytes != consumer->message_bytes_max;
-    consumer->withheld = supply.withheld;
-    consumer->buffer_bytes = supply.buffer_bytes;
-    consumer->message_bytes_max = supply.message_bytes;
-    consumer_dirty(consumer);
-    client_kick(consumer->client);
-    client_unlock(consumer->client);
+    client_lock(consumer_client(consumer));
+    consumer_limit_supply(consumer, supply.withheld, supply.buffer_bytes, supply.message_bytes);
+    client_unlock(consumer_client(consumer));
 }
 
 void proxy_ack_lazily(mr_consumer *consumer) {
-    client_lock(consumer->client);
-    consumer->lazy_acks = true;
-    client_unlock(consumer->client);
+    client_lock(consumer_client(consumer));
+    consumer_ack_lazily(consumer);
+    client_unlock(consumer_client(consumer));
 }
 
 bool proxy_has_returned(mr_consumer *consumer) {
-    client_lock(consumer->client);
-    bool paused = consumer->pause == PAUSE_PAUSED;
-    client_unlock(consumer->client);
+    client_lock(consumer_client(consumer));
+    bool paused = consumer_has_returned(consumer);
+    client_unlock(consumer_client(consumer));
     return paused;
 }
 
 bool proxy_consumes_stream(mr_consumer *consumer) {
-    client_lock(consumer->client);
-    bool stream = consumer->of_stream;
-    client_unlock(consumer->client);
+    client_lock(consumer_client(consumer));
+    bool stream = consumer_is_of_stream(consumer);
+    client_unlock(consumer_client(consumer));
     return stream;
 }
 
+uint32_t proxy_returns(const mr_message *message) {
+    return delivered_returns(message);
+}
+
 struct body *proxy_payload(const mr_message *message) {
-    struct body *run = message->run->body;
-    const uint8_t *start = (const uint8_t *)message->view.payload.data;
-    return body_slice(run, (size_t)(start - run->data), message->view.payload.size);
+    return delivered_payload(message);
 }
 
 bool proxy_would_wait(mr_client *client, const char *exchange, const char *name) {
@@ -283,7 +244,7 @@ size_t proxy_trace(mr_client *client, const char *exchange, const char *key, con
         headers[i] = (struct route_header){h->name, strlen(h->name), h->value, h->value_size};
     }
     client_lock(client);
-    size_t count = route_targets(&router_of(client)->table, exchange, &m, &routes) ? routes.count : 0;
+    size_t count = route_targets(router_exchanges(client), exchange, &m, &routes) ? routes.count : 0;
     for (size_t i = 0; i < count; i++)
         if (routes.items[i].mailbox[0] != EXCHANGE_HIDDEN_MARK)
             encode_raw(targets, routes.items[i].mailbox, strlen(routes.items[i].mailbox) + 1);
@@ -294,7 +255,7 @@ size_t proxy_trace(mr_client *client, const char *exchange, const char *key, con
 
 bool proxy_is_internal(mr_client *client, const char *exchange) {
     client_lock(client);
-    const struct exchange *e = exchanges_find(&router_of(client)->table, exchange);
+    const struct exchange *e = exchanges_find(router_exchanges(client), exchange);
     bool internal = e && e->internal;
     client_unlock(client);
     return internal;
@@ -309,7 +270,7 @@ bool proxy_is_at_limit(mr_client *client, const char *prefix) {
 
 bool proxy_is_stalled(mr_client *client) {
     client_lock(client);
-    bool stalled = !session_is_open(client) || clock_now() < client->stalled_until;
+    bool stalled = !session_is_open(client) || publisher_is_stalled(client);
     client_unlock(client);
     return stalled;
 }
@@ -327,7 +288,7 @@ int proxy_note_ignored(mr_client *client, const char *mailbox, const struct mail
 }
 
 void proxy_extend(mr_consumer *consumer) {
-    client_lock(consumer->client);
+    client_lock(consumer_client(consumer));
     leases_extend(consumer, clock_now());
-    client_unlock(consumer->client);
+    client_unlock(consumer_client(consumer));
 }

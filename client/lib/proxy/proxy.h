@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Calls for the amqp and admin processes, which serve many connections with one client. They are not part
- * of the installed library. README.md describes patient messages.
+ * of the installed library. The library's README.md describes patient messages.
+ *
+ * Invariants:
+ * - The module has no state. Each call takes the client's lock as needed, and asks a lower module.
+ * - A client publishes only patient messages, or none.
  */
 #ifndef MAILROOM_CLIENT_PROXY_H
 #define MAILROOM_CLIENT_PROXY_H
@@ -10,16 +14,8 @@
 #include <stdbool.h>
 
 #include "client/include/mailroom.h"
-
-/* The messages of one connection, which keep their order. It starts zeroed, and must outlive them. */
-struct proxy_account {
-    atomic_size_t unrouted;      /* messages that have not reached all their mailboxes' lanes */
-    atomic_size_t copied;        /* bytes of the second and further copies that exchanges have made */
-    _Atomic int64_t progress_at; /* when a copy of a broadcast last got its result */
-    bool by_address;             /* a message to a queue address may still lack its receipt */
-    bool drops_unroutable;       /* the publisher of the next message is not told if that has no route */
-    uint64_t skipped_in;         /* the router's last pass in which one of them had to stay */
-};
+#include "client/lib/admin/admin.h"
+#include "client/lib/core/account.h"
 
 /* Like mr_exchange_publish_async, or mr_publish_async if `exchange` is NULL, for a patient message: it also
  * waits while a disk or memory is full, until `deadline` (by clock_now, or USEC_NEVER). The caller limits the
@@ -42,14 +38,6 @@ MR_API void proxy_keep_to_site(void);
 
 /* For mr_consumer_options.flags: the proxy acks each message as it passes the message on. */
 enum { PROXY_CONSUMER_AUTOMATIC = 1 << 20 };
-
-/* A place among the messages of a mailbox. Scheduled ones are ordered by due time, offset and partition; the
- * others by partition and offset. */
-struct proxy_place {
-    uint32_t partition;
-    uint64_t offset;
-    int64_t due_us;
-};
 
 /* mr_mailbox_peek, or mr_mailbox_peek_scheduled if `subscription` is NULL, from a place on. */
 MR_API int proxy_peek(mr_client *client, const char *mailbox, const char *subscription,

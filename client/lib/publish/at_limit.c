@@ -20,14 +20,14 @@ enum { RETRIES_WINDOW_PART = 8 };
 struct limit_mark {
     char prefix[ROUTE_PREFIX_BYTES];
     usec_t until;
-    usec_t probe_at; /* like client.probe_at, for this host */
+    usec_t probe_at; /* like publishing.probe_at, for this host */
     UT_hash_handle hh;
 };
 
 static struct limit_mark *find(const mr_client *c, const char *stored_name) {
     struct limit_mark *mark;
     size_t size = route_prefix_size(stored_name);
-    HASH_FIND(hh, c->limit_marks, stored_name, size, mark);
+    HASH_FIND(hh, c->publishing->limit_marks, stored_name, size, mark);
     return mark;
 }
 
@@ -37,10 +37,10 @@ static bool lasts(const struct limit_mark *mark, usec_t now) {
 
 /* Takes an expired mark out of the table, or else allocates one. */
 static struct limit_mark *unused_mark(mr_client *c) {
-    for (struct limit_mark *mark = c->limit_marks; mark; mark = mark->hh.next) {
+    for (struct limit_mark *mark = c->publishing->limit_marks; mark; mark = mark->hh.next) {
         if (lasts(mark, loop_now(c->loop)))
             continue;
-        HASH_DEL(c->limit_marks, mark);
+        HASH_DEL(c->publishing->limit_marks, mark);
         return memset(mark, 0, sizeof *mark);
     }
     return xcalloc(1, sizeof(struct limit_mark));
@@ -52,7 +52,7 @@ static struct limit_mark *mark_of(const struct mailbox *m) {
         return mark;
     mark = unused_mark(m->client);
     memcpy(mark->prefix, m->target, route_prefix_size(m->target));
-    HASH_ADD_STR(m->client->limit_marks, prefix, mark);
+    HASH_ADD_STR(m->client->publishing->limit_marks, prefix, mark);
     return mark;
 }
 
@@ -72,9 +72,9 @@ usec_t *at_limit_probe_time(const struct mailbox *m) {
 
 bool at_limit_lets_retry(const struct batch *b) {
     const mr_client *c = b->mailbox->client;
-    if (!b->partition->at_limit || !c->at_limit_bytes)
+    if (!b->partition->at_limit || !c->publishing->at_limit_bytes)
         return true;
-    return c->at_limit_bytes + b->built.size <= c->session->window / RETRIES_WINDOW_PART;
+    return c->publishing->at_limit_bytes + b->built.size <= session_limits(c)->window / RETRIES_WINDOW_PART;
 }
 
 /* Each retry sends the whole batch again. The pause grows with the wait, so a short wait stays short. Patient
@@ -91,5 +91,5 @@ usec_t at_limit_pause(const struct partition *p) {
 }
 
 void at_limit_free(mr_client *c) {
-    HASH_FREE_ALL(c->limit_marks, free);
+    HASH_FREE_ALL(c->publishing->limit_marks, free);
 }

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Message attributes (proto/attributes.h): from the program, in batches, and back to the program. */
+/* Message attributes (proto/attributes.h): from the program, and in batches. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 #include "base/now.h"
 #include "base/xalloc.h"
-#include "client/lib/admin/admin_private.h"
 #include "client/lib/publish/publish_private.h"
 
 enum { SORTED_MESSAGES_MIN = 32 };
@@ -99,7 +98,7 @@ void batch_without_attributes(struct batch *b) {
         batch_copy(plain, &m, e);
         batch_builder_free(&one);
     }
-    c->buffered -= b->buffered - plain->buffered;
+    c->publishing->buffered -= b->buffered - plain->buffered;
     plain->rank = b->rank;
     if (plain->built.count)
         lane_push(b->mailbox, b->lane, plain, true);
@@ -150,108 +149,4 @@ void batch_sort(struct batch *b) {
     b->built.capacity = b->built.size;
     b->entries = entries;
     b->entries_capacity = count;
-}
-
-/* --- to the program -------------------------------------------------------------- */
-
-/* The attributes that the program gets as C strings. Their bytes follow the deaths. */
-struct details {
-    const char *id;
-    size_t deaths_count;
-    mr_dead deaths[];
-};
-
-static int64_t ttl_ms_of(int64_t usec) {
-    return usec == ATTRIBUTE_TTL_ZERO ? MR_TTL_ZERO : usec / USEC_MS;
-}
-
-static size_t deaths_count(struct batch_string list) {
-    size_t count = 0;
-    for (struct batch_death death; deaths_next(&list, &death);)
-        count++;
-    return count;
-}
-
-/* Each encoded string has a length, which leaves room for its NUL. */
-static size_t details_bytes(const struct batch_attributes *a) {
-    return sizeof(struct details) + deaths_count(a->deaths) * sizeof(mr_dead) + a->deaths.size + a->id.size +
-           1;
-}
-
-static const char *text_of(struct batch_string s, char **room) {
-    char *text = *room;
-    if (s.size)
-        memcpy(text, s.data, s.size);
-    *room += s.size + 1;
-    return text;
-}
-
-/* `out` has details_bytes zeros. */
-static struct details *details_fill(const struct batch_attributes *a, struct details *out) {
-    struct batch_string list = a->deaths;
-    char *room = (char *)&out->deaths[deaths_count(list)];
-    out->id = a->id.size ? text_of(a->id, &room) : NULL;
-    for (struct batch_death death; deaths_next(&list, &death);) {
-        mr_dead *d = &out->deaths[out->deaths_count++];
-        d->reason = death_reason_name(death.reason);
-        d->count = death.count;
-        d->time_us = death.time;
-        d->ttl_ms = ttl_ms_of(death.ttl);
-        d->mailbox = text_of(death.mailbox, &room);
-        d->declared = text_of(death.declared, &room);
-        d->exchange = text_of(death.exchange, &room);
-        d->key = text_of(death.key, &room);
-    }
-    return out;
-}
-
-void peeked_attributes(struct info *info, const Mr__PeekedMessage *in, mr_peeked *out) {
-    struct batch_attributes a;
-    attributes_read((struct batch_string){(const char *)in->attributes.data, in->attributes.len}, &a);
-    out->priority = a.priority;
-    out->due_us = in->due ? in->due : a.due;
-    out->ttl_ms = ttl_ms_of(a.ttl);
-    if (!a.id.size && !a.deaths.size)
-        return;
-    const struct details *d = details_fill(&a, info_piece(info, details_bytes(&a)));
-    out->id = d->id;
-    out->deaths = d->deaths;
-    out->deaths_count = d->deaths_count;
-}
-
-static struct batch_attributes attributes_of(const mr_message *m) {
-    struct batch_attributes a;
-    attributes_read(m->view.attributes, &a);
-    return a;
-}
-
-/* NULL: it has none. */
-static const struct details *details_of(const mr_message *message) {
-    struct batch_attributes a = attributes_of(message);
-    if (!a.id.size && !a.deaths.size)
-        return NULL;
-    mr_message *m = &message->run->messages[message->index];
-    client_lock(m->run->consumer->client);
-    if (!m->details)
-        m->details = details_fill(&a, xcalloc(1, details_bytes(&a)));
-    client_unlock(m->run->consumer->client);
-    return m->details;
-}
-
-uint32_t mr_message_priority(const mr_message *message) {
-    return attributes_of(message).priority;
-}
-
-int64_t mr_message_due_us(const mr_message *message) {
-    return attributes_of(message).due;
-}
-
-const char *mr_message_id(const mr_message *message) {
-    const struct details *d = details_of(message);
-    return d ? d->id : NULL;
-}
-
-const mr_dead *mr_message_death(const mr_message *message, size_t i) {
-    const struct details *d = details_of(message);
-    return d && i < d->deaths_count ? &d->deaths[i] : NULL;
 }

@@ -27,7 +27,7 @@ static void join_if_repeated(struct batch *b) {
     if (size < REPEATED_BYTES_MIN || !b->entries[0].has_twins || !batch_may_join(b->body->data))
         return;
     uint32_t crc = body_crc(0, b->body, BATCH_HEADER_BYTES);
-    if (!batch_pack(b) && !checksum_repeats(&b->mailbox->client->recent_batches, crc))
+    if (!batch_pack(b) && !checksum_repeats(&b->mailbox->client->publishing->recent_batches, crc))
         return;
     struct body *messages = body_unite(body_slice(b->body, BATCH_HEADER_BYTES, size), crc);
     b->joined = body_join(b->body->data, messages);
@@ -35,7 +35,8 @@ static void join_if_repeated(struct batch *b) {
 }
 
 void batch_seal(struct batch *b) {
-    bool any_id = b->mailbox->client->any_id && b->built.attributes && b->mailbox->level >= LEVEL_SAFETY;
+    bool any_id =
+        b->mailbox->client->publishing->any_id && b->built.attributes && b->mailbox->level >= LEVEL_SAFETY;
     uint8_t flags = any_id ? BATCH_FLAG_ANY_ID : 0;
     const struct producer_id *producer = &b->mailbox->producer;
     if (batch_is_joined(b)) {

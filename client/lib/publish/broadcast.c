@@ -51,7 +51,7 @@ struct broadcast {
     char exchange[NAME_BYTES_MAX + 1];
     struct body *targets; /* for each, a byte of flags and the name with its NUL */
     size_t at, left;      /* in `targets`; copies to be made */
-    size_t reserved;      /* in client.buffered, for each of these */
+    size_t reserved;      /* in publishing.buffered, for each of these */
     size_t room_bytes;    /* in router.broadcast_bytes, for each copy without a result */
     uint32_t pack;
     bool has_twins;
@@ -64,26 +64,26 @@ static bool is_worth_sharing(const struct router *r, const struct outgoing *o) {
 }
 
 bool broadcast_needed(const mr_client *c, const struct outgoing *o) {
-    size_t count = c->router->routes.count;
-    if (is_worth_sharing(c->router, o))
+    size_t count = c->publishing->router->routes.count;
+    if (is_worth_sharing(c->publishing->router, o))
         return true;
     return count > 1 && (count > AT_ONCE_COPIES_MAX || count * outgoing_bytes(o) > AT_ONCE_BYTES_MAX ||
-                         c->batches_count >= CROWDED_BATCHES);
+                         c->publishing->batches_count >= CROWDED_BATCHES);
 }
 
 /* --- order ----------------------------------------------------------------------- */
 
 static struct publisher *publisher_find(const mr_client *c, const struct proxy_account *account) {
     struct publisher *p = NULL;
-    if (c->router)
-        HASH_FIND_PTR(c->router->publishers, &account, p);
+    if (c->publishing->router)
+        HASH_FIND_PTR(c->publishing->router->publishers, &account, p);
     return p;
 }
 
 /* Messages with the same naming use the same lanes for a mailbox: see mailbox.alias. */
 static uint64_t naming_of(const mr_client *c, const char *exchange, const char *mailbox) {
     enum { BY_NAME, BY_ADDRESS };
-    const struct routes *routes = &c->router->routes;
+    const struct routes *routes = &c->publishing->router->routes;
     if (!exchange)
         return name_valid(mailbox) ? BY_NAME : BY_ADDRESS;
     bool has_addresses = route_is_default(exchange);
@@ -112,7 +112,7 @@ bool broadcast_goes_first(const mr_client *c, const struct proxy_account *accoun
 bool broadcast_would_overtake(const mr_client *c, struct proxy_account *account) {
     if (!account->by_address)
         return false;
-    for (const struct batch *b = c->batches; b; b = b->all_next) {
+    for (const struct batch *b = c->publishing->batches; b; b = b->all_next) {
         const struct mailbox *m = b->mailbox;
         bool under_way = m->alias && !m->stalled && !m->refusal.code;
         for (uint32_t i = 0; under_way && i < b->built.count; i++)
@@ -135,9 +135,9 @@ static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error)
         p->account->copied -= b->copies.bytes;
         p->account->progress_at = p->progress_at;
     }
-    c->router->broadcast_bytes -= b->room_bytes;
+    c->publishing->router->broadcast_bytes -= b->room_bytes;
     if (!--p->open)
-        c->router->next_pass = 0;
+        c->publishing->router->next_pass = 0;
     bool last = !--b->copies.waiting && !b->left;
     client_kick(c);
     client_unlock(c);
@@ -155,7 +155,7 @@ static struct entry copy_open(struct broadcast *b) {
     e.published = on_copy;
     e.ctx = b;
     b->copies.waiting++;
-    b->copies.client->router->broadcast_bytes += b->room_bytes;
+    b->copies.client->publishing->router->broadcast_bytes += b->room_bytes;
     b->publisher->open++;
     if (e.account)
         e.account->copied += b->copies.bytes;
@@ -163,7 +163,7 @@ static struct entry copy_open(struct broadcast *b) {
 }
 
 static void spreading_end(mr_client *c, struct broadcast *b) {
-    c->buffered -= b->left * b->reserved;
+    c->publishing->buffered -= b->left * b->reserved;
     b->left = 0;
     body_drop(b->targets);
     body_drop(b->plain.body);
@@ -171,14 +171,14 @@ static void spreading_end(mr_client *c, struct broadcast *b) {
     b->publisher->spreading = NULL;
     if (b->publisher->account)
         b->publisher->account->unrouted--;
-    c->held_back--;
-    c->router->next_pass = 0;
+    c->publishing->held_back--;
+    c->publishing->router->next_pass = 0;
 }
 
 static bool has_room(const mr_client *c, const struct publisher *p) {
-    if (c->batches_count < ROOM_BATCHES && c->router->broadcast_bytes < ROOM_BYTES)
+    if (c->publishing->batches_count < ROOM_BATCHES && c->publishing->router->broadcast_bytes < ROOM_BYTES)
         return true;
-    return p->open < (c->batches_count < CROWDED_BATCHES ? OWN_COPIES : 1);
+    return p->open < (c->publishing->batches_count < CROWDED_BATCHES ? OWN_COPIES : 1);
 }
 
 /* Returns the number of copies that were made. */
@@ -190,7 +190,7 @@ static size_t spread(mr_client *c, struct broadcast *b) {
         struct entry e = copy_open(b);
         mr_error error;
         b->at += strlen(target) + 2;
-        c->buffered -= b->reserved;
+        c->publishing->buffered -= b->reserved;
         struct mailbox *m = mailbox_for(c, flags & TARGET_FOREIGN ? b->exchange : "", target, &e, &error);
         if (m)
             shared_accept(m, flags & TARGET_DELAYED ? &b->delayed : &b->plain, &e, &b->publisher->line);
@@ -224,10 +224,11 @@ static struct body *targets_of(const struct router *r) {
 }
 
 static bool is_fit_for_pack(const mr_client *c, const struct outgoing *o) {
-    size_t bytes = outgoing_bytes(o), all = bytes * c->router->routes.count;
-    if (!is_worth_sharing(c->router, o) || attributes_timed(&o->attributes))
+    size_t bytes = outgoing_bytes(o), all = bytes * c->publishing->router->routes.count;
+    if (!is_worth_sharing(c->publishing->router, o) || attributes_timed(&o->attributes))
         return false;
-    if (o->entry.account && c->buffered + all > c->buffer_max / 2) /* other callers have waited for room */
+    if (o->entry.account &&
+        c->publishing->buffered + all > c->buffer_max / 2) /* other callers have waited for room */
         return false;
     return bytes <= PACKED_BYTES_MAX && all <= AT_ONCE_BYTES_MAX;
 }
@@ -241,12 +242,12 @@ static uint32_t choose_pack(mr_client *c, struct publisher *p, const struct outg
     if (!follows)
         p->line.pack = 0;
     else if (!p->line.pack)
-        p->line.pack = ++c->pacing.last_pack;
+        p->line.pack = ++c->publishing->pacing.last_pack;
     return p->line.pack;
 }
 
 void broadcast_start(mr_client *c, const char *exchange, struct outgoing *o) {
-    struct router *r = c->router;
+    struct router *r = c->publishing->router;
     struct publisher *p = publisher_find(c, o->entry.account);
     if (!p) {
         p = xcalloc(1, sizeof *p);
@@ -280,8 +281,8 @@ void broadcast_start(mr_client *c, const char *exchange, struct outgoing *o) {
     p->progress_at = clock_now();
     if (p->account)
         p->account->unrouted++;
-    c->held_back++;
-    c->buffered += b->left * b->reserved;
+    c->publishing->held_back++;
+    c->publishing->buffered += b->left * b->reserved;
     client_wake(c, o->entry.deadline);
     spread(c, b);
 }
@@ -289,7 +290,7 @@ void broadcast_start(mr_client *c, const char *exchange, struct outgoing *o) {
 /* --- each turn ------------------------------------------------------------------- */
 
 void broadcasts_pump(mr_client *c) {
-    struct router *r = c->router;
+    struct router *r = c->publishing->router;
     struct publisher *p = r->publishers;
     for (size_t left = HASH_COUNT(r->publishers), made = 0; p && left && made < SLICE_COPIES; left--) {
         struct publisher *next = p->hh.next;
@@ -307,7 +308,7 @@ void broadcasts_pump(mr_client *c) {
 }
 
 void broadcasts_fail(mr_client *c, usec_t deadline, int code, const char *text) {
-    for (const struct publisher *p = c->router->publishers; p; p = p->hh.next) {
+    for (const struct publisher *p = c->publishing->router->publishers; p; p = p->hh.next) {
         struct broadcast *b = p->spreading;
         if (b && b->copies.entry.deadline <= deadline) {
             struct entry rest = copy_open(b);

@@ -20,7 +20,7 @@ void finds_done(struct mailbox *m, const mr_error *error) {
 void finds_fail_all(mr_client *c, int code, const char *text) {
     mr_error error;
     error_set(&error, code, "%s", text);
-    for (struct mailbox *m = c->mailboxes; m; m = m->hh.next) {
+    for (struct mailbox *m = c->publishing->mailboxes; m; m = m->hh.next) {
         for (struct callback *b = m->finds; b; b = b->next)
             b->asked = true;
         finds_done(m, &error);

@@ -1,42 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Waiting for what was accepted earlier; see flush.h. */
+/* Waits for the messages that were accepted earlier. */
 #include <stdlib.h>
 
 #include "base/xalloc.h"
-#include "client/lib/client.h"
-
-/* Rounds wrap around. */
-static bool flush_covers(const struct flush *f, uint32_t round) {
-    return f->round - round < UINT32_MAX / 2;
-}
-
-void backlog_add(struct backlog *b, uint32_t round) {
-    b->open++;
-    for (struct flush *f = b->flushes; f && round != b->round; f = f->next)
-        f->left += flush_covers(f, round);
-}
-
-bool backlog_remove(struct backlog *b, uint32_t round, uint64_t count) {
-    bool done = false;
-    b->open -= count;
-    for (struct flush *f = b->flushes; f; f = f->next) {
-        if (flush_covers(f, round))
-            f->left -= count;
-        done |= !f->left;
-    }
-    return done;
-}
-
-void flush_begin(struct backlog *b, struct flush *f) {
-    *f = (struct flush){.round = b->round++, .left = b->open};
-    DL_APPEND(b->flushes, f);
-}
-
-void flush_end(struct backlog *b, struct flush *f) {
-    DL_DELETE(b->flushes, f);
-}
-
-/* --- a client's messages ---------------------------------------------------------- */
+#include "client/lib/publish/publish_private.h"
 
 static int flush_result(const mr_client *c, const struct flush *f, mr_error *error) {
     if (!f->left)
@@ -46,7 +13,7 @@ static int flush_result(const mr_client *c, const struct flush *f, mr_error *err
 
 void flushes_check(mr_client *c, usec_t now) {
     struct flush *f, *next;
-    DL_FOREACH_SAFE(c->backlog.flushes, f, next) {
+    DL_FOREACH_SAFE(c->publishing->backlog.flushes, f, next) {
         if (!f->callback)
             continue;
         if (f->left && now < f->callback->until) {
@@ -56,8 +23,8 @@ void flushes_check(mr_client *c, usec_t now) {
         flush_result(c, f, &f->callback->error);
         callback_push(c, f->callback);
         client_kick(c);
-        flush_end(&c->backlog, f);
-        c->flushes--;
+        flush_end(&c->publishing->backlog, f);
+        c->publishing->flushes--;
         free(f);
     }
 }
@@ -69,11 +36,11 @@ int mr_client_flush(mr_client *c, int64_t timeout_ms, mr_error *error) {
     if (code != MR_OK)
         return code;
     client_lock(c);
-    flush_begin(&c->backlog, &f);
+    flush_begin(&c->publishing->backlog, &f);
     while (f.left && steady_wait(&c->changed, &c->lock, deadline)) {
     }
     code = flush_result(c, &f, error);
-    flush_end(&c->backlog, &f);
+    flush_end(&c->publishing->backlog, &f);
     client_unlock(c);
     return code;
 }
@@ -86,13 +53,13 @@ int mr_client_flush_async(mr_client *c, int64_t timeout_ms, mr_done done, void *
     client_lock(c);
     if (c->stopping) {
         code = error_set(error, MR_ECANCELLED, TEXT_CLOSING);
-    } else if (c->flushes >= CLIENT_CALLS_MAX) {
+    } else if (c->publishing->flushes >= CLIENT_CALLS_MAX) {
         code = error_set(error, MR_EBUSY, "too many flushes in progress, at most %d", CLIENT_CALLS_MAX);
     } else {
         struct flush *f = xmalloc(sizeof *f);
-        flush_begin(&c->backlog, f);
+        flush_begin(&c->publishing->backlog, f);
         f->callback = callback_copy(&callback);
-        c->flushes++;
+        c->publishing->flushes++;
         client_wake(c, f->left ? callback.until : 0);
         client_kick(c);
     }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "base/xalloc.h"
 #include "client/lib/publish/publish_private.h"
 #include "model/vhosts.h"
@@ -18,30 +19,30 @@
 
 static struct mailbox *first_alias(const mr_client *c, uint64_t id) {
     struct mailbox *first;
-    HASH_FIND(hh_id, c->aliases_by_id, &id, sizeof id, first);
+    HASH_FIND(hh_id, c->publishing->aliases_by_id, &id, sizeof id, first);
     return first;
 }
 
 static void alias_add(struct mailbox *m) {
     struct mailbox *first = first_alias(m->client, m->id);
     if (!first)
-        HASH_ADD(hh_id, m->client->aliases_by_id, id, sizeof m->id, m);
+        HASH_ADD(hh_id, m->client->publishing->aliases_by_id, id, sizeof m->id, m);
     DL_APPEND2(first, m, alias_prev, alias_next);
 }
 
 static void alias_remove(struct mailbox *m) {
     struct mailbox *first = first_alias(m->client, m->id);
-    HASH_DELETE(hh_id, m->client->aliases_by_id, first);
+    HASH_DELETE(hh_id, m->client->publishing->aliases_by_id, first);
     DL_DELETE2(first, m, alias_prev, alias_next);
     if (first)
-        HASH_ADD(hh_id, m->client->aliases_by_id, id, sizeof first->id, first);
+        HASH_ADD(hh_id, m->client->publishing->aliases_by_id, id, sizeof first->id, first);
 }
 
 static void mailbox_forget(struct mailbox *m) {
     if (m->alias)
         alias_remove(m);
     else
-        HASH_DELETE(hh_id, m->client->mailboxes_by_id, m);
+        HASH_DELETE(hh_id, m->client->publishing->mailboxes_by_id, m);
     free(m->partitions);
     m->partitions = NULL;
     m->partitions_count = 0;
@@ -53,20 +54,27 @@ static bool mailbox_in_use(const struct mailbox *m) {
     return m->batches || m->finds || m->state == MAILBOX_LOOKED_UP;
 }
 
-void mailbox_free(struct mailbox *m) {
+static void mailbox_free(struct mailbox *m) {
     free(m->partitions);
     free(m->name);
     free(m->exchange);
     free(m);
 }
 
+void mailboxes_free(mr_client *c) {
+    HASH_CLEAR(hh_id, c->publishing->mailboxes_by_id);
+    HASH_CLEAR(hh_id, c->publishing->aliases_by_id);
+    HASH_CLEAR(hh_lookup, c->publishing->lookups);
+    HASH_FREE_ALL(c->publishing->mailboxes, mailbox_free);
+}
+
 static void mailbox_remove(struct mailbox *m) {
     if (m->dirty)
-        LL_DELETE2(m->client->dirty, m, dirty_next);
+        LL_DELETE2(m->client->publishing->dirty, m, dirty_next);
     if (m->id)
         mailbox_forget(m);
-    HASH_DEL(m->client->mailboxes, m);
-    heap_remove(&m->client->timers, &m->timer);
+    HASH_DEL(m->client->publishing->mailboxes, m);
+    client_timer_remove(m->client, &m->timer);
     mailbox_free(m);
 }
 
@@ -83,16 +91,16 @@ bool mailbox_expire(struct mailbox *m, usec_t now) {
 /* Forgets the oldest mailboxes that are not in use. Those in use go to the end, so that the next search does
  * not meet them again. False: no room after so many tries. */
 static bool make_room(mr_client *c, size_t tries) {
-    for (; tries && HASH_COUNT(c->mailboxes) >= CLIENT_MAILBOXES_MAX; tries--) {
-        struct mailbox *m = c->mailboxes;
+    for (; tries && HASH_COUNT(c->publishing->mailboxes) >= CLIENT_MAILBOXES_MAX; tries--) {
+        struct mailbox *m = c->publishing->mailboxes;
         if (mailbox_in_use(m)) {
-            HASH_DEL(c->mailboxes, m);
-            HASH_ADD_KEYPTR(hh, c->mailboxes, m->name, strlen(m->name), m);
+            HASH_DEL(c->publishing->mailboxes, m);
+            HASH_ADD_KEYPTR(hh, c->publishing->mailboxes, m->name, strlen(m->name), m);
         } else {
             mailbox_remove(m);
         }
     }
-    return HASH_COUNT(c->mailboxes) < CLIENT_MAILBOXES_MAX;
+    return HASH_COUNT(c->publishing->mailboxes) < CLIENT_MAILBOXES_MAX;
 }
 
 enum { JOINED_BYTES = NAME_BYTES_MAX + 1 + ROUTE_ADDRESS_BYTES };
@@ -108,14 +116,14 @@ bool mailbox_waits(const mr_client *c, const char *exchange, const char *target)
     char joined[JOINED_BYTES];
     const char *name = name_of(exchange, target, joined);
     const struct mailbox *m;
-    HASH_FIND_STR(c->mailboxes, name, m);
+    HASH_FIND_STR(c->publishing->mailboxes, name, m);
     return m && m->batches && (m->stalled || m->refusal.code);
 }
 
 void mailbox_set_producer(struct mailbox *m) {
     uint64_t of_alias = m->alias ? batch_key_hash(m->name, strlen(m->name)) : 0;
     m->producer = m->client->producer;
-    put_u64(m->producer.bytes, get_u64(m->producer.bytes) ^ of_alias ^ m->client->sites.producer_salt);
+    put_u64(m->producer.bytes, get_u64(m->producer.bytes) ^ of_alias ^ m->client->publishing->producer_salt);
 }
 
 struct mailbox *mailbox_find(mr_client *c, const char *exchange, const char *target, mr_error *error) {
@@ -128,13 +136,13 @@ struct mailbox *mailbox_for(mr_client *c, const char *exchange, const char *targ
     char joined[JOINED_BYTES];
     const char *name = name_of(exchange, target, joined);
     struct mailbox *m;
-    HASH_FIND_STR(c->mailboxes, name, m);
+    HASH_FIND_STR(c->publishing->mailboxes, name, m);
     if (m && m->exchange[0] == exchange[0])
         return m;
     if (address_check(target, error) != MR_OK)
         return NULL;
     bool may_exceed = e->account || e->inner;
-    if (!make_room(c, may_exceed ? FEW_TRIES : HASH_COUNT(c->mailboxes)) && !may_exceed) {
+    if (!make_room(c, may_exceed ? FEW_TRIES : HASH_COUNT(c->publishing->mailboxes)) && !may_exceed) {
         error_set(error, MR_ENOMEMORY, "too many mailboxes with pending messages in one client, at most %d",
                   CLIENT_MAILBOXES_MAX);
         return NULL;
@@ -147,7 +155,7 @@ struct mailbox *mailbox_for(mr_client *c, const char *exchange, const char *targ
     m->alias = !name_valid(name);
     m->used_at = clock_now();
     mailbox_set_producer(m);
-    HASH_ADD_KEYPTR(hh, c->mailboxes, m->name, strlen(m->name), m);
+    HASH_ADD_KEYPTR(hh, c->publishing->mailboxes, m->name, strlen(m->name), m);
     mailbox_wake(m, m->used_at + SENDER_REMEMBERED_USEC);
     return m;
 }
@@ -155,7 +163,7 @@ struct mailbox *mailbox_for(mr_client *c, const char *exchange, const char *targ
 void mailbox_deleted(mr_client *c, const char *name) {
     struct mailbox *m;
     client_lock(c);
-    HASH_FIND_STR(c->mailboxes, name, m);
+    HASH_FIND_STR(c->publishing->mailboxes, name, m);
     if (m && !mailbox_in_use(m)) {
         mailbox_remove(m);
     } else if (m && m->state == MAILBOX_KNOWN) {
@@ -171,13 +179,13 @@ void mailboxes_leave(mr_client *c) {
     Mr__Publish end = MR__PUBLISH__INIT;
     if (!session_is_open(c) || session_is_older(c))
         return;
-    for (struct mailbox *m = c->mailboxes; m; m = m->hh.next) {
+    for (struct mailbox *m = c->publishing->mailboxes; m; m = m->hh.next) {
         end.mailbox_id = m->id;
         end.exchange = m->exchange;
         end.last_of = (ProtobufCBinaryData){sizeof m->producer.bytes, m->producer.bytes};
         for (end.partition = 0; end.partition < m->partitions_count && !m->unsure; end.partition++)
             if (m->partitions[end.partition].last_receipted)
-                frame_send_publish(c->session->link, &end, NULL, 0);
+                frame_send_publish(session_link(c), &end, NULL, 0);
     }
 }
 
@@ -185,7 +193,7 @@ void mailboxes_leave(mr_client *c) {
 
 void mailbox_stale(struct mailbox *m) {
     if (m->state == MAILBOX_LOOKED_UP)
-        HASH_DELETE(hh_lookup, m->client->lookups, m);
+        HASH_DELETE(hh_lookup, m->client->publishing->lookups, m);
     m->state = MAILBOX_STALE;
     mailbox_dirty(m);
 }
@@ -219,11 +227,11 @@ void mailbox_look_up(struct mailbox *m) {
     ask.mailbox = session_is_older(c) && route_candidates(m->target, &names) ? names.older : m->target;
     ask.exchange = m->exchange;
     m->state = MAILBOX_LOOKED_UP;
-    HASH_ADD(hh_lookup, c->lookups, request, sizeof m->request, m);
+    HASH_ADD(hh_lookup, c->publishing->lookups, request, sizeof m->request, m);
     each_batch(m, mark_asked);
     for (struct callback *b = m->finds; b; b = b->next)
         b->asked = true;
-    frame_send_lookup(c->session->link, &ask, NULL, 0);
+    frame_send_lookup(session_link(c), &ask, NULL, 0);
 }
 
 /* The mailbox was deleted and created again. All messages without a receipt go to the new one, in order. */
@@ -245,7 +253,7 @@ static void mailbox_learn(struct mailbox *m, const Mr__MailboxInfo *info) {
     if (m->alias)
         alias_add(m);
     else
-        HASH_ADD(hh_id, m->client->mailboxes_by_id, id, sizeof m->id, m);
+        HASH_ADD(hh_id, m->client->publishing->mailboxes_by_id, id, sizeof m->id, m);
     m->partitions_count = info->partitions;
     m->partitions = xcalloc(info->partitions, sizeof *m->partitions);
     m->turn = (uint32_t)loop_random(m->client->loop, info->partitions);
@@ -279,22 +287,21 @@ static void mailbox_loads(struct mailbox *m, const Mr__Loads *news) {
         mailbox_dirty(m);
 }
 
-void on_mailbox_info(struct session *s, const Mr__MailboxInfo *info) {
-    mr_client *c = s->client;
+void on_mailbox_info(mr_client *c, const Mr__MailboxInfo *info) {
     if (info->partitions < 1 || info->partitions > MAILBOX_PARTITIONS_MAX || !info->mailbox_id) {
-        session_refuse(s, "MAILBOX_INFO: %u partitions, expected 1 to %d", info->partitions,
+        session_refuse(c, "MAILBOX_INFO: %u partitions, expected 1 to %d", info->partitions,
                        MAILBOX_PARTITIONS_MAX);
         return;
     }
     struct mailbox *m, *other;
-    HASH_FIND(hh_lookup, c->lookups, &info->request, sizeof info->request, m);
+    HASH_FIND(hh_lookup, c->publishing->lookups, &info->request, sizeof info->request, m);
     if (!m)
         return;
-    HASH_FIND(hh_id, c->mailboxes_by_id, &info->mailbox_id, sizeof info->mailbox_id, other);
+    HASH_FIND(hh_id, c->publishing->mailboxes_by_id, &info->mailbox_id, sizeof info->mailbox_id, other);
     if (other && other != m && other->state != MAILBOX_KNOWN && !m->alias) {
         mailbox_replaced(other); /* a promotion has lost that mailbox, and its id was given out again */
     } else if (other && other != m && !m->alias) {
-        session_refuse(s, "MAILBOX_INFO: %.60s and %.60s have the same id", m->name, other->name);
+        session_refuse(c, "MAILBOX_INFO: %.60s and %.60s have the same id", m->name, other->name);
         return;
     }
     if (m->id && (m->id != info->mailbox_id || m->partitions_count != info->partitions))
@@ -307,7 +314,7 @@ void on_mailbox_info(struct session *s, const Mr__MailboxInfo *info) {
                          .n_down = info->n_down, .limited = info->limited));
     if (is_new)
         route_by_key(m);
-    HASH_DELETE(hh_lookup, c->lookups, m);
+    HASH_DELETE(hh_lookup, c->publishing->lookups, m);
     m->level = info->level;
     m->priorities = info->priorities;
     m->state = MAILBOX_KNOWN;
@@ -317,12 +324,12 @@ void on_mailbox_info(struct session *s, const Mr__MailboxInfo *info) {
     mailbox_dirty(m);
 }
 
-void on_loads(struct session *s, const Mr__Loads *loads) {
+void on_loads(mr_client *c, const Mr__Loads *loads) {
     struct mailbox *m;
-    HASH_FIND(hh_id, s->client->mailboxes_by_id, &loads->mailbox_id, sizeof loads->mailbox_id, m);
+    HASH_FIND(hh_id, c->publishing->mailboxes_by_id, &loads->mailbox_id, sizeof loads->mailbox_id, m);
     if (m)
         mailbox_loads(m, loads);
-    for (m = first_alias(s->client, loads->mailbox_id); m; m = m->alias_next)
+    for (m = first_alias(c, loads->mailbox_id); m; m = m->alias_next)
         mailbox_loads(m, loads);
 }
 
@@ -337,7 +344,7 @@ static void fail_asked(struct batch *b) {
 bool lookup_failed(mr_client *c, uint64_t request, int code, const char *text) {
     struct mailbox *m;
     mr_error error;
-    HASH_FIND(hh_lookup, c->lookups, &request, sizeof request, m);
+    HASH_FIND(hh_lookup, c->publishing->lookups, &request, sizeof request, m);
     if (!m)
         return false;
     mailbox_stale(m);
@@ -346,7 +353,7 @@ bool lookup_failed(mr_client *c, uint64_t request, int code, const char *text) {
         m->retry_at =
             loop_now(c->loop) + backoff_next(c, &m->backoff, LOOKUP_PAUSE_MIN_USEC, LOOKUP_PAUSE_MAX_USEC);
         mailbox_wake(m, m->retry_at);
-        c->stalled_until = m->retry_at + LOOKUP_PAUSE_MAX_USEC;
+        c->publishing->stalled_until = m->retry_at + LOOKUP_PAUSE_MAX_USEC;
         return true;
     }
     error_set(&error, code, "%s", text);
@@ -363,7 +370,7 @@ static void fail_without_vhost(struct batch *b) {
 
 /* Messages that wait must not reach the next host of that name, which may be another tenant's. */
 void mailboxes_vhost_ended(mr_client *c, const char *prefix) {
-    for (struct mailbox *m = c->mailboxes; m; m = m->hh.next)
+    for (struct mailbox *m = c->publishing->mailboxes; m; m = m->hh.next)
         if (vhost_contains(prefix, m->target))
             each_batch(m, fail_without_vhost);
 }

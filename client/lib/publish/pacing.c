@@ -16,13 +16,13 @@ enum { PACING_BATCHES_MAX = 256 };
 
 void pacing_join(struct pacing_line *line, struct batch *b) {
     if (!line->batches)
-        DL_APPEND(b->mailbox->client->pacing.lines, line);
+        DL_APPEND(b->mailbox->client->publishing->pacing.lines, line);
     DL_APPEND2(line->batches, b, paced_prev, paced_next);
     b->line = line;
 }
 
 void pacing_leave(struct batch *b) {
-    struct pacing *all = &b->mailbox->client->pacing;
+    struct pacing *all = &b->mailbox->client->publishing->pacing;
     if (b->line) {
         if (batch_pack(b) == b->line->pack)
             b->line->pack = 0;
@@ -40,7 +40,7 @@ void pacing_leave(struct batch *b) {
 
 void pacing_note_receipt(const struct batch *b) {
     if (b->admitted_at && b->sent_at == b->first_sent)
-        patience_note_reply(&b->mailbox->client->pacing.patience, b->admitted_at, clock_now());
+        patience_note_reply(&b->mailbox->client->publishing->pacing.patience, b->admitted_at, clock_now());
 }
 
 static usec_t oldest_stuck_at(const struct pacing *all) {
@@ -49,7 +49,7 @@ static usec_t oldest_stuck_at(const struct pacing *all) {
 
 static void admit_one(struct batch *b) {
     struct mailbox *m = b->mailbox;
-    struct pacing *all = &m->client->pacing;
+    struct pacing *all = &m->client->publishing->pacing;
     pacing_leave(b);
     mailbox_dirty(m);
     if (lane_stalled(m, b->lane) || m->refusal.code)
@@ -77,8 +77,8 @@ static bool may_follow(const struct pacing *all, const struct batch *b, size_t m
 }
 
 void pacing_pump(mr_client *c, usec_t now) {
-    struct pacing *all = &c->pacing;
-    size_t most = MIN(c->session->window / 4, PACING_BYTES_MAX);
+    struct pacing *all = &c->publishing->pacing;
+    size_t most = MIN(session_limits(c)->window / 4, PACING_BYTES_MAX);
     while (all->admitted && oldest_stuck_at(all) <= now)
         pacing_leave(all->admitted);
     while (all->lines && all->count < PACING_BATCHES_MAX) {

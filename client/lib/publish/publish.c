@@ -23,9 +23,9 @@ struct batch *batch_new(struct mailbox *m) {
     struct batch *b = xcalloc(1, sizeof *b);
     b->mailbox = m;
     b->earliest = USEC_NEVER;
-    DL_APPEND2(m->client->batches, b, all_prev, all_next);
+    DL_APPEND2(m->client->publishing->batches, b, all_prev, all_next);
     m->batches++;
-    m->client->batches_count++;
+    m->client->publishing->batches_count++;
     return b;
 }
 
@@ -70,9 +70,9 @@ static void batch_detach(struct batch *b) {
         partition_remove(b);
     else if (b->lane)
         lane_remove(b);
-    DL_DELETE2(m->client->batches, b, all_prev, all_next);
+    DL_DELETE2(m->client->publishing->batches, b, all_prev, all_next);
     m->batches--;
-    m->client->batches_count--;
+    m->client->publishing->batches_count--;
     pacing_leave(b);
 }
 
@@ -85,8 +85,8 @@ static void done_push(mr_client *c, struct batch *b) {
     b->state = BATCH_DONE;
     if (b->error.code)
         b->target = target_text("mailbox", b->mailbox->target);
-    c->completing++;
-    DL_APPEND(c->done, b);
+    c->publishing->completing++;
+    DL_APPEND(c->publishing->done, b);
     if (!client_in_turn(c))
         client_kick(c);
 }
@@ -112,16 +112,26 @@ char *target_text(const char *kind, const char *name) {
 }
 
 uint32_t entry_round(const mr_client *c) {
-    return client_in_turn(c) && c->completions.entry ? c->completions.entry->round : c->backlog.round;
+    return client_in_turn(c) && c->publishing->completions.entry ? c->publishing->completions.entry->round
+                                                                 : c->publishing->backlog.round;
+}
+
+const struct entry *entry_completing(const mr_client *c) {
+    return c->publishing->completions.entry;
+}
+
+const char *entry_completing_target(const mr_client *c) {
+    return c->publishing->completions.target;
 }
 
 void entry_complete(mr_client *c, const struct entry *e, const mr_receipt *receipt, const mr_error *error,
                     const char *target) {
-    struct completions *all = &c->completions;
+    struct completions *all = &c->publishing->completions;
     all->entry = e;
     all->target = target;
     if (!e->inner) {
-        atomic_fetch_add_explicit(error ? &c->counts.failed : &c->counts.stored, 1, memory_order_relaxed);
+        atomic_fetch_add_explicit(error ? &c->publishing->failed : &c->publishing->stored, 1,
+                                  memory_order_relaxed);
         if (!all->count || all->items[all->count - 1].round != e->round) {
             xgrow(&all->items, &all->capacity, all->count + 1, sizeof *all->items);
             all->items[all->count++] = (struct completed){.round = e->round};
@@ -136,10 +146,10 @@ void entry_complete(mr_client *c, const struct entry *e, const mr_receipt *recei
 }
 
 void completions_end(mr_client *c) {
-    struct completions *all = &c->completions;
+    struct completions *all = &c->publishing->completions;
     bool flushed = false;
     for (size_t i = 0; i < all->count; i++)
-        flushed |= backlog_remove(&c->backlog, all->items[i].round, all->items[i].messages);
+        flushed |= backlog_remove(&c->publishing->backlog, all->items[i].round, all->items[i].messages);
     all->count = 0;
     if (flushed)
         flushes_check(c, clock_now());
@@ -150,8 +160,8 @@ void completions_end(mr_client *c) {
 
 void batch_free_done(mr_client *c) {
     client_lock(c);
-    struct batch *list = c->done, *b, *next;
-    c->done = NULL;
+    struct batch *list = c->publishing->done, *b, *next;
+    c->publishing->done = NULL;
     client_unlock(c);
     if (!list)
         return;
@@ -175,8 +185,8 @@ void batch_free_done(mr_client *c) {
         batch_free(b);
     }
     client_lock(c);
-    c->buffered -= bytes;
-    c->completing -= count;
+    c->publishing->buffered -= bytes;
+    c->publishing->completing -= count;
     completions_end(c);
     client_unlock(c);
 }
@@ -216,36 +226,36 @@ static void batch_compact(struct batch *b) {
     mr_client *c = b->mailbox->client;
     struct batch_cursor cursor = batch_messages(old.data, old.size);
     struct batch_message m;
-    c->buffered -= b->buffered;
+    c->publishing->buffered -= b->buffered;
     b->built = (struct batch_builder){0};
     b->entries = NULL;
     b->entries_capacity = b->buffered = b->open = 0;
     for (uint32_t i = 0; batch_next(&cursor, &m); i++)
         if (entries[i].deadline)
             batch_copy(b, &m, &entries[i]);
-    c->buffered += b->buffered;
+    c->publishing->buffered += b->buffered;
     batch_builder_free(&old);
     free(entries);
 }
 
 static void sweep_by(mr_client *c, usec_t at) {
-    if (at < c->sweep_at)
-        c->sweep_at = at;
-    client_wake(c, c->sweep_at);
+    if (at < c->publishing->sweep_at)
+        c->publishing->sweep_at = at;
+    client_wake(c, c->publishing->sweep_at);
 }
 
 void batch_sweep(mr_client *c, usec_t now) {
     struct batch *b, *next;
-    if (now < c->sweep_at) {
-        client_wake(c, c->sweep_at);
+    if (now < c->publishing->sweep_at) {
+        client_wake(c, c->publishing->sweep_at);
         return;
     }
-    c->sweep_at = USEC_NEVER;
-    DL_FOREACH_SAFE2(c->batches, b, next, all_next) {
+    c->publishing->sweep_at = USEC_NEVER;
+    DL_FOREACH_SAFE2(c->publishing->batches, b, next, all_next) {
         if (b->earliest <= now) {
             batch_expire(b, now);
             if (b->open == 0) {
-                c->buffered -= b->buffered;
+                c->publishing->buffered -= b->buffered;
                 mailbox_dirty(b->mailbox);
                 batch_discard(b);
                 continue;
@@ -259,19 +269,41 @@ void batch_sweep(mr_client *c, usec_t now) {
 
 void publish_fail_all(mr_client *c, int code, const char *text) {
     finds_fail_all(c, code, text);
-    replies_fail_all(c, code, text);
     router_fail(c, false, code, text);
     struct batch *b, *next;
-    DL_FOREACH_SAFE2(c->batches, b, next, all_next) {
+    DL_FOREACH_SAFE2(c->publishing->batches, b, next, all_next) {
         b->mailbox->unsure |= b->body != NULL;
         batch_complete(b, NULL, b->body ? MR_EUNKNOWN : code, text);
     }
 }
 
+struct failed_entry {
+    struct callback callback; /* first, because the queue of callbacks frees it */
+    mr_client *client;
+    struct entry entry;
+    char *target;
+};
+
+static void on_entry_failed(void *ctx, const mr_error *error) {
+    struct failed_entry *f = ctx;
+    entry_complete(f->client, &f->entry, NULL, error, f->target);
+    free(f->target);
+}
+
 void entry_fail(mr_client *c, const struct entry *e, const char *kind, const char *name,
                 const mr_error *error) {
-    callback_push(c, callback_copy(
-                         &(struct callback){.entry = *e, .target = target_text(kind, name), .error = *error}));
+    struct failed_entry *f = xmalloc(sizeof *f);
+    *f = (struct failed_entry){.callback = {.done = on_entry_failed, .ctx = f, .error = *error},
+                               .client = c,
+                               .entry = *e,
+                               .target = target_text(kind, name)};
+    callback_push(c, &f->callback);
+}
+
+void entry_accept_failed(mr_client *c, const struct entry *e, const char *mailbox, const mr_error *error) {
+    backlog_add(&c->publishing->backlog, e->round);
+    entry_fail(c, e, "mailbox", mailbox, error);
+    client_kick(c);
 }
 
 /* --- accepting ------------------------------------------------------------------ */
@@ -348,7 +380,8 @@ size_t outgoing_bytes(const struct outgoing *o) {
 }
 
 int outgoing_fits(const mr_client *c, const struct outgoing *o, mr_error *error) {
-    size_t limit = session_is_open(c) ? c->session->message_bytes : FRAME_BYTES_DEFAULT;
+    const struct session_limits *limits = session_limits(c);
+    size_t limit = limits ? limits->message_bytes : FRAME_BYTES_DEFAULT;
     if (limit > UINT32_MAX / 4)
         limit = UINT32_MAX / 4;
     if (o->given.payload_size > limit)
@@ -366,7 +399,7 @@ int outgoing_fits(const mr_client *c, const struct outgoing *o, mr_error *error)
 
 /* A single message always fits into an empty buffer. */
 static bool buffer_is_full(const mr_client *c, size_t bytes) {
-    return c->buffered && c->buffered + bytes > c->buffer_max;
+    return c->publishing->buffered && c->publishing->buffered + bytes > c->buffer_max;
 }
 
 int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_error *error) {
@@ -379,7 +412,7 @@ int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_erro
         if (!may_wait)
             return error_set(error, MR_EBUSY,
                              "the client's buffer is full: %zu bytes wait for receipts, at most %zu",
-                             c->buffered, c->buffer_max);
+                             c->publishing->buffered, c->buffer_max);
         if (!steady_wait(&c->changed, &c->lock, deadline))
             return error_set(error, MR_ETIMEOUT, "timed out waiting for room in the client's buffer: %s",
                              session_is_open(c) ? "receipts arrive too slowly" : waiting_for(c, NULL));
@@ -413,7 +446,7 @@ void outgoing_encode(const struct outgoing *o, struct batch_builder *to) {
 /* The lane has a new message. */
 static void lane_grown(struct mailbox *m, const struct lane *lane, usec_t deadline) {
     mr_client *c = m->client;
-    c->joined_stalled |= lane_stalled(m, lane);
+    c->publishing->joined_stalled |= lane_stalled(m, lane);
     if (!m->dirty && lane_ready(m, lane)) {
         mailbox_dirty(m);
         client_kick(c);
@@ -442,7 +475,7 @@ int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, con
     size_t bytes = b->built.size - size;
     size_t before = b->buffered;
     batch_entry(b, &entry, bytes);
-    c->buffered += b->buffered - before;
+    c->publishing->buffered += b->buffered - before;
     lane_grown(m, lane, e->deadline);
     return MR_OK;
 }
@@ -483,7 +516,7 @@ void shared_accept(struct mailbox *m, const struct shared_message *message, cons
         b->built.absolute = message->built.absolute;
         pacing_join(line, b);
     }
-    m->client->buffered += b->buffered - before;
+    m->client->publishing->buffered += b->buffered - before;
     lane_grown(m, lane, e->deadline);
 }
 
@@ -498,7 +531,7 @@ int publish_restored(mr_client *c, const char *mailbox, uint32_t partition, stru
     b->built = (struct batch_builder){.data = finished->data, .size = finished->size, .count = 1};
     *finished = (struct batch_builder){0};
     batch_entry(b, e, b->built.size);
-    c->buffered += b->buffered;
+    c->publishing->buffered += b->buffered;
     lane_push(m, &m->any, b, false);
     mailbox_dirty(m);
     client_kick(c);

@@ -1,27 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Shared by the files that take a message from the program to the link. All need the lock, unless noted. */
-#ifndef MAILROOM_CLIENT_PUBLISH_H
-#define MAILROOM_CLIENT_PUBLISH_H
+#ifndef MAILROOM_CLIENT_PUBLISH_PRIVATE_H
+#define MAILROOM_CLIENT_PUBLISH_PRIVATE_H
 
-#include "client/lib/client.h"
-#include "client/lib/proxy/proxy.h"
+#include "client/lib/publish/publish_state.h"
+#include "client/lib/session/session.h"
+
+enum {
+    CLIENT_PUBLISH_MS_MAX = 600000, /* less than the broker remembers a producer */
+    CLIENT_MAILBOXES_MAX = 16384,   /* that one client remembers */
+};
 
 /* Leaders short of memory forget producers that are idle for 10 min. After a pause of this length, the
  * next batch has `after` = 0. Nothing is in flight then, so no message can be stored twice. */
 #define SENDER_REMEMBERED_USEC (300 * USEC_S)
-
-enum { OUTGOING_OWN_HEADERS = 4 }; /* that the library may add */
-
-/* A checked message. It points into the program's memory. */
-struct outgoing {
-    mr_publication given;
-    struct batch_attributes attributes;
-    struct encoder deaths;
-    struct entry entry;
-    unsigned flags;
-    size_t headers_count;
-    struct batch_field headers[MR_HEADERS_MAX + OUTGOING_OWN_HEADERS];
-};
 
 /* An encoded message for many mailboxes. All members point into the memory of `body`. */
 struct shared_message {
@@ -36,18 +28,13 @@ static inline uint32_t batch_pack(const struct batch *b) {
     return b->built.count ? b->entries[0].pack : 0;
 }
 
+/* publisher.c */
+void mailbox_wake(struct mailbox *m, usec_t at); /* runs mailbox_tick at `at` or earlier */
+/* Reports the failure of a message that has no callback. Runs without the lock. */
+void notice_publish_failed(mr_client *c, const char *target, const mr_error *error);
+
 /* publish.c */
-/* Without the lock. Free out->deaths, also after an error. */
-int outgoing_read(mr_client *c, const mr_publication *message, int64_t timeout_ms, unsigned flags,
-                  struct outgoing *out, mr_error *error);
-/* Replaces all headers of that name. */
-void outgoing_header(struct outgoing *o, const char *name, const void *value, size_t size);
-size_t outgoing_bytes(const struct outgoing *o);
-/* MR_ETOOLARGE: too many bytes or headers. */
-int outgoing_fits(const mr_client *c, const struct outgoing *o, mr_error *error);
-/* Waits until the buffer has room for the copies. Meanwhile, the lock is released. */
-int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_error *error);
-void outgoing_encode(const struct outgoing *o, struct batch_builder *to);
+void batch_sweep(mr_client *c, usec_t now); /* fail messages whose deadline has passed */
 /* exchange: the one whose right is used, or "". */
 int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, const struct outgoing *o,
                     const struct entry *e, mr_error *error);
@@ -55,11 +42,6 @@ void shared_encode(const struct outgoing *o, bool by_reference, struct shared_me
 /* A new batch for the copy waits in `line`. */
 void shared_accept(struct mailbox *m, const struct shared_message *message, const struct entry *e,
                    struct pacing_line *line);
-/* As `duplicate` in its receipt: a RESTORED batch was not stored, because the numbers end at `offset`. */
-enum { RECEIPT_RESTORE_GAP = -1 };
-/* Takes the bytes of a finished RESTORED batch, and sends them like a single message. `error` is not NULL. */
-int publish_restored(mr_client *c, const char *mailbox, uint32_t partition, struct batch_builder *finished,
-                     const struct entry *e, mr_error *error);
 /* exchange NULL: `name` is a mailbox. Without the lock. */
 int publish_start(mr_client *c, const char *exchange, const char *name, const mr_publication *message,
                   int64_t timeout_ms, unsigned flags, mr_published published, void *ctx, mr_error *error);
@@ -69,11 +51,6 @@ void entry_fail(mr_client *c, const struct entry *e, const char *kind, const cha
 /* The round for a new message. One that a message's callback publishes continues that message's work. */
 uint32_t entry_round(const mr_client *c);
 char *target_text(const char *kind, const char *name); /* "mailbox 'orders'"; free it */
-/* A blocking call passes publish_waited and a waiter to its _async variant, and that result to publish_wait.
- * Without the lock. */
-void publish_waited(void *waiter, const mr_receipt *receipt, const mr_error *error);
-int publish_wait(struct waiter *w, int accepted, usec_t deadline, mr_receipt *receipt, mr_error *error);
-
 struct batch *batch_new(struct mailbox *m);
 void batch_complete(struct batch *b, const mr_receipt *receipt, int code, const char *text);
 /* Remove it from all lists and free it: its messages are in other batches now. */
@@ -96,8 +73,12 @@ void batch_without_attributes(struct batch *b);
 void batch_sort(struct batch *b);
 
 /* mailboxes.c */
+void mailbox_set_producer(struct mailbox *m);
+void mailboxes_free(mr_client *c);
+void mailboxes_leave(mr_client *c); /* closing: the leaders may forget this producer */
 struct mailbox *mailbox_find(mr_client *c, const char *exchange, const char *target, mr_error *error);
-/* The same for a message. Patient ones and copies have their own limits, and may exceed CLIENT_MAILBOXES_MAX.
+/* Finds the mailbox for a message. Patient ones and copies have their own limits, and may exceed
+ * CLIENT_MAILBOXES_MAX.
  */
 struct mailbox *mailbox_for(mr_client *c, const char *exchange, const char *target, const struct entry *e,
                             mr_error *error);
@@ -113,7 +94,7 @@ void finds_done(struct mailbox *m, const mr_error *error); /* the reply to LOOKU
 void finds_fail_all(mr_client *c, int code, const char *text);
 void finds_tick(struct mailbox *m, usec_t now);
 
-/* seal.c */
+/* batch_encode.c */
 void batch_seal(struct batch *b); /* freezes the batch: the builder's bytes become its body */
 void batch_seal_again(struct batch *b, uint64_t after);
 bool batch_is_joined(const struct batch *b); /* its body, once sealed: see base/shared.h */
@@ -121,6 +102,10 @@ bool batch_is_joined(const struct batch *b); /* its body, once sealed: see base/
 const struct body *batch_counted_tail(const struct batch *b);
 
 /* sender.c */
+void sender_pump(mr_client *c, usec_t now);
+void mailbox_tick(struct mailbox *m, usec_t now);
+void sender_start_anew(struct mailbox *m); /* with another producer id */
+void sender_lost(mr_client *c);
 void lane_push(struct mailbox *m, struct lane *lane, struct batch *b, bool first);
 void lane_remove(struct batch *b);
 bool lane_ready(const struct mailbox *m, const struct lane *lane);
@@ -140,10 +125,11 @@ void pacing_leave(struct batch *b);
 void pacing_pump(mr_client *c, usec_t now);
 
 /* at_limit.c */
+void at_limit_free(mr_client *c);
 usec_t at_limit_pause(const struct partition *p); /* the least one before its next retry */
 void at_limit_note(struct partition *p);          /* a limit has refused its batch */
-bool at_limit_in(const mr_client *c, const char *prefix);
-usec_t *at_limit_probe_time(const struct mailbox *m); /* replaces client.probe_at for the mailbox's host */
+usec_t *
+at_limit_probe_time(const struct mailbox *m); /* replaces publishing.probe_at for the mailbox's host */
 bool at_limit_lets_retry(const struct batch *b);
 
 /* stalled.c */
@@ -191,19 +177,11 @@ struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct
 /* Distribute the waiting batches by key and id, once the mailbox's partitions are known. */
 void route_by_key(struct mailbox *m);
 
-/* router.c */
-/* exchange NULL: `name` is a mailbox. A request waits until replies_open. */
-int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,
-                   mr_error *error);
-/* Accepts an encoded message, also if the buffer is full or the client is closing. */
-void router_publish_again(mr_client *c, const char *exchange, const char *key,
-                          const struct batch_builder *message, const struct entry *e);
-bool router_would_wait(mr_client *c, const char *exchange, const char *name); /* see proxy_would_wait */
-void router_fail(mr_client *c, bool only_requests, int code, const char *text);
-/* MR_ENOTFOUND. Without the lock; it waits. */
-int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error);
-
-/* reply.c */
-bool replies_open(const mr_client *c); /* the mailbox for replies exists */
+/* router.c, router_table.c, traffic.c */
+void router_pump(mr_client *c, usec_t now);
+void router_tick(mr_client *c, usec_t now);
+void router_lost(mr_client *c);
+void router_report(mr_client *c, usec_t now); /* sends the counts of exchanges, if they are due */
+void router_free(mr_client *c);
 
 #endif

@@ -10,32 +10,18 @@
 #include "base/heap.h"
 #include "base/patience.h"
 #include "base/rng.h"
+#include "base/shared.h"
 #include "base/tally.h"
 #include "base/units.h"
-#include "client/include/mailroom.h"
+#include "client/lib/core/backlog.h"
+#include "client/lib/publish/publish.h"
 #include "proto/batch.h"
-
-struct entry { /* the outcome of one message of a batch */
-    mr_published published;
-    void *ctx;
-    struct proxy_account *account; /* not NULL: the message is patient (proxy.h) */
-    usec_t deadline;               /* 0: completed */
-    uint64_t early_rank;   /* see early_route.ranked; 0: it is in mailbox.any, or tied to its partition */
-    bool optional;         /* MR_IF_SUPPORTED */
-    bool known;            /* it was left out, because its id is known */
-    bool inner;            /* a copy or an attempt: its callback completes the program's message */
-    bool drops_unroutable; /* see proxy_account */
-    bool never_drops;      /* see Publish; the same for all entries of a batch */
-    uint32_t round;        /* in client.backlog */
-    uint32_t pack;         /* a batch has messages of one pack (broadcast.c); 0: of none */
-    bool has_twins;        /* it is one of at least SHARED_COPIES_MIN copies */
-};
 
 struct completions { /* messages whose callbacks run now; only for the client's thread, without the lock */
     struct completed {
         uint32_t round;
         uint64_t messages;
-    } * items; /* they leave client.backlog together */
+    } * items; /* they leave publishing.backlog together */
     size_t count, capacity;
     const struct entry *entry; /* whose callback is running; NULL: none */
     const char *target;        /* if that has failed: as from target_text */
@@ -45,25 +31,25 @@ enum batch_state {
     BATCH_OPEN,      /* in a lane, not sent yet */
     BATCH_IN_FLIGHT, /* sent in this session, no reply yet */
     BATCH_RESEND,    /* to be resent unchanged */
-    BATCH_DONE       /* in client.done */
+    BATCH_DONE       /* in publishing.done */
 };
 
 struct batch {
-    struct batch *prev, *next;             /* in a lane, a partition or client.done */
-    struct batch *all_prev, *all_next;     /* in client.batches */
+    struct batch *prev, *next;             /* in a lane, a partition or publishing.done */
+    struct batch *all_prev, *all_next;     /* in publishing.batches */
     struct batch *fresh_prev, *fresh_next; /* in mailbox.fresh */
-    UT_hash_handle hh;                     /* in client.requests, once sent */
+    UT_hash_handle hh;                     /* in publishing.requests, once sent */
     struct mailbox *mailbox;
     struct lane *lane;           /* until it is sent */
     struct partition *partition; /* once it is sent */
     struct lane *home;           /* the lane that it was sent from */
     enum batch_state state;
     bool fresh;      /* sent less than SENDER_FRESH_USEC ago, no reply yet */
-    bool at_limit;   /* while in flight, it counts in client.at_limit_bytes */
+    bool at_limit;   /* while in flight, it counts in publishing.at_limit_bytes */
     bool part;       /* one half of a batch that was refused as too large */
     bool asked;      /* all its messages were accepted before the mailbox's last LOOKUP was sent */
     bool in_doubt;   /* an attempt got no answer from a leader: it may be stored, now or later */
-    bool unanswered; /* the same, but also set for a patient batch */
+    bool unanswered; /* `in_doubt`, but also set for a patient batch */
     bool unclear;  /* a refusal has left open whether the leader has the batch; a later one can settle that */
     bool restored; /* restore.c has finished it; it has one entry, and built.count is 1 */
     uint32_t restored_partition;
@@ -71,13 +57,13 @@ struct batch {
     struct entry *entries;
     size_t entries_capacity;
     uint32_t open;     /* messages that are not completed */
-    size_t buffered;   /* bytes counted in client.buffered */
+    size_t buffered;   /* bytes counted in publishing.buffered */
     usec_t earliest;   /* first deadline of these */
     struct body *body; /* set when it is sent; never changes afterwards */
     struct body
         *shared; /* not NULL: `built` is that of a shared_message; `body` is joined, or only the header */
     struct body *joined; /* not NULL: it is sent instead of `body`, whose messages other batches have too */
-    const struct body *sent_tail, *admitted_tail; /* as counted in client.unreceipted and pacing.bodies */
+    const struct body *sent_tail, *admitted_tail; /* as counted in publishing.unreceipted and pacing.bodies */
     struct pacing_line *line;                     /* not NULL: it may not be sent yet */
     struct batch *paced_prev, *paced_next;        /* in that line, or in pacing.admitted */
     size_t admitted_bytes;                        /* 0: not in pacing.admitted */
@@ -110,7 +96,7 @@ struct pacing {
     struct pacing_line *lines;  /* those with batches, in the order of their turns */
     struct batch *admitted;     /* oldest first */
     size_t count;               /* of these */
-    struct window_tally bodies; /* likewise */
+    struct window_tally bodies; /* of the admitted batches */
     struct patience patience;
 };
 
@@ -166,11 +152,11 @@ struct early_route {    /* for messages without a key or id among those with one
 enum mailbox_state { MAILBOX_STALE, MAILBOX_LOOKED_UP, MAILBOX_KNOWN };
 
 struct mailbox {
-    UT_hash_handle hh;    /* in client.mailboxes, by name */
-    UT_hash_handle hh_id; /* in client.mailboxes_by_id or aliases_by_id, once the id is known */
+    UT_hash_handle hh;    /* in publishing.mailboxes, by name */
+    UT_hash_handle hh_id; /* in publishing.mailboxes_by_id or aliases_by_id, once the id is known */
     struct mailbox *alias_prev, *alias_next; /* the aliases with this id */
-    UT_hash_handle hh_lookup;                /* in client.lookups, while LOOKED_UP */
-    struct heap_node timer;                  /* in client.timers */
+    UT_hash_handle hh_lookup;                /* in publishing.lookups, while LOOKED_UP */
+    struct heap_node timer;                  /* in the client's timers */
     struct mailbox *dirty_next;
     bool dirty;
     mr_client *client;
@@ -182,9 +168,9 @@ struct mailbox {
     bool gone;   /* a batch was refused because the mailbox with this id is deleted */
     bool unsure; /* a copy of some batch may still be on its way */
     usec_t used_at;
-    uint32_t level, priorities; /* see MailboxInfo */
-    bool drops_oldest;          /* the same */
-    bool limited;               /* the same */
+    uint32_t level, priorities; /* from MailboxInfo */
+    bool drops_oldest;          /* from MailboxInfo */
+    bool limited;               /* from MailboxInfo */
     uint64_t refusals;          /* batches that were refused as FULL */
     uint32_t part_messages;     /* half of the last batch that was too large for the mailbox */
     enum mailbox_state state;   /* in this session */
@@ -202,7 +188,7 @@ struct mailbox {
     struct rng rng;      /* calling threads route too, so they cannot use the loop's */
     uint64_t ranked;     /* messages that have been sent from `any` */
     struct lane *lanes;  /* those that are not empty */
-    uint32_t batches;    /* in client.batches */
+    uint32_t batches;    /* in publishing.batches */
     struct batch *fresh; /* see batch.fresh; oldest first */
     uint32_t fresh_count;
     bool may_follow;        /* small batches have waited long enough for the receipts of the fresh ones */
@@ -210,6 +196,54 @@ struct mailbox {
     uint32_t stalled;       /* partitions */
     size_t unreceipted;     /* bytes of its batches in flight */
     struct callback *finds; /* of mr_mailbox_find_async */
+};
+
+struct client_publishing {
+    bool any_id;            /* MR_CLIENT_ANY_ID */
+    uint64_t producer_salt; /* drawn at each promotion of a site */
+    uint64_t sequence;      /* the last one, of all mailboxes: leaders remember it longer than we do */
+
+    /* Messages that are not routed yet. */
+    struct router *router; /* NULL: no exchange was used yet */
+    uint32_t held_back;    /* messages that wait in the router */
+    bool admits_requests;  /* the mailbox for their replies exists */
+
+    /* Mailboxes. */
+    struct mailbox *mailboxes; /* oldest first */
+    struct mailbox *mailboxes_by_id;
+    struct mailbox *aliases_by_id; /* the first alias with each id */
+    struct mailbox *lookups;
+    struct mailbox *dirty;
+
+    /* Batches. */
+    struct batch *batches; /* without those in `done` */
+    size_t batches_count;
+    struct pacing pacing;
+    struct recent_checksums recent_batches; /* of the messages of batches with copies */
+    struct batch *requests;                 /* those sent, by request */
+    size_t buffered;                        /* bytes of the messages that are not completed */
+    struct window_tally unreceipted;        /* the batches in flight in this session */
+    usec_t sweep_at;                        /* no message of `batches` has an earlier deadline */
+
+    /* Results. */
+    struct batch *done;     /* completed, callbacks not yet called */
+    uint32_t completing;    /* batches in done, or whose callbacks are running */
+    struct backlog backlog; /* of messages */
+    struct completions completions;
+    uint32_t flushes; /* of mr_client_flush_async */
+    _Atomic uint64_t stored, failed;
+    uint64_t unseen; /* messages without a callback that have failed */
+    mr_error first_unseen;
+    bool unseen_maybe; /* one of them may be stored */
+
+    /* Targets that take no messages now. */
+    int blocked;                    /* for mr_client_blocked, */
+    usec_t blocked_until;           /* until then */
+    usec_t probe_at;                /* the next time that is free for a batch of a stalled partition */
+    usec_t stalled_until;           /* for publisher_is_stalled */
+    bool joined_stalled;            /* set when a message is accepted for a stalled partition */
+    struct limit_mark *limit_marks; /* by the prefix of a virtual host */
+    size_t at_limit_bytes;          /* of the batches in flight that were sent to partitions at a limit */
 };
 
 #endif

@@ -224,7 +224,7 @@ void reroute_early_messages(struct batch *b) {
         struct batch *to = lane_room(m, &p->lane, view.bytes, &attributes, e);
         size_t before = to->buffered;
         batch_copy(to, &view, e);
-        m->client->buffered += to->buffered - before;
+        m->client->publishing->buffered += to->buffered - before;
         p->early_rank = e->early_rank;
         e->deadline = 0;
         b->open--;

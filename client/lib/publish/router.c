@@ -32,9 +32,17 @@ struct held {
 };
 
 struct router *router_of(mr_client *c) {
-    if (!c->router)
-        c->router = xcalloc(1, sizeof *c->router);
-    return c->router;
+    if (!c->publishing->router)
+        c->publishing->router = xcalloc(1, sizeof *c->publishing->router);
+    return c->publishing->router;
+}
+
+const struct exchanges *router_exchanges(mr_client *c) {
+    return &router_of(c)->table;
+}
+
+void router_admit_requests(mr_client *c, bool admit) {
+    c->publishing->admits_requests = admit;
 }
 
 /* --- the copies of one message --------------------------------------------------- */
@@ -50,7 +58,7 @@ void copies_note(struct copies *all, const mr_receipt *receipt, const mr_error *
         all->duplicate = receipt->duplicate;
     if (error && error->code != MR_ENOTFOUND && !all->error.code) {
         all->error = *error;
-        all->target = xstrdup(all->client->completions.target);
+        all->target = xstrdup(all->client->publishing->completions.target);
     }
     if (error && error->advice == MR_MAYBE)
         all->error.advice = MR_MAYBE;
@@ -64,7 +72,7 @@ void copies_end(struct copies *all, const mr_error *last) {
     mr_receipt joined = {.offset = UINT64_MAX, .duplicate = all->duplicate};
     entry_complete(all->client, &all->entry, all->error.code ? NULL : &joined,
                    all->error.code ? &all->error : NULL,
-                   all->target ? all->target : all->client->completions.target);
+                   all->target ? all->target : all->client->publishing->completions.target);
     free(all->target);
     free(all);
 }
@@ -79,7 +87,7 @@ static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error)
 }
 
 static void accept_copies(mr_client *c, const char *exchange, struct outgoing *o) {
-    const struct routes *routes = &c->router->routes;
+    const struct routes *routes = &c->publishing->router->routes;
     struct copies *all = xcalloc(1, sizeof *all);
     struct entry each = o->entry;
     mr_error error;
@@ -95,8 +103,8 @@ static void accept_copies(mr_client *c, const char *exchange, struct outgoing *o
     each.ctx = all;
     for (size_t i = 0; i < routes->count; i++) {
         const struct route_target *t = &routes->items[i];
-        if (c->router->delay)
-            o->attributes.delay = t->delayed ? c->router->delay : 0;
+        if (c->publishing->router->delay)
+            o->attributes.delay = t->delayed ? c->publishing->router->delay : 0;
         if (outgoing_accept(c, t->foreign ? exchange : "", t->mailbox, o, &each, &error) != MR_OK) {
             entry_fail(c, &each, "mailbox", t->mailbox, &error);
             client_kick(c);
@@ -171,11 +179,11 @@ static int accept_routed(mr_client *c, const char *exchange, const char *key, st
         outgoing_header(o, ROUTE_KEY_HEADER, key, strlen(key));
         outgoing_header(o, ROUTE_EXCHANGE_HEADER, exchange, strlen(exchange));
     }
-    if (c->router->delay)
-        o->attributes.delay = c->router->delay;
+    if (c->publishing->router->delay)
+        o->attributes.delay = c->publishing->router->delay;
     int code = outgoing_fits(c, o, error);
     if (code == MR_OK && !route_is_default(exchange))
-        router_count(c, exchange, key, &o->entry, c->router->routes.count);
+        router_count(c, exchange, key, &o->entry, c->publishing->router->routes.count);
     if (code == MR_OK && is_broadcast)
         broadcast_start(c, exchange, o);
     else if (code == MR_OK)
@@ -186,8 +194,8 @@ static int accept_routed(mr_client *c, const char *exchange, const char *key, st
 /* --- messages that wait ---------------------------------------------------------- */
 
 static bool routes_wait(const mr_client *c, const char *exchange) {
-    for (size_t i = 0; i < c->router->routes.count; i++) {
-        const struct route_target *t = &c->router->routes.items[i];
+    for (size_t i = 0; i < c->publishing->router->routes.count; i++) {
+        const struct route_target *t = &c->publishing->router->routes.items[i];
         if (mailbox_waits(c, t->foreign ? exchange : "", t->mailbox))
             return true;
     }
@@ -197,10 +205,12 @@ static bool routes_wait(const mr_client *c, const char *exchange) {
 /* After find_routes, for a patient message. Waiting messages may have filled the buffer. Then each account
  * may still have one message copied at a time, for mailboxes that work. */
 static bool copies_fit(const mr_client *c, const char *exchange, const struct outgoing *o) {
-    size_t count = c->router->routes.count;
-    if (count == 1 || !c->batches || c->buffered + count * outgoing_bytes(o) <= c->buffer_max)
+    size_t count = c->publishing->router->routes.count;
+    if (count == 1 || !c->publishing->batches ||
+        c->publishing->buffered + count * outgoing_bytes(o) <= c->buffer_max)
         return true;
-    return !o->entry.account->copied && c->buffered <= 4 * c->buffer_max && !routes_wait(c, exchange);
+    return !o->entry.account->copied && c->publishing->buffered <= 4 * c->buffer_max &&
+           !routes_wait(c, exchange);
 }
 
 /* After find_routes, if there is an exchange. */
@@ -236,8 +246,8 @@ static void hold(mr_client *c, const char *exchange, const char *name, const str
     for (size_t i = 0; i < h->more_keys_count; i++)
         encode_raw(&h->names, o->given.more_keys[i], strlen(o->given.more_keys[i]) + 1);
     h->buffered = sizeof *h + copies * h->message.size + h->names.size;
-    c->buffered += h->buffered;
-    c->held_back++;
+    c->publishing->buffered += h->buffered;
+    c->publishing->held_back++;
     if (h->entry.account)
         h->entry.account->unrouted++;
     DL_APPEND(r->held, h);
@@ -253,9 +263,9 @@ static void held_end(mr_client *c, struct held *h, const mr_error *error) {
         entry_fail(c, &h->entry, "exchange", held_exchange(h), error);
     else if (error)
         entry_fail(c, &h->entry, "mailbox", (const char *)h->names.data + 1, error);
-    DL_DELETE(c->router->held, h);
-    c->buffered -= h->buffered;
-    c->held_back--;
+    DL_DELETE(c->publishing->router->held, h);
+    c->publishing->buffered -= h->buffered;
+    c->publishing->held_back--;
     batch_builder_free(&h->message);
     encoder_free(&h->names);
     free(h);
@@ -307,12 +317,12 @@ void router_tick(mr_client *c, usec_t now) {
                     "the node cannot tell whether its exchanges are current, see 'mailroom cluster status'"};
     struct held *h, *next;
     mr_error error;
-    if (!c->held_back)
+    if (!c->publishing->held_back)
         return;
     broadcasts_fail(c, now, MR_ETIMEOUT, "publish timed out before all copies were sent");
     error_set(&error, MR_ETIMEOUT, "publish timed out before the message was routed: %s",
-              waiting_for(c, c->router->asked_at ? &no_lease : &no_refusal));
-    DL_FOREACH_SAFE(c->router->held, h, next) {
+              waiting_for(c, c->publishing->router->asked_at ? &no_lease : &no_refusal));
+    DL_FOREACH_SAFE(c->publishing->router->held, h, next) {
         if (h->entry.deadline <= now)
             held_end(c, h, &error);
         else
@@ -323,12 +333,12 @@ void router_tick(mr_client *c, usec_t now) {
 void router_fail(mr_client *c, bool only_requests, int code, const char *text) {
     struct held *h, *next;
     mr_error error;
-    if (!c->held_back)
+    if (!c->publishing->held_back)
         return;
     if (!only_requests)
         broadcasts_fail(c, USEC_NEVER, code, text);
     error_set(&error, code, "%s", text);
-    DL_FOREACH_SAFE(c->router->held, h, next) {
+    DL_FOREACH_SAFE(c->publishing->router->held, h, next) {
         if (h->request || !only_requests)
             held_end(c, h, &error);
     }
@@ -338,7 +348,7 @@ void router_fail(mr_client *c, bool only_requests, int code, const char *text) {
 
 /* Asks in one go for the exchanges of this message and all later ones. */
 static void ask_for_held(mr_client *c, const struct held *h) {
-    struct router *r = c->router;
+    struct router *r = c->publishing->router;
     for (const struct held *later = router_need(r, held_exchange(h)) ? h->next : NULL;
          later && router_has_room(r); later = later->next)
         router_need(r, held_exchange(later));
@@ -348,7 +358,7 @@ static void ask_for_held(mr_client *c, const struct held *h) {
 
 /* Accepts the messages that can go now. A pass may take several turns, and gives each account a share. */
 static void pass_over_held(mr_client *c, usec_t now) {
-    struct router *r = c->router;
+    struct router *r = c->publishing->router;
     usec_t until = clock_now() + ROUTER_TURN_USEC;
     if (!r->pass_is_cut) {
         r->passes++;
@@ -360,12 +370,13 @@ static void pass_over_held(mr_client *c, usec_t now) {
         next = h->next;
         if (account && account->skipped_in == r->passes)
             continue;
-        if (!account && c->buffered > c->buffer_max && c->batches) /* the copies count against it too */
+        if (!account && c->publishing->buffered > c->buffer_max &&
+            c->publishing->batches) /* the copies count against it too */
             break;
         bool lacks = router_lacks(c, held_exchange(h), h->since);
         if (lacks)
             ask_for_held(c, h);
-        if (lacks || (h->request && !replies_open(c)))
+        if (lacks || (h->request && !c->publishing->admits_requests))
             break;
         usec_t began = clock_now();
         bool stays = broadcast_spreads(c, account) || !held_accept(c, h);
@@ -388,7 +399,7 @@ static void pass_over_held(mr_client *c, usec_t now) {
 }
 
 void router_pump(mr_client *c, usec_t now) {
-    struct router *r = c->router;
+    struct router *r = c->publishing->router;
     if (!r)
         return;
     router_renew(c, now);
@@ -401,14 +412,14 @@ void router_pump(mr_client *c, usec_t now) {
 }
 
 void router_free(mr_client *c) {
-    if (!c->router)
+    if (!c->publishing->router)
         return;
     router_lost(c);
-    traffic_send(&c->router->traffic, NULL);
-    broadcasts_free(c->router);
-    exchanges_free(&c->router->table);
-    routes_free(&c->router->routes);
-    free(c->router);
+    traffic_send(&c->publishing->router->traffic, NULL);
+    broadcasts_free(c->publishing->router);
+    exchanges_free(&c->publishing->router->table);
+    routes_free(&c->publishing->router->routes);
+    free(c->publishing->router);
 }
 
 /* --- calls of the program -------------------------------------------------------- */
@@ -466,12 +477,12 @@ static int publish_timed(mr_client *c, const char *exchange, const char *name, s
             return code;
         o->entry.round = entry_round(c);
         bool lacks = router_lacks(c, exchange, 0), routes = exchange && !lacks;
-        bool waits = c->held_back || lacks || (request && !replies_open(c));
+        bool waits = c->publishing->held_back || lacks || (request && !c->publishing->admits_requests);
         code = routes ? find_routes(c, exchange, name, o, error) : MR_OK;
         if (code != MR_OK && !waits)
             return code;
-        size_t count = routes && code == MR_OK ? c->router->routes.count : 1;
-        if (count > copies && c->buffered + count * outgoing_bytes(o) > c->buffer_max) {
+        size_t count = routes && code == MR_OK ? c->publishing->router->routes.count : 1;
+        if (count > copies && c->publishing->buffered + count * outgoing_bytes(o) > c->buffer_max) {
             copies = count;
         } else if (waits || must_wait(c, exchange, name, o)) {
             error_clear(error);
@@ -496,11 +507,19 @@ int router_publish(mr_client *c, const char *exchange, const char *name, struct 
     code = o->entry.account ? publish_patient(c, exchange, name, o, error)
                             : publish_timed(c, exchange, name, o, request, error);
     if (code == MR_OK)
-        backlog_add(&c->backlog, o->entry.round);
+        backlog_add(&c->publishing->backlog, o->entry.round);
     else if (by_default_exchange)
         router_unwatch(&o->entry, code);
     else if (code == MR_ENOROUTE)
         router_count(c, exchange, name, &o->entry, 0);
+    return code;
+}
+
+int router_publish_patient(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
+                           bool *stalled, mr_error *error) {
+    c->publishing->joined_stalled = false;
+    int code = router_publish(c, exchange, name, o, false, error);
+    *stalled = c->publishing->joined_stalled;
     return code;
 }
 

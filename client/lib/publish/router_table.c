@@ -6,9 +6,9 @@
  * the exchanges that it leads to. A gateway of release 0.2 pushes the whole table instead. While some node is
  * below LEVEL_JOBS, nothing is pushed: the client asks for the table, and uses it for ROUTER_POLL_USEC.
  *
- * A push may be late, so the table is used only under a lease from the gateway (gateway/routes/routes.c). A client
- * that routes renews it in advance. One that is idle lets it end, or gives it up if edits keep coming, and
- * asks with its next message.
+ * A push may be late, so the table is used only under a lease from the gateway (gateway/routes/routes.c). A
+ * client that routes renews it in advance. One that is idle lets it end, or gives it up if edits keep coming,
+ * and asks with its next message.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +16,6 @@
 #include "base/hash.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
-#include "client/lib/admin/admin_private.h"
 #include "client/lib/publish/router.h"
 
 #define ROUTER_POLL_USEC (40 * USEC_MS)
@@ -38,7 +37,7 @@ static struct needed *needed_find(const struct router *r, const char *exchange) 
 }
 
 bool router_lacks(const mr_client *c, const char *exchange, usec_t since) {
-    const struct router *r = c->router;
+    const struct router *r = c->publishing->router;
     if (!exchange || route_is_default(exchange))
         return false;
     if (!r || r->updating ||
@@ -50,8 +49,8 @@ bool router_lacks(const mr_client *c, const char *exchange, usec_t since) {
 
 static bool table_read(mr_client *c, ProtobufCBinaryData bytes, usec_t valid_until) {
     struct decoder d = decoder_of(bytes.data, bytes.len);
-    bool fine = !bytes.len || exchanges_decode(&d, &c->router->table);
-    c->router->valid_until = fine ? valid_until : 0;
+    bool fine = !bytes.len || exchanges_decode(&d, &c->publishing->router->table);
+    c->publishing->router->valid_until = fine ? valid_until : 0;
     pthread_cond_broadcast(&c->changed);
     return fine;
 }
@@ -68,8 +67,8 @@ static void lease_read(struct router *r, usec_t lease, usec_t now) {
 
 /* A lease that is on its way must not be given up: the gateway would not know that the client has it. */
 static bool release_lease(mr_client *c) {
-    struct router *r = c->router;
-    bool idle = !r->routed && !r->asked_at && !r->checking && !c->held_back;
+    struct router *r = c->publishing->router;
+    bool idle = !r->routed && !r->asked_at && !r->checking && !c->publishing->held_back;
     r->routed = false;
     if (idle)
         r->valid_until = r->renew_at = 0;
@@ -78,8 +77,8 @@ static bool release_lease(mr_client *c) {
 
 /* Applies each piece of an update when it arrives, so that a large table makes no long turn. A piece may end
  * within an edit. */
-static void edits_read(struct session *s, const Mr__Routes *m) {
-    struct router *r = s->client->router;
+static void edits_read(mr_client *c, const Mr__Routes *m) {
+    struct router *r = c->publishing->router;
     struct encoder rest = {0};
     size_t applied = 0;
     if (m->replaces && !r->updating)
@@ -95,36 +94,35 @@ static void edits_read(struct session *s, const Mr__Routes *m) {
     r->edits = rest;
     if (rest.size > (m->more ? 2 * sizeof(struct exchange_change) : 0)) {
         r->valid_until = r->asked_at = 0;
-        session_refuse(s, "ROUTES: the edits are malformed");
+        session_refuse(c, "ROUTES: the edits are malformed");
         return;
     }
     if (!m->more)
         r->answered = m->question;
-    SEND(s->link, routes_seen, .number = m->number, .releases = !m->more && release_lease(s->client));
+    SEND(session_link(c), routes_seen, .number = m->number, .releases = !m->more && release_lease(c));
 }
 
-void on_routes(struct session *s, const Mr__Routes *m) {
-    mr_client *c = s->client;
+void on_routes(mr_client *c, const Mr__Routes *m) {
     struct router *r = router_of(c);
     r->state = m->number ? ROUTER_WATCHING : ROUTER_POLLS;
-    r->partial = m->number && link_level(s->link) >= LEVEL_SAFETY;
+    r->partial = m->number && link_level(session_link(c)) >= LEVEL_SAFETY;
     if (!m->number)
         return;
     if (r->partial) {
         if (m->number != r->number)
-            edits_read(s, m);
+            edits_read(c, m);
         r->number = m->number;
         lease_read(r, m->lease_us, loop_now(c->loop));
         pthread_cond_broadcast(&c->changed);
     } else if (table_read(c, m->table, USEC_NEVER)) {
-        SEND(s->link, routes_seen, .number = m->number);
+        SEND(session_link(c), routes_seen, .number = m->number);
     } else {
-        session_refuse(s, "ROUTES: the table is malformed");
+        session_refuse(c, "ROUTES: the table is malformed");
     }
 }
 
 static void on_polled(mr_client *c, const struct waiter *result) {
-    struct router *r = c->router;
+    struct router *r = c->publishing->router;
     usec_t until = r->polled_at + ROUTER_POLL_USEC;
     r->polled_at = 0;
     if (r->state != ROUTER_POLLS || result->error.code == MR_ETIMEOUT) /* messages have their own deadlines */
@@ -163,7 +161,7 @@ bool router_need(struct router *r, const char *exchange) {
 
 /* Asks for the exchanges that are newly needed, and for a lease. */
 static void ask_gateway(mr_client *c) {
-    struct router *r = c->router;
+    struct router *r = c->publishing->router;
     char *names[ROUTER_QUESTION_NAMES_MAX];
     while (r->unasked || !r->asked_at) {
         Mr__RoutesSeen m = MR__ROUTES_SEEN__INIT;
@@ -179,12 +177,12 @@ static void ask_gateway(mr_client *c) {
             r->asked_at = clock_now();
             r->renew_at = 0;
         }
-        frame_send_routes_seen(c->session->link, &m, NULL, 0);
+        frame_send_routes_seen(session_link(c), &m, NULL, 0);
     }
 }
 
 void router_ask(mr_client *c) {
-    struct router *r = c->router;
+    struct router *r = c->publishing->router;
     Mr__ExchangeList list = MR__EXCHANGE_LIST__INIT;
     if (r->state == ROUTER_NEW)
         r->state = session_is_older(c) ? ROUTER_POLLS : ROUTER_WATCHING;
@@ -198,7 +196,7 @@ void router_ask(mr_client *c) {
 }
 
 static void renew(mr_client *c, usec_t now) {
-    struct router *r = c->router;
+    struct router *r = c->publishing->router;
     if (now < r->renew_at) {
         client_wake(c, r->renew_at);
         return;
@@ -212,7 +210,7 @@ static void renew(mr_client *c, usec_t now) {
 }
 
 void router_renew(mr_client *c, usec_t now) {
-    struct router *r = c->router;
+    struct router *r = c->publishing->router;
     if (r->renew_at)
         renew(c, now);
     if (r->checking && (r->unasked || r->valid_until <= now))
@@ -220,7 +218,7 @@ void router_renew(mr_client *c, usec_t now) {
 }
 
 void router_lost(mr_client *c) {
-    struct router *r = c->router;
+    struct router *r = c->publishing->router;
     if (!r)
         return;
     r->state = ROUTER_NEW;
@@ -239,18 +237,18 @@ int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms
     client_lock(c);
     router_of(c)->checking++;
     client_kick(c);
-    while (router_lacks(c, exchange, since) && !c->sites.refusal[0]) {
-        if (router_need(c->router, exchange))
+    while (router_lacks(c, exchange, since) && !session_site_refusal(c)) {
+        if (router_need(c->publishing->router, exchange))
             client_kick(c);
         if (!steady_wait(&c->changed, &c->lock, deadline))
             break;
     }
-    c->router->checking--;
-    if (c->sites.refusal[0])
-        code = error_set(error, MR_ESITE, "%s", c->sites.refusal);
+    c->publishing->router->checking--;
+    if (session_site_refusal(c))
+        code = error_set(error, MR_ESITE, "%s", session_site_refusal(c));
     else if (router_lacks(c, exchange, since))
-        code = error_set(error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(c, &c->refused));
-    else if (!exchanges_find(&c->router->table, exchange))
+        code = error_set(error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(c, session_login_status(c).refusal));
+    else if (!exchanges_find(&c->publishing->router->table, exchange))
         code = error_set(error, MR_ENOTFOUND, "exchange '%s' not found", exchange);
     client_unlock(c);
     return code;

@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/reason.h"
 #include "base/xalloc.h"
 #include "client/lib/publish/publish_private.h"
@@ -102,8 +103,8 @@ void mailbox_dirty(struct mailbox *m) {
     if (m->dirty)
         return;
     m->dirty = true;
-    m->dirty_next = m->client->dirty;
-    m->client->dirty = m;
+    m->dirty_next = m->client->publishing->dirty;
+    m->client->publishing->dirty = m;
 }
 
 /* --- batches in flight ---------------------------------------------------------- */
@@ -117,10 +118,10 @@ static void batch_unmark_fresh(struct batch *b) {
 static void batch_leave_flight(struct batch *b) {
     if (b->state != BATCH_IN_FLIGHT)
         return;
-    tally_remove(&b->mailbox->client->unreceipted, b->built.size, b->sent_tail);
+    tally_remove(&b->mailbox->client->publishing->unreceipted, b->built.size, b->sent_tail);
     b->mailbox->unreceipted -= b->built.size;
     if (b->at_limit)
-        b->mailbox->client->at_limit_bytes -= b->built.size;
+        b->mailbox->client->publishing->at_limit_bytes -= b->built.size;
     if (b->fresh)
         batch_unmark_fresh(b);
     else
@@ -149,7 +150,7 @@ void partition_remove(struct batch *b) {
     batch_unmark_resend(b);
     b->state = BATCH_DONE;
     DL_DELETE(p->queue, b);
-    HASH_DEL(b->mailbox->client->requests, b);
+    HASH_DEL(b->mailbox->client->publishing->requests, b);
     p->queued--;
     p->messages -= b->built.count;
     p->bytes -= b->built.size;
@@ -188,7 +189,7 @@ static void batch_send(struct batch *b, usec_t now) {
     m.return_after_ms = batch_return_after_ms(b);
     m.may_move = !b->first_sent && !b->partition->down_since && reroute_is_allowed(b);
     struct body *bodies[] = {b->joined ? b->joined : b->body, batch_is_joined(b) ? NULL : b->shared};
-    enum err e = frame_send_publish(c->session->link, &m, bodies, 2);
+    enum err e = frame_send_publish(session_link(c), &m, bodies, 2);
     if (e == ERR_TOO_LARGE) {
         batch_refuse(b, MR_ETOOLARGE, TEXT_LARGE_BATCH);
         return;
@@ -202,11 +203,11 @@ static void batch_send(struct batch *b, usec_t now) {
     DL_APPEND2(b->mailbox->fresh, b, fresh_prev, fresh_next);
     b->mailbox->fresh_count++;
     b->sent_tail = batch_counted_tail(b);
-    tally_add(&c->unreceipted, b->built.size, b->sent_tail);
+    tally_add(&c->publishing->unreceipted, b->built.size, b->sent_tail);
     b->mailbox->unreceipted += b->built.size;
     b->at_limit = b->partition->at_limit;
     if (b->at_limit)
-        c->at_limit_bytes += b->built.size;
+        c->publishing->at_limit_bytes += b->built.size;
 }
 
 /* Patient messages come from many connections, so one mailbox gets only half of the window. The last eighth is
@@ -214,16 +215,19 @@ static void batch_send(struct batch *b, usec_t now) {
 static bool window_has_room(const struct batch *b) {
     const struct mailbox *m = b->mailbox;
     const mr_client *c = m->client;
-    size_t window = c->session->window;
+    size_t window = session_limits(c)->window;
     if (batch_is_patient(b) && m->unreceipted && m->unreceipted + b->built.size > window / 2)
         return false;
-    if (batch_is_patient(b) && (m->unreceipted || b->built.size > c->session->batch_bytes))
+    if (batch_is_patient(b) && (m->unreceipted || b->built.size > session_limits(c)->batch_bytes))
         window -= window / 8;
-    if (c->unreceipted.bytes == 0)
+    if (c->publishing->unreceipted.bytes == 0)
         return true;
-    if (batch_is_joined(b) && link_queued_bytes(c->session->link) > window) /* the link's table was too small */
+    if (batch_is_joined(b) &&
+        link_queued_bytes(session_link(c)) > window) /* the link's table was too small */
         return false;
-    return c->unreceipted.bytes + tally_price(&c->unreceipted, b->built.size, batch_counted_tail(b)) <= window;
+    return c->publishing->unreceipted.bytes +
+               tally_price(&c->publishing->unreceipted, b->built.size, batch_counted_tail(b)) <=
+           window;
 }
 
 static void batch_place(struct batch *b, struct partition *p, usec_t now) {
@@ -236,13 +240,14 @@ static void batch_place(struct batch *b, struct partition *p, usec_t now) {
     batch_sort(b);
     bool remembered = p->queue || now - p->receipted_at < SENDER_REMEMBERED_USEC;
     b->after = p->queue ? p->queue->prev->sequence : remembered ? p->last_receipted : 0;
-    b->sequence = ++c->sequence;
+    b->sequence = ++c->publishing->sequence;
+    CHECK(b->after < b->sequence);
     b->partition = p;
     b->request = client_request(c);
     b->published = loop_wall(c->loop);
     batch_seal(b);
     DL_APPEND(p->queue, b);
-    HASH_ADD(hh, c->requests, request, sizeof b->request, b);
+    HASH_ADD(hh, c->publishing->requests, request, sizeof b->request, b);
     p->run = p->queued ? p->run + 1 : 1;
     p->queued++;
     p->messages += b->built.count;
@@ -361,7 +366,7 @@ static bool is_too_large(const struct batch_builder *b, size_t limit) {
 static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
     while (m->state == MAILBOX_KNOWN && lane_ready(m, lane)) {
         struct batch *b = lane->batches;
-        const struct session *session = m->client->session;
+        const struct session_limits *session = session_limits(m->client);
         if (b->restored && m->level < LEVEL_SAFETY) {
             batch_complete(b, NULL, MR_EVERSION, "a restore needs release 0.3 on all nodes: upgrade them first");
             continue;
@@ -461,8 +466,8 @@ static void mailbox_pump(struct mailbox *m, usec_t now) {
 
 void sender_pump(mr_client *c, usec_t now) {
     pacing_pump(c, now);
-    struct mailbox *m = c->dirty, *next;
-    c->dirty = NULL;
+    struct mailbox *m = c->publishing->dirty, *next;
+    c->publishing->dirty = NULL;
     for (; m; m = next) {
         next = m->dirty_next;
         m->dirty = false;
@@ -509,14 +514,14 @@ static void partition_pause(struct partition *p) {
 
 void sender_lost(mr_client *c) {
     struct batch *b, *next_batch;
-    HASH_ITER(hh, c->requests, b, next_batch) {
+    HASH_ITER(hh, c->publishing->requests, b, next_batch) {
         if (b->state == BATCH_IN_FLIGHT)
             batch_mark_in_doubt(b);
         batch_mark_resend(b);
         b->mailbox->unsure = true;
     }
     struct mailbox *m, *next;
-    HASH_ITER(hh, c->mailboxes, m, next) {
+    HASH_ITER(hh, c->publishing->mailboxes, m, next) {
         mailbox_stale(m);
         m->retry_at = 0;
         for (uint32_t i = 0; i < m->partitions_count; i++)
@@ -537,7 +542,7 @@ void sender_start_anew(struct mailbox *m) {
 
 static void on_receipt(mr_client *c, const Mr__Receipt *r) {
     struct batch *b;
-    HASH_FIND(hh, c->requests, &r->request, sizeof r->request, b);
+    HASH_FIND(hh, c->publishing->requests, &r->request, sizeof r->request, b);
     if (!b)
         return; /* abandoned, or a second reply */
     struct partition *p = b->partition;
@@ -578,10 +583,10 @@ static void partition_relink(struct batch *refused, uint64_t taken) {
  * batch has failed, the next ones fail at once while the refusals go on. */
 static bool is_full(mr_client *c, const struct batch *b, uint32_t code) {
     usec_t now = loop_now(c->loop), age = now - b->first_sent;
-    bool still = b->partition->full == ERR_NO_MEMORY && now < c->blocked_until;
+    bool still = b->partition->full == ERR_NO_MEMORY && now < c->publishing->blocked_until;
     if (code == ERR_NO_MEMORY || code == ERR_DISK_FULL) {
-        c->blocked = (int)code;
-        c->blocked_until = now + SENDER_BLOCKED_USEC;
+        c->publishing->blocked = (int)code;
+        c->publishing->blocked_until = now + SENDER_BLOCKED_USEC;
     }
     if (batch_is_patient(b))
         return code == ERR_FULL;
@@ -606,7 +611,7 @@ static bool follows_full_batch(const struct batch *b) {
 
 static void on_refused(mr_client *c, const Mr__Refused *r) {
     struct batch *b;
-    HASH_FIND(hh, c->requests, &r->request, sizeof r->request, b);
+    HASH_FIND(hh, c->publishing->requests, &r->request, sizeof r->request, b);
     if (!b || b->state != BATCH_IN_FLIGHT)
         return;
     struct partition *p = b->partition;
@@ -666,9 +671,9 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
     }
 }
 
-void on_receipts(struct session *s, const Mr__Receipts *m) {
+void on_receipts(mr_client *c, const Mr__Receipts *m) {
     for (size_t i = 0; i < m->n_receipts; i++)
-        on_receipt(s->client, m->receipts[i]);
+        on_receipt(c, m->receipts[i]);
     for (size_t i = 0; i < m->n_refused; i++)
-        on_refused(s->client, m->refused[i]);
+        on_refused(c, m->refused[i]);
 }

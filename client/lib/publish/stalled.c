@@ -55,13 +55,13 @@ bool partition_stalls(struct batch *b) {
         return true;
     partition_set_stalled(p, true);
     bool at_limit = p->at_limit && p->queue->refusal.code == ERR_BUSY;
-    usec_t *probe_at = at_limit ? at_limit_probe_time(p->mailbox) : &c->probe_at;
+    usec_t *probe_at = at_limit ? at_limit_probe_time(p->mailbox) : &c->publishing->probe_at;
     usec_t at = MAX(*probe_at, now);
-    *probe_at = at + (usec_t)(p->queue->built.size * STALLED_WINDOW_USEC / c->session->window);
+    *probe_at = at + (usec_t)(p->queue->built.size * STALLED_WINDOW_USEC / session_limits(c)->window);
     /* rounded, so that many partitions share a tick */
     p->retry_at = (at / STALLED_PAUSE_USEC + 2) * STALLED_PAUSE_USEC;
     mailbox_wake(p->mailbox, p->retry_at);
     if (!at_limit)
-        c->stalled_until = p->retry_at + STALLED_USEC;
+        c->publishing->stalled_until = p->retry_at + STALLED_USEC;
     return true;
 }

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Counts the messages of exchanges (wire/traffic.h), and asks for the cluster's sums. */
+/* Counts the messages of exchanges (wire/traffic.h). */
 #include <stdlib.h>
 
 #include "base/xalloc.h"
-#include "client/lib/admin/admin_private.h"
 #include "client/lib/publish/router.h"
 
 void router_count(mr_client *c, const char *exchange, const char *key, const struct entry *e, size_t copies) {
@@ -16,13 +15,13 @@ void router_count(mr_client *c, const char *exchange, const char *key, const str
 }
 
 void router_report(mr_client *c, usec_t now) {
-    struct traffic_report *report = c->router ? &c->router->traffic : NULL;
+    struct traffic_report *report = c->publishing->router ? &c->publishing->router->traffic : NULL;
     if (!report || !report->rows || !session_is_open(c))
         return;
     if (now < report->due)
         client_wake(c, report->due);
     else
-        traffic_send(report, c->session->link);
+        traffic_send(report, session_link(c));
 }
 
 /* --- default exchanges ----------------------------------------------------------- */
@@ -43,11 +42,11 @@ static void count_result(const struct watched *w, int code) {
 static void on_result(void *ctx, const mr_receipt *receipt, const mr_error *error) {
     struct watched *w = ctx;
     mr_client *c = w->client;
-    w->entry.round = c->completions.entry->round;
+    w->entry.round = c->publishing->completions.entry->round;
     client_lock(c);
     count_result(w, error ? error->code : MR_OK);
     client_unlock(c);
-    entry_complete(c, &w->entry, receipt, error, c->completions.target);
+    entry_complete(c, &w->entry, receipt, error, c->publishing->completions.target);
     free(w);
 }
 
@@ -72,54 +71,4 @@ void router_unwatch(struct entry *e, int code) {
     w->entry.round = e->round;
     *e = w->entry;
     free(w);
-}
-
-/* --- the sums -------------------------------------------------------------------- */
-
-static mr_traffic show(const Mr__ExchangeTraffic *m) {
-    return (mr_traffic){.exchange = m->name,
-                        .published = m->counts[TRAFFIC_PUBLISHED],
-                        .routed = m->counts[TRAFFIC_ROUTED],
-                        .returned = m->counts[TRAFFIC_RETURNED],
-                        .dropped = m->counts[TRAFFIC_DROPPED],
-                        .published_per_s = m->per_s[TRAFFIC_PUBLISHED],
-                        .routed_per_s = m->per_s[TRAFFIC_ROUTED],
-                        .returned_per_s = m->per_s[TRAFFIC_RETURNED],
-                        .dropped_per_s = m->per_s[TRAFFIC_DROPPED],
-                        .unroutable_key = m->key,
-                        .unroutable_us = m->key_at};
-}
-
-static int by_name(const void *one, const void *other) {
-    const mr_traffic *const *a = one, *const *b = other;
-    return strcmp((*a)->exchange, (*b)->exchange);
-}
-
-int mr_exchange_traffic(mr_client *c, const char *exchange, int64_t timeout_ms, const mr_traffic_list **list,
-                        mr_error *error) {
-    Mr__Response *response;
-    error_clear(error);
-    if (argument_check(list, "list", error) != MR_OK)
-        return MR_EINVALID;
-    *list = NULL;
-    int code = exchange ? name_check("exchange", exchange, error) : MR_OK;
-    if (code == MR_OK)
-        code = call_run(c, MR__REQUEST__WHAT_EXCHANGE_TRAFFIC, NEW(traffic_get, .exchange = (char *)exchange),
-                        timeout_ms, &response, error);
-    if (code != MR_OK)
-        return code;
-    size_t count = response->traffic ? response->traffic->n_exchanges : 0;
-    struct info *info = info_new(response, sizeof **list);
-    mr_traffic **items = info_list(info, count, sizeof **items);
-    mr_traffic_list *out = info_public(info);
-    for (size_t i = 0; i < count; i++) {
-        const Mr__ExchangeTraffic *m = response->traffic->exchanges[i];
-        if (m->n_counts >= TRAFFIC_KINDS && m->n_per_s >= TRAFFIC_KINDS)
-            *items[out->count++] = show(m);
-    }
-    if (out->count)
-        qsort(items, out->count, sizeof(mr_traffic *), by_name);
-    out->exchanges = (const mr_traffic *const *)items;
-    *list = out;
-    return MR_OK;
 }

@@ -7,9 +7,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/xalloc.h"
-#include "client/lib/admin/admin_private.h"
-#include "client/lib/publish/publish_private.h"
+#include "client/lib/consume/consume.h"
+#include "client/lib/publish/publish.h"
+#include "client/lib/reply/reply.h"
+#include "client/lib/session/session.h"
 #include "wire/settings_message.h"
 
 #define REPLY_TO       "reply-to"
@@ -37,6 +40,7 @@ struct replies {
 };
 
 static void request_end(struct request *r, mr_message *reply, int code, const char *text) {
+    CHECK(r->callback);
     HASH_DEL(r->client->replies->requests, r);
     r->callback->reply = reply;
     error_set(&r->callback->error, code, "%s", text);
@@ -54,6 +58,10 @@ void replies_fail_all(mr_client *c, int code, const char *text) {
         request_end(r, NULL, code, text);
     }
     router_fail(c, true, code, text);
+}
+
+void replies_free(mr_client *c) {
+    free(c->replies);
 }
 
 static void tick_by(mr_client *c, usec_t at) {
@@ -86,14 +94,6 @@ void replies_tick(mr_client *c, usec_t now) {
 
 /* --- the mailbox for replies ----------------------------------------------------- */
 
-bool replies_open(const mr_client *c) {
-    return c->replies->state == REPLIES_OPEN;
-}
-
-const mr_consumer *replies_owner(const mr_client *c) {
-    return c->replies && c->replies->owner ? &c->replies->owner->consumer : NULL;
-}
-
 static void on_created(mr_client *c, const struct waiter *result);
 
 static void request_mailbox(mr_client *c) {
@@ -121,23 +121,20 @@ static void on_created(mr_client *c, const struct waiter *result) {
         return;
     }
     all->owner = temporary_attach(c, all->mailbox, all->owner_id);
-    mr_consumer_options options = {.credit = REPLIES_CREDIT, .owner = all->owner};
-    all->consumer = consumer_new(c, all->mailbox, &options, all->consumer_id);
-    all->consumer->role = ROLE_REPLIES;
+    all->consumer = reply_consumer_open(all->owner, REPLIES_CREDIT, all->consumer_id);
+    router_admit_requests(c, true);
 }
 
-void replies_ended(mr_consumer *k) {
-    k->client->replies->state = REPLIES_NONE;
-    replies_fail_all(k->client, k->end.code == MR_ENOTFOUND ? MR_EUNKNOWN : k->end.code, k->end.text);
+void replies_ended(mr_client *c, const mr_error *why) {
+    router_admit_requests(c, false);
+    c->replies->state = REPLIES_NONE;
+    replies_fail_all(c, why->code == MR_ENOTFOUND ? MR_EUNKNOWN : why->code, why->text);
 }
 
 static int replies_create(mr_client *c, mr_error *error) {
     struct replies *all = c->replies;
     if (all->owner) {
-        consumer_abandon(all->consumer);
-        consumer_drop(all->consumer);
-        consumer_abandon(&all->owner->consumer);
-        consumer_drop(&all->owner->consumer);
+        reply_consumer_close(all->consumer, all->owner);
         all->owner = NULL;
     }
     settings_default(&all->settings);
@@ -145,22 +142,20 @@ static int replies_create(mr_client *c, mr_error *error) {
     if (temporary_draw(all->owner_id, &all->settings, all->mailbox, error) != MR_OK ||
         consumer_draw_id(all->consumer_id, error) != MR_OK)
         return MR_EIO;
-    route_name_tag(all->mailbox, sizeof all->mailbox, c->credentials.user);
+    route_name_tag(all->mailbox, sizeof all->mailbox, session_login_status(c).name);
     request_mailbox(c);
     return MR_OK;
 }
 
-void replies_take(mr_consumer *k) {
+void replies_take(mr_client *c, mr_consumer *k) {
     mr_message *m;
-    while ((m = run_pop(k, loop_now(k->client->loop)))) {
+    while ((m = reply_consumer_next(k))) {
         struct request *r = NULL;
         size_t size;
         const void *id = mr_message_header_get(m, CORRELATION_ID, &size);
         if (id)
-            HASH_FIND(hh, k->client->replies->requests, id, size, r);
-        settle_add(m, MR_ACK, 0, NULL, NULL, NULL);
-        m->freed = !r; /* a late reply, or a second one */
-        k->client->counts.delivered += r != NULL;
+            HASH_FIND(hh, c->replies->requests, id, size, r);
+        reply_consumer_ack(m, r != NULL); /* nobody awaits a late reply, or a second one */
         if (r)
             request_end(r, m, MR_OK, "");
     }
@@ -242,6 +237,7 @@ int mr_request_async(mr_client *client, const char *exchange, const char *name, 
 static void on_replied(void *ctx, mr_message *reply, const mr_error *error) {
     struct waiter *w = ctx;
     w->reply = reply;
+    w->free_reply = mr_message_free;
     if (error)
         w->error = *error;
     waiter_done(w);
@@ -296,7 +292,7 @@ static void reply_free(struct reply *r) {
 static void on_reply_published(void *ctx, const mr_receipt *receipt, const mr_error *error) {
     struct reply *r = ctx;
     mr_client *c = r->client;
-    struct entry e = *c->completions.entry;
+    struct entry e = *entry_completing(c);
     mr_error cancelled;
     bool gone = error && (error->code == MR_ENOROUTE || (r->second && error->code == MR_EDENIED));
     if (gone && r->message.count && !r->second) {
@@ -317,7 +313,7 @@ static void on_reply_published(void *ctx, const mr_receipt *receipt, const mr_er
     if (gone)
         entry_complete(c, &e, &(mr_receipt){.offset = UINT64_MAX}, NULL, NULL);
     else
-        entry_complete(c, &e, receipt, error, c->completions.target);
+        entry_complete(c, &e, receipt, error, entry_completing_target(c));
     reply_free(r);
 }
 
@@ -354,9 +350,7 @@ static int reply_start(struct reply *r, const mr_message *request, struct outgoi
     if (code == MR_OK)
         code = router_publish(c, exchange, r->queue, o, false, &why);
     if (code == MR_ENOROUTE) { /* on_reply_published decides what that means */
-        backlog_add(&c->backlog, o->entry.round);
-        entry_fail(c, &o->entry, "mailbox", r->queue, &why);
-        client_kick(c);
+        entry_accept_failed(c, &o->entry, r->queue, &why);
         code = MR_OK;
     }
     client_unlock(c);

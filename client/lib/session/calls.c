@@ -12,7 +12,7 @@
 #include <xxhash.h>
 
 #include "base/xalloc.h"
-#include "client/lib/admin/admin_private.h"
+#include "client/lib/session/session_private.h"
 #include "wire/request_level.h"
 #include "wire/requests.h"
 
@@ -25,7 +25,7 @@
 /* --- on the client's thread ------------------------------------------------- */
 
 static void call_complete(mr_client *c, struct call *call, int code, const char *text) {
-    HASH_DEL(c->calls, call);
+    HASH_DEL(c->sessions->calls, call);
     error_set(&call->waiter->error, call->applied ? MR_OK : code, "%s", text[0] ? text : err_text(code));
     if (call->done)
         call->done(c, call->waiter);
@@ -39,15 +39,19 @@ static bool may_be_applied(const struct call *call) {
     return request_kind(call->what_case) != REQUEST_READS && (call->in_flight || call->resent);
 }
 
+size_t calls_count(const mr_client *c) {
+    return HASH_COUNT(c->sessions->calls);
+}
+
 bool calls_undecided(const mr_client *c) {
-    for (const struct call *call = c->calls; call; call = call->hh.next)
+    for (const struct call *call = c->sessions->calls; call; call = call->hh.next)
         if (may_be_applied(call))
             return true;
     return false;
 }
 
 bool calls_unrepeatable(const mr_client *c) {
-    for (const struct call *call = c->calls; call; call = call->hh.next)
+    for (const struct call *call = c->sessions->calls; call; call = call->hh.next)
         if (call->in_flight && request_kind(call->what_case) == REQUEST_ONCE)
             return true;
     return false;
@@ -62,13 +66,13 @@ static void limit_copy(mr_client *c, struct call *call, Mr__Request *head, usec_
     if (until > call->deadline)
         until = call->deadline;
     head->id = XXH64(c->producer.bytes, sizeof c->producer.bytes, call->request);
-    head->expires = remote_clock_at(&c->session->clock, until);
+    head->expires = remote_clock_at(&c->sessions->open->clock, until);
     call->expires = head->expires ? until : 0;
 }
 
 static void call_send(mr_client *c, struct call *call, usec_t now) {
     Mr__Request head = MR__REQUEST__INIT;
-    if (call->level > link_level(c->session->link)) {
+    if (call->level > link_level(c->sessions->open->link)) {
         call_complete(c, call, MR_EVERSION,
                       call->what_case == MR__REQUEST__WHAT_FINISH_UPGRADE
                           ? "the connected node runs an earlier release: upgrade all nodes first"
@@ -85,7 +89,7 @@ static void call_send(mr_client *c, struct call *call, usec_t now) {
     mr__request__pack(&head, bytes);
     memcpy(bytes + head_size, call->packed, call->packed_size);
     enum err e =
-        link_send_raw(c->session->link, FRAME_REQUEST, bytes, head_size + call->packed_size, NULL, 0);
+        link_send_raw(c->sessions->open->link, FRAME_REQUEST, bytes, head_size + call->packed_size, NULL, 0);
     free(bytes);
     if (e == ERR_TOO_LARGE)
         call_complete(c, call, MR_ETOOLARGE, "the request is larger than this gateway accepts");
@@ -95,14 +99,14 @@ static void call_send(mr_client *c, struct call *call, usec_t now) {
 
 void calls_pump(mr_client *c, usec_t now) {
     struct call *call, *next;
-    HASH_ITER(hh, c->calls, call, next)
+    HASH_ITER(hh, c->sessions->calls, call, next)
     if (!call->in_flight && !call->retry_at && !call->applied)
         call_send(c, call, now);
 }
 
 void calls_tick(mr_client *c, usec_t now) {
     struct call *call, *next;
-    HASH_ITER(hh, c->calls, call, next) {
+    HASH_ITER(hh, c->sessions->calls, call, next) {
         if (call->deadline > now) {
             client_wake(c, call->deadline);
             if (call->retry_at > now)
@@ -122,7 +126,7 @@ void calls_tick(mr_client *c, usec_t now) {
 
 void calls_lost(mr_client *c) {
     struct call *call, *next;
-    HASH_ITER(hh, c->calls, call, next) {
+    HASH_ITER(hh, c->sessions->calls, call, next) {
         if (!call->in_flight)
             continue;
         call->resent = true;
@@ -141,14 +145,16 @@ void calls_lost(mr_client *c) {
 
 void calls_fail_all(mr_client *c, int code, const char *text) {
     struct call *call, *next;
-    HASH_ITER(hh, c->calls, call, next)
+    HASH_ITER(hh, c->sessions->calls, call, next)
     call_complete(c, call, may_be_applied(call) ? MR_EUNKNOWN : code, text);
 }
 
-void on_response(struct session *s, const Mr__Response *m) {
+void calls_on_response(void *session, struct link *link, const void *header, struct body *body) {
+    struct session *s = session;
+    const Mr__Response *m = header;
     mr_client *c = s->client;
     struct call *call;
-    HASH_FIND(hh, c->calls, &m->request, sizeof m->request, call);
+    HASH_FIND(hh, c->sessions->calls, &m->request, sizeof m->request, call);
     remote_clock_set(&s->clock, m->clock, clock_now());
     if (!call)
         return;
@@ -202,7 +208,7 @@ static struct call *call_start(mr_client *c, Mr__Request__WhatCase what_case, vo
     call->deadline = deadline;
     call->waiter = waiter_new();
     call->request = client_request(c);
-    HASH_ADD(hh, c->calls, request, sizeof call->request, call);
+    HASH_ADD(hh, c->sessions->calls, request, sizeof call->request, call);
     client_wake(c, call->deadline);
     client_kick(c);
     return call;
@@ -221,7 +227,7 @@ static struct waiter *call_accept(mr_client *c, Mr__Request__WhatCase what_case,
     client_lock(c);
     if (c->stopping) {
         error_set(error, MR_ECANCELLED, TEXT_CLOSING);
-    } else if (HASH_COUNT(c->calls) >= CLIENT_CALLS_MAX) {
+    } else if (HASH_COUNT(c->sessions->calls) >= CLIENT_CALLS_MAX) {
         error_set(error, MR_EBUSY, "too many requests in progress, at most %d", CLIENT_CALLS_MAX);
     } else {
         struct call *call = call_start(c, what_case, what, deadline);

@@ -26,7 +26,7 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
-#include "client/lib/client.h"
+#include "client/lib/session/session_private.h"
 
 #define CONNECT_PAUSE_MIN_USEC (20 * USEC_MS)
 #define CONNECT_PAUSE_MAX_USEC (1 * USEC_S)
@@ -164,7 +164,7 @@ void connector_learn(struct connector *k, char *const *addresses, size_t count) 
 /* --- the next one ----------------------------------------------------------- */
 
 static void connector_wait(mr_client *c, usec_t now) {
-    struct connector *k = &c->connector;
+    struct connector *k = &c->sessions->connector;
     k->tried = 0;
     k->dial_at = now + backoff_next(c, &k->backoff, CONNECT_PAUSE_MIN_USEC, CONNECT_PAUSE_MAX_USEC);
 }
@@ -188,7 +188,7 @@ static void connector_advance(struct connector *k) {
 }
 
 static void return_later(mr_client *c, usec_t now) {
-    struct connector *k = &c->connector;
+    struct connector *k = &c->sessions->connector;
     k->returning = k->begun = false;
     k->at = k->worked;
     k->return_at =
@@ -196,9 +196,9 @@ static void return_later(mr_client *c, usec_t now) {
 }
 
 bool connector_returns(mr_client *c, usec_t now) {
-    struct connector *k = &c->connector;
+    struct connector *k = &c->sessions->connector;
     bool home = local_node ? k->worked_locally && connector_prefers(k, k->gateway, k->gateways)
-                           : k->worked < k->configured && !c->sites.makeshift;
+                           : k->worked < k->configured && !c->sessions->sites.makeshift;
     if (k->returning || home || c->stopping)
         return k->returning;
     if (!k->return_at) {
@@ -229,7 +229,7 @@ void connector_note_serving(struct connector *k, char *const *addresses, size_t 
 }
 
 void connector_failed(mr_client *c, usec_t now) {
-    struct connector *k = &c->connector;
+    struct connector *k = &c->sessions->connector;
     bool first_silence = !k->met_silence && !k->returning && now - k->dialled_at >= k->patience;
     k->met_silence |= first_silence;
     bool port_is_no_better = k->local >= LOCAL_CONNECTED || seeks_socket(k);
@@ -239,7 +239,7 @@ void connector_failed(mr_client *c, usec_t now) {
         return_later(c, now);
         return;
     }
-    if (first_silence && !c->ever_open && !tries_only_serving(k) && k->count >= CONNECT_HALVES_MIN) {
+    if (first_silence && !c->sessions->opened && !tries_only_serving(k) && k->count >= CONNECT_HALVES_MIN) {
         k->at = (k->at + k->count / 2) % k->count;
         k->tried = 0;
         k->begun = false;
@@ -257,7 +257,7 @@ void connector_failed(mr_client *c, usec_t now) {
 
 void connector_refused(mr_client *c, usec_t now) {
     connector_failed(c, now);
-    c->connector.dial_at = now + CONNECT_LOGIN_USEC;
+    c->sessions->connector.dial_at = now + CONNECT_LOGIN_USEC;
 }
 
 void connector_opened(struct connector *k) {
@@ -274,7 +274,7 @@ void connector_opened(struct connector *k) {
 }
 
 void connector_lost(mr_client *c, bool lasted, usec_t now) {
-    struct connector *k = &c->connector;
+    struct connector *k = &c->sessions->connector;
     k->dial_at = now;
     if (lasted)
         k->backoff = 0;
@@ -298,7 +298,7 @@ static void on_resolved(void *ctx) {
 }
 
 static void connector_begin(mr_client *c, usec_t now) {
-    struct connector *k = &c->connector;
+    struct connector *k = &c->sessions->connector;
     struct connector_server *server = &k->servers[k->at];
     char host[ADDRESS_BYTES_MAX], port[8], url[ADDRESS_BYTES_MAX + 24];
     if (is_ipc(server->address)) {
@@ -321,7 +321,7 @@ static void connector_begin(mr_client *c, usec_t now) {
 }
 
 static bool choose_socket(mr_client *c) {
-    struct connector *k = &c->connector;
+    struct connector *k = &c->sessions->connector;
     if (!local_node || k->at >= k->configured)
         return false;
     unsigned choice = k->seat ? k->seat - 1 : (unsigned)loop_random(c->loop, UINT32_MAX);
@@ -331,7 +331,7 @@ static bool choose_socket(mr_client *c) {
 }
 
 const char *connector_next(mr_client *c, usec_t now) {
-    struct connector *k = &c->connector;
+    struct connector *k = &c->sessions->connector;
     if (k->at == SIZE_MAX)
         k->at = loop_random(c->loop, k->configured);
     if (now < k->dial_at) {
@@ -357,7 +357,8 @@ const char *connector_next(mr_client *c, usec_t now) {
     char host[ADDRESS_BYTES_MAX];
     connector_host(k, host);
     if (!k->returning)
-        snprintf(c->trouble, sizeof c->trouble, "%.90s: %s", host, resolver_trouble(server->resolver));
+        snprintf(c->sessions->trouble, sizeof c->sessions->trouble, "%.90s: %s", host,
+                 resolver_trouble(server->resolver));
     connector_failed(c, now);
     client_wake(c, now);
     return NULL;

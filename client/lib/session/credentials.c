@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "client/lib/client.h"
+#include "client/lib/session/session_private.h"
 #include "model/credentials_file.h"
 
 #define SYSTEM_FRESH_USEC (1 * USEC_S) /* the system's authorities are not read more often */
@@ -57,7 +57,7 @@ struct stretch {
 static void *stretch_run(void *arg) {
     struct stretch *s = arg;
     mr_client *c = s->client;
-    struct credentials *k = &c->credentials;
+    struct credentials *k = &c->sessions->credentials;
     bool stretched = password_stretch(&s->password, s->salt);
     client_lock(c);
     if (k->password && strcmp(k->password->text, s->password.text) == 0)
@@ -72,7 +72,7 @@ static void *stretch_run(void *arg) {
 }
 
 int credentials_stretch(mr_client *c, const uint8_t salt[PASSWORD_SALT_BYTES], mr_error *error) {
-    struct credentials *k = &c->credentials;
+    struct credentials *k = &c->sessions->credentials;
     if (k->password->stretched && memcmp(k->password->salt, salt, PASSWORD_SALT_BYTES) == 0) {
         k->secret = k->password->secret;
         return MR_OK;
@@ -100,7 +100,7 @@ int credentials_stretch(mr_client *c, const uint8_t salt[PASSWORD_SALT_BYTES], m
 
 static void *system_read(void *arg) {
     mr_client *c = arg;
-    struct credentials *k = &c->credentials;
+    struct credentials *k = &c->sessions->credentials;
     struct err_detail ignored;
     struct tls_keys *keys = tls_keys_new(&(struct tls_texts){0}, &ignored);
     client_lock(c);
@@ -117,7 +117,7 @@ static void *system_read(void *arg) {
 
 /* A connection uses the system's authorities as they were read last, and has them read for the next one. */
 static struct tls_keys *keys_for(mr_client *c, const char *authorities, struct err_detail *detail) {
-    struct credentials *k = &c->credentials;
+    struct credentials *k = &c->sessions->credentials;
     if (authorities)
         return tls_keys_new(&(struct tls_texts){.authorities = authorities}, detail);
     if (!k->system_keys) {
@@ -152,7 +152,7 @@ static const char *read_login(const struct credentials *k, struct credentials_fi
 /* Frees *f. `source` names it in errors. */
 static int take(mr_client *c, struct credentials_file *f, const char *source, char **servers,
                 mr_error *error) {
-    struct credentials *k = &c->credentials;
+    struct credentials *k = &c->sessions->credentials;
     struct err_detail detail;
     struct login_secret secret = {0};
     const char *wrong = read_login(k, f, &secret);
@@ -201,7 +201,7 @@ static int take_text(mr_client *c, const char *text, char **servers, mr_error *e
 }
 
 int credentials_open(mr_client *c, const char *path, const char *text, char **servers, mr_error *error) {
-    struct credentials *k = &c->credentials;
+    struct credentials *k = &c->sessions->credentials;
     if (text && path && *path)
         return error_set(error, MR_EINVALID, "credentials and credentials_text are set, expected one of them");
     if (!path)
@@ -221,12 +221,12 @@ int credentials_open(mr_client *c, const char *path, const char *text, char **se
 }
 
 int credentials_reload(mr_client *c, mr_error *error) {
-    return c->credentials.path ? take_file(c, c->credentials.path, NULL, error) : MR_OK;
+    return c->sessions->credentials.path ? take_file(c, c->sessions->credentials.path, NULL, error) : MR_OK;
 }
 
 void credentials_end(mr_client *c) {
     usec_t deadline = clock_now() + CLIENT_GRACE_USEC;
-    while (c->credentials.reading_system && steady_wait(&c->changed, &c->lock, deadline)) {
+    while (c->sessions->credentials.reading_system && steady_wait(&c->changed, &c->lock, deadline)) {
     }
 }
 
@@ -238,4 +238,14 @@ void credentials_free(struct credentials *k) {
     tls_keys_drop(k->security.keys);
     tls_keys_drop(k->system_keys);
     free(k->path);
+}
+
+bool session_sign_change(const mr_client *c, const struct encoder *change, uint8_t key[USER_KEY_BYTES],
+                         uint8_t signature[LOGIN_SIGNATURE_BYTES]) {
+    const struct credentials *k = &c->sessions->credentials;
+    if (!k->user[0])
+        return false;
+    login_public(&k->secret, key);
+    login_sign_change(&k->secret, k->cluster, change->data, change->size, signature);
+    return true;
 }

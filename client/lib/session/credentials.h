@@ -43,8 +43,6 @@ int credentials_reload(mr_client *c, mr_error *error);
  *   MR_EBUSY     a thread works on it, and wakes the client when it is done: call again then
  *   MR_ENOMEMORY, MR_EIO   there is no memory or thread for it */
 int credentials_stretch(mr_client *c, const uint8_t salt[PASSWORD_SALT_BYTES], mr_error *error);
-/* Closing: wait for the thread that uses GnuTLS, which frees its tables when the program exits. */
-void credentials_end(mr_client *c);
 void credentials_free(struct credentials *k); /* wipes the secrets */
 
 #endif

@@ -18,9 +18,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/xalloc.h"
-#include "client/lib/admin/vhosts.h"
-#include "client/lib/client.h"
+#include "client/lib/session/session_private.h"
 #include "model/password.h"
 #include "wire/hello.h"
 
@@ -36,16 +36,24 @@
 #define SESSION_WINDOW_DEFAULT    (16 * MIB)
 
 bool session_is_open(const mr_client *c) {
-    return c->session && c->session->state == SESSION_OPEN;
+    return c->sessions->open && c->sessions->open->state == SESSION_OPEN;
 }
 
 bool session_is_older(const mr_client *c) {
-    return session_is_open(c) && link_level(c->session->link) < LEVEL_JOBS;
+    return session_is_open(c) && link_level(c->sessions->open->link) < LEVEL_JOBS;
+}
+
+struct link *session_link(const mr_client *c) {
+    return c->sessions->open->link;
+}
+
+const struct session_limits *session_limits(const mr_client *c) {
+    return c->sessions->open ? &c->sessions->open->limits : NULL;
 }
 
 static void trouble(mr_client *c, const char *address, const char *text) {
-    if (!c->connector.returning)
-        snprintf(c->trouble, sizeof c->trouble, "%.60s: %.90s", address, text);
+    if (!c->sessions->connector.returning)
+        snprintf(c->sessions->trouble, sizeof c->sessions->trouble, "%.60s: %.90s", address, text);
 }
 
 /* --- incoming frames ----------------------------------------------------------- */
@@ -57,16 +65,15 @@ static size_t limited(uint64_t announced, size_t fallback, size_t most) {
 
 /* Mark everything without a reply to be resent in the new session. */
 static void session_resend_all(mr_client *c) {
-    sender_lost(c);
-    router_lost(c);
-    consumers_lost(c);
+    c->handlers->session_changed(c);
     calls_lost(c);
 }
 
 /* After --recover-cluster, an address that the client has learned may lead to another cluster. It goes there
  * only when its session has ended, and when no change could take effect in both clusters. */
 static bool may_enter(const mr_client *c, uint64_t cluster_id) {
-    return !cluster_id || !c->cluster_id || cluster_id == c->cluster_id || (!c->session && !calls_undecided(c));
+    return !cluster_id || !c->sessions->cluster_id || cluster_id == c->sessions->cluster_id ||
+           (!c->sessions->open && !calls_undecided(c));
 }
 
 static void on_welcome(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -76,7 +83,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     struct hello ours = hello_ours();
     struct hello_agreed agreed;
     if (s->state != SESSION_HELLO) {
-        session_refuse(s, "WELCOME sent twice");
+        link_refuse(link, ERR_PROTOCOL, "WELCOME sent twice");
         return;
     }
     if (hello_welcomed(link, &ours, m, &agreed) != ERR_OK)
@@ -86,7 +93,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
         link_close(link, ERR_CLOSED, "the node belongs to another cluster");
         return;
     }
-    struct connector *k = &c->connector;
+    struct connector *k = &c->sessions->connector;
     unsigned gateway = m->identity ? m->identity->index : 0;
     bool no_better = k->worked_locally && !connector_prefers(k, gateway, m->gateways);
     if (k->returning && (!m->sound || no_better || calls_unrepeatable(c))) {
@@ -99,24 +106,25 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
         return;
     }
     size_t frame_bytes = agreed.send_bytes_max;
-    s->message_bytes = limited(m->message_bytes_max, frame_bytes, frame_bytes - SESSION_FRAME_SLACK_BYTES);
-    s->batch_bytes = limited(s->message_bytes, SESSION_BATCH_BYTES, SESSION_BATCH_BYTES);
-    s->window = limited(m->window_bytes, SESSION_WINDOW_DEFAULT, SIZE_MAX);
-    if (s->batch_bytes > s->window)
-        s->batch_bytes = s->window;
+    s->limits.message_bytes =
+        limited(m->message_bytes_max, frame_bytes, frame_bytes - SESSION_FRAME_SLACK_BYTES);
+    s->limits.batch_bytes = limited(s->limits.message_bytes, SESSION_BATCH_BYTES, SESSION_BATCH_BYTES);
+    s->limits.window = limited(m->window_bytes, SESSION_WINDOW_DEFAULT, SIZE_MAX);
+    if (s->limits.batch_bytes > s->limits.window)
+        s->limits.batch_bytes = s->limits.window;
     s->state = SESSION_OPEN;
     s->was_sound = m->sound;
     remote_clock_set(&s->clock, m->clock, clock_now());
     s->since = loop_now(c->loop);
-    if (sites_want(&c->sites, m->site))
-        connector_learn(&c->connector, m->addresses, m->n_addresses);
-    struct session *old = c->session; /* after GOAWAY */
-    c->session = s;
-    c->next = NULL;
-    c->ever_open = true;
-    c->credentials.expelled = false;
-    c->trouble[0] = 0;
-    connector_opened(&c->connector);
+    if (sites_want(&c->sessions->sites, m->site))
+        connector_learn(&c->sessions->connector, m->addresses, m->n_addresses);
+    struct session *old = c->sessions->open; /* after GOAWAY */
+    c->sessions->open = s;
+    c->sessions->next = NULL;
+    c->sessions->opened++;
+    c->sessions->credentials.expelled = false;
+    c->sessions->trouble[0] = 0;
+    connector_opened(&c->sessions->connector);
     k->gateway = gateway;
     k->gateways = m->gateways;
     notice_connected(c);
@@ -131,9 +139,9 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
 }
 
 void session_fail_all(mr_client *c, int code, const char *text) {
-    publish_fail_all(c, code, text);
+    c->handlers->fail_publishes(c, code, text);
     calls_fail_all(c, code, text);
-    consumers_abort(c, code, text);
+    c->handlers->fail_consumers(c, code, text);
 }
 
 /* The session was refused permanently: on the first connection, or because of the login. Waiting would
@@ -141,24 +149,28 @@ void session_fail_all(mr_client *c, int code, const char *text) {
  * the file again. */
 static void session_denied(struct session *s, int code, const char *text) {
     mr_client *c = s->client;
-    bool before_challenge = c->connector.local == LOCAL_CONNECTED; /* the gateway has not seen the login */
-    if (s == c->next && (c->connector.returning || before_challenge))
+    bool before_challenge =
+        c->sessions->connector.local == LOCAL_CONNECTED; /* the gateway has not seen the login */
+    if (s == c->sessions->next && (c->sessions->connector.returning || before_challenge))
         return;
-    bool proxy_away = session_token && s == c->next && c->connector.at >= c->connector.configured;
+    bool proxy_away = session_token && s == c->sessions->next &&
+                      c->sessions->connector.at >= c->sessions->connector.configured;
     if (proxy_away && code == MR_ELOGIN) { /* its own node may still accept the login */
-        c->connector.stays_home = true;
+        c->sessions->connector.stays_home = true;
         return;
     }
-    c->credentials.expelled |= code == MR_ELOGIN && c->ever_open && (s == c->session || !c->session);
+    c->sessions->credentials.expelled |=
+        code == MR_ELOGIN && c->sessions->opened && (s == c->sessions->open || !c->sessions->open);
     trouble(c, s->address, text);
     if (err_advice(code) == ERR_ADVICE_FATAL)
         notice_disconnected(c, code);
-    if (c->session || (c->ever_open && code != MR_ELOGIN) || err_advice(code) != ERR_ADVICE_FATAL)
+    if (c->sessions->open || (c->sessions->opened && code != MR_ELOGIN) ||
+        err_advice(code) != ERR_ADVICE_FATAL)
         return;
     if (code == MR_ELOGIN) {
-        const char *user = c->credentials.user;
-        err_set(&c->refused, ERR_LOGIN, "%s%s%s", text, *user ? ", user " : "", user);
-        text = c->refused.text;
+        const char *user = c->sessions->credentials.user;
+        err_set(&c->sessions->refused, ERR_LOGIN, "%s%s%s", text, *user ? ", user " : "", user);
+        text = c->sessions->refused.text;
         pthread_cond_broadcast(&c->changed);
     }
     session_fail_all(c, code, text);
@@ -174,19 +186,18 @@ static void on_fail(void *ctx, struct link *link, const void *header, struct bod
         link_close(link, ERR_CLOSED, m->text);
         return;
     }
-    if (s != c->session)
+    if (s != c->sessions->open)
         return;
-    if (!lookup_failed(c, m->request, code, m->text) && !subscribe_failed(c, m->request, code, m->text))
-        settle_failed(c, m->request);
+    c->handlers->request_failed(c, m->request, code, m->text);
 }
 
 static void on_goaway(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     const Mr__Goaway *m = header;
-    if (s == s->client->next && s->client->connector.returning)
+    if (s == s->client->sessions->next && s->client->sessions->connector.returning)
         return;
     s->goaway = true;
-    connector_goaway(&s->client->connector);
+    connector_goaway(&s->client->sessions->connector);
     trouble(s->client, s->address, m->text);
     client_wake(s->client, 0);
 }
@@ -212,40 +223,14 @@ static void on_rights(void *ctx, struct link *link, const void *header, struct b
     const Mr__Rights *m = header;
     struct user_change told;
     if (!user_change_decode(m->user.data, m->user.len, &told)) {
-        session_refuse(s, "RIGHTS: the user is malformed");
+        link_refuse(link, ERR_PROTOCOL, "RIGHTS: the user is malformed");
         return;
     }
-    user_free(&s->client->credentials.told);
-    s->client->credentials.told = told.user;
-    s->client->credentials.told_stored = m->stored;
-    s->client->credentials.told_of_node = m->of_node;
+    user_free(&s->client->sessions->credentials.told);
+    s->client->sessions->credentials.told = told.user;
+    s->client->sessions->credentials.told_stored = m->stored;
+    s->client->sessions->credentials.told_of_node = m->of_node;
     pthread_cond_broadcast(&s->client->changed);
-}
-
-static void on_vhost_ended(void *ctx, struct link *link, const void *header, struct body *body) {
-    const struct session *s = ctx;
-    const Mr__VhostEnded *m = header;
-    vhosts_ended(s->client, m->prefix);
-    mailboxes_vhost_ended(s->client, m->prefix);
-}
-
-#define FORWARD(function, type)                                                                              \
-    static void take_##function(void *ctx, struct link *link, const void *header, struct body *body) {       \
-        const type *m = header;                                                                              \
-        function(ctx, m);                                                                                    \
-    }
-FORWARD(on_mailbox_info, Mr__MailboxInfo)
-FORWARD(on_loads, Mr__Loads)
-FORWARD(on_receipts, Mr__Receipts)
-FORWARD(on_subscribed, Mr__Subscribed)
-FORWARD(on_settled, Mr__Settled)
-FORWARD(on_consumer_end, Mr__ConsumerEnd)
-FORWARD(on_response, Mr__Response)
-FORWARD(on_fetched, Mr__Fetched)
-FORWARD(on_routes, Mr__Routes)
-
-static void forward_delivery(void *ctx, struct link *link, const void *header, struct body *body) {
-    on_delivery(ctx, header, body);
 }
 
 static void send_hello(struct session *s, struct link *link);
@@ -265,8 +250,8 @@ static void login_continue(struct session *s) {
 }
 
 static void login_begin(struct session *s, struct link *link) {
-    if (s->client->credentials.password)
-        SEND(link, login_ask, .user = s->client->credentials.user);
+    if (s->client->sessions->credentials.password)
+        SEND(link, login_ask, .user = s->client->sessions->credentials.user);
     else
         send_hello(s, link);
 }
@@ -274,15 +259,15 @@ static void login_begin(struct session *s, struct link *link) {
 static void on_login_terms(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     const Mr__LoginTerms *m = header;
-    if (s->client->connector.local == LOCAL_CONNECTED && m->challenge.len == LOGIN_BINDING_BYTES) {
-        s->client->connector.local = LOCAL_CHALLENGED;
-        login_local_binding(m->challenge.data, s->client->credentials.local_binding);
+    if (s->client->sessions->connector.local == LOCAL_CONNECTED && m->challenge.len == LOGIN_BINDING_BYTES) {
+        s->client->sessions->connector.local = LOCAL_CHALLENGED;
+        login_local_binding(m->challenge.data, s->client->sessions->credentials.local_binding);
         login_begin(s, link);
         return;
     }
-    if (!s->client->credentials.password || s->state == SESSION_HELLO || s->stretch_since ||
+    if (!s->client->sessions->credentials.password || s->state == SESSION_HELLO || s->stretch_since ||
         m->salt.len != PASSWORD_SALT_BYTES) {
-        session_refuse(s, "unexpected LOGIN_TERMS");
+        link_refuse(link, ERR_PROTOCOL, "unexpected LOGIN_TERMS");
         return;
     }
     memcpy(s->salt, m->salt.data, sizeof s->salt);
@@ -298,22 +283,8 @@ static const frame_handler before_welcome[FRAME_TYPES] = {
 };
 
 static const frame_handler in_session[FRAME_TYPES] = {
-    [FRAME_FAIL] = on_fail,
-    [FRAME_GOAWAY] = on_goaway,
-    [FRAME_PING] = on_ping,
-    [FRAME_PONG] = on_pong,
-    [FRAME_MAILBOX_INFO] = take_on_mailbox_info,
-    [FRAME_LOADS] = take_on_loads,
-    [FRAME_RECEIPTS] = take_on_receipts,
-    [FRAME_SUBSCRIBED] = take_on_subscribed,
-    [FRAME_DELIVERY] = forward_delivery,
-    [FRAME_SETTLED] = take_on_settled,
-    [FRAME_CONSUMER_END] = take_on_consumer_end,
-    [FRAME_RESPONSE] = take_on_response,
-    [FRAME_FETCHED] = take_on_fetched,
-    [FRAME_ROUTES] = take_on_routes,
-    [FRAME_RIGHTS] = on_rights,
-    [FRAME_VHOST_ENDED] = on_vhost_ended,
+    [FRAME_FAIL] = on_fail, [FRAME_GOAWAY] = on_goaway, [FRAME_PING] = on_ping,
+    [FRAME_PONG] = on_pong, [FRAME_RIGHTS] = on_rights, [FRAME_RESPONSE] = calls_on_response,
 };
 
 uint64_t session_token;
@@ -321,7 +292,7 @@ uint64_t session_token;
 /* --- handlers of the link: they lock the mutex --------------------------------- */
 
 static void send_hello(struct session *s, struct link *link) {
-    struct credentials *k = &s->client->credentials;
+    struct credentials *k = &s->client->sessions->credentials;
     uint8_t binding[LOGIN_BINDING_BYTES], key[USER_KEY_BYTES], signature[LOGIN_SIGNATURE_BYTES];
     struct hello ours = hello_ours();
     Mr__Hello m = MR__HELLO__INIT;
@@ -330,8 +301,8 @@ static void send_hello(struct session *s, struct link *link) {
     m.token = session_token;
     m.may_visit = true;
     m.for_remote = k->for_remote;
-    m.admitted_before = session_token && s->client->ever_open && !k->expelled;
-    bool local = s->client->connector.local == LOCAL_CHALLENGED;
+    m.admitted_before = session_token && s->client->sessions->opened && !k->expelled;
+    bool local = s->client->sessions->connector.local == LOCAL_CHALLENGED;
     if (k->user[0] && (local || link_binding(link, binding))) {
         login_public(&k->secret, key);
         login_sign(&k->secret, local ? k->local_binding : binding, k->user, signature);
@@ -350,8 +321,8 @@ static void on_opened(void *ctx, struct link *link) {
     struct session *s = ctx;
     fork_closes_file(link_descriptor(link));
     client_lock(s->client);
-    if (s->client->connector.local == LOCAL_DIALLED) /* the gateway speaks first */
-        s->client->connector.local = LOCAL_CONNECTED;
+    if (s->client->sessions->connector.local == LOCAL_DIALLED) /* the gateway speaks first */
+        s->client->sessions->connector.local = LOCAL_CONNECTED;
     else
         login_begin(s, link);
     client_unlock(s->client);
@@ -361,27 +332,34 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     struct session *s = ctx;
     mr_client *c = s->client;
     client_lock(c);
-    frame_dispatch(s->state == SESSION_OPEN ? in_session : before_welcome, s, link, frame);
+    CHECK(s == (s->state == SESSION_OPEN ? c->sessions->open : c->sessions->next));
+    if (s->state != SESSION_OPEN)
+        frame_dispatch(before_welcome, s, link, frame);
+    else if (frame->type < FRAME_TYPES && in_session[frame->type])
+        frame_dispatch(in_session, s, link, frame);
+    else
+        frame_dispatch(c->handlers->frames, c, link, frame);
     client_unlock(c);
 }
 
 static void session_gone(struct session *s, const char *text) {
     mr_client *c = s->client;
     usec_t now = loop_now(c->loop);
-    c->connector.returning &= s != c->session; /* that try goes on as an ordinary one */
-    if (c->sites.declined && s->state == SESSION_DIALING) /* the reason names the site that does not answer */
-        snprintf(c->trouble, sizeof c->trouble, "%.30s: %.40s; %.85s", s->address, text,
-                 c->sites.declined_for);
-    else if (!c->trouble[0] || text)
+    c->sessions->connector.returning &= s != c->sessions->open; /* that try goes on as an ordinary one */
+    if (c->sessions->sites.declined &&
+        s->state == SESSION_DIALING) /* the reason names the site that does not answer */
+        snprintf(c->sessions->trouble, sizeof c->sessions->trouble, "%.30s: %.40s; %.85s", s->address, text,
+                 c->sessions->sites.declined_for);
+    else if (!c->sessions->trouble[0] || text)
         trouble(c, s->address, text);
-    if (s == c->session) {
-        c->session = NULL;
+    if (s == c->sessions->open) {
+        c->sessions->open = NULL;
         notice_disconnected(c, MR_ECLOSED);
         session_resend_all(c);
         connector_lost(c, now - s->since > SESSION_LASTED_USEC, now);
     } else {
-        c->next = NULL;
-        if (c->refused.code)
+        c->sessions->next = NULL;
+        if (c->sessions->refused.code)
             connector_refused(c, now);
         else
             connector_failed(c, now);
@@ -404,28 +382,28 @@ static void on_closed(void *ctx, struct link *link, const struct link_end *end) 
 
 static const struct link_handlers handlers = {.opened = on_opened, .frame = on_frame, .closed = on_closed};
 
-void session_refuse(struct session *s, const char *format, ...) {
+void session_refuse(mr_client *c, const char *format, ...) {
     char text[ERR_DETAIL_BYTES];
     va_list args;
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    link_refuse(s->link, ERR_PROTOCOL, "%s", text);
+    link_refuse(session_link(c), ERR_PROTOCOL, "%s", text);
 }
 
 /* --- time ------------------------------------------------------------------ */
 
 /* With credentials, never connect without TLS. False: the file is not usable now. */
 static bool session_secure(mr_client *c, struct link_options *options) {
-    struct credentials *k = &c->credentials;
+    struct credentials *k = &c->sessions->credentials;
     mr_error error;
     if (!k->security.keys)
         return true;
     if (credentials_reload(c, &error) != MR_OK) {
-        snprintf(c->trouble, sizeof c->trouble, "%.150s", error.text);
+        snprintf(c->sessions->trouble, sizeof c->sessions->trouble, "%.150s", error.text);
         return false;
     }
-    connector_host(&c->connector, k->host);
+    connector_host(&c->sessions->connector, k->host);
     options->security = &k->security;
     return true;
 }
@@ -434,7 +412,7 @@ static void session_dial(mr_client *c, usec_t now) {
     const char *url = connector_next(c, now);
     if (!url)
         return;
-    c->refused.code = ERR_OK;
+    c->sessions->refused.code = ERR_OK;
     struct session *s = xcalloc(1, sizeof *s);
     s->client = c;
     s->since = now;
@@ -443,7 +421,7 @@ static void session_dial(mr_client *c, usec_t now) {
                                    .ctx = s,
                                    .frame_bytes = FRAME_BYTES_DEFAULT,
                                    .header_bytes = FRAME_HEADER_BYTES_MAX,
-                                   .dial_timeout = c->connector.patience,
+                                   .dial_timeout = c->sessions->connector.patience,
                                    .shows_progress = true};
     options.queued_bytes = 4 * c->buffer_max + 64 * MIB; /* more than window and buffer */
     struct err_detail detail;
@@ -452,7 +430,8 @@ static void session_dial(mr_client *c, usec_t now) {
     s->link = secured ? link_dial(c->loop, url, &options, &detail) : NULL;
     fork_release();
     if (s->link) {
-        c->next = s;
+        CHECK(!c->sessions->next);
+        c->sessions->next = s;
         client_wake(c, now + SESSION_HELLO_USEC + 1);
         return;
     }
@@ -466,8 +445,8 @@ static void session_dial(mr_client *c, usec_t now) {
 /* Deadline for opening a session. */
 static usec_t session_due(const struct session *s) {
     const mr_client *c = s->client;
-    return s->since + SESSION_HELLO_USEC + (c->credentials.user[0] ? SESSION_LOGIN_USEC : 0) +
-           (c->ever_open ? 0 : c->verdict_usec);
+    return s->since + SESSION_HELLO_USEC + (c->sessions->credentials.user[0] ? SESSION_LOGIN_USEC : 0) +
+           (c->sessions->opened ? 0 : c->sessions->verdict_usec);
 }
 
 /* Close a session whose gateway is silent. */
@@ -476,14 +455,29 @@ static void session_kill(struct session *s, const char *text) {
     session_gone(s, text);
 }
 
-/* True: a request has no reply from the gateway yet. */
-static bool reply_pending(const mr_client *c) {
-    return c->batches || c->held_back || c->settles || c->calls || c->consumers_asking || c->fetches;
+bool session_probe_gateway(mr_client *c) {
+    struct session *s = c->sessions->open;
+    if (!s)
+        return false;
+    bool succeeded = s->probe_succeeded;
+    s->probe_succeeded = false;
+    s->probe_due = true;
+    client_kick(c);
+    return succeeded;
 }
 
-void session_turn(mr_client *c, usec_t now) {
-    struct session *s = c->session;
-    bool pending = reply_pending(c);
+bool session_begin_turn(mr_client *c) {
+    bool visits = sites_refuse(c);
+    if (session_is_open(c) && !visits)
+        return true;
+    if (c->sessions->refused.code)
+        session_fail_all(c, c->sessions->refused.code, c->sessions->refused.text);
+    return false;
+}
+
+void session_end_turn(mr_client *c, usec_t now) {
+    struct session *s = c->sessions->open;
+    bool pending = c->sessions->calls || c->handlers->awaits_gateway(c);
     if (pending && !s->pending) {
         s->pending_since = now;
         client_wake(c, now + SESSION_PING_USEC);
@@ -506,7 +500,7 @@ static void session_watch(struct session *s, usec_t now) {
     }
     usec_t quiet = s->pending && s->pending_since > heard ? s->pending_since : heard;
     usec_t allowed = s->pending ? SESSION_PING_USEC : SESSION_WAIT_PING_USEC;
-    if (!s->pending && consumers_ended(c))
+    if (!s->pending && c->handlers->consumers_ended(c))
         allowed = SESSION_IDLE_PING_USEC;
     if (now - quiet < allowed) {
         client_wake(c, quiet + allowed);
@@ -519,29 +513,30 @@ static void session_watch(struct session *s, usec_t now) {
 }
 
 void session_tick(mr_client *c, usec_t now) {
-    if (c->session)
-        session_watch(c->session, now);
-    if (c->next && c->next->stretch_since)
-        login_continue(c->next);
-    if (c->next && c->next->stretch_since)
+    if (c->sessions->open)
+        session_watch(c->sessions->open, now);
+    if (c->sessions->next && c->sessions->next->stretch_since)
+        login_continue(c->sessions->next);
+    if (c->sessions->next && c->sessions->next->stretch_since)
         return;
-    if (c->next && now > session_due(c->next) + loop_late(c->loop))
-        session_kill(c->next, c->credentials.user[0]
-                                  ? "no reply to the login in time (after many wrong ones, it takes 10 s)"
-                                  : "no reply to HELLO in time: the node hangs, or this is not its client port");
-    if (c->next) {
-        client_wake(c, session_due(c->next) + 1);
+    if (c->sessions->next && now > session_due(c->sessions->next) + loop_late(c->loop))
+        session_kill(c->sessions->next,
+                     c->sessions->credentials.user[0]
+                         ? "no reply to the login in time (after many wrong ones, it takes 10 s)"
+                         : "no reply to HELLO in time: the node hangs, or this is not its client port");
+    if (c->sessions->next) {
+        client_wake(c, session_due(c->sessions->next) + 1);
         return;
     }
-    if (!c->session || c->session->goaway || connector_returns(c, now))
+    if (!c->sessions->open || c->sessions->open->goaway || connector_returns(c, now))
         session_dial(c, now);
 }
 
 static const struct link_handlers no_handlers;
 
-void session_end(mr_client *c) {
-    struct session *both[] = {c->session, c->next};
-    c->session = c->next = NULL;
+void session_hang_up(mr_client *c) {
+    struct session *both[] = {c->sessions->open, c->sessions->next};
+    c->sessions->open = c->sessions->next = NULL;
     for (int i = 0; i < 2; i++) {
         if (!both[i])
             continue;
@@ -554,4 +549,5 @@ void session_end(mr_client *c) {
         }
         free(both[i]);
     }
+    connector_forget(&c->sessions->connector);
 }

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/lib/publish/publish_private.h"
+#include "client/lib/session/session_private.h"
 
 bool sites_keep_to_own;
 
@@ -13,7 +13,7 @@ static uint32_t generation_of(const Mr__Welcome *m) {
 }
 
 static bool is_same_cluster(const mr_client *c, const Mr__Welcome *m) {
-    return c->cluster_id && m->identity && m->identity->cluster_id == c->cluster_id;
+    return c->sessions->cluster_id && m->identity && m->identity->cluster_id == c->sessions->cluster_id;
 }
 
 bool sites_want(const struct sites *s, const Mr__WelcomeSite *site) {
@@ -23,8 +23,8 @@ bool sites_want(const struct sites *s, const Mr__WelcomeSite *site) {
 /* A client that has been served waits for a switch or a promotion, and so does one with an address that does
  * not answer, because the active site may be there. */
 static bool has_no_better_choice(const mr_client *c) {
-    const struct sites *s = &c->sites;
-    const struct connector *k = &c->connector;
+    const struct sites *s = &c->sessions->sites;
+    const struct connector *k = &c->sessions->connector;
     if (k->returning)
         return false;
     bool all_tried = k->rounds || k->tried + 1 >= k->count;
@@ -36,13 +36,13 @@ static bool has_no_better_choice(const mr_client *c) {
 }
 
 static void note_serving(mr_client *c, const Mr__Welcome *m) {
-    bool counts = m->site && !c->sites.wanted[0] && m->site->serving <= m->n_addresses;
-    connector_note_serving(&c->connector, m->addresses, counts ? m->site->serving : 0);
+    bool counts = m->site && !c->sessions->sites.wanted[0] && m->site->serving <= m->n_addresses;
+    connector_note_serving(&c->sessions->connector, m->addresses, counts ? m->site->serving : 0);
 }
 
 const char *sites_decline(mr_client *c, const Mr__Welcome *m) {
-    struct sites *s = &c->sites;
-    struct connector *k = &c->connector;
+    struct sites *s = &c->sessions->sites;
+    struct connector *k = &c->sessions->connector;
     if (is_same_cluster(c, m) && generation_of(m) < s->generation)
         return "the node has missed the promotion of a site";
     k->two_sites |= m->site != NULL;
@@ -62,28 +62,12 @@ const char *sites_decline(mr_client *c, const Mr__Welcome *m) {
     return s->declined_for;
 }
 
-/* The promoted site may lack batches that had a receipt, and knows none of the deliveries. Mailboxes and
- * exchanges are looked up again in every new session. */
-static void follow_promotion(mr_client *c) {
-    c->sites.producer_salt = loop_random(c->loop, UINT64_MAX);
-    for (struct mailbox *m = c->mailboxes; m; m = m->hh.next) {
-        mailbox_set_producer(m);
-        sender_start_anew(m);
-    }
-    for (mr_consumer *k = c->consumers; k; k = k->hh.next) {
-        if (k->reader) /* its positions hold in both sites, but only for the same mailbox */
-            continue;
-        k->mailbox_id = 0; /* a lost mailbox may have been declared again */
-        runs_outdate(k);
-    }
-}
-
 void sites_enter(mr_client *c, const Mr__Welcome *m) {
-    struct sites *s = &c->sites;
+    struct sites *s = &c->sessions->sites;
     if (is_same_cluster(c, m) && generation_of(m) > s->generation)
-        follow_promotion(c);
+        c->handlers->site_promoted(c);
     if (m->identity && m->identity->cluster_id) {
-        c->cluster_id = m->identity->cluster_id;
+        c->sessions->cluster_id = m->identity->cluster_id;
         s->generation = generation_of(m);
     }
     note_serving(c, m);
@@ -94,11 +78,11 @@ void sites_enter(mr_client *c, const Mr__Welcome *m) {
 }
 
 bool sites_refuse(mr_client *c) {
-    if (!c->sites.refusal[0] || !session_is_open(c))
+    if (!c->sessions->sites.refusal[0] || !session_is_open(c))
         return false;
-    if (!c->session->goaway) {
-        publish_fail_all(c, MR_ESITE, c->sites.refusal);
-        consumers_abort(c, MR_ESITE, c->sites.refusal);
+    if (!c->sessions->open->goaway) {
+        c->handlers->fail_publishes(c, MR_ESITE, c->sessions->sites.refusal);
+        c->handlers->fail_consumers(c, MR_ESITE, c->sessions->sites.refusal);
     }
     return true;
 }

@@ -19,8 +19,7 @@ struct sites {
     bool any;                           /* MR_CLIENT_ANY_SITE */
     bool found;                         /* some session was with a wanted node */
     bool makeshift;                     /* the latest session is not */
-    uint32_t generation;                /* the highest of client.cluster_id */
-    uint64_t producer_salt;             /* drawn at each promotion */
+    uint32_t generation;                /* the highest of client_sessions.cluster_id */
     char refusal[ERR_DETAIL_BYTES];     /* why the latest session is a visit; "": it is none */
     /* since the latest session: */
     size_t declined;
@@ -29,12 +28,11 @@ struct sites {
     char declined_for[ERR_DETAIL_BYTES];
 };
 
-extern bool sites_keep_to_own; /* see proxy_keep_to_site */
-
 bool sites_want(const struct sites *s, const Mr__WelcomeSite *site);
 /* The reason why the client does not use this gateway; NULL: it does. */
 const char *sites_decline(mr_client *c, const Mr__Welcome *m);
-/* The session is open, and everything without a reply is marked to be resent. Sets client.cluster_id. */
+/* The session is open, and everything without a reply is marked to be resent. Sets
+ * client_sessions.cluster_id. */
 void sites_enter(mr_client *c, const Mr__Welcome *m);
 /* True during a visit: the client may send only requests. Fails the publishes and consumers. */
 bool sites_refuse(mr_client *c);

@@ -3,7 +3,8 @@
 #ifndef MAILROOM_CLIENT_ORIGINS_H
 #define MAILROOM_CLIENT_ORIGINS_H
 
-#include "client/lib/admin/admin_private.h"
+#include "client/lib/admin/admin.h"
+#include "client/lib/session/session.h"
 #include "model/queue_names.h"
 
 #define ORIGIN_HEADER DEAD_PREFIX "mailbox"

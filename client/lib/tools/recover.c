@@ -2,7 +2,8 @@
 #include "client/lib/tools/recover.h"
 
 #include "base/states.h"
-#include "client/lib/admin/admin_private.h"
+#include "client/lib/admin/admin.h"
+#include "client/lib/session/session.h"
 #include "wire/unreadable.h"
 
 int internal_mailbox_recover(mr_client *client, const char *mailbox, const char *node, bool allow_worse,

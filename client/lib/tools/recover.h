@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* `mailbox recover` for the command line, and the comparison of copies behind it. See internal.h for exports.
- */
+/* `mailbox recover` for the command line, and the comparison of copies behind it. */
 #ifndef MAILROOM_CLIENT_RECOVER_H
 #define MAILROOM_CLIENT_RECOVER_H
 

@@ -13,7 +13,8 @@
 #include <string.h>
 
 #include "base/minmax.h"
-#include "client/lib/publish/publish_private.h"
+#include "client/lib/consume/consume.h"
+#include "client/lib/publish/publish.h"
 #include "client/lib/tools/origins.h"
 #include "client/lib/tools/redrive_guard.h"
 
@@ -102,7 +103,7 @@ static int publish(struct redrive *r, mr_message *m) {
     p.key = mr_message_key(m, &p.key_size);
     if (outgoing_read(r->client, &p, r->timeout_ms, 0, &o, &r->error) != MR_OK)
         return r->error.code;
-    for (size_t i = 0, count = batch_fields(&m->view, fields); i < count; i++)
+    for (size_t i = 0, count = batch_fields(delivered_view(m), fields); i < count; i++)
         if (fields[i].name_size < strlen(DEAD_PREFIX) ||
             memcmp(fields[i].name, DEAD_PREFIX, strlen(DEAD_PREFIX)) != 0)
             o.headers[o.headers_count++] = fields[i];
@@ -127,11 +128,11 @@ static int publish(struct redrive *r, mr_message *m) {
 
 static bool origin_of(const mr_message *m, struct origin *out) {
     struct batch_field fields[BATCH_HEADERS_MAX];
-    return origin_read(fields, batch_fields(&m->view, fields), out);
+    return origin_read(fields, batch_fields(delivered_view(m), fields), out);
 }
 
 static bool is_trusted(struct redrive *r, const mr_message *m, struct origin *o) {
-    if (!m->run->unverified && !o->queue[0])
+    if (!delivered_is_unverified(m) && !o->queue[0])
         return true;
     if (o->queue[0] && r->options.origins_count && origin_resolve(&r->finder, o, &r->error) != MR_OK)
         return false;
@@ -158,7 +159,7 @@ static void report_passed(struct redrive *r, const char *more) {
 
 static void pass(struct redrive *r, mr_message *m) {
     r->passed[r->passed_count++] = m;
-    r->passed_bytes += m->view.bytes;
+    r->passed_bytes += delivered_view(m)->bytes;
     if (r->passed_count == PASSED_MAX || r->passed_bytes > PASSED_BYTES_MAX)
         report_passed(r, " or more");
 }
@@ -168,8 +169,8 @@ static void pass(struct redrive *r, mr_message *m) {
 static void move(struct redrive *r, mr_message *m) {
     struct origin origin;
     const char *target = r->options.to ? r->options.to : origin.mailbox;
-    if (m->view.bytes > r->largest)
-        r->largest = m->view.bytes;
+    if (delivered_view(m)->bytes > r->largest)
+        r->largest = delivered_view(m)->bytes;
     if (!r->options.to && origin_of(m, &origin) && !is_trusted(r, m, &origin)) {
         pass(r, m);
         return;

@@ -9,7 +9,7 @@
 #ifndef MAILROOM_LIB_REDRIVE_GUARD_H
 #define MAILROOM_LIB_REDRIVE_GUARD_H
 
-#include "client/lib/publish/publish_private.h"
+#include "client/lib/publish/publish.h"
 #include "client/lib/tools/capacity.h"
 
 /* The caller sets the first two fields, and zeroes the others. */

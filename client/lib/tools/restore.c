@@ -9,8 +9,9 @@
 
 #include "base/now.h"
 #include "base/xalloc.h"
-#include "client/lib/admin/admin_private.h"
-#include "client/lib/publish/publish_private.h"
+#include "client/lib/admin/admin.h"
+#include "client/lib/publish/publish.h"
+#include "client/lib/session/session.h"
 #include "model/settings.h"
 #include "proto/batch_parts.h"
 

@@ -5,7 +5,8 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "client/lib/admin/admin_private.h"
+#include "client/lib/admin/admin.h"
+#include "client/lib/session/session.h"
 #include "model/queue_names.h"
 
 enum { QUICK_LOOKUP_MS = 500, SLOW_LOOKUP_MS_MAX = 2000 };

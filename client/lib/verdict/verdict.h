@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Decides the state of a mailbox, for `explain`, `top`, the dashboard and the metrics. It needs one reading
- * of the statistics and no history, so the verdict does not depend on who asks, or how often. No advice may
- * destroy a message.
+ * Decides the state of a mailbox, for `explain`, `top`, the dashboard and the metrics.
+ *
+ * Invariants:
+ * - A verdict needs one reading of the statistics and no history, so it does not depend on who asks, or how
+ *   often.
+ * - No advice destroys a message.
  */
 #ifndef MAILROOM_CLIENT_VERDICT_H
 #define MAILROOM_CLIENT_VERDICT_H
 
-#include "client/lib/admin/admin_private.h"
+#include "client/lib/core/core.h"
 
 /* now: the wall clock of the times in `m`. The results belong to `info`, and point to nothing in `m`. */
 const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxStats *m,

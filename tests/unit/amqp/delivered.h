@@ -5,7 +5,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "client/lib/client.h"
+#include "client/lib/consume/consume_private.h"
 
 /* A message as a consumer of the mailbox "orders" receives it. */
 struct delivered {

@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "base/xalloc.h"
+#include "client/lib/consume/consume_private.h"
 #include "fake.h"
-#include "client/lib/client.h"
 
 static mr_consumer *open_consumer(mr_client *client, uint32_t credit) {
     mr_consumer_options o = {.struct_size = sizeof o, .credit = credit};

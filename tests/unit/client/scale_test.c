@@ -3,7 +3,8 @@
  * would crash. */
 #include <criterion/criterion.h>
 
-#include "client/lib/client.h"
+#include "client/lib/consume/consume_state.h"
+#include "client/lib/publish/publish_state.h"
 #include "fake.h"
 
 enum { PATIENCE_MS = 30000 };
@@ -22,9 +23,9 @@ static void on_found(void *ctx, const mr_error *error) {
 
 static void swap_links(mr_client *c, void *links[2]) {
     pthread_mutex_lock(&c->lock);
-    void *before[] = {c->consumers->hh.next, c->mailboxes->hh.next};
-    c->consumers->hh.next = links[0];
-    c->mailboxes->hh.next = links[1];
+    void *before[] = {c->consuming->consumers->hh.next, c->publishing->mailboxes->hh.next};
+    c->consuming->consumers->hh.next = links[0];
+    c->publishing->mailboxes->hh.next = links[1];
     memcpy(links, before, sizeof before);
     pthread_mutex_unlock(&c->lock);
 }

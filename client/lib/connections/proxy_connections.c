@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/lib/admin/admin_private.h"
+#include "client/lib/admin/admin.h"
 #include "client/lib/connections/connections.h"
-#include "client/lib/consume/consume_state.h"
+#include "client/lib/consume/consume.h"
+#include "client/lib/session/session.h"
 
 ProtobufCBinaryData proxy_consumer_id(mr_consumer *consumer) {
-    return (ProtobufCBinaryData){consumer->shown_id_size, consumer->shown_id};
+    return consumer_shown_id(consumer);
 }
 
 int proxy_connections(mr_client *client, Mr__ConnectionsGet *what, connection_visit visit, void *ctx,

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The attributes of a delivered message. */
+#include "base/xalloc.h"
+#include "client/lib/consume/consume_private.h"
+#include "client/lib/core/details.h"
+
+static struct batch_attributes attributes_of(const mr_message *m) {
+    struct batch_attributes a;
+    attributes_read(m->view.attributes, &a);
+    return a;
+}
+
+/* NULL: it has none. */
+static const struct details *details_of(const mr_message *message) {
+    struct batch_attributes a = attributes_of(message);
+    if (!a.id.size && !a.deaths.size)
+        return NULL;
+    mr_message *m = &message->run->messages[message->index];
+    client_lock(m->run->consumer->client);
+    if (!m->details)
+        m->details = details_fill(&a, xcalloc(1, details_bytes(&a)));
+    client_unlock(m->run->consumer->client);
+    return m->details;
+}
+
+uint32_t mr_message_priority(const mr_message *message) {
+    return attributes_of(message).priority;
+}
+
+int64_t mr_message_due_us(const mr_message *message) {
+    return attributes_of(message).due;
+}
+
+const char *mr_message_id(const mr_message *message) {
+    const struct details *d = details_of(message);
+    return d ? d->id : NULL;
+}
+
+const mr_dead *mr_message_death(const mr_message *message, size_t i) {
+    const struct details *d = details_of(message);
+    return d && i < d->deaths_count ? &d->deaths[i] : NULL;
+}

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The functions that the files of consume/ share. They need the lock. */
+#ifndef MAILROOM_CLIENT_CONSUME_PRIVATE_H
+#define MAILROOM_CLIENT_CONSUME_PRIVATE_H
+
+#include "client/lib/consume/consume.h"
+#include "client/lib/consume/consume_state.h"
+#include "client/lib/session/session.h"
+
+/* consuming.c */
+void consumer_wake(mr_consumer *k, usec_t at); /* runs consumer_tick at `at` or earlier */
+
+/* consumer.c */
+/* With the lock. The caller has the handle: consumer_abandon and consumer_drop give it up. */
+mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_options *o,
+                          const uint8_t id[16]);
+int consumer_wait_open(mr_consumer *k, usec_t deadline, mr_error *error);
+void consumer_abandon(mr_consumer *k);
+void consumer_send_credit(mr_consumer *k, uint32_t fetch);
+void consumer_dirty(mr_consumer *k);
+void consumer_tick(mr_consumer *k, usec_t now);
+/* A `consume` callback may be running, and its settlement is still awaited. */
+bool consumer_works(const mr_consumer *k);
+
+/* worker.c; with the lock */
+int worker_options_check(const mr_consumer_options *o, mr_error *error);
+usec_t worker_renewal(const mr_consumer_options *o); /* for consumer_leases.renew */
+bool worker_is_caller(const mr_consumer *k);         /* this thread runs its `consume` or `ended` */
+int workers_start(mr_consumer *k, mr_error *error);
+void consumer_stop(mr_consumer *k);
+
+/* lease.c */
+void lease_delivered(struct run *r);
+void lease_handed(mr_message *m, usec_t now);
+usec_t lease_asked(mr_message *m, usec_t length); /* the program extends it; returns the length to send */
+void lease_answered(const struct settlement *extension, int result);
+void leases_resume(mr_consumer *k); /* it has subscribed again: find out which leases have lasted */
+void leases_set_timeout(mr_consumer *k,
+                        usec_t timeout); /* the mailbox's ack timeout, which may have changed */
+void leases_drop_ended(mr_consumer *k,
+                       usec_t now); /* release the next waiting messages if their lease is over */
+void leases_tick(mr_consumer *k, usec_t now);
+
+/* credit.c */
+int credit_valid(uint32_t credit, mr_error *error); /* MR_EINVALID */
+void credit_init(mr_consumer *k, uint32_t credit);  /* as in mr_consumer_options */
+uint32_t credit_max(const mr_consumer *k);          /* how many messages the cluster may send */
+void credit_delivered(mr_consumer *k, uint32_t count, size_t bytes);
+void credit_taken(mr_consumer *k, usec_t now); /* the program took a message */
+void credit_settled(mr_consumer *k);           /* the program settled a message */
+void credit_used_up(mr_consumer *k);           /* the program wants a message and there is none */
+void credit_check(mr_consumer *k, usec_t now); /* reduce it if the program has become slow */
+
+/* readable.c */
+void consumer_notify(mr_consumer *k);
+void consumer_update_fd(mr_consumer *k);
+
+/* surplus.c */
+void surplus_check(mr_consumer *k, usec_t now);
+void surplus_credit_changed(mr_consumer *k, uint32_t before);
+void surplus_resume(mr_consumer *k); /* the program wants a message and there is none */
+
+/* delivery.c: runs and messages */
+mr_message *run_pop(mr_consumer *k, usec_t now); /* NULL: none */
+/* Drop one use of the run. True: it was the last one; call run_free on the client's thread or without
+ * the lock. */
+bool run_unuse(struct run *r);
+bool message_settled(mr_message *m);
+/* Release the messages that wait to be handed out, except the oldest `keep`. */
+void runs_release(mr_consumer *k, uint32_t keep);
+void run_release(struct run *r); /* its waiting messages */
+void run_free(struct run *r);
+uint64_t consumer_bytes_until(const mr_consumer *k); /* Credit.bytes_until */
+bool consumer_bytes_due(const mr_consumer *k);       /* it has risen enough to be sent */
+bool runs_handed(const mr_consumer *k);              /* the program has a message that it has not settled */
+void runs_outdate(mr_consumer *k);                   /* a site was promoted */
+void runs_detach(mr_consumer *k);                    /* the consumer has ended, so nothing can be settled */
+/* The unsettled messages, for Subscribe; the oldest ones if there are too many ranges. Free the result with
+ * one free(). */
+Mr__Held **runs_held(mr_consumer *k, size_t *count);
+
+/* settle.c */
+int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *ctx, mr_error *error);
+void settle_renew(mr_message *m, usec_t length);
+void settle_hurry(mr_consumer *k); /* the program waits for the pending settlements */
+void settle_pump(mr_consumer *k, usec_t now);
+void settle_lost(mr_consumer *k);
+bool settle_idle(const mr_consumer *k);
+void settle_cancel(mr_consumer *k, int code, const char *text);
+
+/* fetch.c */
+void fetch_pump(mr_consumer *k);
+void fetch_tick(mr_consumer *k, usec_t now);
+void fetch_done(mr_consumer *k, uint64_t ready, int code, const char *text);
+
+/* temporary.c */
+void temporary_delete(const mr_consumer *owner);
+
+/* notices.c */
+void notice_consumer_ended(const mr_consumer *k);
+void notice_too_late(const struct settlement *item);
+void notice_overtaken(const struct run *r, uint64_t skipped);
+
+#endif
