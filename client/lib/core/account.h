@@ -10,7 +10,7 @@
 
 /* The messages of one connection, which keep their order. It starts zeroed, and must outlive them. */
 struct proxy_account {
-    atomic_size_t unrouted;      /* messages that have not reached all their mailboxes' lanes */
+    atomic_size_t unrouted;      /* messages that have not reached all their mailboxes' batch queues */
     atomic_size_t copied;        /* bytes of the second and further copies that exchanges have made */
     _Atomic int64_t progress_at; /* when a copy of a broadcast last got its result */
     bool by_address;             /* a message to a queue address may still lack its receipt */

@@ -81,7 +81,7 @@ bool at_limit_lets_retry(const struct batch *b) {
  * batches have their own pace. */
 usec_t at_limit_pause(const struct partition *p) {
     enum { RETRY_BYTES_A_USEC = 2 };
-    const struct batch *b = p->queue;
+    const struct batch *b = p->sent;
     struct loop *loop = p->mailbox->client->loop;
     if (!p->at_limit || !b || batch_is_patient(b))
         return 0;

@@ -101,7 +101,7 @@ void batch_without_attributes(struct batch *b) {
     c->publishing->buffered -= b->buffered - plain->buffered;
     plain->rank = b->rank;
     if (plain->built.count)
-        lane_push(b->mailbox, b->lane, plain, true);
+        batch_queue_push(b->mailbox, b->queue, plain, true);
     else
         batch_discard(plain);
     batch_discard(b);

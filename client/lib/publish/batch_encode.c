@@ -34,7 +34,7 @@ static void join_if_repeated(struct batch *b) {
     body_drop(messages);
 }
 
-void batch_seal(struct batch *b) {
+void batch_encode(struct batch *b) {
     bool any_id =
         b->mailbox->client->publishing->any_id && b->built.attributes && b->mailbox->level >= LEVEL_SAFETY;
     uint8_t flags = any_id ? BATCH_FLAG_ANY_ID : 0;
@@ -57,7 +57,7 @@ void batch_seal(struct batch *b) {
 }
 
 /* Changes a copy, because the link may still use the old bytes. */
-void batch_seal_again(struct batch *b, uint64_t after) {
+void batch_encode_again(struct batch *b, uint64_t after) {
     if (!b->shared) {
         b->built.data = memcpy(xmalloc(b->built.size), b->built.data, b->built.size);
         b->built.capacity = b->built.size;
@@ -66,5 +66,5 @@ void batch_seal_again(struct batch *b, uint64_t after) {
     body_drop(b->joined);
     b->joined = NULL;
     b->after = after;
-    batch_seal(b);
+    batch_encode(b);
 }

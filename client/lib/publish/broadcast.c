@@ -2,9 +2,9 @@
 /*
  * A broadcast is a routed message whose copies are too many or too large to be made and sent at once.
  *
- * Its copies enter their lanes in slices, while there is room. Later messages of its publisher wait in the
- * router until the last copy is in its lane. The copies of a large message share their bytes, so a target
- * that is stuck costs little memory. pacing.c decides when each copy is sent.
+ * Its copies enter their batch queues in slices, while there is room. Later messages of its publisher wait in
+ * the router until the last copy is in its batch queue. The copies of a large message share their bytes, so a
+ * target that is stuck costs little memory. pacing.c decides when each copy is sent.
  *
  * A batch for each copy is slow in bulk. So medium messages that follow each other to the same few targets
  * form a pack: they are copied into batches of their own. These are equal for all targets, and seal.c lets
@@ -80,7 +80,7 @@ static struct publisher *publisher_find(const mr_client *c, const struct proxy_a
     return p;
 }
 
-/* Messages with the same naming use the same lanes for a mailbox: see mailbox.alias. */
+/* Messages with the same naming use the same batch queues for a mailbox: see mailbox.alias. */
 static uint64_t naming_of(const mr_client *c, const char *exchange, const char *mailbox) {
     enum { BY_NAME, BY_ADDRESS };
     const struct routes *routes = &c->publishing->router->routes;

@@ -199,15 +199,15 @@ void mailbox_stale(struct mailbox *m) {
 }
 
 static void each_batch(struct mailbox *m, void (*visit)(struct batch *b)) {
-    struct lane *lane, *next_lane;
+    struct batch_queue *queue, *next_queue;
     struct batch *b, *next;
     for (uint32_t i = 0; i < m->partitions_count; i++) {
-        DL_FOREACH_SAFE(m->partitions[i].queue, b, next) {
+        DL_FOREACH_SAFE(m->partitions[i].sent, b, next) {
             visit(b);
         }
     }
-    DL_FOREACH_SAFE(m->lanes, lane, next_lane) {
-        DL_FOREACH_SAFE(lane->batches, b, next) {
+    DL_FOREACH_SAFE(m->queues, queue, next_queue) {
+        DL_FOREACH_SAFE(queue->batches, b, next) {
             visit(b);
         }
     }
@@ -218,7 +218,7 @@ static void mark_asked(struct batch *b) {
 }
 
 void mailbox_look_up(struct mailbox *m) {
-    if (m->state == MAILBOX_LOOKED_UP || m->retry_at || (!m->lanes && !m->resend && !m->finds))
+    if (m->state == MAILBOX_LOOKED_UP || m->retry_at || (!m->queues && !m->resend && !m->finds))
         return;
     mr_client *c = m->client;
     struct queue_names names;
@@ -238,10 +238,10 @@ void mailbox_look_up(struct mailbox *m) {
 static void mailbox_replaced(struct mailbox *m) {
     for (uint32_t i = 0; i < m->partitions_count; i++) {
         struct partition *p = &m->partitions[i];
-        while (p->lane.batches)
-            batch_requeue(p->lane.batches->prev, &m->any, UINT32_MAX);
-        while (p->queue)
-            batch_requeue(p->queue->prev, &m->any, UINT32_MAX);
+        while (p->unsent.batches)
+            batch_requeue(p->unsent.batches->prev, &m->any, UINT32_MAX);
+        while (p->sent)
+            batch_requeue(p->sent->prev, &m->any, UINT32_MAX);
     }
     for (struct batch *b = m->any.batches; b; b = b->next)
         b->rank = 0;
@@ -261,7 +261,7 @@ static void mailbox_learn(struct mailbox *m, const Mr__MailboxInfo *info) {
         struct partition *p = &m->partitions[i];
         p->mailbox = m;
         p->number = i;
-        p->lane.partition = p;
+        p->unsent.partition = p;
     }
     m->route = (int)info->route;
     m->early = (struct early_route){0};
@@ -283,7 +283,7 @@ static void mailbox_loads(struct mailbox *m, const Mr__Loads *news) {
             p->down_since = loop_now(m->client->loop);
     }
     m->limited = news->limited;
-    if (m->lanes)
+    if (m->queues)
         mailbox_dirty(m);
 }
 

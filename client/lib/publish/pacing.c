@@ -3,8 +3,9 @@
  * Lets the batches of broadcasts leave a few at a time, so that the session's window and the queues of
  * gateway and shards stay short for other messages.
  *
- * Such a batch has its place in its lane, but waits in the line of its publisher. The lines take turns. An
- * admitted batch counts against the limits below until it ends, or its target seems stuck (base/patience.h).
+ * Such a batch has its place in its batch queue, but waits in the line of its publisher. The lines take
+ * turns. An admitted batch counts against the limits below until it ends, or its target seems stuck
+ * (base/patience.h).
  */
 #include "base/minmax.h"
 #include "client/lib/publish/publish_private.h"
@@ -52,7 +53,7 @@ static void admit_one(struct batch *b) {
     struct pacing *all = &m->client->publishing->pacing;
     pacing_leave(b);
     mailbox_dirty(m);
-    if (lane_stalled(m, b->lane) || m->refusal.code)
+    if (batch_queue_stalled(m, b->queue) || m->refusal.code)
         return;
     DL_APPEND2(all->admitted, b, paced_prev, paced_next);
     b->admitted_at = clock_now();
@@ -63,7 +64,7 @@ static void admit_one(struct batch *b) {
 }
 
 void pacing_admit(struct batch *b) {
-    for (; b && b->line; b = b == b->lane->batches ? NULL : b->prev)
+    for (; b && b->line; b = b == b->queue->batches ? NULL : b->prev)
         admit_one(b);
 }
 

@@ -68,8 +68,8 @@ static void batch_detach(struct batch *b) {
     struct mailbox *m = b->mailbox;
     if (b->partition)
         partition_remove(b);
-    else if (b->lane)
-        lane_remove(b);
+    else if (b->queue)
+        batch_queue_remove(b);
     DL_DELETE2(m->client->publishing->batches, b, all_prev, all_next);
     m->batches--;
     m->client->publishing->batches_count--;
@@ -422,9 +422,9 @@ int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_erro
     return MR_OK;
 }
 
-struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a,
-                        const struct entry *e) {
-    struct batch *b = lane->batches ? lane->batches->prev : NULL;
+struct batch *batch_queue_room(struct mailbox *m, struct batch_queue *queue, size_t bytes,
+                               const struct batch_attributes *a, const struct entry *e) {
+    struct batch *b = queue->batches ? queue->batches->prev : NULL;
     /* A batch is resent unchanged, which must not include a patient message that has timed out. */
     bool may_join = b && (!e->account || b->earliest == e->deadline) && batch_pack(b) == e->pack;
     if (may_join && b->built.count)
@@ -433,7 +433,7 @@ struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, cons
         !b->asked && !b->restored && !b->shared && !b->rank && batch_takes(&b->built, a))
         return b;
     b = batch_new(m);
-    lane_push(m, lane, b, false);
+    batch_queue_push(m, queue, b, false);
     return b;
 }
 
@@ -443,11 +443,11 @@ void outgoing_encode(const struct outgoing *o, struct batch_builder *to) {
                          p->payload_size) == ERR_OK);
 }
 
-/* The lane has a new message. */
-static void lane_grown(struct mailbox *m, const struct lane *lane, usec_t deadline) {
+/* The batch queue has a new message. */
+static void batch_queue_grown(struct mailbox *m, const struct batch_queue *queue, usec_t deadline) {
     mr_client *c = m->client;
-    c->publishing->joined_stalled |= lane_stalled(m, lane);
-    if (!m->dirty && lane_ready(m, lane)) {
+    c->publishing->joined_stalled |= batch_queue_stalled(m, queue);
+    if (!m->dirty && batch_queue_ready(m, queue)) {
         mailbox_dirty(m);
         client_kick(c);
     }
@@ -464,19 +464,19 @@ int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, con
     if (e->account && m->alias)
         e->account->by_address = true;
     struct entry entry = *e;
-    struct lane *lane = lane_of(m, o->given.key, o->given.key_size, o->attributes.id, &entry);
-    if (lane->batches && lane->batches->prev->line) { /* it must not wait for the rest of a broadcast */
-        pacing_admit(lane->batches->prev);
+    struct batch_queue *queue = batch_queue_of(m, o->given.key, o->given.key_size, o->attributes.id, &entry);
+    if (queue->batches && queue->batches->prev->line) { /* it must not wait for the rest of a broadcast */
+        pacing_admit(queue->batches->prev);
         client_kick(c);
     }
-    struct batch *b = lane_room(m, lane, outgoing_bytes(o), &o->attributes, e);
+    struct batch *b = batch_queue_room(m, queue, outgoing_bytes(o), &o->attributes, e);
     size_t size = b->built.count ? b->built.size : BATCH_HEADER_BYTES;
     outgoing_encode(o, &b->built);
     size_t bytes = b->built.size - size;
     size_t before = b->buffered;
     batch_entry(b, &entry, bytes);
     c->publishing->buffered += b->buffered - before;
-    lane_grown(m, lane, e->deadline);
+    batch_queue_grown(m, queue, e->deadline);
     return MR_OK;
 }
 
@@ -502,12 +502,14 @@ void shared_accept(struct mailbox *m, const struct shared_message *message, cons
                    struct pacing_line *line) {
     const struct batch_message *view = &message->view;
     struct entry entry = *e;
-    struct lane *lane = lane_of(m, view->key.data, view->key.size, message->attributes.id, &entry);
-    struct batch *b =
-        message->by_reference ? batch_new(m) : lane_room(m, lane, view->bytes, &message->attributes, e);
+    struct batch_queue *queue =
+        batch_queue_of(m, view->key.data, view->key.size, message->attributes.id, &entry);
+    struct batch *b = message->by_reference
+                          ? batch_new(m)
+                          : batch_queue_room(m, queue, view->bytes, &message->attributes, e);
     size_t before = b->buffered;
     if (message->by_reference) {
-        lane_push(m, lane, b, false);
+        batch_queue_push(m, queue, b, false);
         batch_share(b, &message->built, message->body, &entry);
     } else {
         batch_copy(b, view, &entry);
@@ -517,7 +519,7 @@ void shared_accept(struct mailbox *m, const struct shared_message *message, cons
         pacing_join(line, b);
     }
     m->client->publishing->buffered += b->buffered - before;
-    lane_grown(m, lane, e->deadline);
+    batch_queue_grown(m, queue, e->deadline);
 }
 
 int publish_restored(mr_client *c, const char *mailbox, uint32_t partition, struct batch_builder *finished,
@@ -532,7 +534,7 @@ int publish_restored(mr_client *c, const char *mailbox, uint32_t partition, stru
     *finished = (struct batch_builder){0};
     batch_entry(b, e, b->built.size);
     c->publishing->buffered += b->buffered;
-    lane_push(m, &m->any, b, false);
+    batch_queue_push(m, &m->any, b, false);
     mailbox_dirty(m);
     client_kick(c);
     sweep_by(c, e->deadline);

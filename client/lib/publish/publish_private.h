@@ -61,13 +61,13 @@ void batch_copy(struct batch *b, const struct batch_message *m, const struct ent
 void batch_share(struct batch *b, const struct batch_builder *built, struct body *shared,
                  const struct entry *e);
 /* The batch, new or being filled, for such a message. */
-struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a,
-                        const struct entry *e);
+struct batch *batch_queue_room(struct mailbox *m, struct batch_queue *queue, size_t bytes,
+                               const struct batch_attributes *a, const struct entry *e);
 
 /* attributes.c */
 int attributes_of_publication(struct outgoing *o, mr_error *error);
 /* For a cluster below LEVEL_JOBS: removes optional attributes, and fails the other messages that have some.
- * The batch is the first of its lane, and is replaced. */
+ * The batch is the first of its batch queue, and is replaced. */
 void batch_without_attributes(struct batch *b);
 /* Puts messages of equal priority next to each other, because a delivery has only one priority. */
 void batch_sort(struct batch *b);
@@ -95,9 +95,9 @@ void finds_fail_all(mr_client *c, int code, const char *text);
 void finds_tick(struct mailbox *m, usec_t now);
 
 /* batch_encode.c */
-void batch_seal(struct batch *b); /* freezes the batch: the builder's bytes become its body */
-void batch_seal_again(struct batch *b, uint64_t after);
-bool batch_is_joined(const struct batch *b); /* its body, once sealed: see base/shared.h */
+void batch_encode(struct batch *b); /* freezes the batch: the builder's bytes become its body */
+void batch_encode_again(struct batch *b, uint64_t after);
+bool batch_is_joined(const struct batch *b); /* its body, once encoded: see base/shared.h */
 /* The shared body that windows count once for all its batches (base/tally.h), or NULL. */
 const struct body *batch_counted_tail(const struct batch *b);
 
@@ -106,20 +106,20 @@ void sender_pump(mr_client *c, usec_t now);
 void mailbox_tick(struct mailbox *m, usec_t now);
 void sender_start_anew(struct mailbox *m); /* with another producer id */
 void sender_lost(mr_client *c);
-void lane_push(struct mailbox *m, struct lane *lane, struct batch *b, bool first);
-void lane_remove(struct batch *b);
-bool lane_ready(const struct mailbox *m, const struct lane *lane);
+void batch_queue_push(struct mailbox *m, struct batch_queue *queue, struct batch *b, bool first);
+void batch_queue_remove(struct batch *b);
+bool batch_queue_ready(const struct mailbox *m, const struct batch_queue *queue);
 /* Set the timer that keeps messages from waiting long behind batches without a reply. */
 void mailbox_watch_fresh(struct mailbox *m);
 void mailbox_dirty(struct mailbox *m);
-void partition_remove(struct batch *b); /* from its queue and the requests */
-/* Replace a batch by two at the front of the lane: its first `most` messages, and the others. Abandoned
- * messages are dropped. */
-void batch_requeue(struct batch *b, struct lane *lane, uint32_t most);
+void partition_remove(struct batch *b); /* from partition.sent and the requests */
+/* Replace a batch by two at the front of the batch queue: its first `most` messages, and the others.
+ * Abandoned messages are dropped. */
+void batch_requeue(struct batch *b, struct batch_queue *queue, uint32_t most);
 
 /* pacing.c */
 void pacing_join(struct pacing_line *line, struct batch *b);
-void pacing_admit(struct batch *b); /* at once, with the batches before it in its lane */
+void pacing_admit(struct batch *b); /* at once, with the batches before it in its batch queue */
 void pacing_note_receipt(const struct batch *b);
 void pacing_leave(struct batch *b);
 void pacing_pump(mr_client *c, usec_t now);
@@ -136,7 +136,7 @@ bool at_limit_lets_retry(const struct batch *b);
 bool batch_is_patient(const struct batch *b);
 /* Publish.return_after_ms */
 uint32_t batch_return_after_ms(const struct batch *b);
-bool lane_stalled(const struct mailbox *m, const struct lane *lane);
+bool batch_queue_stalled(const struct mailbox *m, const struct batch_queue *queue);
 void partition_set_stalled(struct partition *p, bool stalled);
 /* The batch was refused for a reason that may pass. True: its partition is stalled, and pauses. */
 bool partition_stalls(struct batch *b);
@@ -163,7 +163,8 @@ bool reroute_lets_send(struct mailbox *m, struct partition **only);
 enum reroute_step { REROUTE_WAIT, REROUTE_SPLIT, REROUTE_REFUSE, REROUTE_ALL_DOWN };
 enum reroute_step reroute_last_resort(const struct batch *b);
 void reroute_refuse(struct batch *b);
-/* A batch of a partition's lane is about to fail as FULL. Moves those of its messages that can go elsewhere.
+/* A batch of a partition's batch queue is about to fail as FULL. Moves those of its messages that can go
+ * elsewhere.
  */
 void reroute_early_messages(struct batch *b);
 
@@ -171,9 +172,9 @@ void reroute_early_messages(struct batch *b);
 /* Chooses a partition for the first batch of m->any, and gives the batch its rank. only: see
  * reroute_lets_send. NULL: *instead says what to do. */
 struct partition *route_choose(struct mailbox *m, struct partition *only, enum reroute_step *instead);
-/* The lane for a message with this key and id. Sets e->early_rank. */
-struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id,
-                     struct entry *e);
+/* The batch queue for a message with this key and id. Sets e->early_rank. */
+struct batch_queue *batch_queue_of(struct mailbox *m, const void *key, size_t key_size,
+                                   struct batch_string id, struct entry *e);
 /* Distribute the waiting batches by key and id, once the mailbox's partitions are known. */
 void route_by_key(struct mailbox *m);
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What a client keeps for publishing: messages, batches, lanes, partitions and mailboxes. */
+/* What a client keeps for publishing: messages, batches, batch queues, partitions and mailboxes. */
 #ifndef MAILROOM_CLIENT_PUBLISH_STATE_H
 #define MAILROOM_CLIENT_PUBLISH_STATE_H
 
@@ -28,21 +28,21 @@ struct completions { /* messages whose callbacks run now; only for the client's 
 };
 
 enum batch_state {
-    BATCH_OPEN,      /* in a lane, not sent yet */
+    BATCH_OPEN,      /* in a batch queue, not sent yet */
     BATCH_IN_FLIGHT, /* sent in this session, no reply yet */
     BATCH_RESEND,    /* to be resent unchanged */
     BATCH_DONE       /* in publishing.done */
 };
 
 struct batch {
-    struct batch *prev, *next;             /* in a lane, a partition or publishing.done */
+    struct batch *prev, *next;             /* in a batch queue, a partition or publishing.done */
     struct batch *all_prev, *all_next;     /* in publishing.batches */
     struct batch *fresh_prev, *fresh_next; /* in mailbox.fresh */
     UT_hash_handle hh;                     /* in publishing.requests, once sent */
     struct mailbox *mailbox;
-    struct lane *lane;           /* until it is sent */
+    struct batch_queue *queue;   /* until it is sent */
     struct partition *partition; /* once it is sent */
-    struct lane *home;           /* the lane that it was sent from */
+    struct batch_queue *home;    /* the batch queue that it was sent from */
     enum batch_state state;
     bool fresh;      /* sent less than SENDER_FRESH_USEC ago, no reply yet */
     bool at_limit;   /* while in flight, it counts in publishing.at_limit_bytes */
@@ -100,10 +100,10 @@ struct pacing {
     struct patience patience;
 };
 
-struct lane {                    /* batches for one partition, or for any */
-    struct lane *prev, *next;    /* in mailbox.lanes while there is something in it */
-    struct partition *partition; /* NULL: chosen when a batch is sent */
-    struct batch *batches;       /* oldest first; the last one is being filled */
+struct batch_queue {                 /* batches for one partition, or for any */
+    struct batch_queue *prev, *next; /* in mailbox.queues while there is something in it */
+    struct partition *partition;     /* NULL: chosen when a batch is sent */
+    struct batch *batches;           /* oldest first; the last one is being filled */
 };
 
 struct full_mark {   /* the last batch that a partition has refused as FULL */
@@ -116,29 +116,29 @@ struct full_mark {   /* the last batch that a partition has refused as FULL */
 struct partition {
     struct mailbox *mailbox;
     uint32_t number;
-    struct lane lane;        /* route by key */
-    struct batch *queue;     /* sent, no receipt yet; by sequence */
-    uint32_t queued;         /* batches in it */
-    uint32_t resend, slow;   /* of these: to be resent; without a reply for long */
-    size_t bytes;            /* of it */
-    uint64_t last_receipted; /* last sequence with a receipt */
-    uint64_t rank;           /* a batch with a lower rank would be out of order here */
-    usec_t receipted_at;     /* time of the last receipt */
-    enum err full;           /* why there was no room: FULL, DISK_FULL or NO_MEMORY */
-    uint64_t full_until;     /* last sequence that was sent before the client knew that */
-    size_t full_bytes;       /* size of the batch that had no room */
-    bool at_limit;           /* a limit keeps its publishers waiting: only the first batch is sent */
-    bool stalled;            /* its patient messages have waited for long: only the first batch is sent */
-    usec_t retry_at;         /* 0: not waiting */
+    struct batch_queue unsent; /* route by key */
+    struct batch *sent;        /* no receipt yet; by sequence */
+    uint32_t queued;           /* batches in it */
+    uint32_t resend, slow;     /* of these: to be resent; without a reply for long */
+    size_t bytes;              /* of it */
+    uint64_t last_receipted;   /* last sequence with a receipt */
+    uint64_t rank;             /* a batch with a lower rank would be out of order here */
+    usec_t receipted_at;       /* time of the last receipt */
+    enum err full;             /* why there was no room: FULL, DISK_FULL or NO_MEMORY */
+    uint64_t full_until;       /* last sequence that was sent before the client knew that */
+    size_t full_bytes;         /* size of the batch that had no room */
+    bool at_limit;             /* a limit keeps its publishers waiting: only the first batch is sent */
+    bool stalled;              /* its patient messages have waited for long: only the first batch is sent */
+    usec_t retry_at;           /* 0: not waiting */
     usec_t backoff;
     uint64_t load;     /* expected wait in usec, as reported by the gateway */
     usec_t down_since; /* when the gateway reported that the partition is down; 0: it is up */
     struct full_mark refused;
     bool refused_single;                  /* a single message was refused as FULL since the last receipt */
     uint32_t spare_messages, spare_bytes; /* see Receipt; 0 after a refusal as FULL */
-    uint32_t messages;                    /* in `queue` */
-    uint32_t run;                         /* batches sent since `queue` was empty */
-    uint64_t early_rank;                  /* of the last message that has joined `lane` */
+    uint32_t messages;                    /* in `sent` */
+    uint32_t run;                         /* batches sent since `sent` was empty */
+    uint64_t early_rank;                  /* of the last message that has joined `unsent` */
 };
 
 struct early_route {    /* for messages without a key or id among those with one, or with drop-oldest: see
@@ -146,7 +146,7 @@ struct early_route {    /* for messages without a key or id among those with one
     bool is_on;         /* mailbox.any takes no more messages */
     uint32_t partition; /* the last choice */
     uint32_t repeats;   /* further messages that follow the last choice */
-    uint64_t ranked;    /* counts the messages that have joined the partitions' lanes */
+    uint64_t ranked;    /* counts the messages that have joined the partitions' batch queues */
 };
 
 enum mailbox_state { MAILBOX_STALE, MAILBOX_LOOKED_UP, MAILBOX_KNOWN };
@@ -182,14 +182,14 @@ struct mailbox {
     int route;
     struct partition *partitions;
     uint32_t partitions_count;
-    uint32_t turn;   /* round-robin: next partition */
-    struct lane any; /* the route chooses their partitions */
+    uint32_t turn;          /* round-robin: next partition */
+    struct batch_queue any; /* the route chooses their partitions */
     struct early_route early;
-    struct rng rng;      /* calling threads route too, so they cannot use the loop's */
-    uint64_t ranked;     /* messages that have been sent from `any` */
-    struct lane *lanes;  /* those that are not empty */
-    uint32_t batches;    /* in publishing.batches */
-    struct batch *fresh; /* see batch.fresh; oldest first */
+    struct rng rng;             /* calling threads route too, so they cannot use the loop's */
+    uint64_t ranked;            /* messages that have been sent from `any` */
+    struct batch_queue *queues; /* those that are not empty */
+    uint32_t batches;           /* in publishing.batches */
+    struct batch *fresh;        /* see batch.fresh; oldest first */
     uint32_t fresh_count;
     bool may_follow;        /* small batches have waited long enough for the receipts of the fresh ones */
     uint32_t resend;        /* batches to be resent */

@@ -161,7 +161,7 @@ void reroute_refuse(struct batch *b) {
 /* ---- keeping the way free ---- */
 
 static bool has_spare(const struct partition *p) {
-    if (p->queue->prev->first_sent - p->receipted_at > REROUTE_SPARE_USEC)
+    if (p->sent->prev->first_sent - p->receipted_at > REROUTE_SPARE_USEC)
         return false;
     return p->messages <= p->spare_messages / REROUTE_SPARE_PARTS &&
            p->bytes <= p->spare_bytes / REROUTE_SPARE_PARTS;
@@ -169,11 +169,11 @@ static bool has_spare(const struct partition *p) {
 
 /* True: batches of this partition may soon return to mailbox.any. */
 static bool may_return_batches(const struct partition *p) {
-    const struct batch *last = p->queue ? p->queue->prev : NULL;
-    if (!last || !last->rank || now_of(p->mailbox) - p->queue->first_sent >= REROUTE_HOLD_USEC)
+    const struct batch *last = p->sent ? p->sent->prev : NULL;
+    if (!last || !last->rank || now_of(p->mailbox) - p->sent->first_sent >= REROUTE_HOLD_USEC)
         return false;
     if (p->down_since)
-        return p->resend && reroute_leaves(p->queue);
+        return p->resend && reroute_leaves(p->sent);
     return p->mailbox->limited && !has_spare(p);
 }
 
@@ -185,7 +185,7 @@ bool reroute_lets_send(struct mailbox *m, struct partition **only) {
         struct partition *p = &m->partitions[i];
         if (!may_return_batches(p))
             continue;
-        mailbox_wake(m, p->queue->first_sent + REROUTE_HOLD_USEC);
+        mailbox_wake(m, p->sent->first_sent + REROUTE_HOLD_USEC);
         if (*only || p->run >= REROUTE_RUN_MAX)
             return false;
         *only = p;
@@ -193,9 +193,10 @@ bool reroute_lets_send(struct mailbox *m, struct partition **only) {
     return true;
 }
 
-/* ---- messages in the partitions' lanes ---- */
+/* ---- messages in the partitions' batch queues ---- */
 
-/* A partition that is up, and whose lane has had neither this message nor a later one. NULL: there is none.
+/* A partition that is up, and whose batch queue has had neither this message nor a later one. NULL: there is
+ * none.
  */
 static struct partition *early_target(struct mailbox *m, uint64_t rank) {
     struct partition *best = NULL;
@@ -221,7 +222,7 @@ void reroute_early_messages(struct batch *b) {
             continue;
         struct batch_attributes attributes;
         attributes_read(view.attributes, &attributes);
-        struct batch *to = lane_room(m, &p->lane, view.bytes, &attributes, e);
+        struct batch *to = batch_queue_room(m, &p->unsent, view.bytes, &attributes, e);
         size_t before = to->buffered;
         batch_copy(to, &view, e);
         m->client->publishing->buffered += to->buffered - before;

@@ -4,17 +4,17 @@
  * while, are skipped if there are others: they are probably changing their leader. So are those that are down
  * or full (reroute.c).
  *
- * A key or an id ties a message to a partition, and so to that partition's lane. Lanes are independent. To keep
- * the order, the partitions' lanes wait until mailbox.any is empty, and messages without a key or id also go to a
- * partition's lane, until the mailbox has no batch left.
+ * A key or an id ties a message to a partition, and so to that partition's batch queue. Batch queues are
+ * independent. To keep the order, the partitions' batch queues wait until mailbox.any is empty, and messages
+ * without a key or id also go to a partition's batch queue, until the mailbox has no batch left.
  *
- * A mailbox that drops its oldest always uses the partitions' lanes. A whole batch could overflow one partition
- * while the others are empty, and no refusal would tell the client to split the batch.
+ * A mailbox that drops its oldest always uses the partitions' batch queues. A whole batch could overflow one
+ * partition while the others are empty, and no refusal would tell the client to split the batch.
  */
 #include "client/lib/publish/publish_private.h"
 #include "model/settings.h"
 
-#define ROUTE_CROWDED_USEC (1 * USEC_S) /* how long early_lane avoids a partition that was nearly full */
+#define ROUTE_CROWDED_USEC (1 * USEC_S) /* how long early_queue avoids a partition that was nearly full */
 
 enum {
     ROUTE_PARTITION_MAX = 16,  /* batches without a reply, per partition */
@@ -155,7 +155,7 @@ static struct partition *choose_early(struct mailbox *m) {
 
 /* These messages can hardly leave a full partition, so they are spread one by one. Least-loaded looks at every
  * partition, so among many, one choice serves several messages. */
-static struct lane *early_lane(struct mailbox *m) {
+static struct batch_queue *early_queue(struct mailbox *m) {
     if (m->early.repeats && responds(&m->partitions[m->early.partition])) {
         m->early.repeats--;
     } else {
@@ -163,48 +163,50 @@ static struct lane *early_lane(struct mailbox *m) {
         m->early.partition = p ? p->number : (uint32_t)rng_below(&m->rng, m->partitions_count);
         m->early.repeats = m->route == ROUTE_LEAST_LOADED ? m->partitions_count / ROUTE_LOOKS_MAX : 0;
     }
-    return &m->partitions[m->early.partition].lane;
+    return &m->partitions[m->early.partition].unsent;
 }
 
-struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id, struct entry *e) {
+struct batch_queue *batch_queue_of(struct mailbox *m, const void *key, size_t key_size,
+                                   struct batch_string id, struct entry *e) {
     struct batch_string by = m->route == ROUTE_KEY && key_size ? (struct batch_string){key, key_size} : id;
     m->early.is_on = m->partitions_count > 1 && (by.size || m->drops_oldest || (m->early.is_on && m->batches));
     e->early_rank = 0;
     if (!m->early.is_on)
         return &m->any;
-    struct lane *lane =
-        by.size ? &m->partitions[batch_key_hash(by.data, by.size) % m->partitions_count].lane : early_lane(m);
-    lane->partition->early_rank = ++m->early.ranked;
+    struct batch_queue *queue =
+        by.size ? &m->partitions[batch_key_hash(by.data, by.size) % m->partitions_count].unsent
+                : early_queue(m);
+    queue->partition->early_rank = ++m->early.ranked;
     if (!by.size)
         e->early_rank = m->early.ranked;
-    return lane;
+    return queue;
 }
 
 void route_by_key(struct mailbox *m) {
     struct batch *list = m->any.batches, *b, *next;
     if (!list || m->partitions_count < 2)
         return;
-    DL_DELETE(m->lanes, &m->any);
+    DL_DELETE(m->queues, &m->any);
     m->any.batches = NULL;
     DL_FOREACH_SAFE(list, b, next) {
         if (b->restored) {
             DL_DELETE(list, b);
-            lane_push(m, &m->any, b, false);
+            batch_queue_push(m, &m->any, b, false);
             continue;
         }
         struct batch_cursor cursor = batch_messages(b->built.data, b->built.size);
         struct batch_message view;
         bool moves_whole = b->shared || (b->built.count == 1 && (b->line || b->admitted_bytes));
         DL_DELETE(list, b);
-        b->lane = NULL;
+        b->queue = NULL;
         for (uint32_t i = 0; batch_next(&cursor, &view); i++) {
             struct batch_attributes a;
             attributes_read(view.attributes, &a);
-            struct lane *lane = lane_of(m, view.key.data, view.key.size, a.id, &b->entries[i]);
+            struct batch_queue *queue = batch_queue_of(m, view.key.data, view.key.size, a.id, &b->entries[i]);
             if (moves_whole)
-                lane_push(m, lane, b, false);
+                batch_queue_push(m, queue, b, false);
             else
-                batch_copy(lane_room(m, lane, view.bytes, &a, &b->entries[i]), &view, &b->entries[i]);
+                batch_copy(batch_queue_room(m, queue, view.bytes, &a, &b->entries[i]), &view, &b->entries[i]);
         }
         if (!moves_whole)
             batch_discard(b);

@@ -75,7 +75,8 @@ bool broadcast_spreads(const mr_client *c, const struct proxy_account *account);
 /* True: this message must wait, because it could overtake a copy by another name of the same mailbox. */
 bool broadcast_goes_first(const mr_client *c, const struct proxy_account *account, const char *exchange,
                           const char *mailbox);
-/* True: a broadcast must wait for the account's message to a queue address, which has a lane of its own. */
+/* True: a broadcast must wait for the account's message to a queue address, which has a batch queue of its
+ * own. */
 bool broadcast_would_overtake(const mr_client *c, struct proxy_account *account);
 void broadcasts_pump(mr_client *c);
 /* Fails the copies that are not made yet, of the messages with this deadline or an earlier one. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Sends batches: lane -> partition -> link.
+ * Sends batches: batch queue -> partition -> link.
  *
- * The first batch of a lane gets its partition, sequence and `after`, is sent, and gets a receipt.
+ * The first batch of a batch queue gets its partition, sequence and `after`, is sent, and gets a receipt.
  * Meanwhile, the next one is filled. With n batches in flight, it is sent when it has n *
  * SENDER_STEP_BYTES (at most SENDER_GOOD_BYTES), or soon after the previous one (follows_at); with none,
  * at once. So batching adds no delay when idle, costs no round trip, and gives large batches under load.
@@ -11,8 +11,9 @@
  * doubles each time. It may change `after` only if the leader has just reported that it did not store
  * the batch (OUT_OF_ORDER, FORGOTTEN) and the batch named in `after` was abandoned.
  *
- * A refusal holds for one attempt. So a session has at most one attempt of a batch in flight, and a batch with an
- * unanswered attempt is never reported as not stored. Patient batches are an exception: see batch_mark_in_doubt.
+ * A refusal holds for one attempt. So a session has at most one attempt of a batch in flight, and a batch
+ * with an unanswered attempt is never reported as not stored. Patient batches are an exception: see
+ * batch_mark_in_doubt.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,37 +37,39 @@
 
 enum { SENDER_MAILBOX_IN_FLIGHT_MAX = 32, SENDER_PARTITION_IN_FLIGHT_MAX = 16 };
 
-/* --- lanes ------------------------------------------------------------------ */
+/* --- batch queues ------------------------------------------------------------------ */
 
-void lane_push(struct mailbox *m, struct lane *lane, struct batch *b, bool first) {
-    if (!lane->batches)
-        DL_APPEND(m->lanes, lane);
+void batch_queue_push(struct mailbox *m, struct batch_queue *queue, struct batch *b, bool first) {
+    if (!queue->batches)
+        DL_APPEND(m->queues, queue);
     if (first)
-        DL_PREPEND(lane->batches, b);
+        DL_PREPEND(queue->batches, b);
     else
-        DL_APPEND(lane->batches, b);
-    b->lane = lane;
+        DL_APPEND(queue->batches, b);
+    b->queue = queue;
 }
 
-/* Puts a batch back at the front of a lane, but behind earlier ones that have returned from other partitions. */
-static void lane_return(struct lane *lane, struct batch *b) {
+/* Puts a batch back at the front of a batch queue, but behind earlier ones that have returned from other
+ * partitions. */
+static void batch_queue_return(struct batch_queue *queue, struct batch *b) {
     struct batch *earlier = NULL;
-    for (struct batch *at = lane->batches; at && at->rank && at->rank < b->rank; at = at->next)
+    for (struct batch *at = queue->batches; at && at->rank && at->rank < b->rank; at = at->next)
         earlier = at;
     if (earlier)
-        DL_APPEND_ELEM(lane->batches, earlier, b);
+        DL_APPEND_ELEM(queue->batches, earlier, b);
     else
-        lane_push(b->mailbox, lane, b, true);
-    b->lane = lane;
+        batch_queue_push(b->mailbox, queue, b, true);
+    b->queue = queue;
 }
 
-void lane_remove(struct batch *b) {
-    struct lane *lane = b->lane;
-    DL_DELETE(lane->batches, b);
-    b->lane = NULL;
-    if (!lane->batches)
-        DL_DELETE(b->mailbox->lanes, lane);
-    if (!lane->batches && !lane->partition && b->mailbox->lanes) /* the others have waited for this lane */
+void batch_queue_remove(struct batch *b) {
+    struct batch_queue *queue = b->queue;
+    DL_DELETE(queue->batches, b);
+    b->queue = NULL;
+    if (!queue->batches)
+        DL_DELETE(b->mailbox->queues, queue);
+    if (!queue->batches && !queue->partition &&
+        b->mailbox->queues) /* the others have waited for this batch queue */
         mailbox_dirty(b->mailbox);
 }
 
@@ -81,21 +84,21 @@ static usec_t follows_at(const struct mailbox *m) {
     return last->sent_at + m->fresh_count * SENDER_STEP_USEC + others * MESSAGE_USEC;
 }
 
-bool lane_ready(const struct mailbox *m, const struct lane *lane) {
-    if (lane->batches && lane->batches->line)
+bool batch_queue_ready(const struct mailbox *m, const struct batch_queue *queue) {
+    if (queue->batches && queue->batches->line)
         return false;
     if (m->state != MAILBOX_KNOWN)
         return m->state == MAILBOX_STALE;
-    if (!lane->batches)
+    if (!queue->batches)
         return false;
-    const struct partition *p = lane->partition;
+    const struct partition *p = queue->partition;
     if (p && (p->retry_at || p->resend || p->stalled || m->any.batches))
         return false;
     uint32_t in_flight = p ? p->queued : m->fresh_count;
     if (in_flight >= (p ? SENDER_PARTITION_IN_FLIGHT_MAX : SENDER_MAILBOX_IN_FLIGHT_MAX))
         return false;
     size_t least = in_flight * SENDER_STEP_BYTES;
-    const struct batch *b = lane->batches;
+    const struct batch *b = queue->batches;
     return m->may_follow || b->next || b->built.size >= (least < SENDER_GOOD_BYTES ? least : SENDER_GOOD_BYTES);
 }
 
@@ -149,12 +152,12 @@ void partition_remove(struct batch *b) {
     batch_leave_flight(b);
     batch_unmark_resend(b);
     b->state = BATCH_DONE;
-    DL_DELETE(p->queue, b);
+    DL_DELETE(p->sent, b);
     HASH_DEL(b->mailbox->client->publishing->requests, b);
     p->queued--;
     p->messages -= b->built.count;
     p->bytes -= b->built.size;
-    if (!p->queue)
+    if (!p->sent)
         partition_set_stalled(p, false);
     mailbox_dirty(b->mailbox);
 }
@@ -232,21 +235,21 @@ static bool window_has_room(const struct batch *b) {
 
 static void batch_place(struct batch *b, struct partition *p, usec_t now) {
     mr_client *c = b->mailbox->client;
-    b->home = b->lane;
-    if (b->lane->partition) /* the batch is later than all that have been sent from mailbox.any */
+    b->home = b->queue;
+    if (b->queue->partition) /* the batch is later than all that have been sent from mailbox.any */
         p->rank = b->mailbox->ranked + 1;
     b->mailbox->used_at = now;
-    lane_remove(b);
+    batch_queue_remove(b);
     batch_sort(b);
-    bool remembered = p->queue || now - p->receipted_at < SENDER_REMEMBERED_USEC;
-    b->after = p->queue ? p->queue->prev->sequence : remembered ? p->last_receipted : 0;
+    bool remembered = p->sent || now - p->receipted_at < SENDER_REMEMBERED_USEC;
+    b->after = p->sent ? p->sent->prev->sequence : remembered ? p->last_receipted : 0;
     b->sequence = ++c->publishing->sequence;
     CHECK(b->after < b->sequence);
     b->partition = p;
     b->request = client_request(c);
     b->published = loop_wall(c->loop);
-    batch_seal(b);
-    DL_APPEND(p->queue, b);
+    batch_encode(b);
+    DL_APPEND(p->sent, b);
     HASH_ADD(hh, c->publishing->requests, request, sizeof b->request, b);
     p->run = p->queued ? p->run + 1 : 1;
     p->queued++;
@@ -267,7 +270,7 @@ static bool is_oversized(const struct batch *b) {
     return b->refusal.code == ERR_FULL && b->built.count > 1 && !b->in_doubt;
 }
 
-void batch_requeue(struct batch *b, struct lane *lane, uint32_t most) {
+void batch_requeue(struct batch *b, struct batch_queue *queue, uint32_t most) {
     struct mailbox *m = b->mailbox;
     if (b->restored) {
         batch_complete(b, NULL, MR_ENOTFOUND, "the mailbox was deleted during the restore");
@@ -291,25 +294,25 @@ void batch_requeue(struct batch *b, struct lane *lane, uint32_t most) {
         b->partition->rank = b->rank_before;
     for (int i = 1; i >= 0; i--) {
         parts[i]->part = b->part || is_oversized(b);
-        parts[i]->unanswered = b->unanswered && lane->partition;
+        parts[i]->unanswered = b->unanswered && queue->partition;
         parts[i]->refusals_before = b->refusals_before;
         parts[i]->routed_at = b->routed_at;
         if (parts[i]->built.count)
-            lane_return(lane, parts[i]);
+            batch_queue_return(queue, parts[i]);
         else
             batch_discard(parts[i]);
     }
     batch_discard(b);
 }
 
-/* Return batch b to its lane, split if it found no room, together with all batches behind it, so that they stay
- * in order. Nothing of them may be in flight. */
+/* Return batch b to its batch queue, split if it found no room, together with all batches behind it, so that
+ * they stay in order. Nothing of them may be in flight. */
 static void partition_requeue(struct partition *p, struct batch *b) {
     for (struct batch *other = b; other; other = other->next)
         if (other->state != BATCH_RESEND)
             return;
-    while (p->queue->prev != b)
-        batch_requeue(p->queue->prev, p->queue->prev->home, UINT32_MAX);
+    while (p->sent->prev != b)
+        batch_requeue(p->sent->prev, p->sent->prev->home, UINT32_MAX);
     uint32_t most = is_oversized(b) ? (b->open + 1) / 2 : reroute_first_part(b);
     if (is_oversized(b))
         p->mailbox->part_messages = most;
@@ -329,10 +332,10 @@ static bool may_fit(const struct batch *b, const struct partition *p) {
 
 /* No room for a single message: refuse also the other parts of the batch that it came from. */
 static void refuse_other_parts(struct batch *b, const char *text) {
-    struct lane *lane = b->home;
+    struct batch_queue *queue = b->home;
     reroute_early_messages(b); /* before the later ones */
-    while (lane->batches && lane->batches->part && !may_fit(lane->batches, b->partition))
-        batch_refuse(lane->batches, MR_EFULL, text);
+    while (queue->batches && queue->batches->part && !may_fit(queue->batches, b->partition))
+        batch_refuse(queue->batches, MR_EFULL, text);
 }
 
 /* --- pump ------------------------------------------------------------------------ */
@@ -363,9 +366,9 @@ static bool is_too_large(const struct batch_builder *b, size_t limit) {
 }
 
 /* False: the session's window is full. */
-static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
-    while (m->state == MAILBOX_KNOWN && lane_ready(m, lane)) {
-        struct batch *b = lane->batches;
+static bool batch_queue_pump(struct mailbox *m, struct batch_queue *queue, usec_t now) {
+    while (m->state == MAILBOX_KNOWN && batch_queue_ready(m, queue)) {
+        struct batch *b = queue->batches;
         const struct session_limits *session = session_limits(m->client);
         if (b->restored && m->level < LEVEL_SAFETY) {
             batch_complete(b, NULL, MR_EVERSION, "a restore needs release 0.3 on all nodes: upgrade them first");
@@ -381,7 +384,7 @@ static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
         /* Larger parts would be refused too, and each refusal returns all batches behind it. */
         bool large = b->built.size > session->batch_bytes || (b->part && b->built.count > m->part_messages);
         if (b->built.count > 1 && large) {
-            batch_requeue(b, lane, b->built.count / 2);
+            batch_requeue(b, queue, b->built.count / 2);
             continue;
         }
         if (b->built.count == 1 && !b->restored && is_too_large(&b->built, session->message_bytes)) {
@@ -392,15 +395,15 @@ static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
             return false;
         struct partition *only;
         enum reroute_step instead = REROUTE_WAIT;
-        if (!reroute_lets_send(m, &only) || (only && lane->partition))
+        if (!reroute_lets_send(m, &only) || (only && queue->partition))
             return true;
-        struct partition *p = b->restored       ? &m->partitions[b->restored_partition % m->partitions_count]
-                              : lane->partition ? lane->partition
-                                                : route_choose(m, only, &instead);
+        struct partition *p = b->restored        ? &m->partitions[b->restored_partition % m->partitions_count]
+                              : queue->partition ? queue->partition
+                                                 : route_choose(m, only, &instead);
         if (p)
             batch_place(b, p, now);
         else if (instead == REROUTE_SPLIT)
-            batch_requeue(b, lane, b->built.count / 2);
+            batch_requeue(b, queue, b->built.count / 2);
         else if (instead == REROUTE_REFUSE)
             reroute_refuse(b);
         else
@@ -411,8 +414,8 @@ static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
 
 static bool partition_resend(struct partition *p, usec_t now) {
     struct batch *b, *next;
-    DL_FOREACH_SAFE(p->queue, b, next) {
-        if ((p->stalled || p->at_limit) && b != p->queue)
+    DL_FOREACH_SAFE(p->sent, b, next) {
+        if ((p->stalled || p->at_limit) && b != p->sent)
             break;
         if (b->state != BATCH_RESEND)
             continue;
@@ -428,7 +431,7 @@ static bool partition_resend(struct partition *p, usec_t now) {
 }
 
 void mailbox_watch_fresh(struct mailbox *m) {
-    if (m->fresh && m->lanes)
+    if (m->fresh && m->queues)
         mailbox_wake(m, m->may_follow ? m->fresh->sent_at + SENDER_FRESH_USEC : follows_at(m));
 }
 
@@ -453,9 +456,9 @@ static void mailbox_pump(struct mailbox *m, usec_t now) {
         if (p->resend && !p->retry_at)
             open = partition_resend(p, now);
     }
-    struct lane *lane, *next;
-    DL_FOREACH_SAFE(m->lanes, lane, next)
-    open = open && lane_pump(m, lane, now);
+    struct batch_queue *queue, *next;
+    DL_FOREACH_SAFE(m->queues, queue, next)
+    open = open && batch_queue_pump(m, queue, now);
     m->may_follow &= follows_at(m) <= now;
     if (m->state == MAILBOX_STALE)
         mailbox_look_up(m);
@@ -495,7 +498,7 @@ void mailbox_tick(struct mailbox *m, usec_t now) {
     mailbox_note_time(m, now);
     mailbox_watch_fresh(m);
     finds_tick(m, now);
-    if (due(m, &m->retry_at, now) || (m->may_follow && m->lanes))
+    if (due(m, &m->retry_at, now) || (m->may_follow && m->queues))
         mailbox_dirty(m);
     for (uint32_t i = 0; i < m->partitions_count; i++)
         if (due(m, &m->partitions[i].retry_at, now))
@@ -533,8 +536,8 @@ void sender_start_anew(struct mailbox *m) {
     for (uint32_t i = 0; i < m->partitions_count; i++) {
         struct partition *p = &m->partitions[i];
         p->last_receipted = 0;
-        for (struct batch *b = p->queue; b; b = b->next)
-            batch_seal_again(b, b == p->queue ? 0 : b->prev->sequence);
+        for (struct batch *b = p->sent; b; b = b->next)
+            batch_encode_again(b, b == p->sent ? 0 : b->prev->sequence);
     }
 }
 
@@ -570,11 +573,11 @@ static void on_receipt(mr_client *c, const Mr__Receipt *r) {
 static void partition_relink(struct batch *refused, uint64_t taken) {
     uint64_t before = taken;
     batch_mark_resend(refused);
-    for (struct batch *b = refused->partition->queue; b != refused->next; b = b->next) {
+    for (struct batch *b = refused->partition->sent; b != refused->next; b = b->next) {
         if (b->sequence <= taken)
             continue;
         if (b->state == BATCH_RESEND && b->after > before)
-            batch_seal_again(b, before);
+            batch_encode_again(b, before);
         before = b->sequence;
     }
 }
@@ -603,7 +606,7 @@ static bool may_pass(const struct batch *b, uint32_t code) {
 
 /* An earlier batch is leaving the full partition, and takes this one along. */
 static bool follows_full_batch(const struct batch *b) {
-    for (const struct batch *at = b->partition->queue; at != b; at = at->next)
+    for (const struct batch *at = b->partition->sent; at != b; at = at->next)
         if (at->refusal.code == ERR_FULL && reroute_leaves(at))
             return true;
     return false;
@@ -662,7 +665,7 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
     } else {
         if (full && !b->entries[0].never_drops) { /* otherwise later batches may push out messages */
             p->full = (enum err)r->code;
-            p->full_until = p->queue->prev->sequence;
+            p->full_until = p->sent->prev->sequence;
             p->full_bytes = b->built.size;
         }
         if (r->code == ERR_FULL && b->part)

@@ -23,9 +23,9 @@ uint32_t batch_return_after_ms(const struct batch *b) {
     return (uint32_t)((b->partition->stalled ? STALLED_PAUSE_USEC : STALLED_USEC) / USEC_MS);
 }
 
-bool lane_stalled(const struct mailbox *m, const struct lane *lane) {
-    if (lane->partition)
-        return lane->partition->stalled;
+bool batch_queue_stalled(const struct mailbox *m, const struct batch_queue *queue) {
+    if (queue->partition)
+        return queue->partition->stalled;
     for (uint32_t i = 0; i < m->partitions_count && m->stalled; i++)
         if (!m->partitions[i].stalled && !m->partitions[i].down_since)
             return false;
@@ -48,16 +48,16 @@ bool partition_stalls(struct batch *b) {
     struct partition *p = b->partition;
     mr_client *c = b->mailbox->client;
     usec_t now = loop_now(c->loop);
-    if (!batch_is_patient(b) || now - p->queue->first_sent < STALLED_USEC ||
+    if (!batch_is_patient(b) || now - p->sent->first_sent < STALLED_USEC ||
         now - p->receipted_at < STALLED_USEC)
         return false;
-    if (p->stalled && (p->retry_at || b != p->queue))
+    if (p->stalled && (p->retry_at || b != p->sent))
         return true;
     partition_set_stalled(p, true);
-    bool at_limit = p->at_limit && p->queue->refusal.code == ERR_BUSY;
+    bool at_limit = p->at_limit && p->sent->refusal.code == ERR_BUSY;
     usec_t *probe_at = at_limit ? at_limit_probe_time(p->mailbox) : &c->publishing->probe_at;
     usec_t at = MAX(*probe_at, now);
-    *probe_at = at + (usec_t)(p->queue->built.size * STALLED_WINDOW_USEC / session_limits(c)->window);
+    *probe_at = at + (usec_t)(p->sent->built.size * STALLED_WINDOW_USEC / session_limits(c)->window);
     /* rounded, so that many partitions share a tick */
     p->retry_at = (at / STALLED_PAUSE_USEC + 2) * STALLED_PAUSE_USEC;
     mailbox_wake(p->mailbox, p->retry_at);

@@ -158,7 +158,8 @@ STORY(publish, a_synchronous_publish_returns_a_receipt) {
     cr_assert(f->published[2].head.after == 2 && f->published[2].head.sequence == 3);
 }
 
-/* A lane with a key does not give up waiting for a slow partition, so only the sender's step can send these. */
+/* A batch queue with a key does not give up waiting for a slow partition, so only the sender's step can send
+ * these. */
 STORY(publish, small_batches_do_not_wait_for_receipts, f->ignore_publishes = true, f->partitions = 2,
       f->route = MR_ROUTE_KEY) {
     mr_publication p = text("x");
