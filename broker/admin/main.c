@@ -29,7 +29,6 @@
 #include "supervisor/child.h"
 #include "supervisor/footprint.h"
 #include "supervisor/process_block.h"
-#include "wire/local.h"
 #include "wire/loop.h"
 #include "wire/turn_meter.h"
 
@@ -383,7 +382,6 @@ int admin_main(struct child *child) {
     loop_block_signals();
     list_budget_start();
     proxy_set_token(child_token());
-    proxy_set_node(local_node);
     proxy_keep_to_site();
     a.child = child;
     a.processes = processes_new(child);

@@ -24,7 +24,6 @@
 #include "front/keyfile.h"
 #include "peering/security.h"
 #include "supervisor/footprint.h"
-#include "wire/local.h"
 #include "wire/turn_meter.h"
 
 enum { ACCEPTS = 64 /* in one turn */, SWEPT = 256 /* likewise */, BACKLOG = 1024 };
@@ -321,7 +320,6 @@ int amqp_main(struct child *child) {
     struct err_detail detail = {0};
     loop_block_signals();
     proxy_set_token(child_token());
-    proxy_set_node(local_node);
     a.child = a.server.child = child;
     a.config = *child_config(child);
     a.server.config = &a.config;

@@ -10,15 +10,16 @@
 #include <utlist.h>
 
 #include "base/counters.h"
-#include "base/now.h"
-#include "config/address.h"
-#include "config/machine.h"
 #include "base/log.h"
-#include "model/password.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "client/lib/proxy/proxy.h"
+#include "config/address.h"
+#include "config/machine.h"
 #include "front/access.h"
 #include "front/keyfile.h"
+#include "model/password.h"
+#include "model/password_turns.h"
 
 enum {
     REFUSALS = 4096,     /* that are remembered, */
@@ -442,7 +443,7 @@ bool logins_are_checked(struct logins *l) {
 void logins_set_spare(int64_t bytes) {
     int64_t by_memory = bytes > 0 ? bytes / SPARE_PART / PASSWORD_MEMORY_BYTES : 0;
     int64_t by_cores = machine_cores_at_start() - 1;
-    proxy_allow_password_turns((unsigned)(by_memory < by_cores ? by_memory : by_cores));
+    password_turns_allow((unsigned)(by_memory < by_cores ? by_memory : by_cores));
 }
 
 /* ---- connections ---- */

@@ -88,7 +88,7 @@ static void client_turn(void *ctx, struct loop *loop) {
         client_tick(c, now);
     if (session_begin_turn(c))
         publisher_pump(c, now);
-    consumers_pump(c, now);
+    consumers_pump_dirty(c, now);
     if (session_is_open(c)) {
         calls_pump(c, now); /* a request sees what consumers did before it */
         session_end_turn(c, now);
@@ -145,7 +145,7 @@ static void *client_thread(void *arg) {
 
 static int thread_start(mr_client *c, mr_error *error) {
     fork_hold();
-    c->loop = loop_try_new(&(struct loop_options){.turn = client_turn, .ctx = c});
+    c->loop = loop_try_new(&(struct loop_options){.turn = client_turn, .ctx = c, .auxiliary = true});
     int cause = errno;
     if (c->loop)
         loop_closes_on_fork(c->loop, true);

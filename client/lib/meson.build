@@ -53,7 +53,7 @@ one_object_args = [' '.join(cc.cmd_array() + one_object_flags),
   meson.project_build_root() / 'proto/libbatch.a', meson.project_build_root() / 'proto/base/liblogin.a',
   meson.project_build_root() / 'proto/base/libcertificate.a',
   meson.project_build_root() / 'proto/base/libbase.a']
-libmailroom_static = custom_target('libmailroom.a', command: [one_object, 'mr_*', one_object_args],
+libmailroom_static = custom_target('libmailroom.a', command: [one_object, one_object_args],
   input: libmailroom.extract_all_objects(recursive: false), output: 'libmailroom.a', depends: libmailroom,
   install: true, install_dir: get_option('libdir'), build_by_default: true)
 
@@ -67,16 +67,13 @@ foreach static : get_option('default_library') == 'static' ? [true, false] : [fa
   meson.override_dependency('mailroom', static ? mailroom_static_dep : mailroom_dep, static: static)
 endforeach
 
-# The static library with the calls of internal.h and proxy.h, for the command line and the broker's own processes.
+# For the command line and the broker: the same objects and the proxy's calls. They share the program's copy of proto/.
 if with_broker or with_cli
-  proxy_calls = static_library('proxy', 'proxy/proxy.c', 'connections/proxy_connections.c',
-    include_directories: [root, include_directories('../include')], dependencies: [base, batch, login, wire])
-  libmailroom_internal = custom_target('libmailroom-internal.a', command: [one_object, '*', one_object_args],
-    input: [libmailroom.extract_all_objects(recursive: false), proxy_calls.extract_all_objects(recursive: false)],
-    output: 'libmailroom-internal.a', depends: [libmailroom, proxy_calls])
+  libmailroom_internal = static_library('mailroom-internal', 'proxy/proxy.c', 'connections/proxy_connections.c',
+    objects: libmailroom.extract_all_objects(recursive: false),
+    include_directories: [root, include_directories('../include')], dependencies: [base, batch, login, wire, dep_threads])
   mailroom_internal = declare_dependency(link_with: libmailroom_internal,
-    include_directories: [root, include_directories('../include')],
-    dependencies: [dep_nng, dep_gnutls, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_threads])
+    include_directories: [root, include_directories('../include')])
 endif
 
 install_headers(main_header)

@@ -310,7 +310,7 @@ void loop_turn(struct loop *loop, usec_t wait) {
     usec_t next = timers_next(loop);
     clocks_read(loop);
     loop->late = next < loop->now ? loop->now - next : 0;
-    if (loop->late)
+    if (loop->late && !loop->options.auxiliary)
         counters_time(HISTOGRAM_loop_late_seconds, loop->late, 1);
     if ((uint64_t)loop->late > stats->late_usec_max)
         stats->late_usec_max = (uint64_t)loop->late;
@@ -330,7 +330,8 @@ void loop_turn(struct loop *loop, usec_t wait) {
     deferred_fire(loop);
 
     usec_t took = clock_now() - loop->now;
-    counters_time(HISTOGRAM_loop_turn_seconds, took, 1);
+    if (!loop->options.auxiliary)
+        counters_time(HISTOGRAM_loop_turn_seconds, took, 1);
     turn_meter_end(loop, took);
     stats->turns++;
 }

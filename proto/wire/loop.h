@@ -92,6 +92,7 @@ struct loop_options {
     void (*turn)(void *ctx, struct loop *loop); /* step 5; NULL: none */
     void *ctx;
     struct loop_stats *stats; /* where to count, such as shared memory; NULL: in the loop */
+    bool auxiliary;           /* not the process's main loop: its turns stay out of base/counters.h */
 };
 
 /* Block all signals except those of faults in the calling thread. Call it before the first link,

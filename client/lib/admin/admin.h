@@ -25,21 +25,21 @@
 /* These functions read the cluster's reply about a mailbox. `mailbox` is the member `declared` of an
  * mr_mailbox_info or mr_resolved, never a copy. Each call decodes the reply, so that long lists stay small.
  */
-MR_API struct mailbox_settings internal_in_force(const mr_declared *mailbox);
+struct mailbox_settings internal_in_force(const mr_declared *mailbox);
 /* The arguments of the result point into the reply. */
-MR_API struct declaration internal_declaration(const mr_declared *mailbox);
-MR_API bool internal_is_stream(const mr_declared *mailbox);
+struct declaration internal_declaration(const mr_declared *mailbox);
+bool internal_is_stream(const mr_declared *mailbox);
 
 /* The further facts about the result of mr_mailbox_resolve. */
 struct resolution {
     bool switches_dispatch;  /* the cluster has LEVEL_RESILIENCE */
     bool lacks_subscription; /* the mailbox exists, but the subscription does not; false from older nodes */
 };
-MR_API struct resolution internal_resolution(const mr_resolved *resolved);
+struct resolution internal_resolution(const mr_resolved *resolved);
 
 /* Returns the settings as the calls below send them: in whole milliseconds, with `no_default` for a stream,
  * and without the members that only the cluster derives. */
-MR_API struct mailbox_settings settings_to_send(const struct mailbox_settings *settings);
+struct mailbox_settings settings_to_send(const struct mailbox_settings *settings);
 
 struct mailbox_creation {
     const char *name;
@@ -48,17 +48,15 @@ struct mailbox_creation {
     bool incomplete;       /* an earlier release may have left some arguments out */
     mr_temporary **owner;  /* if not NULL, the mailbox is temporary, and `name` may be NULL */
 };
-MR_API int internal_mailbox_create(mr_client *client, const struct mailbox_creation *creation,
-                                   int64_t timeout_ms, mr_error *error);
+int internal_mailbox_create(mr_client *client, const struct mailbox_creation *creation, int64_t timeout_ms,
+                            mr_error *error);
 /* Changes the settings that `fields` (enum settings_field) names. */
-MR_API int internal_mailbox_update(mr_client *client, const char *mailbox, uint32_t fields,
-                                   const struct mailbox_settings *settings, int64_t timeout_ms,
-                                   mr_error *error);
+int internal_mailbox_update(mr_client *client, const char *mailbox, uint32_t fields,
+                            const struct mailbox_settings *settings, int64_t timeout_ms, mr_error *error);
 /* Counts what these settings would remove; with NULL, what a deletion would. `drops_unrouted` means that the
  * change ends the dead-letter strategy at-least-once. */
-MR_API int internal_mailbox_price(mr_client *client, const char *mailbox,
-                                  const struct mailbox_settings *settings, bool drops_unrouted,
-                                  int64_t timeout_ms, const mr_price **price, mr_error *error);
+int internal_mailbox_price(mr_client *client, const char *mailbox, const struct mailbox_settings *settings,
+                           bool drops_unrouted, int64_t timeout_ms, const mr_price **price, mr_error *error);
 
 /* --- reading past damage --- */
 
@@ -72,14 +70,14 @@ struct gaps {
 };
 /* These calls add to `gaps` where their public counterparts wait for a repair. Older nodes name no gaps, so
  * the calls wait there too. */
-MR_API int internal_mailbox_peek(mr_client *client, const char *mailbox, const char *subscription,
-                                 bool scheduled, uint32_t count, uint32_t payload_bytes, struct gaps *gaps,
-                                 int64_t timeout_ms, const mr_peeked_list **list, mr_error *error);
-MR_API int internal_mailbox_read_from(mr_client *client, const char *mailbox, uint64_t *offsets,
-                                      size_t partitions, unsigned flags, mr_visit visit, void *ctx,
-                                      struct gaps *gaps, int64_t timeout_ms, mr_error *error);
-MR_API int internal_snapshot_read(mr_snapshot *snapshot, const mr_held *held, mr_visit visit, void *ctx,
-                                  struct gaps *gaps, int64_t timeout_ms, mr_error *error);
+int internal_mailbox_peek(mr_client *client, const char *mailbox, const char *subscription, bool scheduled,
+                          uint32_t count, uint32_t payload_bytes, struct gaps *gaps, int64_t timeout_ms,
+                          const mr_peeked_list **list, mr_error *error);
+int internal_mailbox_read_from(mr_client *client, const char *mailbox, uint64_t *offsets, size_t partitions,
+                               unsigned flags, mr_visit visit, void *ctx, struct gaps *gaps,
+                               int64_t timeout_ms, mr_error *error);
+int internal_snapshot_read(mr_snapshot *snapshot, const mr_held *held, mr_visit visit, void *ctx,
+                           struct gaps *gaps, int64_t timeout_ms, mr_error *error);
 
 /* --- policies --- */
 
@@ -91,32 +89,31 @@ struct policy_list {
     unsigned level;                       /* of the cluster, but only from LEVEL_SAFETY to LEVEL_RESILIENCE */
 };
 /* Lists the policies of a virtual host, or of all if `vhost` is NULL. Free the list with mr_info_free. */
-MR_API int internal_policies(mr_client *client, const char *vhost, int64_t timeout_ms,
-                             const struct policy_list **list, mr_error *error);
+int internal_policies(mr_client *client, const char *vhost, int64_t timeout_ms,
+                      const struct policy_list **list, mr_error *error);
 /* Creates or replaces a policy. The cluster runs policy_define with its target and definition. The policy
  * stays untyped only if these allow it, and if `typed` is false or the cluster is below LEVEL_TENANTS. */
-MR_API int internal_policy_set(mr_client *client, const struct policy *policy, int64_t timeout_ms,
-                               mr_error *error);
+int internal_policy_set(mr_client *client, const struct policy *policy, int64_t timeout_ms, mr_error *error);
 
 /* --- users --- */
 
 /* Replaces *table, which may be zeroed, with the cluster's users. Unless `name` is "", the table may have
  * only that user. Free it with users_free, also after an error. */
-MR_API int internal_users(mr_client *client, const char *name, int64_t timeout_ms, struct users *table,
-                          mr_error *error);
+int internal_users(mr_client *client, const char *name, int64_t timeout_ms, struct users *table,
+                   mr_error *error);
 /* Writes back a user that was read at this version of the table, or creates one if the version is 0. The
  * stored limits stay unless `has_limits` is set, and the stored tag names stay if `tag_names` is NULL. */
-MR_API int internal_user_store(mr_client *client, const struct user *user, uint64_t version,
-                               int64_t timeout_ms, mr_error *error);
+int internal_user_store(mr_client *client, const struct user *user, uint64_t version, int64_t timeout_ms,
+                        mr_error *error);
 
 /* --- exchanges --- */
 
 /* Replaces *table, which may be zeroed, with the cluster's exchanges. If `only` is not NULL, the table gets
  * the exchange of that change and its bindings with that key and target; older nodes still send all. */
-MR_API int internal_exchanges(mr_client *client, const struct exchange_change *only, int64_t timeout_ms,
-                              struct exchanges *table, mr_error *error);
-MR_API int internal_exchange_change(mr_client *client, const struct exchange_change *change,
-                                    int64_t timeout_ms, mr_error *error);
+int internal_exchanges(mr_client *client, const struct exchange_change *only, int64_t timeout_ms,
+                       struct exchanges *table, mr_error *error);
+int internal_exchange_change(mr_client *client, const struct exchange_change *change, int64_t timeout_ms,
+                             mr_error *error);
 
 /* Returns the arguments of a listed exchange or binding, which are opaque to applications. */
 static inline struct arguments declared_arguments(const mr_as_declared *d) {
@@ -126,7 +123,7 @@ static inline struct arguments declared_arguments(const mr_as_declared *d) {
 /* --- for the library's higher modules --- */
 
 /* Replaces *table, which may be zeroed, unless it has the version of the cluster's exchanges. */
-int exchanges_update(mr_client *c, int64_t timeout_ms, struct exchanges *table, mr_error *error);
+int exchanges_refresh(mr_client *c, int64_t timeout_ms, struct exchanges *table, mr_error *error);
 
 /* A place among the messages of a mailbox. Scheduled ones are ordered by due time, offset and partition; the
  * others by partition and offset. */
@@ -149,8 +146,8 @@ int stats_watch(mr_client *c, bool only_changes, const char **also, size_t also_
                 const mr_stats **stats);
 
 /* Lists virtual hosts from what the node knows, also without a majority. */
-int vhosts_known(mr_client *c, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
-                 mr_error *error);
+int vhosts_get_known(mr_client *c, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
+                     mr_error *error);
 /* Sets the process's one function that vhosts_ended calls. Call it before the first client is opened. */
 void vhosts_set_watcher(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx);
 void vhosts_ended(mr_client *client, const char *prefix); /* with the lock */

@@ -129,7 +129,7 @@ int internal_exchanges(mr_client *c, const struct exchange_change *only, int64_t
     return table_read(c, &what, timeout_ms, table, &is_new, error);
 }
 
-int exchanges_update(mr_client *c, int64_t timeout_ms, struct exchanges *table, mr_error *error) {
+int exchanges_refresh(mr_client *c, int64_t timeout_ms, struct exchanges *table, mr_error *error) {
     struct exchanges current = {0};
     bool is_new = false;
     int code = table_read(c, NEW(exchange_list, .version = table->version), timeout_ms, &current, &is_new, error);

@@ -164,8 +164,8 @@ void mr_vhosts_add_counts(const mr_vhost_list *list, const mr_connection_count_l
     }
 }
 
-int vhosts_known(mr_client *c, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
-                 mr_error *error) {
+int vhosts_get_known(mr_client *c, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
+                     mr_error *error) {
     return vhosts_get(c, MR__REQUEST__WHAT_VHOST_KNOWN, name, timeout_ms, list, error);
 }
 

@@ -31,13 +31,12 @@ typedef bool (*connection_visit)(void *ctx, const Mr__Connection *connection);
 int connections_visit(mr_client *c, Mr__ConnectionsGet *what, connection_visit visit, void *ctx,
                       usec_t deadline, int64_t page_ms, mr_error *error);
 /* The same with a deadline only for each page. */
-MR_API int proxy_connections(mr_client *client, Mr__ConnectionsGet *what, connection_visit visit, void *ctx,
-                             int64_t page_ms, mr_error *error);
+int proxy_connections(mr_client *client, Mr__ConnectionsGet *what, connection_visit visit, void *ctx,
+                      int64_t page_ms, mr_error *error);
 /* what->owner NULL: as an administrator. */
-MR_API int proxy_connection_close(mr_client *client, Mr__ConnectionClose *what, int64_t timeout_ms,
-                                  mr_error *error);
+int proxy_connection_close(mr_client *client, Mr__ConnectionClose *what, int64_t timeout_ms, mr_error *error);
 
 /* The id of an open consumer in statistics; empty: not known. Points into the consumer. */
-MR_API ProtobufCBinaryData proxy_consumer_id(mr_consumer *consumer);
+ProtobufCBinaryData proxy_consumer_id(mr_consumer *consumer);
 
 #endif

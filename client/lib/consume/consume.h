@@ -80,7 +80,7 @@ void client_consuming_new(mr_client *c);
 void client_consuming_free(mr_client *c);
 
 void consumer_on_timer(struct heap_node *timer, usec_t now);
-void consumers_pump(mr_client *c, usec_t now);
+void consumers_pump_dirty(mr_client *c, usec_t now);
 usec_t consumers_acks_due(const mr_client *c, usec_t now); /* when gathered acks must go, or USEC_NEVER */
 void consumers_lost(mr_client *c);                         /* all must subscribe again */
 void consumers_follow_promotion(mr_client *c);

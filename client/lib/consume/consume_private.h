@@ -8,7 +8,7 @@
 #include "client/lib/session/session.h"
 
 /* consuming.c */
-void consumer_wake(mr_consumer *k, usec_t at); /* runs consumer_tick at `at` or earlier */
+void consumer_tick_by(mr_consumer *k, usec_t at); /* runs consumer_tick at `at` or earlier */
 
 /* consumer.c */
 /* With the lock. The caller has the handle: consumer_abandon and consumer_drop give it up. */
@@ -26,7 +26,7 @@ bool consumer_works(const mr_consumer *k);
 int worker_options_check(const mr_consumer_options *o, mr_error *error);
 usec_t worker_renewal(const mr_consumer_options *o); /* for consumer_leases.renew */
 bool worker_is_caller(const mr_consumer *k);         /* this thread runs its `consume` or `ended` */
-int workers_start(mr_consumer *k, mr_error *error);
+int workers_spawn(mr_consumer *k, mr_error *error);
 void consumer_stop(mr_consumer *k);
 
 /* lease.c */
@@ -39,7 +39,7 @@ void leases_set_timeout(mr_consumer *k,
                         usec_t timeout); /* the mailbox's ack timeout, which may have changed */
 void leases_drop_ended(mr_consumer *k,
                        usec_t now); /* release the next waiting messages if their lease is over */
-void leases_tick(mr_consumer *k, usec_t now);
+void leases_renew_due(mr_consumer *k, usec_t now);
 
 /* credit.c */
 int credit_valid(uint32_t credit, mr_error *error); /* MR_EINVALID */
@@ -70,11 +70,11 @@ bool message_settled(mr_message *m);
 void runs_release(mr_consumer *k, uint32_t keep);
 void run_release(struct run *r); /* its waiting messages */
 void run_free(struct run *r);
-uint64_t consumer_bytes_until(const mr_consumer *k); /* Credit.bytes_until */
-bool consumer_bytes_due(const mr_consumer *k);       /* it has risen enough to be sent */
-bool runs_handed(const mr_consumer *k);              /* the program has a message that it has not settled */
-void runs_outdate(mr_consumer *k);                   /* a site was promoted */
-void runs_detach(mr_consumer *k);                    /* the consumer has ended, so nothing can be settled */
+uint64_t consumer_bytes_allowed(const mr_consumer *k); /* Credit.bytes_until */
+bool consumer_bytes_due(const mr_consumer *k);         /* it has risen enough to be sent */
+bool runs_handed(const mr_consumer *k);                /* the program has a message that it has not settled */
+void runs_outdate(mr_consumer *k);                     /* a site was promoted */
+void runs_detach(mr_consumer *k);                      /* the consumer has ended, so nothing can be settled */
 /* The unsettled messages, for Subscribe; the oldest ones if there are too many ranges. Free the result with
  * one free(). */
 Mr__Held **runs_held(mr_consumer *k, size_t *count);

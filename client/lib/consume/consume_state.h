@@ -120,7 +120,7 @@ struct consumer_credit {
 /* When the leases of a consumer's messages are renewed (lease.c). */
 struct consumer_leases {
     usec_t timeout;   /* the mailbox's ack timeout; 0: unknown */
-    usec_t tick_at;   /* leases_tick has work then */
+    usec_t tick_at;   /* leases_renew_due has work then */
     usec_t renew;     /* for how long a lease is renewed; 0: not at all */
     usec_t active_at; /* when the program last took or settled a message */
     usec_t extend_at; /* leases_extend does nothing before */

@@ -207,7 +207,7 @@ static void subscribe(mr_consumer *k) {
     m.credit = k->credit.sent = k->credit.sent_max = credit_offered(k);
     k->credit.received_bytes = 0;
     k->credit.limits_changed = k->credit.message_bytes_max > 0; /* Subscribe has no such field */
-    m.bytes_until = k->credit.bytes_until_sent = consumer_bytes_until(k);
+    m.bytes_until = k->credit.bytes_until_sent = consumer_bytes_allowed(k);
     m.client = k->name;
     m.held = runs_held(k, &m.n_held);
     m.connection = ++k->connection;
@@ -233,7 +233,7 @@ void consumer_send_credit(mr_consumer *k, uint32_t fetch) {
     m.passive = k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
     m.consumer = k->handle;
     m.credit = k->credit.sent = credit_offered(k);
-    m.bytes_until = k->credit.bytes_until_sent = consumer_bytes_until(k);
+    m.bytes_until = k->credit.bytes_until_sent = consumer_bytes_allowed(k);
     m.message_bytes_max = k->credit.message_bytes_max;
     k->credit.limits_changed = false;
     if (m.credit > k->credit.sent_max) {
@@ -267,7 +267,7 @@ static void consumer_pump(mr_consumer *k, usec_t now) {
 
 /* In the order in which they became dirty, because the consumer that subscribes first becomes the active one.
  */
-void consumers_pump(mr_client *c, usec_t now) {
+void consumers_pump_dirty(mr_client *c, usec_t now) {
     mr_consumer *k = NULL, *next;
     for (; c->consuming->dirty; c->consuming->dirty = next) {
         next = c->consuming->dirty->dirty_next;
@@ -293,13 +293,13 @@ void consumers_forget(mr_client *c) {
 
 void consumer_tick(mr_consumer *k, usec_t now) {
     if (k->retry_at > now)
-        consumer_wake(k, k->retry_at);
+        consumer_tick_by(k, k->retry_at);
     else
         k->retry_at = 0;
     if (k->settlements.retry_at > now)
-        consumer_wake(k, k->settlements.retry_at);
+        consumer_tick_by(k, k->settlements.retry_at);
     if (k->opening && now < k->opening->until) {
-        consumer_wake(k, k->opening->until);
+        consumer_tick_by(k, k->opening->until);
     } else if (k->opening) {
         mr_error error;
         error_set(&error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(k->client, &k->refusal));
@@ -307,7 +307,7 @@ void consumer_tick(mr_consumer *k, usec_t now) {
         consumer_leave(k);
     }
     credit_check(k, now);
-    leases_tick(k, now);
+    leases_renew_due(k, now);
     fetch_tick(k, now);
     consumer_dirty(k);
 }
@@ -373,7 +373,7 @@ static void consumer_refused(mr_consumer *k, int code, const char *text) {
         err_set(&k->refusal, (enum err)code, "%s", text);
         k->retry_at = loop_now(c->loop) +
                       backoff_next(c, &k->backoff, CONSUMER_PAUSE_MIN_USEC, CONSUMER_PAUSE_MAX_USEC);
-        consumer_wake(k, k->retry_at);
+        consumer_tick_by(k, k->retry_at);
         return;
     }
     if (k->state == CONSUMER_UNSUBSCRIBING || code == MR_OK)
@@ -517,7 +517,7 @@ int mr_consumer_open_async(mr_client *c, const char *mailbox, const mr_consumer_
     k->opening->opened = opened;
     k->opening->ctx = ctx;
     k->opening->until = deadline;
-    consumer_wake(k, deadline);
+    consumer_tick_by(k, deadline);
     client_unlock(c);
     return MR_OK;
 }
@@ -540,7 +540,7 @@ int consumer_open_with(mr_client *c, const char *mailbox, const mr_consumer_opti
     code = consumer_wait_open(k, deadline, error);
     if (code == MR_OK && k->consume)
         code =
-            c->consuming->finishing ? error_set(error, MR_ECANCELLED, TEXT_CLOSING) : workers_start(k, error);
+            c->consuming->finishing ? error_set(error, MR_ECANCELLED, TEXT_CLOSING) : workers_spawn(k, error);
     bool closed = k->orphan; /* by mr_client_close */
     if (code == MR_OK)
         *consumer = k;

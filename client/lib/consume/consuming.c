@@ -15,7 +15,7 @@ void client_consuming_free(mr_client *c) {
     free(c->consuming);
 }
 
-void consumer_wake(mr_consumer *k, usec_t at) {
+void consumer_tick_by(mr_consumer *k, usec_t at) {
     if (k->state != CONSUMER_ENDED)
         client_timer_advance(k->client, &k->timer, TIMER_OF_CONSUMER, at);
 }

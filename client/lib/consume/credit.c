@@ -79,7 +79,7 @@ void credit_delivered(mr_consumer *k, uint32_t count, size_t bytes) {
         return;
     k->credit.taken_at_check = k->credit.taken;
     k->credit.check_at = loop_now(k->client->loop) + CREDIT_CHECK_USEC;
-    consumer_wake(k, k->credit.check_at);
+    consumer_tick_by(k, k->credit.check_at);
 }
 
 void credit_settled(mr_consumer *k) {
@@ -117,7 +117,7 @@ void credit_check(mr_consumer *k, usec_t now) {
     if (!k->credit.check_at)
         return;
     if (now < k->credit.check_at) {
-        consumer_wake(k, k->credit.check_at);
+        consumer_tick_by(k, k->credit.check_at);
         return;
     }
     k->credit.check_at = 0;
@@ -133,7 +133,7 @@ void credit_check(mr_consumer *k, usec_t now) {
     }
     k->credit.taken_at_check = k->credit.taken;
     k->credit.check_at = now + CREDIT_CHECK_USEC;
-    consumer_wake(k, k->credit.check_at);
+    consumer_tick_by(k, k->credit.check_at);
 }
 
 int mr_consumer_credit(mr_consumer *k, uint32_t credit, mr_error *error) {

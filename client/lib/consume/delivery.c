@@ -156,14 +156,14 @@ size_t runs_taken_bytes(const mr_consumer *k) {
     return k->record_bytes - k->queue_record_bytes;
 }
 
-uint64_t consumer_bytes_until(const mr_consumer *k) {
+uint64_t consumer_bytes_allowed(const mr_consumer *k) {
     uint64_t most =
         k->credit.received_bytes + (k->credit.buffer_bytes < INT64_MAX ? k->credit.buffer_bytes : INT64_MAX);
     return !k->credit.buffer_bytes ? 0 : most > k->queued_bytes ? most - k->queued_bytes : 1;
 }
 
 bool consumer_bytes_due(const mr_consumer *k) {
-    return consumer_bytes_until(k) > k->credit.bytes_until_sent + k->credit.buffer_bytes / 4;
+    return consumer_bytes_allowed(k) > k->credit.bytes_until_sent + k->credit.buffer_bytes / 4;
 }
 
 static void run_dequeue(mr_consumer *k, struct run *r) {

@@ -37,7 +37,7 @@ void fetch_pump(mr_consumer *k) {
 void fetch_tick(mr_consumer *k, usec_t now) {
     mr_error error;
     if (k->fetch && now < k->fetch->until) {
-        consumer_wake(k, k->fetch->until);
+        consumer_tick_by(k, k->fetch->until);
     } else if (k->fetch) {
         error_set(&error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(k->client, &k->refusal));
         fetch_done(k, 0, error.code, error.text);
@@ -80,7 +80,7 @@ int mr_consumer_fetch_async(mr_consumer *consumer, uint32_t most, int64_t timeou
         consumer->fetch_most = MIN(most, MR_CREDIT_MAX);
         consumer_dirty(consumer);
         c->consuming->fetches++;
-        consumer_wake(consumer, deadline);
+        consumer_tick_by(consumer, deadline);
         client_kick(c);
     }
     client_unlock(c);

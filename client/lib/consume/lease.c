@@ -26,7 +26,7 @@ static void look_at(mr_consumer *k, usec_t at) {
     if (!k->leases.timeout || at >= k->leases.tick_at)
         return;
     k->leases.tick_at = at;
-    consumer_wake(k, at);
+    consumer_tick_by(k, at);
 }
 
 /* --- what happens to a message ------------------------------------------------ */
@@ -196,9 +196,9 @@ void leases_drop_ended(mr_consumer *k, usec_t now) {
     }
 }
 
-void leases_tick(mr_consumer *k, usec_t now) {
+void leases_renew_due(mr_consumer *k, usec_t now) {
     if (now < k->leases.tick_at) {
-        consumer_wake(k, k->leases.tick_at);
+        consumer_tick_by(k, k->leases.tick_at);
         return;
     }
     k->leases.tick_at = USEC_NEVER;

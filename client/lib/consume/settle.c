@@ -310,7 +310,7 @@ static void settle_outdated(mr_consumer *k) {
 void settle_pump(mr_consumer *k, usec_t now) {
     settle_outdated(k);
     if (k->settlements.retry_at > now) {
-        consumer_wake(k, k->settlements.retry_at);
+        consumer_tick_by(k, k->settlements.retry_at);
         return;
     }
     k->settlements.retry_at = 0;
@@ -421,7 +421,7 @@ static void settle_retry_later(mr_consumer *k) {
     usec_t now = loop_now(k->client->loop);
     k->settlements.retry_at =
         now + backoff_next(k->client, &k->settlements.backoff, SETTLE_PAUSE_MIN_USEC, SETTLE_PAUSE_MAX_USEC);
-    consumer_wake(k, k->settlements.retry_at);
+    consumer_tick_by(k, k->settlements.retry_at);
 }
 
 /* "Already settled" does not say by whom: a leader remembers only the latest redeliveries. */

@@ -38,16 +38,16 @@ void surplus_check(mr_consumer *k, usec_t now) {
     if (k->credit.pause == PAUSE_RESUMING && (settle_idle(k) || now >= k->credit.paused_at + RESUMING_USEC))
         k->credit.pause = PAUSE_NONE;
     else if (k->credit.pause == PAUSE_RESUMING)
-        consumer_wake(k, k->credit.paused_at + RESUMING_USEC);
+        consumer_tick_by(k, k->credit.paused_at + RESUMING_USEC);
     usec_t at = return_time(k);
     if (at == USEC_NEVER)
         return;
     if (now < at) {
-        consumer_wake(k, at);
+        consumer_tick_by(k, at);
     } else if (!is_proxy(k)) {
         runs_release(k, room(k));
     } else if (room(k)) { /* the proxy may take more */
-        consumer_wake(k, now + ABOVE_CREDIT_USEC);
+        consumer_tick_by(k, now + ABOVE_CREDIT_USEC);
     } else {
         k->credit.pause = PAUSE_PAUSED;
         k->credit.paused_at = now;

@@ -36,7 +36,7 @@ int temporary_wait_open(mr_temporary *t, usec_t deadline, mr_error *error) {
 
 void temporary_when_open(mr_temporary *t, struct callback *b) {
     t->consumer.opening = b;
-    consumer_wake(&t->consumer, b->until);
+    consumer_tick_by(&t->consumer, b->until);
 }
 
 const uint8_t *temporary_owner_id(const mr_client *c, const char *mailbox) {

@@ -60,7 +60,7 @@ static void *worker_thread(void *arg) {
     return NULL;
 }
 
-int workers_start(mr_consumer *k, mr_error *error) {
+int workers_spawn(mr_consumer *k, mr_error *error) {
     do {
         pthread_t thread;
         int rc = thread_spawn(worker_thread, k, &thread);

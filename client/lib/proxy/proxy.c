@@ -11,7 +11,6 @@
 #include "model/exchange_news.h"
 #include "model/password.h"
 #include "model/password_turns.h"
-#include "wire/local.h"
 #include "wire/settings_message.h"
 
 #define DEADLINE_STEP_USEC (250 * USEC_MS) /* only patient messages with equal deadlines share a batch */
@@ -47,10 +46,6 @@ void proxy_set_token(uint64_t token) {
     session_token = token;
 }
 
-void proxy_set_node(const struct local_node *node) {
-    local_node = node;
-}
-
 int proxy_peek(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place from,
                uint32_t count, uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
                mr_error *error) {
@@ -67,10 +62,6 @@ void proxy_stay_home(mr_client *client) {
     client_lock(client);
     session_stay_home(client);
     client_unlock(client);
-}
-
-void proxy_allow_password_turns(unsigned further) {
-    password_turns_allow(further);
 }
 
 void proxy_password_proved(mr_client *client) {
@@ -147,7 +138,7 @@ int proxy_stats_watch(mr_client *client, const struct proxy_stats_query *query, 
 
 int proxy_vhosts_known(mr_client *client, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
                        mr_error *error) {
-    return vhosts_known(client, name, timeout_ms, list, error);
+    return vhosts_get_known(client, name, timeout_ms, list, error);
 }
 
 void proxy_watch_vhosts(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx) {

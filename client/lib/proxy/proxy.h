@@ -21,102 +21,96 @@
  * waits while a disk or memory is full, until `deadline` (by clock_now, or USEC_NEVER). The caller limits the
  * bytes that wait, so this never returns MR_EBUSY.
  * *stalled: a copy has joined messages that have been waiting for long. */
-MR_API int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange,
-                         const char *name, const mr_publication *message, int64_t deadline,
-                         mr_published published, void *ctx, bool *stalled, mr_error *error);
+int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange, const char *name,
+                  const mr_publication *message, int64_t deadline, mr_published published, void *ctx,
+                  bool *stalled, mr_error *error);
 
 /* Before the first client is opened: with this token, the node's gateways know the sessions of this process
  * as their node's own (mr_connection.internal). */
-MR_API void proxy_set_token(uint64_t token);
-/* Likewise, for the library's own copy of wire/local.h. Clients then prefer the local sockets of the node's
- * gateways to their configured address. */
-struct local_node;
-MR_API void proxy_set_node(const struct local_node *node);
-
-/* Likewise: clients use only the site of their configured address, also while that site does not serve. */
-MR_API void proxy_keep_to_site(void);
+void proxy_set_token(uint64_t token);
+/* Before the first client is opened: clients use only the site of their configured address, also while that
+ * site does not serve. */
+void proxy_keep_to_site(void);
 
 /* For mr_consumer_options.flags: the proxy acks each message as it passes the message on. */
 enum { PROXY_CONSUMER_AUTOMATIC = 1 << 20 };
 
 /* mr_mailbox_peek, or mr_mailbox_peek_scheduled if `subscription` is NULL, from a place on. */
-MR_API int proxy_peek(mr_client *client, const char *mailbox, const char *subscription,
-                      struct proxy_place from, uint32_t count, uint32_t payload_bytes, int64_t timeout_ms,
-                      const mr_peeked_list **list, mr_error *error);
+int proxy_peek(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place from,
+               uint32_t count, uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
+               mr_error *error);
 /* The message at that place as a list of one, with whole headers and up to 1 MiB of its body from the byte
  * `body_from` on. MR_ENOTFOUND also if it has been settled, or is not scheduled any more. */
-MR_API int proxy_peek_one(mr_client *client, const char *mailbox, const char *subscription,
-                          struct proxy_place at, uint64_t body_from, int64_t timeout_ms,
-                          const mr_peeked_list **list, mr_error *error);
+int proxy_peek_one(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place at,
+                   uint64_t body_from, int64_t timeout_ms, const mr_peeked_list **list, mr_error *error);
 
 /* Until the first session is open, wait so much longer for a gateway's reply to the login. After many wrong
  * logins, it refuses the next ones so late that a client would take it for silent. */
-MR_API void proxy_await_verdict(mr_client *client, int64_t ms);
+void proxy_await_verdict(mr_client *client, int64_t ms);
 
-/* password_turns_allow and password_turn_proved, for the library's own copy of model/password_turns.h. */
-MR_API void proxy_allow_password_turns(unsigned further);
-MR_API void proxy_password_proved(mr_client *client);
+/* Tells model/password_turns.h that the client's password was right. */
+void proxy_password_proved(mr_client *client);
 
 /* After mr_client_wait: waits until the gateway has said what the user may do. */
-MR_API int proxy_await_user(mr_client *client, int64_t timeout_ms, mr_error *error);
+int proxy_await_user(mr_client *client, int64_t timeout_ms, mr_error *error);
 /* That user (model/users.h), or NULL. Call nothing else until proxy_user_unlock. */
-MR_API const struct user *proxy_user_lock(mr_client *client, bool *logs_in);
+const struct user *proxy_user_lock(mr_client *client, bool *logs_in);
 /* In between: the node has reached no majority since its start, and the session has no rights yet. */
-MR_API bool proxy_user_is_stored(const mr_client *client);
-MR_API bool proxy_user_is_of_node(const mr_client *client); /* see Rights.of_node */
-MR_API void proxy_user_unlock(mr_client *client);
+bool proxy_user_is_stored(const mr_client *client);
+bool proxy_user_is_of_node(const mr_client *client); /* see Rights.of_node */
+void proxy_user_unlock(mr_client *client);
 
 /* True from when a gateway has ended the session because of its login, until a gateway admits it again. */
-MR_API bool proxy_is_expelled(mr_client *client);
+bool proxy_is_expelled(mr_client *client);
 
 /* Asks the client's gateway whether it reaches the cluster, without waiting for the answer. Returns true if
  * the gateway has said yes since the previous call. */
-MR_API bool proxy_probe_gateway(mr_client *client);
+bool proxy_probe_gateway(mr_client *client);
 
 /* The client connects only to its configured address, because other nodes would refuse its login. A client of
  * a process with a token also learns this from the first such refusal. */
-MR_API void proxy_stay_home(mr_client *client);
+void proxy_stay_home(mr_client *client);
 
 /* Of several gateways behind its address, the client settles on this one, modulo their count. */
-MR_API void proxy_prefer_gateway(mr_client *client, unsigned number);
+void proxy_prefer_gateway(mr_client *client, unsigned number);
 /* mr_client_borrow_loop, for a host of wire/loop_guest.h. NULL: the client's thread keeps the loop. */
-MR_API struct loop *proxy_borrow_loop(mr_client *client);
+struct loop *proxy_borrow_loop(mr_client *client);
 
 /* True if such a message would probably wait for long. It is routed without its headers. */
-MR_API bool proxy_would_wait(mr_client *client, const char *exchange, const char *name);
+bool proxy_would_wait(mr_client *client, const char *exchange, const char *name);
 
 struct encoder;
 /* Routes a message that was just published once more, and returns the number of its targets (see
  * route_targets). Adds the names that the gateway has not hidden to `targets`, each with its NUL. */
-MR_API size_t proxy_trace(mr_client *client, const char *exchange, const char *key,
-                          const mr_publication *message, struct encoder *targets);
+size_t proxy_trace(mr_client *client, const char *exchange, const char *key, const mr_publication *message,
+                   struct encoder *targets);
 
 /* By the table with which the client has last routed. */
-MR_API bool proxy_is_internal(mr_client *client, const char *exchange);
+bool proxy_is_internal(mr_client *client, const char *exchange);
 
 /* True while the client has no gateway, or has just found that some mailbox does not take its messages
  * for another reason than a limit. */
-MR_API bool proxy_is_stalled(mr_client *client);
+bool proxy_is_stalled(mr_client *client);
 /* True: a limit of this virtual host or of one of its mailboxes has just kept a message waiting. */
-MR_API bool proxy_is_at_limit(mr_client *client, const char *prefix);
+bool proxy_is_at_limit(mr_client *client, const char *prefix);
 
 /* Instead of mr_consumer_fd: calls `readable` whenever that descriptor would become readable, and at each
  * further delivery. It runs on any thread, with the client locked. NULL: no further call. Messages for which
  * a lowered credit has no room go to other consumers (surplus.c), and no more arrive until its next
  * mr_consumer_next. */
-MR_API void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx);
+void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx);
 
 /* True from such a return until the next mr_consumer_next. */
-MR_API bool proxy_has_returned(mr_consumer *consumer);
+bool proxy_has_returned(mr_consumer *consumer);
 
 /* True if the mailbox of this open consumer is a stream. */
-MR_API bool proxy_consumes_stream(mr_consumer *consumer);
+bool proxy_consumes_stream(mr_consumer *consumer);
 
 struct proxy_memory {
     size_t waiting; /* messages before mr_consumer_next. Consumers that share a body each count a part */
     size_t taken;   /* the records of the others, which last until their whole delivery is settled */
 };
-MR_API struct proxy_memory proxy_memory_of(mr_consumer *consumer);
+struct proxy_memory proxy_memory_of(mr_consumer *consumer);
 
 /* Limits the further deliveries to a consumer. Messages that wait or are on their way stay. */
 struct proxy_supply {
@@ -124,35 +118,35 @@ struct proxy_supply {
     size_t buffer_bytes;    /* replaces mr_consumer_options.buffer_bytes */
     uint32_t message_bytes; /* a larger message waits in the cluster; 0: no limit */
 };
-MR_API void proxy_limit_supply(mr_consumer *consumer, struct proxy_supply supply);
+void proxy_limit_supply(mr_consumer *consumer, struct proxy_supply supply);
 /* Acks for which nothing waits gather for longer. For a mailbox that ends with this process, so that a crash
  * cannot cause more redeliveries. */
-MR_API void proxy_ack_lazily(mr_consumer *consumer);
+void proxy_ack_lazily(mr_consumer *consumer);
 
 struct body;
 /* Like mr_settle_async with a callback. But if a later delivery has settled the message, the result of an ack
  * or reject is MR_SETTLE_TOO_LATE, not MR_SETTLE_ALREADY. annotations: NULL, or as in model/annotations.h;
  * the library adds a reference. */
-MR_API int proxy_settle(mr_message *message, int kind, int64_t delay_ms, struct body *annotations,
-                        mr_settled settled, void *ctx, mr_error *error);
+int proxy_settle(mr_message *message, int kind, int64_t delay_ms, struct body *annotations,
+                 mr_settled settled, void *ctx, mr_error *error);
 
 /* How often the message has returned to its queue, also by a release. 0 if no consumer has seen it. */
-MR_API uint32_t proxy_returns(const mr_message *message);
+uint32_t proxy_returns(const mr_message *message);
 
 /* The payload of a message that is not trimmed, as a body (base/body.h) that may outlive the message. */
-MR_API struct body *proxy_payload(const mr_message *message);
+struct body *proxy_payload(const mr_message *message);
 /* The memory that such a payload keeps, counted as in struct proxy_memory. */
-MR_API size_t proxy_payload_bytes(const struct body *payload);
+size_t proxy_payload_bytes(const struct body *payload);
 
 struct mailbox_settings;
 /* Stores the settings of a declaration that had no effect, as mr_declared.ignored. The mailbox's own
  * settings remove them. Each call is a change of the metadata. */
-MR_API int proxy_note_ignored(mr_client *client, const char *mailbox, const struct mailbox_settings *declared,
-                              int64_t timeout_ms);
+int proxy_note_ignored(mr_client *client, const char *mailbox, const struct mailbox_settings *declared,
+                       int64_t timeout_ms);
 
 /* Extends the leases of all messages that the program has taken and not settled, unless that was done
  * recently. Call it at least four times per ack timeout. */
-MR_API void proxy_extend(mr_consumer *consumer);
+void proxy_extend(mr_consumer *consumer);
 
 struct proxy_stats_query {
     bool only_changes; /* the caller has the result of the client's previous call */
@@ -168,15 +162,15 @@ struct proxy_stats {
 };
 
 /* mr_stats_get for one caller that asks regularly. The gateway may always answer with all mailboxes. */
-MR_API int proxy_stats_watch(mr_client *client, const struct proxy_stats_query *query, int64_t timeout_ms,
-                             struct proxy_stats *out);
+int proxy_stats_watch(mr_client *client, const struct proxy_stats_query *query, int64_t timeout_ms,
+                      struct proxy_stats *out);
 
 /* mr_vhosts from what the node knows, so it also answers without a majority. */
-MR_API int proxy_vhosts_known(mr_client *client, const char *name, int64_t timeout_ms,
-                              const mr_vhost_list **list, mr_error *error);
+int proxy_vhosts_known(mr_client *client, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
+                       mr_error *error);
 
 /* Before the first client is opened. `ended` is called for each client whose user may enter a host that was
  * deleted: on any thread, with that client locked. */
-MR_API void proxy_watch_vhosts(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx);
+void proxy_watch_vhosts(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx);
 
 #endif

@@ -64,7 +64,7 @@ int mr_mailbox_find_async(mr_client *c, const char *mailbox, int64_t timeout_ms,
         LL_PREPEND(m->finds, b);
         if (m->state == MAILBOX_KNOWN) /* it may have been deleted since */
             mailbox_stale(m);
-        mailbox_dirty(m);
+        mailbox_mark_dirty(m);
         mailbox_wake(m, deadline);
         client_kick(c);
     } else {

@@ -195,7 +195,7 @@ void mailbox_stale(struct mailbox *m) {
     if (m->state == MAILBOX_LOOKED_UP)
         HASH_DELETE(hh_lookup, m->client->publishing->lookups, m);
     m->state = MAILBOX_STALE;
-    mailbox_dirty(m);
+    mailbox_mark_dirty(m);
 }
 
 static void each_batch(struct mailbox *m, void (*visit)(struct batch *b)) {
@@ -284,7 +284,7 @@ static void mailbox_loads(struct mailbox *m, const Mr__Loads *news) {
     }
     m->limited = news->limited;
     if (m->queues)
-        mailbox_dirty(m);
+        mailbox_mark_dirty(m);
 }
 
 void on_mailbox_info(mr_client *c, const Mr__MailboxInfo *info) {
@@ -321,7 +321,7 @@ void on_mailbox_info(mr_client *c, const Mr__MailboxInfo *info) {
     m->backoff = 0;
     m->refusal.code = ERR_OK;
     finds_done(m, NULL);
-    mailbox_dirty(m);
+    mailbox_mark_dirty(m);
 }
 
 void on_loads(mr_client *c, const Mr__Loads *loads) {

@@ -52,7 +52,7 @@ static void admit_one(struct batch *b) {
     struct mailbox *m = b->mailbox;
     struct pacing *all = &m->client->publishing->pacing;
     pacing_leave(b);
-    mailbox_dirty(m);
+    mailbox_mark_dirty(m);
     if (batch_queue_stalled(m, b->queue) || m->refusal.code)
         return;
     DL_APPEND2(all->admitted, b, paced_prev, paced_next);

@@ -256,7 +256,7 @@ void batch_sweep(mr_client *c, usec_t now) {
             batch_expire(b, now);
             if (b->open == 0) {
                 c->publishing->buffered -= b->buffered;
-                mailbox_dirty(b->mailbox);
+                mailbox_mark_dirty(b->mailbox);
                 batch_discard(b);
                 continue;
             }
@@ -448,7 +448,7 @@ static void batch_queue_grown(struct mailbox *m, const struct batch_queue *queue
     mr_client *c = m->client;
     c->publishing->joined_stalled |= batch_queue_stalled(m, queue);
     if (!m->dirty && batch_queue_ready(m, queue)) {
-        mailbox_dirty(m);
+        mailbox_mark_dirty(m);
         client_kick(c);
     }
     mailbox_watch_fresh(m);
@@ -535,7 +535,7 @@ int publish_restored(mr_client *c, const char *mailbox, uint32_t partition, stru
     batch_entry(b, e, b->built.size);
     c->publishing->buffered += b->buffered;
     batch_queue_push(m, &m->any, b, false);
-    mailbox_dirty(m);
+    mailbox_mark_dirty(m);
     client_kick(c);
     sweep_by(c, e->deadline);
     return MR_OK;

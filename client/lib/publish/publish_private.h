@@ -29,7 +29,7 @@ static inline uint32_t batch_pack(const struct batch *b) {
 }
 
 /* publisher.c */
-void mailbox_wake(struct mailbox *m, usec_t at); /* runs mailbox_tick at `at` or earlier */
+void mailbox_wake(struct mailbox *m, usec_t at); /* runs sender_tick at `at` or earlier */
 /* Reports the failure of a message that has no callback. Runs without the lock. */
 void notice_publish_failed(mr_client *c, const char *target, const mr_error *error);
 
@@ -103,7 +103,7 @@ const struct body *batch_counted_tail(const struct batch *b);
 
 /* sender.c */
 void sender_pump(mr_client *c, usec_t now);
-void mailbox_tick(struct mailbox *m, usec_t now);
+void sender_tick(struct mailbox *m, usec_t now);
 void sender_start_anew(struct mailbox *m); /* with another producer id */
 void sender_lost(mr_client *c);
 void batch_queue_push(struct mailbox *m, struct batch_queue *queue, struct batch *b, bool first);
@@ -111,7 +111,7 @@ void batch_queue_remove(struct batch *b);
 bool batch_queue_ready(const struct mailbox *m, const struct batch_queue *queue);
 /* Set the timer that keeps messages from waiting long behind batches without a reply. */
 void mailbox_watch_fresh(struct mailbox *m);
-void mailbox_dirty(struct mailbox *m);
+void mailbox_mark_dirty(struct mailbox *m);
 void partition_remove(struct batch *b); /* from partition.sent and the requests */
 /* Replace a batch by two at the front of the batch queue: its first `most` messages, and the others.
  * Abandoned messages are dropped. */

@@ -26,7 +26,7 @@ void mailbox_wake(struct mailbox *m, usec_t at) {
 }
 
 void publisher_on_timer(struct heap_node *timer, usec_t now) {
-    mailbox_tick((void *)((char *)timer - offsetof(struct mailbox, timer)), now);
+    sender_tick((void *)((char *)timer - offsetof(struct mailbox, timer)), now);
 }
 
 void publisher_tick(mr_client *c, usec_t now) {

@@ -70,7 +70,7 @@ void batch_queue_remove(struct batch *b) {
         DL_DELETE(b->mailbox->queues, queue);
     if (!queue->batches && !queue->partition &&
         b->mailbox->queues) /* the others have waited for this batch queue */
-        mailbox_dirty(b->mailbox);
+        mailbox_mark_dirty(b->mailbox);
 }
 
 /* When a small batch may follow those in flight. A receipt lets the batch go sooner. After a batch of many
@@ -102,7 +102,7 @@ bool batch_queue_ready(const struct mailbox *m, const struct batch_queue *queue)
     return m->may_follow || b->next || b->built.size >= (least < SENDER_GOOD_BYTES ? least : SENDER_GOOD_BYTES);
 }
 
-void mailbox_dirty(struct mailbox *m) {
+void mailbox_mark_dirty(struct mailbox *m) {
     if (m->dirty)
         return;
     m->dirty = true;
@@ -159,7 +159,7 @@ void partition_remove(struct batch *b) {
     p->bytes -= b->built.size;
     if (!p->sent)
         partition_set_stalled(p, false);
-    mailbox_dirty(b->mailbox);
+    mailbox_mark_dirty(b->mailbox);
 }
 
 /* A patient batch keeps the code of its refusal, because an AMQP nack does not promise that nothing is stored. A
@@ -439,7 +439,7 @@ static void mailbox_note_time(struct mailbox *m, usec_t now) {
     while (m->fresh && m->fresh->sent_at + SENDER_FRESH_USEC <= now) {
         m->fresh->partition->slow++;
         batch_unmark_fresh(m->fresh);
-        mailbox_dirty(m);
+        mailbox_mark_dirty(m);
     }
     m->may_follow = follows_at(m) <= now;
 }
@@ -463,7 +463,7 @@ static void mailbox_pump(struct mailbox *m, usec_t now) {
     if (m->state == MAILBOX_STALE)
         mailbox_look_up(m);
     if (!open) /* the session's window is full */
-        mailbox_dirty(m);
+        mailbox_mark_dirty(m);
     mailbox_watch_fresh(m);
 }
 
@@ -492,17 +492,17 @@ static bool due(struct mailbox *m, usec_t *at, usec_t now) {
     return true;
 }
 
-void mailbox_tick(struct mailbox *m, usec_t now) {
+void sender_tick(struct mailbox *m, usec_t now) {
     if (mailbox_expire(m, now))
         return;
     mailbox_note_time(m, now);
     mailbox_watch_fresh(m);
     finds_tick(m, now);
     if (due(m, &m->retry_at, now) || (m->may_follow && m->queues))
-        mailbox_dirty(m);
+        mailbox_mark_dirty(m);
     for (uint32_t i = 0; i < m->partitions_count; i++)
         if (due(m, &m->partitions[i].retry_at, now))
-            mailbox_dirty(m);
+            mailbox_mark_dirty(m);
 }
 
 static void partition_pause(struct partition *p) {
@@ -639,7 +639,7 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
         batch_refuse(b, (int)p->full, err_text((int)p->full));
     } else if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && follows_full_batch(b)) {
         batch_mark_resend(b);
-        mailbox_dirty(b->mailbox);
+        mailbox_mark_dirty(b->mailbox);
     } else if (r->code == ERR_OUT_OF_ORDER) {
         partition_relink(b, r->last);
         partition_pause(p);
@@ -651,7 +651,7 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
         partition_pause(p);
     } else if (is_oversized(b) || reroute_leaves(b)) {
         batch_mark_resend(b);
-        mailbox_dirty(b->mailbox);
+        mailbox_mark_dirty(b->mailbox);
     } else if (r->code == ERR_NOT_FOUND) { /* a new mailbox may have the name */
         batch_mark_resend(b);
         partition_pause(p);

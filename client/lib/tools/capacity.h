@@ -24,7 +24,7 @@ struct capacity {
 };
 
 /* Returns false if a leader that must count has not answered. */
-MR_API bool capacity_measure(const struct view_mailbox *shown, struct capacity *out);
+bool capacity_measure(const struct view_mailbox *shown, struct capacity *out);
 
 /* Returns why a message dies at once unless a consumer is waiting, as DEAD_LETTER_ON_*; 0 if it stays. */
 static inline unsigned capacity_deaths(const struct capacity *c) {

@@ -8,10 +8,10 @@
 
 #include "client/include/mailroom.h"
 
-MR_API int internal_mailbox_recover(mr_client *client, const char *mailbox, const char *node,
-                                    bool allow_worse, int64_t timeout_ms, mr_error *error);
+int internal_mailbox_recover(mr_client *client, const char *mailbox, const char *node, bool allow_worse,
+                             int64_t timeout_ms, mr_error *error);
 /* Prints the copies of the partitions that need a recovery, and what each of them lacks. */
-MR_API int internal_mailbox_compare(mr_client *client, const char *mailbox, FILE *out, int64_t timeout_ms,
-                                    mr_error *error);
+int internal_mailbox_compare(mr_client *client, const char *mailbox, FILE *out, int64_t timeout_ms,
+                             mr_error *error);
 
 #endif

@@ -153,7 +153,7 @@ const struct exchanges *view_exchanges(struct cluster_view *v, mr_error *error) 
     if (!v->has_exchanges) {
         v->has_exchanges = true;
         v->exchanges_error = (mr_error){0};
-        exchanges_update(v->client, v->timeout_ms, &v->exchanges, &v->exchanges_error);
+        exchanges_refresh(v->client, v->timeout_ms, &v->exchanges, &v->exchanges_error);
     }
     if (!v->exchanges_error.code)
         return &v->exchanges;

@@ -35,23 +35,23 @@ struct view_mailbox {
 
 /* Looks up a mailbox by its name or by a queue's address, and waits for its leaders. All addresses of a
  * mailbox give the same struct. Returns NULL after an error. */
-MR_API struct view_mailbox *view_show(struct cluster_view *v, const char *address, mr_error *error);
+struct view_mailbox *view_show(struct cluster_view *v, const char *address, mr_error *error);
 /* Asks for the mailbox again. Returns false after an error. */
-MR_API bool view_refresh(struct cluster_view *v, struct view_mailbox *m, mr_error *error);
+bool view_refresh(struct cluster_view *v, struct view_mailbox *m, mr_error *error);
 /* Returns the name of the mailbox that a name or an address stands for, or NULL after an error. */
-MR_API const char *view_resolve(struct cluster_view *v, const char *address, mr_error *error);
+const char *view_resolve(struct cluster_view *v, const char *address, mr_error *error);
 
 /* Finds a mailbox by its name; the result may lack the leaders' counts. Returns NULL if the mailbox is
  * missing or hidden, and after an error. Asks nothing while *error has an earlier error. */
-MR_API const mr_mailbox_info *view_find(struct cluster_view *v, const char *name, mr_error *error);
+const mr_mailbox_info *view_find(struct cluster_view *v, const char *name, mr_error *error);
 /* Lists the mailboxes of a virtual host anew, or all if `vhost` is NULL. Returns NULL after an error. */
-MR_API const mr_mailbox_list *view_list(struct cluster_view *v, const char *vhost, mr_error *error);
+const mr_mailbox_list *view_list(struct cluster_view *v, const char *vhost, mr_error *error);
 
 /* Returns NULL after an error. `error` may be NULL. */
-MR_API const struct exchanges *view_exchanges(struct cluster_view *v, mr_error *error);
+const struct exchanges *view_exchanges(struct cluster_view *v, mr_error *error);
 
 /* Frees all results, so that the next calls ask the cluster again. */
-MR_API void view_clear(struct cluster_view *v);
-MR_API void view_close(struct cluster_view *v);
+void view_clear(struct cluster_view *v);
+void view_close(struct cluster_view *v);
 
 #endif

@@ -357,7 +357,7 @@ struct fake *fake_secured(const struct link_security *security) {
     f->window = 16 * MIB;
     f->message_max = 8 * MIB;
     f->ack_timeout_us = 30 * USEC_S;
-    f->loop = loop_new(NULL);
+    f->loop = loop_new(&(struct loop_options){.auxiliary = true});
     struct listener_options o = {
         .handlers = &listener_handlers,
         .ctx = f,

@@ -14,6 +14,7 @@ if with_broker
       include_directories: root,
       dependencies: [wire, batch, dep_criterion, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls]),
     suite: 'unit', timeout: 60)
+  test('client_linked_once', find_program('linked_once'), args: [mailroomd, libmailroom_internal], suite: 'unit')
 endif
 
 test('client_login',

@@ -2,6 +2,7 @@
 /* Patient messages: one client publishes for many connections. */
 #include <criterion/criterion.h>
 
+#include "base/counters.h"
 #include "client/lib/proxy/proxy.h"
 #include "fake.h"
 
@@ -29,4 +30,13 @@ GATEWAY_STORY(proxy, stuck_mailboxes_leave_room_for_a_small_message) {
     publish(client, "orders", SMALL);
     FAKE_WAIT(f, f->published[f->published_count - 1].body->size < 2 * SMALL);
     mr_client_close(client, 0, NULL);
+}
+
+GATEWAY_STORY(proxy, turns_of_a_client_stay_out_of_the_metrics_of_its_process) {
+    static const struct counters_histogram empty;
+    mr_client *client = fake_client(f, 5000);
+    publish(client, "orders", 1);
+    cr_assert(mr_client_close(client, 5000, NULL) == MR_OK);
+    cr_assert_arr_eq(&counters->histograms[HISTOGRAM_loop_turn_seconds], &empty, sizeof empty);
+    cr_assert_arr_eq(&counters->histograms[HISTOGRAM_loop_late_seconds], &empty, sizeof empty);
 }
