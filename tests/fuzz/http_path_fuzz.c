@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/router/router.h"
+#include "admin/management/inquiry.h"
 #include "fuzz.h"
 #include "supervisor/child.h"
 

@@ -163,7 +163,8 @@ def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
              if '<!-- run -->' in page.read_text()]
     jobs.append(Job('neighbours', ['tests/long/neighbours/run', '--scale', '0.1', '--rounds', '8'],
                     timeout_s=900, environment=programs, alone=True))
-    jobs.append(Job('neighbours:memory', ['tests/long/neighbours/run', '--memory', 'workers10', 'readers', 'transactions'],
+    jobs.append(Job('neighbours:memory',
+                    ['tests/long/neighbours/run', '--memory', 'workers10', 'readers', 'transactions'],
                     timeout_s=900, environment=programs, alone=True))
     jobs += simulations(folder, 'new', NEW_SEED)
     short = short_suites(jobs, folder)

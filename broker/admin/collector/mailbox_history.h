@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The last 15 minutes of each mailbox, in the steps of admin/collector/history.h. Only changes are stored, so an idle
+ * The last 15 minutes of each mailbox, in the steps of history.h. Only changes are stored, so an idle
  * mailbox takes one point. If so many mailboxes are busy that their points exceed MAILBOX_HISTORY_POINTS,
  * each of them keeps a shorter time.
  */
