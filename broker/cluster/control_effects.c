@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/body.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
 
@@ -75,9 +76,9 @@ const char *control_node(const struct control *c, member_t member) {
 }
 
 const char *partition_state_name(enum partition_state s) {
-    static const char *const names[] = {"ok",          "electing",    "activating",
-                                        "no-majority", "quarantined", "damaged"};
-    return names[s];
+    static const enum state states[] = {STATE_OK,          STATE_ELECTING,    STATE_ACTIVATING,
+                                        STATE_NO_MAJORITY, STATE_QUARANTINED, STATE_DAMAGED};
+    return state_word(states[s]);
 }
 
 enum partition_state partition_state(const struct metadata_partition *p, const struct detector *d) {

@@ -7,6 +7,7 @@
 #include <uthash.h>
 
 #include "base/check.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "config/failure_times.h"
 
@@ -52,7 +53,9 @@ const char *detector_health_name(enum detector_health h) {
 }
 
 const char *detector_node_word(enum detector_health h) {
-    return h == DETECTOR_UP ? "alive" : h == DETECTOR_DEAD || h == DETECTOR_GONE ? "dead" : "suspect";
+    if (h == DETECTOR_UP)
+        return state_word(STATE_ALIVE);
+    return state_word(h == DETECTOR_DEAD || h == DETECTOR_GONE ? STATE_DEAD : STATE_SUSPECT);
 }
 
 void detector_changes_clear(struct detector_changes *c) {

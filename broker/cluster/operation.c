@@ -5,15 +5,16 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/states.h"
 #include "cluster/control.h"
 #include "cluster/faults.h"
 #include "cluster/sites.h"
 #include "cluster/waits.h"
 
 const char *operation_state_name(enum operation_state s) {
-    static const char *const names[] = {
-        [OPERATION_RUNNING] = "running", [OPERATION_DONE] = "done", [OPERATION_FAILED] = "failed"};
-    return names[s];
+    static const enum state states[] = {
+        [OPERATION_RUNNING] = STATE_RUNNING, [OPERATION_DONE] = STATE_DONE, [OPERATION_FAILED] = STATE_FAILED};
+    return state_word(states[s]);
 }
 
 static void set(struct operation *out, enum operation_state state, const char *format, ...)

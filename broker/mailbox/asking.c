@@ -65,8 +65,8 @@ void asking_end(struct consumer *c) {
         return;
     c->askable = false;
     count_at(q, c->place.gateway, -1);
-    if (has_many_consumers(q) && q->reason == WAIT_CREDIT) { /* its gateway may have asked no other one */
-        q->reason = WAIT_NOTHING;
+    if (has_many_consumers(q) && q->ready_sent) { /* its gateway may have asked no other one */
+        q->ready_sent = false;
         q->dirty = true;
     }
 }
@@ -265,7 +265,7 @@ void on_credit_timer(struct queue *q) {
     }
     if (q->counts[MESSAGE_BLOCKED])
         remind_owners(q);
-    if (q->reason == WAIT_CREDIT || (q->counts[MESSAGE_BLOCKED] && q->attached)) {
+    if (q->ready_sent || (q->counts[MESSAGE_BLOCKED] && q->attached)) {
         announce_all(q);
         repeat_later(q);
     }

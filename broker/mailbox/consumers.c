@@ -46,12 +46,12 @@ bool consumer_served(const struct consumer *c) {
     return q->attached == c && (in_partition_0(q) || c->choice || MUTATED(choice_not_awaited));
 }
 
-static bool is_lost(const struct consumer *c) {
+bool consumer_is_lost(const struct consumer *c) {
     return c->timer.place != 0;
 }
 
 bool consumer_eligible(const struct consumer *c) {
-    return c->credit && !is_lost(c) && c->eligible_after <= c->queue->dispatcher->proposals.committed &&
+    return c->credit && !consumer_is_lost(c) && c->eligible_after <= c->queue->dispatcher->proposals.committed &&
            consumer_served(c);
 }
 
@@ -115,7 +115,7 @@ static bool is_better_standby(const struct consumer *c, const struct consumer *t
 static struct consumer *standby(const struct queue *q) {
     struct consumer *best = NULL;
     for (struct consumer *c = q->attached->next; c; c = c->next)
-        if (!c->role.passive && !is_lost(c) && (!best || is_better_standby(c, best)))
+        if (!c->role.passive && !consumer_is_lost(c) && (!best || is_better_standby(c, best)))
             best = c;
     return best;
 }
@@ -129,7 +129,7 @@ static bool pass_on(struct queue *q) {
     DL_DELETE(q->attached, first);
     DL_APPEND(q->attached, first);
     q->handover = q->dirty = true;
-    q->reason = WAIT_NOTHING; /* so that its gateway gets READY */
+    q->ready_sent = false;
     return true;
 }
 
@@ -150,7 +150,7 @@ void choose_active(struct queue *q) {
         return;
     skip_resting(q);
     struct consumer *c = q->attached;
-    if (is_lost(c) || c->role.passive || c->health.rests)
+    if (consumer_is_lost(c) || c->role.passive || c->health.rests)
         return;
     holder_record(c);
     if (c->choice || c->eligible_after > d->proposals.committed)
@@ -214,7 +214,7 @@ void mailbox_activate(struct mailbox *m, const struct consumer_id *consumer, con
     make_active(c);
     c->choice = c->queue->choice = choice;
     consumer_reorder(c);
-    c->queue->reason = WAIT_NOTHING; /* so that its gateway gets READY */
+    c->queue->ready_sent = false;
     c->queue->dirty = true;
     dispatch_all(d);
 }
@@ -316,7 +316,7 @@ void consumer_remove(struct consumer *c, enum return_kind kind) {
     skip_passive(q);
     q->dirty = true;
     if (exclusive(q) && q->attached) { /* the next active consumer */
-        q->reason = WAIT_NOTHING;
+        q->ready_sent = false;
         consumer_reorder(q->attached);
     }
     recovery_check(q->dispatcher);
@@ -324,7 +324,7 @@ void consumer_remove(struct consumer *c, enum return_kind kind) {
 
 static void consumer_lost(struct consumer *c) {
     struct dispatcher *d = c->queue->dispatcher;
-    if (is_lost(c))
+    if (consumer_is_lost(c))
         return;
     remove_at(c, d->now + MAILBOX_LOST_GRACE_US);
     lifetime_consumer(d, c, CONSUMER_LOST);
@@ -400,7 +400,7 @@ void drains_answer(struct queue *q) {
         bool inherited = d->filling || n[MESSAGE_MAYBE_DELIVERED] || n[MESSAGE_UNCLAIMED];
         bool early =
             c->eligible_after > d->proposals.committed && (n[MESSAGE_READY] || n[MESSAGE_REQUEUEING]);
-        bool behind = n[MESSAGE_READY] && q->reason == WAIT_NOTHING &&
+        bool behind = n[MESSAGE_READY] && wait_reason(q->wait) == STATE_NONE &&
                       (recovering(d) || n[MESSAGE_DROPPING] || n[MESSAGE_ACKING] ||
                        (d->ttl_timer.place && d->ttl_timer.key <= d->now));
         if (c->credit && !q->paused && (inherited || early || behind))
@@ -433,7 +433,7 @@ static bool in_use(const struct queue *q, const struct consumer *c, const struct
     if (role->passive)
         return false;
     for (const struct consumer *other = q->attached; role->sole && other; other = other->next)
-        if (other != c && !other->role.passive && !is_lost(other))
+        if (other != c && !other->role.passive && !consumer_is_lost(other))
             return true;
     return q->sole && q->sole != c;
 }
@@ -467,14 +467,14 @@ static enum err attach(struct dispatcher *d, const struct consumer_id *consumer,
     if (c && place_outdated(place, c->place))
         return ERR_EXISTS; /* it has reconnected since it sent this Attach, and the newer one arrived first */
     if (in_use(q, c, role))
-        return q->sole && is_lost(q->sole) ? ERR_BUSY : ERR_IN_USE; /* the gateway tries again */
+        return q->sole && consumer_is_lost(q->sole) ? ERR_BUSY : ERR_IN_USE; /* the gateway tries again */
     if (!c && too_early(d, role))
         return ERR_BUSY;
-    if (c && c->place.gateway != place.gateway && !is_lost(c))
+    if (c && c->place.gateway != place.gateway && !consumer_is_lost(c))
         consumer_detached(c, ERR_EXISTS);
     if (!c)
         c = consumer_new(q, consumer);
-    if (is_lost(c))
+    if (consumer_is_lost(c))
         lifetime_consumer(d, c, CONSUMER_RETURNED);
     heap_remove(&d->timers, &c->timer);
     set_role(c, role);
@@ -493,9 +493,9 @@ static enum err attach(struct dispatcher *d, const struct consumer_id *consumer,
     skip_passive(q);
     lifetime_update(d);
     credit_add(c, credit, MAILBOX_MESSAGE_BYTES_ANY);
-    bool announced = q->reason == WAIT_CREDIT;
+    bool announced = q->ready_sent;
     dispatch_all(d);
-    if (announced && q->reason == WAIT_CREDIT && consumer_served(c))
+    if (announced && q->ready_sent && consumer_served(c))
         announce(c);
     return ERR_OK;
 }
@@ -536,7 +536,7 @@ void mailbox_lend_terms(struct mailbox *m, const struct consumer_id *consumer, c
                         unsigned terms, usec_t now, struct mailbox_effects *fx) {
     struct dispatcher *d = dispatcher_at(m, now, fx);
     struct consumer *c = consumer_at(d, consumer, subscription);
-    if (!c || is_lost(c))
+    if (!c || consumer_is_lost(c))
         return;
     struct queue *q = c->queue;
     if (terms & (LEND_KEEP | LEND_RETURN))
@@ -572,7 +572,7 @@ void mailbox_lend(struct mailbox *m, const struct consumer_id *consumer, const c
                   uint32_t more, uint32_t message_bytes, usec_t now, struct mailbox_effects *fx) {
     struct dispatcher *d = dispatcher_at(m, now, fx);
     struct consumer *c = consumer_at(d, consumer, subscription);
-    if (!c || is_lost(c))
+    if (!c || consumer_is_lost(c))
         return;
     d->work = true;
     credit_add(c, more, message_bytes);
@@ -590,7 +590,7 @@ void mailbox_total_credit(struct mailbox *m, const struct consumer_id *consumer,
     struct consumer *c = consumer_at(m->dispatcher, consumer, subscription);
     if (!c)
         return;
-    bool messages_wait = c->queue->reason == WAIT_CREDIT || c->queue->counts[MESSAGE_BLOCKED];
+    bool messages_wait = c->queue->ready_sent || c->queue->counts[MESSAGE_BLOCKED];
     if (messages_wait && credit > c->total_credit)
         m->dispatcher->work = c->queue->dirty = true;
     c->total_credit = credit;
@@ -636,7 +636,7 @@ void mailbox_gateway_lost(struct mailbox *m, uint64_t gateway, usec_t now, struc
         return;
     for (size_t i = 0; i < d->queues_count; i++)
         for (struct consumer *c = d->queues[i]->attached; c; c = c->next)
-            if (c->place.gateway == gateway && !is_lost(c)) {
+            if (c->place.gateway == gateway && !consumer_is_lost(c)) {
                 c->lost_gateway = true;
                 consumer_lost(c);
             }

@@ -28,7 +28,7 @@ bool credit_allows(struct consumer *c, uint64_t count) {
         c->refused = c->keeps_credit;
         q->has_refused |= c->refused;
         q->refused_bytes = q->refused_bytes > q->message_bytes ? q->refused_bytes : q->message_bytes;
-        q->reason = WAIT_NOTHING; /* so that its gateway gets READY */
+        q->ready_sent = false;
     }
     return false;
 }
@@ -135,7 +135,7 @@ bool retries_full(const struct queue *q, const struct returned *history) {
            (d->latest_settings.retry_min || d->pressure.memory_full);
 }
 
-static enum wait_reason dispatch_runs(struct queue *q) {
+static enum wait_cause dispatch_runs(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     const struct stored_batch *b;
     struct returned history;
@@ -143,7 +143,7 @@ static enum wait_reason dispatch_runs(struct queue *q) {
         if (expiry_reached(q, b, &r)) {
             if (d->ledger->settings.dispatch == DISPATCH_EXCLUSIVE) {
                 expiry_hurry(q);
-                return WAIT_NOTHING;
+                return WAIT_REMOVAL;
             }
             messages_drop(q, &r, DEAD_LETTER_EXPIRED);
             continue;
@@ -152,16 +152,16 @@ static enum wait_reason dispatch_runs(struct queue *q) {
             return WAIT_RETRIES;
         if (d->ledger->settings.dispatch == DISPATCH_EXCLUSIVE && q->counts[MESSAGE_DELAYED] &&
             ranges_find(&q->messages, 0, MESSAGE_DELAYED)->first < r.first)
-            return WAIT_NOTHING; /* later messages must not overtake a delayed one */
+            return WAIT_DELAYED; /* later messages must not overtake a delayed one */
         struct consumer *c = next_consumer(q);
         if (!c)
             return HASH_COUNT(q->consumers) > q->passive ? WAIT_CREDIT : WAIT_CONSUMER;
         if (q->ranked && !c->drains && credit_expected(q, c->role.priority))
-            return WAIT_CREDIT;
+            return WAIT_PREFERRED;
         if (rotation_awaits_better(c))
-            return WAIT_CREDIT;
+            return WAIT_PREFERRED;
         if (c->health.hung && !hung_correct_delivery(&c, &r, &b, &history))
-            return WAIT_CREDIT;
+            return WAIT_HUNG;
         uint64_t count = r.end - r.first, most = run_messages_max(q),
                  fit = c->credit_bytes / q->message_bytes;
         count = count < most ? count : most;
@@ -177,25 +177,49 @@ static enum wait_reason dispatch_runs(struct queue *q) {
 
 /* ---- all queues ---- */
 
-/* Ordered delivery pauses while an earlier message may return, or its settlement is not committed yet. */
-static bool is_paused_for_order(struct queue *q) {
-    enum dispatch dispatch = q->dispatcher->ledger->settings.dispatch;
+static enum wait_cause wait_for_predecessor(struct queue *q, bool inherited) {
     const uint64_t *n = q->counts;
-    q->handover &= n[MESSAGE_ACKING] > 0;
-    bool inherited = n[MESSAGE_UNCLAIMED] || n[MESSAGE_MAYBE_DELIVERED];
-    if (dispatch == DISPATCH_KEY)
-        return recovering(q->dispatcher) || inherited;
-    /* A lone consumer expects its order too. And a long backlog returns in parts, whatever their priority. */
-    if (dispatch != DISPATCH_EXCLUSIVE)
-        return inherited && (HASH_COUNT(q->consumers) == 1 ||
-                             (q->dispatcher->ledger->settings.priorities && !recovering(q->dispatcher)));
     /* A consumer that has cancelled is a predecessor like any other. Messages that were fetched are not. */
     bool active = q->attached && !q->attached->role.passive;
     bool others_hold = n[MESSAGE_DELIVERED] - q->passive_held > (active ? q->attached->unsettled : 0);
     q->handover |= others_hold;
     bool waits = q->handover && (active || !others_hold) && !(q->passive && MUTATED(cancel_overtaken));
-    return recovering(q->dispatcher) ||
-           (!MUTATED(return_overtaken) && (n[MESSAGE_REQUEUEING] || inherited || waits));
+    if (recovering(q->dispatcher))
+        return WAIT_RECOVERY;
+    if (MUTATED(return_overtaken))
+        return WAIT_NOTHING;
+    if (inherited)
+        return WAIT_RECOVERY;
+    if (waits)
+        return others_hold ? WAIT_HANDOVER : WAIT_COMMIT;
+    return n[MESSAGE_REQUEUEING] ? WAIT_COMMIT : WAIT_NOTHING;
+}
+
+/* Ordered delivery pauses while an earlier message may return, or its settlement is not committed yet. */
+static enum wait_cause wait_for_order(struct queue *q) {
+    const struct dispatcher *d = q->dispatcher;
+    const uint64_t *n = q->counts;
+    q->handover &= n[MESSAGE_ACKING] > 0;
+    bool inherited = n[MESSAGE_UNCLAIMED] || n[MESSAGE_MAYBE_DELIVERED];
+    if (d->ledger->settings.dispatch == DISPATCH_EXCLUSIVE)
+        return wait_for_predecessor(q, inherited);
+    if (d->ledger->settings.dispatch == DISPATCH_KEY)
+        return recovering(d) || inherited ? WAIT_RECOVERY : WAIT_NOTHING;
+    if (!inherited)
+        return WAIT_NOTHING;
+    /* A lone consumer expects its order too. And a long backlog returns in parts, whatever their priority. */
+    bool waits = HASH_COUNT(q->consumers) == 1 || (d->ledger->settings.priorities && !recovering(d));
+    return waits ? WAIT_RECOVERY : WAIT_NOTHING;
+}
+
+/* Delivers as much as possible, and returns what holds up the rest. */
+static enum wait_cause deliver_ready(struct queue *q, enum wait_cause order) {
+    if (q->paused)
+        return WAIT_PAUSED;
+    if (order != WAIT_NOTHING)
+        return order;
+    hung_send_probes(q);
+    return ledger_by_key(q->dispatcher->ledger) ? keys_dispatch(q) : dispatch_runs(q);
 }
 
 static void dispatch(struct queue *q) {
@@ -209,7 +233,8 @@ static void dispatch(struct queue *q) {
     if (q->trimming)
         limits_trim(q);
     if (q->trimming || purge_holds_back(d, q->id)) {
-        q->reason = WAIT_NOTHING; /* so that READY is sent afterwards */
+        q->wait = WAIT_REMOVAL;
+        q->ready_sent = false;
         q->dirty = true;
         return;
     }
@@ -221,27 +246,25 @@ static void dispatch(struct queue *q) {
         q->deliver_after = d->proposals.committed + d->proposals.count;
     }
     rotation_begin(q);
-    bool ordering = is_paused_for_order(q) || withheld_waits(q);
-    if (!q->paused && !ordering)
-        hung_send_probes(q);
-    enum wait_reason reason = q->paused                  ? WAIT_PAUSED
-                              : ordering                 ? WAIT_NOTHING
-                              : ledger_by_key(d->ledger) ? keys_dispatch(q)
-                                                         : dispatch_runs(q);
+    enum wait_cause order = wait_for_order(q);
+    if (order == WAIT_NOTHING && withheld_waits(q))
+        order = WAIT_READ;
+    q->wait = deliver_ready(q, order);
     rotation_end(q);
     if (turn_is_full(d)) {
-        q->reason = WAIT_NOTHING; /* so that READY is sent if the next turn finds no credit */
+        q->wait = WAIT_TURN;
+        q->ready_sent = false;
         d->interrupted = q->dirty = true;
         return;
     }
-    bool announced = q->reason == WAIT_CREDIT, waits = reason == WAIT_CREDIT;
-    q->reason = reason;
+    bool announced = q->ready_sent, waits = wait_needs_credit(q->wait);
+    q->ready_sent = waits;
     if (waits && !announced)
         announce_all(q);
     if (!waits)
         asking_invite_refused(q);
     hung_invite(q);
-    if (!ordering)
+    if (order == WAIT_NOTHING)
         expiry_offered(q);
     limits_trim(q);
     drains_answer(q);

@@ -24,6 +24,7 @@
 #include "mailbox/purge.h"
 #include "mailbox/ranges.h"
 #include "mailbox/rotation.h"
+#include "mailbox/waits.h"
 #include "mailbox/withheld.h"
 #include "model/removal.h"
 #include "model/route.h"
@@ -204,8 +205,6 @@ struct consumer {
     struct key *blocked;  /* its keys whose first blocked message could be delivered */
 };
 
-enum wait_reason { WAIT_NOTHING, WAIT_CONSUMER, WAIT_CREDIT, WAIT_KEY, WAIT_PAUSED, WAIT_RETRIES };
-
 struct ready_level { /* the READY messages of a priority */
     uint64_t count;
     uint64_t from; /* none is below this offset */
@@ -273,7 +272,8 @@ struct queue {
     bool fetched;            /* the last delivery went to a passive consumer */
     bool dirty;              /* needs dispatch */
     bool handover;           /* exclusive: settlements of the previous consumer are in flight */
-    enum wait_reason reason; /* why the last dispatch stopped */
+    bool ready_sent;         /* messages wait for credit, and the gateways know; clear it to repeat READY */
+    enum wait_cause wait;    /* why the last dispatch stopped */
     uint32_t message_bytes;  /* mean size in the batch that was dispatched last */
     uint32_t refused_bytes;  /* largest size that a consumer's credit did not allow in the last dispatch */
     struct key *keys;        /* hash */
@@ -480,6 +480,7 @@ void consumer_remove(struct consumer *c, enum return_kind kind);
 void consumer_detached(const struct consumer *c, enum err reason);
 bool consumer_served(const struct consumer *c);
 bool consumer_eligible(const struct consumer *c);
+bool consumer_is_lost(const struct consumer *c);
 void credit_back(struct consumer *c); /* returns all of it to its gateway */
 /* Updates its position among the eligible consumers, after its credit or load has changed. */
 void consumer_reorder(struct consumer *c);
@@ -541,7 +542,7 @@ void keys_release(struct consumer *c);
 void keys_free(struct queue *q);
 /* Finds the first READY message whose key nobody holds or waits for. Looks only near the head of the queue. */
 bool keys_next_free(struct queue *q, struct range *r, const struct stored_batch **b, struct returned *history);
-enum wait_reason keys_dispatch(struct queue *q);
+enum wait_cause keys_dispatch(struct queue *q);
 
 /* proposals.c */
 /* Takes the body's reference; returns the proposal's number. Durability none: committed within the call. */

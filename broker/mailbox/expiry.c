@@ -92,7 +92,7 @@ void expiry_hurry(struct queue *q) {
 void expiry_offered(struct queue *q) {
     const struct dispatcher *d = q->dispatcher;
     uint64_t from = q->offered;
-    if (from < d->ttl_zero_below && q->reason == WAIT_CREDIT && credit_expected(q, INT64_MIN))
+    if (from < d->ttl_zero_below && q->ready_sent && credit_expected(q, INT64_MIN))
         return;
     q->offered = d->ledger->next_offset;
     expire(q, from, d->ttl_zero_below);

@@ -45,7 +45,7 @@ static void set_resting(struct consumer *c, bool rests) {
     if (c->health.rests == rests)
         return;
     c->health.rests = rests;
-    c->queue->reason = WAIT_NOTHING; /* so that the gateways get READY */
+    c->queue->ready_sent = false;
     asking_reset(c);
     consumer_reorder(c);
     if (consumer_served(c))
@@ -64,7 +64,7 @@ static void set_hung(struct consumer *c, bool hung) {
         set_resting(c, false);
     }
     if (has_many_consumers(q)) /* the gateway may have passed this consumer over */
-        q->reason = WAIT_NOTHING;
+        q->ready_sent = false;
     consumer_reorder(c);
     count_healthy(c);
     review_soon(q);

@@ -319,7 +319,7 @@ static void dispatch_blocked(struct run *run, uint64_t limit) {
 }
 
 /* Delivers or blocks a READY message. If neither is possible, returns the reason. */
-static enum wait_reason deliver_or_block(struct run *run, uint64_t offset, uint32_t hash) {
+static enum wait_cause deliver_or_block(struct run *run, uint64_t offset, uint32_t hash) {
     struct queue *q = run->q;
     const struct key *k = hash ? key_find(q, hash) : NULL;
     struct consumer *c = NULL;
@@ -332,9 +332,9 @@ static enum wait_reason deliver_or_block(struct run *run, uint64_t offset, uint3
     else if (!next_consumer(q))
         return q->attached ? WAIT_CREDIT : WAIT_CONSUMER;
     else if (run->awaits_healthy)
-        return WAIT_CREDIT;
+        return WAIT_PREFERRED;
     else if (!hash) /* withheld from a hung consumer, and no key would unblock the message */
-        return ++run->passed < PASSED_MAX ? WAIT_NOTHING : WAIT_CREDIT;
+        return ++run->passed < PASSED_MAX ? WAIT_NOTHING : WAIT_HUNG;
     else if (q->counts[MESSAGE_BLOCKED] >= MAILBOX_BLOCKED_MAX)
         return WAIT_KEY;
     else
@@ -342,16 +342,18 @@ static enum wait_reason deliver_or_block(struct run *run, uint64_t offset, uint3
     return WAIT_NOTHING;
 }
 
-enum wait_reason keys_dispatch(struct queue *q) {
+enum wait_cause keys_dispatch(struct queue *q) {
     struct run run = {.q = q};
-    enum wait_reason reason = WAIT_NOTHING;
+    enum wait_cause reason = WAIT_NOTHING;
     struct range r = {0};
+    bool expires = false;
     uint64_t limit = ready_limit(q);
     dispatch_blocked(&run, limit);
     while (reason == WAIT_NOTHING && !turn_is_full(q->dispatcher) &&
            next_ready(q, r.end, &r, &run.batch, &run.history)) {
         if (expiry_reached(q, run.batch, &r)) {
             expiry_hurry(q);
+            expires = true;
             break;
         }
         if (retries_full(q, &run.history))
@@ -366,6 +368,6 @@ enum wait_reason keys_dispatch(struct queue *q) {
     if (reason == WAIT_NOTHING && q->counts[MESSAGE_BLOCKED])
         reason = q->eligible.count ? WAIT_KEY : q->attached ? WAIT_CREDIT : WAIT_CONSUMER;
     if (run.passed || (reason == WAIT_KEY && hung_only_demoted_have_credit(q)))
-        return WAIT_CREDIT;
-    return reason;
+        return WAIT_HUNG;
+    return reason == WAIT_NOTHING && expires ? WAIT_REMOVAL : reason;
 }

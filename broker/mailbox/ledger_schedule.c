@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "base/search.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 
@@ -71,7 +72,8 @@ struct mailbox_peeked schedule_peek(const struct schedule *all, usec_t skew, uin
         if (due_before(*from, next))
             *from = next;
         return (struct mailbox_peeked){
-            .index = b->index, .count = b->count, .to_wall = to_wall, .state = "scheduled", .body = b->body};
+            .index = b->index, .count = b->count, .to_wall = to_wall,
+        .state = state_word(STATE_SCHEDULED), .body = b->body};
     }
     return (struct mailbox_peeked){0};
 }

@@ -352,7 +352,7 @@ void limits_trim(struct queue *q) {
             return;
         struct range r = *found;
         if (state_of(&r) == MESSAGE_MAYBE_DELIVERED ||
-            (begins && !runs && d->latest_settings.limit_ready && q->reason == WAIT_CREDIT &&
+            (begins && !runs && d->latest_settings.limit_ready && q->ready_sent &&
              credit_expected(q, INT64_MIN)))
             return;
         uint64_t count = rest.messages ? rest.messages : 1;

@@ -386,9 +386,6 @@ void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out) {
 }
 
 static void queue_stats(const struct queue *q, struct subscription_stats *out) {
-    static const char *const reasons[] = {[WAIT_NOTHING] = "",         [WAIT_CONSUMER] = "no-consumer",
-                                          [WAIT_CREDIT] = "no-credit", [WAIT_KEY] = "key-blocked",
-                                          [WAIT_PAUSED] = "",          [WAIT_RETRIES] = "retry-limit"};
     const struct dispatcher *d = q->dispatcher;
     const struct heap_node *delay = heap_first(&q->delayed);
     const uint64_t *n = q->counts;
@@ -400,7 +397,11 @@ static void queue_stats(const struct queue *q, struct subscription_stats *out) {
     if (q->unfilled.total) /* delays are what takes a new leader long to read */
         out->delayed += out->published - subscription_settled(q->subscription) - q->messages.total;
     out->paused = q->paused;
-    out->reason = q->paused ? "paused" : out->ready ? reasons[q->reason] : "";
+    if (q->paused)
+        out->reason = state_word(STATE_PAUSED);
+    else if (out->ready && q->wait != WAIT_PAUSED)
+        out->reason = state_word(wait_reason(q->wait));
+    out->wait = wait_state(q);
     out->delivered = q->delivered;
     out->redelivered = q->redelivered;
     out->timed_out = q->timed_out;
@@ -411,7 +412,7 @@ static void queue_stats(const struct queue *q, struct subscription_stats *out) {
     bool has_active = d->ledger->settings.dispatch == DISPATCH_EXCLUSIVE && q->attached && q->attached->choice;
     out->active = has_active ? &q->attached->id : NULL;
     out->delayed_until = delay ? delay->key : 0;
-    out->consumers = HASH_COUNT(q->consumers) - q->passive;
+    out->consumer_count = (uint32_t)(HASH_COUNT(q->consumers) - q->passive);
     for (const struct consumer *c = q->health.hung; c; c = c->health.next)
         out->hung_consumers++;
     enum err obstacle = d->letters.error != ERR_OK ? d->letters.error : d->letters.refusal;
@@ -534,11 +535,11 @@ static struct mailbox_peeked peek_stored(const struct ledger *l, uint64_t from) 
 
 enum err mailbox_peek(const struct mailbox *m, const char *subscription, uint64_t from,
                       struct mailbox_peeked *out) {
-    static const char *const names[MESSAGE_STATES] = {
-        [MESSAGE_READY] = "ready",      [MESSAGE_BLOCKED] = "ready",   [MESSAGE_MAYBE_DELIVERED] = "ready",
-        [MESSAGE_DELIVERED] = "leased", [MESSAGE_ACKING] = "leased",   [MESSAGE_REQUEUEING] = "leased",
-        [MESSAGE_UNCLAIMED] = "leased", [MESSAGE_DELAYED] = "delayed", [MESSAGE_DYING] = "dying",
-        [MESSAGE_ROUTED] = "dying",     [MESSAGE_DROPPING] = "leased",
+    static const enum state shown[MESSAGE_STATES] = {
+        [MESSAGE_READY] = STATE_READY,      [MESSAGE_BLOCKED] = STATE_READY,   [MESSAGE_MAYBE_DELIVERED] = STATE_READY,
+        [MESSAGE_DELIVERED] = STATE_LEASED, [MESSAGE_ACKING] = STATE_LEASED,   [MESSAGE_REQUEUEING] = STATE_LEASED,
+        [MESSAGE_UNCLAIMED] = STATE_LEASED, [MESSAGE_DELAYED] = STATE_DELAYED, [MESSAGE_DYING] = STATE_DYING,
+        [MESSAGE_ROUTED] = STATE_DYING,     [MESSAGE_DROPPING] = STATE_LEASED,
     };
     const struct ledger *l = &m->ledger;
     if (!subscription) {
@@ -558,11 +559,11 @@ enum err mailbox_peek(const struct mailbox *m, const char *subscription, uint64_
         return ERR_OK;
     uint64_t first = at;
     stop = returned_run(s, at, stop < batch_end(b) ? stop : batch_end(b), &history);
-    const char *state = history.dead_letter ? "dying" : "ready";
+    const char *state = state_word(history.dead_letter ? STATE_DYING : STATE_READY);
     if (m->dispatcher && messages_next(queue_find(m->dispatcher, subscription), &at, stop, &r) &&
         r.first == first) {
         stop = r.end;
-        state = names[state_of(&r)];
+        state = state_word(shown[state_of(&r)]);
     }
     *out = (struct mailbox_peeked){.index = b->index,
                                    .base = b->base,

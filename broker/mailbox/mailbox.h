@@ -21,10 +21,12 @@
 #include "base/entry.h"
 #include "base/err.h"
 #include "base/reason.h"
+#include "base/states.h"
 #include "base/units.h"
 #include "model/health.h"
 #include "model/ranking.h"
 #include "model/settings.h"
+#include "model/status/counters.h"
 #include "proto/batch.h"
 
 enum {
@@ -609,15 +611,10 @@ bool mailbox_load(struct mailbox *m, const struct saved_mailbox *s);
 
 struct subscription_stats {
     const char *name;
-    const char *reason; /* why messages wait: no-consumer, no-credit, key-blocked, paused, retry-limit, "" */
-    bool paused;
-    uint64_t published; /* since its start */
-    uint64_t ready, leased, delayed, dying;
-    uint64_t acked, dead, expired, dropped, purged;
-    uint64_t delivered, redelivered; /* since this replica leads */
+    enum state wait;    /* why messages wait (waits.h) */
+    const char *reason; /* more coarsely: no-consumer, no-credit, key-blocked, paused, retry-limit, "" */
+    SUBSCRIPTION_COUNTERS(COUNTER_MEMBER)
     const struct consumer_id *active; /* exclusive: it gets the messages; NULL: none */
-    uint64_t timed_out;              /* likewise: messages whose lease has run out, each time */
-    uint64_t overdue;                /* unsettled messages to which that has happened more than once */
     uint64_t failing;                /* unsettled messages that come back again and again */
     uint64_t failing_offset;         /* the first of them, */
     uint32_t failing_returns;        /* and how often it has */
@@ -626,9 +623,6 @@ struct subscription_stats {
     int64_t expires;                 /* log time when the oldest unsettled message expires; 0: never */
     usec_t progress_at;              /* `now` of the last delivery, or end of one; 0: none by this leader */
     bool fetched;                    /* the last delivery went to a passive consumer */
-    size_t consumers;
-    uint32_t hung_consumers;
-    bool exceeds_retention; /* see stream_cap.h */
     const char *dying_reason; /* why the oldest dead letter was refused: an err_name, or "" */
 };
 struct consumer;

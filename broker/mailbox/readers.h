@@ -68,8 +68,8 @@ struct reader_progress { /* see ReaderProgress in local.proto */
 };
 void readers_progress(struct mailbox *m, struct mailbox_reader *r, struct reader_progress progress);
 
-struct stream_traffic { /* see StreamTraffic in client.proto */
-    uint64_t appended, read, skipped, lag;
+struct stream_traffic {
+    TRAFFIC_COUNTERS(COUNTER_MEMBER)
 };
 struct stream_traffic readers_traffic(const struct mailbox *m);
 

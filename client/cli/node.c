@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/states.h"
 #include "client/cli/cli.h"
 
 /* ---- drain, resume, remove ---- */
@@ -19,7 +20,8 @@ static int change(struct cli *cli, char **argv, node_call *call) {
     mr_error error;
     if (call(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &operation, &error) != MR_OK)
         return cli_fail(cli, &error);
-    return operation ? cli_operation(cli, NULL, operation) : cli_progress(cli, 0, "done", "nothing to do");
+    return operation ? cli_operation(cli, NULL, operation)
+                     : cli_progress(cli, 0, state_word(STATE_DONE), "nothing to do");
 }
 
 static int drain(struct cli *cli, char **argv) {

@@ -90,7 +90,8 @@ static int switch_site(struct cli *cli, char **argv) {
         return code;
     if (mr_site_switch(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &operation, &error) != MR_OK)
         return cli_fail(cli, &error);
-    return operation ? cli_operation(cli, NULL, operation) : cli_progress(cli, 0, "done", "nothing to do");
+    return operation ? cli_operation(cli, NULL, operation)
+                     : cli_progress(cli, 0, state_word(STATE_DONE), "nothing to do");
 }
 
 const struct command command_site_switch = {

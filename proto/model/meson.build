@@ -20,6 +20,7 @@ model_sources = files(
   'setting_words.c',
   'settings.c',
   'settings_in_force.c',
+  'status/states.c',
   'topics.c',
   'users.c',
   'vhosts.c',

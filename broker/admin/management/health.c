@@ -47,7 +47,7 @@ static size_t count_processes(const mr_node_info *n, const char *role, bool read
     for (size_t i = 0; i < n->processes_count; i++) {
         const mr_process_info *p = n->processes[i];
         bool has_role = bytes_equal((amqp_bytes_t){strcspn(p->role, "/"), (void *)p->role}, role);
-        count += has_role && (strcmp(p->state, "ready") == 0) == ready;
+        count += has_role && state_is(p->state, STATE_READY) == ready;
     }
     return count;
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Numbers, times, names and the broker's words as people read them.
 import { html } from './html.js';
+import { labels } from './states.js';
 
 const grouped = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
@@ -43,43 +44,7 @@ export function list(names) {
 
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
 
-const reasons = {
-    empty: 'Empty',
-    moving: 'Moving',
-    'in-progress': 'Being processed',
-    scheduled: 'Scheduled',
-    delayed: 'Waits to retry',
-    expiring: 'Waits to expire',
-    'dead-letters': 'Dead letters',
-    retaining: 'Retaining',
-    'no-subscription': 'No subscription',
-    failing: 'A message keeps failing',
-    'ack-timeout': 'Acks time out',
-    'expiry-overdue': 'Expiry is overdue',
-    'no-leader': 'No leader',
-    'no-consumer': 'No consumer',
-    'no-credit': 'Consumers are busy',
-    'key-blocked': 'Waits for its key',
-    'no-majority': 'Too few copies reachable',
-    'mailbox-full': 'Full, refuses messages',
-    'disk-full': 'Disk nearly full',
-    'disk-stalled': 'Disk has stalled',
-    'folder-gone': 'Data folder is gone',
-    'vhost-full': 'Virtual host at its limit',
-    'memory-full': 'Memory limit reached',
-    'waiting-full': 'Too much dead or scheduled',
-    'ids-full': 'Too many ids',
-    'no-progress': 'Cannot commit',
-    'retry-limit': 'Too many retries',
-    'dead-letter': 'Dead letters are stuck',
-    paused: 'Paused',
-    quarantined: 'Quarantined after crashes',
-    damaged: 'Damaged copy',
-    electing: 'Choosing a leader',
-    activating: 'Changing its copies',
-};
-
-export const reason = code => reasons[code] ?? code.replaceAll('-', ' ');
+export const reason = code => labels[code] ?? code.replaceAll('-', ' ');
 
 // The class for the level of a verdict.
 export const tone = ({ level }) => ({ ok: 'ok', attention: 'warn' })[level] ?? 'note';

@@ -44,7 +44,7 @@ static const char *state_of(const struct copy_facts *copy) {
     if (copy->answer != COPY_KNOWN)
         return copy->answer == COPY_DOWN ? state_word(STATE_UNREACHABLE) : "unknown";
     if (!copy->last_index)
-        return "empty";
+        return state_word(STATE_EMPTY);
     return copy->damaged || copy->holes ? state_word(STATE_DAMAGED) : "intact";
 }
 

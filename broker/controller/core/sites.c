@@ -6,6 +6,7 @@
 
 #include "base/counters.h"
 #include "base/minmax.h"
+#include "base/states.h"
 #include "controller/core/core.h"
 
 enum {
@@ -218,12 +219,12 @@ Mr__SiteStatus *sites_status(struct controller *c) {
         return NULL;
     if (fence_superseded(c))
         return PART(c, site_status, .own = (char *)sites_own(c), .active = (char *)active_site(c),
-                    .state = (char *)"superseded", .generation = s->generation);
+                    .state = (char *)state_word(STATE_SUPERSEDED), .generation = s->generation);
     struct standby_status standby = safe_point_status(c);
     const char *away = metadata_away_site(c->metadata);
     return PART(c, site_status, .own = (char *)sites_own(c), .active = (char *)s->active,
                 .standby = (char *)(strcmp(away, s->active) == 0 ? s->target : away),
-                .state = (char *)(s->target[0] ? "switching" : standby_state_name(standby.state)),
+                .state = (char *)(s->target[0] ? state_word(STATE_SWITCHING) : standby_state_name(standby.state)),
                 .generation = s->generation, .safe_point_us = standby.safe_point, .safe_age_us = standby.age,
                 .behind_bytes = standby.behind_bytes, .incomplete = standby.incomplete);
 }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/counters.h"
+#include "base/states.h"
 #include "cluster/waits.h"
 #include "controller/core/core.h"
 #include "controller/core/damage.h"
@@ -141,11 +142,11 @@ __attribute__((format(printf, 5, 6))) static void warn(struct controller *c, Mr_
 static void add_disk(struct controller *c, Mr__ClusterStatus *status, const struct node_info *n) {
     struct disk_usage disk = usage_node_disk(control_usage(c->control), n);
     if (usage_folder_gone(control_usage(c->control), n))
-        warn(c, status, "folder-gone", n->name, TEXT_GONE ". " TEXT_SAVE, n->name);
+        warn(c, status, state_word(STATE_FOLDER_GONE), n->name, TEXT_GONE ". " TEXT_SAVE, n->name);
     else if (usage_stalled(control_usage(c->control), n, controller_now(c)))
-        warn(c, status, "disk-stalled", n->name, TEXT_STALLED, n->name);
+        warn(c, status, state_word(STATE_DISK_STALLED), n->name, TEXT_STALLED, n->name);
     else if (n->controller == c->self && journal_folder_gone(c->logs.journal))
-        warn(c, status, "folder-gone", n->name, TEXT_METADATA_GONE ". " TEXT_SAVE, n->name);
+        warn(c, status, state_word(STATE_FOLDER_GONE), n->name, TEXT_METADATA_GONE ". " TEXT_SAVE, n->name);
     struct node_waits waits = waits_of_node(control_usage(c->control), c->metadata, n, NULL, NULL);
     char text[WAITS_TEXT_BYTES];
     if (waits.count)
@@ -235,7 +236,7 @@ static void add_damage(struct controller *c, Mr__ClusterStatus *status) {
         if (!text)
             continue;
         const char *mailbox = metadata_mailbox(c->metadata, p->mailbox)->name;
-        warn(c, status, "damaged", mailbox, "%s/%u: %s. See 'mailroom explain'", mailbox, p->number, text);
+        warn(c, status, state_word(STATE_DAMAGED), mailbox, "%s/%u: %s. See 'mailroom explain'", mailbox, p->number, text);
         named++;
     }
 }
@@ -262,7 +263,7 @@ void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__
         warn(c, status, "promotion", own, "%s", text);
     }
     if (fence_superseded(c))
-        warn(c, status, "superseded", own, TEXT_FENCED, own, c->superseded);
+        warn(c, status, state_word(STATE_SUPERSEDED), own, TEXT_FENCED, own, c->superseded);
     else if (c->superseded[0])
         warn(c, status, "second-cluster", own, TEXT_SECOND_CLUSTER, own, c->superseded);
     if (is_removed(c))

@@ -17,6 +17,7 @@
 #include "gateway/requests/lists.h"
 #include "gateway/requests/private.h"
 #include "gateway/requests/stats_watch.h"
+#include "model/status/counters.h"
 #include "wire/shown_times.h"
 
 enum {
@@ -114,24 +115,8 @@ static void request_free(struct gateway *g, struct stats_request *r) {
 
 /* ---- adding up ---- */
 
-/* States and reasons, from best to worst. */
-static size_t severity(const char *state) {
-    static const char *const ranking[] = {"",          "ok",          "activating",   "electing",
-                                          "damaged",   "no-majority", "quarantined",  "key-blocked",
-                                          "no-credit", "no-consumer", "waiting-full", "mailbox-full",
-                                          "vhost-full", "disk-full"};
-    size_t i = 0;
-    while (i < sizeof ranking / sizeof *ranking && strcmp(ranking[i], state) != 0)
-        i++;
-    return i;
-}
-
-static const char *worse(const char *a, const char *b) {
-    return severity(b) > severity(a) ? b : a;
-}
-
 static void set_worse(char **text, const char *other) {
-    if (worse(*text, other) == *text)
+    if (state_worse(*text, other) == *text)
         return;
     if (*text != protobuf_c_empty_string)
         free(*text);
@@ -143,43 +128,25 @@ static int64_t earlier(int64_t a, int64_t b) {
     return b && (!a || b < a) ? b : a;
 }
 
-static void add_subscription(Mr__SubscriptionShow *to, const Mr__SubscriptionShow *s) {
-    set_worse(&to->reason, s->reason);
-    to->published += s->published;
-    to->ready += s->ready;
-    to->leased += s->leased;
-    to->delayed += s->delayed;
-    to->dying += s->dying;
-    to->acked += s->acked;
-    to->dead += s->dead;
-    to->expired += s->expired;
-    to->dropped += s->dropped;
-    to->purged += s->purged;
-    to->paused |= s->paused;
-    to->delivered += s->delivered;
-    to->redelivered += s->redelivered;
-    to->timed_out += s->timed_out;
-    to->overdue += s->overdue;
-    to->failing += s->failing;
-    if (s->failing_returns > to->failing_returns) {
-        to->failing_partition = s->failing_partition;
-        to->failing_offset = s->failing_offset;
-        to->failing_returns = s->failing_returns;
+static void add_subscription(Mr__SubscriptionShow *out, const Mr__SubscriptionShow *in) {
+    set_worse(&out->reason, in->reason);
+    set_worse(&out->wait, in->wait);
+    SUBSCRIPTION_COUNTERS(COUNTER_SUM)
+    out->failing += in->failing;
+    if (in->failing_returns > out->failing_returns) {
+        out->failing_partition = in->failing_partition;
+        out->failing_offset = in->failing_offset;
+        out->failing_returns = in->failing_returns;
     }
-    to->oldest = earlier(to->oldest, s->oldest);
-    to->expires = earlier(to->expires, s->expires);
-    to->delayed_until = earlier(to->delayed_until, s->delayed_until);
-    to->idle_us = s->idle_us < to->idle_us ? s->idle_us : to->idle_us;
-    to->fetched |= s->fetched;
-    to->exceeds_retention |= s->exceeds_retention;
-    if (s->active.len && !to->active.len)
-        to->active = (ProtobufCBinaryData){s->active.len, memcpy(xmalloc(s->active.len), s->active.data, s->active.len)};
-    if (!to->dying_reason[0])
-        set_worse(&to->dying_reason, s->dying_reason);
-    if (s->consumer_count > to->consumer_count)
-        to->consumer_count = s->consumer_count; /* every partition knows all consumers: do not add */
-    if (s->hung_consumers > to->hung_consumers)
-        to->hung_consumers = s->hung_consumers;
+    out->oldest = earlier(out->oldest, in->oldest);
+    out->expires = earlier(out->expires, in->expires);
+    out->delayed_until = earlier(out->delayed_until, in->delayed_until);
+    out->idle_us = in->idle_us < out->idle_us ? in->idle_us : out->idle_us;
+    out->fetched |= in->fetched;
+    if (in->active.len && !out->active.len)
+        out->active = (ProtobufCBinaryData){in->active.len, memcpy(xmalloc(in->active.len), in->active.data, in->active.len)};
+    if (!out->dying_reason[0])
+        set_worse(&out->dying_reason, in->dying_reason);
 }
 
 /* Partitions usually list their subscriptions in the same order, so try the same index first. */
@@ -199,13 +166,15 @@ static Mr__SubscriptionShow *find_or_add_subscription(Mr__PartitionShow *sum, si
     return sum->subscriptions[sum->n_subscriptions++] = s;
 }
 
-static void add_traffic(Mr__StreamTraffic *to, const Mr__StreamTraffic *t) {
-    to->appended += t->appended;
-    to->read += t->read;
-    to->skipped += t->skipped;
-    to->partitions += t->partitions;
-    if (t->lag > to->lag)
-        to->lag = t->lag;
+static void add_traffic(Mr__StreamTraffic *out, const Mr__StreamTraffic *in) {
+    TRAFFIC_COUNTERS(COUNTER_SUM)
+    out->partitions += in->partitions;
+}
+
+static void add_counters(Mr__PartitionShow *out, const Mr__PartitionShow *in) {
+    MAILBOX_COUNTERS(COUNTER_SUM)
+    if (out->traffic && in->traffic)
+        add_traffic(out->traffic, in->traffic);
 }
 
 static void add_partition(struct stats_request *r, const struct map_partition *p,
@@ -220,16 +189,7 @@ static void add_partition(struct stats_request *r, const struct map_partition *p
     }
     set_worse(&sum->show->state, show->state);
     set_worse(&sum->show->reason, show->reason);
-    sum->show->messages += show->messages;
-    sum->show->bytes += show->bytes;
-    sum->show->memory_bytes += show->memory_bytes;
-    sum->show->disk_bytes += show->disk_bytes;
-    sum->show->retained += show->retained;
-    if (show->reader_count > sum->show->reader_count) /* each partition has all readers */
-        sum->show->reader_count = show->reader_count;
-    sum->show->scheduled += show->scheduled;
-    if (sum->show->traffic && show->traffic)
-        add_traffic(sum->show->traffic, show->traffic);
+    add_counters(sum->show, show);
     for (size_t i = 0; i < show->n_subscriptions; i++)
         add_subscription(find_or_add_subscription(sum->show, i, show->subscriptions[i]->name),
                          show->subscriptions[i]);
@@ -252,7 +212,7 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
     out->declared_name = (char *)(uintptr_t)box->settings.declared_name;
     out->ack_timeout_us = box->settings.ack_timeout;
     out->limits_deliveries = box->settings.max_deliveries > 0;
-    const char *state = sum ? sum->show->state : "ok";
+    const char *state = sum ? sum->show->state : state_word(STATE_OK);
     bool too_new = box->id > r->newest; /* the shards may have replied before they had it */
     for (size_t i = 0; !too_new && i < box->partition_count; i++) {
         const struct map_partition *p = box->partitions[i];
@@ -268,21 +228,16 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
         out->without_leader += (!replied && !leads) || state_is(known, STATE_DAMAGED);
         out->unanswered += !replied && leads;
         if (!replied || partition_state_differs(known, state))
-            state = worse(state, known);
+            state = state_worse(state, known);
     }
     out->state = (char *)(uintptr_t)state;
     out->stream = box->settings.stream;
     if (sum) {
-        out->retained = sum->show->retained;
-        out->reader_count = sum->show->reader_count;
+        const Mr__PartitionShow *in = sum->show;
+        MAILBOX_COUNTERS(COUNTER_COPY)
         out->traffic = sum->show->traffic;
         out->reason = sum->show->reason;
         out->wall = loop_wall(g->loop);
-        out->messages = sum->show->messages;
-        out->bytes = sum->show->bytes;
-        out->memory_bytes = sum->show->memory_bytes;
-        out->disk_bytes = sum->show->disk_bytes;
-        out->scheduled = sum->show->scheduled;
         out->subscriptions = sum->show->subscriptions;
         out->n_subscriptions = sum->show->n_subscriptions;
     }

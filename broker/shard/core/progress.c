@@ -6,6 +6,7 @@
 #include "base/body.h"
 #include "base/level.h"
 #include "base/minmax.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "journal/scrub.h"
 #include "shard/core/core.h"
@@ -270,13 +271,13 @@ bool progress_awaits_copy(const struct hosted_partition *h, uint64_t member) {
 
 const char *shard_obstacle(const struct hosted_partition *h) {
     if (full_disks_refuse(h))
-        return "disk-full";
+        return state_word(STATE_DISK_FULL);
     if (peers_memory_full(h) || budget_history_full(h))
-        return "memory-full";
+        return state_word(STATE_MEMORY_FULL);
     if (h->shard->progress.stalled && h->settings.durability != DURABILITY_NONE)
-        return "disk-stalled";
+        return state_word(STATE_DISK_STALLED);
     bool stands_still = h->progress.stuck;
     for (uint32_t i = 0; i < h->record.current.count; i++)
         stands_still |= progress_awaits_copy(h, h->record.current.members[i]);
-    return stands_still ? "no-progress" : NULL;
+    return stands_still ? state_word(STATE_NO_PROGRESS) : NULL;
 }

@@ -84,13 +84,10 @@ static void show_readers(const struct mailbox *m, Mr__PartitionShow *show) {
 }
 
 static Mr__StreamTraffic *show_traffic(const struct mailbox *m) {
-    struct stream_traffic t = readers_traffic(m);
+    const struct stream_traffic traffic = readers_traffic(m), *in = &traffic;
     Mr__StreamTraffic *out = xmalloc(sizeof *out);
     mr__stream_traffic__init(out);
-    out->appended = t.appended;
-    out->read = t.read;
-    out->skipped = t.skipped;
-    out->lag = t.lag;
+    TRAFFIC_COUNTERS(COUNTER_COPY)
     out->partitions = 1;
     return out;
 }
@@ -104,21 +101,9 @@ static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h,
     mr__subscription_show__init(out);
     out->name = (char *)(uintptr_t)stats.name;
     out->reason = (char *)(uintptr_t)stats.reason;
-    out->published = stats.published;
-    out->paused = stats.paused;
-    out->ready = stats.ready;
-    out->leased = stats.leased;
-    out->delayed = stats.delayed;
-    out->dying = stats.dying;
-    out->acked = stats.acked;
-    out->dead = stats.dead;
-    out->expired = stats.expired;
-    out->dropped = stats.dropped;
-    out->purged = stats.purged;
-    out->delivered = stats.delivered;
-    out->redelivered = stats.redelivered;
-    out->timed_out = stats.timed_out;
-    out->overdue = stats.overdue;
+    out->wait = (char *)(uintptr_t)state_word(stats.wait);
+    const struct subscription_stats *in = &stats;
+    SUBSCRIPTION_COUNTERS(COUNTER_COPY)
     out->failing = stats.failing;
     out->failing_partition = stats.failing ? h->number : 0;
     out->failing_offset = stats.failing_offset;
@@ -129,17 +114,14 @@ static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h,
     out->idle_us = stats.progress_at ? (uint64_t)(shard_now(h->shard) - stats.progress_at) + 1 : INT64_MAX;
     out->fetched = stats.fetched;
     out->dying_reason = (char *)(uintptr_t)stats.dying_reason;
-    out->consumer_count = (uint32_t)stats.consumers;
-    out->hung_consumers = stats.hung_consumers;
-    out->exceeds_retention = stats.exceeds_retention;
     if (stats.active)
         out->active = (ProtobufCBinaryData){sizeof *stats.active, (uint8_t *)(uintptr_t)stats.active};
     if (!consumers)
         return out;
-    out->consumers = xcalloc(stats.consumers, sizeof *out->consumers);
+    out->consumers = xcalloc(stats.consumer_count, sizeof *out->consumers);
     const struct consumer *at = NULL;
     struct consumer_stats consumer;
-    while (out->n_consumers < stats.consumers && mailbox_consumer_stats(m, i, &at, &consumer))
+    while (out->n_consumers < stats.consumer_count && mailbox_consumer_stats(m, i, &at, &consumer))
         out->consumers[out->n_consumers++] = show_consumer(m, &consumer);
     return out;
 }
@@ -236,11 +218,11 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     mailbox_stats(m, &stats);
     show_unreadable(h, details, show);
     if (!obstacle && stats.much_waiting)
-        show->reason = (char *)"waiting-full";
+        show->reason = (char *)(uintptr_t)state_word(STATE_WAITING_FULL);
     if (!obstacle && (stats.full || stats.ids >= MAILBOX_IDS_MAX))
-        show->reason = (char *)(uintptr_t)(stats.full ? state_word(STATE_MAILBOX_FULL) : "ids-full");
+        show->reason = (char *)(uintptr_t)state_word(stats.full ? STATE_MAILBOX_FULL : STATE_IDS_FULL);
     if (!obstacle && stored_refusal(h, 0).reason == REASON_VHOST_FULL)
-        show->reason = (char *)"vhost-full";
+        show->reason = (char *)(uintptr_t)state_word(STATE_VHOST_FULL);
     show->retained = stats.retained;
     show->memory_bytes = h->memory.backlog_bytes;
     show->disk_bytes = h->settings.durability == DURABILITY_NONE ? 0 : stats.stored_bytes;

@@ -290,7 +290,7 @@ STORY(dispatch, many_single_messages_are_delivered_and_released_over_several_tur
     cr_expect(lt(u64, world_stats(w).ready, MANY));
     world_wait(w, USEC_MS);
     cr_expect(eq(u64, world_stats(w).ready, MANY));
-    cr_expect(eq(u64, world_stats(w).consumers, 0));
+    cr_expect(eq(u64, world_stats(w).consumer_count, 0));
     world_attach(w, 'B', MANY);
     world_wait(w, USEC_MS);
     cr_expect(eq(u64, world_stats(w).redelivered, 0), "a release is no failed attempt");

@@ -27,7 +27,7 @@ STORY(roles, a_get_is_answered_at_once_and_is_no_consumer,
     PUBLISH(w, {0}, {0}, {0});
     lend(w, 'G', 1, LEND_DRAIN);
     EXPECT(w, "receipt j/1 at 0\nG gets 0\nG returns 0\ndrained, 2 left\n");
-    cr_expect(eq(sz, world_stats(w).consumers, 0));
+    cr_expect(eq(sz, world_stats(w).consumer_count, 0));
     world_attach(w, 'A', 1);
     world_attach(w, 'B', 0);
     lend(w, 'A', 0, LEND_PASSIVE);
@@ -211,7 +211,7 @@ STORY(lifetime, only_the_owner_reads_a_temporary_mailbox, JOBS(.settings = {.own
     cr_expect(eq(int, ATTACH('O', 0), ERR_OK));
     cr_expect(eq(int, ATTACH('A', 0), ERR_DENIED));
     cr_expect(eq(int, ATTACH('A', .owner = {{'O'}}), ERR_OK));
-    cr_expect(eq(sz, world_stats(w).consumers, 1));
+    cr_expect(eq(sz, world_stats(w).consumer_count, 1));
     world_wait(w, 100 * USEC_S);
     EXPECT(w, "");
     world_detach(w, 'O', DETACH_CLEAN);
