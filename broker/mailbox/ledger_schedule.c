@@ -71,9 +71,11 @@ struct mailbox_peeked schedule_peek(const struct schedule *all, usec_t skew, uin
             continue;
         if (due_before(*from, next))
             *from = next;
-        return (struct mailbox_peeked){
-            .index = b->index, .count = b->count, .to_wall = to_wall,
-        .state = state_word(STATE_SCHEDULED), .body = b->body};
+        return (struct mailbox_peeked){.index = b->index,
+                                       .count = b->count,
+                                       .to_wall = to_wall,
+                                       .state = state_word(STATE_SCHEDULED),
+                                       .body = b->body};
     }
     return (struct mailbox_peeked){0};
 }

@@ -66,7 +66,7 @@ enum state wait_state(const struct queue *q) {
         return STATE_PAUSED;
     if (!q->counts[MESSAGE_READY] && !q->counts[MESSAGE_BLOCKED])
         return wait_outside_dispatch(q);
-    if (d->now >= d->allowed_until) /* a leader without consumers does not renew its lease */
+    if (q->dirty && d->now >= d->allowed_until) /* a leader without consumers does not renew its lease */
         return has_consumers(q) ? STATE_LEADER_UNCONFIRMED : STATE_NO_CONSUMER;
     if (q->wait == WAIT_CREDIT)
         return wait_for_credit(q);

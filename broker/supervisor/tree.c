@@ -14,6 +14,7 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "base/states.h"
 #include "supervisor/child.h"
 
 _Static_assert((int)TREE_RESTARTS_PER_SHARD > (int)CHILD_CRASHES_QUARANTINE,
@@ -545,12 +546,12 @@ bool tree_effect(struct tree *t, struct tree_effect *out) {
 }
 
 const char *child_state_text(enum child_state state) {
-    static const char *const texts[] = {
-#define X(name, text) text,
+    static const enum state states[] = {
+#define X(name, shown) STATE_##shown,
         CHILD_STATES(X)
 #undef X
     };
-    return (unsigned)state < CHILD_STATES_COUNT ? texts[state] : "unknown";
+    return (unsigned)state < CHILD_STATES_COUNT ? state_word(states[state]) : "unknown";
 }
 
 const char *death_cause_text(enum death_cause cause) {

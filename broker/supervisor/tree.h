@@ -92,17 +92,17 @@ struct tree_spec {
 };
 
 #define CHILD_STATES(X)                                                                                      \
-    X(DOWN, "restarting")   /* waits for its turn or its back-off */                                         \
-    X(STARTING, "starting") /* running, but not ready yet */                                                 \
-    X(READY, "ready")                                                                                        \
-    X(STOPPING, "stopping") /* STOP was sent */                                                              \
-    X(ABORTING, "aborting") /* SIGABRT sent */                                                               \
-    X(KILLED, "killed")     /* SIGKILL sent */                                                               \
-    X(RETIRED, "stopped")   /* exited with "do not restart me" */                                            \
-    X(FINISHED, "finished") /* transient or temporary, done */
+    X(DOWN, RESTARTING)   /* waits for its turn or its back-off */                                           \
+    X(STARTING, STARTING) /* running, but not ready yet */                                                   \
+    X(READY, READY)                                                                                          \
+    X(STOPPING, STOPPING) /* STOP was sent */                                                                \
+    X(ABORTING, ABORTING) /* SIGABRT sent */                                                                 \
+    X(KILLED, KILLED)     /* SIGKILL sent */                                                                 \
+    X(RETIRED, STOPPED)   /* exited with "do not restart me" */                                              \
+    X(FINISHED, FINISHED) /* transient or temporary, done */
 
 enum child_state {
-#define X(name, text) CHILD_##name,
+#define X(name, shown) CHILD_##name,
     CHILD_STATES(X)
 #undef X
         CHILD_STATES_COUNT

@@ -6,7 +6,6 @@
 
 #include "base/states.h"
 #include "client/cli/price.h"
-#include "client/lib/show_private.h"
 #include "client/lib/tools/tools.h"
 
 /* consent: NULL if the command lacks these options. */
@@ -236,7 +235,7 @@ static int list(struct cli *cli, char **argv) {
     return code;
 }
 
-static void subscription_text(const mr_subscription_state *s) {
+static void subscription_text(const struct subscription_status *s) {
     printf("    %s: published %" PRIu64 ", ready %" PRIu64 ", leased %" PRIu64 ", delayed %" PRIu64
            ", dying %" PRIu64 ", acked %" PRIu64 ", dead %" PRIu64 ", expired %" PRIu64 ", dropped %" PRIu64
            ", purged %" PRIu64 "%s%s\n",
@@ -245,39 +244,40 @@ static void subscription_text(const mr_subscription_state *s) {
     char age[32];
     if (s->paused)
         printf("      deliveries are paused\n");
+    if (s->wait[0] && strcmp(s->wait, s->reason) != 0)
+        print_line(stdout, "      wait: %s: %s", s->wait, state_row(state_parse(s->wait))->summary);
     if (s->oldest_us)
         printf("      the oldest unsettled message is %s old\n", age_text(s->oldest_us, age));
-    for (size_t i = 0; i < s->consumers_count; i++) {
-        const mr_consumer_info *k = s->consumers[i];
+    for (size_t i = 0; i < s->listed_consumers; i++) {
+        const struct consumer_status *k = &s->consumer_list[i];
         print_line(stdout,
                    "      consumer %.8s %s at %s%s%s: credit %u, leased %" PRIu64 ", delivered %" PRIu64
                    "%s%s%s",
                    k->id, k->client, k->host, k->user[0] ? " as user " : "", k->user, k->credit, k->leased,
                    k->delivered, k->holds_since_us ? ", the oldest for " : "",
                    k->holds_since_us ? age_text(k->holds_since_us, age) : "",
-                   shown_is_hung(k) ? "; hung: it has settled nothing since a lease ran out" : "");
+                   k->hung ? "; hung: it has settled nothing since a lease ran out" : "");
     }
 }
 
-static void readers_text(const struct shown_partition *p) {
-    const struct shown_traffic *t = &p->traffic;
+static void readers_text(const struct partition_status *p) {
+    const struct traffic_status *t = &p->traffic;
     if (t->known)
         printf("    appended %" PRIu64 ", read %" PRIu64 ", greatest lag %" PRIu64 ", skipped %" PRIu64 "\n",
                t->appended, t->read, t->lag, t->skipped);
     for (size_t i = 0; i < p->listed_readers; i++) {
-        const struct shown_reader *r = &p->readers[i];
-        const mr_consumer_info *k = &r->info;
+        const struct consumer_status *k = &p->readers[i];
         char lag[64] = "";
         if (t->known)
-            snprintf(lag, sizeof lag, ", lag %" PRIu64 ", skipped %" PRIu64, r->lag, r->skipped);
+            snprintf(lag, sizeof lag, ", lag %" PRIu64 ", skipped %" PRIu64, k->lag, k->skipped);
         print_line(stdout, "      reader %.8s %s at %s%s%s: offset %" PRIu64 "%s, delivered %" PRIu64, k->id,
-                   k->client, k->host, k->user[0] ? " as user " : "", k->user, r->offset, lag, k->delivered);
+                   k->client, k->host, k->user[0] ? " as user " : "", k->user, k->offset, lag, k->delivered);
     }
-    if (p->info.readers_count > p->listed_readers)
-        printf("      and %zu more\n", p->info.readers_count - p->listed_readers);
+    if (p->reader_count > p->listed_readers)
+        printf("      and %zu more\n", p->reader_count - p->listed_readers);
 }
 
-static void print_replica(const mr_replica_info *r) {
+static void print_replica(const struct copy_status *r) {
     printf(" %s", r->node);
     if (!state_is(r->state, STATE_LEADER) && !state_is(r->state, STATE_FOLLOWER))
         printf(" (%s)", r->state);
@@ -292,7 +292,7 @@ static int show_text(const mr_mailbox_info *m) {
         declared_note("queue", m->name, route_queue_declared(m->name, m->settings->declared_name), note));
     print_settings(m->declared);
     for (size_t i = 0; i < m->partitions_count; i++) {
-        const mr_partition_info *p = m->partitions[i];
+        const struct partition_status *p = internal_partition(m, i);
         printf("  partition %u: %s, leader %s, replicas", p->partition, p->state,
                p->leader[0] ? p->leader : "none");
         for (size_t k = 0; k < p->copies_count; k++)
@@ -308,17 +308,17 @@ static int show_text(const mr_mailbox_info *m) {
         else
             printf(", %" PRIu64 " messages, %" PRIu64 " bytes%s%s\n", p->messages, p->bytes,
                    p->reason[0] ? ": " : "", p->reason);
-        if (shown_partition_of(p)->unreadable.text)
-            printf("    no running replica can read %s\n", shown_partition_of(p)->unreadable.text);
+        if (p->unreadable.text)
+            printf("    no running replica can read %s\n", p->unreadable.text);
         char due[TIME_TEXT_BYTES];
         if (p->scheduled)
             printf("    %" PRIu64 " scheduled, the next for %s\n", p->scheduled,
                    time_text(p->next_due_us, 3, due));
-        if (!p->no_reply && (p->retained || p->readers_count || internal_is_stream(m->declared)))
+        if (!p->no_reply && (p->retained || p->reader_count || internal_is_stream(m->declared)))
             printf("    retained %" PRIu64 ", first offset %" PRIu64 ", next offset %" PRIu64
                    ", readers %zu, %" PRIu64 " bytes on disk\n",
-                   p->retained, p->first_offset, p->next_offset, p->readers_count, p->disk_bytes);
-        readers_text(shown_partition_of(p));
+                   p->retained, p->first_offset, p->next_offset, p->reader_count, p->disk_bytes);
+        readers_text(p);
         if (p->ids)
             printf("    %" PRIu64 " ids in the dedup window\n", p->ids);
         for (size_t s = 0; s < p->subscriptions_count; s++)
@@ -372,7 +372,7 @@ const struct command command_mailbox_show = {
     "A setting that a policy decides has that policy's name; the others are the mailbox's own.\n"
     "A note says where a setting has no effect, or acts otherwise than its value suggests.\n"
     "If messages are not delivered, the subscription shows the reason: no-consumer, no-credit,\n"
-    "paused, ... 'mailroom explain' says what to do.\n",
+    "paused, ... A line 'wait' names a more exact cause. 'mailroom explain' says what to do.\n",
     show};
 const struct command command_mailbox_purge = {
     "mailbox purge", "NAME",

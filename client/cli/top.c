@@ -22,7 +22,7 @@
 #include "client/cli/explain.h"
 #include "client/json/json.h"
 #include "client/json/tally.h"
-#include "client/lib/show_private.h"
+#include "client/lib/admin/admin.h"
 
 enum {
     TOP_EVERY_MS_DEFAULT = 2000,
@@ -37,7 +37,7 @@ enum {
 
 struct picture {
     const mr_cluster_info *cluster;
-    const mr_stats *stats;
+    const struct status_list *stats;
     struct tally tally;
     bool has_readers; /* or messages that readers have skipped */
     int64_t at_ms;
@@ -165,7 +165,7 @@ static void row_text(const struct tally_mailbox *m, struct layout l, char out[TO
     char cells[TABLE_COLUMNS][CELL_BYTES], (*cell)[CELL_BYTES] = cells + 1, age[32] = "-",
                                            vhost[ROUTE_NAME_BYTES];
     unsigned long long leased = 0, delayed = m->stats->scheduled;
-    const struct shown_traffic *traffic = &shown_mailbox_of(m->stats)->traffic;
+    const struct traffic_status *traffic = &m->stats->traffic;
     for (size_t i = 0; i < m->stats->subscriptions_count; i++) {
         leased += m->stats->subscriptions[i]->leased;
         delayed += m->stats->subscriptions[i]->delayed;
@@ -210,7 +210,7 @@ static int fetch(const struct cli *cli, struct picture *out, mr_error *error) {
     int64_t patience = cli->timeout_ms < TOP_ANSWER_MS ? cli->timeout_ms : TOP_ANSWER_MS;
     *out = (struct picture){0};
     if (mr_cluster_status(cli->client, patience, &out->cluster, error) != MR_OK ||
-        mr_stats_get(cli->client, NULL, patience, &out->stats, error) != MR_OK)
+        internal_status(cli->client, patience, &out->stats, error) != MR_OK)
         picture_free(out);
     out->at_ms = now_ms();
     return error->code;
@@ -269,7 +269,7 @@ static void *fetch_main(void *arg) {
 
 static void measure_names(struct picture *p, bool with_vhosts) {
     for (size_t i = 0; i < p->tally.count; i++) {
-        const mr_mailbox_stats *m = p->tally.mailboxes[i].stats;
+        const struct mailbox_status *m = p->tally.mailboxes[i].stats;
         char vhost[ROUTE_NAME_BYTES] = "", trouble[CELL_BYTES];
         p->trouble_width = within(trouble_text(m->verdict, trouble), p->trouble_width, CELL_BYTES);
         if (with_vhosts && route_prefix_size(m->name))
@@ -289,8 +289,8 @@ static void show(struct top *t, struct picture p) {
     tally_keep(&p.tally, t->cli->vhost);
     measure_names(&p, !t->cli->vhost);
     for (size_t i = 0; i < p.tally.count; i++) {
-        const mr_mailbox_stats *m = p.tally.mailboxes[i].stats;
-        p.has_readers |= m->readers_count || shown_mailbox_of(m)->traffic.skipped;
+        const struct mailbox_status *m = p.tally.mailboxes[i].stats;
+        p.has_readers |= m->reader_count || m->traffic.skipped;
     }
     picture_free(&t->shown);
     t->shown = p;

@@ -13,6 +13,7 @@
 #include <stdint.h>
 
 #include "client/include/mailroom.h"
+#include "model/status/status.h"
 
 struct declared_names;
 
@@ -25,8 +26,8 @@ json_t *json_sites(const mr_site_info *sites); /* null for NULL */
 json_t *json_promotion(const char *site, const mr_promotion *promotion);
 json_t *json_mailboxes(const mr_mailbox_list *list, const char *vhost); /* NULL: of all virtual hosts */
 json_t *json_mailbox(const mr_mailbox_info *mailbox);
-json_t *json_readers(const mr_partition_info *partition);
-json_t *json_mailbox_stats(const mr_mailbox_stats *mailbox);
+json_t *json_readers(const struct partition_status *partition);
+json_t *json_mailbox_stats(const struct mailbox_status *mailbox);
 /* As json_line. It converts one binding at a time, because each takes 1 KiB as a json_t. */
 char *json_exchanges_line(const mr_exchange_list *list, const mr_traffic_list *traffic, const char *vhost,
                           struct declared_names *names);

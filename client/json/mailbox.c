@@ -6,7 +6,6 @@
 #include "client/json/declared.h"
 #include "client/json/policy.h"
 #include "client/lib/admin/admin.h"
-#include "client/lib/show_private.h"
 #include "model/setting_notes.h"
 
 static json_t *setting_json(const struct setting *row, const struct mailbox_settings *s) {
@@ -77,66 +76,63 @@ json_t *json_mailboxes(const mr_mailbox_list *list, const char *vhost) {
     return json_pack("{s:o}", "mailboxes", all);
 }
 
-/* The common fields of mr_subscription_state and mr_subscription_stats. */
-#define SUBSCRIPTION_JSON(s)                                                                                 \
-    json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "name",    \
-              (s)->name, "reason", (s)->reason, "published", (json_int_t)(s)->published, "ready",            \
-              (json_int_t)(s)->ready, "leased", (json_int_t)(s)->leased, "delayed",                          \
-              (json_int_t)(s)->delayed, "dying", (json_int_t)(s)->dying, "acked", (json_int_t)(s)->acked,    \
-              "dead", (json_int_t)(s)->dead, "expired", (json_int_t)(s)->expired, "dropped",                 \
-              (json_int_t)(s)->dropped, "purged", (json_int_t)(s)->purged, "delivered",                      \
-              (json_int_t)(s)->delivered, "redelivered", (json_int_t)(s)->redelivered, "timed_out",          \
-              (json_int_t)(s)->timed_out, "overdue", (json_int_t)(s)->overdue)
+/* The fields that a subscription has both in a partition and in a sum. */
+static json_t *subscription_fields(const struct subscription_status *s) {
+    json_t *one = json_pack("{s:s, s:s, s:s}", "name", s->name, "reason", s->reason, "wait", s->wait);
+#define X(name, ...)                                                                                         \
+    json_object_set_new(one, #name,                                                                          \
+                        _Generic(s->name, bool: json_boolean(s->name), default: json_integer((json_int_t)s->name)));
+    SUBSCRIPTION_COUNTERS(X)
+#undef X
+    json_object_set_new(one, "oldest", json_time(s->oldest_us));
+    return one;
+}
 
-static json_t *subscription_json(const mr_subscription_state *s) {
-    json_t *consumers = json_array(), *one = SUBSCRIPTION_JSON(s);
-    for (size_t i = 0; i < s->consumers_count; i++) {
-        const mr_consumer_info *k = s->consumers[i];
+static json_t *subscription_json(const struct subscription_status *s) {
+    json_t *consumers = json_array(), *one = subscription_fields(s);
+    for (size_t i = 0; i < s->listed_consumers; i++) {
+        const struct consumer_status *k = &s->consumer_list[i];
         json_array_append_new(consumers,
                               json_pack("{s:s, s:o, s:o, s:I, s:I, s:I, s:o, s:o, s:b}", "id", k->id, "client",
                                         json_name(k->client), "host", json_name(k->host), "credit",
                                         (json_int_t)k->credit, "leased", (json_int_t)k->leased, "delivered",
                                         (json_int_t)k->delivered, "holds_since", json_time(k->holds_since_us),
-                                        "user", json_name(k->user), "hung", shown_is_hung(k)));
+                                        "user", json_name(k->user), "hung", k->hung));
     }
-    json_object_set_new(one, "oldest", json_time(s->oldest_us));
-    json_object_set_new(one, "paused", json_boolean(s->paused));
     json_object_set_new(one, "delayed_until", json_time(s->delayed_until_us));
     json_object_set_new(one, "dying_reason", json_string(s->dying_reason));
     json_object_set_new(one, "consumers", consumers);
     return one;
 }
 
-static json_t *replica_json(const mr_replica_info *r) {
+static json_t *replica_json(const struct copy_status *r) {
     return json_pack("{s:s, s:s, s:o}", "node", r->node, "state", r->state, "lag",
                      r->lag < 0 ? json_null() : json_integer(r->lag));
 }
 
-static void set_traffic(json_t *object, const struct shown_traffic *t) {
+static void set_traffic(json_t *object, const struct traffic_status *t) {
     if (t->known)
         json_object_update_new(object, json_pack("{s:I, s:I, s:I, s:I}", "appended", (json_int_t)t->appended,
                                                  "read", (json_int_t)t->read, "reader_lag", (json_int_t)t->lag,
                                                  "skipped", (json_int_t)t->skipped));
 }
 
-json_t *json_readers(const mr_partition_info *partition) {
-    const struct shown_partition *p = shown_partition_of(partition);
+json_t *json_readers(const struct partition_status *p) {
     json_t *all = json_array();
     for (size_t i = 0; i < p->listed_readers; i++) {
-        const struct shown_reader *r = &p->readers[i];
-        const mr_consumer_info *k = &r->info;
+        const struct consumer_status *k = &p->readers[i];
         json_t *one = json_pack("{s:s, s:o, s:o, s:o, s:I, s:I, s:I}", "id", k->id, "client", json_name(k->client),
                                 "host", json_name(k->host), "user", json_name(k->user), "credit",
                                 (json_int_t)k->credit, "delivered", (json_int_t)k->delivered, "offset",
-                                (json_int_t)(r->offset < INT64_MAX ? r->offset : INT64_MAX));
-        json_object_set_new(one, "lag", p->traffic.known ? json_integer((json_int_t)r->lag) : json_null());
-        json_object_set_new(one, "skipped", p->traffic.known ? json_integer((json_int_t)r->skipped) : json_null());
+                                (json_int_t)(k->offset < INT64_MAX ? k->offset : INT64_MAX));
+        json_object_set_new(one, "lag", p->traffic.known ? json_integer((json_int_t)k->lag) : json_null());
+        json_object_set_new(one, "skipped", p->traffic.known ? json_integer((json_int_t)k->skipped) : json_null());
         json_array_append_new(all, one);
     }
     return all;
 }
 
-static json_t *partition_json(const mr_partition_info *p) {
+static json_t *partition_json(const struct partition_status *p) {
     json_t *replicas = json_array(), *copies = json_array(), *subscriptions = json_array();
     for (size_t i = 0; i < p->replicas_count; i++)
         json_array_append_new(replicas, json_string(p->replicas[i]));
@@ -152,18 +148,18 @@ static json_t *partition_json(const mr_partition_info *p) {
                             json_time(p->next_due_us), "ids", (json_int_t)p->ids, "subscriptions",
                             subscriptions, "standby", p->standby ? replica_json(p->standby) : NULL);
     json_object_set_new(all, "retained", json_integer((json_int_t)p->retained));
-    json_object_set_new(all, "readers", json_integer((json_int_t)p->readers_count));
+    json_object_set_new(all, "readers", json_integer((json_int_t)p->reader_count));
     json_object_set_new(all, "first_offset", json_integer((json_int_t)p->first_offset));
     json_object_set_new(all, "next_offset", json_integer((json_int_t)p->next_offset));
     json_object_set_new(all, "disk_bytes", json_integer((json_int_t)p->disk_bytes));
-    const struct shown_unreadable *u = &shown_partition_of(p)->unreadable;
+    const struct unreadable_status *u = &p->unreadable;
     if (u->text)
         json_object_set_new(all, "unreadable",
                             json_pack("{s:I, s:I, s:I, s:I}", "messages", (json_int_t)u->messages, "first_offset",
                                       (json_int_t)u->first_offset, "last_offset", (json_int_t)u->last_offset,
                                       "scheduled", (json_int_t)u->scheduled));
-    set_traffic(all, &shown_partition_of(p)->traffic);
-    if (shown_partition_of(p)->traffic.known || p->readers_count)
+    set_traffic(all, &p->traffic);
+    if (p->traffic.known || p->reader_count)
         json_object_set_new(all, "reader_list", json_readers(p));
     return all;
 }
@@ -171,7 +167,7 @@ static json_t *partition_json(const mr_partition_info *p) {
 json_t *json_mailbox(const mr_mailbox_info *m) {
     json_t *partitions = json_array();
     for (size_t i = 0; i < m->partitions_count; i++)
-        json_array_append_new(partitions, partition_json(m->partitions[i]));
+        json_array_append_new(partitions, partition_json(internal_partition(m, i)));
     json_t *all = json_pack("{s:s, s:o}", "name", m->name, "partitions", partitions);
     json_set_queue(all, m->name, route_queue_declared(m->name, m->settings->declared_name));
     const struct mailbox_settings in_force = internal_in_force(m->declared);
@@ -188,14 +184,12 @@ static json_t *verdict_json(const mr_verdict *v) {
                      json_name(v->advice), "place", place);
 }
 
-json_t *json_mailbox_stats(const mr_mailbox_stats *m) {
+json_t *json_mailbox_stats(const struct mailbox_status *m) {
     json_t *subscriptions = json_array();
     for (size_t i = 0; i < m->subscriptions_count; i++) {
-        const mr_subscription_stats *s = m->subscriptions[i];
-        json_t *one = SUBSCRIPTION_JSON(s);
-        json_object_set_new(one, "paused", json_boolean(s->paused));
-        json_object_set_new(one, "consumers", json_integer(s->consumers));
-        json_object_set_new(one, "oldest", json_time(s->oldest_us));
+        const struct subscription_status *s = m->subscriptions[i];
+        json_t *one = subscription_fields(s);
+        json_object_set_new(one, "consumers", json_integer(s->consumer_count));
         json_array_append_new(subscriptions, one);
     }
     json_t *all = json_pack("{s:s, s:I, s:I, s:s, s:s, s:I, s:I, s:I, s:o}", "name", m->name, "partitions",
@@ -204,11 +198,11 @@ json_t *json_mailbox_stats(const mr_mailbox_stats *m) {
                             "bytes", (json_int_t)m->bytes, "scheduled", (json_int_t)m->scheduled,
                             "subscriptions", subscriptions);
     json_object_set_new(all, "verdict", verdict_json(m->verdict));
-    if (m->stream || m->retained || m->readers_count) {
+    if (m->stream || m->retained || m->reader_count) {
         json_object_set_new(all, "retained", json_integer((json_int_t)m->retained));
-        json_object_set_new(all, "readers", json_integer((json_int_t)m->readers_count));
+        json_object_set_new(all, "readers", json_integer((json_int_t)m->reader_count));
     }
-    set_traffic(all, &shown_mailbox_of(m)->traffic);
+    set_traffic(all, &m->traffic);
     json_set_queue(all, m->name, route_queue_declared(m->name, m->declared_name));
     return all;
 }

@@ -10,14 +10,14 @@
 #include "base/xalloc.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
-#include "client/lib/show_private.h"
+#include "model/status/growth.h"
 
 /* ---- counters and rates ---- */
 
-struct tally_sums tally_sums_of(const mr_mailbox_stats *m) {
+struct tally_sums tally_sums_of(const struct mailbox_status *m) {
     struct tally_sums s = {0};
     for (size_t i = 0; i < m->subscriptions_count; i++) {
-        const mr_subscription_stats *k = m->subscriptions[i];
+        const struct subscription_status *k = m->subscriptions[i];
         s.published = k->published > s.published
                           ? k->published
                           : s.published; /* every subscription gets all messages since it was created */
@@ -25,7 +25,7 @@ struct tally_sums tally_sums_of(const mr_mailbox_stats *m) {
         s.acked += k->acked;
         s.leased += k->leased;
     }
-    const struct shown_traffic *traffic = &shown_mailbox_of(m)->traffic;
+    const struct traffic_status *traffic = &m->traffic;
     if (traffic->known) {
         s.of_partitions = true;
         s.published = traffic->appended;
@@ -34,13 +34,13 @@ struct tally_sums tally_sums_of(const mr_mailbox_stats *m) {
     return s;
 }
 
-struct tally_marks *tally_mark(const mr_stats *stats) {
+struct tally_marks *tally_mark(const struct status_list *stats) {
     if (!stats)
         return NULL;
     struct tally_marks *all = xmalloc(sizeof *all + stats->count * sizeof all->items[0]);
     all->count = stats->count;
     for (size_t i = 0; i < stats->count; i++) {
-        const mr_mailbox_stats *m = stats->mailboxes[i];
+        const struct mailbox_status *m = stats->mailboxes[i];
         all->items[i] = (struct tally_mark){.without_leader = m->without_leader, .sums = tally_sums_of(m)};
         name_copy(all->items[i].name, m->name);
     }
@@ -51,9 +51,8 @@ static int by_name(const void *name, const void *mark) {
     return strcmp(name, ((const struct tally_mark *)mark)->name);
 }
 
-/* The counter restarted if it decreased: the partition has another leader, or the mailbox was recreated. */
 static double rate(uint64_t now, uint64_t before, double seconds) {
-    return now >= before ? (double)(now - before) / seconds : NAN;
+    return growth_of(now, before) / seconds;
 }
 
 static void add_stream_rates(struct tally_mailbox *m, struct tally_sums now, struct tally_sums then,
@@ -68,26 +67,23 @@ static void add_stream_rates(struct tally_mailbox *m, struct tally_sums now, str
     uint64_t stored = m->stats->messages + m->stats->retained;
     if (!then.published && stored && now.published > stored) /* a restored history begins above offset 0 */
         m->published_per_s = rate(stored, 0, seconds);
-    if (now.read >= then.read)
-        m->read_per_s = rate(now.read, then.read, seconds);
-    else if (m->stats->partitions == 1) /* a new leader counts from 0 */
-        m->read_per_s = rate(now.read, 0, seconds);
+    m->read_per_s = growth_or_zero(growth_at_leaders(now.read, then.read, m->stats->partitions)) / seconds;
     m->delivered_per_s += m->read_per_s;
     m->acked_per_s += m->read_per_s;
 }
 
-static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const struct tally_marks *before,
+static struct tally_mailbox mailbox_of(const struct mailbox_status *stats, const struct tally_marks *before,
                                        double seconds) {
     struct tally_mailbox m = {
         .stats = stats, .published_per_s = NAN, .delivered_per_s = NAN, .acked_per_s = NAN};
-    m.consumers = stats->readers_count;
-    const struct shown_traffic *traffic = &shown_mailbox_of(stats)->traffic;
-    m.reader_lag = stats->readers_count && !traffic->known ? NAN : (double)traffic->lag;
+    m.consumers = stats->reader_count;
+    const struct traffic_status *traffic = &stats->traffic;
+    m.reader_lag = stats->reader_count && !traffic->known ? NAN : (double)traffic->lag;
     for (size_t i = 0; i < stats->subscriptions_count; i++) {
-        const mr_subscription_stats *s = stats->subscriptions[i];
+        const struct subscription_status *s = stats->subscriptions[i];
         m.ready += s->ready;
         m.unacked += s->leased;
-        m.consumers += s->consumers;
+        m.consumers += s->consumer_count;
         if (s->oldest_us && (!m.oldest_us || s->oldest_us < m.oldest_us))
             m.oldest_us = s->oldest_us;
     }
@@ -107,7 +103,7 @@ static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const stru
     return m;
 }
 
-struct tally tally_of(const mr_stats *stats, const struct tally_marks *before, double seconds) {
+struct tally tally_of(const struct status_list *stats, const struct tally_marks *before, double seconds) {
     struct tally t = {.count = stats->count, .complete = stats->complete};
     t.mailboxes = xcalloc(t.count + 1, sizeof *t.mailboxes);
     for (size_t i = 0; i < t.count; i++)
@@ -193,7 +189,7 @@ static json_t *rate_json(double rate) {
     return isnan(rate) ? json_null() : json_real(rate);
 }
 
-static bool contains(const mr_mailbox_stats *m, const char *text) {
+static bool contains(const struct mailbox_status *m, const char *text) {
     char vhost[ROUTE_NAME_BYTES] = "";
     if (route_prefix_size(m->name))
         route_vhost(m->name, vhost);

@@ -7,9 +7,10 @@
 #include <stdbool.h>
 
 #include "client/include/mailroom.h"
+#include "model/status/status.h"
 
 struct tally_mailbox {
-    const mr_mailbox_stats *stats;
+    const struct mailbox_status *stats;
     double published_per_s, delivered_per_s, acked_per_s; /* NAN: unknown */
     double read_per_s; /* the readers' part of the last two */
     double reader_lag; /* NAN: unknown */
@@ -38,14 +39,14 @@ struct tally_marks {
     } items[]; /* sorted by name */
 };
 
-struct tally_sums tally_sums_of(const mr_mailbox_stats *m);
+struct tally_sums tally_sums_of(const struct mailbox_status *m);
 
 /* The counters from which later rates start. They take a tenth of the memory of whole statistics. Free the result;
  * it is NULL if `stats` is. */
-struct tally_marks *tally_mark(const mr_stats *stats);
+struct tally_marks *tally_mark(const struct status_list *stats);
 
 /* before: NULL, or of statistics that are `seconds` older. `stats` must outlive the tally. */
-struct tally tally_of(const mr_stats *stats, const struct tally_marks *before, double seconds);
+struct tally tally_of(const struct status_list *stats, const struct tally_marks *before, double seconds);
 void tally_free(struct tally *t);
 
 /* Leave only the mailboxes of a virtual host; NULL: all. */

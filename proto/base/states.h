@@ -35,6 +35,11 @@ enum state_kind {
     /* processes and operations */                                                                           \
     X(STARTING, "starting", PLAIN, "", "", "")                                                               \
     X(RESTARTING, "restarting", PLAIN, "", "", "")                                                           \
+    X(STOPPING, "stopping", PLAIN, "", "", "")                                                               \
+    X(ABORTING, "aborting", PLAIN, "", "", "")                                                               \
+    X(KILLED, "killed", PLAIN, "", "", "")                                                                   \
+    X(STOPPED, "stopped", PLAIN, "", "", "")                                                                 \
+    X(FINISHED, "finished", PLAIN, "", "", "")                                                               \
     X(RUNNING, "running", PLAIN, "", "", "")                                                                 \
     X(DONE, "done", PLAIN, "", "", "")                                                                       \
     X(FAILED, "failed", PLAIN, "", "", "")                                                                   \

@@ -18,6 +18,7 @@
 #include "base/xalloc.h"
 #include "client/json/events.h"
 #include "client/json/json.h"
+#include "client/lib/admin/admin.h"
 #include "client/lib/proxy/proxy.h"
 #include "model/settings.h"
 #include "supervisor/child.h"
@@ -29,7 +30,7 @@ struct api_terms {
 
 struct snapshot {
     char identity[sizeof(struct caller){0}.identity]; /* "": it has all mailboxes */
-    const mr_stats *stats;                            /* NULL: none */
+    const struct status_list *stats;                            /* NULL: none */
     int64_t at_ms;
 };
 
@@ -61,7 +62,7 @@ static json_t *get_cluster(struct api *a, struct call *c, mr_error *error) {
 }
 
 /* Everybody who sees all mailboxes shares the node's statistics, whatever they search for or sort by. */
-static const mr_stats *stats_of(struct api *a, struct call *c, mr_error *error) {
+static const struct status_list *stats_of(struct api *a, struct call *c, mr_error *error) {
     bool all = !a->logins || access_allows(c->client, MAY_SEE_ALL, "");
     const char *identity = all ? "" : c->identity;
     struct snapshot *s = a->snapshots;
@@ -71,7 +72,7 @@ static const mr_stats *stats_of(struct api *a, struct call *c, mr_error *error) 
     if (strcmp(s->identity, identity) != 0 || !s->stats || !api_is_current(a, s->at_ms)) {
         mr_info_free(s->stats);
         *s = (struct snapshot){0};
-        if (mr_stats_get(all ? a->client : c->client, NULL, list_budget_ms(), &s->stats, error) != MR_OK)
+        if (internal_status(all ? a->client : c->client, list_budget_ms(), &s->stats, error) != MR_OK)
             return NULL;
         snprintf(s->identity, sizeof s->identity, "%s", identity);
         s->at_ms = now_ms();
@@ -81,7 +82,7 @@ static const mr_stats *stats_of(struct api *a, struct call *c, mr_error *error) 
 }
 
 static json_t *get_mailboxes(struct api *a, struct call *c, mr_error *error) {
-    const mr_stats *stats = stats_of(a, c, error);
+    const struct status_list *stats = stats_of(a, c, error);
     if (!stats)
         return NULL;
     double seconds;

@@ -54,10 +54,10 @@ json_t *lists_vhosts(const struct call *c, mr_error *error) {
 /* ---- mailboxes ---- */
 
 /* If the text is STREAM/NAME of a subscription, or its start up to the slash at least, returns STREAM. */
-static const char *stream_searched(const mr_stats *stats, const char *text) {
+static const char *stream_searched(const struct status_list *stats, const char *text) {
     char queue[2 * ROUTE_NAME_BYTES];
     for (size_t i = 0; i < stats->count; i++) {
-        const mr_mailbox_stats *m = stats->mailboxes[i];
+        const struct mailbox_status *m = stats->mailboxes[i];
         const char *stream = m->name + route_prefix_size(m->name);
         for (size_t k = 0; m->stream && k < m->subscriptions_count; k++) {
             snprintf(queue, sizeof queue, "%s/%s", stream, m->subscriptions[k]->name);
@@ -68,8 +68,8 @@ static const char *stream_searched(const mr_stats *stats, const char *text) {
     return text;
 }
 
-json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const struct tally_marks *before,
-                        double seconds, mr_error *error) {
+json_t *lists_mailboxes(const struct call *c, const struct status_list *stats,
+                        const struct tally_marks *before, double seconds, mr_error *error) {
     struct tally_query query = {http_argument(c->request, "sort"), http_argument(c->request, "order"),
                                 http_argument(c->request, "search"),
                                 call_count(c, "limit", API_MAILBOXES_DEFAULT, API_MAILBOXES_MAX)};
@@ -78,8 +78,8 @@ json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const struc
         return call_invalid(error, "limit", "1 to 10000");
     if (query.search && strchr(query.search, '/'))
         query.search = stream_searched(stats, query.search);
-    const mr_mailbox_stats **items = xcalloc(stats->count + 1, sizeof(mr_mailbox_stats *));
-    mr_stats kept = {.mailboxes = items, .complete = stats->complete};
+    const struct mailbox_status **items = xcalloc(stats->count + 1, sizeof(struct mailbox_status *));
+    struct status_list kept = {.mailboxes = items, .complete = stats->complete};
     for (size_t i = 0; i < stats->count; i++)
         if (host_passes(&host, stats->mailboxes[i]->name))
             items[kept.count++] = stats->mailboxes[i];

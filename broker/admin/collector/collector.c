@@ -160,11 +160,12 @@ json_t *collector_mailbox_history(const struct collector *c, const char *mailbox
     return mailbox_history_json(&c->mailbox_history, mailbox);
 }
 
-static struct tally_marks *marks_of(const struct collector *c, const mr_stats *stats, bool before_last) {
+static struct tally_marks *marks_of(const struct collector *c, const struct status_list *stats,
+                                    bool before_last) {
     return c->collected[before_last].known ? watched_marks(&c->watched, stats, before_last) : NULL;
 }
 
-struct tally_marks *collector_marks(const struct collector *c, const mr_stats *stats, int64_t at_ms,
+struct tally_marks *collector_marks(const struct collector *c, const struct status_list *stats, int64_t at_ms,
                                     double *seconds) {
     bool before_last = at_ms - c->collected[0].at_ms < RATE_MS_MIN && c->collected[1].known;
     *seconds = (double)(at_ms - c->collected[before_last].at_ms) / 1000;
@@ -172,7 +173,7 @@ struct tally_marks *collector_marks(const struct collector *c, const mr_stats *s
 }
 
 /* Sets the rates of the listed mailboxes, and their sums in `values`. */
-static void take_rates(struct collector *c, const mr_stats *stats, int64_t at_ms, double *values) {
+static void take_rates(struct collector *c, const struct status_list *stats, int64_t at_ms, double *values) {
     if (!stats || !stats->complete) {
         rates_set(&c->rates, NULL);
         mailbox_history_add(&c->mailbox_history, time(NULL), NULL);

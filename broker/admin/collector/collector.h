@@ -30,7 +30,7 @@ json_t *collector_history(const struct collector *c);
 json_t *collector_mailbox_history(const struct collector *c, const char *mailbox);
 /* The collected counters from which the rates of statistics of that time start, or NULL. They are *seconds
  * older. The caller frees them. */
-struct tally_marks *collector_marks(const struct collector *c, const mr_stats *stats, int64_t at_ms,
+struct tally_marks *collector_marks(const struct collector *c, const struct status_list *stats, int64_t at_ms,
                                     double *seconds);
 
 /* ---- for any thread ---- */
@@ -63,7 +63,7 @@ struct rate rates_get(struct rates *r, const char *mailbox);
 /* The rates of the queue STREAM/NAME. */
 struct rate rates_of_subscription(struct rates *r, const char *stream, const char *subscription);
 /* The subscription "default"; NULL: none. */
-const mr_subscription_stats *queue_stats_of(const mr_mailbox_stats *stats);
+const struct subscription_status *queue_stats_of(const struct mailbox_status *stats);
 /* reason: why a subscription's messages are not delivered. */
 bool waits_for_credit(const char *reason);
 

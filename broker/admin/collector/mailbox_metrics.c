@@ -15,66 +15,50 @@
 #include "base/utf8.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
-#include "client/lib/show_private.h"
 #include "model/queue_names.h"
+#include "model/status/growth.h"
 
-/* name, help, value. `s` is the mr_subscription_stats. */
-#define GAUGES(X)                                                                                            \
-    X(waiting_messages, "messages that wait for a consumer", s->ready)                                       \
-    X(leased_messages, "messages that consumers hold", s->leased)                                            \
-    X(delayed_messages, "messages that wait for their next attempt", s->delayed)                             \
-    X(dying_messages, "dead letters that their target has not stored yet", s->dying)                         \
-    X(overdue_messages, "unsettled messages that have outlasted the ack timeout more than once", s->overdue) \
-    X(paused, "1 while deliveries are paused", s->paused != 0)                                               \
-    X(consumers, "connected consumers", s->consumers)                                                        \
-    X(hung_consumers, "consumers that have settled nothing since a lease ran out", shown_hung_consumers(s))  \
-    X(exceeds_retention, "1 while it keeps a stream above its retention", shown_exceeds_retention(s))        \
-    X(oldest_message_age_seconds, "age of the oldest unsettled message; 0: there is none", 0 /* see age */)
-#define COUNTS(X)                                                                                            \
-    X(published, "messages published since the subscription was created")                                    \
-    X(acked, "messages acknowledged")                                                                        \
-    X(dead, "messages moved to the dead-letter mailbox")                                                     \
-    X(expired, "messages that were not settled within their ttl")                                            \
-    X(dropped, "messages removed by a limit, or rejected without a dead-letter mailbox")                     \
-    X(purged, "messages removed by a purge")                                                                 \
-    X(delivered, "messages sent to consumers")                                                               \
-    X(redelivered, "messages sent to consumers again")                                                       \
-    X(timed_out, "deliveries that were not settled within the ack timeout")
+struct metric {
+    enum counter_kind kind;
+    const char *name, *help;
+};
 
-enum {
-#define X(name, help, value) GAUGE_##name,
-    GAUGES(X)
+#define PREFIX "mailroom_mailbox_"
+#define METRIC(name, type, sum, kind, metric, help) {COUNTER_KIND_##kind, PREFIX metric, help},
+#define VALUE(name, ...) in->name,
+
+static const struct metric of_subscription[] = {SUBSCRIPTION_COUNTERS(METRIC)};
+static const struct metric of_traffic[] = {TRAFFIC_COUNTERS(METRIC)};
+/* The values of a whole mailbox. Only the gauges among them are exported from this table. */
+static const struct metric of_mailbox[] = {
+    MAILBOX_COUNTERS(METRIC) TRAFFIC_COUNTERS(METRIC)
+    {COUNTER_KIND_GAUGE, PREFIX "refusing", "1 while publishes fail, with the reason"}};
+
+#define X(name, ...) TRAFFIC_##name,
+enum { TRAFFIC_COUNTERS(X) TRAFFIC_VALUES };
 #undef X
-        GAUGES_COUNT
-};
-enum {
-#define X(name, help) COUNT_##name,
-    COUNTS(X)
+#define X(name, ...) MAILBOX_##name,
+enum { MAILBOX_COUNTERS(X) TRAFFIC_COUNTERS(X) MAILBOX_refusing, MAILBOX_VALUES };
 #undef X
-        COUNTS_COUNT,
-    COUNT_REPLICATED = COUNT_delivered /* those before it survive a change of the leader */
-};
+enum { SUBSCRIPTION_VALUES = sizeof of_subscription / sizeof *of_subscription };
 
 enum { WORD_BYTES = 24 }; /* of a state or reason */
-enum mailbox_gauge { SCHEDULED, RETAINED, READERS, READER_LAG, REFUSING, MAILBOX_GAUGES };
-enum stream_count { APPENDED, READ, SKIPPED, STREAM_COUNTS };
 
-struct subscription_counters {
-    uint64_t seen[COUNTS_COUNT]; /* in the last complete statistics */
-    uint64_t exported[COUNTS_COUNT];
-    bool known; /* was counted at least once */
+struct metered_value {
+    uint64_t seen; /* in the last complete statistics */
+    uint64_t exported;
 };
 
 struct metered_subscription {
     struct metered_subscription *prev, *next;
     bool listed; /* otherwise no leader has replied, and only the counters are kept */
+    bool has_totals; /* complete statistics have listed it */
     bool needs_no_consumer;
     int level;
     int64_t oldest_us;
     uint64_t unsettled, traffic;
-    uint64_t gauges[GAUGES_COUNT];
     char state[WORD_BYTES], reason[WORD_BYTES];
-    struct subscription_counters counters;
+    struct metered_value values[SUBSCRIPTION_VALUES];
     char name[];
 };
 
@@ -82,9 +66,9 @@ struct metered_mailbox {
     struct metered_subscription *subscriptions;
     unsigned look; /* the last one that listed the mailbox */
     uint32_t without_leader;
-    uint64_t gauges[MAILBOX_GAUGES];
-    struct shown_traffic seen; /* the last known one */
-    uint64_t exported[STREAM_COUNTS];
+    uint64_t gauges[MAILBOX_VALUES];
+    bool has_traffic;
+    struct metered_value traffic[TRAFFIC_VALUES];
     char reason[WORD_BYTES];
     char *declared; /* NULL: none */
     UT_hash_handle hh;
@@ -93,28 +77,26 @@ struct metered_mailbox {
 
 /* ---- updates ---- */
 
-static uint64_t increase(const mr_mailbox_stats *m, uint64_t now, uint64_t seen) {
-    if (now >= seen)
-        return now - seen;
-    return m->partitions == 1 ? now : 0;
+/* Returns the growth. What an earlier leader has counted stays in the exported value. */
+static uint64_t meter(struct metered_value *v, enum counter_kind kind, uint64_t now, uint32_t partitions) {
+    uint64_t growth = (uint64_t)growth_or_zero(growth_at_leaders(now, v->seen, partitions));
+    v->exported = kind == COUNTER_KIND_LEADER_TOTAL ? v->exported + growth : now;
+    v->seen = now;
+    return growth;
 }
 
-/* A counter may decrease. If it is replicated, the mailbox was recreated. Others restart at 0 with each
- * leader; the earlier value has been exported already. */
-static uint64_t count(struct subscription_counters *c, const mr_mailbox_stats *m,
-                      const mr_subscription_stats *s) {
-#define X(name, help) s->name,
-    const uint64_t now[COUNTS_COUNT] = {COUNTS(X)};
-#undef X
-    uint64_t traffic = 0;
-    c->known = true;
-    for (int i = 0; i < COUNTS_COUNT; i++) {
-        uint64_t more = increase(m, now[i], c->seen[i]);
-        c->exported[i] = i < COUNT_REPLICATED ? now[i] : c->exported[i] + more;
-        c->seen[i] = now[i];
-        traffic += more;
+/* Totals wait for statistics that cover all partitions. */
+static void update_values(struct metered_subscription *to, const struct subscription_status *in, uint32_t partitions,
+                          bool covers_all) {
+    const uint64_t now[] = {SUBSCRIPTION_COUNTERS(VALUE)};
+    to->has_totals |= covers_all;
+    to->traffic = 0;
+    for (int k = 0; k < SUBSCRIPTION_VALUES; k++) {
+        if (of_subscription[k].kind == COUNTER_KIND_GAUGE)
+            to->values[k].exported = now[k];
+        else if (covers_all)
+            to->traffic += meter(&to->values[k], of_subscription[k].kind, now[k], partitions);
     }
-    return traffic;
 }
 
 /* Its messages wait by design. */
@@ -137,20 +119,17 @@ static struct metered_subscription *subscription_of(struct metered_mailbox *box,
     return s;
 }
 
-static void update_subscription(struct metered_subscription *to, const mr_mailbox_stats *box,
-                                const mr_subscription_stats *s, bool complete) {
+static void update_subscription(struct metered_subscription *to, const struct mailbox_status *box,
+                                const struct subscription_status *s, bool complete) {
     const mr_verdict *verdict = box->verdict->subscription[0] ? s->verdict : box->verdict;
     to->listed = true;
     to->needs_no_consumer = needs_no_consumer(verdict);
     to->level = verdict->level;
     to->oldest_us = s->oldest_us;
     to->unsettled = s->ready + s->leased + s->delayed + s->dying;
-    to->traffic = complete && !box->without_leader ? count(&to->counters, box, s) : 0;
+    update_values(to, s, box->partitions, complete && !box->without_leader);
     utf8_copy(to->state, sizeof to->state, verdict->state);
     utf8_copy(to->reason, sizeof to->reason, needs_no_consumer(s->verdict) ? "" : s->reason);
-#define X(name, help, value) to->gauges[GAUGE_##name] = value;
-    GAUGES(X)
-#undef X
 }
 
 static void drop_first_subscription(struct metered_mailbox *box) {
@@ -159,28 +138,30 @@ static void drop_first_subscription(struct metered_mailbox *box) {
     free(s);
 }
 
-static void update_traffic(struct metered_mailbox *to, const mr_mailbox_stats *box) {
-    const struct shown_traffic *now = &shown_mailbox_of(box)->traffic;
-    to->gauges[READER_LAG] = now->lag;
-    if (!now->known) {
-        to->seen.known &= box->without_leader || box->unanswered; /* otherwise its retention has ended */
+static void update_traffic(struct metered_mailbox *to, const struct mailbox_status *box) {
+    const struct traffic_status *in = &box->traffic;
+    const uint64_t now[] = {TRAFFIC_COUNTERS(VALUE)};
+    if (!in->known) {
+        to->has_traffic &= box->without_leader || box->unanswered; /* otherwise its retention has ended */
         return;
     }
-    to->exported[APPENDED] = now->appended;
-    to->exported[READ] += increase(box, now->read, to->seen.read);
-    to->exported[SKIPPED] += increase(box, now->skipped, to->seen.skipped);
-    to->seen = *now;
+    to->has_traffic = true;
+    for (int k = 0; k < TRAFFIC_VALUES; k++)
+        meter(&to->traffic[k], of_traffic[k].kind, now[k], box->partitions);
 }
 
-static void update_mailbox(struct metered_mailbox *to, const mr_mailbox_stats *box, bool complete) {
+static void update_mailbox(struct metered_mailbox *to, const struct mailbox_status *box, bool complete) {
     free(to->declared);
     to->declared = box->declared_name && box->declared_name[0] ? xstrdup(box->declared_name) : NULL;
     utf8_copy(to->reason, sizeof to->reason, box->reason ? box->reason : "");
     to->without_leader = box->without_leader;
-    to->gauges[SCHEDULED] = box->scheduled;
-    to->gauges[RETAINED] = box->retained;
-    to->gauges[READERS] = box->readers_count;
-    to->gauges[REFUSING] = to->reason[0] != 0;
+#define X(name, ...) to->gauges[MAILBOX_##name] = box->name;
+    MAILBOX_COUNTERS(X)
+#undef X
+#define X(name, ...) to->gauges[MAILBOX_##name] = box->traffic.name;
+    TRAFFIC_COUNTERS(X)
+#undef X
+    to->gauges[MAILBOX_refusing] = to->reason[0] != 0;
     update_traffic(to, box);
     for (struct metered_subscription *s = to->subscriptions; s; s = s->next)
         s->listed = false;
@@ -191,7 +172,7 @@ static void update_mailbox(struct metered_mailbox *to, const mr_mailbox_stats *b
         drop_first_subscription(to);
 }
 
-void mailbox_metrics_update(struct mailbox_metrics *m, const mr_stats *stats) {
+void mailbox_metrics_update(struct mailbox_metrics *m, const struct status_list *stats) {
     m->looks++;
     for (size_t i = 0; i < stats->count; i++) {
         const char *name = stats->mailboxes[i]->name;
@@ -279,8 +260,8 @@ static struct row row_of(const struct mailbox_metrics *m, const struct metered_m
 
 /* The age of a sum is that of the oldest message that is not meant to wait. */
 static void add_to_sum(struct metered_subscription *sum, const struct metered_subscription *s) {
-    for (int k = 0; k < GAUGES_COUNT; k++)
-        sum->gauges[k] += s->gauges[k];
+    for (int k = 0; k < SUBSCRIPTION_VALUES; k++)
+        sum->values[k].exported += s->values[k].exported;
     if (!s->oldest_us || s->needs_no_consumer)
         return;
     if (!sum->oldest_us || s->oldest_us < sum->oldest_us)
@@ -326,29 +307,27 @@ static uint64_t age(const struct metered_subscription *s, int64_t now_us) {
     return s->oldest_us && now_us > s->oldest_us ? (uint64_t)(now_us - s->oldest_us) / 1000000 : 0;
 }
 
-static uint64_t gauge_of(const struct metered_subscription *s, int gauge, int64_t now_us) {
-    return gauge == GAUGE_oldest_message_age_seconds ? age(s, now_us) : s->gauges[gauge];
+static void add_head(struct text *out, const struct metric *metric) {
+    metrics_head(out, metric->name, metric->kind == COUNTER_KIND_GAUGE ? "gauge" : "counter", metric->help);
 }
 
-static void add_value(struct text *out, const char *name, const char *suffix, const struct line *l,
-                      uint64_t value) {
-    text_add(out, "mailroom_mailbox_%s%s{%s} %" PRIu64 "\n", name, suffix, l->labels.data, value);
+static void add_value(struct text *out, const struct metric *metric, const struct line *l, uint64_t value) {
+    text_add(out, "%s{%s} %" PRIu64 "\n", metric->name, l->labels.data, value);
 }
 
 static void add_lines(struct text *out, struct line *lines, size_t count, int64_t now_us) {
-#define X(name, help, value)                                                                                 \
-    metrics_head(out, "mailroom_mailbox_" #name, "gauge", help);                                             \
-    for (size_t i = 0; i < count; i++)                                                                       \
-        add_value(out, #name, "", &lines[i], gauge_of(lines[i].values, GAUGE_##name, now_us));
-    GAUGES(X)
-#undef X
-#define X(name, help)                                                                                        \
-    metrics_head(out, "mailroom_mailbox_" #name "_messages_total", "counter", help);                         \
-    for (size_t i = 0; i < count; i++)                                                                       \
-        if (lines[i].values->counters.known)                                                                 \
-            add_value(out, #name, "_messages_total", &lines[i], lines[i].values->counters.exported[COUNT_##name]);
-    COUNTS(X)
-#undef X
+    static const struct metric oldest = {COUNTER_KIND_GAUGE, PREFIX "oldest_message_age_seconds",
+                                         "age of the oldest unsettled message; 0: there is none"};
+    for (int k = 0; k < SUBSCRIPTION_VALUES; k++) {
+        const struct metric *metric = &of_subscription[k];
+        add_head(out, metric);
+        for (size_t i = 0; i < count; i++)
+            if (metric->kind == COUNTER_KIND_GAUGE || lines[i].values->has_totals)
+                add_value(out, metric, &lines[i], lines[i].values->values[k].exported);
+    }
+    add_head(out, &oldest);
+    for (size_t i = 0; i < count; i++)
+        add_value(out, &oldest, &lines[i], age(lines[i].values, now_us));
     metrics_head(out, "mailroom_mailbox_state", "gauge", "1, with the state and its level");
     for (size_t i = 0; i < count; i++)
         if (lines[i].values->state[0])
@@ -394,73 +373,69 @@ static void add_totals(struct text *out, unsigned mailboxes, uint64_t without_le
     text_add(out, "mailroom_partitions_without_leader %" PRIu64 "\n", without_leader);
 }
 
+static bool is_exported_gauge(const struct metric *metric) {
+    return metric->kind == COUNTER_KIND_GAUGE && metric->name[strlen(PREFIX)];
+}
+
 /* Values of whole mailboxes. Only those that are not 0 have a series. */
-static void add_gauge(struct text *out, enum mailbox_gauge gauge, struct best_rows *best, uint64_t sum) {
-    static const struct {
-        const char *name, *help;
-    } gauges[] = {[SCHEDULED] = {"mailroom_mailbox_scheduled_messages", "messages whose delay is not over"},
-                  [RETAINED] = {"mailroom_mailbox_retained_messages", "messages that only retention keeps"},
-                  [READERS] = {"mailroom_mailbox_readers", "consumers without a subscription"},
-                  [READER_LAG] = {"mailroom_mailbox_reader_lag_messages", "the greatest lag of a reader"},
-                  [REFUSING] = {"mailroom_mailbox_refusing", "1 while publishes fail, with the reason"}};
-    const char *name = gauges[gauge].name;
-    metrics_head(out, name, "gauge", gauges[gauge].help);
+static void add_gauge(struct text *out, int gauge, struct best_rows *best, uint64_t sum) {
+    const char *name = of_mailbox[gauge].name;
+    add_head(out, &of_mailbox[gauge]);
     best_sort(best);
     for (size_t i = 0; i < best->count; i++) {
         const struct metered_mailbox *box = best->rows[i].box;
         text_add(out, "%s{mailbox=\"%s\"", name, box->name);
         add_declared(out, box->name, box->declared);
-        if (gauge == REFUSING)
+        if (gauge == MAILBOX_refusing)
             text_add(out, ",reason=\"%s\"", box->reason);
         text_add(out, "} %" PRIu64 "\n", box->gauges[gauge]);
         sum -= box->gauges[gauge];
     }
-    if (sum && gauge != REFUSING && gauge != READER_LAG)
+    if (sum && gauge != MAILBOX_refusing && gauge != MAILBOX_lag)
         text_add(out, "%s{mailbox=\"(others)\"} %" PRIu64 "\n", name, sum);
 }
 
 /* The counters of mailboxes with retention. Those whose readers skip or lag come first. */
 static void add_stream_counts(struct text *out, const struct mailbox_metrics *m) {
-    static const struct {
-        const char *name, *help;
-    } counts[] = {[APPENDED] = {"mailroom_mailbox_appended_messages_total", "messages published to a history"},
-                  [READ] = {"mailroom_mailbox_read_messages_total", "messages that readers have settled"},
-                  [SKIPPED] = {"mailroom_mailbox_skipped_messages_total", "messages that readers lost to retention"}};
     struct best_rows *best = xcalloc(1, sizeof *best);
     for (const struct metered_mailbox *box = m->mailboxes; box; box = box->hh.next)
-        if (box->seen.known)
-            best_offer(best, (struct row){box, NULL, box->exported[SKIPPED] > 0, box->seen.lag, box->seen.appended});
+        if (box->has_traffic)
+            best_offer(best, (struct row){box, NULL, box->traffic[TRAFFIC_skipped].exported > 0,
+                                          box->traffic[TRAFFIC_lag].seen, box->traffic[TRAFFIC_appended].seen});
     best_sort(best);
-    for (enum stream_count k = 0; k < STREAM_COUNTS; k++) {
-        metrics_head(out, counts[k].name, "counter", counts[k].help);
+    for (int k = 0; k < TRAFFIC_VALUES; k++) {
+        if (of_traffic[k].kind == COUNTER_KIND_GAUGE)
+            continue;
+        add_head(out, &of_traffic[k]);
         for (size_t i = 0; i < best->count; i++) {
             const struct metered_mailbox *box = best->rows[i].box;
-            text_add(out, "%s{mailbox=\"%s\"", counts[k].name, box->name);
+            text_add(out, "%s{mailbox=\"%s\"", of_traffic[k].name, box->name);
             add_declared(out, box->name, box->declared);
-            text_add(out, "} %" PRIu64 "\n", box->exported[k]);
+            text_add(out, "} %" PRIu64 "\n", box->traffic[k].exported);
         }
     }
     free(best);
 }
 
 void mailbox_metrics_write(const struct mailbox_metrics *m, int64_t now_us, struct text *out) {
-    struct best_rows *mailboxes = xcalloc(MAILBOX_GAUGES, sizeof *mailboxes);
+    struct best_rows *mailboxes = xcalloc(MAILBOX_VALUES, sizeof *mailboxes);
     struct best_rows *subscriptions = xcalloc(1, sizeof *subscriptions);
-    uint64_t sums[MAILBOX_GAUGES] = {0}, without_leader = 0;
+    uint64_t sums[MAILBOX_VALUES] = {0}, without_leader = 0;
     for (const struct metered_mailbox *box = m->mailboxes; box; box = box->hh.next) {
         without_leader += box->without_leader;
-        for (enum mailbox_gauge k = 0; k < MAILBOX_GAUGES; k++) {
+        for (int k = 0; k < MAILBOX_VALUES; k++) {
             sums[k] += box->gauges[k];
-            if (box->gauges[k])
-                best_offer(&mailboxes[k], (struct row){.box = box, .unsettled = k == READER_LAG ? box->gauges[k] : 0});
+            if (box->gauges[k] && is_exported_gauge(&of_mailbox[k]))
+                best_offer(&mailboxes[k], (struct row){.box = box, .unsettled = k == MAILBOX_lag ? box->gauges[k] : 0});
         }
         for (const struct metered_subscription *s = box->subscriptions; s; s = s->next)
             if (s->listed)
                 best_offer(subscriptions, row_of(m, box, s));
     }
     add_totals(out, HASH_COUNT(m->mailboxes), without_leader);
-    for (enum mailbox_gauge k = 0; k < MAILBOX_GAUGES; k++)
-        add_gauge(out, k, &mailboxes[k], sums[k]);
+    for (int k = 0; k < MAILBOX_VALUES; k++)
+        if (is_exported_gauge(&of_mailbox[k]))
+            add_gauge(out, k, &mailboxes[k], sums[k]);
     add_stream_counts(out, m);
     add_subscriptions(out, m, subscriptions, now_us);
     free(subscriptions);

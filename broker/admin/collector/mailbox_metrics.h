@@ -10,6 +10,7 @@
 
 #include "front/text.h"
 #include "client/include/mailroom.h"
+#include "model/status/status.h"
 
 enum { MAILBOX_METRICS_MAX = 500 /* subscriptions */ };
 
@@ -21,7 +22,7 @@ struct mailbox_metrics {
 };
 
 /* Mailboxes that the statistics lack have not changed. */
-void mailbox_metrics_update(struct mailbox_metrics *m, const mr_stats *stats);
+void mailbox_metrics_update(struct mailbox_metrics *m, const struct status_list *stats);
 void mailbox_metrics_forget(struct mailbox_metrics *m, const char *mailbox);
 /* now_us: since 1970. */
 void mailbox_metrics_write(const struct mailbox_metrics *m, int64_t now_us, struct text *out);

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/collector/rates.h"
 
-#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 #include "base/hash.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "model/settings.h"
+#include "model/status/growth.h"
 #include "wire/loop.h"
 
 enum {
@@ -78,11 +79,7 @@ struct rate rates_of_subscription(struct rates *r, const char *stream, const cha
     return rate;
 }
 
-static double known(double rate) {
-    return isnan(rate) ? 0 : rate;
-}
-
-const mr_subscription_stats *queue_stats_of(const mr_mailbox_stats *stats) {
+const struct subscription_status *queue_stats_of(const struct mailbox_status *stats) {
     for (size_t i = 0; i < stats->subscriptions_count; i++)
         if (strcmp(stats->subscriptions[i]->name, "default") == 0)
             return stats->subscriptions[i];
@@ -90,10 +87,10 @@ const mr_subscription_stats *queue_stats_of(const mr_mailbox_stats *stats) {
 }
 
 bool waits_for_credit(const char *reason) {
-    return strcmp(reason, "no-credit") == 0;
+    return state_is(reason, STATE_NO_CREDIT);
 }
 
-static struct queue_sample sample_of(const mr_subscription_stats *s) {
+static struct queue_sample sample_of(const struct subscription_status *s) {
     return (struct queue_sample){.known = true,
                                  .starved = waits_for_credit(s->reason),
                                  .redelivered = s->redelivered,
@@ -102,11 +99,6 @@ static struct queue_sample sample_of(const mr_subscription_stats *s) {
                                  .published = s->published,
                                  .delivered = s->delivered,
                                  .acked = s->acked};
-}
-
-/* Returns 0 for a counter that has fallen, because a new leader counts from 0. */
-static double growth(uint64_t now, uint64_t before, double seconds) {
-    return now > before ? (double)(now - before) / seconds : 0;
 }
 
 static struct rate rate_since(const struct rate *before, struct queue_sample sample, bool has_consumers,
@@ -119,25 +111,25 @@ static struct rate rate_since(const struct rate *before, struct queue_sample sam
         return now;
     now.ready = ((double)sample.ready - (double)then->ready) / seconds;
     now.unacked = ((double)sample.unacked - (double)then->unacked) / seconds;
-    now.redelivered = growth(sample.redelivered, then->redelivered, seconds);
-    now.published = growth(sample.published, then->published, seconds);
-    now.delivered = growth(sample.delivered, then->delivered, seconds);
-    now.acked = growth(sample.acked, then->acked, seconds);
+    now.redelivered = growth_or_zero(growth_of(sample.redelivered, then->redelivered)) / seconds;
+    now.published = growth_or_zero(growth_of(sample.published, then->published)) / seconds;
+    now.delivered = growth_or_zero(growth_of(sample.delivered, then->delivered)) / seconds;
+    now.acked = growth_or_zero(growth_of(sample.acked, then->acked)) / seconds;
     return now;
 }
 
 static struct rate rate_of_mailbox(const struct rate *before, const struct tally_mailbox *m, double seconds) {
-    const mr_mailbox_stats *stats = m->stats;
-    const mr_subscription_stats *s = queue_stats_of(stats);
+    const struct mailbox_status *stats = m->stats;
+    const struct subscription_status *s = queue_stats_of(stats);
     struct queue_sample history = {.known = true, .ready = stats->messages + stats->retained};
     struct rate now = {0};
     if (stats->stream && !stats->without_leader)
         now = rate_since(before, history, false, seconds);
     else if (s && !stats->without_leader)
-        now = rate_since(before, sample_of(s), s->consumers > 0, seconds);
-    now.published = known(m->published_per_s);
-    now.delivered = stats->stream ? m->read_per_s : known(m->delivered_per_s - m->read_per_s);
-    now.acked = stats->stream ? m->read_per_s : known(m->acked_per_s - m->read_per_s);
+        now = rate_since(before, sample_of(s), s->consumer_count > 0, seconds);
+    now.published = growth_or_zero(m->published_per_s);
+    now.delivered = stats->stream ? m->read_per_s : growth_or_zero(m->delivered_per_s - m->read_per_s);
+    now.acked = stats->stream ? m->read_per_s : growth_or_zero(m->acked_per_s - m->read_per_s);
     return now;
 }
 
@@ -150,13 +142,13 @@ static void store(const struct rates *r, struct mailbox_rate *item, const struct
 }
 
 static void put_subscriptions(const struct rates *r, struct mailbox_rate *stream,
-                              const mr_mailbox_stats *stats, double seconds) {
+                              const struct mailbox_status *stats, double seconds) {
     struct mailbox_rate *earlier = stream->subscriptions;
     stream->subscriptions = NULL;
     for (size_t i = 0; i < stats->subscriptions_count; i++) {
-        const mr_subscription_stats *s = stats->subscriptions[i];
+        const struct subscription_status *s = stats->subscriptions[i];
         struct rate before = current(r, find(earlier, s->name));
-        struct rate now = rate_since(&before, sample_of(s), s->consumers > 0, seconds);
+        struct rate now = rate_since(&before, sample_of(s), s->consumer_count > 0, seconds);
         store(r, add(&stream->subscriptions, s->name), &before, now);
     }
     HASH_FREE_ALL(earlier, free);

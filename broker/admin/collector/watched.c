@@ -9,7 +9,6 @@
 #include "base/name.h"
 #include "base/now.h"
 #include "base/xalloc.h"
-#include "client/lib/show_private.h"
 
 enum {
     REVIEWS_MAX = 512,   /* in one request; instead of more, all mailboxes are listed */
@@ -66,7 +65,7 @@ static void withdraw(struct watched *w, struct watched_mailbox *m) {
     heap_remove(&w->reviews, &m->review);
 }
 
-static void put(struct watched *w, const mr_mailbox_stats *stats) {
+static void put(struct watched *w, const struct mailbox_status *stats) {
     struct watched_mailbox *m = find(w, stats->name);
     if (!m) {
         size_t size = strlen(stats->name);
@@ -82,8 +81,8 @@ static void put(struct watched *w, const mr_mailbox_stats *stats) {
     int64_t lasts_us = INT64_MAX;
     for (size_t i = 0; i < stats->subscriptions_count; i++) {
         m->ready += stats->subscriptions[i]->ready;
-        if (shown_verdict_lasts_us(stats->subscriptions[i]) < lasts_us)
-            lasts_us = shown_verdict_lasts_us(stats->subscriptions[i]);
+        if (stats->subscriptions[i]->verdict_lasts_us < lasts_us)
+            lasts_us = stats->subscriptions[i]->verdict_lasts_us;
     }
     w->ready += m->ready;
     w->without_leader += stats->without_leader;
@@ -119,7 +118,8 @@ void watched_update(struct watched *w, const struct proxy_stats *news) {
     }
 }
 
-struct tally_marks *watched_marks(const struct watched *w, const mr_stats *stats, bool before_last) {
+struct tally_marks *watched_marks(const struct watched *w, const struct status_list *stats,
+                                  bool before_last) {
     struct tally_marks *all = xmalloc(sizeof *all + stats->count * sizeof all->items[0]);
     all->count = 0;
     for (size_t i = 0; i < stats->count; i++) {

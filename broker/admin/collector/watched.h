@@ -28,7 +28,7 @@ int watched_ask(struct watched *w, mr_client *client, int64_t timeout_ms, struct
 /* Ends the collection, also a failed one. Calls `deleted` for each mailbox that is gone. */
 void watched_update(struct watched *w, const struct proxy_stats *news);
 /* The counters of these mailboxes at the last collection, or at the one before. The caller frees them. */
-struct tally_marks *watched_marks(const struct watched *w, const mr_stats *stats, bool before_last);
+struct tally_marks *watched_marks(const struct watched *w, const struct status_list *stats, bool before_last);
 size_t watched_count(const struct watched *w);
 
 #endif

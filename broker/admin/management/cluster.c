@@ -55,7 +55,7 @@ static json_t *describe_overview(const struct management *m, const struct totals
 }
 
 bool overview_get(struct inquiry *q) {
-    const mr_stats *stats = NULL;
+    const struct status_list *stats = NULL;
     json_t *vhosts = vhosts_known(q);
     size_t exchanges = 0, connections = 0, channels = 0;
     struct totals t = {0};

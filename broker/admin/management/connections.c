@@ -324,12 +324,12 @@ static void add_consumers(struct walk *w, const Mr__Connection *c) {
             listing_add(w->q, describe_consumer(w, c, c->consumer_list[i]));
 }
 
-static json_t *active_consumers(const mr_stats *stats) {
+static json_t *active_consumers(const struct status_list *stats) {
     char prefix[ROUTE_PREFIX_BYTES], address[ROUTE_ADDRESS_BYTES];
     json_t *active = json_object();
     for (size_t i = 0; i < stats->count; i++) {
-        const mr_mailbox_stats *m = stats->mailboxes[i];
-        const mr_subscription_stats *s = queue_stats_of(m);
+        const struct mailbox_status *m = stats->mailboxes[i];
+        const struct subscription_status *s = queue_stats_of(m);
         if (!s || !s->active[0])
             continue;
         snprintf(prefix, sizeof prefix, "%.*s", (int)route_prefix_size(m->name), m->name);
@@ -340,7 +340,7 @@ static json_t *active_consumers(const mr_stats *stats) {
 }
 
 bool consumers_list(struct inquiry *q) {
-    const mr_stats *stats = NULL;
+    const struct status_list *stats = NULL;
     json_t *active = stats_get(q, &stats) ? active_consumers(stats) : NULL;
     mr_info_free(stats);
     bool done =

@@ -88,11 +88,11 @@ struct totals {
     struct rate rate;
     uint64_t queues, redelivered;
 };
-void totals_add(struct totals *t, struct management *m, const mr_mailbox_stats *stats);
+void totals_add(struct totals *t, struct management *m, const struct mailbox_status *stats);
 void set_count_and_rate(json_t *object, const char *name, uint64_t count, double per_s);
 void totals_set_messages(json_t *object, const struct totals *t);
 json_t *totals_message_stats(const struct totals *t);
-bool stats_get(struct inquiry *q, const mr_stats **stats); /* fails if they are not complete */
+bool stats_get(struct inquiry *q, const struct status_list **stats); /* fails if they are not complete */
 bool is_listed_queue(const char *mailbox, const char *declared_name);
 /* Writes STREAM/NAME. False: that name is too long, or means an ordinary queue among `all`. */
 bool subscription_queue_name(const mr_mailbox_list *all, const char *stream, const char *subscription,

@@ -12,7 +12,6 @@
 #include "client/json/json.h"
 #include "client/json/policy.h"
 #include "client/lib/admin/admin.h"
-#include "client/lib/show_private.h"
 #include "model/policies.h"
 
 enum {
@@ -24,10 +23,10 @@ enum {
 /* ---- numbers ---- */
 
 /* A silent leader matters only to the virtual hosts whose queues it has. */
-static bool has_all_numbers(const struct inquiry *q, const mr_stats *stats) {
+static bool has_all_numbers(const struct inquiry *q, const struct status_list *stats) {
     bool names_silent = false;
     for (size_t i = 0; !stats->complete && i < stats->count; i++) {
-        const mr_mailbox_stats *m = stats->mailboxes[i];
+        const struct mailbox_status *m = stats->mailboxes[i];
         if (m->unanswered && inquiry_covers(q, m->name))
             return false;
         names_silent |= m->unanswered > 0;
@@ -35,9 +34,9 @@ static bool has_all_numbers(const struct inquiry *q, const mr_stats *stats) {
     return stats->complete || names_silent;
 }
 
-bool stats_get(struct inquiry *q, const mr_stats **stats) {
+bool stats_get(struct inquiry *q, const struct status_list **stats) {
     for (int attempt = 1; attempt <= COUNT_ATTEMPTS; attempt++) {
-        if (mr_stats_get(q->by.client, NULL, list_budget_queues_ms(), stats, &q->by.error) != MR_OK)
+        if (internal_status(q->by.client, list_budget_queues_ms(), stats, &q->by.error) != MR_OK)
             return false;
         if (has_all_numbers(q, *stats))
             return true;
@@ -76,30 +75,30 @@ bool subscription_queue_name(const mr_mailbox_list *all, const char *stream, con
     return !is_declared_as(all, names.escaped, name) && !is_declared_as(all, names.hashed, name);
 }
 
-static struct totals totals_of_subscription(const mr_subscription_stats *s, struct rate rate) {
+static struct totals totals_of_subscription(const struct subscription_status *s, struct rate rate) {
     return (struct totals){.counts = {.messages = s->ready + s->delayed,
                                       .unacked = s->leased,
                                       .published = s->published,
                                       .delivered = s->delivered,
                                       .acked = s->acked,
-                                      .consumers = s->consumers},
+                                      .consumers = s->consumer_count},
                            .rate = rate,
                            .redelivered = s->redelivered};
 }
 
 /* A reader's message counts as delivered and acknowledged when the reader settles it. */
-static void count_traffic(struct queue_counts *n, const struct shown_traffic *traffic) {
+static void count_traffic(struct queue_counts *n, const struct traffic_status *traffic) {
     n->published = traffic->appended;
     n->delivered = n->acked = traffic->read;
 }
 
-static struct totals totals_of_mailbox(struct management *m, const mr_mailbox_stats *stats) {
-    const mr_subscription_stats *s = queue_stats_of(stats);
+static struct totals totals_of_mailbox(struct management *m, const struct mailbox_status *stats) {
+    const struct subscription_status *s = queue_stats_of(stats);
     struct totals t = {.rate = rates_get(m->rates, stats->name)};
     if (stats->stream) {
         t.counts.messages = stats->messages + stats->retained;
-        t.counts.consumers = (uint32_t)stats->readers_count;
-        count_traffic(&t.counts, &shown_mailbox_of(stats)->traffic);
+        t.counts.consumers = (uint32_t)stats->reader_count;
+        count_traffic(&t.counts, &stats->traffic);
     } else if (s) {
         t = totals_of_subscription(s, t.rate);
     }
@@ -125,11 +124,11 @@ static void add_queue(struct totals *t, const struct totals *queue) {
     t->counts.consumers += queue->counts.consumers;
 }
 
-void totals_add(struct totals *t, struct management *m, const mr_mailbox_stats *stats) {
+void totals_add(struct totals *t, struct management *m, const struct mailbox_status *stats) {
     struct totals queue = totals_of_mailbox(m, stats);
     add_queue(t, &queue);
     for (size_t i = 0; stats->stream && i < stats->subscriptions_count; i++) {
-        const mr_subscription_stats *s = stats->subscriptions[i];
+        const struct subscription_status *s = stats->subscriptions[i];
         queue = totals_of_subscription(s, rates_of_subscription(m->rates, stats->name, s->name));
         /* The stream has counted these messages. */
         queue.counts.published = queue.counts.messages = queue.counts.unacked = 0;
@@ -143,14 +142,14 @@ struct figures {
     struct totals totals;
     const char *node; /* "": none */
     uint64_t bytes, memory_bytes;
-    int64_t oldest_us;            /* 0: it is empty */
-    bool starved;                 /* messages wait for the credit of its consumers */
-    bool of_subscription;         /* the queue is STREAM/NAME */
-    struct shown_traffic traffic; /* of a stream */
+    int64_t oldest_us;             /* 0: it is empty */
+    bool starved;                  /* messages wait for the credit of its consumers */
+    bool of_subscription;          /* the queue is STREAM/NAME */
+    struct traffic_status traffic; /* of a stream */
 };
 
-static struct figures figures_in_list(struct management *m, const mr_mailbox_stats *stats) {
-    const mr_subscription_stats *s = queue_stats_of(stats);
+static struct figures figures_in_list(struct management *m, const struct mailbox_status *stats) {
+    const struct subscription_status *s = queue_stats_of(stats);
     struct figures f = {.node = stats->leader,
                         .bytes = stats->bytes,
                         .memory_bytes = stats->memory_bytes,
@@ -158,14 +157,14 @@ static struct figures figures_in_list(struct management *m, const mr_mailbox_sta
                         .starved = s && waits_for_credit(s->reason)};
     f.totals = totals_of_mailbox(m, stats);
     if (stats->stream) {
-        f.traffic = shown_mailbox_of(stats)->traffic;
-        f.bytes = shown_mailbox_of(stats)->disk_bytes;
+        f.traffic = stats->traffic;
+        f.bytes = stats->disk_bytes;
     }
     return f;
 }
 
-static struct figures figures_of_subscription(struct management *m, const mr_mailbox_stats *stream,
-                                              const mr_subscription_stats *s) {
+static struct figures figures_of_subscription(struct management *m, const struct mailbox_status *stream,
+                                              const struct subscription_status *s) {
     struct rate rate = rates_of_subscription(m->rates, stream->name, s->name);
     return (struct figures){.totals = totals_of_subscription(s, rate),
                             .node = stream->leader,
@@ -180,12 +179,12 @@ static struct figures figures_of(struct management *m, const mr_mailbox_info *in
                                  const struct queue_mailbox *queue) {
     struct figures f = {{queue_counts_of(info, queue), rates_get(m->rates, info->name)}, ""};
     for (size_t i = 0; i < info->partitions_count; i++) {
-        const mr_partition_info *p = info->partitions[i];
+        const struct partition_status *p = internal_partition(info, i);
         f.node = i ? f.node : p->leader;
         f.bytes += p->bytes;
         f.memory_bytes += p->memory_bytes;
         for (size_t k = 0; k < p->subscriptions_count; k++) {
-            const mr_subscription_state *s = p->subscriptions[k];
+            const struct subscription_status *s = p->subscriptions[k];
             if (strcmp(s->name, queue->subscription[0] ? queue->subscription : "default") != 0)
                 continue;
             f.totals.redelivered += s->redelivered;
@@ -200,8 +199,8 @@ static struct figures figures_of(struct management *m, const mr_mailbox_info *in
     if (f.of_subscription) {
         f.totals.rate = rates_of_subscription(m->rates, info->name, queue->subscription);
     } else if (info->partitions_count) {
-        f.traffic = shown_partition_of(info->partitions[0])->traffic;
-        f.bytes = info->partitions[0]->disk_bytes;
+        f.traffic = internal_partition(info, 0)->traffic;
+        f.bytes = internal_partition(info, 0)->disk_bytes;
         count_traffic(&f.totals.counts, &f.traffic);
     }
     return f;
@@ -374,7 +373,7 @@ static void add_member(json_t *queue, const char *node, bool online) {
         json_array_append_new(json_object_get(queue, "online"), json_name(node));
 }
 
-static void set_listed_members(json_t *queue, const struct shown_mailbox *m) {
+static void set_listed_members(json_t *queue, const struct mailbox_status *m) {
     for (size_t i = 0; i < m->members_count; i++)
         add_member(queue, m->members[i], i < m->online_count);
 }
@@ -384,9 +383,9 @@ static void set_details(json_t *queue, const mr_mailbox_info *m) {
     bool is_stream = internal_is_stream(m->declared);
     if (!m->partitions_count || !(is_stream || m->settings->quorum))
         return;
-    const mr_partition_info *p = m->partitions[0];
+    const struct partition_status *p = internal_partition(m, 0);
     for (size_t i = 0; i < p->copies_count; i++) {
-        const mr_replica_info *copy = p->copies[i];
+        const struct copy_status *copy = p->copies[i];
         if (!state_is(copy->state, STATE_LEARNER))
             add_member(queue, copy->node, !state_is(copy->state, STATE_UNREACHABLE));
     }
@@ -397,7 +396,7 @@ static void set_details(json_t *queue, const mr_mailbox_info *m) {
 /* ---- routes ---- */
 
 static int by_name(const void *name, const void *stats) {
-    return strcmp(name, (*(const mr_mailbox_stats *const *)stats)->name);
+    return strcmp(name, (*(const struct mailbox_status *const *)stats)->name);
 }
 
 static bool wants_queue(struct inquiry *q, const char *name) {
@@ -415,7 +414,7 @@ static void list_subscription(struct inquiry *q, const mr_mailbox_list *all, con
 }
 
 static void list_subscriptions(struct inquiry *q, const mr_mailbox_list *all, const mr_mailbox_info *stream,
-                               const mr_mailbox_stats *stats) {
+                               const struct mailbox_status *stats) {
     for (size_t i = 0; i < stats->subscriptions_count; i++) {
         struct figures f = figures_of_subscription(q->all, stats, stats->subscriptions[i]);
         list_subscription(q, all, stream, stats->subscriptions[i]->name, &f);
@@ -438,12 +437,12 @@ static bool list_subscriptions_as_down(struct inquiry *q, const mr_mailbox_list 
 bool queues_list(struct inquiry *q) {
     bool controller_answers = true;
     const mr_mailbox_list *list = NULL;
-    const mr_stats *stats = NULL;
+    const struct status_list *stats = NULL;
     bool done = mr_mailboxes(q->by.client, list_budget_queues_ms(), &list, &q->by.error) == MR_OK &&
                 stats_get(q, &stats);
     for (size_t i = 0; done && stats->count && i < list->count; i++) {
         const mr_mailbox_info *m = list->mailboxes[i];
-        const mr_mailbox_stats *const *found =
+        const struct mailbox_status *const *found =
             bsearch(m->name, stats->mailboxes, stats->count, sizeof *stats->mailboxes, by_name);
         if (!found || !inquiry_covers(q, m->name) || !is_listed_queue(m->name, m->settings->declared_name))
             continue;
@@ -451,7 +450,7 @@ bool queues_list(struct inquiry *q) {
         if (wants_queue(q, name)) {
             struct figures f = figures_in_list(q->all, *found);
             json_t *queue = describe(q, m, name, &f);
-            set_listed_members(queue, shown_mailbox_of(*found));
+            set_listed_members(queue, *found);
             listing_keep(q, queue);
         }
         if (!(*found)->stream)

@@ -34,7 +34,7 @@ bool vhost_exists(struct inquiry *q) {
 }
 
 /* The mailboxes of a virtual host other than "/" follow each other. */
-static size_t first_from(const mr_stats *stats, const char *prefix) {
+static size_t first_from(const struct status_list *stats, const char *prefix) {
     return LOWER_BOUND(i, 0, stats->count, strcmp(stats->mailboxes[i]->name, prefix) < 0);
 }
 
@@ -54,7 +54,8 @@ static json_t *states_of_nodes(struct inquiry *q) {
     return states;
 }
 
-static json_t *describe(struct inquiry *q, const mr_stats *stats, json_t *states, const mr_vhost *v) {
+static json_t *describe(struct inquiry *q, const struct status_list *stats, json_t *states,
+                        const mr_vhost *v) {
     struct totals t = {0};
     size_t size = strlen(v->prefix);
     for (size_t i = first_from(stats, v->prefix);
@@ -75,7 +76,7 @@ static json_t *describe(struct inquiry *q, const mr_stats *stats, json_t *states
 
 bool vhosts_list(struct inquiry *q) {
     const mr_vhost_list *list;
-    const mr_stats *stats = NULL;
+    const struct status_list *stats = NULL;
     if (mr_vhosts(q->by.client, q->vhost, list_budget_ms(), &list, &q->by.error) != MR_OK)
         return false;
     bool counted = stats_get(q, &stats);

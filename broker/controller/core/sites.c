@@ -224,7 +224,8 @@ Mr__SiteStatus *sites_status(struct controller *c) {
     const char *away = metadata_away_site(c->metadata);
     return PART(c, site_status, .own = (char *)sites_own(c), .active = (char *)s->active,
                 .standby = (char *)(strcmp(away, s->active) == 0 ? s->target : away),
-                .state = (char *)(s->target[0] ? state_word(STATE_SWITCHING) : standby_state_name(standby.state)),
+                .state =
+                    (char *)(s->target[0] ? state_word(STATE_SWITCHING) : standby_state_name(standby.state)),
                 .generation = s->generation, .safe_point_us = standby.safe_point, .safe_age_us = standby.age,
                 .behind_bytes = standby.behind_bytes, .incomplete = standby.incomplete);
 }

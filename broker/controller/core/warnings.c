@@ -236,7 +236,8 @@ static void add_damage(struct controller *c, Mr__ClusterStatus *status) {
         if (!text)
             continue;
         const char *mailbox = metadata_mailbox(c->metadata, p->mailbox)->name;
-        warn(c, status, state_word(STATE_DAMAGED), mailbox, "%s/%u: %s. See 'mailroom explain'", mailbox, p->number, text);
+        warn(c, status, state_word(STATE_DAMAGED), mailbox, "%s/%u: %s. See 'mailroom explain'", mailbox,
+             p->number, text);
         named++;
     }
 }

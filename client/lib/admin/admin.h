@@ -18,6 +18,7 @@
 #include "client/lib/admin/site_status.h"
 #include "model/exchanges.h"
 #include "model/policies.h"
+#include "model/status/status.h"
 #include "model/users.h"
 
 /* --- mailboxes --- */
@@ -57,6 +58,13 @@ int internal_mailbox_update(mr_client *client, const char *mailbox, uint32_t fie
  * change ends the dead-letter strategy at-least-once. */
 int internal_mailbox_price(mr_client *client, const char *mailbox, const struct mailbox_settings *settings,
                            bool drops_unrouted, int64_t timeout_ms, const mr_price **price, mr_error *error);
+
+/* --- status --- */
+
+/* Gets the counters of all mailboxes. Free the list with mr_info_free. */
+int internal_status(mr_client *client, int64_t timeout_ms, const struct status_list **list, mr_error *error);
+/* `mailbox` is a result of mr_mailbox_show, never a copy, and owns the partition. */
+const struct partition_status *internal_partition(const mr_mailbox_info *mailbox, size_t number);
 
 /* --- reading past damage --- */
 
@@ -143,7 +151,7 @@ int peek_one(mr_client *client, const char *mailbox, const char *subscription, s
 
 /* Reads the statistics, or only those of changed mailboxes and of the mailboxes in `also`. */
 int stats_watch(mr_client *c, bool only_changes, const char **also, size_t also_count, int64_t timeout_ms,
-                const mr_stats **stats);
+                const struct status_list **stats);
 
 /* Lists virtual hosts from what the node knows, also without a majority. */
 int vhosts_get_known(mr_client *c, const char *name, int64_t timeout_ms, const mr_vhost_list **list,

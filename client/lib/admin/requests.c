@@ -572,12 +572,3 @@ int mr_node_upgrade_closing(mr_client *c, const char *node, const char *binary, 
                             uint64_t *operation, mr_error *error) {
     return node_upgrade(c, node, binary, true, timeout_ms, operation, error);
 }
-
-int stats_watch(mr_client *c, bool only_changes, const char **also, size_t also_count, int64_t timeout_ms,
-                const mr_stats **stats) {
-    Mr__StatsGet *what = NEW(stats_get, .watch = true, .only_changes = only_changes, .also = (char **)also,
-                             .n_also = also_count);
-    Mr__Response *response;
-    int code = call_run(c, MR__REQUEST__WHAT_STATS, what, timeout_ms, &response, NULL);
-    return code == MR_OK ? info_read(MR__REQUEST__WHAT_STATS, response, stats, NULL) : code;
-}

@@ -7,171 +7,39 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/now.h"
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin/admin_private.h"
-#include "client/lib/verdict/verdict.h"
-#include "client/lib/show_private.h"
-#include "wire/shown_times.h"
-#include "wire/unreadable.h"
+#include "client/lib/admin/status.h"
 
 /* --- mailboxes -------------------------------------------------------------- */
 
-static char *hex(struct info *info, const ProtobufCBinaryData *data) {
-    char *text = info_piece(info, 2 * data->len + 1);
-    for (size_t i = 0; i < data->len; i++)
-        sprintf(text + 2 * i, "%02x", data->data[i]);
-    return text;
-}
+struct mailbox_reply { /* the result of mr_mailbox_show */
+    mr_mailbox_info public;
+    struct partition_status *partitions;
+};
 
-/* common to mr_subscription_state and mr_subscription_stats */
-#define SUBSCRIPTION_FIELDS(in)                                                                              \
-    .name = (in)->name, .reason = (in)->reason, .published = (in)->published, .ready = (in)->ready,          \
-    .leased = (in)->leased, .delayed = (in)->delayed, .dying = (in)->dying, .acked = (in)->acked,            \
-    .dead = (in)->dead, .expired = (in)->expired, .dropped = (in)->dropped, .purged = (in)->purged,          \
-    .delivered = (in)->delivered, .redelivered = (in)->redelivered, .oldest_us = (in)->oldest,               \
-    .paused = (in)->paused, .timed_out = (in)->timed_out, .overdue = (in)->overdue
-
-static mr_consumer_info consumer_read(struct info *info, const Mr__ConsumerShow *k) {
-    return (mr_consumer_info){hex(info, &k->id), k->client, k->credit,      k->leased,
-                              k->delivered,      k->host,   k->holds_since, k->user};
-}
-
-static struct shown_traffic stream_traffic_read(const Mr__StreamTraffic *in, uint32_t partitions) {
-    if (!in || in->partitions != partitions)
-        return (struct shown_traffic){0};
-    return (struct shown_traffic){true, in->appended, in->read, in->skipped, in->lag};
-}
-
-static void partition_readers_read(struct info *info, const Mr__PartitionShow *in, struct shown_partition *p) {
-    struct shown_reader *list = info_piece(info, in->n_readers * sizeof *list);
-    for (size_t i = 0; i < in->n_readers; i++) {
-        const Mr__ConsumerShow *k = in->readers[i];
-        list[i] = (struct shown_reader){consumer_read(info, k), k->position, k->lag, k->skipped};
-    }
-    p->traffic = stream_traffic_read(in->traffic, 1);
-    p->listed_readers = in->n_readers;
-    p->readers = list;
-}
-
-static void subscription_read(struct info *info, const Mr__SubscriptionShow *in, mr_subscription_state *s) {
-    *s = (mr_subscription_state){SUBSCRIPTION_FIELDS(in), .consumers_count = in->n_consumers,
-                                 .delayed_until_us = in->delayed_until, .dying_reason = in->dying_reason};
-    mr_consumer_info **list = info_list(info, in->n_consumers, sizeof(struct shown_consumer));
-    for (size_t i = 0; i < in->n_consumers; i++) {
-        const Mr__ConsumerShow *k = in->consumers[i];
-        *list[i] = consumer_read(info, k);
-        ((struct shown_consumer *)list[i])->hung = k->hung;
-    }
-    s->consumers = (const mr_consumer_info *const *)list;
-}
-
-static const mr_replica_info *replica_read(const Mr__ReplicaShow *in, mr_replica_info *r) {
-    *r = (mr_replica_info){in->node, in->state, in->lag_known ? (int64_t)in->lag : -1};
-    ((struct shown_replica *)r)->waits = in->waits;
-    ((struct shown_replica *)r)->awaited = in->awaited;
-    ((struct shown_replica *)r)->lacks_bytes = in->lacks_bytes;
-    return r;
-}
-
-static struct shown_unreadable unreadable_read(struct info *info, const Mr__Unreadable *in) {
-    if (!in)
-        return (struct shown_unreadable){0};
-    return (struct shown_unreadable){unreadable_text(in, info_piece(info, UNREADABLE_TEXT_BYTES)), in->messages,
-                                     in->first_offset, in->last_offset, in->scheduled};
-}
-
-static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_partition_info *p) {
-    *p = (mr_partition_info){.partition = in->partition,
-                             .leader = in->leader,
-                             .state = in->state,
-                             .reason = in->reason,
-                             .epoch = in->epoch,
-                             .messages = in->messages,
-                             .bytes = in->bytes,
-                             .replicas_count = in->n_replicas,
-                             .replicas = (const char *const *)in->replicas,
-                             .subscriptions_count = in->n_subscriptions,
-                             .copies_count = in->n_copies,
-                             .no_reply = in->no_reply,
-                             .scheduled = in->scheduled,
-                             .next_due_us = in->next_due,
-                             .memory_bytes = in->memory_bytes,
-                             .retained = in->retained,
-                             .readers_count = in->reader_count,
-                             .first_offset = in->first_offset,
-                             .next_offset = in->next_offset,
-                             .disk_bytes = in->disk_bytes,
-                             .uncounted_bytes = in->uncounted_bytes,
-                             .ids = in->ids};
-    mr_replica_info **copies = info_list(info, in->n_copies, sizeof(struct shown_replica));
-    for (size_t i = 0; i < in->n_copies; i++)
-        replica_read(in->copies[i], copies[i]);
-    if (in->standby)
-        p->standby = replica_read(in->standby, info_piece(info, sizeof(struct shown_replica)));
-    p->copies = (const mr_replica_info *const *)copies;
-    mr_subscription_state **list = info_list(info, in->n_subscriptions, sizeof **list);
-    for (size_t i = 0; i < in->n_subscriptions; i++)
-        subscription_read(info, in->subscriptions[i], list[i]);
-    p->subscriptions = (const mr_subscription_state *const *)list;
-    partition_readers_read(info, in, (struct shown_partition *)p);
-    ((struct shown_partition *)p)->unreadable = unreadable_read(info, in->unreadable);
+const struct partition_status *internal_partition(const mr_mailbox_info *mailbox, size_t number) {
+    CHECK(number < mailbox->partitions_count);
+    return &((const struct mailbox_reply *)mailbox)->partitions[number];
 }
 
 static bool mailbox_show_read(struct info *info, const Mr__Response *response, void *out) {
     if (!response->mailbox_show)
         return false;
     const Mr__MailboxShow *in = response->mailbox_show;
-    mr_partition_info **list = info_list(info, in->n_partitions, sizeof(struct shown_partition));
+    struct mailbox_reply *reply = out;
+    reply->partitions = info_piece(info, in->n_partitions * sizeof *reply->partitions);
+    mr_partition_info **list = info_list(info, in->n_partitions, sizeof **list);
     for (size_t i = 0; i < in->n_partitions; i++) {
-        shown_partition_move(in->partitions[i], wall_us());
-        partition_read(info, in->partitions[i], list[i]);
+        status_read_partition(info, in->partitions[i], &reply->partitions[i]);
+        *list[i] = status_public_partition(info, &reply->partitions[i]);
     }
     const mr_settings *settings;
     const mr_declared *declared = declared_read(info, in->settings, in->declaration, &settings);
-    *(mr_mailbox_info *)out = (mr_mailbox_info){in->name, settings, in->n_partitions,
-                                                (const mr_partition_info *const *)list, declared,
-                                                in->mailbox_id, in->cluster_id};
+    reply->public = (mr_mailbox_info){in->name, settings, in->n_partitions, (const mr_partition_info *const *)list,
+                                      declared, in->mailbox_id, in->cluster_id};
     return true;
-}
-
-static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr_mailbox_stats *m) {
-    mr_subscription_stats **list = info_list(info, in->n_subscriptions, sizeof(struct shown_subscription));
-    int64_t now = wall_us();
-    shown_subscriptions_move(in->subscriptions, in->n_subscriptions, in->wall, now);
-    for (size_t i = 0; i < in->n_subscriptions; i++) {
-        *list[i] = (mr_subscription_stats){SUBSCRIPTION_FIELDS(in->subscriptions[i]),
-                                           .consumers = in->subscriptions[i]->consumer_count,
-                                           .active = in->subscriptions[i]->active.len ? hex(info, &in->subscriptions[i]->active) : "",
-                                           .verdict = verdict_of_subscription(info, in, in->subscriptions[i], now)};
-        ((struct shown_subscription *)list[i])->hung_consumers = in->subscriptions[i]->hung_consumers;
-        ((struct shown_subscription *)list[i])->exceeds_retention = in->subscriptions[i]->exceeds_retention;
-    }
-    *m = (mr_mailbox_stats){.name = in->name,
-                            .partitions = in->partitions,
-                            .declared_name = in->declared_name,
-                            .scheduled = in->scheduled,
-                            .leader = in->leader,
-                            .memory_bytes = in->memory_bytes,
-                            .retained = in->retained,
-                            .readers_count = in->reader_count,
-                            .stream = in->stream,
-                            .unanswered = in->unanswered,
-                            .verdict = verdict_of_mailbox(info, in, now),
-                            .without_leader = in->without_leader,
-                            .state = in->state,
-                            .reason = in->reason,
-                            .messages = in->messages,
-                            .bytes = in->bytes,
-                            .subscriptions_count = in->n_subscriptions,
-                            .subscriptions = (const mr_subscription_stats *const *)list};
-    struct shown_mailbox *shown = (struct shown_mailbox *)m;
-    shown->traffic = stream_traffic_read(in->traffic, in->partitions);
-    shown->disk_bytes = in->disk_bytes;
-    shown->members = (const char *const *)in->members;
-    shown->members_count = in->n_members;
-    shown->online_count = in->online;
 }
 
 /* for structs whose first field is their name */
@@ -216,13 +84,9 @@ static bool peeked_list_read(struct info *info, const Mr__Response *response, vo
 }
 
 static bool stats_read(struct info *info, const Mr__Response *response, void *out) {
-    mr_mailbox_stats **list = info_list(info, response->n_stats, sizeof(struct shown_mailbox));
-    for (size_t i = 0; i < response->n_stats; i++)
-        mailbox_stats_read(info, response->stats[i], list[i]);
-    if (response->n_stats)
-        qsort(list, response->n_stats, sizeof *list, by_name);
-    *(mr_stats *)out =
-        (mr_stats){response->n_stats, (const mr_mailbox_stats *const *)list, !response->incomplete};
+    struct status_list list;
+    status_read_list(info, response, &list);
+    *(mr_stats *)out = status_public_list(info, &list);
     return true;
 }
 
@@ -438,7 +302,7 @@ static const struct {
     size_t size;
     bool (*read)(struct info *info, const Mr__Response *response, void *out);
 } readers[] = {
-    [MR__REQUEST__WHAT_MAILBOX_SHOW] = {sizeof(mr_mailbox_info), mailbox_show_read},
+    [MR__REQUEST__WHAT_MAILBOX_SHOW] = {sizeof(struct mailbox_reply), mailbox_show_read},
     [MR__REQUEST__WHAT_MAILBOX_LIST] = {sizeof(mr_mailbox_list), mailbox_list_read},
     [MR__REQUEST__WHAT_MAILBOX_PEEK] = {sizeof(mr_peeked_list), peeked_list_read},
     [MR__REQUEST__WHAT_STATS] = {sizeof(mr_stats), stats_read},

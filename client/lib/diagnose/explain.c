@@ -15,7 +15,6 @@
 #include "base/xalloc.h"
 #include "client/lib/verdict/verdict.h"
 #include "client/lib/diagnose/explain.h"
-#include "client/lib/show_private.h"
 #include "model/dead_letter_causes.h"
 #include "model/queue_arguments.h"
 #include "model/queue_names.h"
@@ -43,8 +42,8 @@ static struct sum *sum_of(struct explain *x, const char *name, size_t guess) {
 static void read_state(struct explain *x, const mr_mailbox_info *m) {
     x->mailbox = m;
     for (uint32_t i = 0; i < m->partitions_count; i++)
-        for (size_t k = 0; k < m->partitions[i]->subscriptions_count; k++) {
-            const mr_subscription_state *in = m->partitions[i]->subscriptions[k];
+        for (size_t k = 0; k < internal_partition(m, i)->subscriptions_count; k++) {
+            const struct subscription_status *in = internal_partition(m, i)->subscriptions[k];
             struct sum *s = sum_of(x, in->name, k);
             s->ready += in->ready;
             s->leased += in->leased;
@@ -94,7 +93,7 @@ void add_finding(struct explain *x, const char *code, const char *text, const ch
 /* ---- holders of messages ---- */
 
 struct holder {
-    const mr_consumer_info *consumer;
+    const struct consumer_status *consumer;
     uint64_t leased;
     int64_t since;
     UT_hash_handle hh;
@@ -104,7 +103,7 @@ static int longest_first(const struct holder *a, const struct holder *b) {
     return a->since < b->since ? -1 : a->since > b->since;
 }
 
-static void add_holder(struct holder **all, const mr_consumer_info *c) {
+static void add_holder(struct holder **all, const struct consumer_status *c) {
     struct holder *h;
     if (c->leased == 0)
         return;
@@ -126,11 +125,11 @@ static void append_holders(const struct explain *x, const struct sum *sum, char 
     struct holder *all = NULL, *h, *tmp;
     char number[40], age[32];
     for (size_t i = 0; i < x->mailbox->partitions_count; i++) {
-        const mr_partition_info *p = x->mailbox->partitions[i];
+        const struct partition_status *p = internal_partition(x->mailbox, i);
         for (size_t k = 0; k < p->subscriptions_count; k++) {
-            const mr_subscription_state *s = p->subscriptions[k];
-            for (size_t n = 0; strcmp(s->name, subscription) == 0 && n < s->consumers_count; n++)
-                add_holder(&all, s->consumers[n]);
+            const struct subscription_status *s = p->subscriptions[k];
+            for (size_t n = 0; strcmp(s->name, subscription) == 0 && n < s->listed_consumers; n++)
+                add_holder(&all, &s->consumer_list[n]);
         }
     }
     HASH_SORT(all, longest_first);
@@ -157,7 +156,7 @@ static void append_holders(const struct explain *x, const struct sum *sum, char 
 
 static bool any_unreadable(const mr_mailbox_info *m) {
     for (size_t i = 0; i < m->partitions_count; i++)
-        if (shown_partition_of(m->partitions[i])->unreadable.text)
+        if (internal_partition(m, i)->unreadable.text)
             return true;
     return false;
 }
@@ -187,7 +186,7 @@ static void explain_dying(struct explain *x, const struct sum *s) {
                      info_arguments(x->info, name_valid(target) ? target : "NAME", ""));
     else
         advice = fmt(x, "See why it accepts no messages: 'mailroom explain %s'", info_arguments(x->info, target, ""));
-    add_finding(x, "dead-letter",
+    add_finding(x, state_word(STATE_DEAD_LETTER),
                 fmt(x, "%s cannot be moved to the dead-letter %s '%s': %s", messages_text(s->dying, "", number),
                     exchange[0] ? "exchange" : "mailbox", target, why),
                 advice, s);
@@ -201,26 +200,24 @@ static void explain_delayed(struct explain *x, const struct sum *s) {
            duration_about(wait > 0 ? wait : 0, left));
     if (s->ready)
         append(text, ", and %s their order behind them", messages_text(s->ready, " keep", number));
-    add_finding(x, "delayed", info_text(x->info, text), "", s);
+    add_finding(x, state_word(STATE_DELAYED), info_text(x->info, text), "", s);
 }
 
-static void explain_held(struct explain *x, const struct sum *s, const mr_verdict *v) {
+static void explain_held(struct explain *x, const struct sum *s, const mr_verdict *v, enum state wait) {
     char text[TEXT_BYTES] = "", number[40];
-    const char *advice = v->advice;
-    if (state_is(v->state, STATE_KEY_BLOCKED)) {
+    if (wait == STATE_KEY_BLOCKED)
         append(text, "%s for earlier ones with the same key: ", messages_text(s->ready, " wait", number));
-        if (v->stuck)
-            advice = "Check why these programs do not ack; other consumers cannot take over a key while it is held";
-    } else if (s->ready) {
+    else if (wait != STATE_NONE && wait != STATE_NO_CREDIT)
+        append(text, "%s: ", v->summary);
+    else if (s->ready)
         append(text, "%s, and no consumer has credit for more: ", messages_text(s->ready, " wait", number));
-    } else {
+    else
         append(text, "every message is being processed: ");
-    }
     size_t before = strlen(text);
     append_holders(x, s, text);
     if (!text[before])
         append(text, "none holds a lease");
-    add_finding(x, v->state, info_text(x->info, text), advice, s);
+    add_finding(x, v->state, info_text(x->info, text), v->advice, s);
 }
 
 /* Such messages are delivered all the time, so the counters look like progress. */
@@ -233,7 +230,7 @@ static void explain_overdue(struct explain *x, const struct sum *s) {
         duration_about(x->mailbox->settings->ack_timeout_ms * USEC_MS, timeout), s->leased ? "; " : "");
     append_holders(x, s, text);
     add_finding(
-        x, "ack-timeout", info_text(x->info, text),
+        x, state_word(STATE_ACK_TIMEOUT), info_text(x->info, text),
         fmt(x,
             "Allow more time with %s, extend the lease "
             "while a job runs, or lower the consumers' credit (prefetch)",
@@ -244,14 +241,14 @@ static void explain_overdue(struct explain *x, const struct sum *s) {
 /* Every partition lists all consumers, so the one that knows the most hung ones stands for all. */
 static void explain_hung(struct explain *x, const struct sum *sum) {
     char text[TEXT_BYTES] = "";
-    const mr_subscription_state *listed = NULL;
+    const struct subscription_status *listed = NULL;
     size_t count = 0;
     for (size_t i = 0; i < x->mailbox->partitions_count; i++) {
-        const mr_partition_info *p = x->mailbox->partitions[i];
+        const struct partition_status *p = internal_partition(x->mailbox, i);
         for (size_t k = 0; k < p->subscriptions_count; k++) {
-            const mr_subscription_state *s = p->subscriptions[k];
-            if (is(s->name, sum->name) && shown_count_hung(s) > count) {
-                count = shown_count_hung(s);
+            const struct subscription_status *s = p->subscriptions[k];
+            if (is(s->name, sum->name) && s->hung_consumers > count) {
+                count = s->hung_consumers;
                 listed = s;
             }
         }
@@ -260,9 +257,9 @@ static void explain_hung(struct explain *x, const struct sum *sum) {
         return;
     append(text, "%zu %s hung, with nothing settled since a lease ran out", count,
            count == 1 ? "consumer is" : "consumers are");
-    for (size_t n = 0, named = 0; n < listed->consumers_count && named < HOLDERS_NAMED; n++) {
-        const mr_consumer_info *c = listed->consumers[n];
-        if (shown_is_hung(c))
+    for (size_t n = 0, named = 0; n < listed->listed_consumers && named < HOLDERS_NAMED; n++) {
+        const struct consumer_status *c = &listed->consumer_list[n];
+        if (c->hung)
             append(text, "%s %.8s %s at %s", named++ ? "," : ":", c->id, c->client, c->host);
     }
     if (count > HOLDERS_NAMED)
@@ -290,22 +287,35 @@ static void explain_subscription(struct explain *x, const struct sum *s, const M
         explain_overdue(x, s);
     Mr__SubscriptionShow rest = *counted; /* those two may hide another problem */
     rest.overdue = rest.dying = 0;
-    const mr_verdict *v = verdict_of_subscription(x->info, m, &rest, wall_us());
-    if (state_is(v->state, STATE_DAMAGED)) /* the partition has its own finding */
+    const mr_verdict *v = verdict_of_subscription(x->info, m, &rest, wall_us(), NULL);
+    enum state wait = verdict_wait(counted);
+    switch (state_parse(v->state)) {
+    case STATE_DAMAGED: /* the partition has its own finding */
+    case STATE_MOVING:
+    case STATE_EMPTY:
         return;
-    if (is(v->state, "no-credit") || state_is(v->state, STATE_KEY_BLOCKED) || is(v->state, "in-progress"))
-        explain_held(x, s, v);
-    else if (is(v->state, "delayed"))
+    case STATE_DELAYED:
         explain_delayed(x, s);
-    else if (!state_is(v->state, STATE_MOVING) && !state_is(v->state, STATE_EMPTY))
-        add_finding(x, v->state, v->summary, v->advice, s);
+        return;
+    case STATE_NO_CREDIT:
+    case STATE_KEY_BLOCKED:
+    case STATE_IN_PROGRESS:
+    case STATE_HANDOVER:
+        if (wait == STATE_COMMITTING || wait == STATE_REMOVING) /* the leader may hold the leased messages */
+            break;
+        explain_held(x, s, v, wait);
+        return;
+    default:
+        break;
+    }
+    add_finding(x, v->state, v->summary, v->advice, s);
 }
 
 static void explain_scheduled(struct explain *x) {
     struct sum scheduled = {.name = "", .delayed_until = INT64_MAX};
     char number[40], left[32];
     for (uint32_t i = 0; i < x->mailbox->partitions_count; i++) {
-        const mr_partition_info *p = x->mailbox->partitions[i];
+        const struct partition_status *p = internal_partition(x->mailbox, i);
         scheduled.delayed += p->scheduled;
         if (p->scheduled && scheduled.partitions++ == 0)
             scheduled.partition = i;
@@ -314,7 +324,7 @@ static void explain_scheduled(struct explain *x) {
     }
     int64_t wait = scheduled.delayed_until - wall_us();
     if (scheduled.delayed)
-        add_finding(x, "scheduled",
+        add_finding(x, state_word(STATE_SCHEDULED),
                     fmt(x,
                         wait < 0 ? "%s scheduled; the next has been due for %s"
                                  : "%s scheduled; the next is due in %s",
@@ -412,7 +422,7 @@ static void explain_isolation(struct explain *x, const struct sum *where) {
 
 static bool any_scheduled(const mr_mailbox_info *m) {
     for (size_t i = 0; i < m->partitions_count; i++)
-        if (m->partitions[i]->scheduled)
+        if (internal_partition(m, i)->scheduled)
             return true;
     return false;
 }
@@ -486,7 +496,7 @@ static const mr_explanation *explain(struct explain *x, const Mr__MailboxStats *
     if (m->traffic)
         explain_readers(x, m->traffic);
     explain_scheduled(x);
-    explain_warning(x, "folder-gone", "", &everywhere);
+    explain_warning(x, state_word(STATE_FOLDER_GONE), "", &everywhere);
     explain_replicas(x);
     explain_client_memory(x, &everywhere);
     explain_ignored(x, &everywhere);

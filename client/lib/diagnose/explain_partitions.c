@@ -7,10 +7,9 @@
 #include "base/units.h"
 #include "client/lib/diagnose/explain.h"
 #include "client/lib/diagnose/holders.h"
-#include "client/lib/show_private.h"
 #include "wire/vhost_memory.h"
 
-static bool all_nodes_alive(const struct explain *x, const mr_partition_info *p) {
+static bool all_nodes_alive(const struct explain *x, const struct partition_status *p) {
     size_t alive = 0;
     for (size_t i = 0; x->cluster && i < x->cluster->nodes_count; i++) {
         const mr_node_info *n = x->cluster->nodes[i];
@@ -21,53 +20,51 @@ static bool all_nodes_alive(const struct explain *x, const mr_partition_info *p)
 }
 
 /* Returns the node whose replica has to catch up before anything commits, or NULL. */
-static const char *awaited_node(const mr_partition_info *p) {
+static const char *awaited_node(const struct partition_status *p) {
     for (size_t i = 0; i < p->copies_count; i++)
-        if (((const struct shown_replica *)p->copies[i])->awaited)
+        if (p->copies[i]->awaited)
             return p->copies[i]->node;
     return NULL;
 }
 
 /* Such a leader cannot complete a copy. */
-static bool leader_is_damaged(const mr_partition_info *p) {
+static bool leader_is_damaged(const struct partition_status *p) {
     for (size_t i = 0; i < p->copies_count; i++)
         if (strcmp(p->copies[i]->node, p->leader) == 0)
             return state_is(p->copies[i]->state, STATE_DAMAGED);
     return false;
 }
 
-static const char *code_of(const struct explain *x, const mr_partition_info *p) {
+static const char *code_of(const struct explain *x, const struct partition_status *p) {
     if (awaited_node(p) && !leader_is_damaged(p))
         return state_word(STATE_NO_PROGRESS);
     /* No data is lost and no node has to be started: the leader only does not reach the others. */
     if (state_is(p->state, STATE_NO_MAJORITY) && state_is(p->reason, STATE_NO_PROGRESS) &&
         all_nodes_alive(x, p))
         return p->reason;
-    static const char *const states[] = {"quarantined", "no-majority", "damaged"};
-    for (size_t i = 0; i < sizeof states / sizeof *states; i++)
-        if (strcmp(p->state, states[i]) == 0)
-            return states[i];
+    if (state_row(state_parse(p->state))->kind == STATE_KIND_OUTAGE)
+        return p->state;
     if (state_is(p->state, STATE_OK) && p->reason[0])
         return p->reason; /* also from a leader that cannot commit a change of subscriptions */
-    return p->no_reply ? "no-leader" : p->reason;
+    return p->no_reply ? state_word(STATE_NO_LEADER) : p->reason;
 }
 
-static void list_copies(const mr_partition_info *p, bool usable, char text[TEXT_BYTES]) {
+static void list_copies(const struct partition_status *p, bool usable, char text[TEXT_BYTES]) {
     for (size_t i = 0; i < p->copies_count; i++) {
-        const mr_replica_info *c = p->copies[i];
+        const struct copy_status *c = p->copies[i];
         if (usable != state_is(c->state, STATE_UNREACHABLE))
             append(text, "%s%s", text[0] ? ", " : "", c->node[0] ? c->node : "a disk that was replaced");
     }
 }
 
 /* Returns the partition's replica number `i` if it waits for room. The standby copy follows the others. */
-static const struct shown_replica *waiting_copy(const mr_partition_info *p, size_t i) {
-    const struct shown_replica *copy = (const void *)(i < p->copies_count ? p->copies[i] : p->standby);
+static const struct copy_status *waiting_copy(const struct partition_status *p, size_t i) {
+    const struct copy_status *copy = i < p->copies_count ? p->copies[i] : p->standby;
     return copy && copy->waits ? copy : NULL;
 }
 
 /* The controller compares the copies, by the rule with which it would refuse a recovery. */
-static const char *best_copy(struct explain *x, const mr_partition_info *p) {
+static const char *best_copy(struct explain *x, const struct partition_status *p) {
     const char *advice = "That command compares the copies";
     Mr__MailboxName what = MR__MAILBOX_NAME__INIT;
     Mr__Response *m;
@@ -84,7 +81,7 @@ static const char *best_copy(struct explain *x, const mr_partition_info *p) {
     return advice;
 }
 
-static const char *recover(struct explain *x, const mr_partition_info *p, const char *first) {
+static const char *recover(struct explain *x, const struct partition_status *p, const char *first) {
     size_t nodes = 0;
     /* The others may be serving the mailbox: only a node in the majority can tell that data is lost. */
     if (!x->cluster || x->cluster->cut_off)
@@ -98,7 +95,7 @@ static const char *recover(struct explain *x, const mr_partition_info *p, const 
 }
 
 /* Returns false if no node has a copy in this state. */
-static bool list_nodes(const mr_partition_info *p, const char *state, const char *between,
+static bool list_nodes(const struct partition_status *p, const char *state, const char *between,
                        char text[TEXT_BYTES]) {
     for (size_t i = 0; i < p->copies_count; i++)
         if (strcmp(p->copies[i]->state, state) == 0 && p->copies[i]->node[0])
@@ -106,7 +103,7 @@ static bool list_nodes(const mr_partition_info *p, const char *state, const char
     return text[0] != 0;
 }
 
-static const char *before_accepting_loss(struct explain *x, const mr_partition_info *p) {
+static const char *before_accepting_loss(struct explain *x, const struct partition_status *p) {
     char down[TEXT_BYTES] = "";
     if (list_nodes(p, state_word(STATE_UNREACHABLE), " or ", down))
         return fmt(x, "Start node %s, which is down and may still have the data", down);
@@ -116,7 +113,8 @@ static const char *before_accepting_loss(struct explain *x, const mr_partition_i
 /* Whether a partition with durability written has a majority but no leader, while a replica is unreachable.
  * An election then lasts only if a running replica cannot vouch for its log. Lists the missing nodes in
  * `down`. */
-static bool awaits_complete_log(const struct explain *x, const mr_partition_info *p, char down[TEXT_BYTES]) {
+static bool awaits_complete_log(const struct explain *x, const struct partition_status *p,
+                                char down[TEXT_BYTES]) {
     if (x->mailbox->settings->durability != MR_WRITTEN)
         return false;
     if (x->cluster && x->cluster->cut_off)
@@ -128,10 +126,10 @@ static bool awaits_complete_log(const struct explain *x, const mr_partition_info
 
 /* Adds to the text of a shortage who has caused it. */
 static const char *with_holders(struct explain *x, const char *code, const char *text) {
-    static const char *const codes[] = {[SHORT_OF_MEMORY] = "memory-full",
-                                        [SHORT_OF_DISK] = "disk-full",
-                                        [SHORT_IN_VHOST] = "vhost-full",
-                                        NULL};
+    const char *const codes[] = {[SHORT_OF_MEMORY] = state_word(STATE_MEMORY_FULL),
+                                 [SHORT_OF_DISK] = state_word(STATE_DISK_FULL),
+                                 [SHORT_IN_VHOST] = state_word(STATE_VHOST_FULL),
+                                 NULL};
     int shortage = choice_parse(code, codes);
     Mr__StatsGet all = MR__STATS_GET__INIT;
     Mr__Response *stats;
@@ -143,17 +141,18 @@ static const char *with_holders(struct explain *x, const char *code, const char 
     return holders ? fmt(x, "%s. Of what you may see, %s", text, holders) : text;
 }
 
-static void name_partitions(const mr_partition_info *first, uint32_t count, char out[64]) {
+static void name_partitions(const struct partition_status *first, uint32_t count, char out[64]) {
     snprintf(out, 64, count > 1 ? "partition %u and %u more" : "partition %u", first->partition, count - 1);
 }
 
 /* Names the host whose memory causes the finding. False: memory is not the cause, or the reply names no host.
  */
-static bool explain_backlog(struct explain *x, const char *code, const mr_partition_info *p, uint32_t count) {
+static bool explain_backlog(struct explain *x, const char *code, const struct partition_status *p,
+                            uint32_t count) {
     const Mr__MailboxShow *reply = info_response(x->mailbox)->mailbox_show;
     const char *node = p->leader;
     char which[64], holds[VHOST_MEMORY_TEXT_BYTES];
-    if (strcmp(code, "vhost-full") != 0 && strcmp(code, "memory-full") != 0)
+    if (!state_is(code, STATE_VHOST_FULL) && !state_is(code, STATE_MEMORY_FULL))
         return false;
     if (p->partition >= reply->n_partitions || !reply->partitions[p->partition]->shortage)
         return false;
@@ -164,7 +163,8 @@ static bool explain_backlog(struct explain *x, const char *code, const mr_partit
     name_partitions(p, count, which);
     const char *text = fmt(x, "%s: %s: %s", which, verdict_of_partitions(code).summary,
                            vhost_memory_text(shown->shortage, node, holds));
-    add_finding(x, code, with_holders(x, "memory-full", text), vhost_memory_advice(shown->shortage),
+    add_finding(x, code, with_holders(x, state_word(STATE_MEMORY_FULL), text),
+                vhost_memory_advice(shown->shortage),
                 &(struct sum){.name = "", .partition = p->partition, .partitions = count});
     return true;
 }
@@ -172,16 +172,16 @@ static bool explain_backlog(struct explain *x, const char *code, const mr_partit
 static bool has_lost_folder(const struct explain *x, const char *node) {
     for (size_t i = 0; x->cluster && i < x->cluster->warnings_count; i++) {
         const mr_warning *w = x->cluster->warnings[i];
-        if (strcmp(w->kind, "folder-gone") == 0 && strcmp(w->subject, node) == 0)
+        if (state_is(w->kind, STATE_FOLDER_GONE) && strcmp(w->subject, node) == 0)
             return true;
     }
     return false;
 }
 
 /* Lists the nodes whose lost folders cause the finding. False: there is none. */
-static bool list_lost_folders(const struct explain *x, const char *code, const mr_partition_info *p,
+static bool list_lost_folders(const struct explain *x, const char *code, const struct partition_status *p,
                               char text[TEXT_BYTES]) {
-    bool is_stalled = strcmp(code, "disk-stalled") == 0 && has_lost_folder(x, p->leader);
+    bool is_stalled = state_is(code, STATE_DISK_STALLED) && has_lost_folder(x, p->leader);
     if (!is_stalled && !state_is(code, STATE_NO_PROGRESS) && !state_is(code, STATE_NO_LEADER))
         return false;
     for (size_t i = 0; i < p->copies_count; i++)
@@ -193,7 +193,7 @@ static bool list_lost_folders(const struct explain *x, const char *code, const m
 static const char PARTLY_FULL[] = "full. Messages without a key or id go to others if they can; those that a "
                                   "key or id sends here are refused, and dead letters wait";
 
-static void explain_partitions(struct explain *x, const char *code, const mr_partition_info *p,
+static void explain_partitions(struct explain *x, const char *code, const struct partition_status *p,
                                uint32_t count) {
     const mr_settings *s = x->mailbox->settings;
     const char *name = x->mailbox->name, *text, *advice;
@@ -212,9 +212,8 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
         text = fmt(x, "%s: the data folder of node %s is gone or emptied", which, nodes);
         advice = "Put the folder back, or make a backup before the node stops: its open files may be the "
                  "only copy";
-    } else if (shown_partition_of(p)->unreadable.text) {
-        text = fmt(x, "%s: damaged; no running replica can read %s", which,
-                   shown_partition_of(p)->unreadable.text);
+    } else if (p->unreadable.text) {
+        text = fmt(x, "%s: damaged; no running replica can read %s", which, p->unreadable.text);
         advice = fmt(
             x, "%s. To give up only these messages, read 'mailroom mailbox recover --help', and name node %s",
             before_accepting_loss(x, p), node);
@@ -263,35 +262,35 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
 }
 
 void explain_all_partitions(struct explain *x) {
-    static const char *const codes[] = {"quarantined", "no-majority",  "damaged",   "no-leader",
-                                        "no-progress", "disk-stalled", "disk-full", "memory-full",
-                                        "vhost-full",  "mailbox-full", "ids-full",  "waiting-full"};
-    for (size_t c = 0; c < sizeof codes / sizeof *codes; c++) {
-        const mr_partition_info *first = NULL;
+    for (enum state state = STATE_UNKNOWN; state > STATE_NONE; state--) { /* the most severe first */
+        const struct state_row *row = state_row(state);
+        if (row->kind != STATE_KIND_OUTAGE && row->kind != STATE_KIND_REFUSAL)
+            continue;
+        const struct partition_status *first = NULL;
         uint32_t count = 0;
         for (size_t i = 0; i < x->mailbox->partitions_count; i++) {
-            const mr_partition_info *p = x->mailbox->partitions[i];
-            if (strcmp(code_of(x, p), codes[c]) != 0)
+            const struct partition_status *p = internal_partition(x->mailbox, i);
+            if (!state_is(code_of(x, p), state))
                 continue;
             first = first ? first : p;
             count++;
         }
-        if (first && !explain_backlog(x, codes[c], first, count))
-            explain_partitions(x, codes[c], first, count);
+        if (first && !explain_backlog(x, row->word, first, count))
+            explain_partitions(x, row->word, first, count);
     }
 }
 
 /* The replicas on one node that wait for room. */
 struct waiting {
-    const struct shown_replica *largest;
+    const struct copy_status *largest;
     struct sum where;
     uint32_t last_partition;
 };
 enum { WAITING_NODES_MAX = 16 };
 
-static void count_wait(struct waiting *nodes, const struct shown_replica *copy, uint32_t partition) {
+static void count_wait(struct waiting *nodes, const struct copy_status *copy, uint32_t partition) {
     for (struct waiting *w = nodes; w < nodes + WAITING_NODES_MAX; w++) {
-        if (w->largest && strcmp(w->largest->info.node, copy->info.node) != 0)
+        if (w->largest && strcmp(w->largest->node, copy->node) != 0)
             continue;
         if (w->largest && w->last_partition == partition)
             return; /* in a switch, the standby copy is also a learner */
@@ -307,7 +306,7 @@ static void count_wait(struct waiting *nodes, const struct shown_replica *copy, 
 }
 
 static void explain_wait(struct explain *x, const struct waiting *w) {
-    const char *node = w->largest->info.node, *lacks = "memory", *remedy = "Raise limits.memory";
+    const char *node = w->largest->node, *lacks = "memory", *remedy = "Raise limits.memory";
     const char *others = "";
     if (w->largest->lacks_bytes) {
         lacks = fmt(x, "%" PRIu64 " MiB of disk space", (uint64_t)howmany(w->largest->lacks_bytes, MIB));
@@ -318,7 +317,7 @@ static void explain_wait(struct explain *x, const struct waiting *w) {
     const char *text = fmt(x, "partition %u: its replica on node %s waits for room, and lacks %s%s",
                            w->where.partition, node, lacks, others);
     /* Without a majority, no ack or purge commits. */
-    const mr_partition_info *p = x->mailbox->partitions[w->where.partition];
+    const struct partition_status *p = internal_partition(x->mailbox, w->where.partition);
     uint32_t working = 0;
     for (size_t i = 0; i < p->copies_count; i++) {
         const char *state = p->copies[i]->state;
@@ -335,9 +334,9 @@ static void explain_wait(struct explain *x, const struct waiting *w) {
 static void explain_waits(struct explain *x) {
     struct waiting nodes[WAITING_NODES_MAX] = {0};
     for (uint32_t i = 0; i < x->mailbox->partitions_count; i++) {
-        const mr_partition_info *p = x->mailbox->partitions[i];
+        const struct partition_status *p = internal_partition(x->mailbox, i);
         for (size_t k = 0; k <= p->copies_count; k++) {
-            const struct shown_replica *copy = waiting_copy(p, k);
+            const struct copy_status *copy = waiting_copy(p, k);
             if (copy)
                 count_wait(nodes, copy, i);
         }
@@ -351,7 +350,7 @@ void explain_replicas(struct explain *x) {
     struct sum rebuilt = {.name = ""};
     const char *learner = NULL;
     for (uint32_t i = 0; i < x->mailbox->partitions_count; i++) {
-        const mr_partition_info *p = x->mailbox->partitions[i];
+        const struct partition_status *p = internal_partition(x->mailbox, i);
         size_t k = 0;
         while (k < p->copies_count && !state_is(p->copies[k]->state, STATE_LEARNER))
             k++;

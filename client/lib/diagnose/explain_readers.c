@@ -3,7 +3,6 @@
 #include <inttypes.h>
 
 #include "client/lib/diagnose/explain.h"
-#include "client/lib/show_private.h"
 
 enum { READERS_NAMED = 3 };
 
@@ -18,13 +17,13 @@ static void note_partition(struct named_readers *all, uint32_t partition) {
         all->where.partition = partition;
 }
 
-static void name_reader(struct named_readers *all, const struct shown_reader *r, const char *verb,
+static void name_reader(struct named_readers *all, const struct consumer_status *r, const char *verb,
                         uint64_t messages) {
     if (all->count++ >= READERS_NAMED)
         return;
-    append(all->text, "; %.8s", r->info.id);
-    if (r->info.host[0])
-        append(all->text, " %s at %s", r->info.client, r->info.host);
+    append(all->text, "; %.8s", r->id);
+    if (r->host[0])
+        append(all->text, " %s at %s", r->client, r->host);
     append(all->text, " %s %" PRIu64, verb, messages);
 }
 
@@ -32,10 +31,10 @@ void explain_readers(struct explain *x, const Mr__StreamTraffic *traffic) {
     struct named_readers overtaken = {.where.name = ""}, behind = {.where.name = ""};
     char number[40];
     for (uint32_t i = 0; i < x->mailbox->partitions_count; i++) {
-        const struct shown_partition *p = shown_partition_of(x->mailbox->partitions[i]);
+        const struct partition_status *p = internal_partition(x->mailbox, i);
         size_t behind_before = behind.count;
         for (size_t k = 0; k < p->listed_readers; k++) {
-            const struct shown_reader *r = &p->readers[k];
+            const struct consumer_status *r = &p->readers[k];
             if (r->skipped)
                 name_reader(&overtaken, r, "has skipped", r->skipped);
             if (r->lag)

@@ -155,13 +155,13 @@ struct proxy_stats_query {
 };
 
 struct proxy_stats {
-    const mr_stats *stats; /* mr_info_free also frees `deleted` */
-    bool only_changes;     /* mailboxes that are neither listed nor deleted are as before */
-    char **deleted;        /* may include listed and unknown ones */
+    const struct status_list *stats; /* mr_info_free also frees `deleted` */
+    bool only_changes;               /* mailboxes that are neither listed nor deleted are as before */
+    char **deleted;                  /* may include listed and unknown ones */
     size_t deleted_count;
 };
 
-/* mr_stats_get for one caller that asks regularly. The gateway may always answer with all mailboxes. */
+/* internal_status for one caller that asks regularly. The gateway may always answer with all mailboxes. */
 int proxy_stats_watch(mr_client *client, const struct proxy_stats_query *query, int64_t timeout_ms,
                       struct proxy_stats *out);
 

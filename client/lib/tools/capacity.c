@@ -6,7 +6,6 @@
 #include "base/minmax.h"
 #include "base/states.h"
 #include "batch.h"
-#include "client/lib/show_private.h"
 #include "model/removal.h"
 
 /* When a scheduled message is due, it is stored again: with further attributes, perhaps in a batch of its
@@ -15,7 +14,7 @@ enum { DUE_GROWTH_BYTES = BATCH_HEADER_BYTES + 64 };
 static const double unknown_bytes = 1e18;
 
 /* With the retained and the scheduled messages. */
-static double stored_bytes(struct capacity *c, const mr_partition_info *p) {
+static double stored_bytes(struct capacity *c, const struct partition_status *p) {
     if (p->disk_bytes || p->memory_bytes || (!p->scheduled && p->first_offset == p->next_offset))
         return (double)(c->mailbox.settings.durability == DURABILITY_NONE ? p->memory_bytes : p->disk_bytes);
     c->lacks_sizes = true;
@@ -23,20 +22,20 @@ static double stored_bytes(struct capacity *c, const mr_partition_info *p) {
 }
 
 /* A leader reports the size of scheduled messages only together with that of retained ones. */
-static double scheduled_bytes(struct capacity *c, const mr_partition_info *p) {
+static double scheduled_bytes(struct capacity *c, const struct partition_status *p) {
     double bytes = p->scheduled ? stored_bytes(c, p) - (double)p->bytes : 0;
     return MAX(bytes, 0);
 }
 
 /* A limit may count only ready messages. Under drop-oldest, delayed and scheduled ones need capacity too,
  * because they push out the oldest when they are due. A leader does not report the size of delayed ones. */
-static struct quantity used(struct capacity *c, const mr_partition_info *p) {
+static struct quantity used(struct capacity *c, const struct partition_status *p) {
     const struct mailbox_settings *s = &c->mailbox.settings;
     bool counts_later = !s->limit_ready || settings_drop_oldest(s);
     uint64_t most = s->limit_ready ? 0 : p->messages;
     uint64_t bytes = p->bytes - p->uncounted_bytes;
     for (size_t i = 0; s->limit_ready && i < p->subscriptions_count; i++) {
-        const mr_subscription_state *q = p->subscriptions[i];
+        const struct subscription_status *q = p->subscriptions[i];
         uint64_t delayed = counts_later ? q->delayed : 0;
         most = MAX(most, q->ready + delayed);
         if (delayed)
@@ -55,7 +54,7 @@ static void lower(double *left, uint64_t limit, double taken) {
         *left = (double)limit - taken;
 }
 
-static void measure_limits(struct capacity *c, const mr_partition_info *p) {
+static void measure_limits(struct capacity *c, const struct partition_status *p) {
     const struct mailbox_settings *s = &c->mailbox.settings;
     if (!p->subscriptions_count) {
         if (s->retain_bytes)
@@ -70,28 +69,28 @@ static void measure_limits(struct capacity *c, const mr_partition_info *p) {
     }
 }
 
-static void measure_contents(struct capacity *c, const mr_partition_info *p) {
+static void measure_contents(struct capacity *c, const struct partition_status *p) {
     c->contents.messages += (double)(p->messages + p->scheduled);
     c->contents.bytes += (double)p->bytes + (capacity_deaths(c) ? scheduled_bytes(c, p) : 0);
     if (p->subscriptions_count > c->mailbox.subscriptions)
         c->mailbox.subscriptions = p->subscriptions_count;
     for (size_t i = 0; i < p->subscriptions_count; i++) {
-        const mr_subscription_state *q = p->subscriptions[i];
-        bool is_dropping = q->leased && !q->consumers_count; /* until the removal is stored */
+        const struct subscription_status *q = p->subscriptions[i];
+        bool is_dropping = q->leased && !q->listed_consumers; /* until the removal is stored */
         c->is_consumed |= q->leased > 0;
         c->is_emptying |= q->ready || is_dropping || (q->dying && !q->dying_reason[0]);
     }
 }
 
 /* With dispatch by key or to one consumer, all messages may be for the consumer with the least credit. */
-static double unused_credit(const struct mailbox_settings *s, const mr_subscription_state *q) {
+static double unused_credit(const struct mailbox_settings *s, const struct subscription_status *q) {
     double sum = 0, least = INFINITY;
-    if (q->paused || !q->consumers_count)
+    if (q->paused || !q->listed_consumers)
         return 0;
-    for (size_t i = 0; i < q->consumers_count; i++) {
-        const mr_consumer_info *consumer = q->consumers[i];
+    for (size_t i = 0; i < q->listed_consumers; i++) {
+        const struct consumer_status *consumer = &q->consumer_list[i];
         double unused = MAX((double)consumer->credit - (double)consumer->leased, 0);
-        if (shown_is_hung(consumer))
+        if (consumer->hung)
             unused = 0;
         sum += unused;
         least = MIN(least, unused);
@@ -100,11 +99,11 @@ static double unused_credit(const struct mailbox_settings *s, const mr_subscript
 }
 
 /* Partitions share a consumer's credit, so none of them is sure to get it in time. */
-static void measure_consumers(struct capacity *c, const mr_partition_info *p) {
+static void measure_consumers(struct capacity *c, const struct partition_status *p) {
     double least = INFINITY;
     for (size_t i = 0; i < p->subscriptions_count; i++) {
         least = MIN(least, unused_credit(&c->mailbox.settings, p->subscriptions[i]));
-        if (p->subscriptions[i]->consumers_count)
+        if (p->subscriptions[i]->listed_consumers)
             c->mailbox.consumers = FORECAST_ATTENDED;
     }
     if (p->subscriptions_count && c->mailbox.settings.partitions == 1)
@@ -121,7 +120,7 @@ bool capacity_measure(const struct view_mailbox *shown, struct capacity *out) {
         return true;
     out->mailbox.settings = internal_in_force(m->declared);
     for (size_t i = 0; i < m->partitions_count; i++) {
-        const mr_partition_info *p = m->partitions[i];
+        const struct partition_status *p = internal_partition(m, i);
         if (p->no_reply || !state_is(p->state, STATE_OK))
             continue;
         struct quantity before = out->left;

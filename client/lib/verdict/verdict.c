@@ -2,7 +2,6 @@
 #include "client/lib/verdict/verdict.h"
 #include "base/minmax.h"
 #include "base/states.h"
-#include "client/lib/show_private.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -65,63 +64,26 @@ static const char *time_of(const struct verdict_input *in, int64_t span) {
     return info_text(in->info, duration_about(MAX(span, 0), text));
 }
 
-static mr_verdict fine(const char *state, const char *summary) {
-    return (mr_verdict){state, MR_LEVEL_OK, 0, summary, "", ""};
+static mr_verdict fine(enum state state, const char *summary) {
+    return (mr_verdict){state_word(state), MR_LEVEL_OK, 0, summary, "", ""};
 }
 
-static mr_verdict stuck(const char *state, const char *summary, const char *advice) {
-    return (mr_verdict){state, MR_LEVEL_ATTENTION, 1, summary, advice, ""};
+static mr_verdict stuck_with(enum state state, const char *summary, const char *advice) {
+    return (mr_verdict){state_word(state), MR_LEVEL_ATTENTION, 1, summary, advice, ""};
+}
+
+static mr_verdict stuck(enum state state, const char *summary) {
+    return stuck_with(state, summary, state_row(state)->advice);
 }
 
 /* ---- partitions ---- */
 
 mr_verdict verdict_of_partitions(const char *state) {
-    static const struct {
-        const char *state, *summary, *advice;
-        bool delivers; /* only publishers are held up */
-    } rows[] = {
-        {"quarantined", "a partition was stopped after crashing its process repeatedly",
-         "See the crashes with 'mailroom node deaths NODE'"},
-        {"no-majority", "a partition has no majority of its replicas",
-         "Start the missing nodes. 'mailroom cluster status' names them"},
-        {"damaged", "the data of a partition is damaged",
-         "Start the nodes that are down. 'mailroom explain' says what is damaged, and names the best copy"},
-        {"no-progress",
-         "the leader cannot commit, because a majority of the replicas does not store its entries",
-         "Check the network between the nodes, also for large packets, and their disks. Another replica "
-         "takes over if it can do better"},
-        {"disk-stalled", "the leader's disk completes no writes or no reads, or its data folder is gone",
-         "Check that disk, and see 'mailroom cluster status' before you stop the node. Another replica takes "
-         "over if it can do better"},
-        {"disk-full", "publishes are refused because a disk is nearly full",
-         "Free space on that disk, or enlarge it; a message counts once for each queue that has it. "
-         "'mailroom events' names the node",
-         true},
-        {"memory-full", "publishes are refused because a node with a replica has reached limits.memory",
-         "Raise limits.memory, retain less, or let the consumers catch up. 'mailroom events' names the node",
-         true},
-        {"mailbox-full", "publishes are refused because the mailbox has reached its limit",
-         "Raise the limit, or let the consumers catch up", true},
-        {"vhost-full",
-         "publishers wait because the virtual host stores as much as its limit or its share of memory allows",
-         "Let the consumers catch up, retain less, or raise the limit. 'mailroom vhost list' shows it", true},
-        {"waiting-full",
-         "publishers wait because waiting dead letters and scheduled messages take twice the mailbox's "
-         "max-bytes",
-         "Let the dead-letter target take the dead letters, schedule fewer messages, or raise max-bytes",
-         true},
-        {"ids-full",
-         "messages with new ids are refused because the dedup window holds the most ids that it can",
-         "Shorten --dedup-window, or use a mailbox with more partitions", true}};
-    mr_verdict v = stuck(state, "a partition has no leader that replies",
-                         "If this lasts for more than some seconds, see 'mailroom cluster status'");
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        if (strcmp(rows[i].state, state) != 0)
-            continue;
-        v = stuck(state, rows[i].summary, rows[i].advice);
-        v.stuck = !rows[i].delivers;
-    }
-    return v;
+    const struct state_row *row = state_row(state_parse(state));
+    if (!row->summary[0])
+        row = state_row(STATE_NO_LEADER);
+    return (mr_verdict){state,        MR_LEVEL_ATTENTION, row->kind != STATE_KIND_REFUSAL,
+                        row->summary, row->advice,        ""};
 }
 
 /* ---- subscriptions ---- */
@@ -150,7 +112,8 @@ static int64_t idle_of(const struct verdict_input *in) {
 
 static mr_verdict of_dead_letters(const struct verdict_input *in) {
     uint64_t n = in->subscription->ready;
-    mr_verdict v = fine("dead-letters", line(in, "holds %" PRIu64 " dead letter%s", n, n == 1 ? "" : "s"));
+    mr_verdict v =
+        fine(STATE_DEAD_LETTERS, line(in, "holds %" PRIu64 " dead letter%s", n, n == 1 ? "" : "s"));
     v.level = MR_LEVEL_NOTE;
     v.advice = line(in,
                     "See why they died with 'mailroom mailbox peek %s'. When the cause is fixed, send "
@@ -163,18 +126,16 @@ static mr_verdict of_expiring(const struct verdict_input *in) {
     const Mr__SubscriptionShow *s = in->subscription;
     const char *waiting = number_of(in, s->ready, " wait");
     if (!is_below(in, in->now - EXPIRY_LATE_US, s->expires))
-        return stuck("expiry-overdue",
-                     line(in, "%s, and the oldest should have expired %s ago", waiting,
-                          time_of(in, s->expires > 0 ? in->now - s->expires : 0)),
-                     "Check the nodes with 'mailroom cluster status', and the dead-letter target");
-    return fine("expiring", line(in, "%s to expire and move on; the next expiry is in about %s", waiting,
-                                 time_of(in, s->expires - in->now)));
+        return stuck(STATE_EXPIRY_OVERDUE, line(in, "%s, and the oldest should have expired %s ago", waiting,
+                                                time_of(in, s->expires > 0 ? in->now - s->expires : 0)));
+    return fine(STATE_EXPIRING, line(in, "%s to expire and move on; the next expiry is in about %s", waiting,
+                                     time_of(in, s->expires - in->now)));
 }
 
 static mr_verdict of_paused(const struct verdict_input *in) {
     const Mr__SubscriptionShow *s = in->subscription;
     const char *summary = line(in, "deliveries are paused; %s", number_of(in, s->ready, " wait"));
-    mr_verdict v = s->ready ? stuck("paused", summary, "") : fine("paused", summary);
+    mr_verdict v = s->ready ? stuck(STATE_PAUSED, summary) : fine(STATE_PAUSED, summary);
     v.advice = line(in, "Resume them with 'mailroom subscription resume %s'",
                     info_arguments(in->info, line(in, "%s %s", in->mailbox->name, s->name), ""));
     return v;
@@ -182,31 +143,73 @@ static mr_verdict of_paused(const struct verdict_input *in) {
 
 static mr_verdict of_unattended(const struct verdict_input *in) {
     const Mr__SubscriptionShow *s = in->subscription;
-    return stuck("no-consumer",
-                 line(in, "%s, and no consumer is connected", number_of(in, s->ready, " wait")),
-                 line(in, "Start the program that processes them. 'mailroom mailbox peek %s' shows them",
-                      arguments_of(in, "", "")));
+    return stuck_with(STATE_NO_CONSUMER,
+                      line(in, "%s, and no consumer is connected", number_of(in, s->ready, " wait")),
+                      line(in, "%s. 'mailroom mailbox peek %s' shows them",
+                           state_row(STATE_NO_CONSUMER)->advice, arguments_of(in, "", "")));
 }
 
-/* Consumers have all that they take. That is normal for a while. */
-static mr_verdict of_held(const struct verdict_input *in) {
+enum state verdict_wait(const Mr__SubscriptionShow *s) {
+    enum state wait = state_parse(s->wait);
+    if (state_row(wait)->kind == STATE_KIND_WAIT)
+        return wait;
+    if (!s->reason[0])
+        return STATE_NONE;
+    return state_is(s->reason, STATE_KEY_BLOCKED) ? STATE_KEY_BLOCKED : STATE_NO_CREDIT;
+}
+
+static const char *wait_summary(const struct verdict_input *in, enum state wait) {
     const Mr__SubscriptionShow *s = in->subscription;
-    const char *state = !s->reason[0]                            ? "in-progress"
-                        : state_is(s->reason, STATE_KEY_BLOCKED) ? "key-blocked"
-                                                                 : "no-credit";
-    int64_t idle = idle_of(in);
-    const char *summary = line(in, "consumers hold %s and have settled none for %s",
-                               number_of(in, s->leased, ""), time_of(in, idle));
+    return line(in, "%s; %s", number_of(in, s->ready ? s->ready : s->leased, " wait"),
+                state_row(wait)->summary);
+}
+
+/* Programs act on the state, so a wait replaces it only where it would be wrong. */
+static enum state held_state(const Mr__SubscriptionShow *s, enum state wait) {
+    if (wait == STATE_LEADER_UNCONFIRMED)
+        return STATE_NO_LEADER;
     if (s->reason[0])
-        summary = line(in, "%s; %s", number_of(in, s->ready, " wait"),
-                       s->leased ? summary : "no consumer has credit");
-    int64_t held_us = MAX(in->mailbox->ack_timeout_us, HELD_US);
-    if (is_below(in, idle, s->reason[0] ? BLOCKED_US : held_us))
+        return state_is(s->reason, STATE_KEY_BLOCKED) ? STATE_KEY_BLOCKED : STATE_NO_CREDIT;
+    return wait == STATE_HANDOVER || wait == STATE_RECOVERING ? wait : STATE_IN_PROGRESS;
+}
+
+static const char *held_summary(const struct verdict_input *in, enum state wait) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    const char *held = line(in, "consumers hold %s and have settled none for %s",
+                            number_of(in, s->leased, ""), time_of(in, idle_of(in)));
+    if (wait == STATE_NONE)
+        return held;
+    bool consumers_are_busy = wait == STATE_NO_CREDIT || wait == STATE_KEY_BLOCKED;
+    if (consumers_are_busy && s->leased)
+        return line(in, "%s; %s", number_of(in, s->ready, " wait"), held);
+    return wait_summary(in, wait);
+}
+
+static int64_t held_patience_us(const struct verdict_input *in, enum state wait) {
+    if (in->subscription->reason[0])
+        return BLOCKED_US;
+    return wait == STATE_HANDOVER ? HELD_US : MAX(in->mailbox->ack_timeout_us, HELD_US);
+}
+
+/* Consumers have all that they take or may get. That is normal for a while. */
+static mr_verdict of_held(const struct verdict_input *in, enum state wait) {
+    enum state state = held_state(in->subscription, wait);
+    const char *summary = held_summary(in, wait);
+    if (is_below(in, idle_of(in), held_patience_us(in, wait)))
         return fine(state, summary);
-    return stuck(state, summary,
-                 s->reason[0] ? "Check why these programs do not ack, or start more consumers"
-                              : "Check why these programs do not ack. If jobs take that long, raise "
-                                "--ack-timeout");
+    return stuck_with(state, summary, state_row(wait == STATE_NONE ? state : wait)->advice);
+}
+
+/* Messages are ready, and no consumer is the cause of their wait. */
+static mr_verdict of_standing(const struct verdict_input *in, enum state wait) {
+    if (state_is(in->mailbox->state, STATE_DAMAGED))
+        return verdict_of_partitions(state_word(STATE_DAMAGED));
+    if (wait != STATE_NONE)
+        return stuck_with(STATE_NO_LEADER, wait_summary(in, wait), state_row(wait)->advice);
+    return stuck_with(
+        STATE_NO_LEADER,
+        "the leader does not deliver: it has just become the leader, or cannot reach the other replicas",
+        state_row(STATE_RECOVERING)->advice);
 }
 
 static mr_verdict of_failing(const struct verdict_input *in) {
@@ -219,8 +222,8 @@ static mr_verdict of_failing(const struct verdict_input *in) {
     if (!in->mailbox->limits_deliveries)
         limit = "For the next one, set a delivery limit (--max-deliveries, with --dead-letter) or a back-off "
                 "(--retry-backoff). A limit";
-    return stuck(
-        "failing",
+    return stuck_with(
+        STATE_FAILING,
         line(in, "message %u/%" PRIu64 " fails again and again: it has come back %u times%s",
              s->failing_partition, s->failing_offset, s->failing_returns, others),
         line(in,
@@ -234,13 +237,11 @@ static mr_verdict of_messages(const struct verdict_input *in) {
     uint64_t unsettled = s->ready + s->leased + s->delayed + s->dying;
     bool unattended = s->ready && !s->consumer_count && s->reason[0];
     if (s->dying && s->dying_reason[0])
-        return stuck("dead-letter",
-                     line(in, "%s cannot be moved to the dead-letter target", number_of(in, s->dying, "")),
-                     "Check that the target exists and has room");
+        return stuck(STATE_DEAD_LETTER,
+                     line(in, "%s cannot be moved to the dead-letter target", number_of(in, s->dying, "")));
     if (s->overdue)
-        return stuck(
-            "ack-timeout", line(in, "%s outlasting the ack timeout", number_of(in, s->overdue, " keep")),
-            "Raise --ack-timeout, extend the lease while a job runs, or lower the consumers' credit");
+        return stuck(STATE_ACK_TIMEOUT,
+                     line(in, "%s outlasting the ack timeout", number_of(in, s->overdue, " keep")));
     if (unattended && in->mailbox->delays && s->expires)
         return of_expiring(in);
     if (unattended && in->mailbox->collects)
@@ -248,35 +249,31 @@ static mr_verdict of_messages(const struct verdict_input *in) {
     if (s->paused)
         return of_paused(in);
     if (!unsettled)
-        return fine("empty", "no messages wait");
+        return fine(STATE_EMPTY, "no messages wait");
     /* a worker that crashes is back sooner */
     bool given_up = s->failing && unattended && !is_below(in, s->idle_us, HELD_US);
     if (s->failing && !given_up && !state_is(s->reason, STATE_RETRY_LIMIT))
         return of_failing(in);
-    if (state_is(s->reason, STATE_NO_CONSUMER) && !is_polled(in))
+    enum state wait = verdict_wait(s);
+    bool leader_fails = wait == STATE_LEADER_UNCONFIRMED || wait == STATE_UNREADABLE;
+    if (state_is(s->reason, STATE_NO_CONSUMER) && !leader_fails && !is_polled(in))
         return of_unattended(in);
     if (state_is(s->reason, STATE_RETRY_LIMIT))
-        return stuck(
-            "retry-limit",
-            line(in, "%s for a retry, so new ones are held back", number_of(in, s->delayed, " wait")),
-            "Find out why the consumers fail");
+        return stuck(STATE_RETRY_LIMIT, line(in, "%s for a retry, so new ones are held back",
+                                             number_of(in, s->delayed, " wait")));
     bool moves = is_below(in, idle_of(in), MOVING_US) || (unattended && is_polled(in));
     bool blocked = s->reason[0] && (s->leased || !state_is(s->reason, STATE_KEY_BLOCKED));
     if (!moves && (blocked || s->leased))
-        return of_held(in);
-    if (s->delayed && !blocked && !s->leased)
-        return fine("delayed",
+        return of_held(in, wait);
+    bool only_delayed = s->delayed && !blocked && !s->leased;
+    if (only_delayed && !leader_fails)
+        return fine(STATE_DELAYED,
                     line(in, "%s for a retry; the next is due in %s", number_of(in, s->delayed, " wait"),
                          time_of(in, s->delayed_until > in->now ? s->delayed_until - in->now : 0)));
     bool stands = s->ready && !moves && !is_below(in, idle_of(in), BLOCKED_US);
-    if (stands && state_is(in->mailbox->state, STATE_DAMAGED))
-        return verdict_of_partitions(state_word(STATE_DAMAGED));
     if (stands)
-        return stuck("no-leader",
-                     "the leader does not deliver: it has just become the leader, or cannot reach the other "
-                     "replicas",
-                     "If this lasts, see 'mailroom cluster status'");
-    return fine("moving",
+        return of_standing(in, wait);
+    return fine(STATE_MOVING,
                 line(in, "messages are being delivered; %s not settled yet", number_of(in, unsettled, "")));
 }
 
@@ -285,16 +282,16 @@ static mr_verdict *kept(struct info *info, mr_verdict v) {
 }
 
 const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxStats *m,
-                                          const Mr__SubscriptionShow *s, int64_t now) {
-    struct shown_verdict *shown = info_piece(info, sizeof *shown);
-    shown->lasts_us = INT64_MAX;
-    mr_verdict v = of_messages(&(struct verdict_input){info, m, s, now, &shown->lasts_us});
+                                          const Mr__SubscriptionShow *s, int64_t now, int64_t *lasts_us) {
+    int64_t lasts = INT64_MAX;
+    mr_verdict v = of_messages(&(struct verdict_input){info, m, s, now, &lasts});
+    if (lasts_us)
+        *lasts_us = lasts;
     v.subscription = info_text(info, s->name);
     v.failing = s->failing;
     v.failing_partition = s->failing_partition;
     v.failing_offset = s->failing_offset;
-    shown->verdict = v;
-    return &shown->verdict;
+    return kept(info, v);
 }
 
 /* ---- mailboxes ---- */
@@ -310,9 +307,9 @@ static bool only_retains(const Mr__MailboxStats *m) {
 static mr_verdict without_messages(const struct verdict_input *in) {
     const Mr__MailboxStats *m = in->mailbox;
     if (only_retains(m))
-        return fine("retaining", line(in, "%s retained for readers", number_of(in, m->retained, "")));
+        return fine(STATE_RETAINING, line(in, "%s retained for readers", number_of(in, m->retained, "")));
     if (!m->n_subscriptions)
-        return (mr_verdict){"no-subscription",
+        return (mr_verdict){state_word(STATE_NO_SUBSCRIPTION),
                             MR_LEVEL_NOTE,
                             0,
                             m->retained ? "the mailbox has no subscription"
@@ -320,8 +317,8 @@ static mr_verdict without_messages(const struct verdict_input *in) {
                             line(in, "Create one with 'mailroom subscription create %s NAME'",
                                  info_arguments(in->info, m->name, "")),
                             ""};
-    return m->scheduled ? fine("scheduled", line(in, "%s scheduled", number_of(in, m->scheduled, "")))
-                        : fine("empty", "no messages wait");
+    return m->scheduled ? fine(STATE_SCHEDULED, line(in, "%s scheduled", number_of(in, m->scheduled, "")))
+                        : fine(STATE_EMPTY, "no messages wait");
 }
 
 const char *full_stream_text(struct info *info, bool has_scheduled) {
@@ -339,11 +336,13 @@ static const char *full_stream_summary(const struct verdict_input *in) {
 }
 
 const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *m, int64_t now) {
-    const char *trouble = !state_is(m->state, STATE_OK) ? m->state : m->unanswered ? "no-leader" : m->reason;
+    const char *trouble = !state_is(m->state, STATE_OK) ? m->state
+                          : m->unanswered               ? state_word(STATE_NO_LEADER)
+                                                        : m->reason;
     const struct verdict_input *in = &(struct verdict_input){info, m, NULL, now};
     mr_verdict v = without_messages(in);
     for (size_t i = 0; i < m->n_subscriptions; i++) {
-        const mr_verdict *other = verdict_of_subscription(info, m, m->subscriptions[i], now);
+        const mr_verdict *other = verdict_of_subscription(info, m, m->subscriptions[i], now, NULL);
         if (weight(other) > (v.subscription[0] ? weight(&v) : 0))
             v = *other;
     }

@@ -10,11 +10,15 @@
 #ifndef MAILROOM_CLIENT_VERDICT_H
 #define MAILROOM_CLIENT_VERDICT_H
 
+#include "base/states.h"
 #include "client/lib/core/core.h"
 
-/* now: the wall clock of the times in `m`. The results belong to `info`, and point to nothing in `m`. */
+/* now: the wall clock of the times in `m`. The results belong to `info`, and point to nothing in `m`.
+ * *lasts_us, unless NULL, gets the least time for which state and level hold if nothing happens. */
 const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxStats *m,
-                                          const Mr__SubscriptionShow *s, int64_t now);
+                                          const Mr__SubscriptionShow *s, int64_t now, int64_t *lasts_us);
+/* Why the messages wait, by the leader's word. An earlier release only sends its coarser reason. */
+enum state verdict_wait(const Mr__SubscriptionShow *s);
 /* That of its partitions if they have a problem, else that of its worst subscription. */
 const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *m, int64_t now);
 /* The words for a state of partitions, or for a reason why they refuse publishes. */

@@ -9,7 +9,8 @@
 static struct mailbox_history history;
 
 static void add(int64_t step, const char *name, uint64_t ready) {
-    struct tally_mailbox m = {.stats = &(mr_mailbox_stats){.name = name}, .ready = ready, .acked_per_s = NAN};
+    struct tally_mailbox m = {
+        .stats = &(struct mailbox_status){.name = name}, .ready = ready, .acked_per_s = NAN};
     mailbox_history_add(&history, (1000 + step) * HISTORY_STEP_S,
                         name ? &(struct tally){.count = 1, .mailboxes = &m} : NULL);
 }
@@ -52,7 +53,7 @@ Test(mailbox_history, covers_its_whole_time) {
 Test(mailbox_history, many_busy_mailboxes_keep_a_shorter_time) {
     enum { COUNT = MAILBOX_HISTORY_POINTS / 20 };
     static char names[COUNT][8];
-    static mr_mailbox_stats stats[COUNT];
+    static struct mailbox_status stats[COUNT];
     static struct tally_mailbox all[COUNT];
     for (int step = 0; step < 25; step++) {
         for (int i = 0; i < COUNT; i++) {
@@ -68,7 +69,7 @@ Test(mailbox_history, many_busy_mailboxes_keep_a_shorter_time) {
 
 Test(mailbox_history, listing_only_changes_gives_the_same_charts) {
     static struct mailbox_history of_all;
-    struct tally_mailbox m = {.stats = &(mr_mailbox_stats){.name = "a"}};
+    struct tally_mailbox m = {.stats = &(struct mailbox_status){.name = "a"}};
     unsigned seed = 1;
     for (int64_t step = 0; step < 4 * HISTORY_STEPS; step += 1 + rand_r(&seed) % 2) {
         bool changes = step == 0 || (step < 2 * HISTORY_STEPS && rand_r(&seed) % 4 == 0);

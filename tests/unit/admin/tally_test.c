@@ -6,22 +6,21 @@
 #include <string.h>
 
 #include "admin/collector/history.h"
-#include "client/lib/show_private.h"
 
 #define SUBSCRIPTION(...)                                                                                    \
-    .subscriptions_count = 1, .subscriptions = (const mr_subscription_stats *const[]) {                      \
-        &(const mr_subscription_stats) {                                                                     \
-            .name = "default", __VA_ARGS__                                                                   \
+    .subscriptions_count = 1, .subscriptions = (const struct subscription_status *const[]) {                      \
+        &(const struct subscription_status) {                                                                     \
+            .name = "default", .wait = "", __VA_ARGS__                                                       \
         }                                                                                                    \
     }
 #define STATS(...)                                                                                           \
-    (mr_stats) {                                                                                             \
-        .complete = 1, .count = 3, .mailboxes = (const mr_mailbox_stats *const[]) {                          \
+    (struct status_list) {                                                                                             \
+        .complete = 1, .count = 3, .mailboxes = (const struct mailbox_status *const[]) {                          \
             __VA_ARGS__                                                                                      \
         }                                                                                                    \
     }
 
-static struct tally two_seconds_later(const mr_stats *now, const mr_stats *before) {
+static struct tally two_seconds_later(const struct status_list *now, const struct status_list *before) {
     struct tally_marks *marks = tally_mark(before);
     struct tally t = tally_of(now, marks, 2);
     free(marks);
@@ -29,7 +28,7 @@ static struct tally two_seconds_later(const mr_stats *now, const mr_stats *befor
 }
 
 /* The names in the order of the reply, each with its rate of published messages if that is known. */
-static const char *order(const mr_stats *now, const mr_stats *before, struct tally_query query) {
+static const char *order(const struct status_list *now, const struct status_list *before, struct tally_query query) {
     static char text[256];
     struct tally t = two_seconds_later(now, before);
     query.limit = 3;
@@ -50,20 +49,20 @@ static const char *order(const mr_stats *now, const mr_stats *before, struct tal
 
 static const mr_verdict fine = {"moving", MR_LEVEL_OK, 0, "", "", ""},
                         stuck = {"no-consumer", MR_LEVEL_ATTENTION, 1, "", "", ""};
-static const struct shown_mailbox a = {{
+static const struct mailbox_status a = {
     .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .published = 30, .ready = 9),
-    .verdict = &fine}};
-static const struct shown_mailbox b = {{
+    .verdict = &fine};
+static const struct mailbox_status b = {
     .name = "b",
     .verdict = &stuck,
     .state = "ok",
     .reason = "",
-    SUBSCRIPTION(.reason = "no-consumer", .published = 10, .ready = 2, .oldest_us = 5)}};
-static const struct shown_mailbox c = {{
-    .name = "c", .state = "no-majority", .verdict = &stuck, .reason = "", SUBSCRIPTION(.reason = "", .published = 0)}};
+    SUBSCRIPTION(.reason = "no-consumer", .published = 10, .ready = 2, .oldest_us = 5)};
+static const struct mailbox_status c = {
+    .name = "c", .state = "no-majority", .verdict = &stuck, .reason = "", SUBSCRIPTION(.reason = "", .published = 0)};
 
 Test(tally, mailboxes_with_problems_come_first) {
-    mr_stats now = STATS(&a.stats, &b.stats, &c.stats);
+    struct status_list now = STATS(&a, &b, &c);
     cr_assert_str_eq(order(&now, NULL, (struct tally_query){0}), "b c a ");
     cr_assert_str_eq(order(&now, NULL, (struct tally_query){.order = "asc"}), "a c b ");
     cr_assert_str_eq(order(&now, NULL, (struct tally_query){.sort = "ready"}), "a b c ");
@@ -73,33 +72,33 @@ Test(tally, mailboxes_with_problems_come_first) {
 }
 
 Test(tally, a_rate_needs_two_reports_and_an_increased_counter) {
-    const struct shown_mailbox less = {{
-        .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .published = 20)}};
-    const struct shown_mailbox more = {{
-        .name = "b", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .published = 11)}};
-    const struct shown_mailbox other = {{
-        .name = "d", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .published = 0)}};
-    mr_stats now = STATS(&a.stats, &b.stats, &c.stats), before = STATS(&less.stats, &more.stats, &other.stats);
+    const struct mailbox_status less = {
+        .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .published = 20)};
+    const struct mailbox_status more = {
+        .name = "b", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .published = 11)};
+    const struct mailbox_status other = {
+        .name = "d", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .published = 0)};
+    struct status_list now = STATS(&a, &b, &c), before = STATS(&less, &more, &other);
     cr_assert_str_eq(order(&now, &before, (struct tally_query){.sort = "name"}), "a 5 b c ");
 }
 
 Test(tally, the_rate_of_deliveries_survives_a_change_of_the_leader) {
-    const struct shown_mailbox old = {{
-        .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .delivered = 900, .acked = 900)}};
-    const struct shown_mailbox moved = {{
-        .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .delivered = 30, .acked = 1000)}};
-    mr_stats now = STATS(&moved.stats, &b.stats, &c.stats), before = STATS(&old.stats, &b.stats, &c.stats);
+    const struct mailbox_status old = {
+        .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .delivered = 900, .acked = 900)};
+    const struct mailbox_status moved = {
+        .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .delivered = 30, .acked = 1000)};
+    struct status_list now = STATS(&moved, &b, &c), before = STATS(&old, &b, &c);
     struct tally t = two_seconds_later(&now, &before);
     cr_assert_eq(t.mailboxes[0].delivered_per_s, 50);
     tally_free(&t);
 }
 
-static void expect_stream_rates(struct shown_traffic first, struct shown_traffic second, double published,
+static void expect_stream_rates(struct traffic_status first, struct traffic_status second, double published,
                                 double delivered) {
-    const struct shown_mailbox old = {{.name = "a", .partitions = 1, SUBSCRIPTION(.delivered = 0)}, first};
-    const struct shown_mailbox later = {
-        {.name = "a", .partitions = 1, .retained = 50, SUBSCRIPTION(.published = 40, .delivered = 2)}, second};
-    mr_stats now = STATS(&later.stats, &b.stats, &c.stats), before = STATS(&old.stats, &b.stats, &c.stats);
+    const struct mailbox_status old = {.name = "a", .partitions = 1, SUBSCRIPTION(.delivered = 0), .traffic = first};
+    const struct mailbox_status later = {
+        .name = "a", .partitions = 1, .retained = 50, SUBSCRIPTION(.published = 40, .delivered = 2), .traffic = second};
+    struct status_list now = STATS(&later, &b, &c), before = STATS(&old, &b, &c);
     struct tally t = two_seconds_later(&now, &before);
     cr_expect(isnan(published) ? isnan(t.mailboxes[0].published_per_s) : t.mailboxes[0].published_per_s == published);
     cr_expect_eq(t.mailboxes[0].delivered_per_s, delivered);
@@ -107,11 +106,11 @@ static void expect_stream_rates(struct shown_traffic first, struct shown_traffic
 }
 
 Test(tally, the_rates_of_a_stream_do_not_jump) {
-    const struct shown_traffic busy = {true, 9000, 7000}, empty = {true}, unknown = {false};
-    expect_stream_rates(busy, (struct shown_traffic){true, 9020, 7040}, 10, 21);
-    expect_stream_rates(busy, (struct shown_traffic){true, 9020, 6}, 10, 4); /* a failover */
+    const struct traffic_status busy = {true, 9000, 7000}, empty = {true}, unknown = {false};
+    expect_stream_rates(busy, (struct traffic_status){true, 9020, 7040}, 10, 21);
+    expect_stream_rates(busy, (struct traffic_status){true, 9020, 6}, 10, 4); /* a failover */
     expect_stream_rates(busy, empty, NAN, 1);                                /* a promotion */
-    expect_stream_rates(empty, (struct shown_traffic){true, 9000}, 25, 1);   /* a restore */
+    expect_stream_rates(empty, (struct traffic_status){true, 9000}, 25, 1);   /* a restore */
     expect_stream_rates(unknown, busy, NAN, 1);                              /* an upgrade */
 }
 

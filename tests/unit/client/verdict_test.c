@@ -7,6 +7,7 @@
 #define NOW        (1000000 * USEC_S)
 #define IDLE(s)    .idle_us = (s)*USEC_S + 1
 #define BUSY(why)  .reason = why, .ready = 5, .leased = 1, .consumer_count = 1
+#define HANDOVER   BUSY(""), .wait = "handover"
 #define UNATTENDED .reason = "no-consumer", .ready = 1
 
 static const struct row {
@@ -14,6 +15,7 @@ static const struct row {
     int level;
     Mr__SubscriptionShow subscription;
     Mr__MailboxStats mailbox;
+    const char *says; /* a part of the summary or advice */
 } rows[] = {
     {"moving", MR_LEVEL_OK, {.leased = 1, IDLE(0)}},
     {"in-progress", MR_LEVEL_OK, {.leased = 1, IDLE(59)}},
@@ -42,6 +44,37 @@ static const struct row {
     {"dead-letter", MR_LEVEL_ATTENTION, {.dying = 3, .dying_reason = "FULL"}},
     {"no-leader", MR_LEVEL_ATTENTION, {.ready = 1, IDLE(10)}},
     {"no-leader", MR_LEVEL_ATTENTION, {.ready = 0}, {.unanswered = 1}},
+    {"moving", MR_LEVEL_OK, {HANDOVER, IDLE(0)}},
+    {"handover", MR_LEVEL_OK, {HANDOVER, IDLE(59)}, .says = "previous active consumer"},
+    {"handover", MR_LEVEL_ATTENTION, {HANDOVER, IDLE(60)}, {.ack_timeout_us = 600 * USEC_S}, "has cancelled"},
+    {"in-progress",
+     MR_LEVEL_OK,
+     {BUSY(""), IDLE(60)},
+     {.ack_timeout_us = 600 * USEC_S}}, /* an earlier release */
+    {"in-progress", MR_LEVEL_OK, {BUSY(""), .wait = "retry-order", .delayed = 1, IDLE(59)}, .says = "retry"},
+    {"delayed", MR_LEVEL_OK, {.wait = "retry-order", .ready = 1, .delayed = 1, IDLE(900)}},
+    {"no-credit", MR_LEVEL_OK, {BUSY("no-credit"), .wait = "active-busy", IDLE(9)}},
+    {"no-credit",
+     MR_LEVEL_ATTENTION,
+     {BUSY("no-credit"), .wait = "active-busy", IDLE(10)},
+     .says = "prefetch"},
+    {"no-credit", MR_LEVEL_ATTENTION, {BUSY("no-credit"), .wait = "only-hung", IDLE(10)}, .says = "hang"},
+    {"no-credit",
+     MR_LEVEL_ATTENTION,
+     {BUSY("no-credit"), .wait = "a-later-word", IDLE(10)},
+     .says = "start more"},
+    {"recovering",
+     MR_LEVEL_OK,
+     {.wait = "recovering", .leased = 3, IDLE(5)},
+     .says = "3 messages wait; a new"},
+    {"no-leader",
+     MR_LEVEL_ATTENTION,
+     {.wait = "unreadable", .ready = 1, .delayed = 1, IDLE(10)},
+     .says = "disk"},
+    {"no-leader",
+     MR_LEVEL_ATTENTION,
+     {BUSY("no-consumer"), .wait = "leader-unconfirmed", IDLE(10)},
+     .says = "majority"},
 };
 
 Test(verdict, follows_from_one_reading) {
@@ -51,6 +84,7 @@ Test(verdict, follows_from_one_reading) {
         Mr__MailboxStats m = r->mailbox;
         s.name = m.name = "q";
         s.reason = s.reason ? s.reason : "";
+        s.wait = s.wait ? s.wait : "";
         s.dying_reason = s.dying_reason ? s.dying_reason : "";
         s.oldest = s.oldest ? s.oldest : 1;
         m.state = "ok";
@@ -60,6 +94,9 @@ Test(verdict, follows_from_one_reading) {
         const mr_verdict *v = verdict_of_mailbox(info, &m, NOW);
         cr_expect(strcmp(v->state, r->state) == 0 && v->level == r->level, "row %td: %s at level %d",
                   r - rows, v->state, v->level);
+        if (r->says)
+            cr_expect(strstr(v->summary, r->says) || strstr(v->advice, r->says), "row %td: %s", r - rows,
+                      v->summary);
     }
     mr_info_free(info_public(info));
 }
