@@ -316,7 +316,7 @@ static int show_text(const mr_mailbox_info *m) {
                    time_text(p->next_due_us, 3, due));
         if (!p->no_reply && (p->retained || p->reader_count || internal_is_stream(m->declared)))
             printf("    retained %" PRIu64 ", first offset %" PRIu64 ", next offset %" PRIu64
-                   ", readers %zu, %" PRIu64 " bytes on disk\n",
+                   ", readers %u, %" PRIu64 " bytes on disk\n",
                    p->retained, p->first_offset, p->next_offset, p->reader_count, p->disk_bytes);
         readers_text(p);
         if (p->ids)

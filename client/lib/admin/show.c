@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/check.h"
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin/admin_private.h"

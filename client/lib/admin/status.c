@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/now.h"
-#include "client/lib/admin/verdict.h"
+#include "client/lib/verdict/verdict.h"
 #include "wire/shown_times.h"
 #include "wire/unreadable.h"
 

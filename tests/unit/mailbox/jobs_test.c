@@ -176,6 +176,7 @@ STORY(retries, many_delays_stop_first_deliveries_and_take_a_new_leader_several_t
     world_turn(w);
     world_credit(w, 'A', 1);
     cr_expect(eq(str, (char *)world_stats(w).reason, "retry-limit"));
+    cr_expect(world_stats(w).wait == STATE_RETRY_LIMIT);
     size_t memory = mailbox_memory(w->leader);
     world_restart(w);
     cr_expect(lt(sz, mailbox_memory(w->leader), memory / 2));
