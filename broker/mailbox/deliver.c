@@ -248,7 +248,7 @@ static void dispatch(struct queue *q) {
     rotation_begin(q);
     enum wait_cause order = wait_for_order(q);
     if (order == WAIT_NOTHING && withheld_waits(q))
-        order = WAIT_READ;
+        order = q->withheld.index ? WAIT_READ : WAIT_COMMIT;
     q->wait = deliver_ready(q, order);
     rotation_end(q);
     if (turn_is_full(d)) {

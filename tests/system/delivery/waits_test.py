@@ -77,4 +77,5 @@ class Waits(harness.Case):
         self.assertIn('"handover": "Waits for the previous consumer"', self.cluster['n1'].http('/states.js')[1])
 
 
-harness.main()
+if __name__ == '__main__':
+    harness.main()

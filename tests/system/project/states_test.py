@@ -26,4 +26,5 @@ class States(harness.Case):
         self.assertEqual(re.findall(r'^\| `(.*?)`', waits, re.M), [word for word, kind, _ in ROWS if kind == 'WAIT'])
 
 
-harness.main()
+if __name__ == '__main__':
+    harness.main()

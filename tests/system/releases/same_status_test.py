@@ -78,4 +78,5 @@ class SameStatus(harness.Case):
             self.assertIn('no consumer has credit', node.cli('explain held', program=cli, check=False).stdout)
 
 
-harness.main()
+if __name__ == '__main__':
+    harness.main()
