@@ -20,7 +20,7 @@ void consume_free(struct gateway *g);
 /* The end of a turn: lends credit. */
 void consume_turn(struct gateway *g);
 enum tick_need consume_tick_need(const struct gateway *g);
-/* Repeats what leaders have refused or could not be sent. */
+/* Repeats each Attach and settlement that was refused or could not be sent. */
 void consume_retry(struct gateway *g);
 size_t consume_memory(const struct gateway *g);
 

@@ -101,6 +101,21 @@ void requests_controller_down(struct gateway *g) {
     }
 }
 
+/* True: the response was one page of a list, and the request now asks for the next. */
+static bool pass_on(struct session *s, struct request *r, Mr__Response *m) {
+    Mr__Request__WhatCase what = r->message->what_case;
+    if (what == MR__REQUEST__WHAT_VHOST_LIST || what == MR__REQUEST__WHAT_VHOST_KNOWN)
+        return vhosts_pass_page(s, r->message->vhost_list, m);
+    rewrite_response(s, m);
+    if (what == MR__REQUEST__WHAT_MAILBOX_LIST && m->mailbox_list)
+        mailbox_list_begin(s, m->request, r->deadline, r->message->mailbox_list->vhost);
+    else if (what == MR__REQUEST__WHAT_EXCHANGE_LIST && m->what_case == MR__RESPONSE__WHAT_EXCHANGES)
+        exchange_list_begin(s, m->request, r->deadline, r->message->exchange_list);
+    else if (frame_send_response(s->link, m, NULL, 0) == ERR_TOO_LARGE)
+        request_reply(s->gateway, r->session, r->client_request, ERR_TOO_LARGE, TEXT_LARGE_REPLY);
+    return false;
+}
+
 void requests_take_response(struct gateway *g, Mr__Response *m) {
     struct request *r;
     HASH_FIND(hh, g->requests->forwarded, &m->request, sizeof m->request, r);
@@ -117,24 +132,12 @@ void requests_take_response(struct gateway *g, Mr__Response *m) {
         m->code = ERR_TIMEOUT; /* the client must not conclude that nothing was changed */
     m->request = r->client_request;
     m->clock = loop_now(g->loop);
-    if (s && (what == MR__REQUEST__WHAT_VHOST_LIST || what == MR__REQUEST__WHAT_VHOST_KNOWN)) {
+    if (s && pass_on(s, r, m)) {
         r->sent = false;
-        if (vhosts_pass_page(s, r->message->vhost_list, m))
-            request_send(g, r);
-        else
-            request_free(g, r);
-        return;
+        request_send(g, r);
+    } else {
+        request_free(g, r);
     }
-    bool exchanges = what == MR__REQUEST__WHAT_EXCHANGE_LIST && m->what_case == MR__RESPONSE__WHAT_EXCHANGES;
-    if (s)
-        rewrite_response(s, m);
-    if (s && m->mailbox_list && what == MR__REQUEST__WHAT_MAILBOX_LIST)
-        mailbox_list_begin(s, m->request, r->deadline, r->message->mailbox_list->vhost);
-    else if (s && exchanges)
-        exchange_list_begin(s, m->request, r->deadline, r->message->exchange_list);
-    else if (s && frame_send_response(s->link, m, NULL, 0) == ERR_TOO_LARGE)
-        request_reply(g, r->session, r->client_request, ERR_TOO_LARGE, TEXT_LARGE_REPLY);
-    request_free(g, r);
 }
 
 void forward_tick(struct gateway *g) {

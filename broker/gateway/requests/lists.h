@@ -11,7 +11,7 @@
 
 #include "gateway/requests/private.h"
 
-enum list_step { LIST_GO_ON, LIST_PAUSE /* see rights_pending */, LIST_READY, LIST_END };
+enum list_step { LIST_GO_ON, LIST_PAUSE /* for a match of rights, or a slow client */, LIST_READY, LIST_END };
 
 struct list_kind {
     /* First, for each mailbox of the map; may be NULL. */

@@ -26,7 +26,7 @@ struct route_client {
     usec_t lease_until;
     uint64_t question, answered; /* RoutesSeen.question */
     uint64_t first_unsent;       /* the first change that concerns it and is in no update yet; 0: none */
-    uint64_t first_unseen;       /* the same in `update`, until the client has all of it */
+    uint64_t first_unseen;       /* the first change in `update`, until the client has the whole update */
     struct encoder update;       /* being sent */
     size_t update_sent;
     bool updating, replaces;

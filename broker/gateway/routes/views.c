@@ -22,7 +22,7 @@
 enum {
     EDIT_BYTES = 48,            /* a typical one */
     LOG_BYTES_MIN = 1024,       /* kept for an exchange without bindings */
-    SMALL_UPDATE_BYTES = 65536, /* see view_update */
+    SMALL_UPDATE_BYTES = 65536, /* such an update never waits for memory */
     LED_TO_SLACK = 1024         /* so many exchanges may stay in a view although nothing leads to them */
 };
 
