@@ -20,6 +20,7 @@
 #include "base/xalloc.h"
 
 #define CLIENT_BUFFER_BYTES_DEFAULT (64 * MIB)
+
 /* time after the deadline for links to close and the thread to end */
 #define CLIENT_DRAIN_USEC (200 * USEC_MS)
 /* the same in the background, after mr_client_close has returned */

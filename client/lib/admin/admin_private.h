@@ -32,7 +32,6 @@ int peek_held(mr_client *c, Mr__MailboxPeek what, const Mr__HoldState *held, mr_
 int held_check(const Mr__HoldState *begun, const Mr__HoldState *now, mr_error *error);
 void peeked_attributes(struct info *info, const Mr__PeekedMessage *in, mr_peeked *out);
 
-
 /* ensure.c: with NULL for `settings`, a new mailbox gets the defaults, and any kind of mailbox will do. */
 int mailbox_ensure(mr_client *c, const char *mailbox, const struct mailbox_settings *settings,
                    int64_t timeout_ms, mr_error *error);

@@ -30,7 +30,7 @@ typedef bool (*connection_visit)(void *ctx, const Mr__Connection *connection);
  * Earlier releases ignore its filters. */
 int connections_visit(mr_client *c, Mr__ConnectionsGet *what, connection_visit visit, void *ctx,
                       usec_t deadline, int64_t page_ms, mr_error *error);
-/* The same with a deadline only for each page. */
+/* Visits connections with a deadline only for each page. */
 int proxy_connections(mr_client *client, Mr__ConnectionsGet *what, connection_visit visit, void *ctx,
                       int64_t page_ms, mr_error *error);
 /* what->owner NULL: as an administrator. */

@@ -66,8 +66,8 @@ struct settlement { /* consecutive messages of one run, settled in the same way 
     mr_settled settled; /* if set, count is 1 */
     void *ctx;
     bool renewal;             /* an extension that the library has made by itself */
-    bool stalled;             /* see Settlement */
-    bool strict;              /* see proxy_settle */
+    bool stalled;             /* sent as Settlement.stalled */
+    bool strict;              /* too late if a later delivery has settled the message */
     bool overdue;             /* the lease had ended before the program settled; only with `settled` */
     struct body *annotations; /* if set, count is 1 */
     usec_t sent_at;
@@ -170,7 +170,7 @@ struct mr_consumer {
     uint8_t owner[16];
     unsigned flags; /* MR_CONSUMER_* */
     bool passive_sent;
-    bool lost;    /* see mr_consumer_abandon */
+    bool lost;    /* mr_consumer_abandon was called */
     bool gave_up; /* it was closed before its settlements were confirmed */
     int32_t priority;
     struct callback *fetch; /* of mr_consumer_fetch_async */
@@ -184,6 +184,8 @@ struct mr_consumer {
     usec_t retry_at;
     usec_t backoff;
     struct err_detail refusal;
+
+    /* Delivered messages. */
     bool returning;    /* waiting messages were released whose order matters; not confirmed yet */
     struct run *runs;  /* those with messages that are not both settled and freed */
     struct run *queue; /* those with messages to hand out */
@@ -199,10 +201,12 @@ struct mr_consumer {
 
     bool dirty;
     mr_consumer *dirty_next;
+
+    /* The program's side. */
     pthread_cond_t changed;
     int fd; /* eventfd; -1: not requested */
     bool fd_set;
-    void (*readable)(void *ctx); /* see proxy_watch */
+    void (*readable)(void *ctx); /* a proxy's replacement for `fd` */
     void *readable_ctx;
     mr_consume consume;
     void *ctx;
@@ -211,7 +215,7 @@ struct mr_consumer {
     uint32_t takers;          /* threads in mr_consumer_next */
     uint32_t threads;         /* as in mr_consumer_options */
     uint32_t running;         /* threads that run `consume` */
-    bool stopped;             /* see mr_consumer_stop */
+    bool stopped;             /* it hands out no further message */
 };
 
 struct mr_temporary { /* its owner is a consumer without credit */

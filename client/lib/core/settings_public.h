@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Converts between mr_settings and the table's struct. Our tools use internal.h instead. */
+/* Converts between mr_settings and the table's struct. Our tools use admin/admin.h instead. */
 #ifndef MAILROOM_CLIENT_SETTINGS_PUBLIC_H
 #define MAILROOM_CLIENT_SETTINGS_PUBLIC_H
 

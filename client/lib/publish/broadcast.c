@@ -7,8 +7,8 @@
  * target that is stuck costs little memory. pacing.c decides when each copy is sent.
  *
  * A batch for each copy is slow in bulk. So medium messages that follow each other to the same few targets
- * form a pack: they are copied into batches of their own. These are equal for all targets, and seal.c lets
- * them share their bytes.
+ * form a pack: they are copied into batches of their own. These are equal for all targets, and batch_encode.c
+ * lets them share their bytes.
  */
 #include <stdlib.h>
 #include <string.h>

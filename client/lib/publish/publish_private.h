@@ -18,7 +18,7 @@ enum {
 /* An encoded message for many mailboxes. All members point into the memory of `body`. */
 struct shared_message {
     struct body *body;          /* the message */
-    struct batch_builder built; /* the same, after room in which each batch makes its header */
+    struct batch_builder built; /* the message, after room in which each batch makes its header */
     struct batch_message view;
     struct batch_attributes attributes;
     bool by_reference; /* each copy is a batch of its own, which uses these bytes */

@@ -135,7 +135,7 @@ struct partition {
     usec_t down_since; /* when the gateway reported that the partition is down; 0: it is up */
     struct full_mark refused;
     bool refused_single;                  /* a single message was refused as FULL since the last receipt */
-    uint32_t spare_messages, spare_bytes; /* see Receipt; 0 after a refusal as FULL */
+    uint32_t spare_messages, spare_bytes; /* from the last Receipt; 0 after a refusal as FULL */
     uint32_t messages;                    /* in `sent` */
     uint32_t run;                         /* batches sent since `sent` was empty */
     uint64_t early_rank;                  /* of the last message that has joined `unsent` */
@@ -189,7 +189,7 @@ struct mailbox {
     uint64_t ranked;            /* messages that have been sent from `any` */
     struct batch_queue *queues; /* those that are not empty */
     uint32_t batches;           /* in publishing.batches */
-    struct batch *fresh;        /* see batch.fresh; oldest first */
+    struct batch *fresh;        /* sent recently, no reply yet; oldest first */
     uint32_t fresh_count;
     bool may_follow;        /* small batches have waited long enough for the receipts of the fresh ones */
     uint32_t resend;        /* batches to be resent */

@@ -2,7 +2,7 @@
 /*
  * Sends batches: batch queue -> partition -> link.
  *
- * The first batch of a batch queue gets its partition, sequence and `after`, is sent, and gets a receipt.
+ * The first batch of a queue gets its partition, sequence and `after`, is sent, and gets a receipt.
  * Meanwhile, the next one is filled. With n batches in flight, it is sent when it has n *
  * SENDER_STEP_BYTES (at most SENDER_GOOD_BYTES), or soon after the previous one (follows_at); with none,
  * at once. So batching adds no delay when idle, costs no round trip, and gives large batches under load.

@@ -18,7 +18,7 @@ struct connector_server {
 enum local_try { LOCAL_NOT_TRIED, LOCAL_DIALLED, LOCAL_CONNECTED, LOCAL_CHALLENGED };
 
 struct connector {
-    bool stays_home;                  /* see proxy_stay_home */
+    bool stays_home;                  /* only configured addresses are dialled */
     struct connector_server *servers; /* configured ones, then those that the cluster named */
     size_t count, configured;
     size_t at;        /* the one that is being tried, or is connected */

@@ -24,10 +24,10 @@ struct credentials {
     struct tls_keys *system_keys; /* the system's authorities as they were read last; NULL: not needed yet */
     usec_t system_read_at;
     struct user told; /* by the gateway, without keys; its name is "" until then */
-    bool told_stored; /* see proxy_user_is_stored */
+    bool told_stored; /* the node has reached no majority since its start */
     bool told_of_node;
-    bool expelled;       /* see proxy_is_expelled */
-    bool for_remote;     /* see Hello */
+    bool expelled;       /* a gateway has ended the session because of its login */
+    bool for_remote;     /* sent as Hello.for_remote */
     bool forwards;       /* the password may be sent: model/password_hash.h */
     bool reading_system; /* a thread reads them again */
     bool stretching;     /* a thread stretches the password */
