@@ -14,9 +14,9 @@ static bool awaits_commit(const struct consumer *c) {
 
 /* No other consumer than `c` may get messages. */
 static enum state wait_for_one(const struct consumer *c) {
-    if (consumer_is_lost(c))
+    if (consumer_is_lost(c) || c->role.passive) /* a passive one stays first while all others are lost */
         return STATE_CONSUMER_LOST;
-    if (c->role.passive || !consumer_served(c))
+    if (!consumer_served(c))
         return STATE_CHOOSING_CONSUMER;
     return awaits_commit(c) ? STATE_COMMITTING : STATE_ACTIVE_BUSY;
 }
