@@ -63,7 +63,7 @@ class SameStatus(harness.Case):
     def test_nothing_differs(self):
         earlier.V0_5.build()
         old, new = self.node_after_work(earlier.V0_5.mailroomd), self.node_after_work(harness.MAILROOMD)
-        harness.until(lambda: old.metric('mailroom_mailbox_state', mailbox='held', level='attention'), 'a lasting state')
+        harness.until(lambda: old.metric('mailroom_mailbox_state', mailbox='held', level='attention'), 'a steady state')
         missing = set()
 
         def are_equal():
