@@ -6,7 +6,7 @@ page = ['index.html', 'style.css', 'icon.svg',
   'place.js', 'section.js', 'timeline.js',
   'vendor/htm/htm.mjs', 'vendor/htm/LICENSE.txt', 'vendor/preact/preact.mjs', 'vendor/preact/LICENSE.txt',
   'vendor/uPlot/uPlot.iife.min.js', 'vendor/uPlot/uPlot.min.css', 'vendor/uPlot/LICENSE.txt']
-page_inputs = files('../../proto/base/states.h')
+page_inputs = files('../../proto/model/status/states.h')
 foreach name : page
   page_inputs += files('page' / name)
 endforeach

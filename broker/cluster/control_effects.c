@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/body.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
+#include "model/status/states.h"
 
 struct control_effect *control_effect_add(struct control_effects *fx, enum control_effect_type type,
                                           member_t member, uint64_t partition) {

@@ -7,9 +7,9 @@
 #include <uthash.h>
 
 #include "base/check.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "config/failure_times.h"
+#include "model/status/states.h"
 
 struct process {
     struct {

@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/states.h"
 #include "cluster/control.h"
 #include "cluster/faults.h"
 #include "cluster/sites.h"
 #include "cluster/waits.h"
+#include "model/status/states.h"
 
 const char *operation_state_name(enum operation_state s) {
     static const enum state states[] = {

@@ -8,9 +8,9 @@
 #include <string.h>
 
 #include "base/level.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
+#include "model/status/states.h"
 #include "peering/roster.h"
 #include "supervisor/deaths.h"
 #include "supervisor/events.h"

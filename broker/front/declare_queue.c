@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "base/states.h"
 #include "front/declare.h"
+#include "model/status/states.h"
 
 #include <poll.h>
 #include <stdarg.h>

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Applies news from the shards and the controller to the map, and tells the modules what has changed. */
 #include "base/log.h"
-#include "base/states.h"
 #include "gateway/consume/consume.h"
 #include "gateway/handlers.h"
 #include "gateway/links/links.h"
@@ -9,6 +8,7 @@
 #include "gateway/requests/requests.h"
 #include "gateway/routes/routes.h"
 #include "gateway/session/session.h"
+#include "model/status/states.h"
 #include "wire/settings_message.h"
 
 /* ---- leaders ---- */

@@ -9,9 +9,9 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "base/search.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
+#include "model/status/states.h"
 
 bool due_before(struct due a, struct due b) {
     return a.time != b.time ? a.time < b.time : a.number < b.number;

@@ -21,12 +21,12 @@
 #include "base/entry.h"
 #include "base/err.h"
 #include "base/reason.h"
-#include "base/states.h"
 #include "base/units.h"
 #include "model/health.h"
 #include "model/ranking.h"
 #include "model/settings.h"
 #include "model/status/counters.h"
+#include "model/status/states.h"
 #include "proto/batch.h"
 
 enum {

@@ -10,7 +10,7 @@
 #ifndef MAILROOM_MAILBOX_WAITS_H
 #define MAILROOM_MAILBOX_WAITS_H
 
-#include "base/states.h"
+#include "model/status/states.h"
 
 /* X(name, state, reason): the states for the fields `wait` and `reason` of statistics. Programs rely on the
  * few words of `reason`, so a new row uses one of those, or NONE. */

@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
-#include "base/states.h"
+#include "model/status/states.h"
 #include "supervisor/spawn.h"
 #include "supervisor/supervisor_private.h"
 

@@ -14,7 +14,7 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
-#include "base/states.h"
+#include "model/status/states.h"
 #include "supervisor/child.h"
 
 _Static_assert((int)TREE_RESTARTS_PER_SHARD > (int)CHILD_CRASHES_QUARANTINE,

@@ -31,7 +31,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
-#include "base/states.h"
+#include "model/status/states.h"
 #include "supervisor/libraries.h"
 #include "supervisor/node.h"
 #include "supervisor/spawn.h"

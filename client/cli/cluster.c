@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/states.h"
 #include "base/units.h"
 #include "client/cli/cli.h"
+#include "model/status/states.h"
 
 enum { STATUS_POLL_MS = 50, STATUS_REPLY_MS = 1000, CERTIFICATE_WARN_DAYS = 30 };
 

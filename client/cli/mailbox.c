@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/states.h"
 #include "client/cli/price.h"
 #include "client/lib/tools/tools.h"
+#include "model/status/states.h"
 
 /* consent: NULL if the command lacks these options. */
 static int settings_parse(struct cli *cli, char **argv, struct settings_args *s, struct settings_targets *t,

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/states.h"
 #include "client/cli/cli.h"
+#include "model/status/states.h"
 
 /* ---- drain, resume, remove ---- */
 

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/states.h"
 #include "client/cli/cli.h"
+#include "model/status/states.h"
 
 enum { OPERATION_POLL_MS = 100 };
 

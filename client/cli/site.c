@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/states.h"
 #include "base/units.h"
 #include "client/cli/cli.h"
+#include "model/status/states.h"
 
 enum { NAMES_SHOWN_MAX = 50 };
 

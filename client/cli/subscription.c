@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/states.h"
 #include "client/cli/cli.h"
+#include "model/status/states.h"
 
 static const char *const from_names[] = {"new", "first", "offset", "time"};
 

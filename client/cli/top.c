@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "base/states.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
@@ -23,6 +22,7 @@
 #include "client/json/json.h"
 #include "client/json/tally.h"
 #include "client/lib/admin/admin.h"
+#include "model/status/states.h"
 
 enum {
     TOP_EVERY_MS_DEFAULT = 2000,

@@ -8,11 +8,11 @@
 #include <time.h>
 
 #include "base/now.h"
-#include "base/states.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
 #include "client/lib/admin/admin.h"
+#include "model/status/states.h"
 
 enum { EVENTS_NODE_MS = 2000 }; /* if several nodes are asked, slower ones are skipped */
 

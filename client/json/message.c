@@ -2,9 +2,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/states.h"
 #include "base/utf8.h"
 #include "client/json/json.h"
+#include "model/status/states.h"
 
 /* The headers "amqp" and "amqp-0-9-1" repeat the others as AMQP clients sent them (broker/amqp/message.h). */
 static void add_header(json_t *all, const char *name, size_t name_size, const void *value, size_t size) {

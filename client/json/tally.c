@@ -6,11 +6,11 @@
 #include <string.h>
 
 #include "base/codec.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
 #include "model/status/growth.h"
+#include "model/status/states.h"
 
 /* ---- counters and rates ---- */
 

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/codec.h"
-#include "base/states.h"
 #include "client/json/json.h"
 #include "front/table.h"
+#include "model/status/states.h"
 
 enum { FIELD_DEPTH_MAX = 16 };
 

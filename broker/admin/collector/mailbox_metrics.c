@@ -11,12 +11,12 @@
 #include <utlist.h>
 
 #include "admin/metrics/metrics.h"
-#include "base/states.h"
 #include "base/utf8.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
 #include "model/queue_names.h"
 #include "model/status/growth.h"
+#include "model/status/states.h"
 
 struct metric {
     enum counter_kind kind;

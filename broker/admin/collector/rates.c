@@ -6,10 +6,10 @@
 #include <time.h>
 
 #include "base/hash.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "model/settings.h"
 #include "model/status/growth.h"
+#include "model/status/states.h"
 #include "wire/loop.h"
 
 enum {

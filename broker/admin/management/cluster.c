@@ -4,10 +4,10 @@
 
 #include "admin/management/exchange_figures.h"
 #include "admin/management/inquiry.h"
-#include "base/states.h"
 #include "client/json/json.h"
 #include "client/lib/admin/admin.h"
 #include "model/exchange_arguments.h"
+#include "model/status/states.h"
 #include "supervisor/child.h"
 
 #define NODE_PREFIX "rabbit@" /* tools put it before a host's name */

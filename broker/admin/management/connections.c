@@ -13,11 +13,11 @@
 
 #include "admin/management/inquiry.h"
 #include "admin/router/router.h"
-#include "base/states.h"
 #include "client/json/arguments.h"
 #include "client/json/json.h"
 #include "client/lib/admin/admin.h"
 #include "client/lib/connections/connections.h"
+#include "model/status/states.h"
 
 enum {
     NAME_BYTES = 2 * ROUTE_NAME_BYTES,

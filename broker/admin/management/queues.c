@@ -7,12 +7,12 @@
 
 #include "admin/management/inquiry.h"
 #include "admin/router/router.h"
-#include "base/states.h"
 #include "client/json/arguments.h"
 #include "client/json/json.h"
 #include "client/json/policy.h"
 #include "client/lib/admin/admin.h"
 #include "model/policies.h"
+#include "model/status/states.h"
 
 enum {
     COUNT_ATTEMPTS = 3,   /* for a slow leader; the gateway waits at least a second each time */

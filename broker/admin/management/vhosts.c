@@ -6,9 +6,9 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "base/search.h"
-#include "base/states.h"
 #include "client/json/vhost.h"
 #include "client/lib/proxy/proxy.h"
+#include "model/status/states.h"
 
 /* ---- reading ---- */
 

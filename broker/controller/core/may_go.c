@@ -6,10 +6,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/states.h"
 #include "cluster/faults.h"
 #include "cluster/waits.h"
 #include "controller/core/core.h"
+#include "model/status/states.h"
 
 enum { TEXT_BYTES = NAME_BYTES_MAX + 256 };
 

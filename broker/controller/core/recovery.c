@@ -9,8 +9,8 @@
 
 #include <stdlib.h>
 
-#include "base/states.h"
 #include "base/xalloc.h"
+#include "model/status/states.h"
 
 static const char *node_of(const struct controller *c, const struct copy_facts *copy) {
     const struct metadata_node *n = copy ? metadata_node_of(c->metadata, copy->member, NULL) : NULL;

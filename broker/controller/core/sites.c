@@ -6,8 +6,8 @@
 
 #include "base/counters.h"
 #include "base/minmax.h"
-#include "base/states.h"
 #include "controller/core/core.h"
+#include "model/status/states.h"
 
 enum {
     CHECK_US = 250000,

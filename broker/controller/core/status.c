@@ -10,12 +10,12 @@
 #include "base/check.h"
 #include "base/counters.h"
 #include "base/level.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "cluster/operation.h"
 #include "controller/core/core.h"
 #include "controller/core/damage.h"
 #include "controller/core/vhosts.h"
+#include "model/status/states.h"
 #include "supervisor/child.h"
 #include "wire/settings_message.h"
 

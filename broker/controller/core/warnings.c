@@ -7,11 +7,11 @@
 #include <stdlib.h>
 
 #include "base/counters.h"
-#include "base/states.h"
 #include "cluster/waits.h"
 #include "controller/core/core.h"
 #include "controller/core/damage.h"
 #include "journal/scrub.h"
+#include "model/status/states.h"
 
 enum { WARNINGS_MAX = 64, TEXT_BYTES = 400, SURVEY_US = 1000000, CLOCK_OFFSET_US_MAX = 1000000 };
 enum { STREAMS_NAMED_MAX = 10, DAMAGED_NAMED_MAX = 10 };

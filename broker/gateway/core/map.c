@@ -8,9 +8,9 @@
 #include <utlist.h>
 
 #include "base/check.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "model/consumer_timeout.h"
+#include "model/status/states.h"
 
 /* ---- lookups ---- */
 

@@ -12,10 +12,10 @@
 
 #include "base/log.h"
 #include "base/minmax.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "gateway/publish/private.h"
 #include "model/removal.h"
+#include "model/status/states.h"
 
 enum { LOADS_PER_TICK = 8 }; /* for each mailbox whose loads have changed */
 

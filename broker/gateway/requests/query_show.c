@@ -3,9 +3,9 @@
 #include <limits.h>
 #include <stdlib.h>
 
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "gateway/requests/query.h"
+#include "model/status/states.h"
 #include "wire/shown_times.h"
 #include "wire/turn_meter.h"
 

@@ -11,13 +11,13 @@
 #include <utlist.h>
 
 #include "base/level.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "gateway/requests/dead_letter_roles.h"
 #include "gateway/requests/lists.h"
 #include "gateway/requests/private.h"
 #include "gateway/requests/stats_watch.h"
 #include "model/status/counters.h"
+#include "model/status/states.h"
 #include "wire/shown_times.h"
 
 enum {

@@ -13,8 +13,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/states.h"
 #include "gateway/session/private.h"
+#include "model/status/states.h"
 
 #define SITE_LINGER_US (150 * USEC_S) /* longer than the amqp process takes to close its connections */
 

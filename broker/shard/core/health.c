@@ -4,11 +4,11 @@
 #include <stdlib.h>
 
 #include "base/minmax.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "journal/holes.h"
 #include "journal/scrub.h"
 #include "mailbox/withheld.h"
+#include "model/status/states.h"
 
 enum { FAULTS_MAX = 32768, LISTED_HOLES_MAX = 16384 };
 enum { IS_DAMAGED = 1, HAS_HOLES = 2, HOLES_LAST = 4, STANDS = 8 };

@@ -6,9 +6,9 @@
 #include "base/body.h"
 #include "base/level.h"
 #include "base/minmax.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "journal/scrub.h"
+#include "model/status/states.h"
 #include "shard/core/core.h"
 #include "testing/mutation.h"
 

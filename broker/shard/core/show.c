@@ -8,8 +8,8 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "base/states.h"
 #include "base/xalloc.h"
+#include "model/status/states.h"
 #include "shard/core/core.h"
 #include "shard/core/health.h"
 

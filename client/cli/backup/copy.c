@@ -10,10 +10,10 @@
 
 #include "base/hash.h"
 #include "base/minmax.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/cli/backup/stream.h"
 #include "client/cli/definitions.h"
+#include "model/status/states.h"
 
 enum {
     RENEW_MS = 3000,

@@ -11,8 +11,8 @@
 #include "base/hash.h"
 #include "base/lineage.h"
 #include "base/minmax.h"
-#include "base/states.h"
 #include "base/xalloc.h"
+#include "model/status/states.h"
 
 enum method { TAKE_IN_ORDER, TAKE_COMPARED, TAKE_NONE };
 

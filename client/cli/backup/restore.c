@@ -6,12 +6,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/cli/backup/keeper.h"
 #include "client/cli/backup/restore.h"
 #include "client/cli/backup/stream.h"
 #include "model/removal.h"
+#include "model/status/states.h"
 
 enum {
     STORE_PER_READ = 3, /* storing a file takes about so many times as long as reading it */

@@ -6,11 +6,11 @@
 #include <string.h>
 
 #include "base/minmax.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin/admin_private.h"
 #include "client/lib/consume/consume.h"
 #include "client/lib/core/details.h"
+#include "model/status/states.h"
 
 enum { READ_PAGE_MESSAGES = 4096 };
 

@@ -8,10 +8,10 @@
 #include <time.h>
 
 #include "base/check.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin/admin_private.h"
 #include "client/lib/admin/status.h"
+#include "model/status/states.h"
 
 /* --- mailboxes -------------------------------------------------------------- */
 

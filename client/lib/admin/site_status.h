@@ -3,8 +3,8 @@
 #ifndef MAILROOM_CLIENT_SITE_STATUS_H
 #define MAILROOM_CLIENT_SITE_STATUS_H
 
-#include "base/states.h"
 #include "client/include/mailroom.h"
+#include "model/status/states.h"
 
 static inline bool site_serves(const mr_cluster_info *c) {
     const mr_site_info *s = c->sites;

@@ -3,11 +3,11 @@
 #include <stdlib.h>
 
 #include "base/minmax.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin/admin.h"
 #include "client/lib/connections/connections.h"
 #include "client/lib/session/session.h"
+#include "model/status/states.h"
 
 enum { NODE_MS = 3000 }; /* for a page, when all nodes are asked */
 

@@ -11,13 +11,13 @@
 #include <uthash.h>
 
 #include "base/now.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/verdict/verdict.h"
 #include "client/lib/diagnose/explain.h"
 #include "model/dead_letter_causes.h"
 #include "model/queue_arguments.h"
 #include "model/queue_names.h"
+#include "model/status/states.h"
 #include "wire/shown_times.h"
 
 enum { LOOK_MS = 1000, LOOK_EVERY_MS = 100, HOLDERS_NAMED = 3 };

@@ -3,10 +3,10 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "base/states.h"
 #include "base/units.h"
 #include "client/lib/diagnose/explain.h"
 #include "client/lib/diagnose/holders.h"
+#include "model/status/states.h"
 #include "wire/vhost_memory.h"
 
 static bool all_nodes_alive(const struct explain *x, const struct partition_status *p) {

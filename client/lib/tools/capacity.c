@@ -4,9 +4,9 @@
 #include <math.h>
 
 #include "base/minmax.h"
-#include "base/states.h"
 #include "batch.h"
 #include "model/removal.h"
+#include "model/status/states.h"
 
 /* When a scheduled message is due, it is stored again: with further attributes, perhaps in a batch of its
  * own. */

@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "base/codec.h"
-#include "base/states.h"
 #include "base/xalloc.h"
 #include "model/death_headers.h"
+#include "model/status/states.h"
 
 #define HEAD_HEADER "amqp-0-9-1" /* the properties of an AMQP 0-9-1 message, perhaps in several parts */
 

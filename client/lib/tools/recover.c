@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/tools/recover.h"
 
-#include "base/states.h"
 #include "client/lib/admin/admin.h"
 #include "client/lib/session/session.h"
+#include "model/status/states.h"
 #include "wire/unreadable.h"
 
 int internal_mailbox_recover(mr_client *client, const char *mailbox, const char *node, bool allow_worse,

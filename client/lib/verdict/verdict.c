@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/verdict/verdict.h"
 #include "base/minmax.h"
-#include "base/states.h"
+#include "model/status/states.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

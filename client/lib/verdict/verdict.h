@@ -10,8 +10,8 @@
 #ifndef MAILROOM_CLIENT_VERDICT_H
 #define MAILROOM_CLIENT_VERDICT_H
 
-#include "base/states.h"
 #include "client/lib/core/core.h"
+#include "model/status/states.h"
 
 /* now: the wall clock of the times in `m`. The results belong to `info`, and point to nothing in `m`.
  * *lasts_us, unless NULL, gets the least time for which state and level hold if nothing happens. */

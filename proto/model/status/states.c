@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "base/states.h"
+#include "model/status/states.h"
 
 static const struct state_row rows[] = {[STATE_UNKNOWN] = {"", STATE_KIND_PLAIN, "", ""},
 #define X(name, word, kind, label, summary, advice)                                                          \

@@ -5,7 +5,7 @@ import re
 
 import harness
 
-TABLE = 'proto/base/states.h'
+TABLE = 'proto/model/status/states.h'
 ROWS = re.findall(r'X\(\w+,\s+"([^"]+)",\s+(\w+),\s+"(.*?)"', (harness.ROOT / TABLE).read_text().replace('\\\n', ''))
 KINDS_OF_EVENTS = {'proto/base/events.h', 'client/json/events.c'}
 

@@ -10,8 +10,8 @@
  *
  * The place of a row is its severity: where partitions differ, the later row stands for the mailbox.
  */
-#ifndef MAILROOM_STATES_H
-#define MAILROOM_STATES_H
+#ifndef MAILROOM_MODEL_STATUS_STATES_H
+#define MAILROOM_MODEL_STATUS_STATES_H
 
 #include <stdbool.h>
 #include <string.h>
