@@ -10,7 +10,7 @@
 #include "journal/scrub.h"
 
 enum { LASTING_OF_10000 = 1200, LASTING_AFTER_DAMAGE_OF_10000 = 5000 };
-enum { POLL_US = 250000, TOURS_US_MAX = 120000000, REPAIR_US_MAX = 15000000 };
+enum { POLL_US = 250000, TOURS_US_MAX = 120000000, REPAIR_US_MAX = 15000000, COPY_RETRY_US_MAX = 2000000 };
 
 static bool is_cut_off(const struct sim *s, int node) {
     for (int kind = 0; kind < CUTS; kind++)
@@ -21,6 +21,9 @@ static bool is_cut_off(const struct sim *s, int node) {
 }
 
 static bool lacks_room(struct sim *s, int node) {
+    const struct node *n = &s->nodes[node];
+    if (n->disk_bytes && n->copy_refused_at && s->now - n->copy_refused_at < COPY_RETRY_US_MAX)
+        return true;
     return space_free(s, node) < 2 * space_reserve(s);
 }
 

@@ -361,6 +361,8 @@ void checker_partition_apply(struct process *p, struct partition *at, const stru
     if (entry->epoch < at->promotion.epoch) /* a promotion applies only some of the remaining entries */
         return;
     if (entry->type == ENTRY_LOST) {
+        if (!p->sim->sites && entry->index > check_log_at(p, at->id)->applied) /* it was never committed */
+            checker_apply(p, at->id, entry);
         recovery_skips(p, at, entry->index);
         return;
     }

@@ -109,6 +109,7 @@ struct log {
     usec_t active_since[SIM_SUBSCRIPTIONS_MAX];
     struct replica_record record; /* newest one that a controller has applied */
     bool recovered;               /* an operator has run `mailbox recover` for it */
+    struct replica_set recovered_from; /* the replicas when the operator last asked for that */
     bool deleted;                 /* a controller has applied the deletion of its mailbox */
     struct stored_letter *dead_letters;
     size_t dead_letters_count, dead_letters_capacity;

@@ -54,6 +54,7 @@ bool recovery_attempt(struct sim *s) {
         /* The command itself must refuse a worse copy. */
         const struct replica_set *set = l->record.activating ? &l->record.previous : &l->record.current;
         l->recovered = true;
+        l->recovered_from = *set;
         request(s, id, sites_shard_of(s, set->members[rng_below(&s->rng, set->count)]));
     }
     return true;

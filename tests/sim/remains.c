@@ -174,7 +174,7 @@ enum remains remains_of(struct sim *s, uint64_t partition, const struct supposed
 }
 
 bool remains_lack(struct sim *s, uint64_t partition, uint64_t index) {
-    struct survivors v = survivors_of(s, partition, holding_set(newest_log(s, partition)), &no_fault);
+    struct survivors v = survivors_of(s, partition, &newest_log(s, partition)->recovered_from, &no_fault);
     for (uint32_t i = 0; i < v.count && index <= v.log->applied; i++)
         if (inventory_entry(v.members[i], partition, index) &&
             has_good_copy(&v, v.members[i], index, committed_epoch(v.log, index)))

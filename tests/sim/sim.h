@@ -158,6 +158,7 @@ struct node {
     usec_t stop_deadline;
     uint64_t disk_bytes;    /* for all its shards; 0: unlimited */
     uint64_t foreign_bytes; /* the part of the disk that another program has taken */
+    usec_t copy_refused_at; /* when a replica last had no room for its copy; 0: never */
     uint64_t relayed_bytes;  /* sent to other nodes, on the links between gateways and shards */
     uint64_t received_bytes; /* in the bodies of appends and chunks, by its shards */
     uint64_t boots;

@@ -58,6 +58,7 @@ static void on_chunk(struct process *from, int to, const Mr__Chunk *m) {
 static void on_chunk_reply(struct process *from, const Mr__ChunkReply *m) {
     if (m->no_room) {
         sim_count(from->sim, RARE_copies_waited);
+        from->sim->nodes[from->node].copy_refused_at = from->sim->now;
         sim_trace(from->sim, "%s p%d lacks %llu bytes for a copy", from->name, (int)m->partition,
                   (unsigned long long)m->lacks_bytes);
     }
