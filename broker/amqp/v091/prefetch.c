@@ -5,7 +5,8 @@
  * consumes.
  *
  * Under a limit that a channel's consumers share, each has credit for all free places, because any queue may
- * get the next message. The client library returns the messages that find no place (client/lib/consume/surplus.c).
+ * get the next message. The client library returns the messages that find no place
+ * (client/lib/consume/surplus.c).
  *
  * A reader of a stream takes nothing from others, so its messages are fetched ahead of these limits while
  * memory is ample.
