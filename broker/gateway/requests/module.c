@@ -12,6 +12,7 @@ void requests_init(struct gateway *g) {
 }
 
 void requests_free(struct gateway *g) {
+    g->map.observer = NULL; /* the map outlives the watches, and reports each mailbox that it frees */
     struct requests *t = g->requests;
     CHECK(!t->forwarded && !t->queries && !t->stats);
     loop_timer_stop(g->loop, &t->list_timer);
