@@ -349,6 +349,26 @@ static uint32_t cut_of(const struct recover_file *f) {
     return f->place == PLACE_BEGUN ? 0 : recover_unbroken(&f->scan, f->end);
 }
 
+/* Whether a record with a wrong header seems to begin at this offset. Otherwise, the bytes are zeros or the old
+ * contents of a reused file. */
+static bool has_wrong_header(const struct recover *r, const struct recover_file *f, uint32_t offset) {
+    uint8_t header[RECORD_HEADER_BYTES] = {0};
+    size_t got;
+    if (bad_blocks_read(r->store, f->number, offset, header, sizeof header, &got) != ERR_OK)
+        return true;
+    if (header[7] == RECORD_MAGIC)
+        return true;
+    header[7] = RECORD_MAGIC;
+    return record_decode(header, segment_seed(r->identity, f->number), offset, &(struct record){0});
+}
+
+/* Whether a bad block may have headers of records after `end`. A record with a wrong header may have any size. */
+static bool may_hide_headers(const struct recover *r, const struct recover_file *f, uint32_t end) {
+    if (bad_blocks_within(r->store, f->number, end, end + RECORD_HEADER_BYTES))
+        return true;
+    return bad_blocks_within(r->store, f->number, end, scan_size(f)) && has_wrong_header(r, f, end);
+}
+
 /* A bad block is no torn write: the records that are cut off with it may have been confirmed. Returns a summary
  * of their partitions. A block in the unused part of a file hides nothing. */
 static uint64_t find_unreadable_tail(const struct recover *r) {
@@ -359,7 +379,7 @@ static uint64_t find_unreadable_tail(const struct recover *r) {
         if (!f->scanned || f->number < r->proven.segment)
             continue;
         uint32_t cut = cut_of(f), end = MAX(cut, f->scan.end);
-        if (bad_blocks_within(r->store, f->number, end, end + RECORD_HEADER_BYTES))
+        if (may_hide_headers(r, f, end))
             return UINT64_MAX;
         is_unreadable |= bad_blocks_within(r->store, f->number, cut, end);
         for (size_t n = f->scan.count; n-- > 0 && f->scan.items[n].end > cut;) {

@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <string.h>
 
+#include "journal/format.h"
 #include "journal/holes.h"
 #include "journal/patience.h"
 #include "journal/store.h"
@@ -189,6 +190,33 @@ Test(unreadable, a_bad_block_in_the_tail_is_no_torn_write) {
         }
         rig_free(&r);
     }
+}
+
+Test(unreadable, a_wrong_header_whose_proof_is_in_a_bad_block_is_no_torn_write) {
+    for (size_t byte = 0; byte < RECORD_HEADER_BYTES; byte++) {
+        struct journal_location at;
+        fill();
+        journal_prove(r.journal);
+        rig_sync(&r);
+        cr_assert(journal_describe(r.journal, BUSY, ENTRIES, &at));
+        mem_disk_bytes(r.disk, "00000002.seg", &(size_t){0})[at.offset + byte] ^= 1;
+        spoil_entry(ENTRIES, record_space(BODY_BYTES));
+        rig_reopen(&r);
+        cr_assert(is_damaged(BUSY), "byte %zu", byte);
+        rig_free(&r);
+    }
+}
+
+Test(unreadable, a_bad_block_among_the_old_bodies_of_a_reused_file_costs_nothing) {
+    struct journal_location at;
+    fill();
+    cr_assert(journal_describe(r.journal, BUSY, ENTRIES, &at));
+    rig_close(&r);
+    size_t end = at.offset + record_space(BODY_BYTES);
+    memset(mem_disk_bytes(r.disk, "00000002.seg", &(size_t){0}) + end, 'x', SEGMENT_BYTES - end);
+    spoil("00000002.seg", SEGMENT_BYTES - 1);
+    cr_assert_eq(rig_open(&r), ERR_OK);
+    expect_no_trace();
 }
 
 Test(unreadable, a_newest_segment_without_a_readable_record_is_kept) {
