@@ -65,7 +65,8 @@ void copies_shorten_log(struct partition *at) {
 
 static void cut_shards(struct sim *s, int node, bool cut) {
     for (int other = 0; other < s->nodes_count; other++) {
-        if (other == node || s->cut[CUT_SHARDS][other][node] == cut)
+        bool is_unchanged = s->cut[CUT_SHARDS][other][node] == cut && s->cut[CUT_SHARDS][node][other] == cut;
+        if (other == node || is_unchanged)
             continue;
         network_cut(s, CUT_SHARDS, other, node, cut);
         network_cut(s, CUT_SHARDS, node, other, cut);
