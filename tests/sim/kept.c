@@ -114,6 +114,16 @@ void kept_started(struct process *p) {
         check_partition(p, i);
 }
 
+/* After a majority has lost power, the log has an entry of a new epoch in place of a committed one. The checker
+ * records that loss only when the epoch's first entry is applied. */
+static bool follows_loss(struct process *p, const struct log *l, const struct partition *at) {
+    uint64_t last = replica_last_index(at->replica);
+    struct journal_location entry;
+    if (last > l->applied || !journal_describe(p->journal, at->id, last, &entry))
+        return false;
+    return entry.epoch > l->slots[last].epoch && power_may_lose(p->sim, at->id);
+}
+
 static const char *broken_rule(struct process *p, const struct partition *at, const struct replica_effect *e) {
     struct confirmed *a = confirmed(p, at->id);
     const struct log *l = check_log_at(p, at->id);
@@ -137,7 +147,9 @@ static const char *broken_rule(struct process *p, const struct partition *at, co
         a->whole = true;
         if (!jp.damaged || l->losses_count || replica_epoch(at->replica) < a->needed_epoch)
             return NULL;
-        return replica_last_index(at->replica) < a->needed ? "counts again before it is complete" : NULL;
+        if (replica_last_index(at->replica) >= a->needed || follows_loss(p, l, at))
+            return NULL;
+        return "counts again before it is complete";
     default:
         return NULL;
     }
