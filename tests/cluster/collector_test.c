@@ -35,7 +35,7 @@ static void views_close(void) {
 
 /* The exported counts of deliveries depend on the moments of the collections, so the leaders' own count is
  * described instead. */
-static void describe(struct view *v, const mr_stats *stats, int64_t now_us) {
+static void describe(struct view *v, const struct status_list *stats, int64_t now_us) {
     struct text metrics = {0};
     text_free(&v->text);
     mailbox_metrics_write(&v->collector->mailboxes, now_us, &metrics);
@@ -54,11 +54,11 @@ static void describe(struct view *v, const mr_stats *stats, int64_t now_us) {
 }
 
 static bool views_agree(void) {
-    const mr_stats *stats;
+    const struct status_list *stats;
     of_all.collector->watched.in_step = false;
     collector_run(of_all.collector);
     collector_run(of_changes.collector);
-    if (mr_stats_get(of_all.collector->client, NULL, CLUSTER_WAIT_MS, &stats, NULL) != MR_OK)
+    if (internal_status(of_all.collector->client, CLUSTER_WAIT_MS, &stats, NULL) != MR_OK)
         return false;
     int64_t now_us = (int64_t)time(NULL) * 1000000;
     describe(&of_changes, stats, now_us);
