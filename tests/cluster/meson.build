@@ -46,7 +46,7 @@ endforeach
 
 # runs the admin process's collector itself, so that it need not wait for collections
 test('collector',
-  executable('collector_test', 'collector_test.c', link_with: libmailroom_internal, dependencies: [admin, cluster_harness]),
+  executable('collector_test', 'collector_test.c', link_whole: libmailroom_internal, dependencies: [admin, cluster_harness]),
   suite: 'cluster', timeout: 300, env: cluster_env, depends: [mailroomd, mailroom_cli], args: ['--jobs', '1', '--verbose'])
 
 # installs, upgrades and removes the Debian packages
