@@ -385,7 +385,8 @@ void seal_tick(struct control *c, struct op *op, usec_t now, struct control_effe
         return;
     for (uint32_t i = 0; i < op->votes_count; i++) {
         struct vote *a = &op->votes[i];
-        if (!a->granted && !a->damaged && control_usable(c, a->member))
+        bool counts = a->granted && !a->tail_suspect; /* a repair may have ended since the last reply */
+        if (!counts && control_usable(c, a->member))
             vote_request(op, a, fx);
     }
     op->deadline = now + retry_pause(c);

@@ -428,6 +428,38 @@ STORY(control, a_replica_that_lost_power_does_not_count_toward_a_majority_of_log
                   s->oracle[1].furthest);
 }
 
+STORY(control, a_replica_whose_tail_is_cleared_during_a_seal_counts, three_with_messages(25)) {
+    unsigned leader = leader_node(s), other = leader % 3 + 1;
+    kill_node(s, leader, true);
+    power_off(s, other, 0);
+    start_node(s, other);
+    world_run(s->world, USEC_S);
+    cr_assert_not(has_leader(s, 1));
+    struct copy *copy = world_copy(world_host(s->world, shard_of(other, 0)), 1);
+    struct replica_effects fx = {0};
+    replica_accept_tail(copy->r, &fx);
+    world_handle(copy, &fx);
+    world_run(s->world, USEC_S);
+    expect_all_led(s, "with two complete replicas");
+}
+
+STORY(control, a_replica_whose_damage_ends_during_a_seal_counts, three_with_messages(26)) {
+    unsigned leader = leader_node(s);
+    member_t other = shard_of(leader % 3 + 1, 0);
+    struct copy *copy = world_copy(world_host(s->world, other), 1);
+    struct replica_effects fx = {0};
+    kill_node(s, leader, true);
+    replica_unreadable(copy->r, replica_last_index(copy->r), world_now(s->world), &fx);
+    world_handle(copy, &fx);
+    world_run(s->world, USEC_S);
+    cr_assert_not(has_leader(s, 1));
+    /* ends the damage without a report to the controller */
+    replica_on_seal(copy->r, &(struct replica_seal){.to = other, .accept_loss = true}, world_now(s->world), &fx);
+    world_handle(copy, &fx);
+    world_run(s->world, USEC_S);
+    expect_all_led(s, "with two replicas that count");
+}
+
 /* Two complete replicas of four are part of every majority. */
 STORY(control, half_of_an_even_set_is_enough_to_find_committed_entries, story_new(4, 22)) {
     create(s, "orders", 1, 4);
