@@ -184,6 +184,19 @@ void holes_fill(struct rlog *l, const struct entry *entry) {
         l->holes->due = 0;
 }
 
+/* The first entry of an epoch has no body, so index and epoch are all of it. A damaged log may mix the entries
+ * of several leaders. */
+static void fill_epoch_start(struct rlog *l, uint64_t index) {
+    struct journal *j = l->logs->journal;
+    struct journal_location before, at;
+    if (index <= l->applied || replica_damaged(l->replica))
+        return;
+    if (!journal_describe(j, l->id, index - 1, &before) || !journal_describe(j, l->id, index, &at))
+        return;
+    if (before.epoch && before.epoch < at.epoch)
+        holes_fill(l, &(struct entry){.index = index, .epoch = at.epoch, .type = ENTRY_EPOCH});
+}
+
 static void on_own_read(struct rlog_read *job, usec_t now) {
     struct rlog *l = job->log;
     struct holes *h = l->holes;
@@ -322,6 +335,7 @@ static void end_group(struct rlog *l, usec_t now) {
     l->holes->group = NULL;
     l->logs->repair_bytes -= g->bytes;
     for (size_t i = 0; i < g->count; i++) {
+        fill_epoch_start(l, g->holes[i].index);
         if (!is_hole(l, g->holes[i].index))
             continue;
         member_t better = do_without(l, g, &g->holes[i], now);

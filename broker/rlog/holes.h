@@ -7,6 +7,7 @@
  * after the other. Rounds repeat while holes are left; only an operator gives an entry up.
  *
  *   nobody has supplied the entry, and          action
+ *   it begins an epoch, and so has no body      write the entry anew
  *   it is applied                               write a checkpoint, after which only a live batch is needed
  *   it is not, but the leader has deleted it    ask the leader for a snapshot (replica_resend)
  *   it is not, but a follower has applied it    hand over to that follower

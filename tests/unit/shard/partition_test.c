@@ -625,7 +625,7 @@ static void flip(struct host *h, uint8_t kind, uint64_t index) {
             const struct record *r = &scan.items[n].record;
             if (scan.items[n].what != SCAN_RECORD || r->kind != kind || (index && r->index != index))
                 continue;
-            place = scan.items[n].offset + RECORD_HEADER_BYTES + r->bytes / 2;
+            place = scan.items[n].offset + (r->bytes ? RECORD_HEADER_BYTES + r->bytes / 2 : 0);
             snprintf(name, sizeof name, "%s", file);
         }
         scan_free(&scan);
@@ -678,6 +678,22 @@ STORY(damage, an_unreadable_log_entry_costs_only_itself, open_alone()) {
     publish(w, 1, 10);
     run_until_idle(w);
     cr_assert(strstr(w->text, "1 receipt 10 at 9\n"));
+}
+
+STORY(damage, the_first_entry_of_an_epoch_needs_no_other_copy, open_alone()) {
+    struct host *h = at(w, 1);
+    uint64_t first = replica_last_index(h->p->replica) + 1;
+    move_to(w, 1, 1);
+    publish(w, 1, 10);
+    run_for(w, USEC_S);
+    stop(h);
+    start(h);
+    flip(h, RECORD_ENTRY, first);
+    move_to(w, 1, 1);
+    run_for(w, 2 * USEC_S);
+    cr_assert(strstr(w->text, "cannot read"));
+    cr_assert(mailbox_leading(h->p->mailbox));
+    cr_assert_eq(stats(w, 1).ready, 10);
 }
 
 STORY(damage, an_unreadable_batch_before_the_checkpoint_costs_only_itself, open_alone()) {
