@@ -313,6 +313,8 @@ static void skip_lost(struct ledger *l, uint64_t end, struct ledger_changes *cha
         l->subscriptions[i]->dropped += end - l->next_offset;
     }
     ledger_change(changes, (struct ledger_change){.type = LEDGER_LOST, .first = l->next_offset, .end = end});
+    if (l->settings.stream && !l->stored_messages && l->release_below < end) /* as in mailbox_lose */
+        l->release_below = end;
     l->next_offset = end;
 }
 

@@ -441,7 +441,9 @@ void mailbox_lose(struct mailbox *m, uint64_t index, struct mailbox_effects *fx)
     if (!b)
         return;
     effect_lost(fx, b->base, batch_end(b));
-    entry_encode_drop(&e, has_level(d, LEVEL_TENANTS) ? DROP_LOST : DROP_OVERFLOW, 0, 1);
+    /* Without a release, readers would take the gap for the start of a restored history. */
+    uint64_t release_below = m->ledger.settings.stream && b == batches_from(&m->ledger.batches, 0) ? batch_end(b) : 0;
+    entry_encode_drop(&e, has_level(d, LEVEL_TENANTS) ? DROP_LOST : DROP_OVERFLOW, release_below, 1);
     entry_encode_drop_range(&e, 0, b->base, batch_end(b));
     propose(d, (struct proposal){.type = ENTRY_DROP}, encoder_body(&e));
     dispatch_all(d);

@@ -187,6 +187,34 @@ STORY(readers, a_purge_overtakes_a_position_but_not_a_start, STREAM) {
     TURN(w, "A at 1; A gets 3+1 overtaken by 2; B at 3; B gets 3+1; ");
 }
 
+static void expect_overtaken_from_the_start(struct world *w) {
+    ATTACH(w, 'A', READER_OFFSET, .resolved = true);
+    lend(w, 'A', 1, 0);
+    TURN(w, "A at 0; A gets 3+1 overtaken by 3; A lacks 2; ");
+}
+
+STORY(readers, the_loss_of_the_first_batch_is_told, STREAM) {
+    publish(w, 2, 3);
+    mailbox_lose(w->leader, mailbox_live_from(w->leader, 1), &w->fx);
+    world_run(w);
+    expect_overtaken_from_the_start(w);
+}
+
+STORY(readers, the_loss_of_the_first_batch_before_it_is_applied_is_told, STREAM) {
+    publish(w, 2, 3);
+    struct mailbox_effects fx = {0};
+    w->log[mailbox_live_from(w->leader, 1) - 1].type = ENTRY_LOST;
+    for (int replica = 0; replica < 2; replica++) {
+        mailbox_free(w->follower);
+        w->follower = mailbox_new(&(struct mailbox_options){.settings = w->settings});
+        for (size_t i = 0; i < w->log_count; i++)
+            mailbox_apply(w->follower, &w->log[i], w->now, &fx);
+        world_restart(w);
+    }
+    mailbox_effects_free(&fx);
+    expect_overtaken_from_the_start(w);
+}
+
 STORY(readers, reused_offsets_are_read_again, STREAM) {
     publish(w, 1, 3);
     world_fail_over(w, NULL, 0);
