@@ -98,7 +98,7 @@ void holes_begin(struct rlog *l) {
         if (!first)
             return;
         l->holes = xcalloc(1, sizeof *l->holes);
-        l->surveyed_to = 0;
+        survey_restart(l);
         l->machine->problem(l->owner, RLOG_UNREADABLE, first);
     }
     struct holes *h = l->holes;
@@ -184,8 +184,8 @@ void holes_fill(struct rlog *l, const struct entry *entry) {
         l->holes->due = 0;
 }
 
-/* The first entry of an epoch has no body, so index and epoch are all of it. A damaged log may mix the entries
- * of several leaders. */
+/* The first entry of an epoch has no body, so index and epoch are all of it. A damaged log may mix the
+ * entries of several leaders. */
 static void fill_epoch_start(struct rlog *l, uint64_t index) {
     struct journal *j = l->logs->journal;
     struct journal_location before, at;

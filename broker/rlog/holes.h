@@ -44,6 +44,12 @@ struct hole_answer {
     bool applied; /* by that member */
 };
 
+struct log_survey { /* see survey.c */
+    uint64_t read_to;
+    usec_t read_at, took; /* the start of the last read; all reads together */
+    usec_t again_at;      /* 0: the end of the log is not reached yet */
+};
+
 /* Once per turn, before the logs are pumped: takes up the holes that the journal has found. */
 void rlogs_find_holes(struct rlogs *s);
 usec_t rlog_holes_deadline(const struct rlog *l); /* for the next rlog_pump */
@@ -65,6 +71,7 @@ void holes_fill(struct rlog *l, const struct entry *entry);
 void holes_pump(struct rlog *l, usec_t now);
 void holes_forget(struct rlog *l);
 void survey_continue(struct rlog *l, usec_t now); /* after a round that has left holes */
+void survey_restart(struct rlog *l);
 void survey_forget(struct rlog *l);
 
 #endif

@@ -126,7 +126,7 @@ struct rlog {
     bool unflushed;                /* it wrote something in this turn */
     struct kept_log kept;
     struct holes *holes;     /* NULL: none is known */
-    uint64_t surveyed_to;    /* see survey.c */
+    struct log_survey survey;
     uint64_t lost_to;        /* the last entry that was applied as ENTRY_LOST */
     struct draft *draft;     /* a checkpoint or snapshot that is being encoded */
     struct arrival *arrival; /* a snapshot that is being received */

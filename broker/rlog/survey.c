@@ -2,9 +2,12 @@
 /*
  * Reads the whole log of a replica that an operator may have to continue alone. Afterwards, that replica can
  * ask nobody, so its other holes have to be found and repaired before. A journal surveys one log at a time.
+ * The operator may come much later, so surveys repeat.
  */
 #include "journal/holes.h"
 #include "rlog/rlog.h"
+
+enum { REST_US_MIN = 5000000, REST_FACTOR = 100 /* times as long as the reads have taken */ };
 
 static void read_on(struct rlog *l, usec_t now);
 
@@ -12,24 +15,36 @@ static void read_on(struct rlog *l, usec_t now);
 static void on_read(struct rlog_read *job, usec_t now) {
     struct rlog *l = job->log;
     bool was_refused = job->count && job->errs[0] == ERR_IO && !job->disk_works;
-    l->surveyed_to = job->count ? job->at[job->count - 1].index : job->from;
+    l->survey.read_to = job->count ? job->at[job->count - 1].index : job->from;
+    l->survey.took += now - l->survey.read_at;
     l->logs->surveyed = NULL;
     if (l->holes && !was_refused)
         read_on(l, now);
 }
 
 static void read_on(struct rlog *l, usec_t now) {
-    uint64_t next = journal_entry_from(l->logs->journal, l->id, l->surveyed_to + 1);
-    if (!next)
+    uint64_t next = journal_entry_from(l->logs->journal, l->id, l->survey.read_to + 1);
+    if (!next) {
+        if (!l->survey.again_at)
+            l->survey.again_at = now + REST_US_MIN + l->survey.took * REST_FACTOR;
         return;
+    }
+    l->survey.read_at = now;
     l->logs->surveyed = l;
     rlog_read(l, next, UINT64_MAX - 1, l->logs->self, on_read, now);
 }
 
 void survey_continue(struct rlog *l, usec_t now) {
     bool can_ask = l->logs->ask && !replica_only_copy(replica_record(l->replica), l->logs->self);
-    if (can_ask && !l->logs->surveyed && journal_hole_from(l->logs->journal, l->id, l->applied + 1))
-        read_on(l, now);
+    if (!can_ask || l->logs->surveyed || !journal_hole_from(l->logs->journal, l->id, l->applied + 1))
+        return;
+    if (l->survey.again_at && now >= l->survey.again_at)
+        survey_restart(l);
+    read_on(l, now);
+}
+
+void survey_restart(struct rlog *l) {
+    l->survey = (struct log_survey){.read_at = l->survey.read_at};
 }
 
 void survey_forget(struct rlog *l) {

@@ -14,6 +14,7 @@
 #include "base/level.h"
 #include "base/shared.h"
 #include "base/xalloc.h"
+#include "journal/holes.h"
 #include "journal/scan.h"
 #include "mem_disk.h"
 #include "shard/core/partition.h"
@@ -694,6 +695,27 @@ STORY(damage, the_first_entry_of_an_epoch_needs_no_other_copy, open_alone()) {
     cr_assert(strstr(w->text, "cannot read"));
     cr_assert(mailbox_leading(h->p->mailbox));
     cr_assert_eq(stats(w, 1).ready, 10);
+}
+
+static enum hole_asked ask_nobody(void *owner, member_t member, struct hole_name name) {
+    return HOLE_MEMBER_DOWN;
+}
+
+STORY(damage, a_replica_that_waits_for_an_operator_finds_later_damage, open_world(3)) {
+    struct host *h = at(w, 2);
+    for (uint64_t i = 1; i <= 9; i++) {
+        publish(w, 1, i);
+        run_until_idle(w);
+    }
+    w->cut[2] = true;
+    stop(h);
+    flip(h, RECORD_ENTRY, 4);
+    start(h);
+    h->logs.ask = ask_nobody;
+    run_for(w, 2 * USEC_S);
+    flip(h, RECORD_ENTRY, 6);
+    run_for(w, 10 * USEC_S);
+    cr_assert(journal_is_hole(h->logs.journal, h->p->id, 6));
 }
 
 STORY(damage, an_unreadable_batch_before_the_checkpoint_costs_only_itself, open_alone()) {
