@@ -438,6 +438,8 @@ void checker_active(struct process *p, uint64_t partition, uint64_t epoch, uint6
     checker_sends(p, partition, epoch);
     if (epoch < l->active_epoch)
         return; /* a replaced leader learns too late that its first entry is stored */
+    if (applied < l->applied && l->slots[applied + 1].epoch > epoch)
+        return; /* the same, while only followers have applied the first entry of its successor */
     l->active_epoch = epoch;
     if (applied < l->applied)
         sim_violation(p->sim, "durable", "p%d: %s leads epoch %llu with %llu applied, committed is %llu",
