@@ -87,7 +87,8 @@ bool rlog_apply_waits(const struct rlog *l) {
 }
 
 usec_t rlog_holes_deadline(const struct rlog *l) {
-    return l->holes ? l->holes->due : USEC_NEVER;
+    usec_t survey_due = l->survey.leaderless_due ? l->survey.leaderless_due : USEC_NEVER;
+    return l->holes ? MIN(l->holes->due, survey_due) : survey_due;
 }
 
 /* ---- finding holes ---- */

@@ -46,8 +46,9 @@ struct hole_answer {
 
 struct log_survey { /* see survey.c */
     uint64_t read_to;
-    usec_t read_at, took; /* the start of the last read; all reads together */
-    usec_t again_at;      /* 0: the end of the log is not reached yet */
+    usec_t read_at, took;  /* the start of the last read; all reads together */
+    usec_t again_at;       /* 0: the end of the log is not reached yet */
+    usec_t leaderless_due; /* 0: no seal waits for its leader */
 };
 
 /* Once per turn, before the logs are pumped: takes up the holes that the journal has found. */
@@ -71,6 +72,7 @@ void holes_fill(struct rlog *l, const struct entry *entry);
 void holes_pump(struct rlog *l, usec_t now);
 void holes_forget(struct rlog *l);
 void survey_continue(struct rlog *l, usec_t now); /* after a round that has left holes */
+void survey_pump(struct rlog *l, usec_t now);
 void survey_restart(struct rlog *l);
 void survey_forget(struct rlog *l);
 

@@ -182,6 +182,7 @@ static bool has_many_dead_copies(const struct rlog *l) {
 }
 
 void rlog_pump(struct rlog *l, usec_t now) {
+    survey_pump(l, now);
     if (l->holes) {
         holes_pump(l, now);
         l->machine->run(l->owner, now);

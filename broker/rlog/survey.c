@@ -2,11 +2,13 @@
 /*
  * Reads the whole log of a replica that an operator may have to continue alone. Afterwards, that replica can
  * ask nobody, so its other holes have to be found and repaired before. A journal surveys one log at a time.
+ * Such a replica has a hole that it cannot apply, or has granted a seal that brings no leader.
  * The operator may come much later, so surveys repeat.
  */
 #include "journal/holes.h"
 #include "rlog/rlog.h"
 
+enum { LEADERLESS_US = 3000000 };
 enum { REST_US_MIN = 5000000, REST_FACTOR = 100 /* times as long as the reads have taken */ };
 
 static void read_on(struct rlog *l, usec_t now);
@@ -18,7 +20,7 @@ static void on_read(struct rlog_read *job, usec_t now) {
     l->survey.read_to = job->count ? job->at[job->count - 1].index : job->from;
     l->survey.took += now - l->survey.read_at;
     l->logs->surveyed = NULL;
-    if (l->holes && !was_refused)
+    if ((l->holes || l->survey.leaderless_due) && !was_refused)
         read_on(l, now);
 }
 
@@ -34,17 +36,42 @@ static void read_on(struct rlog *l, usec_t now) {
     rlog_read(l, next, UINT64_MAX - 1, l->logs->self, on_read, now);
 }
 
-void survey_continue(struct rlog *l, usec_t now) {
+static void resume(struct rlog *l, usec_t now) {
     bool can_ask = l->logs->ask && !replica_only_copy(replica_record(l->replica), l->logs->self);
-    if (!can_ask || l->logs->surveyed || !journal_hole_from(l->logs->journal, l->id, l->applied + 1))
+    if (!can_ask || l->logs->surveyed)
         return;
     if (l->survey.again_at && now >= l->survey.again_at)
         survey_restart(l);
     read_on(l, now);
 }
 
+void survey_continue(struct rlog *l, usec_t now) {
+    if (journal_hole_from(l->logs->journal, l->id, l->applied + 1))
+        resume(l, now);
+}
+
+static bool awaits_leader(const struct rlog *l) {
+    const struct replica_record *record = replica_record(l->replica);
+    uint64_t promise = replica_promise(l->replica);
+    return promise > record->epoch && record->version && promise > replica_epoch(l->replica);
+}
+
+void survey_pump(struct rlog *l, usec_t now) {
+    usec_t due = l->survey.leaderless_due;
+    if (!l->logs->ask || !awaits_leader(l)) {
+        l->survey.leaderless_due = 0;
+        return;
+    }
+    if (now < due)
+        return;
+    l->survey.leaderless_due = now + LEADERLESS_US;
+    if (due)
+        resume(l, now);
+}
+
 void survey_restart(struct rlog *l) {
-    l->survey = (struct log_survey){.read_at = l->survey.read_at};
+    l->survey.read_to = 0;
+    l->survey.took = l->survey.again_at = 0;
 }
 
 void survey_forget(struct rlog *l) {

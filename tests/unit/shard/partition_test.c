@@ -718,6 +718,27 @@ STORY(damage, a_replica_that_waits_for_an_operator_finds_later_damage, open_worl
     cr_assert(journal_is_hole(h->logs.journal, h->p->id, 6));
 }
 
+STORY(damage, a_replica_whose_seal_brings_no_leader_looks_for_damage, open_world(3)) {
+    struct host *h = at(w, 2);
+    for (uint64_t i = 1; i <= 9; i++) {
+        publish(w, 1, i);
+        run_until_idle(w);
+    }
+    w->cut[2] = true;
+    h->logs.ask = ask_nobody;
+    flip(h, RECORD_ENTRY, 6);
+    run_for(w, 10 * USEC_S);
+    replica_on_seal(h->p->replica, &(struct replica_seal){.to = 2, .epoch = 2}, w->now, &h->p->replica_effects);
+    partition_run(h->p, w->now);
+    struct journal_statistics found;
+    run_for(w, USEC_S);
+    journal_statistics(h->logs.journal, &found);
+    cr_assert_eq(found.holes_found, 0);
+    run_for(w, 5 * USEC_S);
+    journal_statistics(h->logs.journal, &found);
+    cr_assert_eq(found.holes_found, 1);
+}
+
 STORY(damage, an_unreadable_batch_before_the_checkpoint_costs_only_itself, open_alone()) {
     cr_assert(rlog_checkpoint(at(w, 1)->p->log));
     run_until_idle(w);
