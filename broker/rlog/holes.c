@@ -194,6 +194,8 @@ static void fill_epoch_start(struct rlog *l, uint64_t index) {
         return;
     if (!journal_describe(j, l->id, index - 1, &before) || !journal_describe(j, l->id, index, &at))
         return;
+    if (at.type && at.type != ENTRY_EPOCH)
+        return;
     if (before.epoch && before.epoch < at.epoch)
         holes_fill(l, &(struct entry){.index = index, .epoch = at.epoch, .type = ENTRY_EPOCH});
 }
