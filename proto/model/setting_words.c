@@ -94,17 +94,21 @@ void option_format(const struct setting *row, const struct mailbox_settings *s, 
     if (!option_is_pair(row) || !setting_is_on(row + 1, s))
         snprintf(out, OPTION_TEXT_BYTES, "%s", setting_format(row, s, first));
     else if (!setting_is_on(row, s))
-        snprintf(out, OPTION_TEXT_BYTES, "%s", setting_format(row + 1, s, second));
+        snprintf(out, OPTION_TEXT_BYTES, "%s%s", setting_format(row + 1, s, second),
+                 setting_get(s, row[1].place) % KIB ? "B" : "");
     else
         snprintf(out, OPTION_TEXT_BYTES, "%s%s%s", setting_format(row, s, first),
                  row->starts_range ? ".." : ",", setting_format(row + 1, s, second));
 }
 
 bool option_parse_joined(const struct setting *row, const char *text, struct mailbox_settings *s) {
+    uint64_t number;
+    if (!option_is_pair(row) || row->starts_range)
+        return option_parse(row, text, s);
+    if (number_parse(text, &number) && number)
+        return false; /* seconds or bytes */
     if (option_parse(row, text, s))
         return true;
-    if (!option_is_pair(row) || row->starts_range)
-        return false;
     char duration[SETTING_EXPECTED_BYTES] = "";
     size_t size = strcspn(text, ",");
     if (!text[size] || size >= sizeof duration)

@@ -15,7 +15,8 @@ bool option_is_pair(const struct setting *row);
 
 /* Returns the first row of an option such as "max-bytes" or "--max-bytes", or NULL. */
 const struct setting *option_named(const char *name);
-/* Writes all of an option's value, and reads that text. A duration and a size are joined: "1h,1GiB". */
+/* Writes all of an option's value, and reads that text. A duration and a size are joined: "1h,1GiB".
+ * A value that could be either needs a unit, because a program gets no warning. */
 enum { OPTION_TEXT_BYTES = SETTINGS_TEXT_BYTES_MAX + 1 };
 void option_format(const struct setting *row, const struct mailbox_settings *s, char out[OPTION_TEXT_BYTES]);
 bool option_parse_joined(const struct setting *row, const char *text, struct mailbox_settings *s);

@@ -74,12 +74,15 @@ class Ensure(harness.Case):
         for name, value in ('ttl', '1h'), ('max-messages', '7'), ('retain', '2h,1GiB'), ('max-deliveries', '3'):
             self.assertEqual(self.call('read', self.name, name, user=user), f'OK {value}')
         self.assertRegex(self.call('update', self.name, 'ttl', '0s', user=user), '^DENIED')
+        self.call('update', self.name, 'retain', '100B')
+        self.assertEqual(self.call('read', self.name, 'retain'), 'OK 100B')
 
     def test_a_wrong_setting_is_named_and_changes_nothing(self):
         self.call('ensure', self.name)
         for words, text in (('tll 1h', "unknown setting 'tll'"), ('owner 1', 'unknown setting'),
                             ('ttl 5', "ttl '5' is not valid, expected a number with"), ('ttl', 'ttl has no value'),
-                            ('retain 0,5GiB', 'a duration'), ('stream maybe', 'true or false'),
+                            ('retain 0,5GiB', 'a duration'), ('retain 60', 'a size'),
+                            ('stream maybe', 'true or false'),
                             ('partitions 2', 'partitions is fixed'), ('dispatch key', 'dispatch key is fixed')):
             self.assertRegex(self.call('update', self.name, 'max-messages', '9', *words.split()), f'^INVALID .*{text}')
         self.assertEqual(self.call('read', self.name, 'max-messages', '2'), 'OK 0')
