@@ -6,6 +6,9 @@
 
 #include "cluster_story.h"
 #include "shell.h"
+#include "model/status/counters.h"
+
+#define COUNTER_NAME(name, ...) #name " "
 
 STORY(commands, mailboxes_can_be_created_shown_and_deleted) {
     SHELL(c, 0,
@@ -28,8 +31,7 @@ STORY(commands, mailboxes_can_be_created_shown_and_deleted) {
         "appended read reader_lag skipped reader_list");
     output_members(
         "partitions.1.subscriptions.0",
-        "name reason published ready leased delayed dying acked dead expired dropped purged delivered "
-        "redelivered timed_out overdue oldest paused delayed_until dying_reason consumers");
+        "name reason wait " SUBSCRIPTION_COUNTERS(COUNTER_NAME) "oldest delayed_until dying_reason consumers");
     cr_assert_eq(output_number("replicas"), 3);
     cr_assert_str_eq(output_text("durability"), "written");
     cr_assert_str_eq(output_text("route"), "key");
