@@ -18,7 +18,10 @@ static enum state wait_for_one(const struct consumer *c) {
         return STATE_CONSUMER_LOST;
     if (!consumer_served(c))
         return STATE_CHOOSING_CONSUMER;
-    return awaits_commit(c) ? STATE_COMMITTING : STATE_ACTIVE_BUSY;
+    if (awaits_commit(c))
+        return STATE_COMMITTING;
+    bool would_be_replaced = c->health.hung && !c->queue->sole;
+    return would_be_replaced ? STATE_NO_CREDIT : STATE_ACTIVE_BUSY;
 }
 
 static enum state wait_for_any(const struct queue *q) {

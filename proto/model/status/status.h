@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * What the cluster reports about mailboxes, as our own tools read it (client/lib/internal.h). The library
+ * What the cluster reports about mailboxes, as our own tools read it (client/lib/admin/). The library
  * derives its public structs from these. Times are microseconds since 1970, and 0 stands for none. States and
  * reasons are words of states.h. No text is NULL, unless its comment says so.
  */

@@ -64,6 +64,13 @@ class Waits(harness.Case):
         self.await_deliveries(got, 5)
         self.await_wait('', '')
 
+    def test_another_consumer_replaces_a_hung_active_one(self):
+        self.do('mailbox create @ --dispatch exclusive --ack-timeout 1s', 'publish @ a b c')
+        self.consume(1)
+        self.await_wait('no-credit', 'no-credit')
+        self.do('mailbox update @ --ack-timeout 1m')
+        self.assertEqual(harness.bodies(self.cluster.consume(self.name, 3)), list('abc'))
+
     def test_nobody_can_join_an_exclusive_consumer(self):
         self.hold_one_of_six(single_active=False, exclusive=True)
         self.await_wait('active-busy', 'no-credit')

@@ -134,7 +134,7 @@ static bool is_true(const struct world *w, enum state wait) {
         [STATE_PREFERRED_CONSUMER] = f.connected + f.lost > 1,
         [STATE_RETRY_ORDER] = exclusive && n[MESSAGE_DELAYED],
         [STATE_KEY_BLOCKED] = n[MESSAGE_BLOCKED] > 0,
-        [STATE_NO_CREDIT] = !single && f.connected && !f.healthy_with_credit,
+        [STATE_NO_CREDIT] = (!single || (exclusive && f.hung)) && f.connected && !f.healthy_with_credit,
         [STATE_ACTIVE_BUSY] = single && f.connected && !f.healthy_with_credit,
         [STATE_ONLY_HUNG] = f.hung > 0,
         [STATE_CONSUMER_LOST] = f.lost && (single || !f.connected),
