@@ -133,8 +133,10 @@ static void await(struct sim *s, bool (*holds)(struct sim *s, char *reason, size
          sim_until(s, s->now + POLL_US)) {
         if (s->now > until)
             sim_violation(s, "live", "not recovered: %s", reason);
-        if (s->now > until - RECOVER_US_MAX + PATIENCE_US)
+        if (s->now > until - RECOVER_US_MAX + PATIENCE_US) {
             sites_recover_damaged(s);
+            sites_rejoin_left_out(s);
+        }
     }
 }
 

@@ -79,6 +79,7 @@ struct sites {
     bool calm_switch;       /* a switch runs without any fault (guarantee 2) */
     usec_t safe_point;      /* the latest that status has shown with the state `following` */
     usec_t copy_moved_at;   /* to another shard, where it is incomplete at first */
+    uint64_t emptied_nodes; /* standby nodes that have lost all their disks; one bit for each */
     usec_t first_copy_at;   /* of a node, whose own safe point counts only from then on */
     bool copies_harmed;     /* the standby has lost data since */
     bool may_be_incomplete; /* so `promote` may name affected mailboxes */
@@ -144,6 +145,7 @@ void sites_backlog_episode(struct sim *s);
 bool sites_flip(struct process *p, bool hides_identifiers); /* false: no bit may flip there */
 bool sites_has_damage(struct sim *s, int site);
 void sites_recover_damaged(struct sim *s);
+void sites_rejoin_left_out(struct sim *s);
 
 /* ---- sites_operator.c ---- */
 void operator_start(struct sim *s);

@@ -254,6 +254,7 @@ static void standby_disk_lost(struct sim *s) {
     begin(s, SITE_standby_disk_lost);
     s->sites->may_be_incomplete = s->sites->copies_harmed = true;
     if (whole) {
+        s->sites->emptied_nodes |= (uint64_t)1 << shard->node;
         sites_empty_node(s, shard->node);
         node_return(s, shard->node);
     } else {

@@ -23,6 +23,25 @@ void sites_empty_node(struct sim *s, int node) {
             damage_replace_disk(&s->processes[i]);
 }
 
+/* A promotion keeps only the disks that its first node knew. A newer disk is told to join again. */
+void sites_rejoin_left_out(struct sim *s) {
+    const struct process *leading = sim_leading_controller(s);
+    if (!leading || site_of(s, leading->node) != s->sites->active)
+        return;
+    SITE_FOREACH(s, s->sites->active, node) {
+        if (!(s->sites->emptied_nodes >> node & 1))
+            continue;
+        const struct metadata_node *n =
+            metadata_node_named(controller_metadata(leading), s->nodes[node].name);
+        if (n && n->state != NODE_LEFT)
+            continue;
+        s->sites->emptied_nodes &= ~((uint64_t)1 << node);
+        sites_empty_node(s, node);
+        s->nodes[node].joins_at = leading->node;
+        node_return(s, node);
+    }
+}
+
 static void expect_refusal(struct sim *s, int site) {
     struct call *c = &s->sites->calls[0];
     call_begin(c, site, MR__REQUEST__WHAT_SITE_PROMOTE,
