@@ -173,6 +173,14 @@ WRAP(bool, access_allows, mr_client *c, enum user_action action, const char *pre
     return action != MAY_IMPERSONATE;
 }
 
+WRAP(const struct user *, proxy_user_lock, mr_client *c, bool *logs_in) {
+    *logs_in = false;
+    return NULL;
+}
+
+WRAP(void, proxy_user_unlock, mr_client *c) {
+}
+
 WRAP(int, mr_client_blocked, mr_client *c) {
     return MR_OK;
 }

@@ -18,7 +18,8 @@ if get_option('fuzz')
   fuzz_wrapped = []
   foreach name : ['mr_consumer_open_async', 'mr_consumer_fetch_async', 'mr_mailbox_find_async', 'proxy_settle',
       'proxy_publish', 'jobs_add', 'mr_consumer_next', 'mr_message_free', 'proxy_watch',
-      'mr_consumer_close_async', 'proxy_extend', 'server_anonymous', 'access_allows',
+      'mr_consumer_close_async', 'proxy_extend', 'server_anonymous', 'access_allows', 'proxy_user_lock',
+      'proxy_user_unlock',
       'mr_client_blocked', 'proxy_is_stalled', 'server_seat_counts', 'child_seat', 'listing_dial',
       'retire_check', 'proxy_consumes_stream', 'proxy_memory_of', 'proxy_limit_supply',
       'proxy_payload', 'proxy_payload_bytes']
