@@ -108,9 +108,11 @@ class Verdicts(harness.Case):
 class Advice(unittest.TestCase):
     def test_no_advice_destroys_messages(self):
         texts = re.findall('action: (.*)', (harness.ROOT / 'deploy/monitoring/alerts.yaml').read_text())
-        for path in 'client/lib/verdict/verdict.c', 'client/lib/diagnose/explain.c', 'client/lib/diagnose/explain_partitions.c', \
+        for path in 'client/lib/verdict/verdict.c', 'client/lib/diagnose/explain.c', \
+                    'client/lib/diagnose/explain_partitions.c', 'proto/model/status/states.h', \
                     'broker/shard/core/budget.c', 'broker/controller/core/warnings.c':
-            texts += [re.sub(r'"\s*"', '', text) for text in STRING.findall((harness.ROOT / path).read_text())]
+            source = (harness.ROOT / path).read_text().replace('\\\n', '\n')
+            texts += [re.sub(r'"\s*"', '', text) for text in STRING.findall(source)]
         self.assertGreater(len(texts), 100)
         self.assertEqual([text for text in texts if DESTROYS.search(text)], [])
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * One mailbox in simulated time: the real dispatcher of each partition, the real lending of each gateway, and
- * FIFO links between them. This stands in for gateway/consume/consume.c, gateway/consume/settle.c and shard/core, and has to
- * follow what their frames carry.
+ * FIFO links between them. This stands in for gateway/consume/consume.c, gateway/consume/settle.c and
+ * shard/core, and has to follow what their frames carry.
  */
 #ifndef MAILROOM_TESTS_DISPATCH_WIRING_H
 #define MAILROOM_TESTS_DISPATCH_WIRING_H
