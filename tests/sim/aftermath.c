@@ -20,11 +20,22 @@ static bool is_cut_off(const struct sim *s, int node) {
     return false;
 }
 
+/* The bytes that shared bodies save count as used, because another replica may need them. */
+static uint64_t shared_bytes(struct sim *s, int node) {
+    uint64_t bytes = 0;
+    for (int i = 0; i < s->shards_per_node; i++) {
+        const struct process *p = sim_shard(s, node, i);
+        if (p->up && p->journal)
+            bytes += journal_shared(p->journal);
+    }
+    return bytes;
+}
+
 static bool lacks_room(struct sim *s, int node) {
     const struct node *n = &s->nodes[node];
     if (n->disk_bytes && n->copy_refused_at && s->now - n->copy_refused_at < COPY_RETRY_US_MAX)
         return true;
-    return space_free(s, node) < 2 * space_reserve(s);
+    return space_free(s, node) < 2 * space_reserve(s) + shared_bytes(s, node);
 }
 
 static uint64_t failed_nodes(struct sim *s) {
