@@ -23,6 +23,7 @@ COLUMNS = {
     'A silent node': {'job': 'held job, s (one run)', 'credit': 'credit, s', 'role': 'role, s',
                       'auto-delete': 'auto-delete queue, s', 'reply': 'reply queue, s'},
     'A silent network': {'service': 'until the delivery, s (one run)'},
+    'A sick node': {'sick': 'jobs a second (one run)', 'dead': 'beside a dead node', 'share': 'sick / dead'},
     'Storage': {'figure': 'one run'},
 }
 COLUMNS['Dispatch'] = COLUMNS['Load']

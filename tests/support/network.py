@@ -150,6 +150,17 @@ class Network:
         for ports in f'1-{port - 1}', f'{port + 1}-65534':
             self._rule(f'blackhole iif {one.host.link} to {other.address} ipproto tcp dport {ports}')
 
+    def lose(self, one, percent):
+        """Its cable loses packets at random, in both directions, and also the test's own.
+
+        Each end drops what arrives, because a sender's kernel would report a drop to its TCP."""
+        table = f'ip loss{next(_numbers)}'
+        chance = f'numgen random mod 100 < {percent}' if percent < 100 else ''
+        for shell, device in (sh, one.host.link), (one.host.sh, 'eth0'):
+            shell(f"nft 'table {table} {{ chain cable {{ type filter hook prerouting priority 0; "
+                  f"iifname {device} {chance} drop; }}; }}'")
+            self.faults.callback(shell, f'nft delete table {table}')
+
     def rate(self, one, rate):
         """Limit what it sends, for example to '20mbit'."""
         one.host.sh(f'tc qdisc add dev eth0 root tbf rate {rate} burst 64k latency 50ms')

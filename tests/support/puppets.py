@@ -40,8 +40,8 @@ class C:
         harness.run(['cc', '-I', harness.ROOT / 'client/include', '-o', cls.program, *cls.library['LD_PRELOAD'].split(),
                      Path(__file__).with_name('puppet.c'), '-L', earlier.NEW_LIBRARY, '-lmailroom'])
 
-    def __init__(self, node, queue):
-        self.process = node.spawn([self.program, queue], env=self.library, stdin=subprocess.PIPE)
+    def __init__(self, node, queue, prefix=()):
+        self.process = node.spawn([*prefix, self.program, queue], env=self.library, stdin=subprocess.PIPE)
 
     def _call(self, command):
         print(command, file=self.process.stdin, flush=True)
