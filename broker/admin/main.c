@@ -103,6 +103,8 @@ static void ready_page(struct admin *a, unsigned probe, struct http_answer *out)
         text_add(&out->body, "%s\n", reason);
     if (probe == PROBE_SERVING && counters_find(child_counters_of(a->child, "controller", 0), "site_standby"))
         text_add(&out->body, "this node's site stands by\n");
+    if (probe != PROBE_RESTORED && counters_find(child_counters_of(a->child, "controller", 0), "node_sick"))
+        text_add(&out->body, "the other nodes find this node sick\n");
     for (size_t i = 0; i < count; i++) {
         const struct metrics_process *p = &processes[i];
         /* only the controller knows which partitions have no majority to catch up with */

@@ -205,6 +205,10 @@ void control_tick(struct control *c, usec_t now, struct control_effects *fx);
 struct usage *control_usage(struct control *c);      /* the owner adds the reports of the shards */
 void control_measure(struct control *c, usec_t now); /* call several times a second */
 void control_round_trip(struct control *c, usec_t longest);
+/* The node with this id gets no leaders unless a failover needs it; 0: no node is sick. */
+void control_set_sick(struct control *c, uint32_t node);
+/* Hands over the sick node's leaders. Repeat the call, because some partitions may have to wait. */
+void control_relieve_sick(struct control *c, usec_t now, struct control_effects *fx);
 void control_standby_follows(struct control *c, bool follows); /* all copies are complete */
 
 /* ---- requests ---- */

@@ -146,6 +146,7 @@ struct control {
     usec_t window_at, round_trip;
     usec_t now;             /* of the last control_pump */
     uint64_t loads[1025];   /* as `leaders` */
+    uint32_t sick;          /* id of a node; 0: none is sick */
     uint32_t leaders[1025]; /* by node id; includes leaders that are chosen but not applied yet */
 
     struct record_change *ready; /* record changes of this turn */

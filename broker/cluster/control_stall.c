@@ -6,7 +6,7 @@
  *
  * Two rules prevent flapping. The shard is shunned: it gets no leaders for a time that doubles if it fails
  * again. And a partition whose next leader does no better waits twice as long before each hand-over. A shard
- * is also shunned while its disk is full, or one of its copies waits for room.
+ * is also shunned while its disk is full, or one of its copies waits for room, or its node is sick.
  */
 #include "cluster/control_private.h"
 
@@ -16,9 +16,14 @@ enum {
     DOUBLINGS_MAX = 5
 };
 
+static bool is_sick(const struct control *c, member_t member) {
+    const struct metadata_node *n = c->sick ? metadata_node_of(c->m, member, NULL) : NULL;
+    return n && n->id == c->sick;
+}
+
 bool control_shunned(const struct control *c, member_t member) {
     const struct shard_usage *s = usage_of_shard(&c->usage, member);
-    return c->now < s->shunned_until || s->disk_full || s->waits_count;
+    return c->now < s->shunned_until || s->disk_full || s->waits_count || is_sick(c, member);
 }
 
 /* Counts a failure. The count starts again if the last pause ended long ago. */
@@ -65,7 +70,8 @@ static void hand_over(struct control *c, struct watch *w, const char *why, membe
     usec_t pause = control_wait(c, PAUSE_US);
     w->hand_overs = next_strike(w->hand_overs, w->hand_over_at, pause, now);
     w->hand_over_at = now + (pause << w->hand_overs);
-    shun(c, r->leader, now);
+    if (!is_sick(c, r->leader)) /* that verdict has its own end */
+        shun(c, r->leader, now);
     struct op *op = op_begin(c, w, OP_SEAL, why, now);
     op->hand_over = true;
     op->target = successor;
@@ -95,5 +101,23 @@ void stall_of_disk(struct control *c, member_t member, usec_t now, struct contro
         /* with durability none, an active leader needs no disk */
         if (p && p->record.leader == member && !(control_volatile(c, p) && control_led(w, p)))
             hand_over(c, w, "the old leader's disk has stalled", 0, now, fx);
+    }
+}
+
+void control_set_sick(struct control *c, uint32_t node) {
+    c->sick = node;
+    c->plan_wanted = true;
+}
+
+/* A partition stays if no replica is in better shape. With durability none, only a leader that has reported can
+ * refuse because it holds messages. */
+void control_relieve_sick(struct control *c, usec_t now, struct control_effects *fx) {
+    for (struct watch *w = c->leaders[c->sick] ? c->watches : NULL; w; w = w->hh.next) {
+        const struct metadata_partition *p = is_sick(c, w->leader) ? control_partition(c, w) : NULL;
+        if (!p || p->record.leader != w->leader || !control_led(w, p))
+            continue;
+        member_t heir = change_best(c, &p->record, w->leader);
+        if (heir && !control_shunned(c, heir))
+            hand_over(c, w, "the old leader's node is sick", 0, now, fx);
     }
 }

@@ -17,6 +17,7 @@ cluster_sources = files(
   'control_volatile.c',
   'detector.c',
   'election.c',
+  'lateness.c',
   'metadata.c',
   'metadata_apply.c',
   'metadata_codec.c',

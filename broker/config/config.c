@@ -397,6 +397,7 @@ static const struct key failure_keys[] = {{"heartbeat", read_duration, FIELD(hea
                                           {"replace_after", read_duration, FIELD(replace_after)},
                                           {"rebuild_grace", read_duration, FIELD(rebuild_grace)},
                                           {"watchdog", read_duration, FIELD(watchdog)},
+                                          {"avoid_sick_nodes", read_bool, FIELD(avoid_sick_nodes)},
                                           {0}};
 static const struct key limits_keys[] = {{"message", read_size, FIELD(message_bytes_max)},
                                          {"memory", read_size, FIELD(memory_bytes_max)},
@@ -469,6 +470,7 @@ static void config_defaults(struct config *out) {
                            .replace_after = 30 * USEC_S,
                            .rebuild_grace = 30 * USEC_S,
                            .watchdog = 2 * USEC_S,
+                           .avoid_sick_nodes = true,
                            .upgrade_grace = 3600 * USEC_S,
                            .upgrade_trial = -1,
                            .amqp_heartbeat = 60 * USEC_S,

@@ -41,6 +41,7 @@
  *   cluster.initial mapping name: host:port one of the two, not both
  *   cluster.join    list of host:port
  *   failure.*       durations               see config_defaults
+ *   failure.avoid_sick_nodes  true, false   true: work leaves a sick node (controller/core/sickness.h)
  *   limits.*        sizes                   see config_defaults
  *   tls.folder      path                    without it there is no TLS; files: supervisor/keys.h
  *   tls.mode        allow, prefer, require  require; the others while a cluster moves to TLS:
@@ -142,6 +143,7 @@ struct config {
     usec_t replace_after;
     usec_t rebuild_grace;
     usec_t watchdog;
+    bool avoid_sick_nodes;
     uint64_t message_bytes_max;
     uint64_t memory_bytes_max;                  /* of the whole node */
     uint64_t segment_bytes;                     /* of a journal segment */

@@ -53,6 +53,7 @@ static const struct use uses[] = {
     USE(timeout, CONFIG_CONTROLLER | CONFIG_GATEWAY | CONFIG_SHARD),
     USE(replace_after, CONFIG_CONTROLLER),
     USE(rebuild_grace, CONFIG_CONTROLLER),
+    USE(avoid_sick_nodes, CONFIG_CONTROLLER),
     USE(watchdog, CONFIG_ROLES & ~CONFIG_AMQP),
     USE(message_bytes_max, CONFIG_GATEWAY),
     USE(memory_bytes_max, CONFIG_CONTROLLER | CONFIG_GATEWAY | CONFIG_SHARD),

@@ -8,6 +8,7 @@
 
 #define FAILURE_LEASE_US_MAX    (10 * USEC_S)
 #define FAILURE_SILENCE_US_MIN  (1500 * USEC_MS)
+#define FAILURE_LATE_US_MIN     (75 * USEC_MS)
 #define FAILURE_ROUTES_SLACK_US (1500 * USEC_MS)
 
 enum { FAILURE_DISTANT_FACTOR = 4 }; /* A node at the other site may be silent so many times as long. */
@@ -20,6 +21,7 @@ struct failure_times {
     usec_t vouched_ping;   /* The pause between two pings to a shard for which its controller vouches. */
     usec_t resting_beat;   /* The pause between two beats of a controller at rest. */
     usec_t late_answer;    /* A ping's answer is late after this time. */
+    usec_t late_heartbeat; /* A heartbeat that is delayed this long is evidence of a sick node. */
     usec_t fresh_voucher;  /* A voucher counts up to this age: a ping, a heartbeat and a margin. */
     usec_t doubt;          /* Vouchers do not count for this long after a late answer. */
     usec_t round_trip_max; /* Longer round trips count as this long. */
@@ -53,6 +55,7 @@ static inline struct failure_times failure_times(usec_t timeout) {
         .vouched_ping = timeout,
         .resting_beat = timeout * 2 / 3,
         .late_answer = timeout / 4,
+        .late_heartbeat = MAX(timeout / 8, FAILURE_LATE_US_MIN),
         .fresh_voucher = timeout * 7 / 12,
         .doubt = 10 * timeout,
         .round_trip_max = timeout / 2,

@@ -180,6 +180,7 @@ void on_map(void *ctx, struct link *link, const void *header, struct body *body)
     if (!older || (m->site && m->site->role == MR__SITE_ROLE__SITE_SUPERSEDED))
         site_follow_map(g, m->site);
     apply_superseded(g, m->superseded);
+    g->map.sick = m->sick;
     for (size_t i = 0; i < m->n_nodes; i++)
         apply_node(g, m->nodes[i]);
     shards_follow_map(g);
@@ -212,5 +213,6 @@ void on_map(void *ctx, struct link *link, const void *header, struct body *body)
 
 void map_updates_controller_down(struct gateway *g) {
     g->map.receiving = false;
+    g->map.sick = false;
     g->map.confirmed = false; /* from now on, this gateway does not learn about new mailboxes */
 }

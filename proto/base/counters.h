@@ -111,6 +111,8 @@
     X(node_load, GAUGE, "controller", "work per second of the partitions that this node leads")              \
     X(node_removed, GAUGE, "controller", "1 if this node was removed from the cluster")                      \
     X(node_superseded, GAUGE, "controller", "1 if this node has founded a second cluster")                   \
+    X(node_sick, GAUGE, "controller", "1 while the other nodes find this node sick")                         \
+    X(nodes_sick, GAUGE, "controller", "sick nodes at this node's site")                                     \
     X(site_standby, GAUGE, "controller", "1 if this node's site stands by")                                  \
     X(site_superseded, GAUGE, "controller", "1 if a promotion has superseded this node's site")              \
     X(site_generation, GAUGE, "controller", "rises with each promotion of a site")                           \

@@ -15,6 +15,7 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(NODE_STOPPED, "node-stopped", LOG_LINES, LOG_PERIOD_S)                                                 \
     X(NODE_LOST, "node-lost", LOG_LINES, LOG_PERIOD_S)                                                       \
     X(NODE_RECOVERED, "node-recovered", LOG_LINES, LOG_PERIOD_S)                                             \
+    X(NODE_SICK, "node-sick", LOG_LINES, LOG_PERIOD_S)                                                       \
     X(NODE_JOINED, "node-joined", LOG_LINES, LOG_PERIOD_S)                                                   \
     X(NODE_REMOVED, "node-removed", LOG_LINES, LOG_PERIOD_S)                                                 \
     X(DRAIN, "drain", LOG_LINES, LOG_PERIOD_S)                                                               \

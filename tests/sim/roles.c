@@ -59,6 +59,7 @@ static void configure(struct config *c, const struct process *p) {
                          .timeout = s->failure_timeout,
                          .replace_after = s->rebuild_grace,
                          .rebuild_grace = s->rebuild_grace,
+                         .avoid_sick_nodes = true,
                          .upgrade_trial = s->swarm.upgrade_trial,
                          .message_bytes_max = MESSAGE_BYTES_MAX,
                          .memory_bytes_max = MEMORY_BYTES_MAX,

@@ -203,8 +203,10 @@ void controllers_up(struct controller_link *l, const Mr__Identity *who) {
         p->reaches_us = false;
         p->behind = true;
     }
-    if (p->instance != who->instance) /* its machine may have started again */
+    if (p->instance != who->instance) { /* its machine may have started again */
         p->clock = (struct remote_clock){0};
+        sickness_peer_restarted(p);
+    }
     p->instance = who->instance;
     p->introduced =
         p->introduced && p->member == who->member; /* with a new disk, it sends a new introduction */
@@ -280,23 +282,31 @@ Mr__Heartbeat *heartbeat_new(struct controller *c) {
     m->initial = (uint32_t)c->config->initial_count;
     pings_vouch(c, m);
     reach_add_missed(c, m);
+    sickness_add(c, m);
     fence_add(c, m);
     promotion_add(c, m);
     c->calls->processes(c->host, m);
     return m;
 }
 
+usec_t heartbeat_pause(const struct controller *c) {
+    return MIN(c->config->heartbeat, config_times(c->config).heartbeat_max);
+}
+
 void heartbeat_send(struct controller *c) {
     Mr__Heartbeat *m = heartbeat_new(c);
     c->applied_sent = m->applied;
     c->beat_wanted = false;
-    c->beat_due = m->sent_at + MIN(c->config->heartbeat, config_times(c->config).heartbeat_max);
+    c->beat_due = m->sent_at + heartbeat_pause(c);
     bool to_both_sites = m->sent_at >= c->sites.beat_due;
     if (to_both_sites)
         c->sites.beat_due = m->sent_at + MIN(2 * config_times(c->config).heartbeat_max, SITES_BEAT_US);
-    PEERS_EACH(c, p)
-    if (p->link && (to_both_sites || !sites_apart(c, metadata_node_of(c->metadata, p->member, NULL))))
+    PEERS_EACH(c, p) {
+        if (!p->link || (!to_both_sites && sites_apart(c, metadata_node_of(c->metadata, p->member, NULL))))
+            continue;
+        sickness_address(p, m);
         frame_send_heartbeat(p->link->link, m, NULL, 0);
+    }
     controller_sent(c);
 }
 
@@ -333,6 +343,7 @@ void on_heartbeat(struct controller_link *l, const void *message, struct body *b
     if (m->term)
         election_heard(c->election, p->member, m->term, controller_now(c));
     pings_take_vouchers(c, p, m);
+    sickness_on_heartbeat(c, p, m);
     fence_heartbeat(l, m);
     requests_go(c);
     requests_tick(c);

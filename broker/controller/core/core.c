@@ -242,6 +242,7 @@ usec_t controller_beat_interval(const struct controller *c) {
  * process is alive. */
 void controller_beat(struct controller *c) {
     usec_t soon = controller_now(c) + controller_beat_interval(c) / 2;
+    sickness_beat(c);
     if (election_leading(c->election) || soon >= c->beat_due)
         heartbeat_send(c);
     pings_send_due(c);

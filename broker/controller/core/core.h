@@ -29,6 +29,7 @@
 #include "controller/core/reach.h"
 #include "controller/core/readiness.h"
 #include "controller/core/safe_point.h"
+#include "controller/core/sickness.h"
 #include "controller/core/sites.h"
 #include "controller/core/stored.h"
 #include "model/exchange_news.h"
@@ -129,6 +130,7 @@ struct peer {
     usec_t objects_until; /* it has just declined to promise the generation of this node */
     struct proposal_transfer proposal;
     struct marks_seen marks_seen;
+    struct peer_sickness sickness;
     uint64_t applied;         /* index of the metadata that it has applied */
     Mr__Heartbeat *heartbeat; /* the last one received */
     struct dialer *dialer;    /* owned by the host, as the next */
@@ -337,6 +339,7 @@ struct controller {
     struct promotion promotion;
     struct readiness readiness;
     struct safe_point safe_point;
+    struct sickness sickness;
     struct stored_sums stored;
 
     /* second_cluster.c */
@@ -479,6 +482,7 @@ bool controllers_any_up(const struct controller *c);
 enum err controllers_replaceable(struct controller *c, const struct node_info *info,
                                  struct err_detail *detail);
 void controllers_free(struct controller *c);
+usec_t heartbeat_pause(const struct controller *c); /* between two of them */
 void heartbeat_send(struct controller *c);          /* to all */
 void heartbeat_applied(struct controller *c);       /* to those that may wait for the applied index */
 Mr__Heartbeat *heartbeat_new(struct controller *c); /* as a message part */

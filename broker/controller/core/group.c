@@ -206,21 +206,23 @@ static bool is_at_voting_site(const struct controller *c, const struct metadata_
 }
 
 /* When its node is drained or removed, or the sites are switched, the leading controller transfers leadership
- * after all partitions have moved. */
+ * after all partitions have moved. A sick node does so at once. */
 static void transfer_leadership(struct controller *c) {
     const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
     usec_t now = controller_now(c);
     if (!c->leads || !own || now < c->hand_over_at)
         return;
     bool switches = !is_at_voting_site(c, own);
-    if (switches ? replica_config_index(c->replica) > replica_commit(c->replica) : own->state == NODE_ALIVE)
+    bool sick = sickness_is_own(c);
+    bool stays = own->state == NODE_ALIVE && !sick;
+    if (switches ? replica_config_index(c->replica) > replica_commit(c->replica) : stays)
         return;
     c->hand_over_at = now + CONTROLLER_HAND_OVER_US;
-    if (!switches && metadata_node_holds(c->metadata, own))
+    if (!switches && !sick && metadata_node_holds(c->metadata, own))
         return;
     for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);
-        if (n->state == NODE_ALIVE && voter_alive(c, n) && is_at_voting_site(c, n) &&
+        if (n->state == NODE_ALIVE && voter_alive(c, n) && is_at_voting_site(c, n) && n != sickness_node(c) &&
             election_transfer(c->election, n->info.controller, now, &c->election_effects) == ERR_OK)
             return;
     }

@@ -99,6 +99,7 @@ static Mr__Map *map_new(struct controller_link *l, unsigned flags) {
                       .level = metadata_level(c->metadata), .lease_until = c->lease_until);
     m->superseded = c->superseded[0] && !fence_superseded(c); /* `site` has that case */
     m->site = sites_map(c);
+    m->sick = sickness_is_own(c);
     m->stored = m->unconfirmed && !c->caught_up;
     m->nodes = controller_part(c, nodes * sizeof *m->nodes);
     for (; m->n_nodes < nodes; m->n_nodes++)

@@ -280,6 +280,10 @@ void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__
         if (clock_differs(p))
             warn(c, status, "clock", p->name, TEXT_CLOCK, CLOCK_ARGUMENTS(c, p));
     }
+    if (sickness_node(c)) {
+        char text[SICKNESS_TEXT_BYTES];
+        warn(c, status, "sick", sickness_node(c)->info.name, "%s", sickness_describe(c, text));
+    }
     add_damage(c, status);
     add_sites(c, status);
     add_placement(c, status);

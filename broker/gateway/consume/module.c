@@ -38,6 +38,8 @@ void consume_session_opened(struct session *s) {
 
 void consume_session_ended(struct session *s) {
     pending_acks_forget(&s->gateway->consume->pending_acks, s->number);
+    if (redirects_moving(s))
+        consume_plan_end(s);
     consume_detach_all(s);
     CHECK(!s->consume->consumers);
     free(s->consume);

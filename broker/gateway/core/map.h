@@ -105,6 +105,7 @@ struct map {
     bool receiving; /* a complete map is being received */
     bool confirmed; /* a mailbox that is not in the map does not exist */
     bool superseded; /* this node has founded a second cluster, so nobody may publish */
+    bool sick;       /* the other nodes have found this one sick */
     uint64_t version;
     unsigned level; /* release level of the cluster */
     usec_t consumer_timeout; /* from the configuration */

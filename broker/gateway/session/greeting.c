@@ -121,8 +121,7 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
     m.message_bytes_max = g->message_bytes_max;
     m.window_bytes = g->window_bytes;
     m.clock = loop_now(g->loop);
-    m.sound =
-        reaches_cluster(g) && !g->stopping && !g->sessions->cut_off && m.clock >= g->sessions->next_redirect;
+    m.sound = reaches_cluster(g) && !g->stopping && !redirects_under_way(g);
     m.gateways = g->count;
     m.addresses = addresses; /* of the nodes to which the client library may connect instead */
     site_welcome(s, &m, &site);
@@ -130,6 +129,7 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
         return;
     utf8_copy(s->name, sizeof s->name, hello->name);
     s->greeted = true;
+    s->own->of_node = hello->token != 0;
     s->own->without_tls = g->config->tls_folder[0] && !s->own->has_binding;
     counters_add(COUNTER_sessions_plain, s->own->without_tls);
     stranger_remove(s);

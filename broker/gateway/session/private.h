@@ -40,6 +40,7 @@ struct session_private {
     size_t queued; /* bytes to be sent, at the last session_queue */
 
     /* greeting.c */
+    bool of_node; /* an amqp or admin process of any node has opened the session */
     bool stranger;
     usec_t stranger_since;   /* when the TLS handshake was done */
     unsigned stranger_index; /* in sessions.strangers */
@@ -67,6 +68,10 @@ struct session_private {
     struct parked *parked;
     struct parked *again; /* the frame that is being handled again; NULL: none */
     size_t parked_count, parked_bytes;
+
+    /* redirects.c */
+    bool carries_messages; /* the client has published or subscribed */
+    usec_t advised_at;     /* to leave this sick node; 0: never */
 
     /* site.c */
     enum { VISIT_NONE, VISIT_CURRENT, VISIT_OUTDATED, VISIT_ENDING } visit;
@@ -125,6 +130,7 @@ struct sessions {
     usec_t next_redirect; /* the earliest time to send clients to other nodes again */
     bool cut_off;         /* from a leading shard, at the last scan */
     usec_t cut_off_since;
+    usec_t sick_since;              /* 0: the node was well at the last scan */
     usec_t controller_missed_since; /* 0: the controller was connected at the last scan */
     bool site_changed;              /* some visits may be from before the latest change of the site's role */
 
@@ -169,6 +175,9 @@ void passwords_free(struct gateway *g);
 /* False: the response is to another request. */
 bool parked_caught_up(struct gateway *g, const Mr__Response *m);
 void parked_forget_session(struct session *s);
+
+/* ---- redirects.c ---- */
+bool redirects_under_way(const struct gateway *g);
 
 /* ---- site.c ---- */
 /* Fills in the addresses, for which m has room, and the site. */

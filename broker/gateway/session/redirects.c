@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Sends clients to other nodes while this node cannot reach a leader, or its own controller. */
+/* Sends clients to other nodes while this node cannot reach a leader or its own controller, or is sick. */
 #include <stdio.h>
 
 #include "base/log.h"
@@ -8,6 +8,9 @@
 
 #define GATEWAY_ORPHANED_US (10 * USEC_S) /* without the node's controller: longer than its restart takes */
 #define GATEWAY_REDIRECT_US (5 * USEC_S)  /* the longest pause between two redirects */
+#define GATEWAY_MOVE_US     (10 * USEC_S) /* for a client to leave a sick node */
+#define GATEWAY_SETTLE_US   (30 * USEC_S) /* before an earlier library is sent away again */
+#define TEXT_SICK           "the other nodes find this node sick"
 
 static void note_redirect(struct gateway *g, const char *why, usec_t pause) {
     g->sessions->next_redirect = loop_now(g->loop) + pause;
@@ -64,6 +67,47 @@ static void check_own_controller(struct gateway *g, usec_t now) {
         redirect_waiting_clients(g);
 }
 
+/* Sessions that only administer stay, because an operator may have chosen this node. So do those of amqp and
+ * admin processes, whose clients are here in any case. */
+static bool gains_by_moving(const struct session *s) {
+    return s->own->carries_messages && !s->internal && !s->own->of_node && !s->own->visit;
+}
+
+/* An earlier library takes the advice for an order. It abandons its requests, and connects to this node again
+ * if it reaches no other. */
+static bool may_advise(const struct session *s, usec_t now) {
+    const struct gateway *g = s->gateway;
+    if (link_level(s->link) >= LEVEL_RESTRAINT)
+        return true;
+    bool may_have_returned = s->opened >= g->sessions->sick_since && now - s->opened < GATEWAY_SETTLE_US;
+    return !may_have_returned && !g->handlers->has_requests(s);
+}
+
+/* The first scan only notes the verdict. Meanwhile the leaders move, so that consumers need not reach this node
+ * to keep their messages. */
+static void check_sickness(struct gateway *g) {
+    usec_t now = loop_now(g->loop);
+    if (!g->map.sick || !g->sessions->sick_since) {
+        g->sessions->sick_since = g->map.sick ? now : 0;
+        return;
+    }
+    for (struct session *s = g->sessions->all; s; s = s->hh.next) {
+        bool is_told = s->own->sent_away || s->own->advised_at >= g->sessions->sick_since;
+        if (is_told || !gains_by_moving(s) || !may_advise(s, now))
+            continue;
+        s->own->advised_at = now;
+        SEND(s->link, goaway, .text = (char *)TEXT_SICK, .optional = true);
+    }
+}
+
+bool redirects_moving(const struct session *s) {
+    return s->own->advised_at && loop_now(s->gateway->loop) - s->own->advised_at < GATEWAY_MOVE_US;
+}
+
+bool redirects_under_way(const struct gateway *g) {
+    return g->map.sick || g->sessions->cut_off || loop_now(g->loop) < g->sessions->next_redirect;
+}
+
 void redirects_scan(struct gateway *g) {
     usec_t now = loop_now(g->loop) - loop_late(g->loop);
     const struct shard_link *leader = shards_unreachable_leader(g, now);
@@ -76,4 +120,5 @@ void redirects_scan(struct gateway *g) {
     if (unreachable && may_redirect(g))
         redirect_clients(unreachable, pause);
     check_own_controller(g, now);
+    check_sickness(g);
 }

@@ -97,6 +97,8 @@ const struct users *logins_users(const struct gateway *g);
 
 /* ---- sending clients elsewhere ---- */
 void redirects_scan(struct gateway *g);
+/* The client has just been advised to leave, so the end of its session is no failure. */
+bool redirects_moving(const struct session *s);
 void redirects_shard_silent(const struct shard_link *l);
 void site_follow_map(struct gateway *g, const Mr__MapSite *m); /* m may be NULL */
 void site_tick(struct gateway *g);

@@ -45,6 +45,7 @@ static const frame_handler before_welcome[FRAME_TYPES] = {
 
 void session_handle(struct session *s, const struct frame *frame) {
     s->frame = frame;
+    s->own->carries_messages |= frame->type == FRAME_PUBLISH || frame->type == FRAME_SUBSCRIBE;
     rights_begin(s);
     const struct gateway_handlers *h = s->gateway->handlers;
     const frame_handler *after_welcome = s->own->visit ? h->from_visitor : h->from_client;

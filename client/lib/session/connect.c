@@ -9,7 +9,8 @@
  * and the first rounds give up on a silent address soon.
  *
  * While its session is with a named address, the client tries the configured ones in turn, with growing
- * pauses. Otherwise, all clients of a cluster would gather on the node that has been running longest.
+ * pauses. Otherwise, all clients of a cluster would gather on the node that has been running longest. A client
+ * whose node is sick tries all addresses in the same way.
  *
  * With two sites, the first round has only the addresses that are known to serve, so a missing standby delays
  * no failover. A new client knows none: after its first silent address, it goes on in the other half of its
@@ -199,7 +200,7 @@ bool connector_returns(mr_client *c, usec_t now) {
     struct connector *k = &c->sessions->connector;
     bool home = local_node ? k->worked_locally && connector_prefers(k, k->gateway, k->gateways)
                            : k->worked < k->configured && !c->sessions->sites.makeshift;
-    if (k->returning || home || c->stopping)
+    if (k->returning || (home && !k->avoids) || c->stopping)
         return k->returning;
     if (!k->return_at) {
         k->returns = loop_random(c->loop, k->configured);
@@ -210,7 +211,7 @@ bool connector_returns(mr_client *c, usec_t now) {
         return false;
     }
     k->returning = true;
-    k->at = k->returns++ % k->configured;
+    k->at = k->returns++ % (k->avoids && !k->stays_home ? k->count : k->configured);
     k->dial_at = 0;
     return true;
 }
@@ -268,7 +269,7 @@ void connector_opened(struct connector *k) {
     k->worked = k->at;
     k->worked_locally = k->local == LOCAL_CHALLENGED;
     k->local_tries = 0;
-    k->returning = false;
+    k->returning = k->avoids = false;
     k->return_at = k->return_backoff = 0;
     k->handshake = clock_now() - k->dialled_at;
 }
@@ -289,6 +290,16 @@ void connector_goaway(struct connector *k) {
         connector_advance(k);
     k->returning = false;
     k->dial_at = 0;
+}
+
+/* The first try goes to another server at random, so that a node's clients spread. */
+void connector_avoid(mr_client *c) {
+    struct connector *k = &c->sessions->connector;
+    k->avoids = true;
+    k->returns = k->worked + 1 + (k->count > 1 ? loop_random(c->loop, k->count - 1) : 0);
+    k->return_at = loop_now(c->loop);
+    k->return_backoff = 0;
+    client_wake(c, 0);
 }
 
 static void on_resolved(void *ctx) {

@@ -34,6 +34,7 @@ struct connector {
     usec_t dial_at, dialled_at, backoff;
     usec_t handshake; /* from dial to WELCOME, for the last session */
     bool returning;   /* `at` is a configured server, while the session is with a named one */
+    bool avoids;      /* the session's node has advised to leave, so these tries take all servers */
     size_t returns;   /* counts these tries */
     usec_t return_at, return_backoff;
     unsigned seat;              /* proxy_prefer_gateway + 1; 0: any gateway of a node is as good as another */

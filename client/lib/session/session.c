@@ -11,7 +11,8 @@
  * the credentials file again.
  *
  * After GOAWAY, and to return to a configured address, the client opens the next session before it closes
- * the old one. It closes a session whose gateway does not answer a ping or violates the protocol.
+ * the old one. An optional GOAWAY is followed like such a return: only to a node that is sound. The client closes
+ * a session whose gateway does not answer a ping or violates the protocol.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -196,6 +197,10 @@ static void on_goaway(void *ctx, struct link *link, const void *header, struct b
     const Mr__Goaway *m = header;
     if (s == s->client->sessions->next && s->client->sessions->connector.returning)
         return;
+    if (m->optional && s == s->client->sessions->open) {
+        connector_avoid(s->client);
+        return;
+    }
     s->goaway = true;
     connector_goaway(&s->client->sessions->connector);
     trouble(s->client, s->address, m->text);
