@@ -4,7 +4,6 @@
 The nodes run on hosts of network.py. Each fault lasts until the network's heal().
 """
 
-import concurrent.futures
 import contextlib
 import itertools
 import os
@@ -25,10 +24,16 @@ def _repeat(network, step):
     def run():
         while not healed.is_set():
             step(healed.wait)
+
+    def heal():
+        lasted = thread.is_alive()
+        healed.set()
+        thread.join()
+        assert lasted, 'the fault has ended early'
     healed = threading.Event()
-    thread = network.faults.enter_context(concurrent.futures.ThreadPoolExecutor(1))
-    network.faults.callback(thread.submit(run).result)
-    network.faults.callback(healed.set)
+    thread = threading.Thread(target=run, daemon=True)  # an interrupted test heals nothing, and must still end
+    thread.start()
+    network.faults.callback(heal)
 
 
 def lose_packets(node, percent=20):
