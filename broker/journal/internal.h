@@ -28,7 +28,7 @@ struct journal {
     void *executor;
     struct commit_thread *thread; /* NULL: the owner has its own executor */
     void (*wait_for_reads)(void *ctx);
-    uint64_t space_target;
+    uint32_t journals; /* on the disk */
     uint64_t random;
     uint64_t made_since; /* partitions with this id or a higher one are new; UINT64_MAX: unknown */
 
@@ -43,6 +43,7 @@ struct journal {
     bool space_is_prompt; /* see struct disk */
     unsigned futile_reclaims; /* in a row, on a full disk */
     bool compacting;
+    bool copies_into_reserve; /* the disk was full, and there has been a victim ever since */
     bool reserve_wanted;
     uint64_t shared_by_others; /* see journal_set_shared_by_others */
     bool was_full;             /* at the last journal_flush */

@@ -41,7 +41,7 @@ static void set_up(struct journal *j, const struct journal_options *o) {
     CHECK(bytes >= JOURNAL_SEGMENT_BYTES_MIN && bytes <= JOURNAL_SEGMENT_BYTES_MAX && bytes % 8 == 0);
     CHECK(o->completed && o->folder);
     j->store.reserve_bytes = o->reserve_bytes;
-    j->space_target = o->space_target;
+    j->journals = o->journals ? o->journals : 1;
     j->random = o->random;
     j->wait_for_reads = o->wait_for_reads;
     j->execute = o->execute;

@@ -58,7 +58,7 @@ struct journal_options {
                                records */
     uint64_t reserve_bytes; /* with less free space, journal_full() is true. 0: a sixteenth of the disk, at
                                most 256 MiB */
-    uint64_t space_target;  /* if the journal is larger, the oldest segment is copied forward. 0: no target */
+    uint32_t journals;      /* so many share the disk, and may reclaim at the same time. 0: one */
     uint8_t batch_type;     /* entries of this type contain messages: they are kept until marked dead. A
                                checkpoint covers all others */
     uint8_t saved_type;     /* a second such type; 0: none */
@@ -293,7 +293,7 @@ uint32_t journal_mark_dead(struct journal *j, uint64_t partition, uint64_t index
 /* The partition is not in the metadata: keep its data, and copy it forward without asking for checkpoints. */
 void journal_set_aside(struct journal *j, uint64_t partition, bool aside);
 
-/* While a copy waits for room, segments are copied forward as soon as a quarter of their records is dead. */
+/* While a copy waits for room, segments are copied forward at the latest when a quarter of them is dead. */
 void journal_set_compacting(struct journal *j, bool compacting);
 
 enum journal_progress {
@@ -301,7 +301,7 @@ enum journal_progress {
     JOURNAL_WORKED, /* one step is done; call again in a later turn */
     JOURNAL_WAITS   /* waits for a sync or a read, or for checkpoints: see journal_needs_checkpoint */
 };
-/* Do one step between turns: delete an unused segment, or copy at most 1 MiB of a mostly unused one
+/* Do one step between turns: delete an unused segment, or copy at most 1 MiB of a partly unused one
  * forward, once that is in the page cache. Its records are written with the next flush. */
 enum journal_progress journal_reclaim(struct journal *j);
 /* Whether space is short and a segment is being freed. That takes several calls of journal_reclaim with a sync

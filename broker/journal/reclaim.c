@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Frees space. The victim is a segment that nobody needs, one that is mostly dead, or the oldest if the
- * journal is too large:
+ * Frees space. The victim is a segment that nobody needs, or the oldest that is worth copying (worth.h):
  *
  *   1. Wait until every partition with information in it has a newer, synced checkpoint (or
  *      drop): journal_needs_checkpoint.
@@ -16,21 +15,19 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "journal/holes.h"
 #include "journal/internal.h"
+#include "journal/worth.h"
+#include "testing/mutation.h"
 
 enum {
     RECLAIM_CALLS_PER_MEASUREMENT = 10, /* how often to measure the free space */
     RECLAIM_PAUSE_CALLS = 10,           /* doubles with each setback */
     RECLAIM_SETBACKS_MAX = 9,
-    RECLAIM_LIVE_PERCENT = 25,          /* mostly dead: less than this is live */
-    RECLAIM_CROWDED_PERCENT = 90, /* if the journal is too large: copy a segment if less than this is live */
-    RECLAIM_COMPACT_PERCENT = 75, /* see journal_set_compacting */
-    RECLAIM_URGENT_RESERVES = 4,  /* with less free space, see journal_reclaim_is_urgent */
-    RECLAIM_FUTILE_CALLS = 20,    /* on a full disk; then staged batches go */
-    RECLAIM_ROUND_PERCENT = 50    /* if more is still referenced, copying is not worthwhile */
+    RECLAIM_URGENT_RESERVES = 4, /* with less free space, see journal_reclaim_is_urgent */
+    RECLAIM_FUTILE_CALLS = 20,   /* on a full disk; then staged batches go */
+    RECLAIM_ASK_AGAIN_PART = 16  /* see has_shrunk */
 };
 
 uint32_t journal_mark_dead(struct journal *j, uint64_t partition, uint64_t index) {
@@ -122,32 +119,17 @@ static void want_all_checkpoints(struct journal *j, struct segment *g) {
 
 /* ---- the victim ---- */
 
-static bool is_below_percent(uint64_t part, uint64_t whole, unsigned percent) {
-    return part * 100 < whole * percent;
-}
-
-static bool too_much_used(const struct journal *j) {
-    uint64_t total = 0, live = 0;
-    for (size_t i = 0; i < j->state.segments_count; i++) {
-        total += j->state.segments[i]->bytes;
-        live += j->state.segments[i]->live;
-    }
-    return j->space_target && total > j->space_target && live < j->space_target;
-}
-
-/* Copies leave space for the records that remove a segment. */
-static bool copies_fit(const struct journal *j, uint64_t bytes) {
-    return !journal_full(j) || bytes <= journal_writable(j) / 4 * 3;
-}
-
 void journal_set_compacting(struct journal *j, bool compacting) {
     j->compacting = compacting;
 }
 
-/* The records' headers count as used, so that the copies do not form such a segment again. */
-static bool is_worth_compacting(const struct journal *j, const struct segment *g) {
-    uint64_t used = g->held + g->refs * record_space(1) + g->checkpoints;
-    return j->compacting && g->refs && is_below_percent(used, g->end, RECLAIM_COMPACT_PERCENT) && copies_fit(j, used);
+/* Whether so many more batches have died that it pays to request newer checkpoints again. */
+static bool has_shrunk(const struct segment *g) {
+    return g->live + g->bytes / RECLAIM_ASK_AGAIN_PART <= g->live_when_wanted;
+}
+
+static uint64_t expected_space(const struct segment *g) {
+    return g->not_worthwhile && !has_shrunk(g) ? worth_held_space(g) : worth_live_space(g);
 }
 
 static void victim_clear(struct journal *j) {
@@ -179,7 +161,7 @@ static bool is_paused(const struct journal *j, const struct segment *g) {
 }
 
 static bool is_renewable(const struct journal *j, const struct segment *g) {
-    return segment_needs_renewal(g) && copies_fit(j, g->held + g->checkpoints);
+    return segment_needs_renewal(g) && worth_copies_fit(j, g->held + g->checkpoints);
 }
 
 /* The segment that is being reclaimed; NULL: none is worth it. */
@@ -188,11 +170,9 @@ static struct segment *victim(struct journal *j) {
     if (chosen)
         return chosen;
     victim_clear(j);
-    struct segment *sparse = NULL, *bad = NULL;
-    /* on a full disk, copy no more than skip_victim() accepts, to avoid copying the same data repeatedly */
-    unsigned percent = too_much_used(j)  ? RECLAIM_CROWDED_PERCENT
-                       : journal_full(j) ? RECLAIM_ROUND_PERCENT
-                                         : RECLAIM_LIVE_PERCENT;
+    struct segment *bad = NULL;
+    unsigned threshold = worth_threshold(j);
+    j->copies_into_reserve |= journal_full(j);
     for (size_t i = 0; i + 1 < j->state.segments_count; i++) {
         struct segment *g = j->state.segments[i];
         if (g->number >= j->writer.proven.segment)
@@ -206,16 +186,11 @@ static struct segment *victim(struct journal *j) {
             continue;
         if (is_renewable(j, g) && (!bad || g->paused_until < bad->paused_until))
             bad = g;
-        /* New checkpoints would need as much space as the ones here, so do not request them for a segment
-         * that contains little else. */
-        uint64_t used = (g->not_worthwhile ? g->held : g->live) + g->checkpoints;
-        unsigned most = g->refs || percent > RECLAIM_ROUND_PERCENT ? percent : RECLAIM_ROUND_PERCENT;
-        if (!chosen && is_below_percent(used, g->bytes, most) && copies_fit(j, used))
+        if (!chosen && worth_copying(j, g, expected_space(g), threshold))
             chosen = g;
-        if (!sparse && is_worth_compacting(j, g))
-            sparse = g;
     }
-    chosen = chosen ? chosen : sparse;
+    if (!chosen && !j->leaving_count)
+        j->copies_into_reserve = false;
     bool is_retry = bad && bad->paused_until; /* damage that lasts must not keep space from being freed */
     if (bad && !(chosen && is_retry))
         chosen = bad;
@@ -249,7 +224,8 @@ static bool victim_awaits_reads(const struct journal *j) {
 
 static bool may_overtake(const struct journal *j, const struct segment *g) {
     return g->number != j->victim && g->number < j->writer.proven.segment && !g->live &&
-           is_below_percent(g->checkpoints, g->bytes, RECLAIM_LIVE_PERCENT) && copies_fit(j, g->checkpoints);
+           g->checkpoints * 100 < (uint64_t)g->bytes * WORTH_ROOMY_PERCENT &&
+           worth_copies_fit(j, g->checkpoints);
 }
 
 static size_t list_for_overtakers(struct journal *j, uint64_t ids[RECLAIM_STEP_CHECKS]) {
@@ -363,19 +339,18 @@ static bool carry_ownerless(struct journal *j, const struct segment *g) {
     return carried > 0 || j->carried < g->partitions_count;
 }
 
-/* Every newer record is synced, but most of the segment is still referenced. Perhaps it was consumed
+/* Every newer record is synced, but too much of the segment is still referenced. Perhaps it was consumed
  * after the last checkpoints, so request newer ones, once. */
 static bool skip_victim(struct journal *j, struct segment *g) {
-    bool worthwhile =
-        j->copied > 0 || too_much_used(j) || is_below_percent(g->held, g->bytes, RECLAIM_ROUND_PERCENT);
-    if (worthwhile && copies_fit(j, g->held))
+    bool goes_on = j->copied > 0 ? worth_copies_fit(j, g->held)
+                                 : worth_copying(j, g, worth_held_space(g), worth_threshold(j));
+    if (goes_on || is_renewable(j, g))
         return false;
-    if (is_worth_compacting(j, g) || is_renewable(j, g))
-        return false;
-    if (g->wants_after.segment)
-        g->not_worthwhile = true;
-    else
+    g->not_worthwhile = g->wants_after.segment && !has_shrunk(g);
+    if (!g->not_worthwhile) {
         want_newer_checkpoints(j, g);
+        g->live_when_wanted = g->live;
+    }
     victim_clear(j);
     return true;
 }

@@ -149,6 +149,7 @@ static void add_live(struct state *s, struct segment *g, const struct slot *slot
     if (!counts_as_live(s, slot))
         return;
     g->live += own_bytes(slot);
+    g->live_refs++;
     if (!uses_tail(slot))
         return;
     struct tail *t = &g->tails[slot->tail];
@@ -162,6 +163,7 @@ static void remove_live(struct state *s, struct segment *g, const struct slot *s
     if (!counts_as_live(s, slot))
         return;
     g->live -= own_bytes(slot);
+    g->live_refs--;
     if (!uses_tail(slot))
         return;
     struct tail *t = &g->tails[slot->tail];
@@ -238,7 +240,7 @@ struct journal_location slot_location(const struct state *s, uint64_t partition,
 void checkpoint_count(struct state *s, const struct partition *p, int by) {
     struct segment *g = p->checkpoint.segment ? segment_find(s, p->checkpoint.segment) : NULL;
     if (g)
-        g->checkpoints += (uint64_t)((int64_t)p->checkpoint.bytes * by);
+        g->checkpoints += (uint64_t)((int64_t)record_space(p->checkpoint.bytes) * by);
 }
 
 /* ---- partitions ---- */

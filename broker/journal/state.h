@@ -88,12 +88,15 @@ struct segment {
     uint32_t end;         /* end of its valid part */
     uint64_t live;        /* bytes of batches that are not dead */
     uint64_t held;        /* bytes of everything that is referenced */
-    uint64_t checkpoints; /* bytes of the partitions' latest checkpoints; no slots reference them */
+    uint64_t checkpoints; /* space of the partitions' latest checkpoints; no slots reference them */
+    uint32_t framing;     /* space of its header, FLUSH and SEGMENTS records; 0: written before the start */
     uint32_t refs;
+    uint32_t live_refs;          /* those of `refs` that count in `live` */
     uint32_t holes;              /* those of `refs` that cannot be read */
     uint64_t release;            /* ticket of the turn in which the last reference ended */
     struct position wants_after; /* newer checkpoints than this are requested; 0: none */
-    bool not_worthwhile;         /* copying it forward was not worthwhile; from now on, `held` decides */
+    uint64_t live_when_wanted;   /* `live` when reclaiming last requested them */
+    bool not_worthwhile;         /* they released too little, so `held` decides until more batches die */
     bool has_copies;             /* MOVED or STAGED records */
     bool bad;                    /* the file has damage, so reclaiming renews it whatever it holds */
     bool nameless;               /* the same while the folder lacks the file */

@@ -99,6 +99,7 @@ static void begin_chunk(struct writer *w, uint32_t begin_bytes, const struct seg
     c->flush_offset = head->end;
     c->flush = room(t, RECORD_HEADER_BYTES);
     head->end += RECORD_HEADER_BYTES;
+    head->framing += RECORD_HEADER_BYTES + (header ? SEGMENT_HEADER_BYTES : 0);
     index_add(w, &(struct record){.kind = RECORD_FLUSH});
 }
 
@@ -161,6 +162,7 @@ void writer_list(struct writer *w) {
     if (!has_open_chunk(w))
         begin_chunk(w, 0, NULL);
     put(w, &r, &(struct record_part){.data = e.data, .size = e.size}, 1);
+    segment_head(s)->framing += (uint32_t)record_space(e.size);
     encoder_free(&e);
 }
 

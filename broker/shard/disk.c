@@ -94,6 +94,7 @@ bool disk_open(struct shard_process *p, struct err_detail *detail) {
     struct journal_recovered recovered;
     enum err err = journal_open(&(struct journal_options){.folder = folder,
                                                           .segment_bytes = segment_bytes(p->config),
+                                                          .journals = p->config->shards,
                                                           .batch_type = ENTRY_BATCH,
                                                           .saved_type = ENTRY_SAVED,
                                                           .random = random | 1,

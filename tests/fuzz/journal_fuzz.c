@@ -183,7 +183,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         size_t again = read_all(&r);
         EXPECT(forged || again == known + 1);
         if (!forged) {
-            r.options.space_target = 16384;
+            rig_seem_free(&r, 90);
             rig_reopen(&r);
             reclaim_a_while(&r);
             read_all(&r);

@@ -471,7 +471,8 @@ static void play(uint64_t seed) {
     s->rng.state = seed;
     rig_new(&s->rig);
     draw_sharing(s, seed);
-    s->rig.options.space_target = rng_below(&s->rng, 2) * 65536;
+    if (rng_below(&s->rng, 2))
+        rig_seem_free(&s->rig, seed % 5 ? 130 : 90);
     cr_assert_eq(rig_open(&s->rig), ERR_OK);
     for (int i = 0; i < STEPS; i++)
         step(s);

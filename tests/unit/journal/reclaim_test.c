@@ -262,27 +262,6 @@ Test(reclaim, a_restart_after_any_step_loses_no_data) {
     }
 }
 
-Test(reclaim, above_the_space_target_the_oldest_segment_is_copied_and_deleted) {
-    struct rig r;
-    rig_new(&r);
-    r.options.space_target = 24 * 1024;
-    cr_assert_eq(rig_open(&r), ERR_OK);
-    /* Half of each segment is live. That would be too much to copy, but the disk usage is above the
-     * target. */
-    uint64_t live[20];
-    fill(&r, 1, 1, 40);
-    for (uint64_t i = 0; i < 20; i++)
-        live[i] = 2 * i + 1;
-    checkpoint(&r, 1, 40, live, 20);
-    rig_sync(&r);
-    uint64_t before = segments(&r);
-    rig_reclaim(&r, NULL, NULL);
-    cr_assert(segments(&r) * 4096 <= 24 * 1024 + 8192 && segments(&r) < before);
-    for (int i = 0; i < 20; i++)
-        cr_assert(rig_has(&r, 1, 1, live[i], 900));
-    rig_free(&r);
-}
-
 STORY(reclaim, the_record_of_a_dropped_partition_is_copied_until_it_is_forgotten, rig_start()) {
     struct journal_partition p;
     fill(r, 5, 1, 2);

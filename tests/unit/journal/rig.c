@@ -39,6 +39,15 @@ void rig_on(struct rig *r, struct mem_disk *disk) {
                                           .executor = r};
 }
 
+static struct mem_space seeming_space(void *rig) {
+    return (struct mem_space){.free_bytes = ((struct rig *)rig)->seems_free, .total_bytes = 1 << 30};
+}
+
+void rig_seem_free(struct rig *r, unsigned percent) {
+    r->seems_free = r->options.reserve_bytes * percent / 100;
+    mem_disk_share(r->disk, seeming_space, r);
+}
+
 void rig_new(struct rig *r) {
     rig_on(r, mem_disk_new());
 }

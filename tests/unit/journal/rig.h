@@ -16,12 +16,15 @@ struct rig {
     uint64_t done;            /* highest ticket that the jobs have completed */
     bool shares;              /* rig_open allows sharing */
     int failures;             /* number of calls of the fatal hook */
+    uint64_t seems_free;      /* see rig_seem_free */
     struct journal_recovered recovered;
     struct journal_options options;
 };
 
 /* An empty disk. The segment size is 4 KiB unless r->options is changed before rig_open. */
 void rig_new(struct rig *r);
+/* Whatever is written, the disk reports this part of the reserve as free. */
+void rig_seem_free(struct rig *r, unsigned percent);
 void rig_on(struct rig *r, struct mem_disk *disk);
 enum err rig_open(struct rig *r);
 void rig_begin(struct rig *r); /* rig_new and rig_open */

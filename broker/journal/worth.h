@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Whether a segment is worth copying forward. One threshold decides: the part of the segment that may still
+ * be needed. The threshold rises as the free space shrinks.
+ */
+#ifndef MAILROOM_JOURNAL_WORTH_H
+#define MAILROOM_JOURNAL_WORTH_H
+
+#include "journal/internal.h"
+
+enum {
+    WORTH_ROOMY_PERCENT = 25,
+    WORTH_COMPACTING_PERCENT = 75, /* see journal_set_compacting */
+    WORTH_FULL_PERCENT = 95
+};
+
+/* Visits every segment. */
+unsigned worth_threshold(const struct journal *j);
+
+/* The space that the segment's needed records take: once all partitions have new checkpoints, and now. */
+uint64_t worth_live_space(const struct segment *g);
+uint64_t worth_held_space(const struct segment *g);
+
+/* Whether to begin with a segment whose needed records take this space. */
+bool worth_copying(const struct journal *j, const struct segment *g, uint64_t needed, unsigned threshold);
+/* Whether such copies leave space for the records that remove a segment. */
+bool worth_copies_fit(const struct journal *j, uint64_t bytes);
+
+#endif
