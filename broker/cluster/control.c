@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
 
@@ -192,8 +193,7 @@ void control_start(struct control *c, uint64_t term, usec_t now, struct control_
     c->running = true;
     c->term = term;
     c->now = now;
-    c->moves_max = CONTROL_MOVES_MAX;
-    c->changes_max = CONTROL_CHANGES_MAX;
+    pace_start(c);
     c->sweep_at = c->drops_at = c->standby_missed_at = now;
     c->plan_at = now + (metadata_sites(c->m)->target[0] ? 0 : c->options.settle);
     c->plan_wanted = true;
@@ -580,6 +580,7 @@ usec_t control_deadline(const struct control *c) {
     if (!c->running)
         return USEC_NEVER;
     usec_t at = c->match_again_at && c->match_again_at < c->sweep_at ? c->match_again_at : c->sweep_at;
+    at = MIN(at, pace_hurried_plan_at(c));
     struct op *op;
     DL_FOREACH(c->ops, op) {
         if (op->deadline < at)
@@ -655,10 +656,11 @@ void control_tick(struct control *c, usec_t now, struct control_effects *fx) {
     }
     if (now >= c->drops_at)
         control_send_drops(c, now, fx);
-    if (now >= c->plan_at) {
+    if (now >= c->plan_at || now >= pace_hurried_plan_at(c)) {
         control_remove_nodes(c, fx);
         control_review_waits(c, now, fx);
-        control_pace_switch(c, now);
+        control_review_switch(c);
+        pace_review(c, now);
         control_plan_copies(c, now, fx);
         control_plan(c, now, fx);
     }

@@ -45,13 +45,13 @@ enum {
     CONTROL_PROPOSE_US = 2000000, /* a proposal without a result is considered lost */
     CONTROL_SEALS_MAX = 4096,     /* concurrent operations; others are queued */
     CONTROL_SWEEP_US = 200000,    /* interval for checking partitions without an operation */
-    CONTROL_MOVES_MAX = 32,       /* concurrent planned moves of leaders */
-    CONTROL_CHANGES_MAX = 8,      /* concurrent changes of replicas; limits the load of copying */
-    CONTROL_SWITCH_CHANGES_MAX = 128, /* the same in a switch of sites, while they are quick */
-    CONTROL_RECOVER_US = 5000000, /* if sealing has failed for so long, an operator may accept data loss */
-    CONTROL_LEAVING_US = 400000,  /* a shard that no longer repeats LEAVING has stopped, or is back */
-    CONTROL_STALL_US = 1000000,   /* a stall that is no longer reported is over */
-    CONTROL_LEAVING_MAX = 256,    /* shards that leave at the same time; others follow later */
+    CONTROL_MOVES_MAX = 32,       /* concurrent planned moves of leaders, at first (control_pace.c) */
+    CONTROL_CHANGES_MAX = 8,      /* concurrent changes of replicas in a lane; limits the load of copying */
+    CONTROL_QUICK_CHANGES_MAX = 128, /* the same while they end quickly */
+    CONTROL_RECOVER_US = 5000000,    /* if sealing has failed for so long, an operator may accept data loss */
+    CONTROL_LEAVING_US = 400000,     /* a shard that no longer repeats LEAVING has stopped, or is back */
+    CONTROL_STALL_US = 1000000,      /* a stall that is no longer reported is over */
+    CONTROL_LEAVING_MAX = 256,       /* shards that leave at the same time; others follow later */
     CONTROL_CRASH_FORGET_US = 600000000 /* after so long without a crash, the crash count is reset */
 };
 

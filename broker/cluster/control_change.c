@@ -72,7 +72,7 @@ void control_measure(struct control *c, usec_t now) {
 bool move_start(struct control *c, struct watch *w, member_t to, const char *why, usec_t now,
                 struct control_effects *fx) {
     const struct metadata_partition *p = control_partition(c, w);
-    if (w->op || to == 0 || c->moves >= c->moves_max || !control_usable(c, to) ||
+    if (w->op || to == 0 || c->moves >= c->pace.moves_max || !control_usable(c, to) ||
         !detector_majority(c->d, &p->record.current))
         return false;
     struct op *op = op_begin(c, w, OP_MOVE, why, now);
@@ -189,9 +189,12 @@ static bool change_start(struct control *c, struct watch *w, const struct placem
     bool leads = step->reason == PLACEMENT_LOAD || step->reason == PLACEMENT_SITE; /* the new replica */
     const struct replica_record *r = &control_partition(c, w)->record;
     struct replica_set learners = set_difference(set, &r->current);
-    if (w->op || r->activating || c->changes - c->waiting_changes >= c->changes_max ||
-        change_impossible(c, w, &learners) || !detector_majority(c->d, &r->current))
+    if (w->op || r->activating || change_impossible(c, w, &learners) || !detector_majority(c->d, &r->current))
         return false;
+    if (!pace_admits(c, w->partition)) {
+        pace_note_backlog(c, w->partition);
+        return false;
+    }
     if (risks_last_copy(c, w, set)) {
         w->cool_until = control_cool_until(c, r, now); /* so that the plan turns to other partitions */
         return false;
@@ -209,6 +212,7 @@ static bool change_start(struct control *c, struct watch *w, const struct placem
     }
     struct op *op = op_begin(c, w, OP_CHANGE, reason_of(step), now);
     op_for_step(c, op, step);
+    pace_count(c, w->partition);
     if (leads) {
         w->heir = xrealloc(w->heir, sizeof *w->heir);
         *w->heir = *step;
@@ -444,6 +448,7 @@ void control_view(struct control *c, struct placement_view *v, usec_t now) {
 struct may {
     struct control *c;
     usec_t now;
+    bool overtakes; /* plan only repairs, and only in the lane without a backlog */
 };
 
 /* Whether the leader is repairing a damaged replica of this partition. */
@@ -457,6 +462,8 @@ static bool repair_in_progress(const struct watch *w, const struct replica_recor
 static bool may_change(void *ctx, const struct metadata_partition *p) {
     struct may *may = ctx;
     struct watch *w = watch_of(may->c, p->id);
+    if (may->overtakes && pace_lane_has_backlog(may->c, p->id))
+        return false;
     if (w && !w->op && p->record.learners.count && !learners_may_resume(may->c, w, may->now))
         return false;
     if (!replica_set_has(&p->record.current, p->record.leader))
@@ -494,27 +501,42 @@ static bool plan_pending(const struct control *c, usec_t now) {
     return false;
 }
 
-void control_plan(struct control *c, usec_t now, struct control_effects *fx) {
+static size_t steps_allowed(const struct control *c) {
     size_t busy = c->moves + c->changes - c->waiting_changes;
-    size_t room = c->moves_max > busy ? c->moves_max - busy : 0;
-    c->plan_at = now + CONTROL_PLAN_US;
-    if (!c->plan_wanted || room == 0)
-        return;
+    return c->pace.moves_max > busy ? c->pace.moves_max - busy : 0;
+}
+
+/* Returns the number of steps that were planned. Not all of them may have started. */
+static size_t start_steps(struct may *may, size_t most, struct control_effects *fx) {
+    struct control *c = may->c;
     struct placement_view v;
     struct placement_step steps[PLACEMENT_STEPS_MAX];
-    struct may may = {.c = c, .now = now};
-    control_view(c, &v, now);
+    control_view(c, &v, may->now);
     v.heading = heading;
-    size_t count = placement_plan(&v, c->m, may_change, &may, steps, room);
+    v.paused |= may->overtakes;
+    size_t count = placement_plan(&v, c->m, may_change, may, steps, most);
     free(v.nodes);
     for (size_t i = 0; i < count; i++) {
         const struct placement_step *s = &steps[i];
         struct watch *w = watch_of(c, s->partition);
         if (s->type == PLACEMENT_SET)
-            change_start(c, w, s, now, fx);
-        else if (move_for_step(c, w, s->to, s, now, fx))
+            change_start(c, w, s, may->now, fx);
+        else if (move_for_step(c, w, s->to, s, may->now, fx))
             w->op->before_change = s->reason == PLACEMENT_REPAIR;
+        if (i + 1 == most && w->op && (s->type == PLACEMENT_SET || s->reason == PLACEMENT_REPAIR))
+            pace_note_backlog(c, s->partition); /* the plan had no room for further steps */
     }
+    return count;
+}
+
+void control_plan(struct control *c, usec_t now, struct control_effects *fx) {
+    size_t most = steps_allowed(c);
+    c->plan_at = now + CONTROL_PLAN_US;
+    if (!c->plan_wanted || most == 0)
+        return;
+    size_t count = start_steps(&(struct may){.c = c, .now = now}, most, fx);
+    if (count == most && pace_has_one_backlog(c) && steps_allowed(c))
+        start_steps(&(struct may){.c = c, .now = now, .overtakes = true}, steps_allowed(c), fx);
     c->plan_wanted = count > 0 || plan_pending(c, now);
 }
 

@@ -31,6 +31,7 @@ void op_end(struct control *c, struct op *op) {
     struct watch *w = op->watch;
     const struct metadata_partition *p = control_partition(c, w);
     w->op = NULL;
+    pace_ended(c, op);
     watch_activate(c, w);
     DL_DELETE(c->ops, op);
     c->ops_count--;

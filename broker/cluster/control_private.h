@@ -127,6 +127,22 @@ struct tally {
     char first[192];                    /* the first move, with its figures */
 };
 
+/* The changes of replicas for partitions of one size, except those whose learner waits for room. */
+struct lane {
+    uint64_t running, most;
+    uint64_t weight;  /* of those that run; it follows their bytes */
+    bool has_backlog; /* the last plan had to leave changes for later */
+    bool is_slow;     /* since the last plan, a change has taken long */
+};
+enum { LANE_SMALL, LANE_LARGE, LANES };
+
+struct pace {
+    struct lane lanes[LANES];
+    size_t moves_max;
+    usec_t reviewed_at;
+    bool hurries; /* a change has ended in a lane with a backlog */
+};
+
 struct control {
     struct control_options options;
     const struct metadata *m;
@@ -160,6 +176,7 @@ struct control {
 
     usec_t sweep_at, plan_at, drops_at;
     bool plan_wanted;
+    struct pace pace;
 
     uint64_t vhosts_closed;   /* deletions up to this index have had their wait for connections */
     uint64_t vhost_sweep_tag; /* of the slice that was proposed last */
@@ -169,7 +186,6 @@ struct control {
     usec_t match_again_at;       /* a search has paused until then; 0: none has */
 
     /* control_sites.c */
-    size_t moves_max, changes_max;
     bool all_at_home;
     bool copies_wanted;
     bool standby_follows;     /* and no copy is newer than that news */
@@ -262,7 +278,18 @@ void control_place_copies(struct control *c, struct command *create);
 bool control_keeps_old_copy(const struct control *c, const struct replica_record *r, member_t old);
 enum err control_may_switch(const struct control *c, const char *site, struct err_detail *detail);
 void control_sites_changed(struct control *c, usec_t now, struct control_effects *fx);
-void control_pace_switch(struct control *c, usec_t now); /* before each plan */
+void control_review_switch(struct control *c); /* before each plan */
+
+/* ---- control_pace.c ---- */
+void pace_start(struct control *c);
+void pace_review(struct control *c, usec_t now); /* before each plan */
+bool pace_admits(struct control *c, uint64_t partition);
+void pace_count(struct control *c, uint64_t partition);        /* its change has begun */
+void pace_note_backlog(struct control *c, uint64_t partition); /* its change, or those after it, must wait */
+bool pace_lane_has_backlog(struct control *c, uint64_t partition);
+bool pace_has_one_backlog(const struct control *c); /* in one lane, but not in the other */
+void pace_ended(struct control *c, const struct op *op);
+usec_t pace_hurried_plan_at(const struct control *c); /* USEC_NEVER: the usual interval is enough */
 
 /* ---- control_stall.c ---- */
 void stall_of_disk(struct control *c, member_t member, usec_t now, struct control_effects *fx);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The leading controller's work for two sites: it assigns standby copies, and checks and paces a switch. */
+/* The leading controller's work for two sites: it assigns standby copies, and checks a switch. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -137,22 +137,13 @@ void control_sites_changed(struct control *c, usec_t now, struct control_effects
         w->cool_until = w->occupied_until = 0;
     bool has_ended = c->all_at_home && !metadata_sites(c->m)->target[0];
     c->plan_at = now + (has_ended ? c->options.settle : 0); /* no balancing while clients change the site */
+    c->pace.hurries = false;
     c->plan_wanted = true;
     c->all_at_home = false;
 }
 
-/* Small partitions spend their time on round trips, so ever more of them may move at once while most
- * changes end. A slow change means that the link is busy. */
-void control_pace_switch(struct control *c, usec_t now) {
-    bool switching = metadata_sites(c->m)->target[0], quick = switching;
-    for (const struct op *op = c->ops; op && quick; op = op->next)
-        quick = op->waits || now - op->started_at < control_wait(c, CONTROL_PLANNED_US);
-    if (!quick)
-        c->changes_max = CONTROL_CHANGES_MAX;
-    else if (c->changes_max < CONTROL_SWITCH_CHANGES_MAX &&
-             c->changes - c->waiting_changes <= c->changes_max / 2)
-        c->changes_max *= 2;
-    c->moves_max = switching ? PLACEMENT_STEPS_MAX : CONTROL_MOVES_MAX;
+void control_review_switch(struct control *c) {
+    bool switching = metadata_sites(c->m)->target[0];
     c->all_at_home = switching && !metadata_partitions_away(c->m);
     c->plan_wanted |= switching;
 }

@@ -7,6 +7,7 @@ cluster_sources = files(
   'control_policies.c',
   'control_restore_promise.c',
   'control_recover.c', 'best_copy.c', 'faults.c',
+  'control_pace.c',
   'control_report.c',
   'control_seal.c',
   'control_sites.c',

@@ -273,7 +273,7 @@ static void on_effect(void *ctx, struct copy *c, const struct replica_effect *e)
         r.kind = CONTROL_CANNOT;
         break;
     case REPLICA_REPORT_CAUGHT_UP:
-        r.kind = CONTROL_CAUGHT_UP;
+        r.kind = s->copy_lasts[c->partition] ? CONTROL_COPYING : CONTROL_CAUGHT_UP;
         r.peer = e->peer;
         r.epoch = replica_epoch(c->r);
         break;

@@ -41,6 +41,7 @@ struct story {
     member_t lacks_partitions; /* this shard reports every partition as unknown */
     member_t out_of_reach;     /* this shard does not even refuse connections */
     member_t slow;             /* this shard gets orders late */
+    bool copy_lasts[PARTITIONS_MAX]; /* no learner of these partitions catches up */
     bool dialling;
     unsigned record_proposals, seals;
     struct control_effect restored_promise; /* the last SEND_RESTORE_PROMISE */
