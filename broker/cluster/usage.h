@@ -49,6 +49,7 @@ struct shard_usage {
     uint64_t load; /* average of the last few reports, for display */
     bool busy;     /* in the last report */
     bool disk_full, folder_gone;
+    usec_t slow_sync;        /* what a sync takes while its disk is slow; otherwise 0 */
     struct copy_wait *waits; /* its replicas that wait for room, ascending by partition */
     size_t waits_count;
     struct copy_fault *faults; /* faults.h; ascending by partition */

@@ -371,6 +371,8 @@ void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out) {
         .messages = m->ledger.messages,
         .bytes = m->ledger.bytes,
         .retained = settings_retain(&m->ledger.settings) ? m->ledger.stored_messages - m->ledger.messages : 0,
+        .settled_stored =
+            settings_retain(&m->ledger.settings) ? 0 : m->ledger.stored_messages - m->ledger.messages,
         .stored_bytes = mailbox_stored_bytes(m),
         .uncounted_bytes = m->dispatcher ? limits_uncounted_bytes(m->dispatcher) : 0,
         .scheduled = m->ledger.schedule.messages,

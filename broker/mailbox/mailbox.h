@@ -650,6 +650,7 @@ struct mailbox_stats {
     int64_t next_due;       /* on the leader: log time of the first scheduled message; 0: there is none */
     uint64_t ids;           /* on the leader: within the dedup window */
     uint64_t retained;      /* messages that only retention keeps */
+    uint64_t settled_stored; /* without retention: settled messages whose batch is still stored */
     uint64_t stored_bytes;  /* also retained and scheduled ones */
     uint64_t uncounted_bytes; /* on the leader: the part of `bytes` that a limit on bodies leaves out */
     uint64_t next_offset;

@@ -174,6 +174,15 @@ static void report_memory(struct shard_process *p) {
         log_event(LOG_INFO, EVENT_MEMORY_FREE, "", "there is memory again; publishes are accepted");
 }
 
+void disk_time_syncs(struct shard_process *p) {
+    const struct counters_histogram *h = &counters->histograms[HISTOGRAM_journal_sync_seconds];
+    struct sync_totals totals = {0};
+    for (size_t i = 0; i < COUNTERS_BUCKETS; i++)
+        totals.count += __atomic_load_n(&h->buckets[i], __ATOMIC_RELAXED);
+    totals.time = (usec_t)__atomic_load_n(&h->sum, __ATOMIC_RELAXED);
+    slow_disk_look(&p->shard.work.syncs, totals, loop_now(p->loop));
+}
+
 void disk_statistics(struct shard_process *p) {
     const struct journal *j = p->shard.journal;
     struct journal_statistics stats;
@@ -202,6 +211,7 @@ void disk_statistics(struct shard_process *p) {
     report_stall(p);
     report_memory(p);
     counters_set(COUNTER_disk_stalled, p->disk_stalled);
+    counters_set(COUNTER_disk_slow_sync_seconds, (uint64_t)p->shard.work.syncs.sync);
     counters_set(COUNTER_partitions_stuck, p->shard.progress.stuck);
     counters_set(COUNTER_copies_waiting, p->shard.work.waiting);
     counters_set(COUNTER_copy_lacks_bytes, p->shard.work.lacks_bytes);

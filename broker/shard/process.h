@@ -90,6 +90,7 @@ static inline struct process_peer *process_peer_of(struct peer *p) {
 /* ---- disk.c: the journal's files and its thread ---- */
 bool disk_open(struct shard_process *p, struct err_detail *detail);
 void disk_close(struct shard_process *p);
+void disk_time_syncs(struct shard_process *p); /* at each tick */
 void disk_statistics(struct shard_process *p);
 
 /* ---- reader.c: cold reads on a thread of their own ---- */

@@ -165,6 +165,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} completes no writes or no reads"
           action: "Check the disk, or drain the node."
+      - alert: MailroomDiskSlow
+        expr: max by (job, instance) (mailroom_disk_slow_sync_seconds) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A sync on the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+          action: "Check the disk and what else uses it, or drain the node."
       - alert: MailroomDataFolderGone
         expr: max by (job, instance) (mailroom_data_folder_gone) == 1
         for: 30s

@@ -321,6 +321,8 @@ tests:
       - {series: 'mailroom_partitions_zone_bound{instance="n2"}', values: '0x60'}
       - {series: 'mailroom_disk_stalled{instance="n1"}', values: '1x60'}
       - {series: 'mailroom_disk_stalled{instance="n2"}', values: '0x60'}
+      - {series: 'mailroom_disk_slow_sync_seconds{instance="n1"}', values: '0.3x60'}
+      - {series: 'mailroom_disk_slow_sync_seconds{instance="n2"}', values: '0x60'}
       - {series: 'mailroom_memory_full{instance="n1"}', values: '1x60'}
       - {series: 'mailroom_memory_full{instance="n2"}', values: '0x60'}
       - {series: 'mailroom_certificate_expires_seconds{instance="n3"}', values: '0x60'}
@@ -360,6 +362,13 @@ tests:
             exp_annotations:
               summary: "n1 reports partitions that the loss of one zone would stop"
               action: "Run 'mailroom cluster status'. Use at least three zones."
+      - eval_time: 20m
+        alertname: MailroomDiskSlow
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations:
+              summary: "A sync on the disk of n1 takes 300ms"
+              action: "Check the disk and what else uses it, or drain the node."
       - eval_time: 20m
         alertname: MailroomDiskStalled
         exp_alerts:

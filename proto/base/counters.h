@@ -76,6 +76,7 @@
     X(copies_waiting, GAUGE, "shard", "replicas that wait for disk space or memory")                         \
     X(copy_lacks_bytes, GAUGE, "shard", "disk space that the node lacks for its waiting replicas")           \
     X(disk_stalled, GAUGE, "shard", "1 while a write has waited for the disk for two failure timeouts")      \
+    X(disk_slow_sync_seconds, GAUGE, "shard", "what a sync takes while the disk is slow; otherwise 0")       \
     X(data_folder_gone, GAUGE, "shard controller", "1 while the data folder is gone or emptied")             \
     X(scrub_age_seconds, GAUGE, "shard controller", "time since the last whole scrub, or the start")         \
     X(scrub_read_bytes, COUNTER, "shard controller", "bytes that the scrub has read")                        \

@@ -27,8 +27,8 @@
 #define NEXT(name) (__extension__(__typeof__(&(name))) dlsym(RTLD_NEXT, #name))
 
 enum kind { READS, SYNCS, FILES, LOOKUPS, KINDS };
-enum { WORK, FAIL, STALL };
-enum { SECTOR = 4096, SECTORS_MAX = 64, STALL_STEP_US = 20000 };
+enum { WORK, FAIL, STALL, SLOW };
+enum { SECTOR = 4096, SECTORS_MAX = 64, STALL_STEP_US = 20000, SLOW_US = 300000 };
 
 static struct faults {
     _Atomic int64_t modes[KINDS], hits, sector_count;
@@ -62,6 +62,8 @@ static bool fails(enum kind kind) {
     faults->hits++;
     while (faults->modes[kind] == STALL)
         usleep(STALL_STEP_US);
+    if (faults->modes[kind] == SLOW)
+        usleep(SLOW_US);
     errno = kind == FILES ? ENOENT : EIO;
     return faults->modes[kind] == FAIL;
 }

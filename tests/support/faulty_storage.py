@@ -25,7 +25,7 @@ from pathlib import Path
 import harness
 
 LIBRARY = harness.BUILD / 'tests/storage/storage.so'
-WORK, FAIL, STALL = range(3)
+WORK, FAIL, STALL, SLOW = range(4)  # a slow call takes 300 ms
 SECTOR = 4096
 
 # The layout of `struct faults` in tests/storage/storage.c.

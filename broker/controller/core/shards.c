@@ -376,6 +376,7 @@ static void note_room(struct usage *usage, member_t member, const Mr__ShardLoad 
     usage_set_waits(usage, member, waits, m->n_waits);
     usage_shard(usage, member)->disk_full = m->disk_full;
     usage_shard(usage, member)->folder_gone = m->folder_gone;
+    usage_shard(usage, member)->slow_sync = m->slow_sync_us;
 }
 
 void on_shard_load(struct controller_link *l, const void *message, struct body *body) {

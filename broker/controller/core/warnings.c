@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/counters.h"
+#include "base/minmax.h"
 #include "cluster/waits.h"
 #include "controller/core/core.h"
 #include "controller/core/damage.h"
@@ -42,7 +43,7 @@ struct tally {
         (t).first->number
 
 struct survey {
-    struct tally rebuilding, no_margin, zone_bound;
+    struct tally rebuilding, no_margin, one_copy, zone_bound;
     const char *zone; /* of the first one that is bound to a zone */
 };
 
@@ -55,6 +56,7 @@ static struct survey survey_partitions(const struct metadata *m) {
     struct survey s = {0};
     const struct metadata_partition *p = NULL;
     bool drained = metadata_nodes_home(m) >= 3 && metadata_nodes_usable(m) < 3;
+    bool is_pair = metadata_nodes_home(m) == 2;
     while ((p = metadata_partition_next(m, p ? p->id : 0))) {
         const struct replica_record *r = &p->record;
         const struct mailbox_settings *settings = &metadata_mailbox(m, p->mailbox)->settings;
@@ -62,6 +64,8 @@ static struct survey survey_partitions(const struct metadata *m) {
         uint32_t survivors = metadata_survivors(m, &r->current);
         tally(&s.rebuilding, p, r->learners.count || r->activating || survivors < r->current.count);
         tally(&s.no_margin, p, drained && r->current.count < 3 && settings->replicas >= 3);
+        bool wants_copies = settings->replicas > 1 && settings->durability != DURABILITY_NONE;
+        tally(&s.one_copy, p, is_pair && wants_copies && r->current.count == 1);
         tally(&s.zone_bound, p, zone);
         s.zone = s.zone ? s.zone : zone;
     }
@@ -139,6 +143,15 @@ __attribute__((format(printf, 5, 6))) static void warn(struct controller *c, Mr_
         PART(c, cluster_warning, .kind = (char *)kind, .subject = (char *)subject, .text = text);
 }
 
+static void add_slow_disk(struct controller *c, Mr__ClusterStatus *status, const struct node_info *n) {
+    usec_t sync = 0;
+    for (uint32_t i = 0; i < n->shards_count; i++)
+        sync = MAX(sync, usage_of_shard(control_usage(c->control), n->shards[i])->slow_sync);
+    if (sync)
+        warn(c, status, "disk-slow", n->name, "the disk of node %s is slow: a sync takes %" PRId64 " ms",
+             n->name, sync / USEC_MS);
+}
+
 static void add_disk(struct controller *c, Mr__ClusterStatus *status, const struct node_info *n) {
     struct disk_usage disk = usage_node_disk(control_usage(c->control), n);
     if (usage_folder_gone(control_usage(c->control), n))
@@ -147,6 +160,8 @@ static void add_disk(struct controller *c, Mr__ClusterStatus *status, const stru
         warn(c, status, state_word(STATE_DISK_STALLED), n->name, TEXT_STALLED, n->name);
     else if (n->controller == c->self && journal_folder_gone(c->logs.journal))
         warn(c, status, state_word(STATE_FOLDER_GONE), n->name, TEXT_METADATA_GONE ". " TEXT_SAVE, n->name);
+    else
+        add_slow_disk(c, status, n);
     struct node_waits waits = waits_of_node(control_usage(c->control), c->metadata, n, NULL, NULL);
     char text[WAITS_TEXT_BYTES];
     if (waits.count)
@@ -171,6 +186,11 @@ static void add_placement(struct controller *c, Mr__ClusterStatus *status) {
         warn(c, status, "no-margin", "",
              "after the drain, the next failure of a node stops %" PRIu64 " partition%s, first %s/%u",
              TALLY_ARGUMENTS(c, s.no_margin));
+    if (s.one_copy.count)
+        warn(c, status, "one-copy", "",
+             "two nodes keep only one copy of %" PRIu64
+             " partition%s, first %s/%u, so a lost disk loses messages: add a third node",
+             TALLY_ARGUMENTS(c, s.one_copy));
     if (s.zone)
         warn(c, status, "zone", s.zone,
              "the loss of one zone would stop %" PRIu64 " partition%s, first %s/%u, which needs zone %s",

@@ -78,6 +78,9 @@ static void measure_work(struct hosted_partition *h, const struct mailbox_stats 
                      replica_last_index(h->partition->replica) * USAGE_WORK_PER_ENTRY;
     if (w->epoch == epoch && total > w->total)
         shard_work_add(h, total - w->total);
+    if (w->epoch != epoch &&
+        stats->stored_bytes >= LARGE_BYTES) /* a repair may follow, which needs the size */
+        shard_work_add(h, 1);
     w->epoch = epoch;
     w->total = total;
 }
@@ -121,14 +124,16 @@ static Mr__CopyWait *add_waits(struct shard *s, Mr__ShardLoad *m) {
     return items;
 }
 
-/* To all controllers. Idle partitions cost nothing, except while replicas may have to leave this disk: then
- * the controller needs the sizes of the large ones. */
+/* To all controllers. Idle partitions cost nothing, except the large ones. A controller needs their sizes to
+ * pace copies, also after its restart, and at once while replicas may have to leave this disk. */
 static void report_work(struct shard *s, usec_t now) {
     struct shard_work *all = &s->work;
     struct journal_statistics journal;
     usec_t period = all->reported_at ? now - all->reported_at : USAGE_REPORT_US;
     bool full = journal_full(s->journal), is_gone = journal_folder_gone(s->journal);
-    bool has_flipped = full != all->disk_full || is_gone != all->folder_gone || all->faults_changed;
+    bool is_slow = all->syncs.sync > 0;
+    bool has_flipped = full != all->disk_full || is_gone != all->folder_gone || is_slow != all->disk_slow ||
+                       all->faults_changed;
     if (period < (has_flipped ? SHARD_CONFIRM_US : USAGE_REPORT_US))
         return;
     all->reported_at = now;
@@ -137,6 +142,7 @@ static void report_work(struct shard *s, usec_t now) {
     bool lacks_room = full || may_have_waits(s);
     all->disk_full = full;
     all->folder_gone = is_gone;
+    all->disk_slow = is_slow;
     all->quiet = all->busy_count || space_differs || lacks_room || is_gone || has_flipped ? 0 : all->quiet + 1;
     all->faults_changed = false;
     if (all->quiet > IDLE_REPORTS && all->quiet % IDLE_REPORTS)
@@ -149,14 +155,19 @@ static void report_work(struct shard *s, usec_t now) {
             .journal_bytes = journal.total_bytes + journal_shared(s->journal));
     m->disk_full = full;
     m->folder_gone = is_gone;
+    m->slow_sync_us = all->syncs.sync;
     Mr__CopyWait *waits = add_waits(s, m);
     struct described_log *faults = health_add_faults(s, m);
     bool tight = space / 4 < m->reserved_disk_bytes + m->journal_bytes;
-    size_t room = 1 + all->busy_count + (tight ? all->large_count : 0);
+    bool lists_sizes = tight || all->quiet || now >= all->sizes_at;
+    if (lists_sizes)
+        all->sizes_at = now + (usec_t)IDLE_REPORTS * USAGE_REPORT_US;
+    size_t room = 1 + all->busy_count + (lists_sizes ? all->large_count : 0);
     Mr__PartitionWork *items = xmalloc(room * sizeof *items);
     m->work = xmalloc(room * sizeof *m->work);
-    for (struct hosted_partition *h = tight ? all->large : NULL; h; h = h->work.next)
-        add_work(m, items, h);
+    for (struct hosted_partition *h = lists_sizes ? all->large : NULL; h; h = h->work.next)
+        if (tight || (h->partition && mailbox_leading(h->partition->mailbox)))
+            add_work(m, items, h);
     for (size_t i = 0; i < all->busy_count; i++) {
         struct hosted_partition *h = shard_find(s, all->busy[i]);
         if (h && h->work.unreported)

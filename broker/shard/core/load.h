@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "base/units.h"
+#include "shard/core/slow_disk.h"
 
 struct partition_work {
     uint64_t epoch, total; /* at the last measurement */
@@ -19,12 +20,15 @@ struct partition_work {
 struct shard_work {
     uint64_t *busy; /* partitions with unreported work */
     size_t busy_count, busy_capacity;
-    struct hosted_partition *large; /* partitions whose size matters when the disk fills */
+    struct hosted_partition *large; /* partitions whose size matters when they are copied */
     size_t large_count;
     usec_t reported_at;
     uint64_t quiet;                /* periods in a row without news */
     uint64_t space;                /* on the disk, as reported */
     bool disk_full, folder_gone;   /* as reported */
+    bool disk_slow;                /* the same */
+    struct slow_disk syncs;        /* the process measures them */
+    usec_t sizes_at;               /* when to report the sizes of `large` again */
     bool faults_changed;           /* since the last report */
     uint64_t waiting, lacks_bytes; /* as reported: copies that wait for room, and the most that one lacks */
     /* Partitions of deleted mailboxes, ascending (from_controllers.c). */

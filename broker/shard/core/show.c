@@ -224,6 +224,7 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     if (!obstacle && stored_refusal(h, 0).reason == REASON_VHOST_FULL)
         show->reason = (char *)(uintptr_t)state_word(STATE_VHOST_FULL);
     show->retained = stats.retained;
+    show->settled_stored = stats.settled_stored;
     show->memory_bytes = h->memory.backlog_bytes;
     show->disk_bytes = h->settings.durability == DURABILITY_NONE ? 0 : stats.stored_bytes;
     show->scheduled = stats.scheduled;

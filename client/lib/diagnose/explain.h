@@ -59,6 +59,11 @@ void explain_all_partitions(struct explain *x);
 /* Adds notes about replicas, which hold up no message. */
 void explain_replicas(struct explain *x);
 
+/* ---- explain_batches.c ---- */
+
+/* Adds a note if a few unsettled messages keep many settled ones stored. */
+void explain_batches(struct explain *x);
+
 /* ---- explain_readers.c ---- */
 
 /* Adds notes about readers that lag, or have skipped messages. */

@@ -109,6 +109,7 @@ class Advice(unittest.TestCase):
     def test_no_advice_destroys_messages(self):
         texts = re.findall('action: (.*)', (harness.ROOT / 'deploy/monitoring/alerts.yaml').read_text())
         for path in 'client/lib/verdict/verdict.c', 'client/lib/diagnose/explain.c', \
+                    'client/lib/diagnose/explain_batches.c', \
                     'client/lib/diagnose/explain_partitions.c', 'proto/model/status/states.h', \
                     'broker/shard/core/budget.c', 'broker/controller/core/warnings.c':
             source = (harness.ROOT / path).read_text().replace('\\\n', '\n')

@@ -3,3 +3,5 @@ test('shard_partition', executable('shard_partition_test', 'partition_test.c',
   include_directories: root, dependencies: [mem_disk, replica_messages, shard_core, dep_criterion]), suite: 'unit', timeout: 60)
 test('shard_clean_stop', executable('shard_clean_stop_test', 'clean_stop_test.c',
   include_directories: root, dependencies: [journal_rig, shard_core, dep_criterion]), suite: 'unit', timeout: 60)
+test('shard_slow_disk', executable('shard_slow_disk_test', 'slow_disk_test.c',
+  include_directories: root, dependencies: [shard_core, dep_criterion]), suite: 'unit', timeout: 60)
