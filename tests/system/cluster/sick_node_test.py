@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A sick node is named, and its work goes to the others."""
+"""A sick node is named, and its work goes to the others. sick_verdicts_test.py has the longer cases."""
 
 import harness  # noqa: F401
 import ailments
