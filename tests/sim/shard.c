@@ -181,6 +181,9 @@ void disk_close(struct shard_process *shard) {
     (void)shard; /* world.c frees the journal when the process ends */
 }
 
+void disk_time_syncs(struct shard_process *shard) {
+}
+
 void disk_statistics(struct shard_process *shard) {
     struct process *p = child_process(shard->child);
     struct journal_statistics now;
