@@ -58,6 +58,7 @@
     X(absence)                                                                                               \
     X(small_disk)                                                                                            \
     X(space_taken) /* by another program */                                                                  \
+    X(sick)                                                                                                  \
     X(lasting)                                                                                               \
     X(resize) /* change the number of replicas */                                                            \
     X(upgrade)                                                                                               \

@@ -417,6 +417,8 @@ void faults_start(struct sim *s) {
         copies_start(s);
     if (s->lasting)
         lasting_start(s);
+    if (s->sick)
+        sick_start(s);
     if (s->swarm.theme == THEME_catch_up)
         catch_up_start(s);
 }

@@ -9,7 +9,7 @@
  * end has closed. The sender tries again at intervals that double. A host that has booted again resets a
  * connection only when something arrives on it. So a connection can stay half-open for ever.
  *
- * The path between two nodes can be slow, long, or lose large packets: struct sim_path.
+ * The path between two nodes can be slow, long, or lose some or all large packets: struct sim_path.
  */
 #include "network.h"
 
@@ -403,6 +403,13 @@ static void count_relayed(const struct stream *st, int to, const struct packet *
         s->nodes[sender].relayed_bytes += packet_bytes(p);
 }
 
+static usec_t retransmission_time(struct sim *s, const struct sim_path *path) {
+    usec_t time = 0;
+    while (path->packets_lost && time < BACKOFF_US_MAX && sim_chance(&s->rng, path->packets_lost))
+        time = 2 * time + BACKOFF_US_MIN;
+    return time;
+}
+
 void stream_transmit(struct stream *st, int to, struct packet *packets) {
     struct sim *s = st->sim;
     if (st->broken) {
@@ -425,7 +432,7 @@ void stream_transmit(struct stream *st, int to, struct packet *packets) {
     for (const struct packet *p = packets; p; p = p->next)
         s->append_bytes += p->type == FRAME_APPENDS ? packet_bytes(p) : 0;
     count_relayed(st, to, packets);
-    usec_t at = s->now + stream_trip_time(st, to);
+    usec_t at = s->now + stream_trip_time(st, to) + retransmission_time(s, path);
     packets = apply_faults(st, to, packets, at);
     if (!packets)
         return;
@@ -436,7 +443,7 @@ void stream_transmit(struct stream *st, int to, struct packet *packets) {
         a->packets = packets;
         arrival_schedule_in_order(a, at);
     }
-    if (path->bytes_per_s || path->latency)
+    if (path->bytes_per_s || path->latency || path->packets_lost)
         note_late(st, to);
 }
 

@@ -135,6 +135,7 @@ void sim_end(struct sim *s) {
     orphans_free(s);
     free(s->script);
     free(s->lasting);
+    free(s->sick);
     world_free(s);
     free(s->heap);
     free(s);

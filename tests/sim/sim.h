@@ -201,6 +201,7 @@ enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUT_SITES, CUTS };
     X(stale_record) /* a leader fails before the record with the new replicas is committed */                \
     X(forgetful)    /* a replica promises a newer epoch, and its disk loses the promise */                   \
     X(returns)      /* a node returns to a history that takes most of its disk (returns.c) */                \
+    X(sick)         /* a node loses packets, starves or flaps, or only looks so (sick.c) */                  \
     X(sites)        /* a standby site (sites.h); this theme and the next only with --theme */                \
     X(late_attach)  /* an Attach reaches a leader of a later epoch, after its consumer has ended */
 
@@ -254,6 +255,7 @@ struct sim_path {
     uint64_t bytes_per_s;   /* shared by all connections; 0: unlimited */
     usec_t latency;         /* added */
     size_t frame_bytes_max; /* a larger frame blocks its connection, as a wrong MTU does; 0: any */
+    unsigned packets_lost;  /* of 10000; TCP sends them again after its timeout */
     enum sim_queue queue;   /* then bytes_per_s is the rate of that queue */
 };
 
@@ -307,6 +309,7 @@ struct sim {
     struct kept *kept;         /* NULL: no replica has confirmed anything yet */
     struct script *script;     /* NULL: the theme has no script */
     struct lasting *lasting;
+    struct sick *sick;
     struct orphan *orphans;
     struct sim_readers *readers; /* NULL: the seed has none */
     struct sites *sites; /* NULL: another theme */
@@ -532,7 +535,7 @@ void faults_new_leader(struct process *p); /* a shard has become the leader of a
 void faults_stop(struct sim *s);           /* no new faults; the lasting ones stay */
 bool faults_settled(struct sim *s, char *reason, size_t size); /* all nodes and replicas have recovered */
 
-/* ---- partial.c, lasting.c, catch_up.c, set_back.c: more faults ---- */
+/* ---- partial.c, lasting.c, sick.c, catch_up.c, set_back.c: more faults ---- */
 void partial_disk_stall(struct sim *s);
 void partial_reads_hang(struct sim *s);
 void partial_slow_path(struct sim *s);
@@ -541,6 +544,8 @@ void partial_fill_memory(struct process *p);
 void partial_written(struct process *p, struct partition *at, const struct entry *e); /* checks `bounded` */
 void lasting_draw(struct sim *s);
 void lasting_start(struct sim *s);
+void sick_draw(struct sim *s);
+void sick_start(struct sim *s);
 void catch_up_draw(struct sim *s);
 void catch_up_start(struct sim *s);
 void set_back_disks(struct sim *s);

@@ -14,6 +14,7 @@ enum {
     BIG_OF_10000 = 200,       /* seeds of the theme `big` */
     LIKELY = 7000,            /* a kind of fault is enabled in a seed of its theme, of 10000 */
     OTHER_THEMES_DIVISOR = 3, /* in other themes, its probability is divided by this */
+    SICK_OF_10000 = 100,      /* such a seed takes as long as eight others */
     SCRIPTED_OF_10000 = 200,  /* seeds with a script */
     JOBS_OF_10000 = 800,      /* more seeds of the theme `jobs`, which has many features */
     SMALL_FACTOR = 6,         /* in small clusters, faults are more frequent by this factor */
@@ -266,6 +267,8 @@ void swarm_draw(struct sim *s) {
         w->theme = THEME_jobs;
     else if (sim_chance(&own, SCRIPTED_OF_10000))
         w->theme = THEME_returns;
+    else if (sim_chance(&own, SICK_OF_10000))
+        w->theme = THEME_sick;
     if (forced >= 0)
         w->theme = (enum theme)forced;
     if (w->theme == THEME_big)
@@ -287,6 +290,8 @@ void swarm_draw(struct sim *s) {
         draw_rates(s);
     if (w->theme == THEME_lasting)
         lasting_draw(s);
+    else if (w->theme == THEME_sick)
+        sick_draw(s);
     else if (w->theme == THEME_catch_up)
         catch_up_draw(s);
     else if (w->theme == THEME_returns)
