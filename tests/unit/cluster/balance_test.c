@@ -272,6 +272,46 @@ STORY(balance, a_stalled_disk_loses_its_leaders_for_a_while, story_new(3, 12)) {
     cr_expect_eq(leaders_on(s, node), 3);
 }
 
+static void relieve(struct story *s, unsigned node) {
+    struct control_effects fx = {0};
+    control_set_sick(s->control, node);
+    control_relieve_sick(s->control, world_now(s->world), &fx);
+    control_call_end(s, &fx);
+    world_run(s->world, MS(250));
+}
+
+STORY(balance, a_sick_node_leads_nothing_until_it_is_well, story_new(3, 12)) {
+    create_many(s, 9);
+    relieve(s, 2);
+    cr_expect_eq(leaders_on(s, 2), 0);
+    cr_expect_eq(replicas_on(s, 2), 9);
+    expect_all_led(s, "after the hand-over");
+    expect_calm(s, 100);
+    control_set_sick(s->control, 0);
+    work(s, 20);
+    cr_expect_eq(leaders_on(s, 2), 3);
+}
+
+STORY(balance, a_sick_node_keeps_its_messages_with_durability_none, story_new(3, 9)) {
+    struct command c = {.type = COMMAND_MAILBOX_CREATE, .mailbox_create.name = "fast"};
+    settings_default(&c.mailbox_create.settings);
+    c.mailbox_create.settings.durability = DURABILITY_NONE;
+    c.mailbox_create.settings.partitions = 6;
+    cr_assert_eq(control_prepare(s->control, &c, NULL), ERR_OK);
+    propose_command(s, &c);
+    command_free(&c);
+    world_run(s->world, USEC_S);
+    unsigned node = leader_node(s, 1);
+    s->in_memory[1] = 1;
+    lead_metadata(s); /* a new controller has no reports of the leaders yet */
+    relieve(s, node);
+    world_run(s->world, 2 * USEC_S);
+    relieve(s, node);
+    cr_expect_eq(record(s, 1)->epoch, 1);
+    cr_expect_eq(leaders_on(s, node), 1, "the empty partition moves");
+    cr_expect_null(strstr(s->events, "lost"), "%s", s->events);
+}
+
 STORY(balance, hand_overs_that_do_not_help_become_rare, story_new(3, 13)) {
     create(s, "orders", 1, 3);
     for (int i = 0; i < 4 * 60; i++)

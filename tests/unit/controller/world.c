@@ -209,6 +209,7 @@ static void configure(struct world *w, struct host *h) {
                                 .initial_count = (size_t)w->count,
                                 .heartbeat = 100 * USEC_MS,
                                 .timeout = 500 * USEC_MS,
+                                .avoid_sick_nodes = true,
                                 .replace_after = 2 * USEC_S,
                                 .rebuild_grace = 2 * USEC_S};
     snprintf(h->config.node, sizeof h->config.node, "n%d", h->index + 1);
