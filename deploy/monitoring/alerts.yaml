@@ -108,6 +108,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no contact with the majority of the nodes"
           action: "Run 'mailroom cluster status' through another node."
+      - alert: MailroomNodeSick
+        expr: max_over_time(mailroom_node_sick[5m]) == 1  # a node that flaps misses scrapes
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} loses packets, starves or flaps, so its work has moved to other nodes"
+          action: "'mailroom cluster status' has the evidence. Check the node's network, processor and swap."
       - alert: MailroomCannotCommit
         expr: mailroom_partitions_stuck > 0 unless on (job, instance) instance:mailroom_site_standby:or_old
         for: 1m

@@ -222,6 +222,19 @@ tests:
         eval_time: 4m
         exp_samples: [{labels: '{instance="n1"}', value: 1}]
 
+  - name: a sick node is named, also if it misses scrapes
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_node_sick{instance="n1"}', values: '0x30'}
+      - {series: 'mailroom_node_sick{instance="n2"}', values: '0 1 stale _ 1 stale _ 0x30'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MailroomNodeSick",alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{instance="n2"}', value: 1}]
+      - expr: count by (instance) (ALERTS{alertname="MailroomNodeSick"})
+        eval_time: 10m
+        exp_samples: []
+
   - name: each of the worst outages is critical
     interval: 30s
     input_series:
