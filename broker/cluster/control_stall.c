@@ -116,6 +116,9 @@ void control_relieve_sick(struct control *c, usec_t now, struct control_effects 
         const struct metadata_partition *p = is_sick(c, w->leader) ? control_partition(c, w) : NULL;
         if (!p || p->record.leader != w->leader || !control_led(w, p))
             continue;
+        bool is_drained = metadata_node(c->m, c->sick)->state != NODE_ALIVE;
+        if (control_volatile(c, p) && (w->op || is_drained))
+            continue; /* a planned move can save the messages, and a refusal would postpone that move */
         member_t heir = change_best(c, &p->record, w->leader);
         if (heir && !control_shunned(c, heir))
             hand_over(c, w, "the old leader's node is sick", 0, now, fx);

@@ -292,24 +292,40 @@ STORY(balance, a_sick_node_leads_nothing_until_it_is_well, story_new(3, 12)) {
     cr_expect_eq(leaders_on(s, 2), 3);
 }
 
-STORY(balance, a_sick_node_keeps_its_messages_with_durability_none, story_new(3, 9)) {
+static void create_volatile(struct story *s, uint32_t partitions) {
     struct command c = {.type = COMMAND_MAILBOX_CREATE, .mailbox_create.name = "fast"};
     settings_default(&c.mailbox_create.settings);
     c.mailbox_create.settings.durability = DURABILITY_NONE;
-    c.mailbox_create.settings.partitions = 6;
+    c.mailbox_create.settings.partitions = partitions;
     cr_assert_eq(control_prepare(s->control, &c, NULL), ERR_OK);
     propose_command(s, &c);
     command_free(&c);
     world_run(s->world, USEC_S);
+}
+
+STORY(balance, a_sick_node_keeps_its_messages_with_durability_none, story_new(3, 9)) {
+    create_volatile(s, 6);
     unsigned node = leader_node(s, 1);
     s->in_memory[1] = 1;
+    relieve(s, node);
+    cr_expect_eq(leaders_on(s, node), 1, "the empty partition moves: %s", s->events);
     lead_metadata(s); /* a new controller has no reports of the leaders yet */
     relieve(s, node);
-    world_run(s->world, 2 * USEC_S);
-    relieve(s, node);
     cr_expect_eq(record(s, 1)->epoch, 1);
-    cr_expect_eq(leaders_on(s, node), 1, "the empty partition moves");
     cr_expect_null(strstr(s->events, "lost"), "%s", s->events);
+}
+
+STORY(balance, a_drain_takes_the_messages_in_memory_from_a_sick_node, story_new(3, 9)) {
+    struct command drain = {.type = COMMAND_NODE_STATE, .node_state.state = NODE_DRAINING};
+    create_volatile(s, 1);
+    unsigned node = leader_node(s, 1);
+    s->in_memory[1] = 1;
+    s->can_save = true;
+    snprintf(drain.node_state.name, sizeof drain.node_state.name, "n%u", node);
+    propose_command(s, &drain);
+    for (int i = 0; i < 4 * 15; i++)
+        relieve(s, node);
+    cr_expect_eq(leaders_on(s, node), 0, "%s", s->events);
 }
 
 STORY(balance, hand_overs_that_do_not_help_become_rare, story_new(3, 13)) {
