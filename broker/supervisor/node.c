@@ -443,7 +443,7 @@ static const struct child_spec kinds[] = {
     {"controller", 0, 0, RESTART_PERMANENT, 60 * USEC_S, 5 * USEC_S, .significant = true},
     {"gateway", 0, 1, RESTART_PERMANENT, 60 * USEC_S, 5 * USEC_S},
     {"shard", 0, 2, RESTART_PERMANENT, 60 * USEC_S, 10 * USEC_S, .stops_by_itself = true},
-    {"admin", 0, 3, RESTART_PERMANENT, 60 * USEC_S, 2 * USEC_S},
+    {"admin", 0, 3, RESTART_PERMANENT, 60 * USEC_S, 2 * USEC_S, .expendable = true},
     {"amqp", 0, 4, RESTART_PERMANENT, 60 * USEC_S, 2 * USEC_S, .spare = true},
     {CHILD_ROLE_OLD, 0, 4, RESTART_TEMPORARY, 60 * USEC_S, 2 * USEC_S, .spare = true},
 };

@@ -210,6 +210,11 @@ static void begin_stop(struct tree *t, int code) {
 
 static void restart_later(struct step *s, struct obituary *o) {
     struct tree *t = s->t;
+    s->c->restarts++;
+    back_off(s);
+    regroup(s);
+    if (s->spec->expendable)
+        return;
     unsigned max = t->spec.restarts_max, recorded = t->restarts < max ? t->restarts : max;
     o->in_period = 1;
     for (unsigned i = 0; i < recorded; i++)
@@ -217,9 +222,6 @@ static void restart_later(struct step *s, struct obituary *o) {
     if (max)
         t->restart_times[t->restarts % max] = s->now;
     t->restarts++;
-    s->c->restarts++;
-    back_off(s);
-    regroup(s);
     if (o->in_period > max) {
         begin_stop(t, 1);
         put_effect(t, TREE_GIVE_UP, s->index);
@@ -314,6 +316,8 @@ static bool stop_last_rank(struct tree *t, bool only_regroup, usec_t now) {
 static bool delays_later_ranks(const struct tree *t, unsigned child, usec_t now) {
     const struct tree_child *c = &t->children[child];
     if (c->state == CHILD_READY || c->state == CHILD_RETIRED || c->state == CHILD_FINISHED)
+        return false;
+    if (t->spec.children[child].expendable && c->failures)
         return false;
     return c->turn_at == USEC_NEVER || now - c->turn_at < t->spec.children[child].start_timeout;
 }

@@ -60,6 +60,7 @@ struct child_spec {
     usec_t stop_timeout;  /* between STOP and SIGKILL; 0: kill at once; USEC_NEVER: no limit */
     bool significant;     /* if it exits with CHILD_EXIT_OPERATOR, the tree ends */
     bool stops_by_itself; /* it limits the time for its stop, so stop_timeout counts from its last beat */
+    bool expendable;      /* the others work without it: its deaths never end the tree, or delay their start */
     bool spare;           /* it is vacant at first, unless it is permanent and adopted */
 };
 

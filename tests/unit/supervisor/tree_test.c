@@ -376,6 +376,26 @@ Test(tree, replacing_a_child_does_not_count_as_a_restart) {
     cr_assert_eq(tree.children[1].restarts, 0);
 }
 
+static const struct child_spec with_expendable[] = {
+    {"a", 0, 0, RESTART_PERMANENT, 10 * USEC_S, 1 * USEC_S, .expendable = true},
+    {"b", 0, 1, RESTART_PERMANENT, 10 * USEC_S, 1 * USEC_S},
+};
+
+Test(tree, an_expendable_child_neither_ends_the_tree_nor_delays_it) {
+    begin(with_expendable, 2, STRATEGY_ONE_FOR_ONE, 3);
+    child_dies(0, SIGSEGV, 0);
+    cr_assert(tree_alive(&tree, 1));
+    ready(1);
+    for (int i = 0; i < 20; i++) {
+        run_for(TREE_BACKOFF_MOST, 3);
+        child_dies(0, SIGSEGV, 0);
+        cr_assert_not(tree_alive(&tree, 0), "it has a back-off");
+    }
+    child_dies(1, SIGSEGV, 0);
+    cr_assert_eq(tree.phase, TREE_RUNNING);
+    cr_assert_eq(tree.children[0].restarts, 21);
+}
+
 Test(tree, a_successor_can_start_while_its_predecessor_still_ends) {
     begin_ready(STRATEGY_ONE_FOR_ONE);
     tree_released(&tree, 1, now); /* no effect, because the child was not asked to stop */
