@@ -181,6 +181,7 @@ static struct watch *watch_make(struct control *c, const struct metadata_partiti
         w->epoch = p->record.epoch;
         w->epoch_at = now;
         w->quarantined = metadata_quarantined(p);
+        control_follow_crashes(w, p);
         w->led_due = now + control_wait(c, CONTROL_LED_US);
         HASH_ADD(hh, c->watches, partition, sizeof w->partition, w);
         control_count_leader(c, w, p->record.leader);
@@ -244,6 +245,7 @@ static void partition_changed(struct control *c, uint64_t id, usec_t now, struct
     c->standby_follows &= p->record.standby_since != p->record.version;
     control_send_record(p, fx);
     restore_promise_all(w, p, fx);
+    control_follow_crashes(w, p);
     control_report_quarantine(c, w, p, fx);
     if (w->epoch != p->record.epoch)
         epoch_changed(c, w, p, now, fx);
@@ -427,24 +429,6 @@ static void on_activated(struct control *c, struct watch *w, const struct metada
     control_propose(c, &command, fx);
 }
 
-/* epoch 0: the report repeats crashes, which may have been counted already. */
-static void on_crashed(struct control *c, struct watch *w, const struct metadata_partition *p,
-                       const struct control_report *r, struct control_effects *fx) {
-    char name[NAME_BYTES_MAX + 16];
-    if (!r->epoch && (r->crashes <= p->crashes || !metadata_holds(&p->record, r->from)))
-        return; /* an earlier crash, which is counted already or concerns a former replica */
-    if (metadata_stands_by(c->m, metadata_node_of(c->m, r->from, NULL)))
-        return; /* that shard quarantines its copy, and the replicas go on */
-    if (w->crash_number < p->crash_number)
-        w->crash_number = p->crash_number;
-    struct command command = {
-        .type = COMMAND_CRASHES,
-        .crashes = {.partition = p->id, .number = r->epoch ? ++w->crash_number : 0, .crashes = r->crashes}};
-    control_log(c, fx, LOG_WARN, "partition %s crashed a shard on node %s", control_name(c, p, name),
-                control_node(c, r->from));
-    control_propose(c, &command, fx);
-}
-
 /* w: NULL if the mailbox was deleted. */
 static void on_dropped(struct control *c, struct watch *w, const struct control_report *r) {
     if (w)
@@ -499,7 +483,7 @@ static void on_partition_report(struct control *c, struct watch *w, const struct
             seal_start(c, w->op, now, fx);
         break;
     case CONTROL_CRASHED:
-        on_crashed(c, w, p, r, fx);
+        control_on_crashed(c, w, r, now, fx);
         break;
     case CONTROL_PROMISE_LOST:
         restore_lost_promise(c, w, r, now, fx);

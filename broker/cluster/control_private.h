@@ -73,6 +73,12 @@ struct lost_promise {
     struct lost_promise *next;
 };
 
+/* The only node that a partition has crashed recently. */
+struct crash_suspect {
+    uint32_t node, crashes;
+    usec_t at;
+};
+
 /* The state of a partition in the control module, beyond its record. */
 struct watch {
     uint64_t partition;
@@ -87,6 +93,8 @@ struct watch {
     uint32_t led_tries, led_rounds;
     uint64_t promise_seen;
     uint64_t cannot_epoch;
+    struct crash_suspect suspect;
+    uint64_t applied_crash_number;
     uint64_t crash_number; /* of the latest crash that was proposed */
     bool mended;           /* a damaged replica was repaired, so a new epoch is needed */
     bool blocked;          /* needs a seal but has no majority */
@@ -246,6 +254,12 @@ void control_send_record(const struct metadata_partition *p, struct control_effe
 void watch_activate(struct control *c, struct watch *w);
 struct op *op_begin(struct control *c, struct watch *w, enum op_kind kind, const char *why, usec_t now);
 void op_end(struct control *c, struct op *op);
+
+/* ---- control_crashes.c ---- */
+void control_on_crashed(struct control *c, struct watch *w, const struct control_report *r, usec_t now,
+                        struct control_effects *fx);
+void control_follow_crashes(struct watch *w, const struct metadata_partition *p); /* after each new record */
+bool control_crashed_on(const struct control *c, const struct watch *w, member_t member);
 
 /* ---- control_seal.c ---- */
 void seal_start(struct control *c, struct op *op, usec_t now, struct control_effects *fx);

@@ -190,6 +190,8 @@ static uint64_t preference(const struct control *c, const struct op *op, const s
     bool stays = op->kind != OP_CHANGE || replica_set_has(&op->set, m);
     if (m == op->target)
         return 0;
+    if (control_crashed_on(c, op->watch, m)) /* another leader shows whether the machine or the data is to blame */
+        return UINT64_MAX - 1;
     if (m == r->leader && stays && op->kind != OP_MOVE && !op->hand_over && !control_leaving(c, m))
         return 1;
     if (!n || n->id >= 1025)

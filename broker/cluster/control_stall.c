@@ -6,9 +6,11 @@
  *
  * Two rules prevent flapping. The shard is shunned: it gets no leaders for a time that doubles if it fails
  * again. And a partition whose next leader does no better waits twice as long before each hand-over. A shard
- * is also shunned while its disk is full, or one of its copies waits for room, or its node is sick.
+ * is also shunned while its disk is full, or one of its copies waits for room or is stopped after crashes, or
+ * its node is sick.
  */
 #include "cluster/control_private.h"
+#include "cluster/faults.h"
 
 enum {
     SHUN_COOLS = 12, /* the first time, in units of options.cool */
@@ -23,7 +25,7 @@ static bool is_sick(const struct control *c, member_t member) {
 
 bool control_shunned(const struct control *c, member_t member) {
     const struct shard_usage *s = usage_of_shard(&c->usage, member);
-    return c->now < s->shunned_until || s->disk_full || s->waits_count || is_sick(c, member);
+    return c->now < s->shunned_until || s->disk_full || s->waits_count || s->stopped_count || is_sick(c, member);
 }
 
 /* Counts a failure. The count starts again if the last pause ended long ago. */
@@ -48,7 +50,8 @@ static bool others_can(const struct control *c, const struct watch *w, const str
         member_t m = set->members[i];
         able += m != leader && detector_member(c->d, m) == DETECTOR_UP && !replica_set_has(&w->damaged, m) &&
                 now >= usage_of_shard(&c->usage, m)->stalled_until &&
-                !usage_of_shard(&c->usage, m)->folder_gone && !usage_waits(&c->usage, m, w->partition);
+                !usage_of_shard(&c->usage, m)->folder_gone && !usage_waits(&c->usage, m, w->partition) &&
+                !fault_of(&c->usage, m, w->partition)->stopped;
     }
     return able * 2 > set->count;
 }

@@ -10,7 +10,8 @@ static int by_partition(const void *a, const void *b) {
 
 static bool same_state(const struct copy_fault *a, const struct copy_fault *b) {
     return a->partition == b->partition && a->damaged == b->damaged && a->has_holes == b->has_holes &&
-           a->holes_last == b->holes_last && a->stands == b->stands;
+           a->holes_last == b->holes_last && a->stands == b->stands && a->stopped == b->stopped &&
+           a->crashes == b->crashes;
 }
 
 bool faults_set(struct usage *u, member_t member, struct copy_fault *faults, size_t count) {
@@ -22,6 +23,9 @@ bool faults_set(struct usage *u, member_t member, struct copy_fault *faults, siz
     free(s->faults);
     s->faults = faults;
     s->faults_count = count;
+    s->stopped_count = 0;
+    for (size_t i = 0; i < count; i++)
+        s->stopped_count += faults[i].stopped;
     return changed;
 }
 
@@ -37,7 +41,7 @@ const struct copy_fault *fault_of(const struct usage *u, member_t member, uint64
 
 bool fault_lasts(const struct usage *u, member_t member, uint64_t partition) {
     const struct copy_fault *f = fault_of(u, member, partition);
-    return f->damaged || f->holes_last;
+    return f->damaged || f->holes_last || f->stopped;
 }
 
 static bool runs(const struct detector *d, member_t member) {
@@ -57,6 +61,18 @@ bool faults_halt(const struct usage *u, const struct detector *d, const struct m
     if (damaged && (running - damaged) * 2 < set->count)
         return true;
     return runs(d, r->leader) && fault_of(u, r->leader, p->id)->stands;
+}
+
+bool faults_stop_majority(const struct usage *u, const struct detector *d, const struct metadata_partition *p) {
+    const struct replica_set *set = p->record.activating ? &p->record.previous : &p->record.current;
+    uint32_t running = 0, stopped = 0;
+    for (uint32_t i = 0; i < set->count; i++) {
+        if (!runs(d, set->members[i]))
+            continue;
+        running++;
+        stopped += fault_of(u, set->members[i], p->id)->stopped;
+    }
+    return stopped && (running - stopped) * 2 <= set->count;
 }
 
 bool faults_holes_in(const struct usage *u, const struct detector *d, uint64_t partition,

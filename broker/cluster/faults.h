@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Replicas that are damaged or have holes, as their shards report them to every controller. The last report
- * of a shard that is down still counts. Pure; one thread.
+ * Replicas that are damaged, have holes or have crashed, as their shards report them to every controller. The
+ * last report of a shard that is down still counts. Pure; one thread.
  */
 #ifndef MAILROOM_CLUSTER_FAULTS_H
 #define MAILROOM_CLUSTER_FAULTS_H
@@ -12,7 +12,8 @@
 /* See LogHealth and Unreadable in proto/. */
 struct copy_fault {
     uint64_t partition;
-    bool damaged, has_holes, holes_last, stands;
+    bool damaged, has_holes, holes_last, stands, stopped;
+    uint32_t crashes;
     uint64_t messages, first_offset, last_offset, scheduled;
 };
 
@@ -24,6 +25,8 @@ const struct copy_fault *fault_of(const struct usage *u, member_t member, uint64
 bool fault_lasts(const struct usage *u, member_t member, uint64_t partition);
 /* Whether damage leaves too few running replicas for an election, or holes hold up the leader. */
 bool faults_halt(const struct usage *u, const struct detector *d, const struct metadata_partition *p);
+/* Whether the partition would have a majority, but for replicas that are stopped after crashes. */
+bool faults_stop_majority(const struct usage *u, const struct detector *d, const struct metadata_partition *p);
 /* Whether a running member of the set has holes. */
 bool faults_holes_in(const struct usage *u, const struct detector *d, uint64_t partition,
                      const struct replica_set *set);

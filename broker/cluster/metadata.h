@@ -63,7 +63,7 @@ struct metadata_partition {
     uint32_t number;
     struct replica_record record;
     uint32_t crashes;      /* attributed, in a row */
-    uint64_t crash_number; /* of the latest one */
+    uint64_t crash_number; /* of the latest one; a release raises it too */
 };
 
 /* Data that a member has to delete, because it is no longer a replica or the mailbox was deleted. */

@@ -347,8 +347,12 @@ static void apply_release(struct apply *a, const struct command *c) {
     struct mailbox_slot *slot = mailbox_wanted(a, c->mailbox.name);
     if (!slot)
         return;
-    for (uint32_t i = 0; i < slot->mailbox.partitions_count; i++)
-        metadata_partition_mutable(a->m, slot->mailbox.partitions[i])->crashes = 0;
+    for (uint32_t i = 0; i < slot->mailbox.partitions_count; i++) {
+        struct metadata_partition *p = metadata_partition_mutable(a->m, slot->mailbox.partitions[i]);
+        p->crashes = 0;
+        if (metadata_level(a->m) >= LEVEL_RESTRAINT)
+            p->crash_number++; /* for the crashes that only one shard counts */
+    }
     touch_mailbox(a, &slot->mailbox);
 }
 

@@ -53,7 +53,7 @@ struct shard_usage {
     struct copy_wait *waits; /* its replicas that wait for room, ascending by partition */
     size_t waits_count;
     struct copy_fault *faults; /* faults.h; ascending by partition */
-    size_t faults_count;
+    size_t faults_count, stopped_count;
     /* control_stall.c */
     usec_t stalled_until; /* its disk completes nothing */
     usec_t shunned_until; /* it gets no leaders */

@@ -92,6 +92,8 @@ static void apply_partition(struct gateway *g, struct map_mailbox *box, const Mr
                                       .epoch = in->epoch,
                                       .state = in->state,
                                       .damaged = in->damaged,
+                                      .crashed = in->crashed,
+                                      .stopped = in->stopped,
                                       .replicas = in->replicas ? in->replicas->members : NULL,
                                       .replica_count = in->replicas ? in->replicas->n_members : 0};
     struct map_partition *p = map_find_partition(&g->map, in->id);

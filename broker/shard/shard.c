@@ -183,6 +183,7 @@ static void on_tick(struct loop_timer *timer) {
     journal_scrub(s->journal, (struct scrub_pace){p->config->scrub_rate, p->config->scrub_rest}, now);
     progress_check(s);
     disk_time_syncs(p);
+    crashes_check(s);
     budget_relieve(s);
     shard_send_loads(s);
     if (!p->settled && shard_caught_up(s)) {

@@ -43,7 +43,7 @@ enum {
     /* Exit codes that the supervisor treats specially; after others, it restarts the child. */
     CHILD_EXIT_OPERATOR = 78, /* do not restart: an operator has to fix something */
     CHILD_EXIT_PORT = 69,     /* another program uses the port: stop the node, or revert its upgrade */
-    /* A partition is quarantined after it has crashed its shard so many times in a row. */
+    /* A replica is stopped after it has crashed its shard so many times in a row. */
     CHILD_CRASHES_QUARANTINE = 3
 };
 
@@ -169,13 +169,13 @@ usec_t child_beat_interval(const struct child *child);
 /* The partition that the process is working on; 0: none. If the process crashes, this partition is blamed. */
 void child_working_on(struct child *child, uint64_t partition);
 /* How many times in a row this shard has crashed while working on the partition. From
- * CHILD_CRASHES_QUARANTINE on, the shard quarantines it. */
+ * CHILD_CRASHES_QUARANTINE on, the shard stops its replica. */
 unsigned child_crashes(const struct child *child, uint64_t partition);
 /* The previous process has crashed while working on it. */
 bool child_crashed_on(const struct child *child, uint64_t partition);
 /* Iterate over all of them: start with *position = 0; false at the end. */
 bool child_next_crash(const struct child *child, unsigned *position, uint64_t *partition, unsigned *count);
-/* An operator has released the partition: reset its crash count. */
+/* An operator has released the partition, or it has run for long: reset its crash count. */
 void child_forgive(struct child *child, uint64_t partition);
 
 /* Pass an operator's request to the supervisor. number: returned by CHILD_EVENT_ORDERED. token: chosen

@@ -24,6 +24,12 @@
     X(learner_counts, "learners count toward no majority: a receipt relies on replicas that cannot lead") \
     X(new_set_alone, "while activating, a commit needs both sets: the old set continues without messages that have a receipt") \
     X(epoch_unsynced, "a leader syncs its epoch entry before it sends anything: it leads the epoch twice, with other entries") \
+    /* crashes and broken paths */ \
+    X(one_node_quarantines, "crashes of one node stop only its replica: a faulty machine stops a partition everywhere") \
+    X(second_node_excused, "crashes of two nodes count against the partition: it crashes all its shards for ever") \
+    X(stopped_for_good, "a stopped replica is tried again: it stays behind after its machine is repaired") \
+    X(retry_pause_constant, "the pause of a stopped replica grows: it crashes its shard every few seconds") \
+    X(no_detour, "dead letters take another node's gateway if their own has no path: they wait for its repair") \
     /* followers */ \
     X(promise_ignored, "a replica refuses appends below its promise: a replaced leader continues to commit") \
     X(previous_ignored, "an append must match the previous entry: logs differ below the commit index") \

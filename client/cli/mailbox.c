@@ -382,7 +382,7 @@ const struct command command_mailbox_purge = {
 const struct command command_mailbox_release = {
     "mailbox release", "NAME",
     "restart the quarantined partitions of a mailbox\n"
-    "A partition is quarantined (stopped) after it has crashed its process several times in a row.\n",
+    "A partition is quarantined after repeated crashes on two nodes, or on its only one. Stopped replicas start too.\n",
     release};
 const struct command command_mailbox_delete = {"mailbox delete", "NAME",
                                                "delete a mailbox and all its messages\n", delete};

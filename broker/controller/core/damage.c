@@ -24,6 +24,8 @@ static struct copy_fault fault_read(const Mr__InventoryLog *log) {
     f.has_holes = health->holes > 0;
     f.holes_last = health->holes_last;
     f.stands = health->stands;
+    f.crashes = health->crashes;
+    f.stopped = health->stopped;
     if (health->unreadable) {
         f.messages = health->unreadable->messages;
         f.first_offset = health->unreadable->first_offset;
@@ -60,6 +62,8 @@ enum partition_state damage_state(struct controller *c, const struct metadata_pa
     enum partition_state state = partition_state(p, c->detector);
     if (state == PARTITION_QUARANTINED || state == PARTITION_NO_MAJORITY)
         return state;
+    if (faults_stop_majority(control_usage(c->control), c->detector, p))
+        return PARTITION_NO_MAJORITY;
     return faults_halt(control_usage(c->control), c->detector, p) ? PARTITION_DAMAGED : state;
 }
 
@@ -69,6 +73,14 @@ uint32_t damage_bits(struct controller *c, const struct metadata_partition *p) {
         if (fault_lasts(control_usage(c->control), p->record.current.members[i], p->id))
             bits |= 1U << i;
     return bits;
+}
+
+void damage_add_crashes(struct controller *c, const struct metadata_partition *p, Mr__MapPartition *out) {
+    for (uint32_t i = 0; i < p->record.current.count; i++) {
+        const struct copy_fault *f = fault_of(control_usage(c->control), p->record.current.members[i], p->id);
+        out->crashed |= (uint32_t)(f->crashes > 0) << i;
+        out->stopped |= (uint32_t)f->stopped << i;
+    }
 }
 
 const char *damage_text(struct controller *c, const struct metadata_partition *p) {

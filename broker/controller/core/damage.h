@@ -14,6 +14,8 @@ void damage_nodes_changed(struct controller *c);
 enum partition_state damage_state(struct controller *c, const struct metadata_partition *p);
 /* A bit for each current replica that is no full copy. */
 uint32_t damage_bits(struct controller *c, const struct metadata_partition *p);
+/* Sets the bits of the replicas that have crashed their shards. */
+void damage_add_crashes(struct controller *c, const struct metadata_partition *p, Mr__MapPartition *out);
 /* A message part that says why the partition needs an operator; NULL: not for damage. */
 const char *damage_text(struct controller *c, const struct metadata_partition *p);
 

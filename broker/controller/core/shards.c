@@ -74,7 +74,8 @@ static Mr__PartitionRecord *record_of(struct controller *c, uint64_t partition) 
                 .last_epoch = r->last_epoch, .last_index = r->last_index, .wait_lease = r->wait_lease,
                 .current = set_of(c, &r->current), .previous = set_of(c, &r->previous),
                 .learners = set_of(c, &r->learners), .standby = r->standby, .standby_since = r->standby_since,
-                .promoted_epoch = r->promoted_epoch, .generation = r->generation);
+                .promoted_epoch = r->promoted_epoch, .generation = r->generation,
+                .crash_number = p->crash_number);
 }
 
 /* A record contains the subscriptions of its mailbox, so its size varies. complete: the list has all

@@ -50,10 +50,12 @@ static Mr__MapNode *map_node(struct controller *c, const struct metadata_node *n
 static Mr__MapPartition *map_partition(struct controller *c, uint64_t id) {
     const struct metadata_partition *p = metadata_partition(c->metadata, id);
     const struct replica_record *r = &p->record;
-    return PART(c, map_partition, .id = p->id, .number = p->number, .leader = r->leader, .epoch = r->epoch,
-                .state = (char *)partition_state_name(damage_state(c, p)), .damaged = damage_bits(c, p),
-                .replicas =
-                    PART(c, set, .members = (uint64_t *)r->current.members, .n_members = r->current.count));
+    Mr__MapPartition *m =
+        PART(c, map_partition, .id = p->id, .number = p->number, .leader = r->leader, .epoch = r->epoch,
+             .state = (char *)partition_state_name(damage_state(c, p)), .damaged = damage_bits(c, p),
+             .replicas = PART(c, set, .members = (uint64_t *)r->current.members, .n_members = r->current.count));
+    damage_add_crashes(c, p, m);
+    return m;
 }
 
 static Mr__MapMailbox *map_mailbox(struct controller *c, uint64_t id) {

@@ -173,6 +173,22 @@ static void add_disk(struct controller *c, Mr__ClusterStatus *status, const stru
              disk.reserve >> 20);
 }
 
+static void add_stopped(struct controller *c, Mr__ClusterStatus *status, const struct node_info *n) {
+    struct tally stopped = {0};
+    for (uint32_t i = 0; i < n->shards_count; i++) {
+        const struct shard_usage *s = usage_of_shard(control_usage(c->control), n->shards[i]);
+        for (size_t k = 0; s->stopped_count && k < s->faults_count; k++) {
+            const struct metadata_partition *p = metadata_partition(c->metadata, s->faults[k].partition);
+            tally(&stopped, p, p && s->faults[k].stopped && !metadata_quarantined(p));
+        }
+    }
+    if (stopped.count)
+        warn(c, status, "replica-stopped", n->name,
+             "node %s has stopped %" PRIu64 " replica%s after repeated crashes, first of %s/%u, and tries again "
+             "after a pause: see 'mailroom node deaths %s'",
+             n->name, TALLY_ARGUMENTS(c, stopped), n->name);
+}
+
 static void add_placement(struct controller *c, Mr__ClusterStatus *status) {
     struct survey s = survey_partitions(c->metadata);
     const char *zone = placement_vital_zone(c->metadata, replica_voters(c->replica));
@@ -309,8 +325,10 @@ void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__
     add_placement(c, status);
     for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);
-        if (detector_usable(detector_node(c->detector, n->id)))
+        if (detector_usable(detector_node(c->detector, n->id))) {
             add_disk(c, status, &n->info);
+            add_stopped(c, status, &n->info);
+        }
         add_founder(c, status, n);
     }
     add_streams(c, status);

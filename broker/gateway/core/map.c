@@ -184,6 +184,8 @@ bool map_partition_put(struct map *m, struct map_mailbox *box, const struct map_
         p->replicas[i] = news->replicas[i];
     p->replica_count = news->replica_count;
     p->damaged = news->damaged;
+    p->crashed = news->crashed;
+    p->stopped = news->stopped;
     map_loads_change(m, box);
     /* In the same epoch, the map does not overrule a shard's report. So after NotLeading, the leader stays
      * unknown (leader 0, led true). */
@@ -390,6 +392,10 @@ static bool is_alive(const struct map *m, uint64_t member) {
     return s && s->alive;
 }
 
+bool map_has_bit(uint32_t bits, size_t replica) {
+    return replica < 32 && bits & 1U << replica;
+}
+
 bool map_quarantined(const struct map_partition *p) {
     return state_is(p->state, STATE_QUARANTINED);
 }
@@ -399,7 +405,7 @@ const char *map_state(const struct map *m, const struct map_partition *p) {
     if (map_quarantined(p) || state_is(p->state, STATE_ACTIVATING))
         return p->state;
     for (size_t i = 0; i < p->replica_count; i++)
-        up += is_alive(m, p->replicas[i]);
+        up += is_alive(m, p->replicas[i]) && !map_has_bit(p->stopped, i);
     if (up * 2 <= p->replica_count)
         return state_word(STATE_NO_MAJORITY);
     if (state_is(p->state, STATE_DAMAGED))

@@ -50,7 +50,7 @@ struct map_partition {
     char state[MAP_STATE_BYTES];
     uint64_t *replicas; /* members */
     size_t replica_count;
-    uint32_t damaged;     /* a bit for each of `replicas` */
+    uint32_t damaged, crashed, stopped; /* a bit for each of `replicas` */
     uint64_t wait_us;     /* expected wait of a new message, reported by the leader */
     uint64_t measured_us; /* wait for receipts, measured by this gateway; 0 below MAP_SLOW_US */
     bool measured;        /* since the last map_cool */
@@ -126,6 +126,7 @@ void map_free(struct map *m);
 /* A partition's state: "ok", "electing", "activating", "no-majority", "damaged" or "quarantined". It depends on which
  * shards are alive now, because the controller sends a partition only when its record changes. */
 const char *map_state(const struct map *m, const struct map_partition *p);
+bool map_has_bit(uint32_t bits, size_t replica);
 bool map_quarantined(const struct map_partition *p);
 
 /* ---- from the controller ---- */
@@ -138,7 +139,7 @@ struct map_partition_news {
     const char *state;
     const uint64_t *replicas;
     size_t replica_count;
-    uint32_t damaged;
+    uint32_t damaged, crashed, stopped;
 };
 
 /* A complete map begins. map_end removes the mailboxes that are not in it. */

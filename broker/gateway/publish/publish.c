@@ -22,6 +22,7 @@ static_assert(CONFIG_MESSAGE_BYTES_MAX + (1 << 20) <= FRAME_BYTES_DEFAULT, "a me
 
 #define TEXT_GATEWAY_FULL "too many messages without a receipt on this gateway"
 #define PUBLISH_BUSY_US   (1 * USEC_S) /* then the client learns why the leader is busy, and retries itself */
+#define PUBLISH_NO_PATH_US (1 * USEC_S) /* then a shard tries another gateway for its dead letters */
 
 /* Offsets in the fixed header of a batch (proto/batch.h). */
 enum { BATCH_SIZE_AT = 24, BATCH_MAGIC_AT = 32, BATCH_VERSION_AT = 34, BATCH_FLAGS_AT = 35, BATCH_COUNT_AT = 36 };
@@ -327,6 +328,27 @@ static void return_stalled(struct gateway *g, const struct publish_queue *q, use
     }
 }
 
+static bool is_dead_letter(const struct publish *p) {
+    return body_head(p->body)[BATCH_FLAGS_AT] & BATCH_FLAG_DEAD_LETTER;
+}
+
+/* Another node's gateway may reach the leader. A path that loses large packets has a link, which breaks again
+ * and again. */
+static void return_dead_letters(struct gateway *g, uint64_t id, usec_t now) {
+    struct publish *p = inflight_first(&g->publish->inflight, id), *next;
+    if (!p || inflight_age(p, now) < PUBLISH_NO_PATH_US)
+        return;
+    const struct map_partition *partition = map_find_partition(&g->map, id);
+    bool has_leader = partition && shards_leader(g, partition);
+    if (has_leader && !p->losses)
+        return;
+    for (; p && inflight_age(p, now) >= PUBLISH_NO_PATH_US; p = next) {
+        next = p->next;
+        if (is_dead_letter(p) && (!has_leader || p->losses))
+            fail_publish(g, p, ERR_UNAVAILABLE, "this gateway reaches no leader of the partition", NULL);
+    }
+}
+
 /* Measures how long the oldest publish of each partition has waited. */
 static void visit_queues(struct gateway *g, usec_t now) {
     enum { PAUSE_US = 20 }; /* for each queue, so that visits take a few percent of a core */
@@ -336,7 +358,9 @@ static void visit_queues(struct gateway *g, usec_t now) {
     HASH_ITER(hh, g->publish->inflight.queues, q, next) {
         if (q->first)
             map_measure(&g->map, q->partition, inflight_age(q->first, now));
+        uint64_t partition = q->partition;
         return_stalled(g, q, now);
+        return_dead_letters(g, partition, now);
     }
 }
 
@@ -371,7 +395,7 @@ void publish_without_room(struct gateway *g, const struct map_partition *p) {
     }
 }
 
-/* ---- dead letters from this node's shards ---- */
+/* ---- dead letters from shards ---- */
 
 void on_forward_publish(void *ctx, struct link *link, const void *header, struct body *body) {
     struct shard_link *l = ctx;

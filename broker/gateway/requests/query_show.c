@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Shows a mailbox: the replies of its leaders, completed from the map. */
-#include <limits.h>
 #include <stdlib.h>
 
 #include "base/xalloc.h"
@@ -47,9 +46,14 @@ static void add_copies(const struct gateway *g, const struct map_partition *p, c
     out->n_copies = 0;
     for (size_t i = 0; i < p->replica_count; i++) {
         add_copy(g, p->replicas[i], find_replica(reply, p->replicas[i]), out);
-        bool is_damaged = i < sizeof p->damaged * CHAR_BIT && p->damaged & 1U << i;
-        if (is_damaged && !state_is(out->copies[i]->state, STATE_UNREACHABLE))
-            out->copies[i]->state = (char *)(uintptr_t)state_word(STATE_DAMAGED);
+        Mr__ReplicaShow *copy = out->copies[i];
+        copy->crashed = map_has_bit(p->crashed, i);
+        if (state_is(copy->state, STATE_UNREACHABLE))
+            continue;
+        if (map_has_bit(p->stopped, i))
+            copy->state = (char *)(uintptr_t)state_word(STATE_STOPPED);
+        else if (map_has_bit(p->damaged, i))
+            copy->state = (char *)(uintptr_t)state_word(STATE_DAMAGED);
     }
     for (size_t i = 0; reply && i < reply->n_copies; i++)
         if (state_is(reply->copies[i]->state, STATE_LEARNER))

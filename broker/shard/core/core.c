@@ -491,6 +491,7 @@ void shard_forget(struct hosted_partition *h) {
     CHECK(!h->partition);
     shard_touch(h);
     sweep_forget(h);
+    crashes_forget(h);
     stored_count(h);
     HASH_DEL(s->partitions, h);
     peers_forget(s, h->id);
@@ -600,6 +601,7 @@ void shard_free(struct shard *s) {
     free(s->forgotten);
     free(s->awaited.ids);
     free(s->progress.watched);
+    dead_letters_end_detours(s);
     shares_free(s);
     stored_free(&s->stored);
     shard_work_free(&s->work);

@@ -30,6 +30,7 @@
 #include "shard/core/clocks.h"
 #include "shard/core/commits.h"
 #include "shard/core/copies.h"
+#include "shard/core/crashes.h"
 #include "shard/core/leases.h"
 #include "shard/core/load.h"
 #include "shard/core/own_reads.h"
@@ -53,6 +54,7 @@ enum {
 
 struct shard;
 struct hosted_partition;
+struct detour;
 struct forward;
 struct peek;
 
@@ -194,18 +196,15 @@ struct desired_subscription {
 struct hosted_partition {
     uint64_t id;
     struct shard *shard;
-    struct partition *partition; /* NULL while quarantined, or dropped */
+    struct partition *partition; /* NULL while closed after crashes, or dropped */
     struct replica_record record;
     struct mailbox_settings settings;
     struct desired_subscription *desired;
     size_t desired_count;
     char name[NAME_BYTES_MAX + 1];
     uint32_t number;
-    unsigned crashes; /* in a row, by this or another shard, when this process started; 0 after a release */
-    bool crashed;     /* the latest of these crashes is not reported yet */
-    bool outdated;    /* its record may be from an earlier generation */
-    bool quarantined;
-    uint32_t crashes_known; /* the same count in the metadata, which includes other shards */
+    struct partition_crashes crashes;
+    bool outdated;          /* its record may be from an earlier generation */
     uint64_t seal_link;     /* link id of the controller that sent the latest seal */
     struct replica_seal waiting_seal; /* until the messages are saved; epoch 0: none */
     uint64_t to_save;                 /* messages, when the serving leader was last asked to save them */
@@ -259,7 +258,7 @@ struct shard {
     uint32_t level; /* release level of this process (base/level.h) */
     struct failure_times times;
     usec_t consumer_timeout;
-    unsigned crashes_max;  /* a partition that has crashed the shard this often in a row is quarantined */
+    unsigned crashes_max;  /* see crashes.h */
     size_t append_entries; /* replica_options; 0: as many as fit */
 
     struct hosted_partition *partitions; /* by id */
@@ -291,6 +290,8 @@ struct shard {
     uint64_t controller_term;
     uint64_t next_request;    /* to gateways (dead letters) */
     struct forward *forwards; /* dead letters without a reply yet */
+    struct detour *detours;   /* their ways around broken paths; by target, oldest first */
+    struct hosted_partition *crashed; /* see partition_crashes */
     struct wanted_batch *wanted;
     struct read_batch *reads; /* cached by all partitions, oldest first */
     size_t reads_bytes;
@@ -393,6 +394,9 @@ bool shard_caught_up(const struct shard *s);
 /* for the files of this folder */
 void controllers_report(struct hosted_partition *h, enum control_report_kind kind, uint64_t epoch,
                         member_t peer);
+bool controllers_leader_known(struct shard *s);
+/* Opens a replica that was closed when its records arrived. h->partition may be NULL afterwards. */
+void shard_reopen(struct hosted_partition *h);
 struct shard_link *controllers_own(struct shard *s); /* of this node; NULL: down */
 /* Opens a damaged replica again, with all that its journal has. h->partition may be NULL afterwards. */
 void shard_salvage(struct hosted_partition *h);
@@ -473,6 +477,7 @@ void dead_letters_gateway_down(struct hosted_partition *h, uint64_t gateway);
 shard_handler_call on_forward_reply;
 void dead_letters_forward(struct hosted_partition *h, const struct mailbox_effect *e);
 void dead_letters_forget(struct hosted_partition *h);
+void dead_letters_end_detours(struct shard *s);
 
 /* ---- price.c ---- */
 

@@ -3,8 +3,12 @@
  * Forwards dead letters. The mailbox has committed the intent and packed the batch. This node's gateway
  * sends it to the target. If it is lost, the mailbox sends it again; producer and sequence prevent
  * duplicates.
+ *
+ * A gateway that reaches no leader of the target returns the batch. The next attempts then take a detour: the
+ * gateways of the other nodes, in turn. So a broken path between two nodes moves no leader.
  */
 #include <stdlib.h>
+#include <string.h>
 
 #include <uthash.h>
 #include <utlist.h>
@@ -13,11 +17,21 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
+#include "testing/mutation.h"
+
+#define DETOUR_US (60 * USEC_S) /* then this node's gateway is tried again */
+
+struct detour {
+    uint64_t target; /* a hash of its name and partition */
+    uint64_t gateway;
+    usec_t until;
+    UT_hash_handle hh;
+};
 
 struct forward {
     uint64_t request;
     struct hosted_partition *partition;
-    uint64_t gateway;
+    uint64_t target, gateway;
     uint64_t intent;
     uint32_t copy;
     struct forward *prev, *next;
@@ -50,14 +64,65 @@ static struct shard_link *own_gateway(struct shard *s) {
     return NULL;
 }
 
+static void detour_free(struct shard *s, struct detour *d) {
+    HASH_DEL(s->detours, d);
+    free(d);
+}
+
+static struct detour *detour_of(struct shard *s, uint64_t target) {
+    struct detour *d;
+    while (s->detours && s->detours->until <= shard_now(s))
+        detour_free(s, s->detours);
+    HASH_FIND(hh, s->detours, &target, sizeof target, d);
+    return d;
+}
+
+/* NULL: none is connected. */
+static struct shard_link *gateway_for(struct shard *s, uint64_t target) {
+    const struct detour *d = detour_of(s, target);
+    struct shard_link *l = d ? gateways_find(s, d->gateway) : NULL;
+    return l ? l : own_gateway(s);
+}
+
+/* Another node's gateway, in the order of the links' ids; NULL: `failed` was the last. A gateway of an earlier
+ * release would not return a batch. */
+static const struct shard_link *next_gateway(struct shard *s, const struct shard_link *failed) {
+    const struct shard_link *next = NULL;
+    uint64_t after = failed->own_node ? 0 : failed->id;
+    LINKS_EACH(s, l) {
+        bool may_relay = l->kind == LINK_GATEWAY && !l->own_node && link_level(l->link) >= LEVEL_RESTRAINT;
+        if (may_relay && l->id > after && (!next || l->id < next->id))
+            next = l;
+    }
+    return next;
+}
+
+static void avoid_gateway(const struct shard_link *failed, uint64_t target) {
+    struct shard *s = failed->shard;
+    if (failed != gateway_for(s, target) || MUTATED(no_detour))
+        return; /* an earlier reply has changed the way */
+    struct detour *d = detour_of(s, target);
+    if (d)
+        detour_free(s, d);
+    const struct shard_link *next = next_gateway(s, failed);
+    if (!next)
+        return;
+    d = xmalloc(sizeof *d);
+    *d = (struct detour){.target = target, .gateway = next->id, .until = shard_now(s) + DETOUR_US};
+    HASH_ADD(hh, s->detours, target, sizeof d->target, d);
+}
+
 void dead_letters_forward(struct hosted_partition *h, const struct mailbox_effect *e) {
     struct shard *s = h->shard;
-    struct shard_link *l = own_gateway(s);
+    const char *name = e->dead_letter.target;
+    uint64_t target = batch_key_hash(name, strlen(name)) + e->dead_letter.target_partition;
+    struct shard_link *l = gateway_for(s, target);
     struct body *body = e->dead_letter.body;
     struct forward *f = xcalloc(1, sizeof *f);
     Mr__ForwardPublish out = MR__FORWARD_PUBLISH__INIT;
     *f = (struct forward){.request = s->next_request++,
                           .partition = h,
+                          .target = target,
                           .gateway = l ? l->id : 0,
                           .intent = e->dead_letter.intent,
                           .copy = e->dead_letter.copy};
@@ -78,6 +143,8 @@ void on_forward_reply(struct shard_link *l, struct hosted_partition *none, const
     HASH_FIND(hh, l->shard->forwards, &m->request, sizeof m->request, f);
     if (f && m->dead_end && f->partition->partition)
         mailbox_dead_end_ahead(f->partition->partition->mailbox, m->dead_end);
+    if (f && m->code == ERR_UNAVAILABLE)
+        avoid_gateway(l, f->target);
     if (f)
         finish(l->shard, f, m->code);
 }
@@ -97,4 +164,9 @@ void dead_letters_gateway_down(struct hosted_partition *h, uint64_t gateway) {
 void dead_letters_forget(struct hosted_partition *h) {
     while (h->forwards)
         forward_free(h->forwards);
+}
+
+void dead_letters_end_detours(struct shard *s) {
+    while (s->detours)
+        detour_free(s, s->detours);
 }

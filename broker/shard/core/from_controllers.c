@@ -18,7 +18,7 @@
 
 /* ---- reports ---- */
 
-static bool leader_known(struct shard *s) {
+bool controllers_leader_known(struct shard *s) {
     LINKS_EACH(s, l)
     if (l->kind == LINK_CONTROLLER && l->leads)
         return true;
@@ -52,10 +52,10 @@ static Mr__Report report_of(const struct shard *s, uint64_t partition, enum cont
 
 void controllers_report(struct hosted_partition *h, enum control_report_kind kind, uint64_t epoch,
                         member_t peer) {
-    bool known = leader_known(h->shard);
+    bool known = controllers_leader_known(h->shard);
     Mr__Report r = report_of(h->shard, h->id, kind, epoch);
     r.peer = peer;
-    r.crashes = kind == CONTROL_CRASHED ? h->crashes : 0;
+    r.crashes = kind == CONTROL_CRASHED ? h->crashes.own : 0;
     LINKS_EACH(h->shard, l)
     if (l->kind == LINK_CONTROLLER && (l->leads || !known))
         send_report(l, &r);
@@ -138,14 +138,6 @@ bool subscriptions_lag(const struct hosted_partition *h) {
     return stats.subscriptions > h->desired_count;
 }
 
-/* Only to the leading controller, which counts each new crash once. */
-static void report_crashes(struct hosted_partition *h) {
-    if (!h->crashes || !leader_known(h->shard))
-        return;
-    controllers_report(h, CONTROL_CRASHED, h->crashed, 0);
-    h->crashed = false;
-}
-
 static struct hosted_partition *add_hosted(struct shard *s, const Mr__PartitionRecord *m,
                                            const struct mailbox_settings *settings) {
     struct hosted_partition *h = xcalloc(1, sizeof *h);
@@ -155,15 +147,7 @@ static struct hosted_partition *add_hosted(struct shard *s, const Mr__PartitionR
     h->settings = *settings;
     name_copy(h->name, m->mailbox);
     HASH_ADD(hh, s->partitions, id, sizeof h->id, h);
-    h->crashes = s->calls->crashes(s->host, h->id, &h->crashed);
-    if (m->crashes > h->crashes) /* also counts the shards that had the partition before */
-        h->crashes = m->crashes;
-    report_crashes(h);
-    h->quarantined = h->crashes >= s->crashes_max;
-    h->crashes_known = m->crashes;
-    if (h->quarantined)
-        shard_say(s, LOG_WARN, "%s/%u: quarantined after %u crashes, not opened", h->name, h->number,
-                  h->crashes);
+    crashes_open(h, m);
     return h;
 }
 
@@ -227,6 +211,7 @@ static void apply_record(struct hosted_partition *h, const Mr__PartitionRecord *
     }
     h->desired_due = true;
     copies_record(h);
+    crashes_decline_lead(h);
     if (!h->partition)
         return;
     if (fresh)
@@ -321,6 +306,30 @@ static void meet_promotion(struct hosted_partition *h, const struct replica_reco
         shard_open_partition(h, chosen);
 }
 
+static void open_replica(struct hosted_partition *h, const struct replica_record *record) {
+    struct shard *s = h->shard;
+    /* Peers may still have the fence of a deleted replica that had lost its promise. */
+    struct journal_partition jp;
+    bool was_dropped = journal_get(s->journal, h->id, &jp) && jp.dropped;
+    shard_open_partition(h, replica_only_copy(record, s->self));
+    if (h->partition)
+        meet_promotion(h, record);
+    if (h->partition && (was_dropped || replica_promise_lost(h->partition->replica)))
+        peers_fence(h);
+}
+
+void shard_reopen(struct hosted_partition *h) {
+    struct replica_record record = h->record;
+    h->record = (struct replica_record){0}; /* the log has not met that record, which may name a promotion */
+    open_replica(h, &record);
+    h->record = record;
+    copies_record(h);
+    if (!h->partition)
+        return;
+    peers_connect(h);
+    follow_record(h);
+}
+
 /* from_leader: the sender leads the metadata group. The metadata of other controllers may be old. */
 static void on_record(struct shard *s, const Mr__PartitionRecord *m, bool from_leader) {
     struct hosted_partition *h = shard_find(s, m->partition);
@@ -346,27 +355,15 @@ static void on_record(struct shard *s, const Mr__PartitionRecord *m, bool from_l
                   replica_set_has(&record.learners, s->self);
     if (!h && (!member || (!from_leader && leads_unknown(s, m->partition, &record))))
         return;
-    if (h && record.version > h->record.version) {
-        /* The count in the metadata falls when an operator releases the partition, or after a long time. */
-        if (m->crashes < h->crashes_known && h->crashes) {
-            h->crashes = 0;
-            h->quarantined = false;
-            s->calls->forget_crashes(s->host, h->id);
-        }
-        h->crashes_known = m->crashes;
-    }
-    bool fresh = !h || (!h->partition && !h->quarantined && member);
-    /* Peers may still have the fence of a deleted replica that had lost its promise. */
-    struct journal_partition jp;
-    bool was_dropped = fresh && journal_get(s->journal, m->partition, &jp) && jp.dropped;
+    if (h && record.version > h->record.version)
+        crashes_follow(h, m);
     if (!h)
         h = add_hosted(s, m, &settings);
-    if (fresh && !h->quarantined)
-        shard_open_partition(h, replica_only_copy(&record, s->self));
-    if (member && h->partition)
+    bool fresh = member && !h->partition && !h->crashes.closed;
+    if (fresh)
+        open_replica(h, &record);
+    else if (member && h->partition)
         meet_promotion(h, &record);
-    if (fresh && h->partition && (was_dropped || replica_promise_lost(h->partition->replica)))
-        peers_fence(h);
     if (record.version >= h->record.version)
         apply_record(h, m, &record, &settings, fresh);
 }
@@ -467,7 +464,8 @@ static void on_lead(struct shard_link *l, struct hosted_partition *none, const v
     for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
         if (has_led(h->partition))
             controllers_report(h, CONTROL_LED, replica_epoch(h->partition->replica), 0);
-        report_crashes(h);
+        crashes_report(h);
+        crashes_decline_lead(h);
     }
 }
 

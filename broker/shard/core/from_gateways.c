@@ -106,7 +106,7 @@ static void on_publish(struct shard_link *l, struct hosted_partition *h, const v
     }
     if (!h) {
         const struct hosted_partition *known = shard_find(s, m->partition);
-        enum err code = known && known->quarantined ? ERR_QUARANTINED : ERR_NOT_LEADER;
+        enum err code = known && crashes_quarantined(known) ? ERR_QUARANTINED : ERR_NOT_LEADER;
         refuse(l, m->request, (struct mailbox_refusal){.code = code}, 0);
         return;
     }
@@ -116,6 +116,7 @@ static void on_publish(struct shard_link *l, struct hosted_partition *h, const v
     }
     usec_t now = shard_now(s);
     FAULT("publish", h->name);
+    FAULT("message", h->name);
     partition_time(h->partition, now, s->calls->wall(s->host));
     catch_up(h);
     struct batch_header header;

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/level.h"
 #include "base/shared.h"
+#include "testing/fault.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
@@ -140,6 +141,8 @@ static void on_appends(struct shard_link *l, struct hosted_partition *none, cons
         good = replication_read_append(m->appends[i], body, &at, &a) && join_entries(l, m->appends[i], &a);
         if (good && h)
             good = replica_join_part(h->partition->replica, &a);
+        if (good && h && a.count)
+            FAULT("message", h->name);
         if (good && h)
             intake_append(h, &a);
         replication_entries_free(&a);

@@ -34,7 +34,7 @@ static bool stands(const struct hosted_partition *h) {
 /* Its checkpoint could not be decoded. */
 static bool failed_to_open(const struct hosted_partition *h) {
     struct journal_partition jp;
-    return !h->partition && !h->quarantined && journal_get(h->shard->journal, h->id, &jp) && !jp.dropped;
+    return !h->partition && !h->crashes.closed && journal_get(h->shard->journal, h->id, &jp) && !jp.dropped;
 }
 
 static unsigned faults_of(const struct hosted_partition *h) {
@@ -96,19 +96,37 @@ static void describe(struct shard *s, uint64_t partition, struct described_log *
         out->health.unreadable = &out->unreadable;
 }
 
+static void describe_crashes(const struct hosted_partition *h, struct described_log *out) {
+    out->health.crashes = h->crashes.own;
+    out->health.stopped = crashes_stopped(h);
+}
+
 struct described_log *health_add_faults(struct shard *s, Mr__ShardLoad *m) {
     size_t count = 0;
     for (size_t i = 0; i < s->active_count && count < FAULTS_MAX; i++)
         count += s->active[i]->work.faults != 0;
-    if (!count)
+    size_t room = count;
+    for (const struct hosted_partition *h = s->crashed; h; h = h->crashes.next)
+        room++;
+    if (!room)
         return NULL;
-    struct described_log *items = xmalloc(count * sizeof *items);
-    m->faults = xmalloc(count * sizeof(Mr__InventoryLog *));
+    struct described_log *items = xmalloc(room * sizeof *items);
+    m->faults = xmalloc(room * sizeof(Mr__InventoryLog *));
     for (size_t i = 0; m->n_faults < count; i++) {
         if (!s->active[i]->work.faults)
             continue;
         struct described_log *item = &items[m->n_faults];
         describe(s, s->active[i]->id, item);
+        describe_crashes(s->active[i], item);
+        m->faults[m->n_faults++] = &item->log;
+    }
+    for (const struct hosted_partition *h = s->crashed; h; h = h->crashes.next) {
+        if (h->work.faults)
+            continue;
+        struct described_log *item = &items[m->n_faults];
+        item->health = *NEW(log_health);
+        item->log = *NEW(inventory_log, .partition = h->id, .health = &item->health);
+        describe_crashes(h, item);
         m->faults[m->n_faults++] = &item->log;
     }
     return items;

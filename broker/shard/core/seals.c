@@ -161,7 +161,7 @@ void seals_receive(struct shard_link *l, struct hosted_partition *none, const vo
         /* If only the journal knows the partition, its record will arrive, and the controller retries. */
         if (h && h->partition)
             on_seal(l, h, m);
-        else if (!journal_get(s->journal, m->partition, &jp) || jp.dropped || (h && h->quarantined))
+        else if (!journal_get(s->journal, m->partition, &jp) || jp.dropped || (h && h->crashes.closed))
             send_seal_reply(
                 l, m->partition,
                 &(struct replica_seal_reply){.token = m->token, .from = s->self, .epoch = m->epoch}, true);

@@ -160,8 +160,6 @@ static void show_copies(const struct hosted_partition *h, const struct replica_s
 }
 
 static const char *state_of(const struct hosted_partition *h, bool leads) {
-    if (h->quarantined)
-        return state_word(STATE_QUARANTINED);
     if (replica_damaged(h->partition->replica))
         return state_word(STATE_DAMAGED);
     if (!leads)

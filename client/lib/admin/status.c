@@ -67,6 +67,7 @@ static const struct copy_status *read_copy(const Mr__ReplicaShow *in, struct cop
                                 .state = in->state,
                                 .lag = in->lag_known ? (int64_t)in->lag : -1,
                                 .awaited = in->awaited,
+                                .crashed = in->crashed,
                                 .waits = in->waits,
                                 .lacks_bytes = in->lacks_bytes};
     return out;

@@ -178,6 +178,8 @@ static void explain_dying(struct explain *x, const struct sum *s) {
         advice = "Bind a mailbox to the exchange. The dead letters wait, because at-least-once was asked for";
     else if (is(s->dying_reason, mr_error_name(ERR_DAMAGED)) && any_unreadable(x->mailbox))
         advice = "They wait until the unreadable messages of this mailbox are repaired or given up";
+    else if (is(s->dying_reason, mr_error_name(ERR_UNAVAILABLE)))
+        advice = "The target has no leader, or no node reaches both leaders: see 'mailroom cluster status'";
     else if (exchange[0])
         advice = "Check that the exchange exists ('mailroom exchange list'), and that the mailboxes that it "
                  "routes to exist and have room";

@@ -35,7 +35,16 @@ static bool leader_is_damaged(const struct partition_status *p) {
     return false;
 }
 
+static const char *first_in_state(const struct partition_status *p, enum state state) {
+    for (size_t i = 0; i < p->copies_count; i++)
+        if (state_is(p->copies[i]->state, state))
+            return p->copies[i]->node;
+    return NULL;
+}
+
 static const char *code_of(const struct explain *x, const struct partition_status *p) {
+    if (state_is(p->state, STATE_NO_MAJORITY) && first_in_state(p, STATE_STOPPED))
+        return p->state;
     if (awaited_node(p) && !leader_is_damaged(p))
         return state_word(STATE_NO_PROGRESS);
     /* No data is lost and no node has to be started: the leader only does not reach the others. */
@@ -190,6 +199,21 @@ static bool list_lost_folders(const struct explain *x, const char *code, const s
     return text[0] != 0;
 }
 
+/* The leader of a quarantined partition may be a node that has never crashed. */
+static const char *crashed_node(const struct partition_status *p) {
+    for (size_t i = 0; i < p->copies_count; i++)
+        if (p->copies[i]->crashed)
+            return p->copies[i]->node;
+    return p->copies_count == 1 ? p->copies[0]->node : "NODE";
+}
+
+static const char *advise_on_stopped(struct explain *x, const char *node) {
+    return fmt(x,
+               "See the crashes with 'mailroom node deaths %s', and check that machine. The replica is tried "
+               "again after a pause, or at once with 'mailroom mailbox release %s'",
+               info_arguments(x->info, node, ""), info_arguments(x->info, x->mailbox->name, ""));
+}
+
 static const char PARTLY_FULL[] = "full. Messages without a key or id go to others if they can; those that a "
                                   "key or id sends here are refused, and dead letters wait";
 
@@ -207,7 +231,12 @@ static void explain_partitions(struct explain *x, const char *code, const struct
         advice = fmt(x,
                      "See the crashes with 'mailroom node deaths %s', then restart it with 'mailroom mailbox "
                      "release %s'",
-                     info_arguments(x->info, node, ""), info_arguments(x->info, name, ""));
+                     info_arguments(x->info, crashed_node(p), ""), info_arguments(x->info, name, ""));
+    } else if (state_is(code, STATE_NO_MAJORITY) && list_nodes(p, state_word(STATE_STOPPED), " and ", nodes)) {
+        list_copies(p, false, lost);
+        text = fmt(x, "%s: no majority while its replica on node %s is stopped after crashes%s%s", which, nodes,
+                   lost[0] ? "; unreachable: " : "", lost);
+        advice = advise_on_stopped(x, first_in_state(p, STATE_STOPPED));
     } else if (list_lost_folders(x, code, p, nodes)) {
         text = fmt(x, "%s: the data folder of node %s is gone or emptied", which, nodes);
         advice = "Put the folder back, or make a backup before the node stops: its open files may be the "
@@ -345,20 +374,30 @@ static void explain_waits(struct explain *x) {
         explain_wait(x, &nodes[i]);
 }
 
-void explain_replicas(struct explain *x) {
-    explain_waits(x);
-    struct sum rebuilt = {.name = ""};
-    const char *learner = NULL;
+/* Counts the partitions that have a replica in this state. Returns the node of the first, or NULL. */
+static const char *find_replicas(const struct explain *x, enum state state, struct sum *where) {
+    const char *first = NULL;
+    *where = (struct sum){.name = ""};
     for (uint32_t i = 0; i < x->mailbox->partitions_count; i++) {
-        const struct partition_status *p = internal_partition(x->mailbox, i);
-        size_t k = 0;
-        while (k < p->copies_count && !state_is(p->copies[k]->state, STATE_LEARNER))
-            k++;
-        if (k < p->copies_count && rebuilt.partitions++ == 0) {
-            rebuilt.partition = i;
-            learner = p->copies[k]->node;
+        const char *node = first_in_state(internal_partition(x->mailbox, i), state);
+        if (node && where->partitions++ == 0) {
+            where->partition = i;
+            first = node;
         }
     }
+    return first;
+}
+
+void explain_replicas(struct explain *x) {
+    struct sum stopped, rebuilt;
+    explain_waits(x);
+    const char *node = find_replicas(x, STATE_STOPPED, &stopped);
+    if (node && !state_is(internal_partition(x->mailbox, stopped.partition)->state, STATE_NO_MAJORITY))
+        add_finding(x, "replica-stopped",
+                    fmt(x, "partition %u: its replica on node %s is stopped after repeated crashes",
+                        stopped.partition, node),
+                    advise_on_stopped(x, node), &stopped);
+    const char *learner = find_replicas(x, STATE_LEARNER, &rebuilt);
     if (learner)
         add_finding(
             x, "rebuilding",

@@ -52,6 +52,7 @@ struct copy_status {
     const char *node, *state;
     int64_t lag;          /* committed entries that the replica has not stored; -1: unknown */
     bool awaited;         /* nothing commits until the replica has caught up */
+    bool crashed;         /* the replica has crashed its shard recently */
     bool waits;           /* the replica waits for room */
     uint64_t lacks_bytes; /* of disk space; 0: a waiting replica lacks memory */
 };

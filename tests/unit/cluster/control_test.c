@@ -734,6 +734,40 @@ STORY(control, a_partition_that_crashes_its_leaders_is_quarantined_and_released,
     cr_expect(has_leader(s, 1), "released");
 }
 
+/* epoch 0: the shard repeats its count. */
+static uint32_t crashes_after(struct story *s, member_t from, uint64_t epoch, uint32_t crashes) {
+    report(s, (struct control_report){
+                  .partition = 1, .kind = CONTROL_CRASHED, .from = from, .epoch = epoch, .crashes = crashes});
+    world_run(s->world, MS(50));
+    return metadata_partition(s->m, 1)->crashes;
+}
+
+STORY(control, crashes_of_one_node_count_only_when_a_second_has_them, story_new(3, 14)) {
+    create(s, "orders", 1, 3);
+    for (uint32_t crashes = 1; crashes <= 5; crashes++)
+        cr_assert_eq(crashes_after(s, shard_of(1, 0), 1, crashes), 0);
+    lead_metadata(s);
+    cr_assert_eq(crashes_after(s, shard_of(1, 0), 0, 5), 0);
+    cr_assert_eq(crashes_after(s, shard_of(2, 0), 1, 1), 6);
+}
+
+STORY(control, released_and_old_crashes_make_no_second_node, story_new(3, 14)) {
+    create(s, "orders", 1, 3);
+    cr_assert_eq(crashes_after(s, shard_of(1, 0), 1, 3), 0);
+    propose_command(s, &(struct command){.type = COMMAND_RELEASE, .mailbox = {.name = "orders"}});
+    world_run(s->world, MS(50));
+    cr_assert_eq(crashes_after(s, shard_of(2, 0), 1, 3), 0);
+    world_run(s->world, CONTROL_CRASH_FORGET_US);
+    cr_assert_eq(crashes_after(s, shard_of(3, 0), 1, 3), 0);
+}
+
+STORY(control, each_crash_of_a_sole_replica_counts, story_new(3, 14)) {
+    create(s, "orders", 1, 1);
+    for (uint32_t crashes = 1; crashes <= 3; crashes++)
+        cr_assert_eq(crashes_after(s, record(s, 1)->leader, 1, crashes), crashes);
+    cr_assert(metadata_quarantined(metadata_partition(s->m, 1)));
+}
+
 STORY(control, a_deleted_mailbox_is_deleted_on_all_nodes, story_new(3, 15)) {
     create(s, "orders", 3, 3);
     publish_all(s);
