@@ -36,7 +36,7 @@ static void draw_policy(struct sim *s, struct box *b, int i) {
         b->is_dead_letter_box = true;
         b->subscriptions_count = 1;
         b->settings.max_deliveries = 0;
-    } else if (s->clients->has_dead_letter_box && sim_chance(&s->work, 7000)) {
+    } else if (s->clients->has_dead_letter_box && (s->swarm.theme == THEME_detours || sim_chance(&s->work, 7000))) {
         strcpy(b->settings.dead_letter, "box0");
         b->settings.max_deliveries = 1 + (uint32_t)rng_below(&s->work, 6);
     } else if (sim_chance(&s->work, by_theme(s, 1500, 4000))) {
@@ -153,6 +153,10 @@ void clients_make(struct sim *s) {
     c->has_dead_letter_box = c->boxes_count > 1 && sim_chance(&s->work, by_theme(s, 4000, 7000));
     if (s->swarm.theme == THEME_returns) /* a large mailbox and a small one */
         c->boxes_count = 2;
+    if (s->swarm.theme == THEME_detours) {
+        c->boxes_count = 2;
+        c->has_dead_letter_box = true;
+    }
     jobs_draw_clients(s);
     for (int i = 0; i < c->boxes_count; i++)
         draw_box(s, i);

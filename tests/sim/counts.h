@@ -60,6 +60,8 @@
     X(space_taken) /* by another program */                                                                  \
     X(sick)                                                                                                  \
     X(lasting)                                                                                               \
+    X(crash) /* blamed on a partition */                                                                     \
+    X(dead_letters_cut)                                                                                      \
     X(resize) /* change the number of replicas */                                                            \
     X(upgrade)                                                                                               \
     X(go_back) /* downgrade a node */
@@ -67,6 +69,8 @@
 #define SIM_RARE(X)                                                                                          \
     X(leader_changes)                                                                                        \
     X(elections)                                                                                             \
+    X(quarantined)                                                                                           \
+    X(crashed_at_retry)                                                                                      \
     X(pre_votes_refused)                                                                                     \
     X(deposed) /* a live leader of the metadata group was replaced */                                        \
     X(seals)                                                                                                 \

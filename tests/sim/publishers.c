@@ -12,6 +12,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "check.h"
+#include "crashes.h"
 #include "fanouts.h"
 
 enum { RETRY_US_MAX = 60000 };
@@ -224,8 +225,9 @@ static void on_refused(struct sim *s, struct publisher *p, int lane, uint64_t se
     case ERR_NOT_FOUND: /* the mailbox was deleted (see life.c), or is not known there yet */
         resend_from(l, sequence);
         break;
-    default:
-        if (err_advice(code) != ERR_ADVICE_RETRY)
+    default: /* a quarantine ends the publishes that were sent with an unknown outcome */
+        if (err_advice(code) != ERR_ADVICE_RETRY &&
+            !(code == ERR_UNKNOWN && sim_crashes_suffice(s, publisher_partition(s, p, lane))))
             sim_violation(s, "live", "publish to p%d refused for good: %s",
                           (int)publisher_partition(s, p, lane), err_text(code));
         resend_from(l, sequence);

@@ -15,6 +15,7 @@
 #include "config/memory.h"
 #include "base/xalloc.h"
 #include "controller/controller.h"
+#include "crashes.h"
 #include "gateway/gateway.h"
 #include "kept.h"
 #include "shard/shard.h"
@@ -167,6 +168,7 @@ void role_start(struct process *p) {
 void role_end(struct process *p, bool host_gone) {
     struct process *before = process_enter(p);
     struct child *child = p->child;
+    sim_crashes_process_ended(p, host_gone);
     wire_down(p->loop);
     if (p->kind == PROCESS_SHARD)
         shard_process_close(p->shard);
@@ -242,15 +244,13 @@ void child_working_on(struct child *child, uint64_t partition) {
     (void)child, (void)partition;
 }
 unsigned child_crashes(const struct child *child, uint64_t partition) {
-    (void)child, (void)partition;
-    return 0;
+    return sim_crashes_of(child->process, partition);
 }
 bool child_crashed_on(const struct child *child, uint64_t partition) {
-    (void)child, (void)partition;
-    return false;
+    return sim_crashed_on(child->process, partition);
 }
 void child_forgive(struct child *child, uint64_t partition) {
-    (void)child, (void)partition;
+    sim_crashes_forgive(child->process, partition);
 }
 enum err child_order(struct child *child, enum child_order_kind kind, unsigned flags, const char *binary,
                      uint64_t number, uint64_t token) {

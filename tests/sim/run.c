@@ -9,6 +9,7 @@
 #include "base/xalloc.h"
 #include "clients.h"
 #include "copies.h"
+#include "crashes.h"
 #include "damage.h"
 #include "fanouts.h"
 #include "kept.h"
@@ -136,6 +137,7 @@ void sim_end(struct sim *s) {
     free(s->script);
     free(s->lasting);
     free(s->sick);
+    free(s->crashes);
     world_free(s);
     free(s->heap);
     free(s);
@@ -170,6 +172,10 @@ static void run_faults(struct sim *s) {
     tenant_start(s);
     s->faults_started = true;
     faults_start(s);
+    if (s->crashes)
+        sim_crashes_start(s);
+    if (s->swarm.theme == THEME_detours)
+        detours_start(s);
     if (s->swarm.theme == THEME_returns)
         returns_run(s);
     else
@@ -193,6 +199,7 @@ void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
     copies_draw(s);
     fanouts_draw(s);
     releases_draw(s);
+    sim_crashes_draw(s);
     world_make(s, s->nodes_count, s->shards_per_node, SIM_PARTITIONS_MAX + SIM_TENANT_PARTITIONS);
     sim_add_nodes(s);
     releases_start(s);

@@ -202,6 +202,8 @@ enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUT_SITES, CUTS };
     X(forgetful)    /* a replica promises a newer epoch, and its disk loses the promise */                   \
     X(returns)      /* a node returns to a history that takes most of its disk (returns.c) */                \
     X(sick)         /* a node loses packets, starves or flaps, or only looks so (sick.c) */                  \
+    X(crashes)      /* a machine or a partition crashes shards again and again (crashes.c) */                \
+    X(detours)      /* dead letters meet a broken path (detours.c) */                                        \
     X(sites)        /* a standby site (sites.h); this theme and the next only with --theme */                \
     X(late_attach)  /* an Attach reaches a leader of a later epoch, after its consumer has ended */
 
@@ -310,6 +312,7 @@ struct sim {
     struct script *script;     /* NULL: the theme has no script */
     struct lasting *lasting;
     struct sick *sick;
+    struct sim_crashes *crashes; /* NULL: no partition is blamed for a crash */
     struct orphan *orphans;
     struct sim_readers *readers; /* NULL: the seed has none */
     struct sites *sites; /* NULL: another theme */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "copies.h"
+#include "crashes.h"
 #include "fanouts.h"
 #include "sites.h"
 
@@ -269,6 +270,8 @@ void swarm_draw(struct sim *s) {
         w->theme = THEME_returns;
     else if (sim_chance(&own, SICK_OF_10000))
         w->theme = THEME_sick;
+    else if (sim_chance(&own, SCRIPTED_OF_10000))
+        w->theme = sim_chance(&own, 5000) ? THEME_crashes : THEME_detours;
     if (forced >= 0)
         w->theme = (enum theme)forced;
     if (w->theme == THEME_big)
@@ -296,6 +299,8 @@ void swarm_draw(struct sim *s) {
         catch_up_draw(s);
     else if (w->theme == THEME_returns)
         returns_draw(s);
+    else if (w->theme == THEME_detours)
+        detours_draw(s);
     else if (w->theme == THEME_leases || w->theme == THEME_late_fence || w->theme == THEME_partial)
         w->timeouts_differ = sim_chance(&s->rng, 4000);
 }
