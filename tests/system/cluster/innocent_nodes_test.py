@@ -47,10 +47,10 @@ class Innocent(verdicts.Case):
 
     def test_a_node_whose_rebuild_fills_its_link(self):
         for number in range(4):
-            self.cluster.cli(f'bench publish large{number} --size 1000000 --count 12')  # 20 s on the link, in all
+            self.cluster.cli(f'bench publish large{number} --size 1000000 --count 5')  # 20 s on the link, in all
         self.suspect.stop()
         shutil.rmtree(self.suspect.data)
-        self.net.rate_to(self.suspect, '20mbit')
+        self.net.rate_to(self.suspect, '8mbit')
         self.suspect.start()
         until(lambda: verdicts.get(self.suspect, '/readyz')[0] == 200, 'the rebuild', verdicts.PATIENCE)
         self.expect_innocence(seconds=5)
@@ -64,8 +64,8 @@ class Innocent(verdicts.Case):
 
     def test_all_nodes_starve(self):
         for node in self.cluster.nodes:
-            ailments.starve(node, stopped_s=0.2, running_s=0.1)
-            time.sleep(0.1)  # they stop in turn, so each one sees the others' pauses
+            ailments.starve(node, stopped_s=0.3, running_s=0.9)
+            time.sleep(0.4)  # they stop in turn, so each one sees the others' pauses
         self.expect_innocence()
 
     def test_all_nodes_lose_packets(self):

@@ -52,10 +52,10 @@ class Harmless(verdicts.Case):
     def partition(self, mailbox):
         return self.witness.json('mailbox show', mailbox)['partitions'][0]
 
-    def hold_job(self, leader, name, prefix=()):
-        """Returns a mailbox whose only job has one attempt, and a client of the sick node that holds the job."""
+    def hold_job(self, node, leader, name, prefix=()):
+        """Returns a mailbox whose only job has one attempt, and a client of the node that holds the job."""
         mailbox = self.led_by(leader, name, '--max-deliveries 1 --dead-letter dead --ack-timeout 30m')
-        client = puppets.C(self.sick, mailbox, prefix)
+        client = puppets.C(node, mailbox, prefix)
         client.publish(['job'], ailments.SMALL)
         client.consume(prefetch=1, acks=True)
         until(client.take, 'the job')
@@ -79,10 +79,10 @@ class Harmless(verdicts.Case):
         self.cluster.cli('cluster balance pause')
         for mailbox in 'dead', 'service':
             self.cluster.cli('mailbox create', mailbox)
-        moving = [self.hold_job(leader, f'held-at-{leader}') for leader in (self.sick, other)]
+        moving = [self.hold_job(self.sick, leader, f'held-at-{leader}') for leader in (self.sick, other)]
         outpost = self.net.host()
         self.net.cut(outpost, self.witness, other)
-        stranded_mailbox, stranded = self.hold_job(other, 'stranded', outpost.prefix)
+        stranded_mailbox, stranded = self.hold_job(self.sick, other, 'stranded', outpost.prefix)
         request = self.sick.background('--timeout 10m request service question')
         reply_mailboxes = until(self.temporary_mailboxes, 'the mailbox for the reply')
         volatile, empty = (self.led_by(self.sick, name, '--durability none') for name in ('volatile', 'empty'))
@@ -117,6 +117,10 @@ class Harmless(verdicts.Case):
                 self.sick.cli('publish service new', prefix=prefix)
                 self.assertEqual(harness.bodies(self.sick.consume('service', 1, prefix=prefix)), ['new'])
         self.assertEqual(verdicts.named_by(self.witness), [self.sick.name])
+        with self.subTest("in contrast, the death of a healthy node's client costs the attempt"):
+            _, doomed = self.hold_job(self.witness, other, 'doomed')
+            doomed.process.kill()
+            until(lambda: self.partition('dead')['messages'], 'the dead letter')
 
 
 class Limits(verdicts.Case):
