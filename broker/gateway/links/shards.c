@@ -174,6 +174,13 @@ static bool may_be_silence(const struct shard_link *l, const struct link_end *en
     return remote && loop_now(g->loop) - l->own->up_since >= config_times(g->config).silent_link;
 }
 
+static bool leads_any(const struct shard_link *l) {
+    for (const struct map_partition *p = l->gateway->map.partitions; p; p = p->hh.next)
+        if (p->leader == l->member)
+            return true;
+    return false;
+}
+
 static void count_silence(struct shard_link *l, const struct link_end *end) {
     struct gateway *g = l->gateway;
     bool soon = loop_now(g->loop) - l->own->down_since < config_times(g->config).repeated_silence;
@@ -183,7 +190,8 @@ static void count_silence(struct shard_link *l, const struct link_end *end) {
     log_event(LOG_WARN, EVENT_CONNECTION_FAILED, l->node,
               "connections to node %s fall silent again and again: large packets may be lost; check the MTU",
               l->node);
-    g->handlers->shard_often_silent(l);
+    if (leads_any(l)) /* otherwise no client needs this path, and the far end may be the sick one */
+        g->handlers->shard_often_silent(l);
 }
 
 static void on_down(void *ctx, struct dialer *dialer, const struct link_end *end, bool was_up) {
