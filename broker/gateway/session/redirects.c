@@ -83,8 +83,8 @@ static bool may_advise(const struct session *s, usec_t now) {
     return !may_have_returned && !g->handlers->has_requests(s);
 }
 
-/* The first scan only notes the verdict. Meanwhile the leaders move, so that consumers need not reach this node
- * to keep their messages. */
+/* The first scan only notes the verdict. Meanwhile the leaders move, so that consumers need not reach this
+ * node to keep their messages. */
 static void check_sickness(struct gateway *g) {
     usec_t now = loop_now(g->loop);
     if (!g->map.sick || !g->sessions->sick_since) {
@@ -100,8 +100,11 @@ static void check_sickness(struct gateway *g) {
     }
 }
 
+/* Later sessions are not excused, or a job that crashes each new worker would never use up its attempts. */
 bool redirects_moving(const struct session *s) {
-    return s->own->advised_at && loop_now(s->gateway->loop) - s->own->advised_at < GATEWAY_MOVE_US;
+    bool was_here_before = s->opened < s->gateway->sessions->sick_since;
+    return was_here_before && s->own->advised_at &&
+           loop_now(s->gateway->loop) - s->own->advised_at < GATEWAY_MOVE_US;
 }
 
 bool redirects_under_way(const struct gateway *g) {
