@@ -385,6 +385,7 @@ static void fill_view_node(const struct control *c, const struct metadata_node *
     }
     out->load = c->loads[n->id];
     out->disk = usage_node_disk(&c->usage, &n->info);
+    out->memory = usage_node_memory(&c->usage, &n->info);
 }
 
 /* The bytes of a replica that is being copied will leave one disk and fill another. */

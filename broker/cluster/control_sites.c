@@ -108,12 +108,12 @@ enum err control_may_switch(const struct control *c, const char *site, struct er
             return err_set(detail, ERR_UNSAFE, "node %s of site %s is down: start or remove it first",
                            n->info.name, site);
         uint64_t bytes = bytes_for_node(c, site, n);
-        if (!disk_holds(&disk, bytes))
+        if (!disk_holds(&disk, bytes, ROOM_OWED))
             return err_set(detail, ERR_UNSAFE,
                            "the disk of node %s is too small: %" PRIu64
                            " MiB are free, and its further replicas and its reserve need about %" PRIu64
                            " MiB",
-                           n->info.name, disk.free >> 20, (disk_needed(&disk, bytes) >> 20) + 1);
+                           n->info.name, disk.free >> 20, (disk_needed(&disk, bytes, ROOM_OWED) >> 20) + 1);
     }
     const struct metadata_partition *p = NULL;
     char name[NAME_BYTES_MAX + 16];

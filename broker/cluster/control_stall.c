@@ -25,7 +25,8 @@ static bool is_sick(const struct control *c, member_t member) {
 
 bool control_shunned(const struct control *c, member_t member) {
     const struct shard_usage *s = usage_of_shard(&c->usage, member);
-    return c->now < s->shunned_until || s->disk_full || s->waits_count || s->stopped_count || is_sick(c, member);
+    bool lacks_room = s->disk_full || s->waits_count > s->optional_waits;
+    return c->now < s->shunned_until || lacks_room || s->stopped_count || is_sick(c, member);
 }
 
 /* Counts a failure. The count starts again if the last pause ended long ago. */
@@ -87,7 +88,7 @@ static void hand_over(struct control *c, struct watch *w, const char *why, membe
 void stall_of_leader(struct control *c, struct watch *w, const struct control_report *report, usec_t now,
                      struct control_effects *fx) {
     if (report->kind == CONTROL_NO_ROOM)
-        hand_over(c, w, "the old leader's disk is full", 0, now, fx);
+        hand_over(c, w, "the old leader's disk or memory is full", 0, now, fx);
     else if (report->peer)
         hand_over(c, w, "the old leader could not read its log", report->peer, now, fx);
     else

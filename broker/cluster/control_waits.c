@@ -3,6 +3,7 @@
  * Changes of replicas whose learner waits for room. Such a change has no deadline, and does not count toward
  * the limit of concurrent changes. It is cancelled when it is no longer wanted, or another node has room.
  */
+#include "cluster/claims.h"
 #include "cluster/control_private.h"
 
 enum { UNCOUNTED_MAX = CONTROL_SEALS_MAX / 2 }; /* failovers need operations too */
@@ -37,13 +38,20 @@ static bool is_on_node(const struct control *c, const struct replica_set *set,
     return false;
 }
 
-static bool fits_elsewhere(const struct control *c, const struct op *op, uint64_t bytes) {
+static bool holds(const struct control *c, const struct op *op, const struct node_info *n) {
+    const struct metadata_partition *p = control_partition(c, op->watch);
+    struct disk_usage disk = usage_node_disk(&c->usage, n);
+    struct memory_usage memory = usage_node_memory(&c->usage, n);
+    return usage_holds(&disk, &memory, usage_of(&c->usage, p->id), claim_of(&c->usage, c->m, p, n));
+}
+
+static bool fits_elsewhere(const struct control *c, const struct op *op) {
     for (size_t i = 0; i < metadata_nodes_count(c->m); i++) {
         const struct metadata_node *n = metadata_node_at(c->m, i);
         if (n->state != NODE_ALIVE || metadata_is_away(c->m, n) || detector_node(c->d, n->id) != DETECTOR_UP)
             continue;
-        struct disk_usage disk = usage_node_disk(&c->usage, &n->info);
-        if (!is_on_node(c, &op->set, n) && disk.reserve && disk_holds(&disk, bytes))
+        bool is_measured = usage_node_disk(&c->usage, &n->info).reserve;
+        if (!is_on_node(c, &op->set, n) && is_measured && holds(c, op, &n->info))
             return true;
     }
     return false;
@@ -59,10 +67,9 @@ static bool is_wanted(const struct control *c, const struct op *op, member_t lea
     bool repairs = (reason == PLACEMENT_REPAIR || reason == PLACEMENT_RESUME) && !has_all_replicas(c, op);
     if (reason == PLACEMENT_REPAIR && !repairs)
         return false;
-    uint64_t bytes = usage_of(&c->usage, op->watch->partition)->bytes;
-    if (disk_holds(&usage_of_shard(&c->usage, learner)->disk, bytes))
-        return true; /* the next plan could choose the same disk again */
-    return repairs && !fits_elsewhere(c, op, bytes);
+    if (holds(c, op, &n->info))
+        return true; /* the next plan could choose the same node again */
+    return repairs && !fits_elsewhere(c, op);
 }
 
 void control_review_waits(struct control *c, usec_t now, struct control_effects *fx) {

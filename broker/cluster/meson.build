@@ -1,4 +1,5 @@
 cluster_sources = files(
+  'claims.c',
   'command.c',
   'control.c',
   'control_change.c', 'control_learners.c', 'control_leave.c', 'control_ops.c',

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
+#include "cluster/claims.h"
 #include "cluster/placement_private.h"
 #include "cluster/sites.h"
 
@@ -92,7 +93,9 @@ static bool node_up(const struct placement_node *n) {
 struct chosen {
     const struct placement_node *nodes[REPLICA_SET_MAX];
     uint32_t count;
-    uint64_t bytes; /* that a further replica has to copy */
+    /* What a further replica has to copy; NULL: nothing. */
+    const struct metadata *m;
+    const struct metadata_partition *p;
 };
 
 static bool chosen_has(const struct chosen *c, const struct placement_node *n) {
@@ -110,19 +113,32 @@ static uint32_t zone_mates(const struct chosen *c, const struct placement_node *
     return mates;
 }
 
+/* 2: a further replica leaves the node working room. 1: it need not, and fits. 0: it would wait. */
+static int room_rank(const struct placement_view *v, const struct chosen *c, const struct placement_node *n) {
+    const struct partition_usage *copy = usage_of(v->usage, c->p ? c->p->id : 0);
+    if (usage_holds(&n->disk, &n->memory, copy, ROOM_OPTIONAL))
+        return 2;
+    if (!usage_holds(&n->disk, &n->memory, copy, ROOM_OWED))
+        return 0;
+    return !c->p || claim_of(v->usage, c->m, c->p, &metadata_node(c->m, n->id)->info) == ROOM_OWED;
+}
+
 static bool node_better(const struct placement_view *v, const struct chosen *c,
                         const struct placement_node *a, const struct placement_node *b) {
     if (node_up(a) != node_up(b))
         return node_up(a);
     if (a->lost != b->lost)
         return b->lost;
-    if (disk_holds(&a->disk, c->bytes) != disk_holds(&b->disk, c->bytes))
-        return disk_holds(&a->disk, c->bytes);
+    int ra = room_rank(v, c, a), rb = room_rank(v, c, b);
+    if (!ra != !rb)
+        return ra > rb;
     if (disk_filling(&a->disk) != disk_filling(&b->disk))
         return disk_filling(&b->disk);
     uint32_t za = zone_mates(c, a), zb = zone_mates(c, b);
     if (za != zb)
         return za < zb;
+    if (ra != rb)
+        return ra > rb;
     if (a->shunned != b->shunned)
         return b->shunned;
     if (a->replicas != b->replicas)
@@ -343,7 +359,7 @@ static void keep_lost(const struct plan *plan, const struct replica_set *old, st
  * ones, and will lead. */
 static void plan_site(struct plan *plan, const struct metadata_partition *p, uint32_t wanted) {
     struct replica_set set = {0};
-    struct chosen c = {.bytes = usage_of(plan->v->usage, p->id)->bytes};
+    struct chosen c = {.m = plan->m, .p = p};
     size_t up = 0;
     for (size_t i = 0; i < plan->v->count; i++)
         up += node_up(&plan->v->nodes[i]);
@@ -394,7 +410,7 @@ static void plan_repair(struct plan *plan, const struct metadata_partition *p) {
         return;
     }
     struct replica_set set = {0};
-    struct chosen c = {.bytes = usage_of(plan->v->usage, p->id)->bytes};
+    struct chosen c = {.m = plan->m, .p = p};
     for (uint32_t i = 0; i < p->record.current.count; i++) {
         int shard;
         const struct placement_node *n = host_of(plan->v, plan->m, p->record.current.members[i], &shard);
@@ -513,9 +529,15 @@ uint32_t plan_zone_mates(const struct plan *plan, const struct replica_set *set,
     return zone_mates(&others, n);
 }
 
+static bool has_room_to_spare(const struct plan *plan, const struct metadata_partition *p,
+                              const struct placement_node *n) {
+    return !plan->awaited[n - plan->v->nodes] &&
+           usage_holds(&n->disk, &n->memory, usage_of(plan->v->usage, p->id), ROOM_OPTIONAL);
+}
+
 bool plan_fits(const struct plan *plan, const struct metadata_partition *p, const struct placement_node *n) {
-    uint64_t bytes = usage_of(plan->v->usage, p->id)->bytes;
-    return plan->all_tight ? disk_holds(&n->disk, bytes) : disk_fits(&n->disk, bytes);
+    bool stays_roomy = plan->all_tight || disk_fits(&n->disk, usage_of(plan->v->usage, p->id)->bytes);
+    return stays_roomy && has_room_to_spare(plan, p, n);
 }
 
 struct placement_step *plan_replace(struct plan *plan, const struct metadata_partition *p, uint32_t at,
@@ -527,16 +549,16 @@ struct placement_step *plan_replace(struct plan *plan, const struct metadata_par
     s->from = s->set.members[at];
     s->to = s->set.members[at] = to;
     disk->free -= bytes < disk->free ? bytes : disk->free;
+    plan_host(plan, to, NULL)->memory.used += usage_of(plan->v->usage, p->id)->memory_bytes;
     placement_count_replica(plan->v, plan->m, s->from, -1);
     placement_count_replica(plan->v, plan->m, to, 1);
     return s;
 }
 
-/* A replica on a full disk is of no use, so it also goes to a filling disk that keeps clear room. */
+/* A replica on a full disk is of no use, so it also goes to a filling disk that keeps working room. */
 static bool may_take(const struct plan *plan, const struct metadata_partition *p, const struct placement_node *from,
                      const struct placement_node *to) {
-    uint64_t bytes = usage_of(plan->v->usage, p->id)->bytes;
-    return from->full ? disk_holds(&to->disk, bytes + to->disk.reserve / 2) : plan_fits(plan, p, to);
+    return from->full ? has_room_to_spare(plan, p, to) : plan_fits(plan, p, to);
 }
 
 member_t plan_shard_of(const struct placement_node *n) {
@@ -605,6 +627,35 @@ const char *placement_vital_zone(const struct metadata *m, const struct replica_
 
 /* ---- the plan ---- */
 
+static bool is_being_copied(const struct plan *plan, const struct metadata_partition *p) {
+    const struct replica_set *learners = &p->record.learners;
+    for (uint32_t i = 0; i < learners->count; i++)
+        if (usage_waits(plan->v->usage, learners->members[i], p->id))
+            return false;
+    return learners->count || p->record.activating || planned(plan, p->id);
+}
+
+/* A rebuild that waits for room turns to another node only after a pause. Balancing must not fill that node
+ * meanwhile. */
+static void mark_awaited(struct plan *plan, const struct metadata_partition *p) {
+    const struct replica_set *set = &p->record.current;
+    struct chosen kept = {.m = plan->m, .p = p};
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct placement_node *n = plan_host(plan, set->members[i], NULL);
+        if (n && !n->lost)
+            kept.nodes[kept.count++] = n;
+    }
+    if (kept.count == set->count || kept.count * 2 <= set->count || metadata_quarantined(p))
+        return;
+    if (is_being_copied(plan, p) || !claims_are_optional(plan->m, p))
+        return;
+    for (size_t i = 0; i < plan->v->count; i++) {
+        const struct placement_node *n = &plan->v->nodes[i];
+        if (!plan->awaited[i] && node_up(n) && !chosen_has(&kept, n))
+            plan->awaited[i] = room_rank(plan->v, &kept, n) > 0;
+    }
+}
+
 enum pass { PASS_REPAIR, PASS_ZONES, PASS_HOME, PASS_LEAD, PASS_MOVE_FOLLOWERS, PASS_MOVE_ANY };
 
 static void plan_pass(struct plan *plan, enum pass pass) {
@@ -648,6 +699,10 @@ size_t placement_plan(struct placement_view *v, const struct metadata *m, placem
     plan_pass(&plan, PASS_REPAIR);
     if (v->paused || metadata_sites(m)->target[0])
         return plan.count;
+    plan.awaited = xcalloc(v->count + 1, sizeof *plan.awaited);
+    const struct metadata_partition *p = NULL;
+    while (plan.count < plan.max && (p = metadata_partition_next(m, p ? p->id : 0)))
+        mark_awaited(&plan, p);
     plan_disks(&plan);
     if (zones)
         plan_pass(&plan, PASS_ZONES);
@@ -660,5 +715,6 @@ size_t placement_plan(struct placement_view *v, const struct metadata *m, placem
         plan_chain(&plan);
     plan_pass(&plan, PASS_MOVE_FOLLOWERS);
     plan_pass(&plan, PASS_MOVE_ANY);
+    free(plan.awaited);
     return plan.count;
 }

@@ -36,6 +36,7 @@ struct placement_node {
     bool full;     /* its disk takes no new messages */
     uint64_t load; /* measured; decides between equal counts */
     struct disk_usage disk;
+    struct memory_usage memory;
     uint64_t leaving_bytes; /* of replicas that are being moved away */
     uint32_t shards_count;
     member_t shards[NODE_SHARDS_MAX];

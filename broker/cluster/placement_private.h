@@ -19,6 +19,7 @@ struct plan {
     size_t count, max;
     uint32_t replicas_most; /* possible number of replicas */
     bool all_tight;         /* no disk has room, so none is preferred */
+    bool *awaited;          /* by position in the view: a rebuild is about to need that node's room */
     /* Cached until the next step. */
     struct spread spread;
     size_t spread_at;

@@ -8,7 +8,7 @@
 #include "base/minmax.h"
 #include "base/xalloc.h"
 
-enum { SMALL_BYTES = 1 << 20 };
+enum { SMALL_BYTES = 1 << 20, SMALL_MEMORY_BYTES = 64 << 10 };
 
 static void shard_usage_free(struct shard_usage *s) {
     free(s->waits);
@@ -50,7 +50,8 @@ struct shard_usage *usage_shard(struct usage *u, member_t member) {
 
 /* ---- load ---- */
 
-void usage_add(struct usage *u, uint64_t partition, uint64_t work, usec_t period, uint64_t bytes) {
+struct partition_usage *usage_add(struct usage *u, uint64_t partition, uint64_t work, usec_t period,
+                                  uint64_t bytes) {
     struct partition_usage *p;
     HASH_FIND(hh, u->partitions, &partition, sizeof partition, p);
     if (!p) {
@@ -61,6 +62,7 @@ void usage_add(struct usage *u, uint64_t partition, uint64_t work, usec_t period
     p->work += work;
     p->period += work ? period : 0;
     p->bytes = bytes;
+    return p;
 }
 
 void usage_add_shard(struct usage *u, member_t member, uint64_t work, usec_t period, struct disk_usage disk) {
@@ -93,7 +95,8 @@ void usage_roll(struct usage *u, const struct metadata *m, usec_t window) {
     struct partition_usage *p, *next_partition;
     struct shard_usage *s, *next_shard;
     HASH_ITER(hh, u->partitions, p, next_partition) {
-        if ((roll_partition(p, window) || p->bytes >= SMALL_BYTES) && metadata_partition(m, p->partition))
+        bool is_large = p->bytes >= SMALL_BYTES || p->memory_bytes >= SMALL_MEMORY_BYTES;
+        if ((roll_partition(p, window) || is_large) && metadata_partition(m, p->partition))
             continue;
         HASH_DEL(u->partitions, p);
         free(p);
@@ -151,12 +154,35 @@ bool disk_fits(const struct disk_usage *d, uint64_t bytes) {
     return !d->reserve || d->free >= bytes + 4 * d->reserve + (d->used + bytes) / 3;
 }
 
-uint64_t disk_needed(const struct disk_usage *d, uint64_t bytes) {
-    return bytes + bytes / 8 + d->reserve * 3 / 2;
+/* A partition's bytes leave out the journal's records, and a disk takes space in whole segments. */
+uint64_t disk_needed(const struct disk_usage *d, uint64_t bytes, enum room_claim claim) {
+    return room_wanted(claim, bytes + bytes / 8, d->used, d->reserve) + d->reserve / 4;
 }
 
-bool disk_holds(const struct disk_usage *d, uint64_t bytes) {
-    return !d->reserve || d->free >= disk_needed(d, bytes);
+bool disk_holds(const struct disk_usage *d, uint64_t bytes, enum room_claim claim) {
+    return !d->reserve || d->free >= disk_needed(d, bytes, claim);
+}
+
+/* ---- memory ---- */
+
+/* Each shard reports the sum of its node. */
+struct memory_usage usage_node_memory(const struct usage *u, const struct node_info *n) {
+    struct memory_usage most = {0};
+    for (uint32_t i = 0; i < n->shards_count; i++) {
+        const struct memory_usage *m = &usage_of_shard(u, n->shards[i])->memory;
+        if (m->limit && m->used >= most.used)
+            most = *m;
+    }
+    return most;
+}
+
+bool memory_holds(const struct memory_usage *m, uint64_t bytes, enum room_claim claim) {
+    return !m->limit || m->used + room_wanted(claim, bytes, m->used, 0) <= m->limit;
+}
+
+bool usage_holds(const struct disk_usage *d, const struct memory_usage *m, const struct partition_usage *copy,
+                 enum room_claim claim) {
+    return disk_holds(d, copy->bytes, claim) && memory_holds(m, copy->memory_bytes, claim);
 }
 
 /* ---- copies that wait for room ---- */
@@ -172,10 +198,13 @@ void usage_set_waits(struct usage *u, member_t member, struct copy_wait *waits, 
     free(s->waits);
     s->waits = waits;
     s->waits_count = count;
+    s->optional_waits = 0;
+    for (size_t i = 0; i < count; i++)
+        s->optional_waits += waits[i].is_optional;
 }
 
-bool usage_waits(const struct usage *u, member_t member, uint64_t partition) {
+const struct copy_wait *usage_waits(const struct usage *u, member_t member, uint64_t partition) {
     const struct shard_usage *s = usage_of_shard(u, member);
     const struct copy_wait key = {.partition = partition};
-    return s->waits_count && bsearch(&key, s->waits, s->waits_count, sizeof key, by_partition);
+    return s->waits_count ? bsearch(&key, s->waits, s->waits_count, sizeof key, by_partition) : NULL;
 }

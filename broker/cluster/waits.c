@@ -16,6 +16,7 @@ struct node_waits waits_of_node(const struct usage *u, const struct metadata *m,
             if (filter && !filter(ctx, p, s->member))
                 continue;
             all.count++;
+            all.optional += s->waits[k].is_optional;
             if (all.largest && all.lacks_bytes >= s->waits[k].lacks_bytes)
                 continue;
             all.largest = p;
@@ -28,13 +29,16 @@ struct node_waits waits_of_node(const struct usage *u, const struct metadata *m,
 const char *waits_describe(const struct node_waits *w, const struct metadata *m, const struct node_info *n,
                            char out[WAITS_TEXT_BYTES]) {
     char lacks[48] = "memory", others[48] = "";
+    bool is_optional = w->optional == w->count;
     if (w->lacks_bytes)
         snprintf(lacks, sizeof lacks, "%" PRIu64 " MiB of disk space", (w->lacks_bytes - 1) / MIB + 1);
     if (w->count > 1)
         snprintf(others, sizeof others, " with %zu more", w->count - 1);
     snprintf(out, WAITS_TEXT_BYTES,
-             "node %.64s lacks %s for its copy of %.100s/%u, which waits%s: %s there, or store less", n->name,
-             lacks, metadata_mailbox(m, w->largest->mailbox)->name, w->largest->number, others,
-             w->lacks_bytes ? "make room" : "raise limits.memory");
+             "node %.64s lacks %s for its copy of %.100s/%u, which waits%s%s: %s there, or store less%s",
+             n->name, lacks, metadata_mailbox(m, w->largest->mailbox)->name, w->largest->number, others,
+             is_optional ? " to leave room for publishers" : "",
+             w->lacks_bytes ? "make room" : "raise limits.memory",
+             is_optional ? ", or start or replace a node that is missing" : "");
     return out;
 }

@@ -11,6 +11,7 @@ struct node_waits {
     size_t count;
     const struct metadata_partition *largest; /* the one that names the most */
     uint64_t lacks_bytes;                     /* for all of them; 0: all lack memory */
+    size_t optional;                          /* so many leave working room */
 };
 
 /* Whether to count the copy of this partition at this member. */

@@ -442,10 +442,11 @@ uint64_t journal_space(const struct journal *j) {
 
 uint64_t journal_writable(const struct journal *j) {
     const struct segment *head = segment_head(&j->state);
-    uint64_t bytes = journal_measured_space(j) + head->bytes - head->end, unwritten = journal_unwritten(j);
+    uint64_t unmeasured = journal_unmeasured(j);
+    uint64_t bytes = journal_measured_space(j) + head->bytes - head->end;
     if (atomic_load(&j->store.has_spare))
         bytes += atomic_load(&j->store.next_bytes);
-    return bytes > unwritten ? bytes - unwritten : 0;
+    return bytes > unmeasured ? bytes - unmeasured : 0;
 }
 
 uint64_t journal_reserve(const struct journal *j) {

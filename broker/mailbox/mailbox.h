@@ -402,7 +402,7 @@ void mailbox_use_level(struct mailbox *m, uint32_t level);
 struct mailbox_pressure {
     bool disk_full, memory_full; /* of any replica */
     bool held;                   /* the log should not grow now: scheduled messages wait */
-    bool history_full;           /* its publishers wait until retained messages take less memory */
+    bool history_full;           /* a replica needs retained messages to take less memory */
     bool memory_ample;           /* on the leader's node: merging retained batches is not worth it */
 };
 /* The leader's inputs from outside; call it before mailbox_pump and mailbox_publish. wall_offset: the wall

@@ -224,6 +224,10 @@ bool replica_counts(const struct replica *r) {
     return !r->damaged && !r->snapshot_receive.open;
 }
 
+bool replica_receives_snapshot(const struct replica *r) {
+    return r->snapshot_receive.open;
+}
+
 member_t replica_self(const struct replica *r) {
     return r->self;
 }

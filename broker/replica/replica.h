@@ -547,6 +547,7 @@ uint64_t replica_damage(const struct replica *r);   /* number of the last damage
  * as the leader reported, or as the leader itself. In the metadata group, it must also have applied that. */
 bool replica_current(const struct replica *r);
 bool replica_counts(const struct replica *r); /* neither damaged nor installing a snapshot */
+bool replica_receives_snapshot(const struct replica *r); /* until it is installed, or abandoned */
 member_t replica_self(const struct replica *r);
 const struct replica_record *replica_record(const struct replica *r);
 /* The current voters (metadata group: from the newest CONFIG entry in the log). */

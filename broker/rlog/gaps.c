@@ -170,13 +170,13 @@ void gaps_pump(struct rlog *l, usec_t now) {
         return;
     g->stage = GAPS_WALKING;
     bool is_at_end = offer.has_state && walk(l, g, now) == STAGED_END;
-    uint64_t lacks = l->promised_bytes ? rlogs_lack(l->logs, 0, offer.needed) : 0;
+    uint64_t lacks = l->promised_bytes ? rlogs_lack(l->logs, 0, room_claim_of(l, &g->size, offer.needed)) : 0;
     if (is_at_end && journal_misses_staged(l->logs->journal, l->id))
         replica_snapshot_refuse(l->replica, 0, l->effects);
     else if (is_at_end)
         replica_snapshot_install(l->replica, l->effects);
     else if (lacks) /* others have taken the space meanwhile */
-        room_refuse(l, l->promised_bytes, lacks + l->promised_bytes);
+        room_refuse(l, l->promised_bytes, lacks + room_cost(l, l->promised_bytes));
     else
         ask_for_gap(l, g);
 }

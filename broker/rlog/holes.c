@@ -175,7 +175,7 @@ void holes_fill(struct rlog *l, const struct entry *entry) {
     uint64_t believed = replica_epoch_at(l->replica, entry->index); /* a recovery guesses a lost epoch */
     if (entry->index > l->applied && believed && believed != entry->epoch)
         return;
-    if (rlogs_lack(l->logs, entry->body ? entry->body->size : 0, true)) {
+    if (rlogs_lack(l->logs, entry->body ? entry->body->size : 0, ROOM_NEEDED)) {
         l->holes->round.inconclusive = true;
         l->holes->last = false;
         return;

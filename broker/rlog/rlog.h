@@ -20,6 +20,7 @@
 
 #include "base/codec.h"
 #include "journal/journal.h"
+#include "model/room.h"
 #include "replica/replica.h"
 #include "rlog/history.h"
 #include "rlog/holes.h"
@@ -101,6 +102,7 @@ struct copy_room {
     uint64_t promised_bytes; /* admitted, and not written yet */
     uint64_t outdated_bytes; /* the sum of frees_bytes */
     uint64_t waiting_bytes;  /* the sum of takes_bytes */
+    uint64_t used_bytes;     /* by the journal; see rlogs_count_used */
 };
 
 struct copy_size {
@@ -133,6 +135,7 @@ struct rlog {
     struct gaps *gaps;       /* if that has a list */
     bool checks_staged;      /* a read is under way */
     bool may_have_staged;
+    bool is_optional; /* the snapshot that is being received leaves working room; set by the owner */
     uint64_t promised_bytes;
     struct room_wait wait;
     member_t *askers;        /* peers that wait for the draft of their snapshot to begin */
@@ -243,8 +246,10 @@ bool rlogs_reclaim(struct rlogs *s);
 
 /* ---- room.c, install.c ---- */
 
-/* The disk space that is missing to copy so many bytes; 0: they fit. needed: see replica_peer_needed. */
-uint64_t rlogs_lack(const struct rlogs *s, uint64_t bytes, bool needed);
+/* The disk space that is missing to copy so many bytes; 0: they fit. */
+uint64_t rlogs_lack(const struct rlogs *s, uint64_t bytes, enum room_claim claim);
+/* Updates room.used_bytes. Visits each segment. */
+void rlogs_count_used(struct rlogs *s);
 /* Before each chunk of a snapshot without a list. False: decline it. */
 bool rlog_takes_unlisted(struct rlog *l, const struct replica_chunk *m, bool needed);
 /* Releases the batches that are kept for the next snapshot. */
@@ -294,7 +299,9 @@ void draft_pump(struct rlog *l, usec_t now);
 uint64_t
 draft_awaits_standby(const struct rlog *l); /* the bytes of the checkpoint that waits; 0: none does */
 void draft_cancel(struct rlog *l); /* with the snapshots that wait */
+enum room_claim room_claim_of(const struct rlog *l, const struct copy_size *size, bool needed);
 bool room_admit(struct rlog *l, const struct copy_size *size, bool needed); /* false: the snapshot is refused */
+uint64_t room_cost(const struct rlog *l, uint64_t bytes); /* with the working room that they add */
 void room_refuse(struct rlog *l, uint64_t takes_bytes, uint64_t lacks_bytes);
 void room_promise(struct rlog *l, uint64_t bytes);
 void room_end_wait(struct rlog *l);

@@ -1,23 +1,45 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Disk space for copies. A copy leaves a quarter more than the reserve, so that it never makes the disk full.
- * Only a replica that its majority needs may use half of the reserve, and the space that sharing has saved:
- * without it, no ack could commit and free space.
+ * Disk space for copies, by the rule of model/room.h. A replica that its majority needs may also use the
+ * space that sharing has saved.
  */
 #include "journal/staging.h"
 #include "rlog/rlog.h"
 #include "testing/mutation.h"
 
-uint64_t rlogs_lack(const struct rlogs *s, uint64_t bytes, bool needed) {
+enum { EMPTY_STATE_BYTES_MAX = 4096 };
+
+void rlogs_count_used(struct rlogs *s) {
+    struct journal_statistics journal;
+    journal_statistics(s->journal, &journal);
+    s->room.used_bytes = journal.total_bytes + journal_shared(s->journal);
+}
+
+uint64_t rlogs_lack(const struct rlogs *s, uint64_t bytes, enum room_claim claim) {
     uint64_t reserve = journal_reserve(s->journal);
-    uint64_t wanted = bytes + journal_unmeasured(s->journal) + (needed ? reserve / 2 : reserve + reserve / 4);
+    uint64_t used = s->room.used_bytes + s->siblings_room.used_bytes;
+    uint64_t wanted = room_wanted(claim, bytes + journal_unmeasured(s->journal), used, reserve);
     uint64_t space = journal_measured_space(s->journal);
     if (journal_full(s->journal) &&
         journal_space(s->journal) >= reserve + reserve / 4) /* a quota refuses writes */
         space = reserve;
-    else if (!needed)
+    else if (claim != ROOM_NEEDED)
         wanted += journal_shared_on_disk(s->journal);
     return wanted > space && !MUTATED(copy_not_admitted) ? wanted - space : 0;
+}
+
+static enum room_claim claim_if(bool needed) {
+    return needed ? ROOM_NEEDED : ROOM_OWED;
+}
+
+/* The copy of an empty partition takes no more than a new mailbox would. */
+enum room_claim room_claim_of(const struct rlog *l, const struct copy_size *size, bool needed) {
+    bool is_empty = !size->missing_bytes && size->state_bytes <= EMPTY_STATE_BYTES_MAX;
+    return l->is_optional && !is_empty && !MUTATED(no_working_room) ? ROOM_OPTIONAL : claim_if(needed);
+}
+
+uint64_t room_cost(const struct rlog *l, uint64_t bytes) {
+    return room_wanted(l->is_optional ? ROOM_OPTIONAL : ROOM_OWED, bytes, 0, 0);
 }
 
 void room_promise(struct rlog *l, uint64_t bytes) {
@@ -42,7 +64,7 @@ void room_end_wait(struct rlog *l) {
 void room_refuse(struct rlog *l, uint64_t takes_bytes, uint64_t lacks_bytes) {
     const struct rlogs *s = l->logs;
     uint64_t of_others = s->room.waiting_bytes - l->wait.takes_bytes + s->siblings_room.waiting_bytes;
-    struct room_wait wait = {.lacks_bytes = lacks_bytes + of_others,
+    struct room_wait wait = {.lacks_bytes = lacks_bytes + room_cost(l, of_others),
                              .takes_bytes = takes_bytes,
                              .frees_bytes = l->wait.frees_bytes};
     set_wait(l, wait);
@@ -57,7 +79,7 @@ bool rlog_takes_unlisted(struct rlog *l, const struct replica_chunk *m, bool nee
     if (journal_misses_staged(j, l->id))
         return false;
     struct journal_location batch = install_describe(l, &m->batch);
-    uint64_t lacks = journal_can_reuse(j, &batch) ? 0 : rlogs_lack(l->logs, batch.bytes, needed);
+    uint64_t lacks = journal_can_reuse(j, &batch) ? 0 : rlogs_lack(l->logs, batch.bytes, claim_if(needed));
     if (lacks)
         set_wait(l, (struct room_wait){.lacks_bytes = lacks});
     return !lacks;
@@ -73,7 +95,7 @@ static void wait_or_empty(struct rlog *l, const struct copy_size *size, uint64_t
     if (!replica_last_index(l->replica)) /* emptied, but its segments may wait for the other logs */
         wait.frees_bytes = l->wait.frees_bytes;
     set_wait(l, wait);
-    uint64_t lacks_alone = rlogs_lack(s, takes, false);
+    uint64_t lacks_alone = rlogs_lack(s, takes, room_claim_of(l, size, false));
     bool is_enough = lacks_alone <= outdated || (wait.frees_bytes && lacks_alone <= outdated + of_others);
     if (lacks_alone && is_enough)
         replica_empty(l->replica, l->effects);
@@ -81,10 +103,13 @@ static void wait_or_empty(struct rlog *l, const struct copy_size *size, uint64_t
 }
 
 bool room_admit(struct rlog *l, const struct copy_size *size, bool needed) {
-    const struct rlogs *s = l->logs;
+    struct rlogs *s = l->logs;
+    enum room_claim claim = room_claim_of(l, size, needed);
+    if (claim == ROOM_OPTIONAL)
+        rlogs_count_used(s);
     uint64_t of_siblings = s->siblings_room.promised_bytes + s->unmeasured_bytes;
     uint64_t promised = needed ? 0 : s->room.promised_bytes + of_siblings;
-    uint64_t lacks = rlogs_lack(s, promised + size->missing_bytes + size->state_bytes, needed);
+    uint64_t lacks = rlogs_lack(s, promised + size->missing_bytes + size->state_bytes, claim);
     uint64_t outdated = lacks ? journal_log_space(s->journal, l->id) : 0;
     outdated = outdated > size->reused_bytes ? outdated - size->reused_bytes : 0;
     /* Such a snapshot is like a checkpoint of the log itself, for which the reserve is meant. */

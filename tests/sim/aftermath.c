@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * When no new faults come, the lasting ones stay: damage, small disks, narrow paths, and in some seeds a node
- * that is gone or cannot read. Clients must finish their work all the same, if a majority and a good copy
- * remain. Only then does an operator repair the hardware, so that all replicas can become complete.
+ * When no new faults come, the lasting ones stay: damage, small disks, full memory, narrow paths, and in some
+ * seeds a node that is gone or cannot read. Clients must finish their work all the same, if a majority and a
+ * good copy remain. Only then does an operator repair the hardware, so that all replicas can become complete.
  */
 #include "base/level.h"
 #include "copies.h"
 #include "damage.h"
 #include "journal/scrub.h"
+#include "shard/process.h"
 
 enum { LASTING_OF_10000 = 1200, LASTING_AFTER_DAMAGE_OF_10000 = 5000 };
 enum { POLL_US = 250000, TOURS_US_MAX = 120000000, REPAIR_US_MAX = 15000000, COPY_RETRY_US_MAX = 2000000 };
@@ -38,11 +39,28 @@ static bool lacks_room(struct sim *s, int node) {
     return space_free(s, node) < 2 * space_reserve(s) + shared_bytes(s, node);
 }
 
+static bool lacks_memory(struct sim *s, int node) {
+    return partial_lacks_memory(sim_shard(s, node, 0));
+}
+
+/* A virtual host's share is a limit, like its others. With durability none, the messages stay with their
+ * leader. */
+static bool memory_stops_publishers(struct sim *s, int node) {
+    if (!lacks_memory(s, node))
+        return false;
+    const struct shard *shard = &sim_shard(s, node, 0)->shard->shard;
+    for (const struct hosted_partition *h = shard->partitions; h; h = h->hh.next)
+        if (h->settings.durability == DURABILITY_NONE && h->record.leader == shard->self)
+            return true;
+    return s->level < LEVEL_RESTRAINT || shard->budget.backlog_limit;
+}
+
 static uint64_t failed_nodes(struct sim *s) {
     uint64_t nodes = 0;
     for (int node = 0; node < s->nodes_count; node++) {
         const struct node *n = &s->nodes[node];
-        if (n->lost || n->reads_fail_until == USEC_NEVER || is_cut_off(s, node) || lacks_room(s, node))
+        bool is_full = lacks_room(s, node) || lacks_memory(s, node);
+        if (n->lost || n->reads_fail_until == USEC_NEVER || is_cut_off(s, node) || is_full)
             nodes |= (uint64_t)1 << node;
     }
     return nodes;
@@ -54,9 +72,12 @@ static bool can_do_without(struct sim *s, uint64_t nodes) {
 }
 
 bool aftermath_allows_progress(struct sim *s) {
-    for (int node = 0; node < s->nodes_count; node++)
+    for (int node = 0; node < s->nodes_count; node++) {
         if (s->level < LEVEL_RESILIENCE && lacks_room(s, node)) /* one full disk refuses all publishes */
             return false;
+        if (memory_stops_publishers(s, node))
+            return false;
+    }
     return can_do_without(s, failed_nodes(s));
 }
 
@@ -105,6 +126,7 @@ void aftermath_repair(struct sim *s) {
     network_heal(s);
     for (int node = 0; node < s->nodes_count; node++) {
         space_unlimit(s, node);
+        partial_free_memory(sim_shard(s, node, 0));
         if (s->nodes[node].reads_fail_until == USEC_NEVER)
             damage_fail_reads(s, node, s->now);
         if (s->nodes[node].gone)

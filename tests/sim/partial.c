@@ -66,11 +66,33 @@ static void set_share(struct shard *shard, bool has_share) {
     shares_take_limits(shard, NEW(stored_sums, .vhosts = &host, .n_vhosts = 1));
 }
 
-static void on_memory_free(struct sim *s, struct event *e) {
-    struct budget *b = &e->process->shard->shard.budget;
+bool partial_lacks_memory(const struct process *p) {
+    return p->up && p->memory_taken_in == p->incarnation + 1;
+}
+
+void partial_free_memory(struct process *p) {
+    if (!partial_lacks_memory(p))
+        return;
+    struct budget *b = &p->shard->shard.budget;
+    p->memory_taken_in = 0;
     budget_set(b, b->limit, b->shards);
-    set_share(&e->process->shard->shard, false);
-    process_schedule_turn(e->process);
+    set_share(&p->shard->shard, false);
+    process_schedule_turn(p);
+}
+
+static bool is_only_shortage(const struct process *p) {
+    for (int i = 0; i < p->sim->processes_count; i++)
+        if (&p->sim->processes[i] != p && partial_lacks_memory(&p->sim->processes[i]))
+            return false;
+    return true;
+}
+
+/* A shortage that outlasts the faults stays until aftermath_repair. In every third seed, one shortage does.
+ */
+static void on_memory_free(struct sim *s, struct event *e) {
+    bool lasts = s->faults_over || (s->seed % 3 == 0 && is_only_shortage(e->process));
+    if (s->sites || !lasts)
+        partial_free_memory(e->process);
 }
 
 void partial_memory_full(struct sim *s) {
@@ -90,6 +112,7 @@ void partial_fill_memory(struct process *p) {
         return;
     sim_count(s, FAULT_memory_full);
     sim_trace(s, "%s has no memory left", p->name);
+    p->memory_taken_in = p->incarnation + 1;
     p->shard->shard.budget.backlog_limit = p->shard->shard.budget.cache_limit = 0;
     sim_at_process(p, some_end(s), on_memory_free);
 }

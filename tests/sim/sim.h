@@ -89,6 +89,8 @@ struct event {
 
 enum process_kind { PROCESS_CONTROLLER, PROCESS_SHARD, PROCESS_GATEWAY };
 
+enum { SIM_JUDGED_OFFERS = 256 };
+
 struct process {
     struct sim *sim;
     int id;
@@ -132,6 +134,8 @@ struct process {
     };
     uint64_t reclaimed; /* deleted journal segments that are counted already */
     uint64_t shared_writes, shared_moves; /* likewise */
+    uint64_t memory_taken_in; /* its incarnation + 1, if that has no memory left */
+    uint64_t judged_offers[SIM_JUDGED_OFFERS]; /* by partition; see space_check_copy */
     struct holding *holdings; /* check_copies.c */
     struct log_inventory *inventories; /* by partition; see damage.h */
 };
@@ -544,6 +548,9 @@ void partial_reads_hang(struct sim *s);
 void partial_slow_path(struct sim *s);
 void partial_memory_full(struct sim *s);
 void partial_fill_memory(struct process *p);
+bool partial_lacks_memory(const struct process *p);
+void partial_free_memory(struct process *p);
+void space_check_copy(struct process *p, uint64_t partition, uint64_t offer); /* at each reply to a chunk */
 void partial_written(struct process *p, struct partition *at, const struct entry *e); /* checks `bounded` */
 void lasting_draw(struct sim *s);
 void lasting_start(struct sim *s);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The disk of a node, which its shards share with another program. Its size outlasts restarts. */
 #include "copies.h"
+#include "shard/process.h"
 
 /* Real segments shrink with the free space, but these are too small for that. So where the reserve is judged,
  * it has more of them. */
@@ -60,4 +61,21 @@ void space_take(struct sim *s, int node, uint64_t free_bytes) {
 void space_give_back(struct sim *s, int node) {
     s->nodes[node].foreign_bytes = 0;
     sim_trace(s, "the other program at %s frees its space", s->nodes[node].name);
+}
+
+/* Judges a copy when it is admitted, by the free space that its shard knows. */
+void space_check_copy(struct process *p, uint64_t partition, uint64_t offer) {
+    const struct partition *at = shard_partition(p, partition);
+    if (!at || !at->log->promised_bytes || !intake_is_optional(at->user))
+        return;
+    uint64_t *judged = &p->judged_offers[partition % SIM_JUDGED_OFFERS];
+    if (*judged == offer)
+        return;
+    *judged = offer;
+    struct journal_statistics journal;
+    journal_statistics(p->journal, &journal);
+    uint64_t free_bytes = journal_measured_space(p->journal);
+    if (free_bytes < at->log->promised_bytes + space_reserve(p->sim) + journal.total_bytes / 5)
+        sim_violation(p->sim, "reserve", "p%d: a copy that no majority needs leaves %s no working room",
+                      (int)partition, p->name);
 }

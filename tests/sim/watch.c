@@ -62,6 +62,8 @@ static void on_chunk_reply(struct process *from, const Mr__ChunkReply *m) {
         sim_trace(from->sim, "%s p%d lacks %llu bytes for a copy", from->name, (int)m->partition,
                   (unsigned long long)m->lacks_bytes);
     }
+    if (from->kind == PROCESS_SHARD && !m->refused)
+        space_check_copy(from, m->partition, m->offer);
     if (m->refused)
         sim_count(from->sim, RARE_checkpoints_abandoned);
     if (m->done)

@@ -18,6 +18,7 @@
 
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "cluster/claims.h"
 #include "cluster/waits.h"
 #include "controller/core/core.h"
 #include "journal/scrub.h"
@@ -199,13 +200,26 @@ static bool lacks_copy(const struct metadata *m, const struct metadata_node *own
            survivors * 2 >= set->count && !is_member(m, own, set) && !metadata_quarantined(p);
 }
 
+/* A node that only keeps its working room is healthy. The node that takes the lost disk's place is not ready.
+ */
+static bool is_left_to_successor(struct controller *c, const struct metadata_node *own,
+                                 const struct metadata_partition *p) {
+    const struct usage *usage = control_usage(c->control);
+    for (uint32_t i = 0; i < p->record.learners.count; i++) {
+        const struct copy_wait *wait = usage_waits(usage, p->record.learners.members[i], p->id);
+        if (wait && claim_of(usage, c->metadata, p, &own->info) == ROOM_OPTIONAL)
+            return true;
+    }
+    return false;
+}
+
 static bool waits_for_copies(struct controller *c, const struct metadata_node *own) {
     const struct metadata_partition *p = NULL;
     struct awaited a = {0};
     if (own->state != NODE_ALIVE)
         return false;
     while ((p = metadata_partition_next(c->metadata, p ? p->id : 0)))
-        if (lacks_copy(c->metadata, own, p))
+        if (lacks_copy(c->metadata, own, p) && !is_left_to_successor(c, own, p))
             await(&a, p);
     c->readiness.check_at += (usec_t)metadata_partitions_count(c->metadata) * VISIT_US / 10;
     return waits_for_partitions(c, &a, "being copied");

@@ -17,9 +17,11 @@ enum {
     LINK_QUEUE_BYTES_MAX = 64 << 20,
     DISK_BUSY_PART = 4, /* of the transit limit */
     DISK_BUSY_BYTES_MAX = 32 << 20,
-    REPORT_STEPS = 64,      /* siblings know the use to this part of the limit */
-    DEAD_BATCH_BYTES = 256, /* if memory is short: a checkpoint is worth so many bytes for each dead batch */
-    COPY_REPORT_PART = 16,  /* siblings know the room of copies to this part */
+    REPORT_STEPS = 64,       /* siblings know the use to this part of the limit */
+    DEAD_BATCH_BYTES = 256,  /* if memory is short: a checkpoint is worth so many bytes for each dead batch */
+    COPY_REPORT_PART = 16,   /* siblings know the room of copies to this part */
+    CLEAR_PERCENT = 90,      /* of a limit: memory has clear room below this, */
+    CLEAR_KEPT_PERCENT = 94, /* and keeps it up to this */
     RELIEVE_US = 500000
 };
 
@@ -57,6 +59,7 @@ void budget_count(struct hosted_partition *h) {
             replica_shrink_cache(r, b->cache_limit / (s->active_count + 1));
         now.backlog_bytes = mailbox_memory(h->partition->mailbox) + journal_memory(s->journal, h->id);
         now.history_bytes = mailbox_is_history(h->partition->mailbox) ? now.backlog_bytes : 0;
+        now.backlog_bytes = MAX(now.backlog_bytes, intake_promised_memory(h));
         now.ids = mailbox_id_memory(h->partition->mailbox);
         now.uncommitted_bytes = replica_uncommitted_bytes(r);
         now.cache_bytes = replica_cache_bytes(r) - now.uncommitted_bytes;
@@ -96,7 +99,7 @@ void budget_relieve(struct shard *s) {
 
 /* ---- refusing ---- */
 
-static struct resources of_followers(const struct hosted_partition *h) {
+struct resources budget_of_followers(const struct hosted_partition *h) {
     const struct replica_set *set = &h->record.current;
     struct resources any = {0};
     for (uint32_t i = 0; h->shard->budget.full_peers && i < set->count; i++) {
@@ -107,27 +110,27 @@ static struct resources of_followers(const struct hosted_partition *h) {
     return any;
 }
 
-bool followers_memory_full(const struct hosted_partition *h) {
-    return of_followers(h).memory_full;
-}
-
 bool peers_memory_full(const struct hosted_partition *h) {
-    return h->shard->budget.full || followers_memory_full(h);
+    return h->shard->budget.full || full_nodes_in_the_way(h).memory_full;
 }
 
 /* Large histories leave a quarter to the other mailboxes. Hosts with a share follow this rule within their
  * shares, so here it concerns only the memory that they leave. */
-bool histories_are_full(const struct shard *s) {
+static bool histories_reach(const struct shard *s, unsigned percent) {
     const struct budget *b = &s->budget;
-    uint64_t quarter = b->backlog_limit / 4;
+    uint64_t quarter = b->backlog_limit * percent / 100 / 4;
     if (!b->limit || MUTATED(memory_not_limited))
         return false;
     return b->history_bytes > quarter / b->shards + s->shares.limited_history_bytes &&
            budget_node_backlog(b) > 3 * quarter + s->shares.limited_bytes / 4;
 }
 
+bool histories_are_full(const struct shard *s) {
+    return histories_reach(s, 100);
+}
+
 bool budget_history_full(const struct hosted_partition *h) {
-    return h->memory.history_bytes && (histories_are_full(h->shard) || of_followers(h).history_full);
+    return h->memory.history_bytes && (histories_are_full(h->shard) || full_nodes_in_the_way(h).history_full);
 }
 
 bool budget_is_ample(const struct budget *b) {
@@ -142,9 +145,9 @@ enum err budget_refusal(struct hosted_partition *h, size_t bytes, const char **t
     const struct budget *b = &h->shard->budget;
     uint64_t own = replica_uncommitted_bytes(h->partition->replica);
     *text = NULL;
-    enum err for_disks = full_disks_refusal(h, bytes, text);
-    if (for_disks != ERR_OK)
-        return for_disks;
+    enum err for_room = full_nodes_refusal(h, bytes, text);
+    if (for_room != ERR_OK)
+        return for_room;
     if (budget_history_full(h)) {
         *text =
             "retained messages have reached a node's memory limit: lower --retain, or raise limits.memory";
@@ -201,9 +204,15 @@ static bool is_full(const struct resources *r) {
     return r->disk_full || r->memory_full || r->history_full;
 }
 
+static bool has_recovered(const struct resources *before, const struct resources *now) {
+    return before->disk_full > now->disk_full || before->memory_full > now->memory_full ||
+           before->history_full > now->history_full;
+}
+
 /* Scheduled messages may be waiting for room. */
 static void wake_leaders(struct shard *s, const struct resources *before, const struct resources *now) {
-    bool may_pass_now = s->budget.full_peers && now->clear_room > before->clear_room;
+    bool has_cleared = now->clear_room > before->clear_room || now->clear_memory > before->clear_memory;
+    bool may_pass_now = s->budget.full_peers && has_cleared;
     if (may_pass_now || before->disk_full > now->disk_full || before->memory_full > now->memory_full)
         sweep_add(s, NULL, 0);
 }
@@ -213,6 +222,8 @@ void budget_send(struct shard *s, struct peer *p, bool receiving) {
     Mr__DiskState m = MR__DISK_STATE__INIT;
     m.full = r->disk_full;
     m.clear_room = r->clear_room;
+    m.clear_memory = r->clear_memory;
+    m.clear_history = r->clear_history;
     m.memory_full = r->memory_full;
     m.history_full = r->history_full;
     m.behind = r->behind;
@@ -224,6 +235,7 @@ void budget_send(struct shard *s, struct peer *p, bool receiving) {
     m.promised_bytes = p->sibling ? r->copies.promised_bytes : 0;
     m.waiting_bytes = p->sibling ? r->copies.waiting_bytes : 0;
     m.outdated_bytes = p->sibling ? r->copies.outdated_bytes : 0;
+    m.used_bytes = p->sibling ? r->copies.used_bytes : 0;
     m.holdings = s->shares.report.holdings.items;
     m.n_holdings = p->sibling ? s->shares.report.holdings.count : 0;
     m.shortages = s->shares.report.shortages.items;
@@ -236,16 +248,19 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
     struct budget *b = &s->budget;
     struct resources before = p->resources, now = {0};
     if (m)
-        now = (struct resources){.disk_full = m->full,
-                                 .clear_room = m->clear_room,
-                                 .memory_full = m->memory_full,
-                                 .history_full = m->history_full,
-                                 .behind = m->behind,
-                                 .copies = {m->promised_bytes, m->outdated_bytes, m->waiting_bytes},
-                                 .disk_busy = m->disk_busy,
-                                 .shared_bytes = m->shared_bytes,
-                                 .backlog_bytes = m->backlog_bytes,
-                                 .transit_bytes = m->transit_bytes};
+        now = (struct resources){
+            .disk_full = m->full,
+            .clear_room = m->clear_room,
+            .clear_memory = m->clear_memory,
+            .clear_history = m->clear_history,
+            .memory_full = m->memory_full,
+            .history_full = m->history_full,
+            .behind = m->behind,
+            .copies = {m->promised_bytes, m->outdated_bytes, m->waiting_bytes, m->used_bytes},
+            .disk_busy = m->disk_busy,
+            .shared_bytes = m->shared_bytes,
+            .backlog_bytes = m->backlog_bytes,
+            .transit_bytes = m->transit_bytes};
     b->full_peers = b->full_peers - is_full(&before) + is_full(&now);
     b->siblings_backlog_bytes = b->siblings_backlog_bytes - before.backlog_bytes + now.backlog_bytes;
     b->siblings_transit_bytes = b->siblings_transit_bytes - before.transit_bytes + now.transit_bytes;
@@ -253,15 +268,20 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
     s->logs.siblings_room.promised_bytes += now.copies.promised_bytes - before.copies.promised_bytes;
     s->logs.siblings_room.waiting_bytes += now.copies.waiting_bytes - before.copies.waiting_bytes;
     s->logs.siblings_room.outdated_bytes += now.copies.outdated_bytes - before.copies.outdated_bytes;
+    s->logs.siblings_room.used_bytes += now.copies.used_bytes - before.copies.used_bytes;
     if (m && now.copies.promised_bytes < before.copies.promised_bytes) {
         s->logs.unmeasured_bytes += before.copies.promised_bytes - now.copies.promised_bytes;
         journal_measure(s->journal);
     }
     p->resources = now;
     shares_received(s, p, m);
-    if (m && before.disk_full && !now.disk_full)
-        full_disks_wake(s, p);
+    if (m && has_recovered(&before, &now))
+        full_nodes_wake(s, p);
     wake_leaders(s, &before, &now);
+}
+
+static unsigned clear_percent(bool was_clear) {
+    return was_clear ? CLEAR_KEPT_PERCENT : CLEAR_PERCENT;
 }
 
 static void check_backlog(struct shard *s) {
@@ -273,6 +293,9 @@ static void check_backlog(struct shard *s) {
     b->full =
         b->limit && budget_node_backlog(b) > most + s->shares.overshoot_bytes && !MUTATED(memory_not_limited);
     shares_review(s); /* the report of a full node names its largest host */
+    uint64_t clear_bytes = b->backlog_limit * clear_percent(b->clear_memory) / 100;
+    b->clear_memory = !b->limit || budget_node_backlog(b) <= clear_bytes;
+    b->clear_history = !histories_reach(s, clear_percent(b->clear_history));
 }
 
 static bool differs(uint64_t a, uint64_t b, uint64_t by) {
@@ -282,7 +305,8 @@ static bool differs(uint64_t a, uint64_t b, uint64_t by) {
 static bool copies_differ(const struct copy_room *a, const struct copy_room *b) {
     return differs(a->promised_bytes, b->promised_bytes, a->promised_bytes / COPY_REPORT_PART) ||
            differs(a->waiting_bytes, b->waiting_bytes, a->waiting_bytes / COPY_REPORT_PART) ||
-           differs(a->outdated_bytes, b->outdated_bytes, a->outdated_bytes / COPY_REPORT_PART);
+           differs(a->outdated_bytes, b->outdated_bytes, a->outdated_bytes / COPY_REPORT_PART) ||
+           differs(a->used_bytes, b->used_bytes, a->used_bytes / COPY_REPORT_PART);
 }
 
 /* All shards together are off by at most an eighth of the reserve. */
@@ -296,7 +320,7 @@ static bool shared_bytes_differ(const struct shard *s, uint64_t now, uint64_t se
 static struct copy_room room_to_report(const struct shard *s) {
     struct copy_room room = s->logs.room;
     uint64_t reported = s->budget.sent.copies.promised_bytes;
-    uint64_t pending = room.promised_bytes + journal_unwritten(s->journal);
+    uint64_t pending = room.promised_bytes + journal_unmeasured(s->journal);
     if (room.promised_bytes < reported)
         room.promised_bytes = MIN(pending, reported);
     return room;
@@ -312,6 +336,8 @@ void budget_turn(struct shard *s) {
         s->logs.unmeasured_bytes = 0;
     struct resources now = {.disk_full = journal_full(s->journal),
                             .clear_room = full_disks_has_clear_room(s),
+                            .clear_memory = b->clear_memory,
+                            .clear_history = b->clear_history,
                             .memory_full = b->full,
                             .history_full = histories_are_full(s),
                             .behind = unwritten > transit_room(b) / (before.behind ? 2 : 1),
@@ -324,6 +350,7 @@ void budget_turn(struct shard *s) {
                   now.history_full != before.history_full || now.behind != before.behind;
     to_all |= now.disk_busy != before.disk_busy;
     to_all |= now.clear_room != before.clear_room;
+    to_all |= now.clear_memory != before.clear_memory || now.clear_history != before.clear_history;
     bool to_siblings =
         b->shards > 1 &&
         (differs(now.backlog_bytes, before.backlog_bytes, b->backlog_limit / REPORT_STEPS / b->shards) ||

@@ -9,8 +9,8 @@
  *   reads     batches from disk; as much as the cache   the oldest are dropped (deliver.c, replay.c)
  *
  * The shards of a node share the first two, so that one partition can use all of them: each reports its use
- * to the others. A follower reports a full backlog to all shards, and the leaders refuse. It reports a full
- * disk too: see full_disks.h. A virtual host with limits gets only a part of the backlog: see shares.h.
+ * to the others. A shard reports a full backlog or disk to all shards, and the majority decides: see
+ * full_nodes.h. A virtual host with limits gets only a part of the backlog: see shares.h.
  */
 #ifndef MAILROOM_SHARD_BUDGET_H
 #define MAILROOM_SHARD_BUDGET_H
@@ -35,6 +35,7 @@ enum { BUDGET_RESUME_PERCENT = 95 }; /* a full backlog or share accepts batches 
 struct resources {
     bool disk_full, memory_full;
     bool clear_room;   /* on its disk */
+    bool clear_memory, clear_history;
     bool history_full; /* see budget_history_full */
     bool behind;       /* too many bytes wait for its disk */
     bool disk_busy;    /* fewer do: only copies slow down */
@@ -62,6 +63,8 @@ struct budget {
     uint64_t siblings_backlog_bytes, siblings_transit_bytes; /* of the node's other shards */
     uint64_t exchanges_bytes; /* of the backlog's part, what the node's copies of that table take */
     bool full;                /* the node's backlog is at its limit */
+    bool clear_memory;        /* it is well below that limit */
+    bool clear_history;       /* the histories are well below theirs */
     struct resources sent;
     unsigned full_peers; /* with a full disk or backlog */
     usec_t relieve_at, hand_over_at;
@@ -78,7 +81,8 @@ void budget_relieve(struct shard *s);          /* periodically: frees memory if 
 enum err budget_refusal(struct hosted_partition *h, size_t bytes, const char **text);
 /* Here or at another replica, which would have to store a batch too. */
 bool peers_memory_full(const struct hosted_partition *h);
-bool followers_memory_full(const struct hosted_partition *h);
+/* What any follower lacks, also one that the leader passes. */
+struct resources budget_of_followers(const struct hosted_partition *h);
 bool budget_crowded(const struct shard *s); /* too many bytes wait for the disk */
 
 /* So much waits for the disk that entries are dropped: their leader ignores `behind`. */

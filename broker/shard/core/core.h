@@ -24,13 +24,14 @@
 #include "proto/batch.h"
 #include "shard/core/backups.h"
 #include "shard/core/behind.h"
-#include "shard/core/full_disks.h"
 #include "shard/core/budget.h"
 #include "shard/core/changes.h"
 #include "shard/core/clocks.h"
 #include "shard/core/commits.h"
 #include "shard/core/copies.h"
 #include "shard/core/crashes.h"
+#include "shard/core/full_nodes.h"
+#include "shard/core/intake.h"
 #include "shard/core/leases.h"
 #include "shard/core/load.h"
 #include "shard/core/own_reads.h"
@@ -236,7 +237,8 @@ struct hosted_partition {
     size_t held_bytes; /* its part of shard_backups.held_bytes */
     struct partition_stored stored;
     struct partition_behind behind;
-    usec_t hand_over_by; /* a leader with a full disk asks publishers to wait until then; 0: it has not */
+    struct partition_intake intake;
+    usec_t hand_over_by; /* a leader on a full node asks publishers to wait until then; 0: it has not */
     struct partition_commits commits;
     struct partition_replay replay;
     bool used;                 /* auto-delete: the metadata says that the mailbox has had a consumer */
@@ -299,6 +301,7 @@ struct shard {
     struct shard_work work;
     struct shard_changes changes;
     struct shard_stored stored;
+    struct shard_intake intake;
     struct shard_behind behind;
     struct shard_copies copies;
     struct exchanges exchanges; /* from this node's controller */

@@ -49,6 +49,8 @@ void gateways_prepare(struct hosted_partition *h) {
     enum share_state share = shares_state(h);
     p->pressure.memory_full = peers_memory_full(h) || share >= SHARE_FULL;
     p->pressure.history_full = budget_history_full(h) || share == SHARE_HISTORIES_FULL;
+    struct resources followers = budget_of_followers(h); /* merging also helps one that is passed */
+    p->pressure.history_full |= full_nodes_lacks_memory(h, &followers);
     p->pressure.memory_ample = budget_is_ample(&h->shard->budget);
     bool leased = shard_now(h->shard) < h->shard->contact.until;
     p->exchanges = h->shard->exchanges_known && leased ? &h->shard->exchanges : NULL;

@@ -69,7 +69,7 @@ void peers_effect(struct hosted_partition *h, const struct replica_effect *e) {
     switch (e->type) {
     case REPLICA_SEND_APPEND:
         l = link_to(h, e->append.to);
-        if (!l || full_disks_pass(h, l->peer, &e->append))
+        if (!l || full_nodes_pass(h, l->peer, &e->append))
             break;
         send_append(l, h->id, &e->append);
         if (e->append.count)
@@ -89,6 +89,7 @@ void peers_effect(struct hosted_partition *h, const struct replica_effect *e) {
         Mr__Chunk m;
         struct body *body = replication_chunk_body(&e->chunk);
         replication_chunk(h->id, &e->chunk, &m);
+        intake_describe(h, &m);
         if ((l = link_to(h, e->chunk.to)))
             frame_send_chunk(shard_out(l), &m, &body, 1);
         if (l)
@@ -178,7 +179,7 @@ static void on_chunk(struct shard_link *l, struct hosted_partition *h, const voi
     if (!h || m->to != l->shard->self)
         return;
     replication_read_chunk(m, body, &a);
-    intake_chunk(h, &a);
+    intake_chunk(h, &a, m);
 }
 
 static void on_chunk_reply(struct shard_link *l, struct hosted_partition *h, const void *message,

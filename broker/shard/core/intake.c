@@ -1,10 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "shard/core/intake.h"
 
+#include <string.h>
+
 #include "base/level.h"
 #include "base/minmax.h"
 #include "journal/staging.h"
 #include "shard/core/core.h"
+#include "testing/mutation.h"
+
+enum {
+    EMPTY_MEMORY_BYTES_MAX = 4096, /* such a copy takes no more than a new mailbox would */
+    OVERSHOOT_PART = 8,            /* of the backlog limit */
+    FREED_PART = 32                /* of a replica's memory: the least for which a snapshot is worthwhile */
+};
 
 bool intake_lists(struct shard *s, member_t peer) {
     const struct peer *p = peers_find(s, peer);
@@ -27,15 +36,125 @@ static bool seems_needed(const struct hosted_partition *h) {
     return is_voter(h) && (h->record.activating || others <= set->count / 2);
 }
 
-static bool lacks_memory(const struct hosted_partition *h) {
+/* ---- optional copies ---- */
+
+static bool has_never_met(const struct shard *s, member_t member) {
+    return member != s->self && !history_of(&s->logs, member).start;
+}
+
+static void add_predecessor(struct predecessors *all, member_t member) {
+    for (size_t i = 0; i < all->count; i++)
+        if (all->members[i] == member)
+            return;
+    if (all->count == PREDECESSORS_MAX)
+        memmove(all->members, all->members + 1, --all->count * sizeof *all->members);
+    all->members[all->count++] = member;
+}
+
+void intake_record(struct hosted_partition *h, bool optional_learners) {
+    struct shard *s = h->shard;
+    const struct replica_set *set = &h->record.current;
+    h->intake.optional_learners = optional_learners;
+    for (uint32_t i = 0; i < set->count && replica_set_has(&h->record.learners, s->self); i++)
+        if (has_never_met(s, set->members[i]))
+            add_predecessor(&s->intake.predecessors, set->members[i]);
+}
+
+/* A record can arrive before the first link to its members. */
+struct predecessors *intake_predecessors(struct shard *s) {
+    struct predecessors *all = &s->intake.predecessors;
+    size_t kept = 0;
+    for (size_t i = 0; i < all->count; i++)
+        if (has_never_met(s, all->members[i]))
+            all->members[kept++] = all->members[i];
+    all->count = kept;
+    return all;
+}
+
+bool intake_is_optional(const struct hosted_partition *h) {
+    const struct replica_set *set = &h->record.current;
+    if (!h->intake.optional_learners || !replica_set_has(&h->record.learners, h->shard->self))
+        return false;
+    for (uint32_t i = 0; i < set->count; i++)
+        if (has_never_met(h->shard, set->members[i]))
+            return false;
+    return true;
+}
+
+/* ---- memory ---- */
+
+/* The journal's index also has dead batches, which no copy gets. A live batch takes less there than in the
+ * mailbox. With durability none, only the leader has the messages. */
+uint64_t intake_copy_memory(const struct hosted_partition *h) {
+    if (h->settings.durability == DURABILITY_NONE)
+        return 0;
+    uint64_t of_mailbox = mailbox_memory(h->partition->mailbox);
+    uint64_t of_journal = journal_memory(h->shard->journal, h->id);
+    return of_mailbox + MIN(of_journal, of_mailbox);
+}
+
+void intake_describe(const struct hosted_partition *h, Mr__Chunk *out) {
+    if (h->shard->cluster_level < LEVEL_RESTRAINT || !out->offer)
+        return;
+    out->memory_bytes = intake_copy_memory(h);
+    out->others_have_memory = full_nodes_majority_has_memory(h);
+}
+
+uint64_t intake_promised_memory(struct hosted_partition *h) {
+    const struct replica *r = h->partition->replica;
+    if (!replica_receives_snapshot(r))
+        h->intake.offered_bytes = 0;
+    if (replica_current(r) && replica_counts(r))
+        h->intake.lacks_memory = false;
+    return h->intake.offered_bytes;
+}
+
+static bool is_full_learner(const struct hosted_partition *h) {
     return h->shard->budget.full && !is_voter(h);
+}
+
+/* The node's backlog without this replica. */
+static uint64_t memory_of_others(const struct hosted_partition *h) {
+    return budget_node_backlog(&h->shard->budget) - h->memory.backlog_bytes;
+}
+
+static bool learner_has_memory(const struct hosted_partition *h, uint64_t bytes) {
+    if (is_full_learner(h))
+        return false;
+    if (!intake_is_optional(h) || bytes <= EMPTY_MEMORY_BYTES_MAX || MUTATED(no_working_room))
+        return true;
+    uint64_t others = memory_of_others(h);
+    return others + room_wanted(ROOM_OPTIONAL, bytes, others, 0) <= h->shard->budget.backlog_limit;
+}
+
+static bool voter_has_memory(const struct hosted_partition *h, const Mr__Chunk *m) {
+    const struct shard *s = h->shard;
+    const struct budget *b = &s->budget;
+    uint64_t own = intake_copy_memory(h);
+    bool is_passed = m->others_have_memory && !m->needed;
+    bool is_full = full_nodes_lacks_memory(h, &b->sent);
+    if (is_passed && is_full && !m->number && !replica_damaged(h->partition->replica))
+        return m->memory_bytes < own - own / FREED_PART; /* otherwise, the next batch would pass it again */
+    uint64_t most = b->backlog_limit + (is_passed ? 0 : b->backlog_limit / OVERSHOOT_PART);
+    return m->memory_bytes <= own || memory_of_others(h) + m->memory_bytes <= (m->needed ? b->limit : most);
+}
+
+/* Every chunk is checked, because the node's other shards admit copies at the same time. */
+static bool has_memory(const struct hosted_partition *h, const Mr__Chunk *m) {
+    if (!h->shard->budget.limit)
+        return true;
+    if (!is_voter(h))
+        return learner_has_memory(h, m->memory_bytes);
+    return !m->memory_bytes || voter_has_memory(h, m);
 }
 
 bool intake_waits(const struct hosted_partition *h) {
     if (!h->partition || replica_leading(h->partition->replica))
         return false;
-    return h->partition->log->wait.lacks_bytes || lacks_memory(h);
+    return h->partition->log->wait.lacks_bytes || h->intake.lacks_memory || is_full_learner(h);
 }
+
+/* ---- appends and chunks ---- */
 
 static bool is_batch(const struct entry *e) {
     return e->body && (e->type == ENTRY_BATCH || e->type == ENTRY_SAVED);
@@ -68,14 +187,16 @@ static uint64_t missed_bytes(const struct replica *r, const struct replica_appen
 static bool has_room(const struct hosted_partition *h, uint64_t bytes, bool needed, bool lists) {
     const struct shard *s = h->shard;
     bool is_current = replica_current(h->partition->replica) && replica_counts(h->partition->replica);
-    if (is_voter(h))
-        return !bytes || !rlogs_lack(&s->logs, bytes, needed || is_current || (!lists && seems_needed(h)));
-    if (journal_full(s->journal) || lacks_memory(h))
+    if (is_voter(h)) {
+        bool is_needed = needed || is_current || (!lists && seems_needed(h));
+        return !bytes || !rlogs_lack(&s->logs, bytes, is_needed ? ROOM_NEEDED : ROOM_OWED);
+    }
+    if (journal_full(s->journal) || is_full_learner(h))
         return false;
     /* Without lists, only a full standby discards an outdated copy (copies.c). */
     if (replica_is_standby(&h->record, s->self) && (is_current || !lists))
         return true;
-    return !bytes || !rlogs_lack(&s->logs, bytes, false);
+    return !bytes || !rlogs_lack(&s->logs, bytes, ROOM_OWED);
 }
 
 /* A damaged replica can reuse the batches that follow its damage. */
@@ -89,8 +210,12 @@ static bool has_untrusted_entries(const struct hosted_partition *h) {
  * incomplete that has been there since the partition began. */
 static bool prefers_snapshot(const struct hosted_partition *h, const struct replica_append *m) {
     const struct rlog *log = h->partition->log;
+    if (!replica_last_index(log->replica) && intake_is_optional(h) && missed_bytes(log->replica, m))
+        return true;
     if (m->prev_index + m->count >= m->commit)
         return false;
+    if (h->intake.lacks_memory)
+        return true;
     if (log->wait.lacks_bytes || journal_has_staged(h->shard->journal, h->id) || has_untrusted_entries(h))
         return true;
     if (replica_last_index(log->replica))
@@ -114,15 +239,23 @@ void intake_append(struct hosted_partition *h, struct replica_append *m) {
     partition_run(p, shard_now(s));
 }
 
-void intake_chunk(struct hosted_partition *h, struct replica_chunk *m) {
+void intake_chunk(struct hosted_partition *h, struct replica_chunk *m, const Mr__Chunk *described) {
     struct shard *s = h->shard;
+    struct partition *p = h->partition;
     if (budget_overrun(s))
         return;
-    m->declined = lacks_memory(h);
-    if (!m->offer && !rlog_takes_unlisted(h->partition->log, m, m->needed || seems_needed(h)))
+    bool lacks_memory = !has_memory(h, described);
+    bool is_admitted_by_size = is_voter(h) || intake_is_optional(h);
+    m->declined = lacks_memory;
+    if (!m->offer && !rlog_takes_unlisted(p->log, m, m->needed || seems_needed(h)))
         m->declined = true;
-    replica_on_chunk(h->partition->replica, m, shard_now(s), &h->partition->replica_effects);
-    partition_run(h->partition, shard_now(s));
-    if (lacks_memory(h))
-        rlog_forget_staged(h->partition->log);
+    p->log->is_optional = intake_is_optional(h);
+    h->intake.lacks_memory = lacks_memory && replica_epoch_at(p->replica, m->base_index) != m->base_epoch;
+    h->intake.offered_bytes = is_admitted_by_size ? described->memory_bytes : 0;
+    s->intake.may_lack_memory |= lacks_memory;
+    replica_on_chunk(p->replica, m, shard_now(s), &p->replica_effects);
+    partition_run(p, shard_now(s));
+    if (lacks_memory && !is_voter(h))
+        rlog_forget_staged(p->log);
+    budget_count(h); /* the next offer may be in the same turn */
 }

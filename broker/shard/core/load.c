@@ -93,6 +93,7 @@ static void add_work(Mr__ShardLoad *m, Mr__PartitionWork *items, struct hosted_p
     if (m->n_work < REPORTED_MAX && (h->work.unreported || stats.stored_bytes >= LARGE_BYTES)) {
         items[m->n_work] =
             *NEW(partition_work, .partition = h->id, .work = h->work.unreported, .bytes = stats.stored_bytes);
+        items[m->n_work].memory_bytes = h->partition ? intake_copy_memory(h) : 0;
         m->work[m->n_work] = &items[m->n_work];
         m->n_work++;
     }
@@ -100,7 +101,7 @@ static void add_work(Mr__ShardLoad *m, Mr__PartitionWork *items, struct hosted_p
 }
 
 static bool may_have_waits(const struct shard *s) {
-    return s->logs.waiting_count || s->budget.full;
+    return s->logs.waiting_count || s->budget.full || s->intake.may_lack_memory;
 }
 
 /* Adds the copies that wait for room. The caller frees the result and m->waits. */
@@ -116,11 +117,13 @@ static Mr__CopyWait *add_waits(struct shard *s, Mr__ShardLoad *m) {
             continue;
         Mr__CopyWait *wait = &items[m->n_waits];
         *wait = *NEW(copy_wait, .partition = h->id, .lacks_bytes = h->partition->log->wait.lacks_bytes);
+        wait->is_optional = intake_is_optional(h);
         m->waits[m->n_waits++] = wait;
         if (wait->lacks_bytes > s->work.lacks_bytes)
             s->work.lacks_bytes = wait->lacks_bytes;
     }
     s->work.waiting = m->n_waits;
+    s->intake.may_lack_memory &= m->n_waits > 0;
     return items;
 }
 
@@ -128,7 +131,6 @@ static Mr__CopyWait *add_waits(struct shard *s, Mr__ShardLoad *m) {
  * pace copies, also after its restart, and at once while replicas may have to leave this disk. */
 static void report_work(struct shard *s, usec_t now) {
     struct shard_work *all = &s->work;
-    struct journal_statistics journal;
     usec_t period = all->reported_at ? now - all->reported_at : USAGE_REPORT_US;
     bool full = journal_full(s->journal), is_gone = journal_folder_gone(s->journal);
     bool is_slow = all->syncs.sync > 0;
@@ -148,14 +150,18 @@ static void report_work(struct shard *s, usec_t now) {
     if (all->quiet > IDLE_REPORTS && all->quiet % IDLE_REPORTS)
         return;
     all->space = space;
-    journal_statistics(s->journal, &journal);
+    rlogs_count_used(&s->logs);
     Mr__ShardLoad *m =
         NEW(shard_load, .member = s->self, .period_us = period, .free_disk_bytes = space,
-            .reserved_disk_bytes = journal_reserve(s->journal),
-            .journal_bytes = journal.total_bytes + journal_shared(s->journal));
+            .reserved_disk_bytes = journal_reserve(s->journal), .journal_bytes = s->logs.room.used_bytes);
     m->disk_full = full;
     m->folder_gone = is_gone;
     m->slow_sync_us = all->syncs.sync;
+    m->backlog_bytes = budget_node_backlog(&s->budget);
+    m->backlog_limit_bytes = s->budget.limit ? s->budget.backlog_limit : 0;
+    struct predecessors *predecessors = intake_predecessors(s);
+    m->predecessors = predecessors->members;
+    m->n_predecessors = predecessors->count;
     Mr__CopyWait *waits = add_waits(s, m);
     struct described_log *faults = health_add_faults(s, m);
     bool tight = space / 4 < m->reserved_disk_bytes + m->journal_bytes;

@@ -256,7 +256,7 @@ void progress_check(struct shard *s) {
         return;
     if (g->stalled && (report || !was_stalled) && !MUTATED(stuck_not_reported))
         controllers_report_all(s, CONTROL_DISK_STALLED);
-    full_disks_hand_over(s);
+    full_nodes_hand_over(s);
     check_leaders(s);
     check_probe(s);
 }

@@ -114,7 +114,7 @@ static bool waits_for_saving(struct shard_link *l, struct hosted_partition *h, c
     struct partition *p = h->partition;
     usec_t now = shard_now(h->shard);
     if (!m->save || !replica_leading(p->replica) || m->epoch <= replica_epoch(p->replica) ||
-        (m->if_empty && p->saving.stage == SAVING_IDLE && followers_memory_full(h)) ||
+        (m->if_empty && p->saving.stage == SAVING_IDLE && budget_of_followers(h).memory_full) ||
         !seals_request_saving(h, now + PARTITION_HOLD_US_MAX))
         return false;
     if (p->saving.stage != SAVING_IDLE && now < p->saving.progress_at + TARGET_WAIT_US)

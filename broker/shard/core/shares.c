@@ -361,7 +361,7 @@ static struct shortage own_shortage(const struct hosted_partition *h) {
         return worst;
     for (uint32_t i = 0; i < set->count; i++) {
         const Mr__VhostMemory *m = list_find(shortages_at(h->shard, set->members[i]), h->name);
-        if (m && m->state >= least) {
+        if (m && m->state >= least && !full_nodes_ignores_memory(h, set->members[i])) {
             worst = (struct shortage){m, set->members[i]};
             least = m->state + 1;
         }

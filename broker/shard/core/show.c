@@ -130,7 +130,7 @@ static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h,
 static void show_wait(const struct hosted_partition *h, const struct replica_peer_status *status,
                       Mr__ReplicaShow *copy) {
     const struct peer *p = peers_find(h->shard, copy->member);
-    copy->waits = status->lacks_bytes || (p && p->resources.memory_full);
+    copy->waits = status->lacks_bytes || !p || !p->resources.disk_full;
     copy->lacks_bytes = status->lacks_bytes;
 }
 
@@ -176,12 +176,14 @@ static uint64_t add_shortages(uint64_t digest, const struct vhost_list *list) {
 /* A digest of everything outside a partition from which `show` derives the reason for refusing publishes. */
 static uint64_t conditions(const struct shard *s) {
     const bool own[] = {journal_full(s->journal), full_disks_has_clear_room(s), s->budget.full,
-                        histories_are_full(s), s->progress.stalled};
+                        histories_are_full(s),    s->progress.stalled,          s->budget.clear_memory,
+                        s->budget.clear_history};
     uint64_t digest = XXH64(own, sizeof own, stored_full_digest(s));
     digest = add_shortages(digest, &s->shares.report.shortages);
     for (const struct peer *p = s->peers; p; p = p->hh.next) {
         const struct resources *r = &p->resources;
-        const bool theirs[] = {r->disk_full, r->clear_room, r->memory_full, r->history_full};
+        const bool theirs[] = {r->disk_full,    r->clear_room,   r->memory_full,
+                               r->history_full, r->clear_memory, r->clear_history};
         digest = add_shortages(XXH64(theirs, sizeof theirs, digest), &p->share_report.shortages);
     }
     return digest;

@@ -115,21 +115,6 @@ class Memory(harness.Case):
         self.assertIn('limits.memory', cluster.cli('mailbox create c --partitions 1000', check=False).stderr)
         cluster.cli('mailbox create c')
 
-    def test_full_follower_stops_publishes(self):
-        cluster = self.start(3, lambda node: {'limits': {'memory': '64MiB' if node.name == 'n3' else '1GiB'}})
-        for i in range(3):
-            cluster.cli(f'mailbox create q{i}')
-        replicated = next(f'q{i}' for i in range(3) if cluster.leader(f'q{i}').name != 'n3')
-        for i in range(9):
-            cluster.cli(f'mailbox create local{i} --durability none')
-            if cluster.leader(f'local{i}').name == 'n3':
-                break
-        self.fill(cluster, f'local{i}')
-        until(lambda: partition(cluster, replicated)['reason'] == 'memory-full', 'the reason')
-        self.assertIn('limits.memory', cluster.cli('--timeout 5s publish', replicated, 'x', check=False).stderr)
-        cluster.cli(f'mailbox delete local{i}')
-        until(lambda: cluster.cli('publish', replicated, 'x'), 'room')
-
 
 class Traffic(harness.Case):
     """More passes through a node than its 64 MiB can hold."""

@@ -208,23 +208,69 @@ STORY(balance, replicas_leave_a_filling_disk_and_do_not_return, story_new(4, 10)
     cr_expect_eq(epochs(s), before);
 }
 
-STORY(balance, a_full_disk_is_avoided_and_left_even_if_all_others_are_filling, story_new(4, 10)) {
-    create_many(s, 8);
+/* The disk of node 1 is full. Each other disk has 100 GiB. */
+static void fill_first_disk(struct story *s, unsigned used_gigabytes) {
     for (unsigned n = 1; n <= 4; n++) {
         const struct node_info *info = &metadata_node(s->m, n)->info;
         for (uint32_t i = 0; i < info->shards_count; i++) {
             struct shard_usage *shard = usage_shard(control_usage(s->control), info->shards[i]);
             shard->disk_full = n == 1;
-            shard->disk = (struct disk_usage){
-                .free = n == 1 ? 0 : GIGABYTES(10), .used = GIGABYTES(90), .reserve = GIGABYTES(1)};
+            shard->disk = (struct disk_usage){.free = n == 1 ? 0 : GIGABYTES(100 - used_gigabytes),
+                                              .used = GIGABYTES(used_gigabytes) / info->shards_count,
+                                              .reserve = GIGABYTES(1)};
         }
     }
+    control_node_changed(s->control);
+}
+
+STORY(balance, a_full_disk_is_avoided_and_left_even_if_all_others_are_filling, story_new(4, 10)) {
+    create_many(s, 8);
+    fill_first_disk(s, 80);
     create(s, "single", 8, 1);
     for (uint64_t p = 9; p <= 16; p++)
         cr_expect_neq(leader_node(s, p), 1);
     work(s, 30);
     cr_expect_eq(replicas_on(s, 1), 0, "%s", s->events);
     expect_calm(s, 20);
+}
+
+STORY(balance, a_full_disk_does_not_take_the_working_room_of_the_others, story_new(4, 10)) {
+    create_many(s, 8);
+    fill_first_disk(s, 90);
+    work(s, 30);
+    cr_expect_eq(replicas_on(s, 1), 6, "%s", s->events);
+}
+
+static void use_memory(struct story *s, unsigned node, uint64_t percent) {
+    usage_shard(control_usage(s->control), member_on(s, node, 0))->memory =
+        (struct memory_usage){.used = GIGABYTES(percent) / 100, .limit = GIGABYTES(1)};
+    control_node_changed(s->control);
+}
+
+STORY(balance, no_replica_goes_to_a_node_without_working_memory, story_new(4, 10)) {
+    use_memory(s, 4, 90);
+    create_many(s, 1);
+    for (unsigned i = 0; i < 7; i++) {
+        char name[8];
+        snprintf(name, sizeof name, "q%u", i);
+        create(s, name, 1, 3);
+    }
+    unsigned led = replicas_on(s, 4);
+    cr_expect_leq(led, 2, "only as a new partition's leader");
+    work(s, 30);
+    cr_expect_eq(replicas_on(s, 4), led, "%s", s->events);
+    use_memory(s, 4, 70);
+    work(s, 60);
+    cr_expect_geq(replicas_on(s, 4), 5, "%s", s->events);
+}
+
+Test(balance, working_room_grows_with_what_the_node_stores) {
+    struct disk_usage large = {.free = GIGABYTES(200), .used = GIGABYTES(800), .reserve = 256 << 20};
+    cr_expect(disk_holds(&large, GIGABYTES(20), ROOM_OPTIONAL));
+    cr_expect_not(disk_holds(&large, GIGABYTES(50), ROOM_OPTIONAL));
+    cr_expect(disk_holds(&large, GIGABYTES(170), ROOM_OWED));
+    struct disk_usage shared = {.free = GIGABYTES(10), .used = GIGABYTES(1), .reserve = 256 << 20};
+    cr_expect(disk_holds(&shared, GIGABYTES(5), ROOM_OPTIONAL));
 }
 
 STORY(balance, replicas_spread_when_zones_are_added, story_new(6, 11)) {
