@@ -63,7 +63,8 @@ bool faults_halt(const struct usage *u, const struct detector *d, const struct m
     return runs(d, r->leader) && fault_of(u, r->leader, p->id)->stands;
 }
 
-bool faults_stop_majority(const struct usage *u, const struct detector *d, const struct metadata_partition *p) {
+bool faults_stop_majority(const struct usage *u, const struct detector *d,
+                          const struct metadata_partition *p) {
     const struct replica_set *set = p->record.activating ? &p->record.previous : &p->record.current;
     uint32_t running = 0, stopped = 0;
     for (uint32_t i = 0; i < set->count; i++) {

@@ -26,7 +26,8 @@ bool fault_lasts(const struct usage *u, member_t member, uint64_t partition);
 /* Whether damage leaves too few running replicas for an election, or holes hold up the leader. */
 bool faults_halt(const struct usage *u, const struct detector *d, const struct metadata_partition *p);
 /* Whether the partition would have a majority, but for replicas that are stopped after crashes. */
-bool faults_stop_majority(const struct usage *u, const struct detector *d, const struct metadata_partition *p);
+bool faults_stop_majority(const struct usage *u, const struct detector *d,
+                          const struct metadata_partition *p);
 /* Whether a running member of the set has holes. */
 bool faults_holes_in(const struct usage *u, const struct detector *d, uint64_t partition,
                      const struct replica_set *set);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * One partition crashes shards for a while: those of one faulty machine, or all that lead it, or all that have
- * it. Among other faults, the check is that one machine alone causes no quarantine. The theme `crashes` has no
- * other fault but restarts of controllers, and also judges progress and the number of crashes.
+ * One partition crashes shards for a while: those of one faulty machine, or all that lead it, or all that
+ * have it. Among other faults, the check is that one machine alone causes no quarantine. The theme `crashes`
+ * has no other fault but restarts of controllers, and also judges progress and the number of crashes.
  */
 #include "crashes.h"
 
@@ -34,8 +34,8 @@ struct sim_crashes {
     usec_t began;
     unsigned counts[PROCESSES_MAX], total;
     bool died_of_it[PROCESSES_MAX];
-    uint64_t nodes;       /* a bit for each that has crashed */
-    bool may_quarantine;  /* a crashed replica was the only one, or the cluster had an earlier level */
+    uint64_t nodes;      /* a bit for each that has crashed */
+    bool may_quarantine; /* a crashed replica was the only one, or the cluster had an earlier level */
     bool was_quarantined;
 };
 
@@ -53,7 +53,8 @@ void sim_crashes_draw(struct sim *s) {
     c->culprit = sim_chance(&dice, 4000) ? MACHINE : (enum culprit)rng_below(&dice, CULPRITS);
     c->machine = (int)rng_below(&dice, (uint64_t)s->nodes_count);
     if (!is_judged(s)) {
-        w->faults_duration += sim_between(&dice, 0, 8 * USEC_S); /* some replicas are tried again amid faults */
+        w->faults_duration +=
+            sim_between(&dice, 0, 8 * USEC_S); /* some replicas are tried again amid faults */
         return;
     }
     w->faults_duration = BEGIN_US + (c->culprit == MACHINE ? MACHINE_US : POISON_US);
@@ -128,14 +129,16 @@ static void check_blame(struct sim *s, const struct metadata *m, const struct me
     const struct metadata_node *first = metadata_node_of(m, p->record.current.members[0], NULL);
     bool is_sole = p->record.current.count == 1;
     for (int i = 0; is_sole && i < s->nodes_count; i++)
-        c->may_quarantine |= (c->nodes >> i & 1) && (!first || strcmp(first->info.name, s->nodes[i].name) == 0);
+        c->may_quarantine |=
+            (c->nodes >> i & 1) && (!first || strcmp(first->info.name, s->nodes[i].name) == 0);
     c->may_quarantine |= metadata_level(m) < LEVEL_RESTRAINT;
     if (!metadata_quarantined(p) || c->was_quarantined)
         return;
     c->was_quarantined = true;
     sim_count(s, RARE_quarantined);
     if (__builtin_popcountll(c->nodes) < 2 && !c->may_quarantine && !s->nodes[c->machine].removed)
-        sim_violation(s, "blamed", "p%d is quarantined, although only one node has crashed on it", (int)p->id);
+        sim_violation(s, "blamed", "p%d is quarantined, although only one node has crashed on it",
+                      (int)p->id);
 }
 
 static void check_beside_machine(struct sim *s) {
@@ -163,7 +166,8 @@ static void on_poll(struct sim *s, struct event *e) {
     if (p)
         check_blame(s, m, p);
     if (s->faults_over && is_judged(s) && c->culprit != MACHINE && !c->was_quarantined)
-        sim_violation(s, "blamed", "p%d has crashed %u shards, and is not quarantined", (int)c->partition, c->total);
+        sim_violation(s, "blamed", "p%d has crashed %u shards, and is not quarantined", (int)c->partition,
+                      c->total);
     if (s->faults_over && p && metadata_quarantined(p))
         release(controller, p);
     if (s->faults_over)

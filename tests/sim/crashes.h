@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Crashes that the supervisor blames on a partition (crashes.c), and dead letters on a broken path (detours.c). */
+/* Crashes that the supervisor blames on a partition (crashes.c), and dead letters on a broken path
+ * (detours.c). */
 #ifndef MAILROOM_SIM_CRASHES_H
 #define MAILROOM_SIM_CRASHES_H
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The theme `detours`: the path between the leaders of a mailbox and of its dead-letter mailbox breaks, and stays
- * broken. Dead letters must go on arriving (live).
+ * The theme `detours`: the path between the leaders of a mailbox and of its dead-letter mailbox breaks, and
+ * stays broken. Dead letters must go on arriving (live).
  */
 #include <string.h>
 

@@ -184,7 +184,8 @@ static void add_stopped(struct controller *c, Mr__ClusterStatus *status, const s
     }
     if (stopped.count)
         warn(c, status, "replica-stopped", n->name,
-             "node %s has stopped %" PRIu64 " replica%s after repeated crashes, first of %s/%u, and tries again "
+             "node %s has stopped %" PRIu64
+             " replica%s after repeated crashes, first of %s/%u, and tries again "
              "after a pause: see 'mailroom node deaths %s'",
              n->name, TALLY_ARGUMENTS(c, stopped), n->name);
 }

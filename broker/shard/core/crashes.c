@@ -101,7 +101,8 @@ static bool may_retry(const struct hosted_partition *h) {
 }
 
 static void retry(struct hosted_partition *h) {
-    shard_say(h->shard, LOG_INFO, "%s/%u: starting the stopped replica on this node again", h->name, h->number);
+    shard_say(h->shard, LOG_INFO, "%s/%u: starting the stopped replica on this node again", h->name,
+              h->number);
     h->crashes.closed = false;
     h->crashes.since = shard_now(h->shard);
     shard_reopen(h);

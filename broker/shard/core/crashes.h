@@ -5,7 +5,8 @@
  *
  *   stopped       the replica has crashed this shard crashes_max times in a row. It is opened again after a
  *                 pause that doubles with each crash, unless all other replicas are down
- *   quarantined   the metadata has as many crashes. No shard opens the partition until an operator releases it
+ *   quarantined   the metadata has as many crashes. No shard opens the partition until an operator releases
+ * it
  *
  * Each pause begins when the process starts. So however many replicas are stopped, their retries crash the
  * shard at most once in CRASHES_PAUSE_US, which is far from the supervisor's limit of restarts.
@@ -26,13 +27,13 @@ struct hosted_partition;
 struct shard;
 
 struct partition_crashes {
-    unsigned own;      /* in a row, of this shard */
-    bool unreported;   /* the latest of them */
-    bool closed;       /* the replica is stopped or quarantined */
-    bool shown;        /* crashes_stopped, as the controllers were told */
-    usec_t since;      /* when the replica was closed or opened */
-    uint32_t counted;  /* in the metadata */
-    uint64_t number;   /* PartitionRecord.crash_number */
+    unsigned own;                         /* in a row, of this shard */
+    bool unreported;                      /* the latest of them */
+    bool closed;                          /* the replica is stopped or quarantined */
+    bool shown;                           /* crashes_stopped, as the controllers were told */
+    usec_t since;                         /* when the replica was closed or opened */
+    uint32_t counted;                     /* in the metadata */
+    uint64_t number;                      /* PartitionRecord.crash_number */
     struct hosted_partition *prev, *next; /* in shard.crashed, while `own` is not 0 */
 };
 

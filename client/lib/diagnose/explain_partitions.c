@@ -207,6 +207,14 @@ static const char *crashed_node(const struct partition_status *p) {
     return p->copies_count == 1 ? p->copies[0]->node : "NODE";
 }
 
+static const char *describe_stopped(struct explain *x, const struct partition_status *p, const char *which) {
+    char stopped[TEXT_BYTES] = "", lost[TEXT_BYTES] = "";
+    list_nodes(p, state_word(STATE_STOPPED), " and ", stopped);
+    list_copies(p, false, lost);
+    return fmt(x, "%s: no majority while its replica on node %s is stopped after crashes%s%s", which, stopped,
+               lost[0] ? "; unreachable: " : "", lost);
+}
+
 static const char *advise_on_stopped(struct explain *x, const char *node) {
     return fmt(x,
                "See the crashes with 'mailroom node deaths %s', and check that machine. The replica is tried "
@@ -232,10 +240,8 @@ static void explain_partitions(struct explain *x, const char *code, const struct
                      "See the crashes with 'mailroom node deaths %s', then restart it with 'mailroom mailbox "
                      "release %s'",
                      info_arguments(x->info, crashed_node(p), ""), info_arguments(x->info, name, ""));
-    } else if (state_is(code, STATE_NO_MAJORITY) && list_nodes(p, state_word(STATE_STOPPED), " and ", nodes)) {
-        list_copies(p, false, lost);
-        text = fmt(x, "%s: no majority while its replica on node %s is stopped after crashes%s%s", which, nodes,
-                   lost[0] ? "; unreachable: " : "", lost);
+    } else if (state_is(code, STATE_NO_MAJORITY) && first_in_state(p, STATE_STOPPED)) {
+        text = describe_stopped(x, p, which);
         advice = advise_on_stopped(x, first_in_state(p, STATE_STOPPED));
     } else if (list_lost_folders(x, code, p, nodes)) {
         text = fmt(x, "%s: the data folder of node %s is gone or emptied", which, nodes);

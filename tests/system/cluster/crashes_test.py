@@ -5,6 +5,7 @@ import signal
 
 import harness
 import earlier
+import two_sites
 
 STOPPED = 'the replica on this node is stopped'
 RETRIED = 'starting the stopped replica'
@@ -135,6 +136,22 @@ class Machine(Case):
         self.do(f'node drain {sick}')
         harness.until(lambda: sick.name not in self.copies(), 'the move')
         self.await_all_replicas()
+
+
+class Standby(Case):
+    def test_a_copy_is_stopped_named_and_tried_again(self):
+        harness.allow('n2 shard/0 SIGABRT')
+        self.cluster = self.enterContext(two_sites.Sites(start=False))
+        sick = self.cluster['n2']
+        sick.env = {'MAILROOM_FAULT': 'message:q', 'MAILROOM_FAULT_FILE': str(sick.data / 'faulty')}
+        self.cluster.start()
+        self.do('mailbox create q')
+        self.cluster.await_state('following')
+        self.stop_replica(sick)
+        self.do('publish q beside')
+        self.repair(sick)
+        self.await_all_replicas()
+        two_sites.await_safe_point(self.cluster.west)
 
 
 class Data(Case):
