@@ -35,7 +35,7 @@ static enum room_claim claim_if(bool needed) {
 /* The copy of an empty partition takes no more than a new mailbox would. */
 enum room_claim room_claim_of(const struct rlog *l, const struct copy_size *size, bool needed) {
     bool is_empty = !size->missing_bytes && size->state_bytes <= EMPTY_STATE_BYTES_MAX;
-    return l->is_optional && !is_empty && !MUTATED(no_working_room) ? ROOM_OPTIONAL : claim_if(needed);
+    return l->is_optional && !is_empty ? ROOM_OPTIONAL : claim_if(needed);
 }
 
 uint64_t room_cost(const struct rlog *l, uint64_t bytes) {

@@ -7,7 +7,6 @@
 #include "base/minmax.h"
 #include "journal/staging.h"
 #include "shard/core/core.h"
-#include "testing/mutation.h"
 
 enum {
     EMPTY_MEMORY_BYTES_MAX = 4096, /* such a copy takes no more than a new mailbox would */
@@ -121,7 +120,7 @@ static uint64_t memory_of_others(const struct hosted_partition *h) {
 static bool learner_has_memory(const struct hosted_partition *h, uint64_t bytes) {
     if (is_full_learner(h))
         return false;
-    if (!intake_is_optional(h) || bytes <= EMPTY_MEMORY_BYTES_MAX || MUTATED(no_working_room))
+    if (!intake_is_optional(h) || bytes <= EMPTY_MEMORY_BYTES_MAX)
         return true;
     uint64_t others = memory_of_others(h);
     return others + room_wanted(ROOM_OPTIONAL, bytes, others, 0) <= h->shard->budget.backlog_limit;
