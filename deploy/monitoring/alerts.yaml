@@ -209,7 +209,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has reached limits.memory: publishes are refused"
+          summary: "{{ $labels.instance }} has reached limits.memory: publishes are refused, or its replicas fall behind"
           action: "Raise the limit, or let the consumers catch up."
 
       # ---- mailboxes ----

@@ -394,7 +394,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
             exp_annotations:
-              summary: "n1 has reached limits.memory: publishes are refused"
+              summary: "n1 has reached limits.memory: publishes are refused, or its replicas fall behind"
               action: "Raise the limit, or let the consumers catch up."
   - name: a user near a limit
     interval: 30s
