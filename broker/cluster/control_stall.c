@@ -113,8 +113,8 @@ void control_set_sick(struct control *c, uint32_t node) {
     c->plan_wanted = true;
 }
 
-/* A partition stays if no replica is in better shape. With durability none, only a leader that has reported can
- * refuse because it holds messages. */
+/* A partition stays if no replica is in better shape. With durability none, only a leader that has reported
+ * can refuse because it holds messages. */
 void control_relieve_sick(struct control *c, usec_t now, struct control_effects *fx) {
     for (struct watch *w = c->leaders[c->sick] ? c->watches : NULL; w; w = w->hh.next) {
         const struct metadata_partition *p = is_sick(c, w->leader) ? control_partition(c, w) : NULL;

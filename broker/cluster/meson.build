@@ -35,7 +35,7 @@ cluster_sources = files(
   'operation.c',
   'placement.c',
   'placement_chain.c', 'placement_copies.c',
-  'placement_disks.c', 'placement_load.c', 'placement_resume.c',
+  'placement_disks.c', 'placement_load.c', 'placement_resume.c', 'placement_room.c',
   'usage.c')
 cluster = declare_dependency(
   link_with: static_library('cluster', cluster_sources,

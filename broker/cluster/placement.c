@@ -6,7 +6,6 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
-#include "cluster/claims.h"
 #include "cluster/placement_private.h"
 #include "cluster/sites.h"
 
@@ -84,7 +83,7 @@ static int shard_least(const struct placement_node *n, bool down_too) {
     return best;
 }
 
-static bool node_up(const struct placement_node *n) {
+bool plan_node_up(const struct placement_node *n) {
     return n->usable && shard_least(n, false) >= 0;
 }
 
@@ -113,24 +112,14 @@ static uint32_t zone_mates(const struct chosen *c, const struct placement_node *
     return mates;
 }
 
-/* 2: a further replica leaves the node working room. 1: it need not, and fits. 0: it would wait. */
-static int room_rank(const struct placement_view *v, const struct chosen *c, const struct placement_node *n) {
-    const struct partition_usage *copy = usage_of(v->usage, c->p ? c->p->id : 0);
-    if (usage_holds(&n->disk, &n->memory, copy, ROOM_OPTIONAL))
-        return 2;
-    if (!usage_holds(&n->disk, &n->memory, copy, ROOM_OWED))
-        return 0;
-    return !c->p || claim_of(v->usage, c->m, c->p, &metadata_node(c->m, n->id)->info) == ROOM_OWED;
-}
-
 static bool node_better(const struct placement_view *v, const struct chosen *c,
                         const struct placement_node *a, const struct placement_node *b) {
-    if (node_up(a) != node_up(b))
-        return node_up(a);
+    if (plan_node_up(a) != plan_node_up(b))
+        return plan_node_up(a);
     if (a->lost != b->lost)
         return b->lost;
-    int ra = room_rank(v, c, a), rb = room_rank(v, c, b);
-    if (!ra != !rb)
+    enum room_rank ra = placement_room_rank(v, c->m, c->p, a), rb = placement_room_rank(v, c->m, c->p, b);
+    if (ra != rb && (ra == RANK_WAITS || rb == RANK_WAITS))
         return ra > rb;
     if (disk_filling(&a->disk) != disk_filling(&b->disk))
         return disk_filling(&b->disk);
@@ -155,7 +144,7 @@ static struct placement_node *node_pick(const struct placement_view *v, const st
     struct placement_node *best = NULL;
     for (size_t i = 0; i < v->count; i++) {
         struct placement_node *n = &v->nodes[i];
-        if (chosen_has(c, n) || !(node_up(n) || (down_too && n->stays)))
+        if (chosen_has(c, n) || !(plan_node_up(n) || (down_too && n->stays)))
             continue;
         if (!best || node_better(v, c, n, best))
             best = n;
@@ -195,7 +184,7 @@ static struct placement_node *leader_pick(const struct placement_view *v, uint32
     for (size_t i = 0; i < v->count; i++) {
         struct placement_node *n = &v->nodes[i];
         uint64_t rank = leader_rank(v, n, replicas >= v->count - v->elsewhere);
-        if (node_up(n) && (!best || rank < least || (rank == least && node_better(v, &none, n, best)))) {
+        if (plan_node_up(n) && (!best || rank < least || (rank == least && node_better(v, &none, n, best)))) {
             best = n;
             least = rank;
         }
@@ -244,7 +233,7 @@ struct placement_node *plan_host(const struct plan *plan, member_t member, int *
     return host_of(plan->v, plan->m, member, shard ? shard : &(int){0});
 }
 
-static bool planned(const struct plan *p, uint64_t partition) {
+bool plan_has_step(const struct plan *p, uint64_t partition) {
     for (size_t i = 0; i < p->count; i++) {
         if (p->out[i].partition == partition)
             return true;
@@ -269,7 +258,7 @@ struct placement_step *plan_leader(struct plan *plan, const struct metadata_part
 }
 
 static bool may_change(const struct plan *plan, const struct metadata_partition *p) {
-    return !p->record.activating && !p->record.learners.count && !planned(plan, p->id) &&
+    return !p->record.activating && !p->record.learners.count && !plan_has_step(plan, p->id) &&
            plan->may(plan->ctx, p);
 }
 
@@ -362,7 +351,7 @@ static void plan_site(struct plan *plan, const struct metadata_partition *p, uin
     struct chosen c = {.m = plan->m, .p = p};
     size_t up = 0;
     for (size_t i = 0; i < plan->v->count; i++)
-        up += node_up(&plan->v->nodes[i]);
+        up += plan_node_up(&plan->v->nodes[i]);
     if (up < wanted)
         return;
     const struct placement_node *n = plan_host(plan, p->record.standby, NULL);
@@ -529,15 +518,9 @@ uint32_t plan_zone_mates(const struct plan *plan, const struct replica_set *set,
     return zone_mates(&others, n);
 }
 
-static bool has_room_to_spare(const struct plan *plan, const struct metadata_partition *p,
-                              const struct placement_node *n) {
-    return !plan->awaited[n - plan->v->nodes] &&
-           usage_holds(&n->disk, &n->memory, usage_of(plan->v->usage, p->id), ROOM_OPTIONAL);
-}
-
 bool plan_fits(const struct plan *plan, const struct metadata_partition *p, const struct placement_node *n) {
     bool stays_roomy = plan->all_tight || disk_fits(&n->disk, usage_of(plan->v->usage, p->id)->bytes);
-    return stays_roomy && has_room_to_spare(plan, p, n);
+    return stays_roomy && plan_has_room_to_spare(plan, p, n);
 }
 
 struct placement_step *plan_replace(struct plan *plan, const struct metadata_partition *p, uint32_t at,
@@ -558,7 +541,7 @@ struct placement_step *plan_replace(struct plan *plan, const struct metadata_par
 /* A replica on a full disk is of no use, so it also goes to a filling disk that keeps working room. */
 static bool may_take(const struct plan *plan, const struct metadata_partition *p, const struct placement_node *from,
                      const struct placement_node *to) {
-    return from->full ? has_room_to_spare(plan, p, to) : plan_fits(plan, p, to);
+    return from->full ? plan_has_room_to_spare(plan, p, to) : plan_fits(plan, p, to);
 }
 
 member_t plan_shard_of(const struct placement_node *n) {
@@ -571,7 +554,7 @@ const struct placement_node *plan_replacement(const struct plan *plan, const str
     const struct placement_node *best = NULL;
     for (size_t i = 0; i < plan->v->count; i++) {
         const struct placement_node *n = &plan->v->nodes[i];
-        if (n != from && node_up(n) && !n->shunned && !chosen_has(&others, n) &&
+        if (n != from && plan_node_up(n) && !n->shunned && !chosen_has(&others, n) &&
             (!best || node_better(plan->v, &others, n, best)) && may_take(plan, p, from, n))
             best = n;
     }
@@ -627,35 +610,6 @@ const char *placement_vital_zone(const struct metadata *m, const struct replica_
 
 /* ---- the plan ---- */
 
-static bool is_being_copied(const struct plan *plan, const struct metadata_partition *p) {
-    const struct replica_set *learners = &p->record.learners;
-    for (uint32_t i = 0; i < learners->count; i++)
-        if (usage_waits(plan->v->usage, learners->members[i], p->id))
-            return false;
-    return learners->count || p->record.activating || planned(plan, p->id);
-}
-
-/* A rebuild that waits for room turns to another node only after a pause. Balancing must not fill that node
- * meanwhile. */
-static void mark_awaited(struct plan *plan, const struct metadata_partition *p) {
-    const struct replica_set *set = &p->record.current;
-    struct chosen kept = {.m = plan->m, .p = p};
-    for (uint32_t i = 0; i < set->count; i++) {
-        const struct placement_node *n = plan_host(plan, set->members[i], NULL);
-        if (n && !n->lost)
-            kept.nodes[kept.count++] = n;
-    }
-    if (kept.count == set->count || kept.count * 2 <= set->count || metadata_quarantined(p))
-        return;
-    if (is_being_copied(plan, p) || !claims_are_optional(plan->m, p))
-        return;
-    for (size_t i = 0; i < plan->v->count; i++) {
-        const struct placement_node *n = &plan->v->nodes[i];
-        if (!plan->awaited[i] && node_up(n) && !chosen_has(&kept, n))
-            plan->awaited[i] = room_rank(plan->v, &kept, n) > 0;
-    }
-}
-
 enum pass { PASS_REPAIR, PASS_ZONES, PASS_HOME, PASS_LEAD, PASS_MOVE_FOLLOWERS, PASS_MOVE_ANY };
 
 static void plan_pass(struct plan *plan, enum pass pass) {
@@ -699,10 +653,7 @@ size_t placement_plan(struct placement_view *v, const struct metadata *m, placem
     plan_pass(&plan, PASS_REPAIR);
     if (v->paused || metadata_sites(m)->target[0])
         return plan.count;
-    plan.awaited = xcalloc(v->count + 1, sizeof *plan.awaited);
-    const struct metadata_partition *p = NULL;
-    while (plan.count < plan.max && (p = metadata_partition_next(m, p ? p->id : 0)))
-        mark_awaited(&plan, p);
+    plan_find_awaited(&plan);
     plan_disks(&plan);
     if (zones)
         plan_pass(&plan, PASS_ZONES);

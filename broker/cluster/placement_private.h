@@ -28,6 +28,8 @@ struct plan {
 
 /* The member's node in this view; NULL: none. */
 struct placement_node *plan_host(const struct plan *plan, member_t member, int *shard);
+bool plan_node_up(const struct placement_node *n);
+bool plan_has_step(const struct plan *plan, uint64_t partition);
 /* Whether the partition may be moved now, for another reason than a repair. */
 bool plan_may_balance(const struct plan *plan, const struct metadata_partition *p);
 struct spread plan_spread(struct plan *p, bool leaders);
@@ -56,6 +58,20 @@ void plan_disks(struct plan *plan);
 
 /* placement_load.c */
 void plan_load(struct plan *plan);
+
+/* placement_room.c */
+enum room_rank {
+    RANK_WAITS, /* a further replica would wait for room */
+    RANK_FITS,  /* the replica leaves no working room, and need not */
+    RANK_ROOMY  /* the replica leaves working room */
+};
+/* p: the partition that the replica has to copy; NULL: a new one. */
+enum room_rank placement_room_rank(const struct placement_view *v, const struct metadata *m,
+                                   const struct metadata_partition *p, const struct placement_node *n);
+/* Whether balancing may move a replica of the partition to the node. */
+bool plan_has_room_to_spare(const struct plan *plan, const struct metadata_partition *p,
+                            const struct placement_node *n);
+void plan_find_awaited(struct plan *plan); /* allocates plan->awaited */
 
 /* placement_resume.c */
 void plan_resume(struct plan *plan);

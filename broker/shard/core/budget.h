@@ -34,7 +34,7 @@ enum { BUDGET_RESUME_PERCENT = 95 }; /* a full backlog or share accepts batches 
 /* A shard's report to the others (DISK_STATE). */
 struct resources {
     bool disk_full, memory_full;
-    bool clear_room;   /* on its disk */
+    bool clear_room; /* on its disk */
     bool clear_memory, clear_history;
     bool history_full; /* see budget_history_full */
     bool behind;       /* too many bytes wait for its disk */

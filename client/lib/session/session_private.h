@@ -86,7 +86,7 @@ bool connector_returns(mr_client *c, usec_t now);
 void connector_failed(mr_client *c, usec_t now);
 void connector_refused(mr_client *c, usec_t now); /* the login was refused */
 void connector_avoid(mr_client *c); /* looks for a better node, and keeps the session until it has one */
-void connector_goaway(struct connector *k);       /* the gateway sent GOAWAY */
+void connector_goaway(struct connector *k); /* the gateway sent GOAWAY */
 /* The addresses of the active site. If the client has one of them, its round begins anew. */
 void connector_note_serving(struct connector *k, char *const *addresses, size_t count);
 void connector_opened(struct connector *k);
