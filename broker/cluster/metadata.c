@@ -411,11 +411,6 @@ bool metadata_quarantined(const struct metadata_partition *p) {
     return p->crashes >= METADATA_CRASHES_MAX;
 }
 
-bool metadata_holds(const struct replica_record *r, member_t member) {
-    return replica_set_has(&r->current, member) || replica_set_has(&r->previous, member) ||
-           replica_set_has(&r->learners, member) || (member && member == r->standby);
-}
-
 size_t metadata_drops_count(const struct metadata *m) {
     return m->drops_count;
 }

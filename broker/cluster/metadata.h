@@ -211,7 +211,10 @@ bool metadata_volatile(const struct metadata *m, const struct metadata_partition
 /* The members of the set whose disks were not replaced. */
 uint32_t metadata_survivors(const struct metadata *m, const struct replica_set *set);
 /* Whether the member is in one of the record's sets (current, previous, learners). */
-bool metadata_holds(const struct replica_record *r, member_t member);
+static inline bool metadata_holds(const struct replica_record *r, member_t member) {
+    return replica_set_has(&r->current, member) || replica_set_has(&r->previous, member) ||
+           replica_set_has(&r->learners, member) || (member && member == r->standby);
+}
 /* How many partitions the member leads, and of how many it has a replica. A set that is being changed counts
  * as its new state. */
 void metadata_member_load(const struct metadata *m, member_t member, uint32_t *leaders, uint32_t *replicas);

@@ -165,8 +165,8 @@ typedef struct mr_subscription_state {
 
 typedef struct mr_replica_info {
     const char *node;
-    const char
-        *state;  /* "leader", "follower", "learner" (being filled), "damaged", "stopped", "unreachable" */
+    /* "leader", "follower", "learner" (being filled), "damaged", "stopped", "unreachable" */
+    const char *state;
     int64_t lag; /* committed entries that it has not stored; -1: not known */
 } mr_replica_info;
 
