@@ -26,13 +26,13 @@ static bool is_voting_copy(const void *ctx, const struct metadata_partition *p, 
     return replica_set_has(&p->record.current, member);
 }
 
-static bool waits_for_room(struct controller *c, const struct metadata_node *n) {
-    return waits_of_node(control_usage(c->control), c->metadata, &n->info, is_voting_copy, NULL).count > 0;
+static struct node_waits waits_for_room(struct controller *c, const struct metadata_node *n) {
+    return waits_of_node(control_usage(c->control), c->metadata, &n->info, is_voting_copy, NULL);
 }
 
 static bool node_counts(struct controller *c, const struct metadata_node *n) {
     const struct peer *p = controllers_member(c, n->info.controller);
-    if (waits_for_room(c, n) || usage_folder_gone(control_usage(c->control), &n->info))
+    if (waits_for_room(c, n).count || usage_folder_gone(control_usage(c->control), &n->info))
         return false;
     if (usage_stalled(control_usage(c->control), &n->info, controller_now(c)))
         return false;
@@ -86,13 +86,18 @@ static const char *cause(struct controller *c, const struct need *needs, const s
         if (n == leaving || member_counts(c, needs, set->members[i], p))
             continue;
         bool up = detector_node(c->detector, n->id) == DETECTOR_UP;
-        const char *lag = waits_for_room(c, n) ? "waits for disk space" : "has not caught up";
+        struct node_waits waits = waits_for_room(c, n);
+        const char *lag = "has not caught up";
+        if (waits.count)
+            lag = waits.lacks_bytes ? "waits for disk space" : "waits for memory";
         if (usage_stalled(control_usage(c->control), &n->info, controller_now(c)))
             lag = "has a stalled disk";
         if (usage_folder_gone(control_usage(c->control), &n->info))
             lag = "has lost its data folder";
         if (is_damaged(c, set->members[i], p))
             lag = "has a damaged copy";
+        if (p && fault_of(control_usage(c->control), set->members[i], p->id)->stopped)
+            lag = "has stopped its replica after crashes";
         snprintf(text, TEXT_BYTES, "node %s %s", n->info.name, up ? lag : "is down");
         return text;
     }

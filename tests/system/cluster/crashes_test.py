@@ -73,6 +73,7 @@ class Machine(Case):
         harness.until(lambda: self.copies()[sick.name] == 'stopped', 'the state of the replica')
         self.assertIn(f'node deaths {sick}', self.explain())
         self.assertEqual(self.cluster.json('cluster status')['partitions']['under_replicated'], 1)
+        self.assertIn(f'node {sick} has stopped its replica after crashes', self.cluster.cli('cluster status').stdout)
 
         self.cluster.controller().kill('controller')
         harness.until(lambda: f'{STOPPED} after 4 crashes' in sick.log(), 'a retry that crashes')

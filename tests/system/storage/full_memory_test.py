@@ -41,6 +41,7 @@ class FullMemory(harness.Case):
         until(lambda: full not in [self.cluster.leader('q', i) for i in range(3)], 'the leaders to move')
         self.await_wait('q', full)
         self.assertEqual([n['name'] for n in self.cluster.json('cluster status')['nodes'] if n['may_go']], ['n3'])
+        self.assertIn('node n3 waits for memory', self.cluster.cli('cluster status').stdout)
         self.do(f'mailbox delete {local}')
         small_disks.await_caught_up(self.cluster, 'q', full)
         self.cluster.leader('q').kill()
