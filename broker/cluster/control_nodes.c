@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "cluster/control_private.h"
+#include "cluster/faults.h"
 #include "cluster/operation.h"
 #include "cluster/rescue.h"
 
@@ -15,17 +16,29 @@ struct obstacles {
     size_t stuck;    /* without a majority now, so they cannot be moved */
     size_t stranded; /* would have no majority on the remaining nodes */
     const struct metadata_partition *first;
+    member_t idle; /* a replica of `first` that runs, but stores nothing; 0: none */
 };
+
+static bool stores_nothing(const struct control *c, member_t member, const struct metadata_partition *p) {
+    return usage_waits(&c->usage, member, p->id) || fault_of(&c->usage, member, p->id)->stopped;
+}
 
 static void count_obstacles(const struct control *c, const struct metadata_node *leaving,
                             const struct metadata_partition *p, struct obstacles *out) {
     const struct replica_set *set = &p->record.current;
     uint32_t stay = 0, usable = 0;
+    member_t idle = 0;
+    bool leaving_helps = detector_usable(detector_node(c->d, leaving->id));
     for (uint32_t i = 0; i < set->count; i++) {
         if (metadata_node_of(c->m, set->members[i], NULL) == leaving)
             continue;
         stay++;
-        usable += control_usable(c, set->members[i]);
+        if (!control_usable(c, set->members[i]))
+            continue;
+        if (leaving_helps && stores_nothing(c, set->members[i], p))
+            idle = set->members[i];
+        else
+            usable++;
     }
     if (stay == set->count)
         return;
@@ -43,6 +56,8 @@ static void count_obstacles(const struct control *c, const struct metadata_node 
     out->stranded += !stuck && stranded;
     if ((stuck || stranded) && !out->first)
         out->first = p;
+    if (out->first == p)
+        out->idle = idle;
 }
 
 enum err control_may_leave(const struct control *c, const struct command *request,
@@ -69,6 +84,11 @@ enum err control_may_leave(const struct control *c, const struct command *reques
             "node %s holds %zu partitions that have no majority and cannot move, first %s: start the "
             "nodes that are down%s, or use 'mailbox recover' or 'mailbox delete'",
             n->info.name, o.stuck, control_name(c, o.first, name), which);
+    if (o.stranded && o.idle)
+        return err_set(detail, ERR_UNSAFE,
+                       "node %s: this would leave %zu partitions without a majority, first %s: its replica on "
+                       "node %s waits for room or is stopped, see 'mailroom cluster status'",
+                       n->info.name, o.stranded, control_name(c, o.first, name), control_node(c, o.idle));
     if (o.stranded)
         return err_set(
             detail, ERR_UNSAFE,
