@@ -435,9 +435,10 @@ static void on_records(struct shard_link *l, struct hosted_partition *none, cons
     s->records_complete = true;
 }
 
+/* A replica that waits for room may do so for long, and its node serves clients meanwhile. */
 bool shard_caught_up(const struct shard *s) {
     for (const struct hosted_partition *h = s->partitions; h; h = h->hh.next)
-        if (h->partition && !replica_current(h->partition->replica))
+        if (h->partition && !replica_current(h->partition->replica) && !intake_waits(h))
             return false;
     return s->records_complete;
 }

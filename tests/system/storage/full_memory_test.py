@@ -42,6 +42,7 @@ class FullMemory(harness.Case):
         self.await_wait('q', full)
         self.assertEqual([n['name'] for n in self.cluster.json('cluster status')['nodes'] if n['may_go']], ['n3'])
         self.assertIn('node n3 waits for memory', self.cluster.cli('cluster status').stdout)
+        self.assertIn('node n3 waits for room', self.cluster.cli('node drain n2', check=False).stderr)
         self.do(f'mailbox delete {local}')
         small_disks.await_caught_up(self.cluster, 'q', full)
         self.cluster.leader('q').kill()
@@ -58,6 +59,7 @@ class FullMemory(harness.Case):
         self.await_wait('q', full)
         full.restart()
         self.await_wait('q', full)
+        until(lambda: full.http('/readyz/serving')[0] == 200, 'the node to serve')
         self.assertLess(self.part(full), 1.5)  # a table of ids doubles in one step
         self.do('mailbox update q --dedup-window 1s', 'mailbox purge q')
         small_disks.await_caught_up(self.cluster, 'q', full)
