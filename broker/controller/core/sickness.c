@@ -146,6 +146,11 @@ static bool is_held(const struct controller *c, uint32_t node) {
     return p && controller_now(c) < p->sickness.held_until;
 }
 
+static void set_suspect(struct sickness *s, uint32_t node) {
+    s->was_sick &= node == s->suspect;
+    s->suspect = node;
+}
+
 static void update_suspect(struct controller *c) {
     struct sickness *s = &c->sickness;
     uint32_t second;
@@ -157,13 +162,14 @@ static void update_suspect(struct controller *c) {
     }
     if (!outlier) {
         if (s->suspect && !is_held(c, s->suspect))
-            s->suspect = 0;
+            set_suspect(s, 0);
         return;
     }
-    s->suspect = neighbour(c, outlier)->id;
+    set_suspect(s, neighbour(c, outlier)->id);
     s->evidence = evidence_against(c, outlier);
     s->others_score = second;
-    if (s->sick == s->suspect)
+    s->was_sick |= s->sick == s->suspect;
+    if (s->was_sick)
         hold_suspicion(&outlier->sickness, controller_now(c));
 }
 
@@ -232,6 +238,13 @@ bool sickness_is_own(const struct controller *c) {
     return n && n->info.controller == c->self;
 }
 
+const struct metadata_node *sickness_needed_node(const struct controller *c) {
+    const struct sickness *s = &c->sickness;
+    if (s->sick || !s->was_sick || s->names_suspect)
+        return NULL;
+    return metadata_node(c->metadata, s->suspect);
+}
+
 static Mr__Suspicion own_suspicion(const struct sickness *s) {
     Mr__Suspicion m = MR__SUSPICION__INIT;
     m.node = s->suspect;
@@ -241,12 +254,13 @@ static Mr__Suspicion own_suspicion(const struct sickness *s) {
     return m;
 }
 
-const char *sickness_describe(const struct controller *c, char text[SICKNESS_TEXT_BYTES]) {
+const char *sickness_describe(const struct controller *c, const struct metadata_node *n,
+                              char text[SICKNESS_TEXT_BYTES]) {
     Mr__Suspicion shown = own_suspicion(&c->sickness);
     const char *witness = c->config->node;
     PEERS_EACH(c, p) {
         const Mr__Suspicion *suspicion = suspicion_of(c, p);
-        if (shown.node != c->sickness.sick && suspicion) {
+        if (shown.node != n->id && suspicion) {
             shown = *suspicion;
             witness = p->name;
         }
@@ -257,10 +271,15 @@ const char *sickness_describe(const struct controller *c, char text[SICKNESS_TEX
     if (shown.silences)
         snprintf(stopped, sizeof stopped, "%sstopped %u time%s in %d s", late[0] ? " and " : "",
                  shown.silences, shown.silences == 1 ? "" : "s", LATENESS_SILENCE_WINDOW_S);
-    snprintf(text, SICKNESS_TEXT_BYTES,
-             "node %s is sick: its heartbeats with %.64s %s%s (other nodes: at most %u). Its leaders and the "
-             "library's clients move away. Check its network, processor and swap",
-             sickness_node(c)->info.name, witness, late, stopped, shown.others_score);
+    const char *effect =
+        c->sickness.sick
+            ? "Its leaders and the library's clients move away, as long as the other nodes can take them"
+            : "It keeps its work, because too few other nodes are in service";
+    snprintf(
+        text, SICKNESS_TEXT_BYTES,
+        "node %s is sick: its heartbeats with %.64s %s%s (other nodes: at most %u). %s. Check its network, "
+        "processor and swap",
+        n->info.name, witness, late, stopped, shown.others_score, effect);
     return text;
 }
 
@@ -273,14 +292,15 @@ static void report(struct controller *c) {
         s->reported = 0;
     if (!c->leads || sickness_is_own(c) || s->reported == s->sick)
         return;
-    if (before)
-        controller_event(c, LOG_INFO, EVENT_NODE_SICK, before->info.name,
-                         "node %s no longer counts as sick%s", before->info.name,
-                         s->suspect == before->id && !s->names_suspect ? ", because the cluster needs it"
-                                                                       : "");
+    if (before && before == sickness_needed_node(c))
+        controller_event(c, LOG_WARN, EVENT_NODE_SICK, before->info.name, "%s",
+                         sickness_describe(c, before, text));
+    else if (before)
+        controller_event(c, LOG_INFO, EVENT_NODE_SICK, before->info.name, "node %s no longer counts as sick",
+                         before->info.name);
     if (sickness_node(c))
         controller_event(c, LOG_WARN, EVENT_NODE_SICK, sickness_node(c)->info.name, "%s",
-                         sickness_describe(c, text));
+                         sickness_describe(c, sickness_node(c), text));
     s->reported = s->sick;
 }
 
@@ -291,7 +311,6 @@ static void set_verdict(struct controller *c, uint32_t sick) {
     s->sick = sick;
     c->map_changed = true;
     control_set_sick(c->control, sick);
-    counters_set(COUNTER_nodes_sick, sick != 0);
     counters_set(COUNTER_node_sick, sickness_is_own(c));
 }
 
@@ -304,8 +323,11 @@ void sickness_beat(struct controller *c) {
     bool judges = all_take_part(c);
     if (judges)
         update_suspect(c);
+    else
+        set_suspect(s, 0);
     s->names_suspect = judges && s->suspect && !is_needed(c, s->suspect);
     set_verdict(c, judges ? find_sick(c) : 0);
+    counters_set(COUNTER_nodes_sick, s->sick || sickness_needed_node(c));
     report(c);
     if (!s->sick || !c->leads || sickness_is_own(c) || now < s->hand_over_at)
         return;

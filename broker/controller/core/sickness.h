@@ -24,7 +24,7 @@
 #include "cluster/metadata.h"
 #include "wire/frames.h"
 
-enum { SICKNESS_TEXT_BYTES = 400 };
+enum { SICKNESS_TEXT_BYTES = 512 };
 
 struct controller;
 struct peer;
@@ -43,6 +43,7 @@ struct sickness {
     uint32_t suspect;               /* id of a node; 0: none */
     struct lateness_count evidence; /* against the suspect, when it last stood out */
     uint32_t others_score;          /* of the next worse peer at that time */
+    bool was_sick;                  /* the suspect, at some time during this suspicion */
     bool names_suspect;             /* in heartbeats */
     uint32_t sick;                  /* id of a node; 0: none */
     uint32_t reported;              /* the sick node of the latest event */
@@ -59,7 +60,10 @@ void sickness_peer_restarted(struct peer *p);
 const struct metadata_node *
 sickness_node(const struct controller *c); /* NULL: no node of this site is sick */
 bool sickness_is_own(const struct controller *c);
-/* The verdict with its evidence. There must be a sick node. */
-const char *sickness_describe(const struct controller *c, char text[SICKNESS_TEXT_BYTES]);
+/* The node whose verdict has yielded, although this node still suspects it; NULL: none. */
+const struct metadata_node *sickness_needed_node(const struct controller *c);
+/* Describes either of these nodes, with the evidence. */
+const char *sickness_describe(const struct controller *c, const struct metadata_node *n,
+                              char text[SICKNESS_TEXT_BYTES]);
 
 #endif

@@ -190,6 +190,15 @@ static void add_stopped(struct controller *c, Mr__ClusterStatus *status, const s
              n->name, TALLY_ARGUMENTS(c, stopped), n->name);
 }
 
+static void add_sickness(struct controller *c, Mr__ClusterStatus *status) {
+    const struct metadata_node *sick = sickness_node(c), *needed = sickness_needed_node(c);
+    char text[SICKNESS_TEXT_BYTES];
+    if (sick)
+        warn(c, status, "sick", sick->info.name, "%s", sickness_describe(c, sick, text));
+    if (needed)
+        warn(c, status, "sick-but-needed", needed->info.name, "%s", sickness_describe(c, needed, text));
+}
+
 static void add_placement(struct controller *c, Mr__ClusterStatus *status) {
     struct survey s = survey_partitions(c->metadata);
     const char *zone = placement_vital_zone(c->metadata, replica_voters(c->replica));
@@ -317,10 +326,7 @@ void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__
         if (clock_differs(p))
             warn(c, status, "clock", p->name, TEXT_CLOCK, CLOCK_ARGUMENTS(c, p));
     }
-    if (sickness_node(c)) {
-        char text[SICKNESS_TEXT_BYTES];
-        warn(c, status, "sick", sickness_node(c)->info.name, "%s", sickness_describe(c, text));
-    }
+    add_sickness(c, status);
     add_damage(c, status);
     add_sites(c, status);
     add_placement(c, status);

@@ -504,6 +504,7 @@ static const mr_explanation *explain(struct explain *x, const Mr__MailboxStats *
     explain_ignored(x, &everywhere);
     explain_warning(x, "sick", "AMQP clients of that node stay slow until they connect to another one", &everywhere);
     explain_batches(x);
+    explain_warning(x, "sick-but-needed", "Start or resume the other nodes", &everywhere);
     explain_warning(x, "clock", "Synchronise the clocks of the nodes", &everywhere);
     explain_warning(x, "other-cluster", "", &everywhere);
     mr_finding **list = info_piece(x->info, x->count * sizeof *list);

@@ -108,6 +108,11 @@ Test(sickness, the_verdict_yields_to_a_drain) {
     world_request(world_leader(w), 1, &drain, S(2));
     world_run(w, S(3));
     expect_nobody_for(w, S(10));
+    world_run(w, S(60));
+    cr_expect_not_null(sickness_needed_node(&world_leader(w)->core), "the evidence stays visible");
+    ailing = 0;
+    world_run(w, S(60));
+    cr_expect_null(sickness_needed_node(&world_leader(w)->core));
     world_free(w);
 }
 
