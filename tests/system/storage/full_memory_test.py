@@ -7,7 +7,9 @@ from harness import until
 
 class FullMemory(harness.Case):
     def start_small(self, *small):
-        return self.start(3, lambda node: {'limits': {'memory': '64MiB' if node.name in small else '1GiB'}})
+        # On a busy machine, a long turn would otherwise count as a second failure, which does stop publishers.
+        return self.start(3, lambda node: {'limits': {'memory': '64MiB' if node.name in small else '1GiB'},
+                                           'failure': {'timeout': '5s'}})
 
     def part(self, node):
         return node.metric('mailroom_backlog_memory_bytes') / node.metric('mailroom_backlog_memory_limit_bytes')
