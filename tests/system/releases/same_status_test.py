@@ -7,6 +7,7 @@ import re
 import harness
 import earlier
 
+# One message in each command, because timing decides how several would be packed into batches.
 WORK = """
 mailbox create dead --partitions 1
 mailbox create jobs --partitions 3 --route key --dead-letter dead
@@ -15,14 +16,22 @@ mailbox create paused --partitions 1 --max-messages 2
 mailbox create log --stream --retain 1d
 subscription create jobs audit
 subscription pause paused default
-publish jobs a b c --key one
-publish jobs d e --key two
+publish jobs a --key one
+publish jobs b --key one
+publish jobs c --key one
+publish jobs d --key two
+publish jobs e --key two
 publish jobs f --key three
 publish jobs later --key one --delay 1h
 consume jobs --count 6
-publish held a b c
-publish paused a b
-publish log a b c
+publish held a
+publish held b
+publish held c
+publish paused a
+publish paused b
+publish log a
+publish log b
+publish log c
 consume log --from first --count 3
 """
 NAMES = 'dead', 'jobs', 'held', 'paused', 'log'
