@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: slow
 """A rebuild leaves publishers working room. A drain, and a node that returns or replaces another, fill the node."""
 import re
 import shutil
