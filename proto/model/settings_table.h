@@ -30,7 +30,8 @@ enum settings_field {
     SETTINGS_DEAD_LETTER_EXCHANGE = 4096,
     SETTINGS_DEAD_LETTER_KEY = 8192,
     SETTINGS_EXPIRES = 16384,
-    SETTINGS_DISPATCH = 32768 /* only between the modes of dispatch_is_switchable, from LEVEL_RESILIENCE on */
+    SETTINGS_DISPATCH = 32768, /* only between switchable modes, from LEVEL_RESILIENCE on */
+    SETTINGS_ISOLATE_RETRIES = 65536
 };
 enum { SETTINGS_STRUCT_FIELDS = 2 * SETTINGS_DISPATCH - 1 }; /* all that mr_settings has */
 
@@ -162,7 +163,14 @@ enum { SETTINGS_STRUCT_FIELDS = 2 * SETTINGS_DISPATCH - 1 }; /* all that mr_sett
     FIXED(FLAG, stream, stream,                                                                              \
         "  --stream             a history for readers: one partition, no subscription 'default', and\n"      \
         "                       messages stay for ever unless --retain is given\n",                          \
-        .option = "--stream", .level = LEVEL_TENANTS)
+        .option = "--stream", .level = LEVEL_TENANTS)                                                        \
+    CHANGING(DURATION, isolate_retries, isolate_retries,                                                     \
+        "  --isolate-retries DUR\n"                                                                          \
+        "                       after a consumer is lost, deliver the last attempts of its messages one\n"   \
+        "                       at a time, for at most DUR (default 0s: off); needs --max-deliveries 3\n"    \
+        "                       or more\n",                                                                  \
+        .option = "--isolate-retries", .update = SETTINGS_ISOLATE_RETRIES, .max = SETTINGS_SPAN_MAX_US,      \
+        .level = LEVEL_RESTRAINT)
 
 /* Nobody can choose these settings: settings_in_force derives them from policies and arguments. Frames carry
  * only the SENT ones. In stored data, their numbers begin at 127. */
