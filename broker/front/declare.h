@@ -29,6 +29,7 @@ struct queue_mailbox {
     struct mailbox_settings settings; /* without its policies */
     bool default_quorum;              /* in its virtual host */
     bool switches_dispatch;           /* the cluster's level allows x-dispatch, and updates of the mode */
+    bool isolates_retries;            /* the cluster's level allows x-isolate-retries */
 };
 
 /* The client that sends a request, and why that has failed. */

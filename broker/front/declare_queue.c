@@ -79,6 +79,7 @@ static const mr_resolved *resolve(struct declarer *d, struct queue_mailbox *q) {
     q->exists = found->settings;
     q->default_quorum = found->default_quorum;
     q->switches_dispatch = internal_resolution(found).switches_dispatch;
+    q->isolates_retries = internal_resolution(found).isolates_retries;
     if (q->exists)
         q->settings = internal_declaration(found->declared).own;
     q->owned = d->owns && d->owns(d, q) && q->exists;

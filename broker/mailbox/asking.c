@@ -99,7 +99,7 @@ void announce(const struct consumer *c) {
 
 void announce_all(struct queue *q) {
     struct consumer *c = q->attached;
-    bool many = has_many_consumers(q) && !hung_must_ask_all(q);
+    bool many = has_many_consumers(q) && !hung_must_ask_all(q) && !q->isolation.paused;
     if (c && q->dispatcher->ledger->settings.dispatch == DISPATCH_EXCLUSIVE) {
         if (c->askable)
             announce(c);
@@ -161,7 +161,7 @@ void asking_give_up(struct queue *q) {
 /* ---- credit that is expected ---- */
 
 static bool has_room(const struct consumer *c) {
-    return c->askable && c->total_credit > c->unsettled && consumer_served(c);
+    return c->askable && c->total_credit > c->unsettled && consumer_served(c) && !c->isolation.paused;
 }
 
 void asking_update(struct consumer *c) {

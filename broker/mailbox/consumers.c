@@ -51,6 +51,8 @@ bool consumer_is_lost(const struct consumer *c) {
 }
 
 bool consumer_eligible(const struct consumer *c) {
+    if (c->isolation.paused && !c->drains)
+        return false;
     return c->credit && !consumer_is_lost(c) && c->eligible_after <= c->queue->dispatcher->proposals.committed &&
            consumer_served(c);
 }
@@ -189,6 +191,10 @@ void on_lease_timer(struct lease *l) {
         heap_put(&d->timers, &l->timer, d->now + MAILBOX_LEASE_EXCUSE_US);
         return;
     }
+    if (d->now < c->isolation.excused_until) {
+        heap_put(&d->timers, &l->timer, c->isolation.excused_until);
+        return;
+    }
     lease_time_out(l);
     consumer_stalled(c);
 }
@@ -226,6 +232,7 @@ static struct consumer *consumer_new(struct queue *q, const struct consumer_id *
     c->id = *id;
     c->queue = q;
     c->timer.kind = TIMER_CONSUMER;
+    c->isolation.timer.kind = TIMER_PAUSE;
     c->client = xstrdup("");
     c->host = xstrdup("");
     c->user = xstrdup("");
@@ -278,6 +285,7 @@ void consumer_free(struct consumer *c) {
     set_role(c, &(struct consumer_role){0});
     forget_terms(c);
     hung_forget(c);
+    isolation_forget(c);
     keys_release(c);
     q->dispatcher->awaited -= c->awaited;
     rotation_leave(c);
@@ -301,8 +309,11 @@ static void remove_at(struct consumer *c, usec_t at) {
 void consumer_remove(struct consumer *c, enum return_kind kind) {
     struct queue *q = c->queue;
     q->handover |= q->attached == c || c->leases;
-    for (; c->leases && !turn_is_full(q->dispatcher); q->dispatcher->steps++)
+    for (; c->leases && !turn_is_full(q->dispatcher); q->dispatcher->steps++) {
+        if (kind == RETURN_FAILED)
+            isolation_lease_lost(c->leases);
         lease_end(c->leases, kind);
+    }
     if (c->leases) {
         c->leaving = true;
         c->leaves_as = kind;

@@ -116,7 +116,8 @@ void deliver(struct consumer *c, const struct stored_batch *b, const struct rang
         e->deliver.body = body_keep(d->new_batch->body);
     hung_delivered(c, r);
     messages_lease(c, r, d->epoch, history->number);
-    e->deliver.ack_may_wait = has_spare_consumers(q);
+    isolation_delivered(c, r);
+    e->deliver.ack_may_wait = has_spare_consumers(q) && !c->isolation.paused;
     q->delivered += count;
     q->redelivered += history->attempts ? count : 0;
     q->delivered_at = d->now;
@@ -170,6 +171,7 @@ static enum wait_cause dispatch_runs(struct queue *q) {
         uint64_t turn = rotation_run(c, b->count);
         count = count < turn ? count : turn;
         r.end = r.first + count;
+        isolation_shorten(c, &r);
         deliver(c, b, &r, &history);
     }
     return WAIT_NOTHING;
@@ -272,8 +274,8 @@ static void dispatch(struct queue *q) {
     q->dispatched_at = d->now;
     usec_t at =
         d->now + (waits || q->counts[MESSAGE_BLOCKED] ? MAILBOX_READY_AGAIN_US : MAILBOX_CREDIT_LINGER_US);
-    bool returnable =
-        q->eligible.count && (q->keepers < HASH_COUNT(q->consumers) || q->counts[MESSAGE_BLOCKED]);
+    bool has_lenders = q->eligible.count || q->isolation.paused;
+    bool returnable = has_lenders && (q->keepers < HASH_COUNT(q->consumers) || q->counts[MESSAGE_BLOCKED]);
     if ((waits || returnable) && (!q->credit_timer.place || q->credit_timer.key > at))
         heap_put(&d->timers, &q->credit_timer, at);
 }

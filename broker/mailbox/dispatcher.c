@@ -98,6 +98,7 @@ static void queue_free(struct queue *q) {
     ranges_free(&q->late);
     ranges_free(&q->overdue);
     ranges_free(&q->suspects);
+    ranges_free(&q->isolation.endangered);
     free(q->levels);
     free(q);
 }
@@ -455,6 +456,9 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
         case TIMER_CONSUMER:
             on_consumer_timer(OWNER_OF(n, struct consumer, timer));
             break;
+        case TIMER_PAUSE:
+            on_isolation_timer(OWNER_OF(n, struct consumer, isolation.timer));
+            break;
         case TIMER_RECOVERY:
             d->gateways_count = 0;
             recovery_check(d);
@@ -549,6 +553,7 @@ void mailbox_settings(struct mailbox *m, const struct mailbox_settings *settings
     d->latest_settings = *settings;
     if (expires)
         lifetime_changed(d);
+    isolation_settings_changed(d);
     dead_letters_retry(d);
     settings_encode(settings, &e);
     propose(d, (struct proposal){.type = ENTRY_SETTINGS}, encoder_body(&e));

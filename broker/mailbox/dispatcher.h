@@ -18,6 +18,8 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "mailbox/hung_state.h"
+#include "mailbox/isolation.h"
+#include "mailbox/key_state.h"
 #include "mailbox/ledger.h"
 #include "mailbox/letters.h"
 #include "mailbox/merging.h"
@@ -54,6 +56,7 @@ enum timer_kind {
     TIMER_CREDIT,   /* struct queue: return unused credit */
     TIMER_EXPECTED, /* struct queue: stop waiting for credit */
     TIMER_CONSUMER, /* struct consumer: lost, and has not attached again */
+    TIMER_PAUSE,    /* struct consumer: its pause ends (isolation.h) */
     TIMER_RECOVERY, /* struct dispatcher, like all below: stop waiting for gateways */
     TIMER_RECOVERY_STEP,
     TIMER_SCHEDULE,
@@ -142,24 +145,6 @@ struct lease { /* for consecutive messages, delivered or delayed */
     bool fetched; /* by a passive consumer; not one that has cancelled since */
 };
 
-struct offsets { /* ascending */
-    uint64_t *items;
-    size_t head, count, capacity; /* items[head .. head+count) */
-};
-
-struct key { /* dispatch by key: a key with delivered, returning or blocked messages */
-    uint32_t hash;
-    UT_hash_handle hh;
-    struct consumer *owner;   /* gets all messages of the key while some are delivered or returning */
-    struct key *prev, *next;  /* keys of the owner */
-    uint64_t delivered;       /* messages that are DELIVERED or ACKING */
-    bool contested;           /* two consumers hold messages: no more until these are settled or returned */
-    struct offsets returning; /* REQUEUEING or DELAYED */
-    struct offsets blocked;   /* MESSAGE_BLOCKED */
-    struct key *list_prev, *list_next; /* `blocked` of the owner or the queue */
-    bool listed;
-};
-
 struct consumer {
     struct consumer_id id;
     UT_hash_handle hh;
@@ -183,6 +168,7 @@ struct consumer {
     struct mailbox_place place;
     struct consumer_role role;
     struct consumer_health health;
+    struct consumer_isolation isolation;
     bool keeps_credit;
     bool refused; /* its kept credit went back, because a message was too large for that credit */
     uint32_t drains;                          /* that are not answered yet */
@@ -246,6 +232,7 @@ struct queue {
     bool paused;
     struct consumer *sole, *draining;
     struct queue_health health;
+    struct queue_isolation isolation;
     struct withheld withheld;
     size_t passive, ranked, keepers; /* consumers that are passive; have a priority; keep their credit */
     uint64_t passive_held;           /* DELIVERED with a lease that is `fetched` */

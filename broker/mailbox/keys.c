@@ -210,6 +210,8 @@ static void run_add(struct run *run, struct consumer *c, uint64_t offset, enum m
         run->range = (struct range){offset, offset, {state, 0, 0}};
     }
     run->range.end++;
+    if (isolation_shorten(c, &(struct range){.first = offset, .end = offset + 1}))
+        run_deliver(run);
 }
 
 static void ask_owner(struct consumer *c) {

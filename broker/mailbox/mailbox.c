@@ -294,6 +294,7 @@ static size_t dispatcher_memory(const struct dispatcher *d) {
         const struct queue *q = d->queues[i];
         leases += q->delayed.count;
         sum += ranges_memory(&q->late) + ranges_memory(&q->overdue) + ranges_memory(&q->suspects);
+        sum += ranges_memory(&q->isolation.endangered);
         sum += ranges_memory(&q->messages) + HASH_COUNT(q->keys) * (sizeof(struct key) + ALLOCATION_BYTES);
     }
     return sum + leases * (sizeof(struct lease) + sizeof(struct heap_node *) + ALLOCATION_BYTES);

@@ -89,10 +89,12 @@ void messages_move(struct queue *q, const struct range *r, enum message_state to
         set_ready(q, r->first, r->end);
     else
         ranges_set(&q->messages, r->first, r->end, (struct range_value){to, (uintptr_t)lease, 0});
-    if (q->late.total + q->suspects.total && (to == MESSAGE_SETTLED || to == MESSAGE_DYING || to == MESSAGE_ROUTED)) {
+    if (q->late.total + q->suspects.total + q->isolation.endangered.total &&
+        (to == MESSAGE_SETTLED || to == MESSAGE_DYING || to == MESSAGE_ROUTED)) {
         ranges_clear(&q->late, r->first, r->end);
         ranges_clear(&q->overdue, r->first, r->end);
         ranges_clear(&q->suspects, r->first, r->end);
+        ranges_clear(&q->isolation.endangered, r->first, r->end);
     }
     if (to == MESSAGE_DYING && r->first < q->unrouted.below)
         q->unrouted.below = r->first;
@@ -110,6 +112,8 @@ void messages_move(struct queue *q, const struct range *r, enum message_state to
     if (from == MESSAGE_DELIVERED) {
         q->passive_held -= before->fetched ? n : 0;
         before->consumer->unsettled -= n;
+        if (!lease || lease->consumer != before->consumer)
+            isolation_taken(before->consumer, r);
         consumer_reorder(before->consumer);
     }
     if (ledger_by_key(q->dispatcher->ledger))

@@ -149,7 +149,7 @@ bool rotation_awaits_better(const struct consumer *c) {
     struct queue *q = c->queue;
     struct dispatcher *d = q->dispatcher;
     bool has_all_credit = c->keeps_credit && d->now > d->led_at + NEW_LEADER_US;
-    bool others_may_lend = q->eligible.count + q->passive < HASH_COUNT(q->consumers);
+    bool others_may_lend = q->eligible.count + q->passive + q->isolation.paused < HASH_COUNT(q->consumers);
     if (c->drains || has_all_credit || !others_may_lend)
         return false;
     usec_t patience = patience_with(c);

@@ -58,6 +58,8 @@ static void settle_run(const struct settling *g, struct range r) {
         wait_settle(d, &d->settles.waiters, &g->reply_to, SETTLE_DONE);
         break;
     case SETTLE_NACK:
+        if (item->lost)
+            isolation_lost(q, r);
         messages_requeue(q, r, RETURN_FAILED, delay > 0 ? time_after(log_time(d), delay) : 0, &g->reply_to);
         break;
     case SETTLE_REJECT:
@@ -80,6 +82,7 @@ static void settle_run(const struct settling *g, struct range r) {
             l = messages_lease(l->consumer, &r, l->epoch, l->number);
         heap_put(&d->timers, &l->timer,
                  time_after(d->now, delay > 0 ? delay : d->ledger->settings.ack_timeout));
+        isolation_extended(l->consumer, &r, delay > 0 ? delay : d->ledger->settings.ack_timeout);
         request_respond(&g->reply_to, SETTLE_DONE);
         break;
     }

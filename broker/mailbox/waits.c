@@ -71,6 +71,9 @@ enum state wait_state(const struct queue *q) {
         return wait_outside_dispatch(q);
     if (q->dirty && d->now >= d->allowed_until) /* a leader without consumers does not renew its lease */
         return has_consumers(q) ? STATE_LEADER_UNCONFIRMED : STATE_NO_CONSUMER;
+    bool lacks_consumer = wait_needs_credit(q->wait) || q->wait == WAIT_KEY;
+    if (lacks_consumer && isolation_holds_back(q))
+        return STATE_ISOLATING;
     if (q->wait == WAIT_CREDIT)
         return wait_for_credit(q);
     if (q->wait == WAIT_NOTHING && q->dirty)

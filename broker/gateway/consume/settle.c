@@ -37,6 +37,7 @@ static bool send_part(void *ctx, const struct ack_part *part) {
         items[i].delay_us = from->delay;
         items[i].unseen = from->unseen;
         items[i].stalled = from->stalled;
+        items[i].lost = from->lost;
         items[i].strict = from->strict;
         items[i].annotations = (ProtobufCBinaryData){from->annotations_size, from->annotations};
         m.items[m.n_items++] = &items[i];
@@ -132,6 +133,7 @@ void on_settle(void *ctx, struct link *link, const void *header, struct body *bo
                                        .delay = in->delay_us,
                                        .unseen = in->unseen,
                                        .stalled = in->stalled,
+                                       .lost = in->lost,
                                        .strict = in->strict,
                                        .annotations = in->annotations.data,
                                        .annotations_size = in->annotations.len};

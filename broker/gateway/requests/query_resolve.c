@@ -15,6 +15,7 @@ static void reply_resolved(const struct session *s, uint64_t request, const stru
     resolved.default_quorum = host && host->default_queue_type == VHOST_TYPE_QUORUM;
     resolved.keeps_arguments = s->gateway->map.level >= LEVEL_TENANTS;
     resolved.switches_dispatch = s->gateway->map.level >= LEVEL_RESILIENCE;
+    resolved.isolates_retries = s->gateway->map.level >= LEVEL_RESTRAINT;
     if (box) {
         rewrite_settings(box, &settings);
         resolved.id = box->id;

@@ -34,6 +34,7 @@ bool internal_is_stream(const mr_declared *mailbox);
 /* The further facts about the result of mr_mailbox_resolve. */
 struct resolution {
     bool switches_dispatch;  /* the cluster has LEVEL_RESILIENCE */
+    bool isolates_retries;   /* the cluster has LEVEL_RESTRAINT */
     bool lacks_subscription; /* the mailbox exists, but the subscription does not; false from older nodes */
 };
 struct resolution internal_resolution(const mr_resolved *resolved);

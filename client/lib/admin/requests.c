@@ -261,7 +261,7 @@ static const mr_resolved *resolved_new(Mr__Response *response, const Mr__Resolve
                                 .subscription = info_text(info, m->subscription),
                                 .default_quorum = m->default_quorum,
                                 .keeps_arguments = m->keeps_arguments};
-    out->more = (struct resolution){m->switches_dispatch, m->lacks_subscription};
+    out->more = (struct resolution){m->switches_dispatch, m->isolates_retries, m->lacks_subscription};
     if (m->settings && settings_read_message(m->settings, &settings))
         out->public.declared = declared_read(info, m->settings, m->declaration, &out->public.settings);
     return &out->public;

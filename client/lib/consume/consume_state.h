@@ -33,6 +33,7 @@ struct mr_message {
     uint8_t state;
     bool freed;   /* the program has freed the message, or never received it */
     bool trimmed; /* it does not need run.body any more */
+    bool lost;    /* see proxy_note_lost */
     struct batch_message view;
     struct details *details; /* NULL: not asked for yet */
 };
@@ -67,6 +68,7 @@ struct settlement { /* consecutive messages of one run, settled in the same way 
     void *ctx;
     bool renewal;             /* an extension that the library has made by itself */
     bool stalled;             /* sent as Settlement.stalled */
+    bool lost;                /* sent as Settlement.lost */
     bool strict;              /* too late if a later delivery has settled the message */
     bool overdue;             /* the lease had ended before the program settled; only with `settled` */
     struct body *annotations; /* if set, count is 1 */

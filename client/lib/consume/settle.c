@@ -33,7 +33,8 @@ enum {
 static bool settle_merges(const struct settlement *last, const mr_message *m, int kind, usec_t delay) {
     return last->round == m->run->consumer->settlements.backlog.round && last->run == m->run &&
            last->kind == kind && last->delay == delay && !last->settled &&
-           last->first + last->count == m->index && kind != MR_EXTEND && !last->stalled;
+           last->first + last->count == m->index && kind != MR_EXTEND && !last->stalled &&
+           last->lost == m->lost;
 }
 
 static void settle_push(mr_consumer *k, const struct settlement *item) {
@@ -96,6 +97,7 @@ int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *
         last->count++;
     } else {
         settle_push_new(k, (struct settlement){r, m->index, 1, kind, delay, false, settled, ctx,
+                                               .lost = m->lost,
                                                .overdue = settled && m->lease.until <= clock_now()});
         k->settlements.unconfirmed++;
     }
@@ -271,6 +273,7 @@ static void settle_send(mr_consumer *k, usec_t now) {
         out->delay_us = item->delay;
         out->unseen = item->first >= item->run->end;
         out->stalled = item->stalled;
+        out->lost = item->lost;
         out->strict = item->strict || (item->resent && (item->kind == MR_ACK || item->kind == MR_REJECT));
         if (item->annotations)
             out->annotations = (ProtobufCBinaryData){item->annotations->size, item->annotations->data};
@@ -494,6 +497,10 @@ int settle_strictly(mr_message *m, int kind, usec_t delay, struct body *annotati
         k->settlements.pending[k->settlements.pending_count - 1].strict = true;
     client_unlock(k->client);
     return code;
+}
+
+void delivered_note_lost(mr_message *m) {
+    m->lost = true;
 }
 
 void consumer_ack_lazily(mr_consumer *k) {

@@ -195,6 +195,10 @@ void proxy_ack_lazily(mr_consumer *consumer) {
     client_unlock(consumer_client(consumer));
 }
 
+void proxy_note_lost(mr_message *m) {
+    delivered_note_lost(m);
+}
+
 bool proxy_has_returned(mr_consumer *consumer) {
     client_lock(consumer_client(consumer));
     bool paused = consumer_has_returned(consumer);

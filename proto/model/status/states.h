@@ -99,6 +99,9 @@ enum state_kind {
       "only the single active consumer gets messages, and it has no credit left",                            \
       "Check why that program does not ack, or raise its credit (prefetch). Further consumers would get "    \
       "nothing")                                                                                             \
+    X(ISOLATING, "isolating", WAIT, "Retries one at a time",                                                 \
+      "after the loss of a consumer, isolate-retries delivers last attempts one at a time",                  \
+      "This ends by itself. If the consumers need several messages at once, shorten --isolate-retries")      \
     X(ONLY_HUNG, "only-hung", WAIT, "Kept from hung consumers",                                              \
       "only hung consumers have credit, and the next messages are kept from them",                           \
       "Restart the programs that hang, or start a consumer that works")                                      \

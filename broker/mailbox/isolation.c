@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "mailbox/isolation.h"
+
+#include "base/minmax.h"
+#include "mailbox/dispatcher.h"
+
+/* With fewer, a single loss would begin a window, and most losses have nothing to do with a message. */
+enum { DELIVERY_LIMIT_MIN = 3 };
+
+static usec_t window_of(const struct dispatcher *d) {
+    return d->latest_settings.isolate_retries;
+}
+
+static usec_t ack_timeout_of(const struct dispatcher *d) {
+    return d->ledger->settings.ack_timeout;
+}
+
+/* ---- losses ---- */
+
+void isolation_lost(struct queue *q, struct range r) {
+    uint32_t limit = q->dispatcher->ledger->settings.max_deliveries;
+    struct returned history;
+    if (!window_of(q->dispatcher) || limit < DELIVERY_LIMIT_MIN)
+        return;
+    for (uint64_t end = r.end; r.first < end; r.first = r.end) {
+        r.end = returned_run(q->subscription, r.first, end, &history);
+        int64_t attempts_left = (int64_t)limit - history.attempts - 1;
+        if (attempts_left == 1)
+            ranges_add(&q->isolation.endangered, r.first, r.end);
+        if (attempts_left <= 1) /* also after a death, because a second bad message may follow */
+            q->isolation.window_until = 0;
+    }
+}
+
+void isolation_lease_lost(const struct lease *l) {
+    uint64_t at = l->first;
+    if (!window_of(l->queue->dispatcher))
+        return;
+    for (struct range r; messages_next(l->queue, &at, l->end, &r);)
+        if (lease_of(&r) == l)
+            isolation_lost(l->queue, r);
+}
+
+/* ---- pauses ---- */
+
+static bool may_pause(const struct consumer *c) {
+    const struct queue *q = c->queue;
+    usec_t now = q->dispatcher->now;
+    if (!window_of(q->dispatcher) || c->drains || c->role.automatic || c->role.only_moves)
+        return false;
+    if (now < c->isolation.window_until)
+        return true;
+    bool is_open = !q->isolation.window_until || now < q->isolation.window_until;
+    return is_open && c->isolation.excused_until < now;
+}
+
+bool isolation_shorten(const struct consumer *c, struct range *r) {
+    const struct ranges *endangered = &c->queue->isolation.endangered;
+    if (!endangered->total || !may_pause(c) || MUTATED(retries_not_isolated))
+        return false;
+    const struct range *next = ranges_from(endangered, r->first);
+    if (!next || next->first >= r->end)
+        return false;
+    r->end = MAX(next->first, r->first) + 1;
+    return true;
+}
+
+static void pause_until(struct consumer *c, usec_t end) {
+    struct dispatcher *d = c->queue->dispatcher;
+    end = MIN(end, c->isolation.window_until);
+    heap_put(&d->timers, &c->isolation.timer, end);
+    c->isolation.excused_until = time_after(end, ack_timeout_of(d));
+}
+
+void isolation_delivered(struct consumer *c, const struct range *r) {
+    struct queue *q = c->queue;
+    const struct dispatcher *d = q->dispatcher;
+    struct range last = {.first = r->end - 1, .end = r->end};
+    if (!isolation_shorten(c, &last))
+        return;
+    if (c->isolation.window_until <= d->now) {
+        if (!q->isolation.window_until)
+            q->isolation.window_until = time_after(d->now, window_of(d));
+        c->isolation.window_until = q->isolation.window_until;
+    }
+    c->isolation.paused = true;
+    c->isolation.offset = last.first;
+    q->isolation.paused++;
+    pause_until(c, time_after(d->now, ack_timeout_of(d) / 2));
+    if (has_many_consumers(q)) /* the gateway may have asked no other consumer for credit */
+        q->ready_sent = false;
+}
+
+static bool is_paused_by(const struct consumer *c, const struct range *r) {
+    return c->isolation.paused && r->first <= c->isolation.offset && c->isolation.offset < r->end;
+}
+
+void isolation_extended(struct consumer *c, const struct range *r, usec_t length) {
+    if (is_paused_by(c, r))
+        pause_until(c, time_after(c->queue->dispatcher->now, length / 2));
+}
+
+void isolation_forget(struct consumer *c) {
+    heap_remove(&c->queue->dispatcher->timers, &c->isolation.timer);
+    c->queue->isolation.paused -= c->isolation.paused;
+    c->isolation.paused = false;
+}
+
+static void resume(struct consumer *c) {
+    struct queue *q = c->queue;
+    isolation_forget(c);
+    c->isolation.excused_until = time_after(q->dispatcher->now, ack_timeout_of(q->dispatcher));
+    asking_reset(c);
+    if (!c->credit) /* it has gone back during the pause */
+        q->ready_sent = false;
+    q->dirty = true;
+}
+
+void isolation_taken(struct consumer *c, const struct range *r) {
+    if (is_paused_by(c, r))
+        resume(c);
+}
+
+void on_isolation_timer(struct consumer *c) {
+    c->isolation.window_until = 0;
+    resume(c);
+    consumer_reorder(c);
+}
+
+/* A shorter setting also shortens the windows that have begun, so an operator can end a pause. */
+void isolation_settings_changed(struct dispatcher *d) {
+    usec_t latest = time_after(d->now, window_of(d));
+    for (size_t i = 0; i < d->queues_count; i++) {
+        struct queue *q = d->queues[i];
+        q->isolation.window_until = MIN(q->isolation.window_until, latest);
+        for (struct consumer *c = q->attached; c; c = c->next) {
+            c->isolation.window_until = MIN(c->isolation.window_until, latest);
+            if (c->isolation.paused)
+                pause_until(c, c->isolation.timer.key);
+        }
+    }
+}
+
+/* ---- statistics ---- */
+
+bool isolation_holds_back(const struct queue *q) {
+    bool has_free_message = q->counts[MESSAGE_READY] || q->blocked;
+    for (const struct consumer *c = q->attached; c && q->isolation.paused; c = c->next) {
+        bool has_room = c->credit || c->total_credit > c->unsettled;
+        bool would_be_served = c->askable && consumer_served(c) && has_room;
+        if (c->isolation.paused && would_be_served && (has_free_message || c->blocked))
+            return true;
+    }
+    return false;
+}
