@@ -2,7 +2,7 @@
 /*
  * Consumes a mailbox until interrupted. A message is acked when its work is done. If the work fails,
  * the message is delivered again a second later, and rejected at the third attempt (it moves to the
- * dead-letter mailbox, if there is one).
+ * dead-letter mailbox "failed").
  *
  *     consume MAILBOX
  */
@@ -15,6 +15,20 @@ static volatile sig_atomic_t stop;
 static void on_signal(int number) {
     (void)number;
     stop = 1;
+}
+
+/* Mailboxes that exist keep their settings, which an operator may have changed. */
+static int create_mailboxes(mr_client *client, const char *jobs, mr_error *error) {
+    const mr_setting settings[] = {
+        {"max-deliveries", "5"},
+        {"dead-letter", "failed"},
+        {"isolate-retries", "10s"}, /* a job that crashes the program takes no others with it */
+    };
+    size_t count = sizeof settings / sizeof *settings;
+    int code = mr_mailbox_ensure(client, "failed", NULL, MR_TIMEOUT_DEFAULT, error);
+    if (code != MR_OK)
+        return code;
+    return mr_mailbox_ensure_with(client, jobs, settings, count, MR_TIMEOUT_DEFAULT, error);
 }
 
 /* Replace this with the work of your program. */
@@ -42,7 +56,7 @@ int main(int argc, char **argv) {
     mr_consumer *consumer;
     signal(SIGINT, on_signal); /* the library leaves signals to the program */
     if (mr_client_open(NULL, &client, &error) != MR_OK ||
-        mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error) != MR_OK ||
+        create_mailboxes(client, argv[1], &error) != MR_OK ||
         mr_consumer_open(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &consumer, &error) != MR_OK)
         return fprintf(stderr, "%s\n", error.text), 1;
     while (!stop) {

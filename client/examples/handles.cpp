@@ -36,14 +36,27 @@ Client open_client() {
     return Client(client);
 }
 
+// Mailboxes that exist keep their settings, which an operator may have changed.
+void create_mailboxes(const Client &client, const char *jobs) {
+    const mr_setting settings[] = {
+        {"max-deliveries", "5"},
+        {"dead-letter", "failed"},
+        {"isolate-retries", "10s"}, // a job that crashes the program takes no others with it
+    };
+    size_t count = sizeof settings / sizeof *settings;
+    mr_error error;
+    if (mr_mailbox_ensure(client.get(), "failed", nullptr, MR_TIMEOUT_DEFAULT, &error) != MR_OK ||
+        mr_mailbox_ensure_with(client.get(), jobs, settings, count, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
+        throw std::runtime_error(error.text);
+}
+
 Consumer open_consumer(const Client &client, const char *mailbox) {
     mr_consumer_options options{};
     options.struct_size = sizeof options;
     options.flags = MR_CONSUMER_FREE_NACKS;
     mr_consumer *consumer;
     mr_error error;
-    if (mr_mailbox_ensure(client.get(), mailbox, nullptr, MR_TIMEOUT_DEFAULT, &error) != MR_OK ||
-        mr_consumer_open(client.get(), mailbox, &options, MR_TIMEOUT_DEFAULT, &consumer, &error) != MR_OK)
+    if (mr_consumer_open(client.get(), mailbox, &options, MR_TIMEOUT_DEFAULT, &consumer, &error) != MR_OK)
         throw std::runtime_error(error.text);
     return Consumer(consumer);
 }
@@ -71,6 +84,7 @@ volatile std::sig_atomic_t stop;
 
 void consume(const char *mailbox) {
     Client client = open_client();
+    create_mailboxes(client, mailbox);
     Consumer consumer = open_consumer(client, mailbox);
     while (!stop) {
         Message job = next(consumer, 200);

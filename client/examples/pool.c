@@ -2,7 +2,8 @@
 /*
  * A worker with 8 threads. Jobs may take longer than the mailbox's ack timeout, because the library renews
  * their leases. SIGTERM or Ctrl-C lets the running jobs finish, and leaves the others in the mailbox. Here, a
- * job begins with the number of milliseconds that it takes.
+ * job begins with the number of milliseconds that it takes. One that fails five times moves to the mailbox
+ * "failed".
  *
  *     pool MAILBOX
  */
@@ -15,6 +16,20 @@
 #include <unistd.h>
 
 enum { THREADS = 8, STEP_MS = 50, FINISH_MS = 60000 };
+
+/* Mailboxes that exist keep their settings, which an operator may have changed. */
+static int create_mailboxes(mr_client *client, const char *jobs, mr_error *error) {
+    const mr_setting settings[] = {
+        {"max-deliveries", "5"},
+        {"dead-letter", "failed"},
+        {"isolate-retries", "10s"}, /* a job that crashes the program takes no others with it */
+    };
+    size_t count = sizeof settings / sizeof *settings;
+    int code = mr_mailbox_ensure(client, "failed", NULL, MR_TIMEOUT_DEFAULT, error);
+    if (code != MR_OK)
+        return code;
+    return mr_mailbox_ensure_with(client, jobs, settings, count, MR_TIMEOUT_DEFAULT, error);
+}
 
 /* Replace this with the work of your program. */
 static void work(void *ctx, mr_consumer *consumer, mr_message *job) {
@@ -59,7 +74,7 @@ int main(int argc, char **argv) {
     mr_error error;
     int number;
     if (mr_client_open(NULL, &client, &error) != MR_OK ||
-        mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error) != MR_OK ||
+        create_mailboxes(client, argv[1], &error) != MR_OK ||
         mr_consumer_open(client, argv[1], &options, MR_TIMEOUT_DEFAULT, &worker, &error) != MR_OK) {
         fprintf(stderr, "%s\n", error.text);
         mr_client_close(client, 0, NULL);

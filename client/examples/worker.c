@@ -11,14 +11,17 @@
 
 /* Mailboxes that exist keep their settings, which an operator may have changed. */
 static int create_mailboxes(mr_client *client, const char *jobs, mr_error *error) {
-    mr_settings settings;
-    mr_settings_init(&settings);
-    settings.retry_min_ms = 100;
-    settings.retry_max_ms = 60000;
-    settings.max_deliveries = 4;
-    snprintf(settings.dead_letter, sizeof settings.dead_letter, "failed");
+    const mr_setting settings[] = {
+        {"retry-backoff", "100ms..1m"},
+        {"max-deliveries", "4"},
+        {"dead-letter", "failed"},
+        {"isolate-retries", "10s"}, /* a job that crashes the program takes no others with it */
+    };
+    size_t count = sizeof settings / sizeof *settings;
     int code = mr_mailbox_ensure(client, "failed", NULL, MR_TIMEOUT_DEFAULT, error);
-    return code != MR_OK ? code : mr_mailbox_ensure(client, jobs, &settings, MR_TIMEOUT_DEFAULT, error);
+    if (code != MR_OK)
+        return code;
+    return mr_mailbox_ensure_with(client, jobs, settings, count, MR_TIMEOUT_DEFAULT, error);
 }
 
 /* Replace this with the work of your program. Returns how to settle the job. */
