@@ -73,6 +73,7 @@ void metadata_settle_new(const struct metadata *m, const struct command *create,
     *d = (struct declaration){.own = create->mailbox_create.settings};
     if (is_capped_by_quota(m, create))
         d->own.max_bytes = quota_for_replies(m, create->mailbox_create.name);
+    d->knows_updates = m->level >= LEVEL_RESTRAINT && settings_changed_fields(&d->own);
     if (m->level >= LEVEL_TENANTS && create->mailbox_create.typed)
         declaration_set_arguments(d, create->mailbox_create.arguments);
     else if (m->level >= LEVEL_SAFETY) /* earlier checkpoints cannot hold the text */
@@ -241,7 +242,9 @@ void apply_mailbox_update(struct apply *a, const struct command *c) {
     derive(a->m, policies, b->name, &d, &next);
     if (d.own.max_bytes != max_bytes && !within_quotas(a, b->name, quota_bytes(a->m, &d, &next), b))
         return;
-    if (a->m->level >= LEVEL_SAFETY)
+    if (a->m->level >= LEVEL_RESTRAINT)
+        d.chosen |= fields;
+    else if (a->m->level >= LEVEL_SAFETY)
         d.chosen |= fields & DECLARATION_CHOOSABLE;
     if (fields & SETTINGS_DISPATCH && dispatch_may_become(d.ignored.dispatch, d.own.dispatch))
         d.ignored.dispatch = d.own.dispatch;

@@ -100,7 +100,8 @@
  * The library reconnects by itself, also to other addresses of the cluster. If a
  * server is silent, the library pings it, and after one more second it closes the
  * connection. It pings after 0.5 s of silence while a reply is pending, after 5 s while
- * a consumer waits for messages, and after 20 s otherwise.
+ * a consumer waits for messages, and after 20 s otherwise. A node closes the connection of a
+ * client that is silent for 30 s. mr_client_options.heartbeat_timeout_ms sets another time for both.
  *
  * Guarantees
  *
@@ -207,18 +208,20 @@ typedef struct mr_client mr_client;
 typedef void (*mr_done)(void *ctx, const mr_error *error);
 
 enum {
-    MR_NOTICE_CONNECTED = 1,       /* also after a move to another node */
-    MR_NOTICE_DISCONNECTED = 2,    /* or cannot connect; the library keeps trying */
-    MR_NOTICE_CONSUMER_ENDED = 3,  /* or a temporary mailbox, unless closed or stopped */
-    MR_NOTICE_PUBLISH_FAILED = 4,  /* a message that has no callback */
-    MR_NOTICE_SETTLE_TOO_LATE = 5, /* a message's lease had ended */
-    MR_NOTICE_READER_OVERTAKEN = 6 /* messages were removed before a reader got them */
+    MR_NOTICE_CONNECTED = 1,        /* also after a move to another node */
+    MR_NOTICE_DISCONNECTED = 2,     /* or cannot connect; the library keeps trying */
+    MR_NOTICE_CONSUMER_ENDED = 3,   /* or a temporary mailbox, unless closed or stopped */
+    MR_NOTICE_PUBLISH_FAILED = 4,   /* a message that has no callback */
+    MR_NOTICE_SETTLE_TOO_LATE = 5,  /* a message's lease had ended */
+    MR_NOTICE_READER_OVERTAKEN = 6, /* messages were removed before a reader got them */
+    MR_NOTICE_SETTINGS_IGNORED = 7  /* by mr_mailbox_ensure; or heartbeat_timeout_ms, by an older node */
 };
 
 /* A completion callback for what no call reports. detail is never NULL; its text names the
  * node or mailbox, and the cause. Ignore kinds that you do not know.
  * MR_NOTICE_DISCONNECTED comes once with MR_ECLOSED, and again if a node then refuses the client, for
- * example with MR_ELOGIN. While 1,024 callbacks are queued, late settlements are only counted. */
+ * example with MR_ELOGIN. While 1,024 callbacks are queued, late settlements are only counted,
+ * and mr_mailbox_ensure gives no notice. */
 typedef void (*mr_notice)(void *ctx, int kind, const mr_error *detail);
 
 typedef struct mr_client_options {
@@ -248,7 +251,15 @@ typedef struct mr_client_options {
     /* Of `servers`, use the nodes of this site, whether it is active or not. Another site is
      * used only if none of them has ever answered. NULL: the active site. */
     const char *site;
+    /* The client and its node each close the connection after this much silence of the other. A second
+     * later, the messages of a silent client go to other consumers. The library sends heartbeats by itself,
+     * so a busy program is not silent; only a completion callback that blocks stops them. While a reply is
+     * pending, the client still leaves a silent node after 1.5 s. 1,000 to 3,600,000; 0: the times under
+     * "Lost connections". */
+    int64_t heartbeat_timeout_ms;
 } mr_client_options;
+
+enum { MR_HEARTBEAT_TIMEOUT_MS_MIN = 1000, MR_HEARTBEAT_TIMEOUT_MS_MAX = 3600000 };
 
 enum {
     /* Store this client's messages even if their ids are known, as a restore must. The ids
@@ -323,6 +334,9 @@ MR_API size_t mr_client_message_limit(mr_client *client);
  * full buffer). Other threads may wait, and mr_client_close takes the loop back.
  * With a timeout of 0, mr_client_wait, mr_consumer_next, mr_settle, the flushes and the
  * closes work on any thread.
+ *
+ * With heartbeat_timeout_ms, the client's thread keeps the connection alive while a turn is
+ * overdue. Callbacks still wait for your next turn.
  *
  * Stop watching *fd before mr_client_return_loop or mr_client_close. The four
  * functions must not run at the same time, nor in a callback.
@@ -755,6 +769,8 @@ MR_API void mr_settings_default(mr_settings *settings, size_t struct_size);
 /* Create a mailbox if it is missing. A mailbox that exists keeps its settings, so a program still starts after
  * an operator has changed them. Any number of programs may call this at once. Only the creation needs the right
  * to manage. With NULL for settings, a new mailbox gets the defaults, and any kind of mailbox will do.
+ * If the mailbox lacks a setting that you have changed from its default, and neither an update nor a policy has
+ * decided that setting, the call succeeds and MR_NOTICE_SETTINGS_IGNORED names it.
  *   MR_EEXISTS   the mailbox is a stream and the settings are not for one, or the reverse; or it is temporary
  *   MR_EDENIED   the user may not create the missing mailbox, or has no right on it at all
  *   MR_EVERSION  the mailbox is missing, and a node is too old for a setting */

@@ -102,7 +102,7 @@
     X(unroutable_dead_letters, COUNTER, "shard", "dead letters dropped because they had no target")          \
     X(amqp_unroutable, COUNTER, "amqp", "published messages that reached no queue")                          \
     X(amqp_dropped, COUNTER, "amqp", "messages without confirms that were dropped")                          \
-    X(ignored_declarations, COUNTER, "amqp admin", "declarations that differed and had no effect")           \
+    X(ignored_declarations, COUNTER, "gateway amqp admin", "declarations that differed and had no effect")   \
     X(amqp_visits, COUNTER, "amqp", "times that a channel, consumer or link was served")                     \
     X(amqp_yields, COUNTER, "amqp", "times that a busy connection had to let the others go first")           \
     X(certificate_expires_seconds, GAUGE, "controller gateway",                                              \

@@ -10,7 +10,7 @@
 
 enum { PART_OWN = 1, PART_IGNORED = 2, PART_TYPED = 4 };
 enum { SAID_DROP = 1, SAID_STRATEGY = 2, SAID_AT_LEAST_ONCE = 4, SAID_LOCATOR_SHIFT = 3 };
-enum { FLAG_LOWEST_COUNTS = 128 }; /* among the parts; no bytes follow for it */
+enum { FLAG_KNOWS_UPDATES = 64, FLAG_LOWEST_COUNTS = 128 }; /* among the parts; no bytes follow for them */
 
 static bool write_text(struct arguments arguments, char out[DECLARATION_TEXT_BYTES_MAX + 1]) {
     char *text = arguments_json_text(arguments);
@@ -66,6 +66,10 @@ bool declaration_is_completed_by(const struct declaration *d, struct arguments a
     return !(d->said.fields & ~said.fields) && !other_overflow;
 }
 
+uint32_t declaration_updated(const struct declaration *d) {
+    return d->knows_updates ? d->chosen : d->chosen | settings_changed_fields(&d->own);
+}
+
 static void typed_encode(const struct declaration *d, struct encoder *e) {
     encode_bytes(e, d->arguments.data, d->arguments.size);
     encode_varint(e, d->said.fields);
@@ -103,6 +107,8 @@ void declaration_encode(const struct declaration *d, const struct mailbox_settin
     uint8_t parts = (settings_equal(&d->own, in_force) ? 0 : PART_OWN) | (d->has_ignored ? PART_IGNORED : 0);
     if (d->typed)
         parts |= PART_TYPED;
+    if (d->knows_updates)
+        parts |= FLAG_KNOWS_UPDATES;
     if (!parts && !d->chosen && !d->text[0] && !d->policies[POLICY_ORDINARY].name[0] &&
         !d->policies[POLICY_OF_OPERATOR].name[0])
         return;
@@ -129,6 +135,7 @@ bool declaration_decode(const void *data, size_t size, const struct mailbox_sett
         return true;
     uint8_t parts = decode_u8(&d);
     out->lowest_counts = parts & FLAG_LOWEST_COUNTS;
+    out->knows_updates = parts & FLAG_KNOWS_UPDATES;
     out->chosen = (uint32_t)decode_varint(&d);
     decode_string(&d, out->text, sizeof out->text);
     for (int i = 0; i < POLICY_LAYERS; i++) {

@@ -20,10 +20,14 @@ enum policy_layer { POLICY_ORDINARY, POLICY_OF_OPERATOR, POLICY_LAYERS };
 
 struct declaration {
     struct mailbox_settings own; /* without policies */
-    uint32_t chosen;             /* enum settings_field: an update has set them, perhaps to their default */
-    bool typed;                  /* the arguments are recorded, which needs LEVEL_TENANTS */
-    struct arguments arguments;  /* declaration_decode does not check them */
-    struct queue_choices said;   /* by the arguments */
+    /* enum settings_field: an update has set them, perhaps to their default. Below LEVEL_RESTRAINT, only
+     * DECLARATION_CHOOSABLE is recorded. */
+    uint32_t chosen;
+    /* `chosen` has all updates since the creation. Not stored for a mailbox that began with the defaults. */
+    bool knows_updates;
+    bool typed;                 /* the arguments are recorded, which needs LEVEL_TENANTS */
+    struct arguments arguments; /* declaration_decode does not check them */
+    struct queue_choices said;  /* by the arguments */
     /* The arguments as release 0.3 keeps them, and its clients read them: compact JSON. "": not known. */
     char text[DECLARATION_TEXT_BYTES_MAX + 1];
     struct {
@@ -45,6 +49,9 @@ void declaration_text(struct arguments arguments, char out[DECLARATION_TEXT_BYTE
 /* True: an earlier release has not recorded the arguments as data, and these take back none of its choices.
  */
 bool declaration_is_completed_by(const struct declaration *d, struct arguments arguments);
+
+/* The fields that an update has set. If the record is incomplete, that may be any that lacks its default. */
+uint32_t declaration_updated(const struct declaration *d);
 
 /* Leaves out the owner, which clients must not learn. */
 void declaration_encode(const struct declaration *d, const struct mailbox_settings *in_force,

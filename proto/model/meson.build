@@ -9,6 +9,7 @@ model_sources = files(
   'exchange_table.c',
   'exchanges.c',
   'forecast.c',
+  'mismatch.c',
   'policies.c',
   'policy_table.c',
   'queue_arguments.c',

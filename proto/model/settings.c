@@ -152,8 +152,8 @@ void settings_merge(struct mailbox_settings *to, const struct mailbox_settings *
     }
 }
 
-static bool setting_differs(const struct setting *row, const struct mailbox_settings *a,
-                            const struct mailbox_settings *b) {
+bool setting_differs(const struct setting *row, const struct mailbox_settings *a,
+                     const struct mailbox_settings *b) {
     if (setting_is_text(row))
         return strcmp(setting_text(a, row->place), setting_text(b, row->place)) != 0;
     return setting_get(a, row->place) != setting_get(b, row->place);
@@ -165,6 +165,17 @@ const char *settings_difference(const struct mailbox_settings *a, const struct m
             return row->option + 2;
     }
     return NULL;
+}
+
+uint32_t settings_changed_fields(const struct mailbox_settings *s) {
+    struct mailbox_settings defaults;
+    uint32_t fields = 0;
+    settings_default(&defaults);
+    SETTINGS_FOREACH(row) {
+        if (setting_differs(row, s, &defaults))
+            fields |= row->update;
+    }
+    return fields;
 }
 
 bool settings_equal(const struct mailbox_settings *a, const struct mailbox_settings *b) {

@@ -143,6 +143,8 @@ bool setting_put_text(void *to, struct setting_place place, const char *text);
 uint64_t setting_max(const struct setting *row);
 /* It is neither 0 nor "". */
 bool setting_is_on(const struct setting *row, const struct mailbox_settings *s);
+bool setting_differs(const struct setting *row, const struct mailbox_settings *a,
+                     const struct mailbox_settings *b);
 bool setting_valid(const struct setting *row, const struct mailbox_settings *s);
 /* The valid values, for an error message: "1 to 1024". Returns out. */
 enum { SETTING_EXPECTED_BYTES = 96 };
@@ -162,6 +164,8 @@ void settings_unchanging(const struct mailbox_settings *s, struct mailbox_settin
 bool settings_equal(const struct mailbox_settings *a, const struct mailbox_settings *b);
 /* The name of the first row that differs; NULL: none. */
 const char *settings_difference(const struct mailbox_settings *a, const struct mailbox_settings *b);
+/* The fields (enum settings_field) whose settings differ from the defaults. */
+uint32_t settings_changed_fields(const struct mailbox_settings *s);
 /* Copy the settings that `fields` (enum settings_field) names. */
 void settings_merge(struct mailbox_settings *to, const struct mailbox_settings *from, uint32_t fields);
 /* The fields that an update or a policy may name at a level, from LEVEL_OLDEST on. */

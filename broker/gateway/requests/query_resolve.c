@@ -1,8 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Finds the mailbox and the subscription of an address. The map answers, except for a mailbox with a
  * lifetime: only its leader knows whether such a mailbox has just ended. */
+#include "base/counters.h"
 #include "base/level.h"
+#include "base/log.h"
 #include "gateway/requests/query.h"
+#include "model/mismatch.h"
+#include "wire/settings_message.h"
+
+enum { IGNORED_TEXT_BYTES = 200 };
 
 /* `box` is NULL if the mailbox is missing. */
 static void reply_resolved(const struct session *s, uint64_t request, const struct map_mailbox *box,
@@ -58,6 +64,27 @@ static const struct query_type resolve_type = {.send = send_touch,
                                                .respond_deleted = reply_ended,
                                                .timeout = SHOW_TIMEOUT_US};
 
+/* As with a declaration in AMQP, only a user who may configure the mailbox can raise the alert. Nothing is
+ * stored, so a program may ensure its mailbox before each message. */
+static void report_ignored(const struct session *s, const struct map_mailbox *box, const Mr__Settings *sent) {
+    struct mailbox_settings wanted;
+    struct declaration declared;
+    char ignored[IGNORED_TEXT_BYTES];
+    if (!sent || !settings_read_message(sent, &wanted))
+        return;
+    if (wanted.stream != box->settings.stream || box->settings.owner[0])
+        return; /* the program gets an error */
+    declaration_decode(box->declaration, box->declaration_size, &box->settings, &declared);
+    if (!mismatch_describe(&wanted, &declared, ignored, sizeof ignored))
+        return;
+    if (!rights_on_mailbox(s, MAY_MANAGE, box->name, NULL))
+        return;
+    log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, box->name,
+              "client '%.64s'%s%.64s asked for %s, but mailbox %s exists and keeps its settings", s->name,
+              s->user[0] ? " of user " : "", s->user, ignored, box->name);
+    counters_add(COUNTER_ignored_declarations, 1);
+}
+
 void query_resolve(struct session *s, const Mr__Request *m, usec_t deadline) {
     struct gateway *g = s->gateway;
     char text[ERR_DETAIL_BYTES];
@@ -70,6 +97,8 @@ void query_resolve(struct session *s, const Mr__Request *m, usec_t deadline) {
         request_reply(g, s->number, m->request, code, text);
         return;
     }
+    if (!code)
+        report_ignored(s, box, m->mailbox_resolve->wanted);
     if (code || !settings_have_lifetime(&box->settings)) {
         reply_resolved(s, m->request, box, name.mailbox, name.subscription);
         return;

@@ -2,9 +2,12 @@
 /*
  * Creates a mailbox only if it is missing, and never changes one that exists. The lookup comes first, so that
  * a user without the right to manage can start too. Of several creations at once, the cluster applies one.
+ *
+ * The lookup also carries the settings to the gateway, so the report of ignored ones costs no request.
  */
 #include "base/minmax.h"
 #include "client/lib/admin/admin_private.h"
+#include "model/mismatch.h"
 
 enum { ATTEMPTS = 16 }; /* a third one is needed only if others keep creating and deleting the mailbox */
 
@@ -24,17 +27,33 @@ static int check_kind(const mr_resolved *found, bool wants_stream, mr_error *err
     return MR_OK;
 }
 
+static void notice_ignored(mr_client *c, const mr_resolved *found, const struct mailbox_settings *wanted) {
+    const struct declaration declared = internal_declaration(found->declared);
+    mr_error detail;
+    error_set(&detail, MR_EEXISTS,
+              "mailbox '%.128s' exists, so these settings are not in force: ", found->mailbox);
+    char *end = detail.text + strlen(detail.text);
+    if (!mismatch_describe(wanted, &declared, end, sizeof detail.text - (size_t)(end - detail.text)))
+        return;
+    client_lock(c);
+    if (notices_have_room(c))
+        notice_push(c, MR_NOTICE_SETTINGS_IGNORED, &detail);
+    client_unlock(c);
+}
+
 /* Returns MR_ENOTFOUND if the mailbox is missing. If `wanted` is NULL, any kind will do. */
 static int look_up(mr_client *c, const char *mailbox, const struct mailbox_settings *wanted, usec_t deadline,
                    mr_error *error) {
     const mr_resolved *found;
-    int code = mr_mailbox_resolve(c, mailbox, left_ms(deadline), &found, error);
+    int code = mailbox_resolve(c, mailbox, wanted, left_ms(deadline), &found, error);
     if (code != MR_OK)
         return code;
     if (!found->declared)
         code = error_set(error, MR_ENOTFOUND, "mailbox '%.200s' not found", mailbox);
     else if (wanted)
         code = check_kind(found, wanted->stream, error);
+    if (code == MR_OK && wanted)
+        notice_ignored(c, found, wanted);
     mr_info_free(found);
     return code;
 }
@@ -55,7 +74,7 @@ int mailbox_ensure(mr_client *c, const char *mailbox, const struct mailbox_setti
         return error_from(error, &detail);
     const struct mailbox_creation creation = {mailbox, &wanted};
     for (int i = 0; i < ATTEMPTS; i++) {
-        code = look_up(c, mailbox, settings, deadline, error);
+        code = look_up(c, mailbox, settings ? &wanted : NULL, deadline, error);
         if (code != MR_ENOTFOUND)
             return code;
         if (!name_valid(mailbox)) /* a queue address only finds a mailbox */

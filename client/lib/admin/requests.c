@@ -287,11 +287,16 @@ static int resolve_older(mr_client *c, const char *address, int64_t timeout_ms, 
     return MR_OK;
 }
 
-int mr_mailbox_resolve(mr_client *c, const char *address, int64_t timeout_ms, const mr_resolved **resolved,
-                       mr_error *error) {
+int mailbox_resolve(mr_client *c, const char *address, const struct mailbox_settings *wanted,
+                    int64_t timeout_ms, const mr_resolved **resolved, mr_error *error) {
     Mr__Response *m = NULL;
     Mr__MailboxName what = MR__MAILBOX_NAME__INIT;
+    Mr__Settings sent;
     what.name = (char *)address;
+    if (wanted) {
+        settings_fill_message(wanted, &sent);
+        what.wanted = &sent;
+    }
     int code = result_check(resolved, "resolved", error);
     if (code == MR_OK)
         code = address_check(address, error);
@@ -307,6 +312,11 @@ int mr_mailbox_resolve(mr_client *c, const char *address, int64_t timeout_ms, co
     }
     *resolved = resolved_new(m, m->resolved);
     return code;
+}
+
+int mr_mailbox_resolve(mr_client *c, const char *address, int64_t timeout_ms, const mr_resolved **resolved,
+                       mr_error *error) {
+    return mailbox_resolve(c, address, NULL, timeout_ms, resolved, error);
 }
 
 int mr_mailbox_release(mr_client *c, const char *mailbox, int64_t timeout_ms, mr_error *error) {
