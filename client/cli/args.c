@@ -162,6 +162,14 @@ static bool parse_vhost(void *out, const char *value) {
     return value[0] && strlen(value) < ROUTE_NAME_BYTES;
 }
 
+static bool parse_heartbeat_timeout(void *out, const char *value) {
+    usec_t span;
+    if (!duration_parse(value, &span))
+        return false;
+    int64_t ms = *(int64_t *)out = duration_ms(span);
+    return ms >= MR_HEARTBEAT_TIMEOUT_MS_MIN && ms <= MR_HEARTBEAT_TIMEOUT_MS_MAX;
+}
+
 /* Without `out`, parsing ends at the first argument that is not an option. */
 static int parse(struct cli *cli, const struct arg *own, char ***argv, struct positionals *out) {
     const struct arg global[] = {
@@ -170,6 +178,8 @@ static int parse(struct cli *cli, const struct arg *own, char ***argv, struct po
         {"--vhost", ARG_CUSTOM, &cli->vhost, .expected = "1 to 255 bytes, like / or shop",
          .parse_custom = parse_vhost},
         {"--timeout", ARG_DURATION, &cli->timeout_ms},
+        {"--heartbeat-timeout", ARG_CUSTOM, &cli->heartbeat_timeout_ms,
+         .expected = "a duration from 1s to 1h, like 3s", .parse_custom = parse_heartbeat_timeout},
         {"--json", ARG_FLAG, &cli->json},
         {.kind = ARG_END}};
     bool options = true;

@@ -39,6 +39,7 @@ struct cli {
     bool json;
     unsigned client_flags; /* MR_CLIENT_* */
     int64_t timeout_ms;  /* of each request */
+    int64_t heartbeat_timeout_ms; /* 0: not given */
     atomic_bool endless; /* the command waits for the cluster without a deadline */
     const struct command *command;
     mr_client *client;

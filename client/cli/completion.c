@@ -7,7 +7,9 @@
 
 enum { COMPLETION_WAIT_MS = 500, COMPLETION_WORDS_MAX = 8 };
 
-#define GLOBAL_USAGE "[--server HOST] [--credentials FILE] [--vhost V] [--timeout DUR] [--json] [--help]"
+#define GLOBAL_USAGE                                                                                         \
+    "[--server HOST] [--credentials FILE] [--vhost V] [--timeout DUR] [--heartbeat-timeout DUR] [--json] "   \
+    "[--help]"
 #define WORD_LETTERS "abcdefghijklmnopqrstuvwxyz0123456789-_"
 
 /* COMP_WORDS would split HOST:PORT. Exit code 1 of `words` asks for the names of files. */

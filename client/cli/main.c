@@ -96,7 +96,7 @@ static void print_summary(FILE *to, const struct command *c) {
 static void print_help(FILE *to) {
     fprintf(to, "usage: mailroom [--server HOST[:PORT][,HOST[:PORT]...]] [--credentials FILE] [--json] "
                 "[--timeout DUR]\n"
-                "                [--vhost V] COMMAND\n\n");
+                "                [--heartbeat-timeout DUR] [--vhost V] COMMAND\n\n");
     for (size_t i = 0; i < COMMANDS; i++)
         print_summary(to, commands[i]);
     fprintf(to,
@@ -106,6 +106,9 @@ static void print_help(FILE *to) {
             "  --credentials  file for a cluster with TLS; default: $MAILROOM_CREDENTIALS\n"
             "  --json         print JSON, also for errors: {\"error\":{\"code\",\"text\",\"retryable\"}}\n"
             "  --timeout      deadline of each request and of each published message (default 10s)\n"
+            "  --heartbeat-timeout\n"
+            "                 the command and its node each give up on the other after this much silence, so\n"
+            "                 the jobs of a lost worker return sooner; 1s to 1h (default: the node waits 30s)\n"
             "  --vhost        name queues and exchanges as AMQP clients of this virtual host do, and list\n"
             "                 only these; / is the default virtual host\n"
             "  --version      print the version\n\n"

@@ -42,7 +42,7 @@ static const char *options_of_client(const struct cli *cli) {
 }
 
 static void on_notice(void *cli, int kind, const mr_error *detail) {
-    if (kind == MR_NOTICE_READER_OVERTAKEN)
+    if (kind == MR_NOTICE_READER_OVERTAKEN || kind == MR_NOTICE_SETTINGS_IGNORED)
         cli_warn(cli, "%s", detail->text);
 }
 
@@ -55,6 +55,7 @@ int cli_open(struct cli *cli, size_t buffer_bytes, mr_client **client) {
                            .notice = on_notice,
                            .ctx = cli,
                            .site = cli->site,
+                           .heartbeat_timeout_ms = cli->heartbeat_timeout_ms,
                            .flags = cli->client_flags};
     mr_error error;
     int code = mr_client_open(&o, client, &error);

@@ -96,7 +96,10 @@ static void client_turn(void *ctx, struct loop *loop) {
     }
     drain_check(c, now);
     client_plan_turn(c, consumers_acks_due(c, now));
+    bool stands_in = turns_stand_in(c);
     client_unlock(c);
+    if (stands_in)
+        return;
     batch_free_done(c);
     callbacks_run(c);
 }

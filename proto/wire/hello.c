@@ -45,9 +45,10 @@ enum err hello_send(struct link *link, const struct hello *ours, Mr__Hello *mess
     message->version_max = ours->version_max;
     message->features = ours->features;
     message->frame_bytes_max = ours->frame_bytes_max;
-    message->silent_us = ours->of_nodes ? silence_announced(link) : 0;
-    if (ours->of_nodes)
+    if (ours->of_nodes) {
+        message->silent_us = silence_announced(link);
         silence_await_welcome(link, HELLO_TIMEOUT_USEC);
+    }
     link_limit(link, ours->frame_bytes_max, 0);
     return frame_send_hello(link, message, NULL, 0);
 }

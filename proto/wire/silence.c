@@ -9,21 +9,23 @@
 enum {
     QUIET_PART = 5,  /* after this part without a frame, a check sends PING */
     ANSWER_PART = 4, /* a PING has at least this part for its answer */
-    PAUSE_PART = 6   /* a turn that is later than this part follows a pause */
+    PAUSE_PART = 6,  /* a turn that is later than this part follows a pause */
+    SESSION_PART = 4 /* the ends of a session check after each such part */
 };
 
 enum { PAUSES_MAX = 3 }; /* so that a process that is always late still notices a dead peer */
 
 #define ANNOUNCED_USEC_MAX (7200 * USEC_S) /* above what the longest failure timeout gives */
+#define SESSION_USEC_MIN   (1 * USEC_S)    /* so that no client can make its gateway check all the time */
 
 static usec_t now_of(const struct silence *s) {
     return loop_now(link_loop(s->link));
 }
 
-/* About half of the limit. With the default timeouts, this is a multiple of the controllers' period for
- * pings. */
+/* Between nodes, about half of the limit. With the default timeouts, this is a multiple of the controllers'
+ * period for pings. */
 static usec_t check_period(const struct silence *s) {
-    return s->options->silent * 8 / 15;
+    return s->of_session ? s->limit / SESSION_PART : s->options->silent * 8 / 15;
 }
 
 /* The links of a process are checked at the same times, so that their pings and the answers share few
@@ -81,7 +83,7 @@ static bool answer_ping(struct silence *s, const struct frame *frame) {
     if (ping->sent_at)
         return false;
     link_send(s->link, FRAME_PONG, NULL, NULL, 0);
-    s->rests = ping->rests;
+    s->rests = ping->rests && !s->of_session;
     if (s->rests)
         silence_stop(s);
     return true;
@@ -184,6 +186,24 @@ void silence_watch_accepted(struct link *link, usec_t announced) {
     s->limit = MAX(announced, s->options->silent) * 3 / 2;
     s->options->shows_progress = true;
     begin_waiting(s);
+}
+
+void silence_watch_session(struct link *link, enum silence_end end, usec_t timeout) {
+    struct silence *s = link_silence(link);
+    timeout = MAX(timeout, SESSION_USEC_MIN);
+    s->end = end;
+    s->of_session = true;
+    s->limit = s->options->silent = MIN(timeout, ANNOUNCED_USEC_MAX);
+    begin_waiting(s);
+}
+
+bool silence_is_watched(struct link *link) {
+    return link_silence(link)->end != SILENCE_UNWATCHED;
+}
+
+void silence_excuse(struct link *link) {
+    struct silence *s = link_silence(link);
+    s->since = now_of(s);
 }
 
 void silence_init(struct silence *s, struct link *link, struct link_options *options) {

@@ -18,7 +18,11 @@
  * Below LEVEL_RESILIENCE, a dialling end sends no PING while it receives, and only shards answer PING. So a
  * link to such a release has a deadline only at an end that has dialled a shard.
  *
- * hello.c starts the watch. The other functions are for the implementations of link.h.
+ * A client may announce a deadline too. Both ends of its session then wait exactly that long, and the client
+ * checks four times in that time whether to send PING.
+ *
+ * hello.c starts the watch between nodes, and the two owners of a session start theirs. The functions from
+ * silence_init on are for the implementations of link.h.
  */
 #ifndef MAILROOM_WIRE_SILENCE_H
 #define MAILROOM_WIRE_SILENCE_H
@@ -37,6 +41,7 @@ struct silence {
     usec_t since;    /* the start of the wait */
     unsigned pauses; /* of this process, since something arrived */
     bool rests;
+    bool of_session;
     /* Only at the dialling end: */
     usec_t sent_at;    /* of the last frame */
     usec_t asked_at;   /* of the first PING after which nothing has arrived */
@@ -50,6 +55,11 @@ void silence_await_welcome(struct link *link, usec_t limit);
 void silence_welcomed(struct link *link);
 void silence_watch_dialled(struct link *link);
 void silence_watch_accepted(struct link *link, usec_t announced);
+/* For either end of a session, after WELCOME. `timeout` is what the client has announced. */
+void silence_watch_session(struct link *link, enum silence_end end, usec_t timeout);
+bool silence_is_watched(struct link *link);
+/* Begins the wait again, because this end has not been reading (link_hold). */
+void silence_excuse(struct link *link);
 
 void silence_init(struct silence *s, struct link *link, struct link_options *options);
 void silence_stop(struct silence *s);

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "base/counters.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "base/utf8.h"
 #include "base/xalloc.h"
@@ -22,6 +23,7 @@
 #include "model/login.h"
 #include "model/password.h"
 #include "wire/refusal.h"
+#include "wire/silence.h"
 
 #define LOGIN_REFUSAL_US      (1 * USEC_S)
 #define LOGIN_REFUSAL_LONG_US (10 * USEC_S) /* after more than LOGIN_FAILURES_MAX within LOGIN_PERIOD_US */
@@ -127,6 +129,8 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
     site_welcome(s, &m, &site);
     if (hello_answer(s->link, &ours, hello, &m, &agreed) != ERR_OK)
         return;
+    if (hello->silent_us > 0 && agreed.version >= LEVEL_RESTRAINT)
+        silence_watch_session(s->link, SILENCE_ACCEPTING, hello->silent_us);
     utf8_copy(s->name, sizeof s->name, hello->name);
     s->greeted = true;
     s->own->of_node = hello->token != 0;

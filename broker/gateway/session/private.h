@@ -24,9 +24,11 @@ enum {
     LOGIN_COUNTERS_BITS = 10
 };
 
-#define SESSION_MAP_WAIT_US (2 * USEC_S)  /* how long a HELLO waits for the first map */
-#define SESSION_PING_US     (10 * USEC_S) /* of silence; then send a ping */
-#define SESSION_SILENCE_US  (30 * USEC_S) /* of silence; then end the session */
+#define SESSION_MAP_WAIT_US (2 * USEC_S) /* how long a HELLO waits for the first map */
+
+/* For a client that has announced no deadline (wire/silence.h), and for a frame that is held. */
+#define SESSION_PING_US    (10 * USEC_S) /* of silence; then send a ping */
+#define SESSION_SILENCE_US (30 * USEC_S) /* of silence; then end the session */
 
 struct session_private {
     struct session *session;

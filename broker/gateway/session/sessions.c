@@ -12,6 +12,7 @@
 #include "base/xalloc.h"
 #include "gateway/session/private.h"
 #include "wire/refusal.h"
+#include "wire/silence.h"
 
 struct session *sessions_first(const struct gateway *g) {
     return g->sessions->all;
@@ -209,8 +210,10 @@ static void pace_partial(struct gateway *g, size_t total, usec_t now) {
             largest = s;
     }
     HASH_ITER(hh, g->sessions->all, s, tmp) {
-        if (s->own->held)
+        if (s->own->held) {
             link_send(s->link, FRAME_PONG, NULL, NULL, 0);
+            silence_excuse(s->link);
+        }
         s->own->held = g->sessions->pacing && s->greeted && s != largest && arrives_slowly(s, now);
         link_hold(s->link, s->own->held);
     }
@@ -246,13 +249,14 @@ void sessions_scan(struct gateway *g) {
         if (!link_is_open(s->link))
             continue;
         usec_t silence = now - link_heard(s->link);
+        bool is_timed = s->greeted && (s->own->held || !silence_is_watched(s->link));
         if (!s->greeted && !s->own->hello && now - s->opened > HELLO_TIMEOUT_USEC) {
             session_end(s, ERR_TIMEOUT, TEXT_NO_HELLO);
         } else if (s->own->hello && now - s->opened > SESSION_MAP_WAIT_US) {
             greeting_reply(s);
-        } else if (s->greeted && silence > SESSION_SILENCE_US) {
+        } else if (is_timed && silence > SESSION_SILENCE_US) {
             session_end(s, ERR_TIMEOUT, TEXT_SILENT);
-        } else if (s->greeted && silence > SESSION_PING_US && now - s->own->pinged > SESSION_PING_US) {
+        } else if (is_timed && silence > SESSION_PING_US && now - s->own->pinged > SESSION_PING_US) {
             send_ping(s, now);
         }
         rights_scan(s);

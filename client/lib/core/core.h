@@ -111,6 +111,9 @@ usec_t backoff_next(mr_client *c, usec_t *backoff, usec_t least, usec_t most);
 bool client_in_turn(const mr_client *c);
 /* True if the caller makes the turns of a borrowed loop. May release the lock for a moment. */
 bool client_runs_loop(mr_client *c);
+/* Before the thread starts. If a borrower's turn is overdue by `delay`, the client's thread makes turns until
+ * the borrower is back. 0: never. */
+void turns_stand_in_after(mr_client *c, usec_t delay);
 
 /* ---- callbacks of the program; with the lock ---- */
 
@@ -150,6 +153,7 @@ void notice_run(mr_client *c, int kind, const mr_error *detail);
 void turns_run(mr_client *c); /* without the lock, until the client is closed */
 void turns_end(mr_client *c); /* stops the timer, and ignores further kicks */
 bool turns_have_ended(const mr_client *c);
+bool turns_stand_in(const mr_client *c); /* this turn must leave the callbacks to the borrower */
 /* Returns true if a time of client_wake has come, and then forgets all those times. */
 bool client_take_tick(mr_client *c, usec_t now);
 void client_timers_run(mr_client *c, usec_t now);

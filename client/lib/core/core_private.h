@@ -22,6 +22,9 @@ struct client_core {
     pthread_cond_t returned;
     _Atomic uint64_t runner; /* the thread of the last borrowed turn, or else the borrower; 0: not borrowed */
     _Atomic enum { RUNNERS_NONE, RUNNERS_ONE, RUNNERS_SEVERAL } runners; /* threads that made those turns */
+    usec_t overdue_after; /* the thread stands in for a borrower that is so late; 0: never. Constant */
+    usec_t turn_due;      /* of the borrower; USEC_NEVER during its turn */
+    bool stands_in;
 
     mr_notice notice; /* NULL: none, or the client is closed */
     void *notice_ctx;

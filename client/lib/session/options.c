@@ -5,10 +5,23 @@
 #include "base/xalloc.h"
 #include "client/lib/session/session_private.h"
 
+enum { OVERDUE_PART = 12 }; /* of the heartbeat timeout: by so much, a borrowed loop may delay a heartbeat */
+
+static int take_heartbeat_timeout(mr_client *c, int64_t ms, mr_error *error) {
+    if (ms && (ms < MR_HEARTBEAT_TIMEOUT_MS_MIN || ms > MR_HEARTBEAT_TIMEOUT_MS_MAX))
+        return error_set(error, MR_EINVALID, "heartbeat_timeout_ms is %lld, expected 0, or %d to %d",
+                         (long long)ms, MR_HEARTBEAT_TIMEOUT_MS_MIN, MR_HEARTBEAT_TIMEOUT_MS_MAX);
+    c->sessions->heartbeat_timeout = ms * USEC_MS;
+    turns_stand_in_after(c, c->sessions->heartbeat_timeout / OVERDUE_PART);
+    return MR_OK;
+}
+
 int client_sessions_new(mr_client *c, const mr_client_options *o, mr_error *error) {
     c->sessions = xcalloc(1, sizeof *c->sessions);
     snprintf(c->sessions->trouble, sizeof c->sessions->trouble, "not connected yet");
     c->sessions->sites.any = o->flags & MR_CLIENT_ANY_SITE;
+    if (take_heartbeat_timeout(c, o->heartbeat_timeout_ms, error) != MR_OK)
+        return MR_EINVALID;
     if (o->site && name_check("site", o->site, error) != MR_OK)
         return MR_EINVALID;
     name_copy(c->sessions->sites.wanted, o->site ? o->site : "");

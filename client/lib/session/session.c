@@ -12,7 +12,8 @@
  *
  * After GOAWAY, and to return to a configured address, the client opens the next session before it closes
  * the old one. An optional GOAWAY is followed like such a return: only to a node that is sound. The client closes
- * a session whose gateway does not answer a ping or violates the protocol.
+ * a session whose gateway does not answer a ping or violates the protocol. With a heartbeat timeout, the link
+ * watches both ends (wire/silence.h), and this file pings only while a reply is pending.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -24,6 +25,7 @@
 #include "client/lib/session/session_private.h"
 #include "model/password.h"
 #include "wire/hello.h"
+#include "wire/silence.h"
 
 #define SESSION_PING_USEC         (500 * USEC_MS) /* of silence while a reply is pending: send a ping */
 #define SESSION_WAIT_PING_USEC    (5 * USEC_S)    /* the same while a consumer waits for messages */
@@ -75,6 +77,16 @@ static void session_resend_all(mr_client *c) {
 static bool may_enter(const mr_client *c, uint64_t cluster_id) {
     return !cluster_id || !c->sessions->cluster_id || cluster_id == c->sessions->cluster_id ||
            (!c->sessions->open && !calls_undecided(c));
+}
+
+/* A gateway of an earlier release answers the pings, so the client can still watch that gateway. */
+static void start_heartbeats(struct session *s) {
+    mr_client *c = s->client;
+    if (!c->sessions->heartbeat_timeout)
+        return;
+    silence_watch_session(s->link, SILENCE_DIALLING, c->sessions->heartbeat_timeout);
+    if (link_level(s->link) < LEVEL_RESTRAINT)
+        notice_unwatched(c);
 }
 
 static void on_welcome(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -129,6 +141,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     k->gateway = gateway;
     k->gateways = m->gateways;
     notice_connected(c);
+    start_heartbeats(s);
     session_resend_all(c);
     sites_enter(c, m);
     if (old) {
@@ -305,6 +318,7 @@ static void send_hello(struct session *s, struct link *link) {
     m.name = s->client->name;
     m.token = session_token;
     m.may_visit = true;
+    m.silent_us = s->client->sessions->heartbeat_timeout;
     m.for_remote = k->for_remote;
     m.admitted_before = session_token && s->client->sessions->opened && !k->expelled;
     bool local = s->client->sessions->connector.local == LOCAL_CHALLENGED;
@@ -503,6 +517,8 @@ static void session_watch(struct session *s, usec_t now) {
             client_wake(c, s->pinged + SESSION_ANSWER_USEC + 1);
         return;
     }
+    if (!s->pending && c->sessions->heartbeat_timeout)
+        return;
     usec_t quiet = s->pending && s->pending_since > heard ? s->pending_since : heard;
     usec_t allowed = s->pending ? SESSION_PING_USEC : SESSION_WAIT_PING_USEC;
     if (!s->pending && c->handlers->consumers_ended(c))

@@ -70,6 +70,7 @@ struct client_sessions {
     uint64_t opened;             /* sessions so far */
     uint64_t cluster_id;         /* of the latest session that told one */
     usec_t verdict_usec;         /* further time for the reply to the first login */
+    usec_t heartbeat_timeout;    /* that HELLO announces; 0: none */
 };
 
 /* connect.c */
@@ -101,6 +102,7 @@ void calls_on_response(void *session, struct link *link, const void *header, str
 
 /* status.c */
 void notice_connected(mr_client *c);
+void notice_unwatched(mr_client *c); /* the node of the open session ignores the heartbeat timeout */
 /* Tells of `trouble`, once for each time without a session, and again for a new refusal. */
 void notice_disconnected(mr_client *c, int code);
 
