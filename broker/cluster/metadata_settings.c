@@ -101,6 +101,8 @@ static void arguments_fit(const struct metadata *m, struct declaration *d, struc
         return;
     if (m->level >= LEVEL_RESILIENCE && queue_asks_for_dispatch(d->arguments, d->own.dispatch))
         arguments_add_text(room, ARGUMENT_DISPATCH, dispatch_name(d->own.dispatch));
+    if (d->own.isolate_retries)
+        arguments_add_integer(room, ARGUMENT_ISOLATION, (int64_t)duration_ms(d->own.isolate_retries));
     declaration_set_arguments(d, queue_arguments_known(d->arguments, room));
 }
 
@@ -187,13 +189,15 @@ void mailbox_take_policies(struct apply *a, struct metadata_mailbox *b, const st
     mailbox_put(a, b, &d, &next);
 }
 
-/* settings_difference, for a program that may be older than a switch of dispatch. */
+/* settings_difference, for a program that may be older than a switch of dispatch or isolate-retries. */
 static const char *declared_difference(const struct declaration *d, const struct mailbox_settings *has,
                                        struct mailbox_settings declared) {
     uint32_t decided =
         d->chosen | d->policies[POLICY_ORDINARY].fields | d->policies[POLICY_OF_OPERATOR].fields;
     if (decided & SETTINGS_DISPATCH && dispatch_may_become(declared.dispatch, has->dispatch))
         declared.dispatch = has->dispatch;
+    if (decided & SETTINGS_ISOLATE_RETRIES && !declared.isolate_retries)
+        declared.isolate_retries = has->isolate_retries;
     return settings_difference(has, &declared);
 }
 
@@ -229,6 +233,8 @@ void apply_mailbox_update(struct apply *a, const struct command *c) {
     struct metadata_mailbox *b = &slot->mailbox;
     declaration_of(b, &d);
     uint64_t max_bytes = d.own.max_bytes;
+    if (d.ignored.isolate_retries == d.own.isolate_retries) /* an update must not make it differ */
+        settings_merge(&d.ignored, &c->mailbox_update.settings, fields & SETTINGS_ISOLATE_RETRIES);
     settings_merge(&d.own, &c->mailbox_update.settings, fields);
     struct err_detail detail;
     if (settings_check_switch(b->settings.dispatch, d.own.dispatch, &detail) != ERR_OK) {

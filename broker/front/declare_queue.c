@@ -267,59 +267,6 @@ static void warn_of_missed_subscription(const struct declarer *d, const struct q
                   d->user, r->queue.name);
 }
 
-static void warn_of_dispatch(const struct declarer *d, const struct queue_request *r, const char *reason) {
-    log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, r->queue.mailbox,
-              "user '%s' declared queue '%s' with an " ARGUMENT_DISPATCH " that has no effect: %s", d->user,
-              r->queue.name, reason);
-}
-
-/* Whether the declaration has an x-dispatch that the cluster can follow. Release 0.4 has accepted every
- * value, so any other is only logged. */
-static bool check_dispatch(const struct declarer *d, const struct queue_request *r) {
-    struct argument unused;
-    if (!arguments_find(r->declaration.arguments, ARGUMENT_DISPATCH, &unused))
-        return false;
-    if (!(queue_choices(r->declaration.arguments).fields & SETTINGS_DISPATCH))
-        warn_of_dispatch(d, r, "expected " DISPATCH_SWITCHABLE_EXPECTED);
-    else if (!r->queue.switches_dispatch)
-        warn_of_dispatch(d, r, TEXT_UNFINISHED);
-    else
-        return true;
-    return false;
-}
-
-void queue_check_dispatch(const struct declarer *d, struct queue_request *r) {
-    if (!check_dispatch(d, r) && r->settings.dispatch == DISPATCH_LEAST_LOADED)
-        r->settings.dispatch = DISPATCH_ROUND_ROBIN;
-}
-
-/* No update, policy or earlier declaration has chosen the mode. */
-static bool has_default_dispatch(const mr_declared *declared) {
-    unsigned decided = mr_declared_chosen(declared) | declared->policy_fields | declared->operator_fields;
-    if (decided & SETTINGS_DISPATCH || declared->own->dispatch != DISPATCH_ROUND_ROBIN)
-        return false;
-    struct encoder record = {0};
-    bool asked = arguments_from_text(declared->arguments, &record) &&
-                 queue_asks_for_dispatch(arguments_in(&record), DISPATCH_ROUND_ROBIN);
-    encoder_free(&record);
-    return !asked;
-}
-
-/* Applies x-dispatch to a queue that exists. After a failure, the next declaration tries again. */
-static void switch_dispatch(const struct declarer *d, const struct queue_request *r,
-                            const mr_resolved *found) {
-    mr_error error;
-    if (!check_dispatch(d, r) || r->settings.dispatch == internal_in_force(found->declared).dispatch)
-        return;
-    if (r->queue.subscription[0])
-        warn_of_dispatch(d, r, "a subscription has the mode of its mailbox");
-    else if (!has_default_dispatch(found->declared))
-        warn_of_dispatch(d, r, "another mode has been chosen; see 'mailroom mailbox show'");
-    else if (internal_mailbox_update(d->client, r->queue.mailbox, SETTINGS_DISPATCH, &r->settings,
-                                     COMPLETE_MS, &error) != MR_OK)
-        warn_of_dispatch(d, r, error.text);
-}
-
 bool queue_create(struct declarer *d, struct queue_request *r) {
     struct mailbox_settings s = r->settings;
     char *arguments = arguments_json_text(r->declaration.arguments);
@@ -395,7 +342,7 @@ static bool fits_subscription(struct declarer *d, const struct queue_request *r)
     bool plain = !r->exclusive && !r->settings.auto_delete && !r->settings.no_default;
     for (struct argument a; arguments_next(&all, &a);)
         plain &= !queue_argument_known(&a, false) || argument_named(&a, "x-queue-type") ||
-                 argument_named(&a, ARGUMENT_DISPATCH);
+                 queue_argument_is_late(&a);
     if (plain && r->has_start && r->start.from != MR_FROM_LAST)
         return true;
     return declare_fail(
@@ -452,7 +399,8 @@ static bool compare(struct declarer *d, const struct queue_request *r, const mr_
                             queue_type_name(is_stream, q->settings.quorum));
     }
     if (dispatch_may_become(wanted.dispatch, q->settings.dispatch))
-        wanted.dispatch = q->settings.dispatch; /* left to switch_dispatch */
+        wanted.dispatch = q->settings.dispatch; /* left to late_arguments_apply, like the next */
+    wanted.isolate_retries = q->settings.isolate_retries;
     memset(wanted.owner, r->exclusive ? '0' : 0, sizeof wanted.owner - 1);
     struct comparison result =
         arguments_compare(d->prefix, r->declaration.arguments, &wanted, found->declared, 0);
@@ -509,7 +457,7 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
         if (accepted && !subscribes)
             count(d, r);
         if (!d->error.code && !replies && !r->passive)
-            switch_dispatch(d, r, found);
+            late_arguments_apply(d, r, found);
         if (d->error.code == MR_EDENIED && replies) { /* it exists, and only its user may look at it */
             d->error.code = MR_OK;
             r->counts.consumers = 1;
@@ -517,7 +465,7 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
     } else if (r->passive || replies) {
         declare_not_found(d, "queue", q->name);
     } else if (queue_may_create(d, r)) {
-        queue_check_dispatch(d, r);
+        late_arguments_check(d, r, 0);
         queue_create(d, r);
     }
     mr_info_free(found);

@@ -4,11 +4,9 @@
 #include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 
-/* With fewer, a single loss would begin a window, and most losses have nothing to do with a message. */
-enum { DELIVERY_LIMIT_MIN = 3 };
-
+/* 0: the rule is off. */
 static usec_t window_of(const struct dispatcher *d) {
-    return d->latest_settings.isolate_retries;
+    return settings_isolate(&d->latest_settings) ? d->latest_settings.isolate_retries : 0;
 }
 
 static usec_t ack_timeout_of(const struct dispatcher *d) {
@@ -20,7 +18,7 @@ static usec_t ack_timeout_of(const struct dispatcher *d) {
 void isolation_lost(struct queue *q, struct range r) {
     uint32_t limit = q->dispatcher->ledger->settings.max_deliveries;
     struct returned history;
-    if (!window_of(q->dispatcher) || limit < DELIVERY_LIMIT_MIN)
+    if (!window_of(q->dispatcher))
         return;
     for (uint64_t end = r.end; r.first < end; r.first = r.end) {
         r.end = returned_run(q->subscription, r.first, end, &history);

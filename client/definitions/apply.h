@@ -87,8 +87,10 @@ bool settings_read(struct apply *a, json_t *mapping, const char *const *other_ke
  * settings_pin pins those of `fields` that the mapping has. */
 void settings_pin(json_t *mapping, uint32_t fields);
 uint32_t settings_pinned(json_t *mapping, uint32_t fields);
-/* False: the cluster is known to lack LEVEL_RESILIENCE. */
-bool cluster_switches_dispatch(struct apply *a);
+/* RELEASE_LEVEL if the cluster does not tell. */
+unsigned cluster_level(struct apply *a);
+/* The option of a setting in `fields` that the cluster's level does not allow to change, or NULL. */
+const char *setting_above_level(struct apply *a, uint32_t fields);
 /* A typed table: a mapping, or JSON in a string. Fills an empty encoder. False: it is missing or wrong. */
 bool table_read(struct document *d, json_t *mapping, const char *key, struct encoder *out);
 /* As JSON text that the document owns. */

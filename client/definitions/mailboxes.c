@@ -254,10 +254,10 @@ static void add_difference(char changes[DOCUMENT_TEXT_BYTES], const struct setti
 
 /* False, with an error: the cluster's level does not allow an update of these fields. */
 static bool cluster_can_update(struct apply *a, json_t *mailbox, uint32_t fields) {
-    if (!(fields & SETTINGS_DISPATCH) || cluster_switches_dispatch(a))
-        return true;
-    document_error(a->document, mailbox, "for a switch of dispatch, " TEXT_UNFINISHED);
-    return false;
+    const char *too_new = setting_above_level(a, fields);
+    if (too_new)
+        document_error(a->document, mailbox, "for a switch of %s, " TEXT_UNFINISHED, too_new);
+    return !too_new;
 }
 
 /* chosen: settings to update even if their values stay. */
@@ -467,7 +467,7 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
     if (existing) {
         wanted.no_default = has.no_default; /* it only acts at creation */
         mailbox_update(a, name, mailbox, &has, &wanted, chosen & ~mr_declared_chosen(existing));
-    } else if (cluster_can_update(a, mailbox, chosen)) {
+    } else if (cluster_can_update(a, mailbox, chosen | (wanted.isolate_retries ? SETTINGS_ISOLATE_RETRIES : 0))) {
         bool incomplete = a->document->before_pins || settings_pinned(mailbox, SETTINGS_DEAD_LETTER_EXCHANGE);
         const struct mailbox_creation creation = {name, &wanted, arguments, incomplete};
         if (a->writes)

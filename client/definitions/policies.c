@@ -61,14 +61,23 @@ struct wanted {
 };
 
 /* If the user may not list policies, the cluster still refuses the change itself. */
-bool cluster_switches_dispatch(struct apply *a) {
+unsigned cluster_level(struct apply *a) {
     const struct policy_list *list = NULL;
     if (a->policies)
-        return a->policies->level >= LEVEL_RESILIENCE;
+        return a->policies->level;
     internal_policies(a->client, "/", MR_TIMEOUT_DEFAULT, &list, NULL);
-    bool switches = !list || list->level >= LEVEL_RESILIENCE;
+    unsigned level = list ? list->level : RELEASE_LEVEL;
     mr_info_free(list);
-    return switches;
+    return level;
+}
+
+const char *setting_above_level(struct apply *a, uint32_t fields) {
+    uint32_t above = settings_fields_level(fields) ? fields & ~settings_fields_at(cluster_level(a)) : 0;
+    SETTINGS_FOREACH(row) {
+        if (row->update & above)
+            return row->option + strlen("--");
+    }
+    return NULL;
 }
 
 static void policy_place(struct document *d, const struct policy *p) {
@@ -110,6 +119,20 @@ static struct arguments kept_table(struct document *d, struct arguments table) {
     return (struct arguments){(const uint8_t *)json_string_value(copy), table.size};
 }
 
+static void use_late_keys(struct apply *a, struct policy *p) {
+    struct argument unused;
+    if (policy_unused_fields(p))
+        policy_use_late_keys(p, cluster_level(a));
+    LATE_ARGUMENTS_EACH(late) {
+        if (p->fields & late->field || !arguments_find(p->definition, late->policy_key, &unused))
+            continue;
+        if (policy_unused_fields(p) & late->field)
+            apply_warn(a, "policy %s: %s has no effect: " TEXT_UNFINISHED, p->name, late->policy_key);
+        else
+            apply_warn(a, "policy %s: %s has no effect: expected %s", p->name, late->policy_key, late->expected);
+    }
+}
+
 /* Adds the definition and its settings, as the cluster will. */
 static void definition_read(struct apply *a, json_t *entry, struct policy *p) {
     struct document *d = a->document;
@@ -135,13 +158,7 @@ static void definition_read(struct apply *a, json_t *entry, struct policy *p) {
         document_error(d, entry, "%s", detail.text);
     else
         warn_of_overridden_keys(a, p);
-    if (policy_has_unused_dispatch(p) && cluster_switches_dispatch(a))
-        policy_use_dispatch(p);
-    struct argument unused;
-    if (!(p->fields & SETTINGS_DISPATCH) && arguments_find(p->definition, POLICY_KEY_DISPATCH, &unused))
-        apply_warn(a, "policy %s: " POLICY_KEY_DISPATCH " has no effect: %s", p->name,
-                   policy_has_unused_dispatch(p) ? TEXT_UNFINISHED
-                                                 : "expected " DISPATCH_SWITCHABLE_EXPECTED);
+    use_late_keys(a, p);
     encoder_free(&given);
     encoder_free(&all);
 }
@@ -183,10 +200,11 @@ static bool policy_apply(struct apply *a, const struct policy *p) {
     bool is_typed = p->target > POLICY_TO_QUORUM || json_object_get(wanted, "definition");
     /* Release 0.3 writes no pins, so its files leave an equal policy as it is. */
     bool gains_pin = old && old->typed && needs_pin(p) && !is_typed && !a->document->before_pins;
+    const char *too_new = setting_above_level(a, p->fields);
     if (is_typed && a->policies->level < LEVEL_TENANTS) {
         document_error(a->document, NULL, "for its definition or apply-to, " TEXT_UNFINISHED);
-    } else if (p->fields & SETTINGS_DISPATCH && !cluster_switches_dispatch(a)) {
-        document_error(a->document, NULL, "for its dispatch, " TEXT_UNFINISHED);
+    } else if (too_new) {
+        document_error(a->document, NULL, "for its %s, " TEXT_UNFINISHED, too_new);
     } else if (gains_pin || !json_equal(has, wanted) || streams_await_policy(a, p)) {
         const struct change c = {CHANGE_POLICY_SET, .policy = *p, .is_new_policy = !old};
         apply_change(a, &c, old ? "replace" : "create", "");

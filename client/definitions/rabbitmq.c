@@ -199,12 +199,29 @@ static uint32_t read_dispatch(struct translation *t, json_t *arguments, const mr
         skip(t, ARGUMENT_DISPATCH " has no effect: expected " DISPATCH_SWITCHABLE_EXPECTED);
     else if (given && !dispatch_is_switchable(has))
         skip(t, ARGUMENT_DISPATCH " has no effect: dispatch %s is fixed", dispatch_name(has));
-    else if (given && !cluster_switches_dispatch(t->apply))
+    else if (given && setting_above_level(t->apply, SETTINGS_DISPATCH))
         skip(t, ARGUMENT_DISPATCH " has no effect: " TEXT_UNFINISHED);
     else if (given)
         return SETTINGS_DISPATCH;
     s->dispatch = dispatch_is_switchable(has) ? has : DISPATCH_ROUND_ROBIN;
     return 0;
+}
+
+/* Completes s->isolate_retries. Without a valid x-isolate-retries, a queue that exists keeps its value. */
+static void read_isolation(struct translation *t, json_t *arguments, const mr_declared *existing,
+                           struct mailbox_settings *s) {
+    struct encoder typed = {0};
+    bool given = document_get(arguments, ARGUMENT_ISOLATION);
+    bool valid = given && arguments_from_json(arguments, &typed) &&
+                 queue_choices(arguments_in(&typed)).fields & SETTINGS_ISOLATE_RETRIES;
+    encoder_free(&typed);
+    if (given && !valid)
+        skip(t, ARGUMENT_ISOLATION " has no effect: expected " ISOLATION_EXPECTED);
+    else if (s->isolate_retries && setting_above_level(t->apply, SETTINGS_ISOLATE_RETRIES))
+        skip(t, ARGUMENT_ISOLATION " has no effect: " TEXT_UNFINISHED);
+    else if (given)
+        return;
+    s->isolate_retries = existing ? internal_declaration(existing).own.isolate_retries : 0;
 }
 
 /* An entry that names no virtual host can be imported into any, and its dead letters stay in that host. */
@@ -274,6 +291,7 @@ static void read_queue(struct translation *t, json_t *queue) {
     t->default_quorum = (is_open ? t->default_quorum : quorum) && (!existing || existing->own->quorum);
     read_settings(t, queue, prefix, arguments, &s);
     uint32_t named = read_dispatch(t, arguments, existing, &s);
+    read_isolation(t, arguments, existing, &s);
     uint32_t pinned = read_own_settings(t, queue, prefix, &s);
     bool limited = !stream && policies_note_queue(&t->policies, vhost_of(t, queue), name, s.quorum);
     if (s.quorum && t->limits_deliveries && !limited && !document_get(arguments, "x-delivery-limit"))

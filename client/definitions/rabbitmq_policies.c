@@ -128,19 +128,24 @@ static const char *unique_name(struct rabbitmq_policies *all, const struct rabbi
         document_keep(all->apply->document, json_sprintf("%s (%zu)", p->name, earlier + 1), 0));
 }
 
-/* A file of release 0.4 may have any value, so only a request for one policy is refused. */
-static void translate_dispatch(struct apply *a, const struct rabbitmq_policy *p, struct policy *defined) {
-    json_t *given = json_object_get(p->definition, POLICY_KEY_DISPATCH);
-    if (!given || defined->fields & SETTINGS_DISPATCH)
-        return;
-    bool valid = policy_has_unused_dispatch(defined);
-    const char *obstacle = valid ? TEXT_UNFINISHED : "expected " DISPATCH_SWITCHABLE_EXPECTED;
-    if (valid && cluster_switches_dispatch(a))
-        policy_use_dispatch(defined);
-    else if (a->options->exact)
-        document_error(a->document, given, POLICY_KEY_DISPATCH ": %s", obstacle);
-    else
-        apply_skip(a, POLICY_KEY_DISPATCH " has no effect: %s", obstacle);
+/* A file of an earlier release may have any value, so only a request for one policy is refused. */
+static void translate_late_keys(struct apply *a, const struct rabbitmq_policy *p, struct policy *defined) {
+    char obstacle[DOCUMENT_TEXT_BYTES / 2];
+    if (policy_unused_fields(defined))
+        policy_use_late_keys(defined, cluster_level(a));
+    LATE_ARGUMENTS_EACH(late) {
+        json_t *given = json_object_get(p->definition, late->policy_key);
+        if (!given || defined->fields & late->field)
+            continue;
+        if (policy_unused_fields(defined) & late->field)
+            snprintf(obstacle, sizeof obstacle, TEXT_UNFINISHED);
+        else
+            snprintf(obstacle, sizeof obstacle, "expected %s", late->expected);
+        if (a->options->exact)
+            document_error(a->document, given, "%s: %s", late->policy_key, obstacle);
+        else
+            apply_skip(a, "%s has no effect: %s", late->policy_key, obstacle);
+    }
 }
 
 static void add_translated(struct rabbitmq_policies *all, const struct rabbitmq_policy *p,
@@ -177,7 +182,7 @@ static void translate(struct rabbitmq_policies *all, struct rabbitmq_policy *p, 
         document_invalid(d, p->definition, wrong.name, wrong.expected);
         return;
     }
-    translate_dispatch(all->apply, p, &defined);
+    translate_late_keys(all->apply, p, &defined);
     bool of_exchanges = p->target == POLICY_TO_EXCHANGES || defined.alternate[0];
     bool needs_upgrade = !all->typed && (of_exchanges || !policy_is_for_queues(&defined));
     if (needs_upgrade && all->apply->options->exact)

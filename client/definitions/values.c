@@ -87,6 +87,8 @@ size_t settings_warnings(const struct mailbox_settings *s, uint32_t fields,
             out[count++] = "--dead-letter-on has no effect without --dead-letter or --dead-letter-exchange";
         else if (row->update == SETTINGS_DEAD_LETTER_KEY)
             out[count++] = "--dead-letter-key has no effect without --dead-letter-exchange";
+        else if (row->update == SETTINGS_ISOLATE_RETRIES)
+            out[count++] = "--isolate-retries has no effect without a --max-deliveries of 3 or more";
         else if (row->update == SETTINGS_DISPATCH)
             out[count++] =
                 "without --route key, messages of one key go to several partitions and lose their order";

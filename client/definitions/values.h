@@ -25,7 +25,7 @@ bool from_misleads(const struct from_arg *from, char out[VALUE_WARNING_BYTES]);
  * target that does not get those messages, or else NULL. settings_warnings includes this warning. */
 const char *settings_drop_warning(const struct mailbox_settings *s, uint32_t fields);
 /* Gives a warning for each setting in `fields` that needs another one, and returns their number. */
-enum { SETTINGS_WARNINGS_MAX = 4 };
+enum { SETTINGS_WARNINGS_MAX = 5 };
 size_t settings_warnings(const struct mailbox_settings *s, uint32_t fields,
                          const char *out[SETTINGS_WARNINGS_MAX]);
 #define WARNING_MISSING_TARGET "the dead-letter mailbox '%s' does not exist; dead letters wait for it"

@@ -35,7 +35,7 @@ void declaration_set_arguments(struct declaration *d, struct arguments arguments
     d->typed = true;
     d->arguments = arguments;
     d->said = queue_choices(arguments);
-    d->said.fields &= ~(uint32_t)SETTINGS_DISPATCH; /* release 0.4 must store the same record */
+    d->said.fields &= ~(uint32_t)LATE_ARGUMENT_FIELDS; /* earlier releases must store the same record */
     declaration_text(arguments, d->text);
 }
 

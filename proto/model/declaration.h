@@ -10,9 +10,9 @@
 
 enum { DECLARATION_TEXT_BYTES_MAX = 1024, POLICY_NAME_BYTES_MAX = 255 };
 
-/* The settings whose default can be a choice. The defaults of the others mean "off". */
+/* The settings whose default can be a choice, which policies and declarations then respect. */
 enum {
-    DECLARATION_CHOOSABLE = SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_REPLICAS | SETTINGS_DISPATCH
+    DECLARATION_CHOOSABLE = SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_REPLICAS | LATE_ARGUMENT_FIELDS
 };
 
 /* A mailbox has at most one policy of each layer. */

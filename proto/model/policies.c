@@ -69,7 +69,7 @@ struct wrong_argument policy_define(struct policy *p, enum policy_target target,
     p->target = target;
     p->definition = definition;
     struct wrong_argument wrong = read_definition(p, &defined);
-    uint32_t added = p->said.fields & ~(p->fields | SETTINGS_DISPATCH);
+    uint32_t added = p->said.fields & ~(p->fields | LATE_ARGUMENT_FIELDS);
     settings_merge(&p->settings, &defined, added);
     p->fields |= added;
     find_replacing(p, &defined);
@@ -81,17 +81,18 @@ struct wrong_argument policy_define(struct policy *p, enum policy_target target,
     return wrong;
 }
 
-bool policy_has_unused_dispatch(const struct policy *p) {
-    return p->said.fields & ~p->fields & SETTINGS_DISPATCH;
+uint32_t policy_unused_fields(const struct policy *p) {
+    return p->said.fields & ~p->fields & LATE_ARGUMENT_FIELDS;
 }
 
-void policy_use_dispatch(struct policy *p) {
+void policy_use_late_keys(struct policy *p, unsigned level) {
     struct mailbox_settings defined;
-    if (!policy_has_unused_dispatch(p))
+    uint32_t added = policy_unused_fields(p) & settings_fields_at(level);
+    if (!added)
         return;
     read_definition(p, &defined);
-    p->settings.dispatch = defined.dispatch;
-    p->fields |= SETTINGS_DISPATCH;
+    settings_merge(&p->settings, &defined, added);
+    p->fields |= added;
 }
 
 enum err policy_check(const struct policy *p, struct err_detail *detail) {
@@ -151,7 +152,7 @@ bool policy_decode(struct decoder *d, struct policy *out) {
 /* The setting max-bytes limits a backlog, so it trims a history only in a policy that names streams. */
 bool policy_is_for_streams(const struct policy *p) {
     uint32_t fit = SETTINGS_RETAIN | SETTINGS_REPLICAS | SETTINGS_DEDUP_WINDOW | SETTINGS_ACK_TIMEOUT |
-                   SETTINGS_RETRY_BACKOFF | SETTINGS_DISPATCH;
+                   SETTINGS_RETRY_BACKOFF | LATE_ARGUMENT_FIELDS;
     if (p->target == POLICY_TO_STREAMS || p->said.fields & SETTINGS_MAX_BYTES)
         fit |= SETTINGS_MAX_BYTES;
     return !(p->fields & ~fit) && is_for(p, POLICY_TO_STREAMS, QUEUE_STREAM);

@@ -176,6 +176,12 @@ static bool write_redeliveries(const struct row *row, const struct mailbox_setti
     return s->max_deliveries;
 }
 
+/* A wrong value is no error, because programs and files of release 0.5 may give any. */
+static const char *read_isolation(struct reader *r) {
+    r->ignores_value = read_number(r) != NULL;
+    return NULL;
+}
+
 static const char *read_retry_type(struct reader *r) {
     r->retries_disabled = says(r, "disabled");
     return NULL;
@@ -343,6 +349,7 @@ static const struct conversion as_age = {read_age, write_age, same_age};
 static const struct conversion as_history_size = {read_history_size, write_history_size, same_history_size};
 static const struct conversion as_overflow = {read_overflow, write_overflow};
 static const struct conversion as_redeliveries = {read_redeliveries, write_redeliveries};
+static const struct conversion as_isolation = {read_isolation, write_number};
 static const struct conversion as_retry_type = {read_retry_type};
 static const struct conversion as_retry_min = {read_retry_min};
 static const struct conversion as_retry_max = {read_retry_max};
@@ -378,6 +385,7 @@ static const struct row rows[] = {
     {"x-delayed-retry-type", "delayed-retry-type", {0}, &as_retry_type},
     {"x-delayed-retry-min", "delayed-retry-min", AT(retry_min), &as_retry_min},
     {"x-delayed-retry-max", "delayed-retry-max", AT(retry_max), &as_retry_max},
+    {ARGUMENT_ISOLATION, POLICY_KEY_ISOLATION, AT(isolate_retries), &as_isolation},
     {"x-cache-ttl", NULL, AT(dedup_window), &as_number},
     {"x-consumer-timeout", "consumer-timeout", AT(ack_timeout), &as_timeout},
     {"x-queue-master-locator", "queue-master-locator", {0}, &as_locator, .only = QUEUE_CLASSIC},
@@ -400,6 +408,10 @@ static const struct row rows[] = {
     {NULL, "initial-cluster-size", .only = QUEUE_STREAM},
 };
 
+const struct late_argument late_arguments[LATE_ARGUMENTS] = {
+    {ARGUMENT_DISPATCH, POLICY_KEY_DISPATCH, DISPATCH_SWITCHABLE_EXPECTED, SETTINGS_DISPATCH},
+    {ARGUMENT_ISOLATION, POLICY_KEY_ISOLATION, ISOLATION_EXPECTED, SETTINGS_ISOLATE_RETRIES}};
+
 #define ROWS_EACH(r) for (const struct row *r = rows; r < rows + sizeof rows / sizeof *rows; r++)
 
 /* NULL: the argument has no effect. */
@@ -414,6 +426,15 @@ static const struct row *row_of(const struct argument *a, bool of_policy) {
 
 bool queue_argument_known(const struct argument *a, bool of_policy) {
     return row_of(a, of_policy);
+}
+
+static bool is_late(const struct row *row) {
+    return setting_of(row)->update & LATE_ARGUMENT_FIELDS;
+}
+
+bool queue_argument_is_late(const struct argument *a) {
+    const struct row *row = row_of(a, false);
+    return row && is_late(row);
 }
 
 bool queue_policy_key_is_setting(const struct argument *a) {
@@ -492,7 +513,7 @@ static struct wrong_argument read_rows(struct reader *r, bool of_policy) {
         if (streams_lack(row))
             not_of_streams = name;
         r->row = row;
-        r->value = value_of(&a, r->queue->from_file);
+        r->value = value_of(&a, r->queue->from_file || is_late(row)); /* so that queue_choices agrees */
         r->ignores_value = false;
         const char *expected = row->conversion->read(r);
         if (r->ignores_value)
@@ -544,6 +565,8 @@ bool queue_argument_acts(const struct argument *a, struct arguments all, bool st
     read_rows(&r, false);
     if (row->conversion == &as_dispatch)
         return queue_asks_for_dispatch(all, s.dispatch);
+    if (row->conversion == &as_isolation)
+        return r.choices.fields & SETTINGS_ISOLATE_RETRIES && !stream;
     if (row->conversion == &as_strategy)
         return r.choices.has_strategy;
     if (row->conversion == &as_locator)
@@ -586,7 +609,7 @@ void queue_arguments_against_loss(struct arguments all, struct encoder *out) {
 struct arguments queue_arguments_known(struct arguments all, struct encoder *out) {
     for (struct argument a; arguments_next(&all, &a);) {
         bool is_small = !a.items.size && a.string_size < ROUTE_NAME_BYTES;
-        if (is_small && row_of(&a, false) && !argument_named(&a, ARGUMENT_DISPATCH))
+        if (is_small && row_of(&a, false) && !queue_argument_is_late(&a))
             arguments_add(out, &a);
     }
     return arguments_sort(out);
@@ -639,7 +662,7 @@ bool queue_undo_updates(const char *prefix, struct arguments recorded, struct ma
     struct mailbox_settings created;
     bool valid = !queue_settings(&q, &created).name;
     if (valid)
-        settings_merge(own, &created, ~(uint32_t)SETTINGS_DISPATCH);
+        settings_merge(own, &created, ~(uint32_t)LATE_ARGUMENT_FIELDS);
     encoder_free(&typed);
     return valid;
 }

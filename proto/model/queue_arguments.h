@@ -12,6 +12,21 @@
 #define ARGUMENT_TEXT_EXPECTED "a string of at most 255 bytes"
 #define ARGUMENT_DISPATCH      "x-dispatch"
 #define POLICY_KEY_DISPATCH    "dispatch"
+#define ARGUMENT_ISOLATION     "x-isolate-retries"
+#define POLICY_KEY_ISOLATION   "isolate-retries"
+#define ISOLATION_EXPECTED     "a number of milliseconds, 0 or more"
+
+/* A late argument, or its key in a policy, is one that an earlier release has stored without an effect. So it
+ * never makes a declaration fail, and it acts only from the level of its setting on. */
+struct late_argument {
+    const char *name, *policy_key, *expected;
+    uint32_t field;
+};
+
+enum { LATE_ARGUMENTS = 2, LATE_ARGUMENT_FIELDS = SETTINGS_DISPATCH | SETTINGS_ISOLATE_RETRIES };
+extern const struct late_argument late_arguments[LATE_ARGUMENTS];
+#define LATE_ARGUMENTS_EACH(late)                                                                            \
+    for (const struct late_argument *late = late_arguments; late < late_arguments + LATE_ARGUMENTS; late++)
 
 enum queue_type { QUEUE_CLASSIC = 1, QUEUE_QUORUM = 2, QUEUE_STREAM = 4 };
 
@@ -56,6 +71,7 @@ bool queue_age_parse(const char *text, size_t size, usec_t *out);
 
 /* Whether an argument, or a key of a policy, has an effect on queues. Only a->name is read. */
 bool queue_argument_known(const struct argument *a, bool of_policy);
+bool queue_argument_is_late(const struct argument *a);
 /* Whether an argument of a valid declaration has an effect with its value, on a stream or another queue. */
 bool queue_argument_acts(const struct argument *a, struct arguments all, bool stream);
 /* Whether the key of a policy gives a row of the table of settings. */
@@ -68,14 +84,14 @@ struct arguments queue_policy_keys_of(const struct mailbox_settings *s, uint32_t
 
 /* Adds to *out the arguments that ask to reject at a limit, or to keep dead letters. */
 void queue_arguments_against_loss(struct arguments all, struct encoder *out);
-/* Adds the arguments that have an effect, and returns the sorted table. Controllers of release 0.4 must get
- * the same table, so x-dispatch is left out. */
+/* Adds the arguments that have an effect, and returns the sorted table. Controllers of earlier releases must
+ * get the same table, so late arguments are left out. */
 struct arguments queue_arguments_known(struct arguments all, struct encoder *out);
 /* The same with the arguments that stand for these settings. */
 struct arguments queue_arguments_of(const struct mailbox_settings *s, struct encoder *out);
 
-/* Undoes all updates of a queue's own settings except dispatch, given the recorded arguments that created
- * the queue. Returns false, and changes nothing, if the arguments are not valid for the queue. */
+/* Undoes all updates of a queue's own settings except those of late arguments, given the recorded arguments
+ * that created the queue. Returns false, and changes nothing, if the arguments are not valid for it. */
 bool queue_undo_updates(const char *prefix, struct arguments recorded, struct mailbox_settings *own);
 
 /* A flag or argument in which a declaration differs from a mailbox. */

@@ -51,6 +51,8 @@ const char *setting_note(const struct setting *row, const struct mailbox_setting
         return ttl_note(in_force);
     case SETTINGS_MAX_DELIVERIES:
         return dead_letters_wanted(in_force) ? NULL : "then dropped: there is no dead-letter target";
+    case SETTINGS_ISOLATE_RETRIES:
+        return settings_isolate(in_force) ? NULL : "no effect without a max-deliveries of 3 or more";
     case SETTINGS_DEAD_LETTER_ON:
         return dead_letters_wanted(in_force) ? NULL : "no effect without a dead-letter target";
     case SETTINGS_DEAD_LETTER_KEY:

@@ -61,7 +61,7 @@ static bool policy_wins(const struct mailbox_settings *policy, uint32_t field, c
                (!s->dead_letter_key[0] ||
                 (decided & SETTINGS_DEAD_LETTER_EXCHANGE && route_is_default(s->dead_letter_exchange)));
     return field != SETTINGS_OVERFLOW && !(decided & field) && is_default(s, field) &&
-           (field != SETTINGS_REPLICAS || open);
+           (!(field & DECLARATION_CHOOSABLE) || open);
 }
 
 /* False: the mailbox has not chosen, and *out is its default. A queue without a limit has the setting
@@ -183,6 +183,8 @@ uint32_t settings_chosen_defaults(const struct declaration *d) {
         defaults |= SETTINGS_REPLICAS;
     if (dispatch_is_switchable(d->own.dispatch)) /* after a switch, programs may declare either mode */
         defaults |= SETTINGS_DISPATCH;
+    if (!d->own.isolate_retries)
+        defaults |= SETTINGS_ISOLATE_RETRIES;
     return d->chosen & defaults;
 }
 

@@ -51,13 +51,16 @@ static bool list_vhosts(struct inquiry *q) {
     return !q->by.error.code;
 }
 
-/* The declared arguments, with the mode that the mailbox has been given since. */
+/* The declared arguments, with the late ones as the mailbox has been given them since. */
 static json_t *exported_arguments(const mr_declared *declared) {
     struct encoder scratch = {0};
     json_t *all = json_arguments(arguments_shown(declared, &scratch));
     int mode = declared->own->dispatch;
     if (mode == MR_DISPATCH_LEAST_LOADED || mr_declared_chosen(declared) & MR_UPDATE_DISPATCH)
         json_object_set_new(all, ARGUMENT_DISPATCH, json_string(mr_dispatch_name(mode)));
+    usec_t window = internal_declaration(declared).own.isolate_retries;
+    if (window || mr_declared_chosen(declared) & SETTINGS_ISOLATE_RETRIES)
+        json_object_set_new(all, ARGUMENT_ISOLATION, json_integer((json_int_t)duration_ms(window)));
     encoder_free(&scratch);
     return all;
 }

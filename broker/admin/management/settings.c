@@ -177,6 +177,10 @@ static bool may_create(struct inquiry *q, const struct queue_request *r, uint32_
         error_of(&q->by.error, MR_EVERSION, "round-robin cannot be chosen yet: " TEXT_UNFINISHED);
         return false;
     }
+    if (fields & SETTINGS_ISOLATE_RETRIES && !r->queue.isolates_retries) {
+        error_of(&q->by.error, MR_EVERSION, "isolate-retries cannot be set yet: " TEXT_UNFINISHED);
+        return false;
+    }
     return true;
 }
 
@@ -185,8 +189,7 @@ static bool create(struct inquiry *q, struct queue_request *r, uint32_t fields) 
     if (r->queue.subscription[0])
         return declare_queue(&q->by, r);
     uint32_t chosen = chosen_defaults(r, fields);
-    if (!(fields & SETTINGS_DISPATCH))
-        queue_check_dispatch(&q->by, r);
+    late_arguments_check(&q->by, r, fields);
     if (!queue_create(&q->by, r))
         return false;
     return record_choices(q, r, chosen);

@@ -5,6 +5,7 @@
 
 #include "controller/core/core.h"
 #include "model/queue_names.h"
+#include "wire/settings_message.h"
 
 enum { TEXT_BYTES = 768 };
 
@@ -117,7 +118,7 @@ void audit_request(struct controller *c, const Mr__Request *m) {
         break;
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
         SETTINGS_FOREACH(row) {
-            if (row->update & m->mailbox_update->fields)
+            if (row->update & settings_named_fields(m->mailbox_update))
                 APPEND(text, ", %s", row->name);
         }
         break;

@@ -113,15 +113,21 @@ static enum err keep_unseen(const struct controller *c, struct command *out, str
     return ERR_OK;
 }
 
-/* Earlier clients are not shown the setting dispatch, so their changes keep it, unless they have seen its key. */
-static void keep_dispatch(const struct controller *c, const Mr__PolicyChange *m, struct policy *p) {
+/* The settings of policies that a client does not know. Its tools would stop at a policy with one of them. */
+static uint32_t unknown_fields(unsigned level, bool knows_dispatch) {
+    return POLICY_FIELDS & ~settings_fields_at(level) & ~(knows_dispatch ? (uint32_t)SETTINGS_DISPATCH : 0);
+}
+
+/* A client is not shown such settings, so its change keeps them, unless it gives or removes their keys. */
+static void keep_unknown(const struct controller *c, const Mr__PolicyChange *m, struct policy *p) {
     const struct policy *old = policies_find(metadata_policies(c->metadata), p->prefix, policy_layer(p), p->name);
-    if (m->knows_dispatch || !old || !(old->fields & SETTINGS_DISPATCH))
+    if (!old)
         return;
-    if (m->definition[0] && old->said.fields & SETTINGS_DISPATCH)
-        return;
-    p->settings.dispatch = old->settings.dispatch;
-    p->fields |= SETTINGS_DISPATCH;
+    uint32_t kept = old->fields & ~p->fields & unknown_fields(m->level, m->knows_dispatch);
+    if (m->definition[0])
+        kept &= ~old->said.fields;
+    settings_merge(&p->settings, &old->settings, kept);
+    p->fields |= kept;
 }
 
 static enum err definition_of(const struct controller *c, const Mr__PolicyChange *m, struct command *out,
@@ -132,14 +138,12 @@ static enum err definition_of(const struct controller *c, const Mr__PolicyChange
     if (m->definition[0] && !arguments_from_text(m->definition, &out->room))
         return err_set(detail, ERR_INVALID,
                        "wrong definition, expected a JSON object of " ARGUMENTS_EXPECTED);
-    keep_dispatch(c, m, p);
     bool as_release_0_3 = m->plain_target || metadata_level(c->metadata) < LEVEL_TENANTS;
     if (as_release_0_3 && !out->room.size && !m->target)
         return ERR_OK;
     struct wrong_argument wrong =
         policy_define(p, m->target ? m->target : p->target, arguments_in(&out->room));
-    if (metadata_level(c->metadata) >= LEVEL_RESILIENCE)
-        policy_use_dispatch(p);
+    policy_use_late_keys(p, metadata_level(c->metadata));
     return wrong.name ? err_set(detail, ERR_INVALID, "wrong %s, expected %s", wrong.name, wrong.expected)
                       : ERR_OK;
 }
@@ -155,8 +159,12 @@ static bool policy_of(const struct controller *c, const Mr__PolicyChange *m, str
         err_set(detail, ERR_INVALID, "malformed policy");
     else if (!expression_check(p->pattern, why, sizeof why))
         err_set(detail, ERR_INVALID, "pattern '%.80s' is not valid: %s", p->pattern, why);
-    else
-        return m->removed || definition_of(c, m, out, detail) == ERR_OK;
+    else if (m->removed)
+        return true;
+    else if (definition_of(c, m, out, detail) == ERR_OK) {
+        keep_unknown(c, m, p);
+        return true;
+    }
     return false;
 }
 
@@ -370,15 +378,13 @@ static void on_policy_list(struct controller_link *l, const Mr__Request *m) {
         route_prefix(m->policy_list->vhost, prefix);
         scope = policies_of_host(table, prefix);
     }
-    /* the tools of an earlier release stop at a policy with a setting that they do not know */
-    uint32_t hidden = POLICY_FIELDS & ~settings_fields_at(m->policy_list->level);
-    if (m->policy_list->knows_dispatch)
-        hidden &= ~(uint32_t)SETTINGS_DISPATCH;
+    uint32_t hidden = unknown_fields(m->policy_list->level, m->policy_list->knows_dispatch);
     policies_encode_at(scope, m->policy_list->level, hidden, &e);
     bool typed = metadata_level(l->controller->metadata) >= LEVEL_TENANTS;
     controller_respond(l, m->request,
                        NEW(response, .policies = {e.size, e.data}, .policies_typed = typed,
                            .policies_lengthen = metadata_level(l->controller->metadata) >= LEVEL_RESILIENCE,
+                           .policies_level = metadata_level(l->controller->metadata),
                            .policies_total = (uint32_t)table->all.count));
     encoder_free(&e);
 }

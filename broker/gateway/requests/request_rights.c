@@ -8,6 +8,7 @@
 
 #include "gateway/requests/private.h"
 #include "model/permissions.h"
+#include "wire/settings_message.h"
 
 static bool may_change(const struct session *s, enum user_action action, const char *mailbox, char *text) {
     return rights_on_mailbox(s, action, mailbox, text) && owner_lets_change(s, mailbox, text);
@@ -193,7 +194,7 @@ static bool may_request(const struct session *s, const Mr__Request *m, char *tex
     case ON_SETTINGS:
         return may_change(s, row->action, name, text) &&
                may_divert(s, rights_mailbox(s, name, NULL), m->mailbox_update->settings,
-                          m->mailbox_update->fields, text);
+                          settings_named_fields(m->mailbox_update), text);
     case ON_EXCHANGE:
         return may_change_exchange(s, row->action, m->exchange_change, text);
     }

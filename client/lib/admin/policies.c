@@ -29,7 +29,7 @@ static int text_take(char *out, size_t size, const char *text, const char *what,
 /* Sends the policy untyped; its target and definition travel beside it. With the definition "", the cluster
  * keeps those keys of the stored one that are no settings. */
 static int policy_send(mr_client *c, const struct policy *policy, const char *definition, bool removed,
-                       int64_t timeout_ms, mr_error *error) {
+                       unsigned level, int64_t timeout_ms, mr_error *error) {
     struct policy p = *policy;
     struct err_detail detail;
     if (strlen(definition) > ARGUMENTS_TEXT_BYTES_MAX)
@@ -44,6 +44,7 @@ static int policy_send(mr_client *c, const struct policy *policy, const char *de
     what.policy = (ProtobufCBinaryData){e.size, e.data};
     what.removed = removed;
     what.knows_dispatch = true;
+    what.level = level;
     what.plain_target = !policy->typed;
     what.target = p.target > POLICY_TO_QUORUM ? (uint32_t)p.target : 0;
     what.definition = (char *)definition;
@@ -59,10 +60,13 @@ int internal_policy_set(mr_client *c, const struct policy *policy, int64_t timeo
     settings_merge(&p.settings, &given, p.fields);
     p.flags = (p.flags & POLICY_OPERATOR) | policy_flags_of(p.target);
     char *definition = arguments_json_text(p.definition);
-    int code = policy_send(c, &p, definition, false, timeout_ms, error);
+    int code = policy_send(c, &p, definition, false, RELEASE_LEVEL, timeout_ms, error);
     free(definition);
     return code;
 }
+
+/* mr_settings has no later settings, so a policy keeps those when a program sets it again. */
+enum { LEVEL_OF_STRUCT = LEVEL_RESILIENCE };
 
 static int change(mr_client *c, const mr_full_policy *in, bool removed, int64_t timeout_ms, mr_error *error) {
     struct policy p = {.priority = in->priority, .flags = in->flags, .fields = in->fields};
@@ -85,7 +89,7 @@ static int change(mr_client *c, const mr_full_policy *in, bool removed, int64_t 
     bool has_keys = in->definition && strlen(in->definition) > strlen(NO_DEFINITION);
     if (removed || in->apply_to || (has_keys && !policy_is_for_queues(&p)))
         p.flags = (p.flags & POLICY_OPERATOR) | policy_flags_of(p.target);
-    return policy_send(c, &p, in->definition ? in->definition : "", removed, timeout_ms, error);
+    return policy_send(c, &p, in->definition ? in->definition : "", removed, LEVEL_OF_STRUCT, timeout_ms, error);
 }
 
 int mr_full_policy_set(mr_client *c, const mr_full_policy *policy, int64_t timeout_ms, mr_error *error) {
@@ -139,6 +143,8 @@ static const struct policy_list *list_new(const struct policy_scope *all, size_t
         list->level = LEVEL_TENANTS;
     if (m->policies_lengthen)
         list->level = LEVEL_RESILIENCE;
+    if (m->policies_level)
+        list->level = m->policies_level;
     return list;
 }
 
@@ -189,7 +195,7 @@ static const mr_full_policy_list *list_to_public(const struct policy_list *all, 
                                      .vhost = info_text(info, p->vhost),
                                      .pattern = info_text(info, p->pattern),
                                      .settings = info_settings(info, &p->settings),
-                                     .fields = p->fields,
+                                     .fields = p->fields & SETTINGS_STRUCT_FIELDS,
                                      .flags = p->flags,
                                      .priority = p->priority,
                                      .definition = info_json(info, p->definition),

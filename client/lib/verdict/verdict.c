@@ -263,7 +263,7 @@ static mr_verdict of_messages(const struct verdict_input *in) {
                                              number_of(in, s->delayed, " wait")));
     bool moves = is_below(in, idle_of(in), MOVING_US) || (unattended && is_polled(in));
     bool blocked = s->reason[0] && (s->leased || !state_is(s->reason, STATE_KEY_BLOCKED));
-    if (!moves && (blocked || s->leased))
+    if (wait == STATE_ISOLATING || (!moves && (blocked || s->leased)))
         return of_held(in, wait);
     bool only_delayed = s->delayed && !blocked && !s->leased;
     if (only_delayed && !leader_fails)

@@ -78,6 +78,11 @@ SIZE_POLICIES = [dict(SIZE_POLICY, name='@', vhost='/')]
 ALTERNATE_POLICY = {'pattern': '^@$', 'apply-to': 'exchanges', 'definition': {'alternate-exchange': 'rest'}}
 BY_LOAD = {'x-dispatch': 'least-loaded'}
 LOAD_POLICY = {'pattern': '^@$', 'definition': {'dispatch': 'least-loaded'}}
+IS_ISOLATING = 'mailbox show @', r'"isolate_retries_ms": ?7000\b'
+ISOLATING = {'x-isolate-retries': 7000}
+ISOLATING_ENTRY = dict(STREAM_ENTRY, arguments=ISOLATING)
+ISOLATING_POLICY = {'pattern': '^@$', 'definition': {'isolate-retries': 7000}}
+WINDOW = {'isolate-retries': '7s'}
 DECLARE_STREAM = amqp091('queue_declare', queue='@', durable=True, arguments=STREAM)
 
 FEATURES = {
@@ -136,6 +141,24 @@ FEATURES = {
     'dispatch-policy-apply': Row(7, apply(policies={'@': LOAD_POLICY}), IS_BY_LOAD, MAILBOX),
     'dispatch-policy-import': Row(7, apply(**rabbitmq(policies=[dict(LOAD_POLICY, name='@', vhost='/')])), IS_BY_LOAD,
                                   MAILBOX),
+    'isolate-cli': Row(8, cli('mailbox create @ --isolate-retries 7s'), IS_ISOLATING),
+    'isolate-update': Row(8, cli('mailbox update @ --isolate-retries 7s'), IS_ISOLATING, MAILBOX),
+    'isolate-form': Row(8, http('PUT', '/api/queues/%2F/@/settings', settings=WINDOW), IS_ISOLATING, MAILBOX),
+    'isolate-new-form': Row(8, new_by_form(settings=WINDOW), IS_ISOLATING),
+    'isolate-off-form': Row(8, new_by_form(settings={'isolate-retries': '0s'}), EXISTS),
+    'isolate-apply': Row(8, apply(mailboxes={'@': WINDOW}), IS_ISOLATING),
+    'isolate-apply-update': Row(8, apply(mailboxes={'@': WINDOW}), IS_ISOLATING, MAILBOX),
+    'isolate-restore': Row(8, restore('mailbox create @ --isolate-retries 7s'), IS_ISOLATING),
+    'x-isolate-amqp091': Row(8, amqp091('queue_declare', queue='@', durable=True, arguments=ISOLATING), IS_ISOLATING),
+    'x-isolate-amqp10': Row(8, amqp10('PUT', '/queues/@', arguments=ISOLATING), IS_ISOLATING),
+    'x-isolate-http': Row(8, http('PUT', '/api/queues/%2F/@', durable=True, arguments=ISOLATING), IS_ISOLATING),
+    'x-isolate-import': Row(8, apply(**rabbitmq(queues=[ISOLATING_ENTRY])), IS_ISOLATING),
+    'x-isolate-form': Row(8, new_by_form(arguments=ISOLATING, settings={}), IS_ISOLATING),
+    'isolate-policy-cli': Row(8, cli('policy set @ ^@$ --isolate-retries 7s'), IS_ISOLATING, MAILBOX),
+    'isolate-policy-http': Row(8, http('PUT', '/api/policies/%2F/@', **ISOLATING_POLICY), IS_ISOLATING, MAILBOX),
+    'isolate-policy-apply': Row(8, apply(policies={'@': ISOLATING_POLICY}), IS_ISOLATING, MAILBOX),
+    'isolate-policy-import': Row(8, apply(**rabbitmq(policies=[dict(ISOLATING_POLICY, name='@', vhost='/')])),
+                                 IS_ISOLATING, MAILBOX),
     'alternate-cli': Row(6, cli('policy set @ ^@$ --alternate rest'), HAS_POLICY),
     'alternate-http': Row(6, http('PUT', '/api/policies/%2F/@', **ALTERNATE_POLICY), HAS_POLICY),
     'alternate-import': Row(6, apply(**rabbitmq(policies=[dict(ALTERNATE_POLICY, name='@', vhost='/')])), HAS_POLICY,
