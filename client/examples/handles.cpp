@@ -28,18 +28,28 @@ using Client = std::unique_ptr<mr_client, Close>;
 using Consumer = std::unique_ptr<mr_consumer, Close>; // must end before its Client
 using Message = std::unique_ptr<mr_message, Close>;
 
+void on_notice(void *, int kind, const mr_error *detail) {
+    if (kind == MR_NOTICE_SETTINGS_IGNORED)
+        std::cerr << detail->text << '\n';
+}
+
 Client open_client() {
+    mr_client_options options{};
+    options.struct_size = sizeof options;
+    options.notice = on_notice;
     mr_client *client;
     mr_error error;
-    if (mr_client_open(nullptr, &client, &error) != MR_OK)
+    if (mr_client_open(&options, &client, &error) != MR_OK)
         throw std::runtime_error(error.text);
     return Client(client);
 }
 
-// Mailboxes that exist keep their settings, which an operator may have changed.
+// A mailbox that exists keeps its settings. So all programs of a mailbox ask for the same ones, and may start
+// in any order.
 void create_mailboxes(const Client &client, const char *jobs) {
     const mr_setting settings[] = {
-        {"max-deliveries", "5"},
+        {"retry-backoff", "100ms..1m"},
+        {"max-deliveries", "4"},
         {"dead-letter", "failed"},
         {"isolate-retries", "10s"}, // a job that crashes the program takes no others with it
     };

@@ -2,7 +2,7 @@
 /*
  * A worker with 8 threads. Jobs may take longer than the mailbox's ack timeout, because the library renews
  * their leases. SIGTERM or Ctrl-C lets the running jobs finish, and leaves the others in the mailbox. Here, a
- * job begins with the number of milliseconds that it takes. One that fails five times moves to the mailbox
+ * job begins with the number of milliseconds that it takes. One that fails four times moves to the mailbox
  * "failed".
  *
  *     pool MAILBOX
@@ -17,10 +17,18 @@
 
 enum { THREADS = 8, STEP_MS = 50, FINISH_MS = 60000 };
 
-/* Mailboxes that exist keep their settings, which an operator may have changed. */
+static void on_notice(void *ctx, int kind, const mr_error *detail) {
+    (void)ctx;
+    if (kind == MR_NOTICE_SETTINGS_IGNORED)
+        fprintf(stderr, "%s\n", detail->text);
+}
+
+/* A mailbox that exists keeps its settings. So all programs of a mailbox ask for the same ones, and may start
+ * in any order. */
 static int create_mailboxes(mr_client *client, const char *jobs, mr_error *error) {
     const mr_setting settings[] = {
-        {"max-deliveries", "5"},
+        {"retry-backoff", "100ms..1m"},
+        {"max-deliveries", "4"},
         {"dead-letter", "failed"},
         {"isolate-retries", "10s"}, /* a job that crashes the program takes no others with it */
     };
@@ -69,11 +77,12 @@ int main(int argc, char **argv) {
     static int failed;
     mr_consumer_options options = {
         .struct_size = sizeof options, .consume = work, .threads = THREADS, .ended = ended, .ctx = &failed};
+    mr_client_options notices = {.struct_size = sizeof notices, .notice = on_notice};
     mr_client *client;
     mr_consumer *worker;
     mr_error error;
     int number;
-    if (mr_client_open(NULL, &client, &error) != MR_OK ||
+    if (mr_client_open(&notices, &client, &error) != MR_OK ||
         create_mailboxes(client, argv[1], &error) != MR_OK ||
         mr_consumer_open(client, argv[1], &options, MR_TIMEOUT_DEFAULT, &worker, &error) != MR_OK) {
         fprintf(stderr, "%s\n", error.text);

@@ -9,7 +9,14 @@
 #include <mailroom.h>
 #include <stdio.h>
 
-/* Mailboxes that exist keep their settings, which an operator may have changed. */
+static void on_notice(void *ctx, int kind, const mr_error *detail) {
+    (void)ctx;
+    if (kind == MR_NOTICE_SETTINGS_IGNORED)
+        fprintf(stderr, "%s\n", detail->text);
+}
+
+/* A mailbox that exists keeps its settings. So all programs of a mailbox ask for the same ones, and may start
+ * in any order. */
 static int create_mailboxes(mr_client *client, const char *jobs, mr_error *error) {
     const mr_setting settings[] = {
         {"retry-backoff", "100ms..1m"},
@@ -48,10 +55,11 @@ int main(int argc, char **argv) {
         return fprintf(stderr, "usage: worker MAILBOX\n"), 2;
     mr_consumer_options one_at_a_time = {.struct_size = sizeof one_at_a_time, .credit = 1, .threads = 1};
     mr_error error;
+    mr_client_options notices = {.struct_size = sizeof notices, .notice = on_notice};
     mr_client *client;
     mr_consumer *jobs;
     mr_message *job;
-    if (mr_client_open(NULL, &client, &error) == MR_OK &&
+    if (mr_client_open(&notices, &client, &error) == MR_OK &&
         create_mailboxes(client, argv[1], &error) == MR_OK &&
         mr_consumer_open(client, argv[1], &one_at_a_time, MR_TIMEOUT_DEFAULT, &jobs, &error) == MR_OK) {
         while (mr_consumer_next(jobs, 60000, &job, &error) == MR_OK) {

@@ -182,6 +182,25 @@ class Installed(Case):
                     self.assertRegex(program.communicate(timeout=harness.PATIENCE)[1], 'deleted|not found')
                     self.assertEqual(program.returncode, 1)
 
+    def test_the_examples_of_a_job_queue_start_in_any_order(self):
+        def start(example, mailbox):
+            """Returns what the example has said of its settings."""
+            if example == 'publish.c':
+                return harness.run([self.example(example), mailbox, '0'], env=self.environment()).stderr
+            program = self.start_example(example, mailbox, stderr=subprocess.PIPE)
+            harness.until(lambda: any(c['name'].endswith(f'-{program.pid}') and c['consumers']
+                                      for c in self.cluster.json('connection list')['connections']))
+            program.kill()
+            return program.stderr.read()
+
+        examples = 'publish.c', 'consume.c', 'worker.c', 'pool.c', 'handles.cpp'
+        self.cluster.cli('mailbox create plain')
+        for first in examples:
+            self.assertIn('dead-letter failed', start(first, 'plain'))
+            for example in first, *examples:
+                self.assertEqual(start(example, first), '', f'{example} after {first}')
+            self.assertEqual(self.cluster.json('mailbox show', first)['dead_letter'], 'failed')
+
     def test_every_example_has_a_test(self):
         self.assertEqual([path.name for path in EXAMPLES if not hasattr(self, f'test_example_{path.stem}')], [])
 
