@@ -197,6 +197,70 @@ Test(silence, a_process_that_is_always_late_notices_a_cut) {
     cr_assert(dialler.ended_at && accepter.ended_at);
 }
 
+static void connect_session(usec_t timeout) {
+    open_link(&dialler, 0);
+    open_link(&accepter, 0);
+    silence_watch_session(&accepter, SILENCE_ACCEPTING, timeout);
+    silence_watch_session(&dialler, SILENCE_DIALLING, timeout);
+}
+
+Test(silence, both_ends_of_a_session_wait_for_the_announced_time) {
+    for (int ms = 0; ms < 3000; ms += 37) {
+        connect_session(3 * USEC_S);
+        pass(ms);
+        dialler.mute = accepter.mute = true;
+        pass(3001);
+        cr_assert_eq(dialler.ended_at - dialler.heard, 3 * USEC_S);
+        cr_assert_eq(accepter.ended_at - accepter.heard, 3 * USEC_S);
+    }
+}
+
+Test(silence, a_session_outlasts_a_pause_of_half_its_time_at_either_end) {
+    struct link *ends[] = {&dialler, &accepter};
+    for (int ms = 0; ms < 3000; ms += 37) {
+        connect_session(3 * USEC_S);
+        pass(ms);
+        use(&dialler);
+        pass(ms % 1000);
+        ends[ms % 2]->frozen = true;
+        pass(1500);
+        ends[ms % 2]->frozen = false;
+        pass(4000);
+        cr_assert(is_whole(), "after %d ms", ms);
+    }
+}
+
+Test(silence, a_pause_of_both_ends_of_a_session_ends_nothing) {
+    for (int ms = 0; ms < 6000; ms += 7) {
+        connect_session(3 * USEC_S);
+        pass(ms % 1500);
+        now += ms * USEC_MS;
+        pass(4000);
+        cr_assert(is_whole(), "after %d ms", ms);
+    }
+}
+
+Test(silence, an_end_that_does_not_read_excuses_its_peer) {
+    connect_session(3 * USEC_S);
+    dialler.frozen = true;
+    for (int i = 0; i < 100; i++) {
+        pass(100);
+        silence_excuse(&accepter);
+    }
+    pass(2999);
+    cr_assert(is_whole());
+    pass(1);
+    cr_assert(accepter.ended_at);
+}
+
+Test(silence, a_client_can_neither_rest_nor_announce_a_moment) {
+    unused = true;
+    connect_session(1);
+    pass(3000);
+    cr_assert_eq(dialler.pings, 1);
+    cr_assert_eq(accepter.ended_at - accepter.heard, 1 * USEC_S);
+}
+
 static void rest(void) {
     unused = true;
     connect_ends(0, 0);
