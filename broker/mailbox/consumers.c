@@ -187,6 +187,10 @@ void on_lease_timer(struct lease *l) {
     struct consumer *c = l->consumer;
     struct dispatcher *d = c->queue->dispatcher;
     d->steps++;
+    if (service_time(d) < l->ends_at) {
+        heap_put(&d->timers, &l->timer, service_timer_at(d, l->ends_at - service_time(d)));
+        return;
+    }
     if (lacked_majority(d)) {
         heap_put(&d->timers, &l->timer, d->now + MAILBOX_LEASE_EXCUSE_US);
         return;
@@ -279,8 +283,7 @@ void consumer_free(struct consumer *c) {
     struct queue *q = c->queue;
     struct lease *l, *next;
     DL_FOREACH_SAFE(c->leases, l, next) { /* only if the whole queue is freed */
-        heap_remove(&q->dispatcher->timers, &l->timer);
-        free(l);
+        lease_free(l);
     }
     set_role(c, &(struct consumer_role){0});
     forget_terms(c);

@@ -20,6 +20,7 @@ struct dispatcher *dispatcher_at(const struct mailbox *m, usec_t now, struct mai
         d->steps = now == d->now ? d->steps : 0;
         d->now = now;
         d->fx = fx;
+        service_advance(d, now);
     }
     return d;
 }
@@ -240,6 +241,7 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
                              .proposed_number = m->ledger.schedule.numbered,
                              .filling = true};
     clocks_copy(&d->clocks, m->ledger.clocks);
+    service_start(d);
     lifetime_start(d);
     d->gateways = xmalloc((gateways_count + 1) * sizeof *gateways);
     for (size_t i = 0; i < gateways_count; i++)

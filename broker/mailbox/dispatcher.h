@@ -22,10 +22,12 @@
 #include "mailbox/key_state.h"
 #include "mailbox/ledger.h"
 #include "mailbox/letters.h"
+#include "mailbox/lifetime.h"
 #include "mailbox/merging.h"
 #include "mailbox/purge.h"
 #include "mailbox/ranges.h"
 #include "mailbox/rotation.h"
+#include "mailbox/service.h"
 #include "mailbox/waits.h"
 #include "mailbox/withheld.h"
 #include "model/removal.h"
@@ -141,7 +143,8 @@ struct lease { /* for consecutive messages, delivered or delayed */
     uint32_t number; /* of the token */
     uint64_t first, end;
     uint64_t live; /* messages in the map that have this lease; the last one frees it */
-    usec_t since;
+    usec_t since, ends_at; /* ends_at: by service time */
+    bool unsent;           /* the host holds its delivery */
     bool fetched; /* by a passive consumer; not one that has cancelled since */
 };
 
@@ -267,17 +270,6 @@ struct queue {
     struct key *blocked;     /* the same for keys without an owner */
 };
 
-struct lifetime {
-    struct heap_node timer;
-    struct mailbox_place owner;
-    usec_t owner_until; /* USEC_NEVER while it is attached */
-    usec_t lost_until;  /* lost consumers may return */
-    size_t lost;
-    usec_t closed_at; /* when the owner or a consumer last closed cleanly */
-    usec_t unused_since, notice_at;
-    bool in_use, used, used_recorded, ended;
-};
-
 struct weighing {
     uint64_t counted;      /* the queues' sums of bytes cover the offsets below this; UINT64_MAX: all */
     uint64_t next;         /* the offset at which to go on */
@@ -307,6 +299,7 @@ struct dispatcher {
     struct queue **queues;
     size_t queues_count, queues_capacity;
     struct heap timers;
+    struct service service;
     bool work; /* for the next mailbox_pump */
     /* see mailbox_surroundings */
     struct mailbox_pressure pressure;
@@ -451,6 +444,8 @@ void messages_requeue(struct queue *q, struct range r, enum return_kind kind, in
                       const struct reply_to *reply_to);
 /* They have expired or overflowed. */
 void messages_drop(struct queue *q, const struct range *r, enum dead_letter_reason reason);
+void lease_renew(struct lease *l, usec_t duration);
+void lease_free(struct lease *l);
 void lease_end(struct lease *l, enum return_kind kind);
 void lease_time_out(struct lease *l);                            /* ends the lease, and reports that */
 enum return_kind return_after_silence(const struct consumer *c); /* the consumer is lost, or a lease has ended */
@@ -672,15 +667,5 @@ bool death_goes_along(const struct mailbox *box, const struct entry_intent *plan
                       const struct routes *targets, const struct dying_message *other);
 void death_pack(const struct mailbox *box, const struct dead_letter *letter, const struct dying_message *m,
                 struct batch_builder *out);
-
-/* lifetime.c */
-enum consumer_event { CONSUMER_LOST, CONSUMER_RETURNED, CONSUMER_CLOSED };
-void lifetime_start(struct dispatcher *d);
-void lifetime_consumer(struct dispatcher *d, const struct consumer *c, enum consumer_event event);
-void lifetime_update(struct dispatcher *d);  /* after consumers have changed, and on its timer */
-void lifetime_changed(struct dispatcher *d); /* the setting `expires` */
-bool is_owner(const struct mailbox *m, const struct consumer_id *id);
-enum err owner_attach(struct dispatcher *d, struct mailbox_place place);
-void owner_detach(struct dispatcher *d, bool clean);
 
 #endif

@@ -59,6 +59,16 @@ static usec_t absence_counts_from(const struct dispatcher *d) {
     return contact->regained_at ? contact->regained_at + MAILBOX_OWNER_GRACE_US : d->now;
 }
 
+/* In real time. The mailbox ends if that time has come. */
+static usec_t next_look(const struct dispatcher *d) {
+    usec_t end = ends_at(d), now = service_lifetime(d);
+    if (end == USEC_NEVER)
+        return USEC_NEVER;
+    if (end > now)
+        return service_timer_at(d, end - now);
+    return end == d->lifetime.closed_at ? d->now : absence_counts_from(d);
+}
+
 void lifetime_update(struct dispatcher *d) {
     struct lifetime *l = &d->lifetime;
     bool present = false;
@@ -66,12 +76,10 @@ void lifetime_update(struct dispatcher *d) {
         return;
     bool in_use = has_consumer(d, &present) || d->gateways_count || readers_count(d->mailbox);
     if (l->in_use)
-        l->unused_since = d->now;
+        l->unused_since = service_lifetime(d);
     l->in_use = in_use;
     l->used |= present;
-    usec_t at = ends_at(d);
-    if (at <= d->now && at != l->closed_at)
-        at = absence_counts_from(d);
+    usec_t at = next_look(d);
     if (at <= d->now && !l->ended) {
         l->ended = true;
         l->notice_at = d->now;
@@ -88,14 +96,14 @@ void lifetime_update(struct dispatcher *d) {
 
 void lifetime_start(struct dispatcher *d) {
     d->lifetime = (struct lifetime){.timer.kind = TIMER_LIFETIME,
-                                    .unused_since = d->now,
-                                    .owner_until = d->now + MAILBOX_OWNER_GRACE_US,
-                                    .lost_until = d->now + MAILBOX_OWNER_GRACE_US};
+                                    .unused_since = service_lifetime(d),
+                                    .owner_until = service_lifetime(d) + MAILBOX_OWNER_GRACE_US,
+                                    .lost_until = service_lifetime(d) + MAILBOX_OWNER_GRACE_US};
 }
 
 void lifetime_changed(struct dispatcher *d) {
     d->lifetime.ended &= settings_have_lifetime(&d->latest_settings);
-    d->lifetime.unused_since = d->now;
+    d->lifetime.unused_since = service_lifetime(d);
     lifetime_update(d);
 }
 
@@ -103,15 +111,15 @@ void lifetime_consumer(struct dispatcher *d, const struct consumer *c, enum cons
     struct lifetime *l = &d->lifetime;
     if (c->role.passive)
         return;
-    if (l->lost_until <= d->now)
+    if (l->lost_until <= service_lifetime(d))
         l->lost = 0;
     if (event == CONSUMER_LOST) {
         l->lost++;
-        l->lost_until = d->now + MAILBOX_OWNER_GRACE_US;
+        l->lost_until = service_lifetime(d) + MAILBOX_OWNER_GRACE_US;
     } else if (event == CONSUMER_RETURNED && l->lost) {
         l->lost--;
     } else if (event == CONSUMER_CLOSED && !l->lost) {
-        l->lost_until = l->closed_at = d->now;
+        l->lost_until = l->closed_at = service_lifetime(d);
     }
 }
 
@@ -131,9 +139,9 @@ enum err owner_attach(struct dispatcher *d, struct mailbox_place place) {
 void owner_detach(struct dispatcher *d, bool clean) {
     struct lifetime *l = &d->lifetime;
     if (clean)
-        l->closed_at = d->now;
+        l->closed_at = service_lifetime(d);
     if (clean || l->owner_until == USEC_NEVER)
-        l->owner_until = d->now + (clean ? 0 : MAILBOX_OWNER_GRACE_US);
+        l->owner_until = service_lifetime(d) + (clean ? 0 : MAILBOX_OWNER_GRACE_US);
     lifetime_update(d);
 }
 
@@ -148,8 +156,10 @@ void mailbox_used(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
 }
 
 bool mailbox_touch(struct mailbox *m, usec_t now) {
-    if (m->dispatcher)
-        m->dispatcher->lifetime.unused_since = now;
+    if (m->dispatcher) {
+        service_advance(m->dispatcher, now);
+        m->dispatcher->lifetime.unused_since = service_lifetime(m->dispatcher);
+    }
     const struct lifetime *l = m->dispatcher ? &m->dispatcher->lifetime : NULL;
     return !l || (!l->ended && (!m->options.settings.owner[0] || l->owner_until == USEC_NEVER));
 }

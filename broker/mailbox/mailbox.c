@@ -486,12 +486,12 @@ bool mailbox_consumer_stats(const struct mailbox *m, size_t subscription, const 
         return false;
     *at = c;
     DL_FOREACH(c->leases, l)
-    since = l->since < since ? l->since : since;
+    since = !l->unsent && l->since < since ? l->since : since;
     *out = (struct consumer_stats){.id = c->id,
                                    .client = c->client,
                                    .host = c->host,
                                    .user = c->user,
-                                   .holds_since = c->leases ? since + d->clock_offset : 0,
+                                   .holds_since = since != USEC_NEVER ? since + d->clock_offset : 0,
                                    .credit = c->total_credit,
                                    .leased = c->unsettled,
                                    .hung = c->health.hung,

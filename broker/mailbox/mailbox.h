@@ -303,6 +303,7 @@ void mailbox_effects_free(struct mailbox_effects *fx);
 struct cluster_contact {
     usec_t until;       /* the contact is lost unless it is renewed by then; 0: there has been none yet */
     usec_t regained_at; /* 0: it was never lost */
+    usec_t lacked;      /* for so long in all, before `until` */
 };
 
 struct mailbox_options {
@@ -316,6 +317,7 @@ struct mailbox_options {
     void (*applies)(void *ctx, const struct entry *entry);
     void *applies_ctx;
     const struct cluster_contact *contact; /* its owner keeps it current; NULL: always in contact */
+    const struct host_delays *delays;      /* the same (service.h); NULL: the host is never held up */
 };
 
 /* Creates the subscription "default" from offset 0, unless settings.no_default. Without subscriptions,
@@ -520,7 +522,7 @@ void mailbox_settle(struct mailbox *m, struct mailbox_origin origin, const struc
                     const char *subscription, const struct mailbox_settlement *items, size_t count,
                     usec_t now, struct mailbox_effects *fx);
 /* Is a message of this DELIVER effect still leased? Check it if the batch had to be read first: if the lease
- * has expired meanwhile, do not send the delivery. */
+ * has ended meanwhile, do not send the delivery. */
 bool mailbox_delivery_stands(const struct mailbox *m, const struct mailbox_effect *deliver);
 /* Takes the messages of a DELIVER effect, and returns them with the annotations of earlier settlements. */
 struct body *mailbox_annotated(const struct mailbox *m, const struct mailbox_effect *deliver, struct body *run);

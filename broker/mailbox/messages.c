@@ -118,12 +118,25 @@ void messages_move(struct queue *q, const struct range *r, enum message_state to
     }
     if (ledger_by_key(q->dispatcher->ledger))
         keys_moved(q, r, to, lease ? lease->consumer : NULL);
-    if (!before || (before->live -= n) > 0)
-        return;
-    if (before->consumer)
-        DL_DELETE(before->consumer->leases, before);
-    heap_remove(before->consumer ? &q->dispatcher->timers : &q->delayed, &before->timer);
-    free(before);
+    if (before && (before->live -= n) == 0)
+        lease_free(before);
+}
+
+void lease_free(struct lease *l) {
+    struct dispatcher *d = l->queue->dispatcher;
+    if (l->consumer) {
+        DL_DELETE(l->consumer->leases, l);
+        d->service.leases--;
+        d->service.unsent -= l->unsent;
+    }
+    heap_remove(l->consumer ? &d->timers : &l->queue->delayed, &l->timer);
+    free(l);
+}
+
+void lease_renew(struct lease *l, usec_t duration) {
+    struct dispatcher *d = l->queue->dispatcher;
+    l->ends_at = time_after(service_time(d), duration);
+    heap_put(&d->timers, &l->timer, time_after(d->service.at, duration));
 }
 
 static struct lease *lease_new(struct queue *q, struct consumer *c, const struct range *r, uint64_t epoch) {
@@ -149,7 +162,8 @@ struct lease *messages_lease(struct consumer *c, const struct range *r, uint64_t
         l->fetched = lease_of(r)->fetched;
     else /* who has fetched a message from an earlier leader is not known */
         l->fetched = c->role.passive && epoch == d->epoch;
-    heap_put(&d->timers, &l->timer, time_after(d->now, d->ledger->settings.ack_timeout));
+    d->service.leases++;
+    lease_renew(l, d->ledger->settings.ack_timeout);
     messages_move(c->queue, r, MESSAGE_DELIVERED, l);
     return l;
 }
@@ -213,6 +227,8 @@ void messages_requeue(struct queue *q, struct range r, enum return_kind kind, in
 void lease_end(struct lease *l, enum return_kind kind) {
     struct queue *q = l->queue;
     uint64_t at = l->first, end = l->end, left = l->live;
+    if (l->unsent)
+        kind = RETURN_UNSEEN;
     /* Each message changes its state, and the last one frees the lease. */
     for (struct range r; left > 0 && messages_next(q, &at, end, &r);) {
         if (lease_of(&r) != l)
@@ -259,16 +275,50 @@ void on_delay_timer(struct queue *q) {
         heap_put(&d->timers, &q->delay_timer, n->key > log_time(d) ? n->key - d->clock_offset : d->now + 1);
 }
 
-struct lease *delivery_lease(struct dispatcher *d, const struct mailbox_effect *e) {
+/* The first lease of the delivery from offset *at on. */
+static struct lease *next_lease(struct dispatcher *d, const struct mailbox_effect *e, uint64_t *at) {
     const struct queue *q = queue_find(d, e->deliver.subscription);
-    uint64_t at = e->deliver.first_offset, end = at + e->deliver.count;
-    for (struct range r; q && messages_next(q, &at, end, &r);) {
+    uint64_t end = e->deliver.first_offset + e->deliver.count;
+    for (struct range r; q && messages_next(q, at, end, &r);) {
         struct lease *l = state_of(&r) == MESSAGE_DELIVERED ? lease_of(&r) : NULL;
         if (l && l->epoch == e->deliver.epoch && l->number == e->deliver.delivery_number &&
             memcmp(&l->consumer->id, &e->deliver.consumer, sizeof l->consumer->id) == 0)
             return l;
     }
     return NULL;
+}
+
+struct lease *delivery_lease(struct dispatcher *d, const struct mailbox_effect *e) {
+    uint64_t at = e->deliver.first_offset;
+    return next_lease(d, e, &at);
+}
+
+void mailbox_delivery_held(struct mailbox *m, const struct mailbox_effect *e, usec_t now) {
+    struct dispatcher *d = m->dispatcher;
+    struct lease *l = d ? delivery_lease(d, e) : NULL;
+    if (!l || l->unsent)
+        return;
+    service_advance(d, now);
+    if (!d->service.unsent)
+        d->service.send_awaited_since = d->service.at;
+    d->service.unsent++;
+    l->unsent = true;
+    heap_remove(&d->timers, &l->timer);
+}
+
+void mailbox_delivery_sent(struct mailbox *m, const struct mailbox_effect *e, usec_t now) {
+    struct dispatcher *d = m->dispatcher;
+    uint64_t at = e->deliver.first_offset;
+    if (!d)
+        return;
+    service_advance(d, now);
+    d->service.send_awaited_since = d->service.at;
+    for (struct lease *l; (l = next_lease(d, e, &at));) {
+        d->service.unsent -= l->unsent;
+        l->unsent = false;
+        l->since = d->service.at;
+        lease_renew(l, d->ledger->settings.ack_timeout);
+    }
 }
 
 bool mailbox_delivery_stands(const struct mailbox *m, const struct mailbox_effect *e) {

@@ -46,6 +46,8 @@ uint64_t propose(struct dispatcher *d, struct proposal p, struct body *body) {
         clocks_propose(d);
     if (q->count == q->capacity)
         ring_grow(d);
+    if (!q->count)
+        d->service.commit_awaited_since = d->service.at;
     uint64_t number = q->committed + q->count++;
     *proposal_at(d, number) = p;
     if (d->ledger->settings.durability == DURABILITY_NONE) {
@@ -70,6 +72,7 @@ struct proposal proposal_pop(struct dispatcher *d, uint8_t type) {
     q->head = (q->head + 1) % q->capacity;
     q->count--;
     q->committed++;
+    d->service.commit_awaited_since = d->service.at;
     return p;
 }
 

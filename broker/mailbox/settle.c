@@ -80,8 +80,7 @@ static void settle_run(const struct settling *g, struct range r) {
             l = messages_lease(g->c, &r, item->epoch, item->delivery_number);
         else if (l->live > r.end - r.first) /* the other messages stay in the old lease */
             l = messages_lease(l->consumer, &r, l->epoch, l->number);
-        heap_put(&d->timers, &l->timer,
-                 time_after(d->now, delay > 0 ? delay : d->ledger->settings.ack_timeout));
+        lease_renew(l, delay > 0 ? delay : d->ledger->settings.ack_timeout);
         isolation_extended(l->consumer, &r, delay > 0 ? delay : d->ledger->settings.ack_timeout);
         request_respond(&g->reply_to, SETTLE_DONE);
         break;

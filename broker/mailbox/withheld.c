@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * A subscription whose next batch cannot be read delivers nothing. Otherwise, leases of messages that were
- * never sent would run out again and again, and use up their attempts. The dispatcher repeats the read, until
- * that succeeds or the subscription no longer needs the message.
+ * A subscription whose next batch cannot be read delivers nothing. Otherwise, its unsent deliveries would
+ * hold up those of all other subscriptions. The dispatcher repeats the read, until that succeeds or the
+ * subscription no longer needs the message.
  */
 #include "mailbox/withheld.h"
 

@@ -126,6 +126,7 @@ static void on_turn(void *ctx, struct loop *loop) {
         p->resting = false;
         if (p->tick_timer.at > loop_now(loop) + SHARD_CONFIRM_US)
             loop_timer_start(loop, &p->tick_timer, loop_now(loop) + SHARD_CONFIRM_US);
+        progress_expect_check(&p->shard, p->tick_timer.at);
     }
     if (p->stand_in_left) {
         p->stand_in_left = 0;
@@ -204,6 +205,7 @@ static void on_tick(struct loop_timer *timer) {
         loop_timer_start_lazy(p->loop, timer, PROCESS_REST_US);
     else
         loop_timer_start(p->loop, timer, now + (p->resting ? pause : SHARD_CONFIRM_US));
+    progress_expect_check(s, timer->at);
 }
 
 static void start_timers(struct shard_process *p) {

@@ -104,6 +104,8 @@ FAULTS = {
 # ---- what is at stake ----
 
 class Stake:
+    keeps_connection = False  # then a fault that ends processes is not tried
+
     def __init__(self, case, fault):
         self.case, self.cluster, self.fault = case, case.cluster, fault
 
@@ -116,8 +118,18 @@ class Stake:
     def during(self):
         """Called again and again, on a thread of its own, until the fault has passed."""
 
+    def after(self):
+        """The fault has just passed."""
+
     def judge(self):
         raise NotImplementedError
+
+    def channel(self):
+        """Through a node that a fault on one node spares."""
+        node = next(node for node in self.cluster.nodes if node is not self.cluster.leader('backlog'))
+        channel = node.pika(heartbeat=0).channel()
+        channel.confirm_delivery()
+        return channel
 
     def publish(self, mailbox, numbers):
         self.cluster.cli('publish --lines', mailbox, input=''.join(f'{n:01000}\n' for n in numbers))
@@ -207,7 +219,62 @@ class Reclaiming(Stake):
         self.expect('kept', range(self.SEGMENTS))
 
 
-STAKES = [ColdBacklog, Publisher, TemporaryQueues, Reclaiming]
+class SingleAttempts(Stake):
+    """A worker publishes the next job before it acks. The fault is longer than the ack timeout."""
+    keeps_connection = True
+
+    def store(self):
+        self.cluster.cli('mailbox create jobs --max-deliveries 1 --ack-timeout 3s')
+        for number in range(40):
+            self.publish('jobs', [number])
+
+    def before(self):
+        self.worker = self.channel()
+        self.take_job()
+
+    def take_job(self):
+        self.held, _, self.body = self.worker.basic_get('jobs')
+
+    def finish_job(self):
+        if self.held:
+            self.worker.basic_publish('', 'jobs', self.body)
+            self.worker.basic_ack(self.held.delivery_tag)
+
+    def during(self):
+        self.finish_job()
+        self.take_job()
+
+    def after(self):
+        self.finish_job()
+
+    def judge(self):
+        self.expect('jobs', range(40))
+        subscription, = self.cluster.json('mailbox show jobs')['subscriptions']
+        self.case.assertEqual(subscription['dropped'], 0)
+
+
+class ExpiringQueue(Stake):
+    """Its client keeps getting and requeueing. The fault is longer than the queue's lifetime."""
+    keeps_connection = True
+
+    def before(self):
+        self.poller = self.channel()
+        self.poller.queue_declare('polled', durable=True, arguments={'x-expires': 4000})
+        self.poller.basic_publish('', 'polled', b'job')
+
+    def during(self):
+        held, _, _ = self.poller.basic_get('polled')
+        if held:
+            self.poller.basic_nack(held.delivery_tag)
+
+    def after(self):
+        until(lambda: self.poller.basic_get('polled')[0], 'the job in the queue that is in use')
+
+    def judge(self):
+        until(lambda: 'polled' not in self.cluster.cli('mailbox list').stdout, 'the unused queue to expire')
+
+
+STAKES = [ColdBacklog, Publisher, TemporaryQueues, Reclaiming, ExpiringQueue, SingleAttempts]
 
 
 # ---- one test ----
@@ -252,7 +319,7 @@ def outlast(case, fault, on_all):
         node.storage = Storage(node)
         fault.set_up(node)
     cluster.start()
-    stakes = [kind(case, fault) for kind in STAKES]
+    stakes = [kind(case, fault) for kind in STAKES if not (kind.keeps_connection and fault.ends_processes)]
     for stake in stakes:
         stake.store()
     cluster.restart()
@@ -270,6 +337,8 @@ def outlast(case, fault, on_all):
                 faults.enter_context(fault.strike(node))
             clients.enter_context(repeated([stake.during for stake in stakes]))
             time.sleep(SECONDS)
+        for stake in reversed(stakes):
+            stake.after()
         until(lambda: is_whole(cluster), 'all nodes and replicas')
 
     for stake in stakes:

@@ -404,6 +404,7 @@ void shard_open_partition(struct hosted_partition *h, bool only_copy) {
                                                   .level = s->level,
                                                   .failure_timeout = s->times.suspect,
                                                   .contact = &s->contact,
+                                                  .delays = &s->progress.delays,
                                                   .append_entries = s->append_entries,
                                                   .only_copy = only_copy,
                                                   .host = s->partition_host ? s->partition_host : &host_calls,

@@ -199,9 +199,8 @@ static void pop_run(struct hosted_partition *h) {
     h->runs_count--;
 }
 
-/* A lease starts when the mailbox creates the delivery. If it expires while the run waits, the run is neither
- * read nor sent. Otherwise, a disk that is slower than the ack timeout would deliver every message too late,
- * again and again. */
+/* The lease of a waiting run starts when the run is sent. If its consumer has left meanwhile, the run is neither
+ * read nor sent. */
 void deliver_waiting(struct hosted_partition *h) {
     while (h->runs_count > 0) {
         struct waiting_run *w = &h->runs[h->runs_head];
@@ -225,6 +224,7 @@ void deliver_waiting(struct hosted_partition *h) {
                 read_runs(h);
             return;
         }
+        mailbox_delivery_sent(h->partition->mailbox, &w->effect, shard_now(h->shard));
         send_run(h, &w->effect, batch);
         pop_run(h);
     }
@@ -256,8 +256,10 @@ void deliver_run(struct hosted_partition *h, const struct mailbox_effect *e) {
     struct waiting_run *w = &h->runs[(h->runs_head + h->runs_count++) % h->runs_capacity];
     w->effect = *e;
     name_copy(w->subscription, drained ? e->credit_back.subscription : e->deliver.subscription);
-    if (!drained)
+    if (!drained) {
         body_keep(e->deliver.body);
+        mailbox_delivery_held(h->partition->mailbox, e, shard_now(h->shard));
+    }
     deliver_waiting(h);
 }
 

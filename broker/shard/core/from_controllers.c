@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "base/minmax.h"
 #include "base/search.h"
 #include "base/xalloc.h"
 #include "model/consumer_timeout.h"
@@ -410,8 +411,10 @@ static void follow_news(struct shard_link *l, ProtobufCBinaryData piece) {
 static void renew_contact(struct shard *s, usec_t until) {
     if (until <= s->contact.until)
         return;
-    if (s->contact.until && s->contact.until <= shard_now(s))
+    if (s->contact.until && s->contact.until <= shard_now(s)) {
         s->contact.regained_at = shard_now(s);
+        s->contact.lacked += MIN(shard_now(s), until) - s->contact.until;
+    }
     s->contact.until = until;
 }
 

@@ -64,6 +64,7 @@ struct partition_options {
     uint32_t level; /* highest release level that can be read */
     usec_t failure_timeout;
     const struct cluster_contact *contact; /* mailbox_options */
+    const struct host_delays *delays;      /* the same */
     size_t append_entries; /* replica_options */
     bool only_copy;        /* rlog_options */
     const struct partition_host *host;
@@ -89,6 +90,7 @@ struct partition {
     uint32_t level; /* as in partition_options */
     usec_t failure_timeout;
     const struct cluster_contact *contact; /* mailbox_options */
+    const struct host_delays *delays;      /* the same */
     usec_t wall_offset; /* wall clock minus boottime, as of the last partition_time */
     usec_t allowed_until;
     uint64_t epoch; /* in which the replica last became the active leader */

@@ -261,6 +261,12 @@ void progress_check(struct shard *s) {
     check_probe(s);
 }
 
+void progress_expect_check(struct shard *s, usec_t at) {
+    struct progress *g = &s->progress;
+    bool disk_waits = g->awake - g->ticket_at >= SERVICE_PATIENCE_US;
+    host_delays_look(&g->delays, shard_now(s), at, disk_waits);
+}
+
 bool progress_awaits_copy(const struct hosted_partition *h, uint64_t member) {
     const struct replica *r = h->partition->replica;
     if (!h->progress.watched ||

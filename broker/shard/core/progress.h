@@ -23,6 +23,7 @@
 #include <stdint.h>
 
 #include "base/units.h"
+#include "mailbox/service.h"
 
 enum { PROGRESS_REPORT_US = 200000 };
 
@@ -50,6 +51,7 @@ struct peer_progress {
 struct progress {
     usec_t awake, looked_at;
     usec_t report_at;
+    struct host_delays delays;
     uint64_t ticket; /* the flush that is being timed */
     usec_t ticket_at, overdue_at;
     uint64_t entries_read;
@@ -68,6 +70,7 @@ struct progress {
 void progress_watch(struct hosted_partition *h); /* after each pump */
 void progress_probe(struct shard *s);            /* a gateway's link has fallen silent */
 void progress_check(struct shard *s);            /* every SHARD_CONFIRM_US, unless the shard is idle */
+void progress_expect_check(struct shard *s, usec_t at); /* a later check means that the process was paused */
 void progress_answered(struct shard *s, struct peer *p, usec_t sent_at); /* it has replied to an append */
 void progress_frame_moves(struct shard *s, struct peer *p);              /* in either direction */
 void progress_postpone_probes(struct hosted_partition *h);               /* before each tick */

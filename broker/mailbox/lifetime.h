@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The dispatcher's state for a mailbox that ends by itself (lifetime.c). */
+#ifndef MAILROOM_MAILBOX_LIFETIME_H
+#define MAILROOM_MAILBOX_LIFETIME_H
+
+#include "base/heap.h"
+#include "mailbox/mailbox.h"
+
+struct consumer;
+struct dispatcher;
+
+struct lifetime { /* times are by service_lifetime, except notice_at */
+    struct heap_node timer;
+    struct mailbox_place owner;
+    usec_t owner_until; /* USEC_NEVER while it is attached */
+    usec_t lost_until;  /* lost consumers may return */
+    size_t lost;
+    usec_t closed_at; /* when the owner or a consumer last closed cleanly */
+    usec_t unused_since, notice_at;
+    bool in_use, used, used_recorded, ended;
+};
+
+enum consumer_event { CONSUMER_LOST, CONSUMER_RETURNED, CONSUMER_CLOSED };
+void lifetime_start(struct dispatcher *d);
+void lifetime_consumer(struct dispatcher *d, const struct consumer *c, enum consumer_event event);
+void lifetime_update(struct dispatcher *d);  /* after consumers have changed, and on its timer */
+void lifetime_changed(struct dispatcher *d); /* the setting `expires` */
+bool is_owner(const struct mailbox *m, const struct consumer_id *id);
+enum err owner_attach(struct dispatcher *d, struct mailbox_place place);
+void owner_detach(struct dispatcher *d, bool clean);
+
+#endif
