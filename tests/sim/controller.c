@@ -23,8 +23,8 @@ bool controller_voter(const struct process *p, member_t m) {
     return replica_set_has(replica_voters(r), m) || replica_config_index(r) > replica_commit(r);
 }
 
-uint32_t controller_voters(const struct process *p) {
-    return replica_voters(p->controller->controller.replica)->count;
+const struct replica_set *controller_voters(const struct process *p) {
+    return replica_voters(p->controller->controller.replica);
 }
 
 bool controller_all_applied(const struct process *p) {

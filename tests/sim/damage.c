@@ -247,7 +247,7 @@ void damage_wipe(struct sim *s) {
     bool whole_node = sim_chance(&s->rng, 5000);
     /* while the cluster forms, or a mailbox is being created, this disk may have the only copy of some data
      */
-    if (!controller || controller_voters(controller) < 3 || !controller_all_applied(controller))
+    if (!controller || controller_voters(controller)->count < 3 || !controller_all_applied(controller))
         return;
     inventory_update_all(s);
     struct supposed fault = {.process = shard, .absent_nodes = (uint64_t)whole_node << shard->node};

@@ -192,14 +192,21 @@ static bool is_able_voter(struct process *p, const struct supposed *fault) {
     return !p->damaged_at || (p->up && controller_is_whole(p));
 }
 
-static bool metadata_remain(struct sim *s, const struct supposed *fault) {
-    const struct replica_set *voters = &check_log(s, 0)->voters;
+static bool voters_remain(struct sim *s, const struct replica_set *voters, const struct supposed *fault) {
     uint32_t able = 0;
     for (int node = 0; node < s->nodes_count; node++) {
         struct process *p = sim_controller(s, node);
         able += replica_set_has(voters, p->self) && is_able_voter(p, fault);
     }
     return able * 2 > voters->count && able + 1 >= voters->count; /* five voters may become three */
+}
+
+/* A change of the voters holds from the time that it is appended, not only when it is committed. */
+static bool metadata_remain(struct sim *s, const struct supposed *fault) {
+    const struct process *leader = sim_leading_controller(s);
+    if (leader && !voters_remain(s, controller_voters(leader), fault))
+        return false;
+    return voters_remain(s, &check_log(s, 0)->voters, fault);
 }
 
 enum remains remains_of_all(struct sim *s, const struct supposed *fault) {

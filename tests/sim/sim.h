@@ -409,7 +409,7 @@ void controller_synced(struct process *p, uint64_t ticket);
 bool controller_leads(const struct process *p);
 /* True if m votes in the metadata group, or if a change of the voters is not yet committed. */
 bool controller_voter(const struct process *p, member_t m);
-uint32_t controller_voters(const struct process *p);
+const struct replica_set *controller_voters(const struct process *p); /* committed or not */
 bool controller_all_applied(const struct process *p); /* it has applied its whole log */
 bool controller_is_whole(const struct process *p);    /* its log is undamaged, and all its bytes are good */
 bool controller_has_caught_up(const struct process *p);
