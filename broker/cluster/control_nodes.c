@@ -19,8 +19,11 @@ struct obstacles {
     member_t idle; /* a replica of `first` that runs, but stores nothing; 0: none */
 };
 
+/* A replica that waits for disk space may still catch up: once its majority needs it, it gets more room. */
 static bool stores_nothing(const struct control *c, member_t member, const struct metadata_partition *p) {
-    return usage_waits(&c->usage, member, p->id) || fault_of(&c->usage, member, p->id)->stopped;
+    const struct copy_wait *wait = usage_waits(&c->usage, member, p->id);
+    bool lacks_memory = wait && !wait->lacks_bytes;
+    return lacks_memory || fault_of(&c->usage, member, p->id)->stopped;
 }
 
 static void count_obstacles(const struct control *c, const struct metadata_node *leaving,
