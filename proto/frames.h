@@ -88,6 +88,7 @@ enum { SUBSCRIBE_AUTOMATIC = 1 << 20 };  /* the same, for a proxy */
     X(VHOST_ENDED, 29, VhostEnded, vhost_ended)                                                              \
     X(ROUTES, 26, Routes, routes)                                                                            \
     /* replica <-> replica, controller <-> shard */                                                          \
+    X(HOLDINGS, 38, Holdings, holdings)                                                                      \
     X(CLOCK, 39, Clock, clock)                                                                               \
     X(APPENDS, 40, Appends, appends)                                                                         \
     X(APPEND_REPLIES, 41, AppendReplies, append_replies)                                                     \

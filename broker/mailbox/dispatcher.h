@@ -353,6 +353,7 @@ struct dispatcher {
     struct purging purge;
     bool ranking_waits; /* with priorities, a new leader returns one piece for each committed RETURN entry */
     struct letters letters;
+    struct drops *drops; /* NULL: not needed so far */
     struct lifetime lifetime;
     struct readers *readers; /* NULL: there was none so far */
 };

@@ -166,6 +166,7 @@ enum mailbox_notice {
     NOTICE_PROMOTED,
     NOTICE_DEAD_LETTERED,
     NOTICE_UNROUTABLE,     /* dead letters without a target are dropped */
+    NOTICE_DROPPED,        /* they have ended without an ack or a dead letter: see drops.h */
     NOTICE_SCHEDULED_LOST, /* they could not be read */
     NOTICE_REPLACED,       /* exclusive: the active consumer let a lease run out */
     NOTICE_NOT_ANNOTATED,  /* annotations of a settlement are left out */
@@ -282,6 +283,7 @@ struct mailbox_effect {
         struct {
             enum mailbox_notice kind;
             uint64_t messages;
+            struct mailbox_drop *drop; /* DROPPED; owned by the effects */
         } notice;
         struct {
             uint64_t first, end; /* offsets */

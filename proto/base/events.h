@@ -9,7 +9,7 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
 
 /* Name, word, limit: lines per subject, and the period in seconds. Events that clients can cause at any rate
  * have low limits, so that they do not displace others. mailroomd(8) explains the words. Rows with the same
- * word differ in what their subjects name (supervisor/events.c). */
+ * word differ in what their subjects name (supervisor/events.c). A limit of 0: the sender sums the events. */
 #define EVENTS(X)                                                                                            \
     X(NODE_STARTED, "node-started", LOG_LINES, LOG_PERIOD_S)                                                 \
     X(NODE_STOPPED, "node-stopped", LOG_LINES, LOG_PERIOD_S)                                                 \
@@ -55,6 +55,7 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(NAME_MISMATCH, "name-mismatch", 1, 600)                                                                \
     X(ANNOTATIONS_DROPPED, "annotations-dropped", 1, 600)                                                    \
     X(DEAD_LETTER_DROPPED, "dead-letter-dropped", 1, 600)                                                    \
+    X(MESSAGES_DROPPED, "messages-dropped", 0, 0)                                                            \
     X(MESSAGE_DROPPED, "message-dropped", 1, 60)                                                             \
     X(MESSAGES_REMOVED, "messages-removed", LOG_LINES, LOG_PERIOD_S)                                         \
     X(CONSUMER_REPLACED, "consumer-replaced", 2, 60)                                                         \

@@ -11,6 +11,7 @@
 #define ROUTE_EXCHANGE_HEADER "mailroom-exchange"
 /* Headers with this prefix describe the last death of a dead letter. */
 #define DEAD_PREFIX "mailroom-dead-"
+#define DEAD_ID_HEADER DEAD_PREFIX "id"
 
 /* For the further keys of one message. The size of the table bounds the work for its first key. */
 enum { ROUTE_STEPS_MAX = 3000000 };

@@ -241,6 +241,7 @@ struct hosted_partition {
     usec_t hand_over_by; /* a leader on a full node asks publishers to wait until then; 0: it has not */
     struct partition_commits commits;
     struct partition_replay replay;
+    struct partition_losses *losses; /* NULL: there is nothing to know */
     bool used;                 /* auto-delete: the metadata says that the mailbox has had a consumer */
     bool active;               /* in shard.active */
     bool desired_due;          /* reconcile subscriptions and settings at the end of the turn */
@@ -304,6 +305,8 @@ struct shard {
     struct shard_intake intake;
     struct shard_behind behind;
     struct shard_copies copies;
+    struct drop_events *drop_events; /* NULL: nothing was dropped so far */
+    struct heap losses;              /* the partitions with recent ones, by their end */
     struct exchanges exchanges; /* from this node's controller */
     struct exchange_news news;
     bool exchanges_known;
@@ -434,7 +437,7 @@ void seals_turn(struct hosted_partition *h); /* after each pump */
 void controllers_seal_reply(struct hosted_partition *h, const struct replica_seal_reply *a);
 
 /* ---- notices.c ---- */
-void notices_report(struct hosted_partition *h, enum mailbox_notice kind, uint64_t messages);
+void notices_report(struct hosted_partition *h, const struct mailbox_effect *e);
 
 /* ---- from_gateways.c ---- */
 extern const struct shard_handler from_gateways[FRAME_TYPES];

@@ -603,7 +603,7 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
         send_started(h, e);
         break;
     case MAILBOX_NOTICE:
-        notices_report(h, e->notice.kind, e->notice.messages);
+        notices_report(h, e);
         break;
     case MAILBOX_READ:
         own_reads_ask(h, e->index);

@@ -5,7 +5,9 @@
 #include "base/counters.h"
 #include "shard/core/core.h"
 
-void notices_report(struct hosted_partition *h, enum mailbox_notice kind, uint64_t messages) {
+void notices_report(struct hosted_partition *h, const struct mailbox_effect *e) {
+    enum mailbox_notice kind = e->notice.kind;
+    uint64_t messages = e->notice.messages;
     switch (kind) {
     case NOTICE_USED:
     case NOTICE_ENDED:
@@ -26,6 +28,8 @@ void notices_report(struct hosted_partition *h, enum mailbox_notice kind, uint64
             h->shard, LOG_WARN, EVENT_DEAD_LETTER_DROPPED, h->name,
             "mailbox %s drops dead letters: they match no binding, or would circle without a consumer",
             h->name);
+        break;
+    case NOTICE_DROPPED:
         break;
     case NOTICE_NOT_ANNOTATED:
         shard_event(

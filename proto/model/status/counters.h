@@ -60,6 +60,10 @@ enum counter_kind {
     X(disk_bytes, uint64_t, ADD, GAUGE, "", "disk space that one replica takes")                             \
     X(scheduled, uint64_t, ADD, GAUGE, "scheduled_messages", "messages whose delay is not over")             \
     X(retained, uint64_t, ADD, GAUGE, "retained_messages", "messages that only retention keeps")             \
+    X(exhausted, uint64_t, ADD, GAUGE, "exhausted_messages",                                                 \
+      "messages dropped after their last attempt, until an hour has passed without one")                     \
+    X(emptied, uint32_t, ADD, GAUGE, "emptied_partitions",                                                   \
+      "partitions with durability none that a failure has emptied within the last hour")                     \
     X(reader_count, uint32_t, MAX, GAUGE, "readers", "consumers without a subscription")
 
 /* Fields of StreamTraffic, which only mailboxes with retention have. */
