@@ -7,6 +7,8 @@
 #ifndef MAILROOM_PROTO_BATCH_BODY_H
 #define MAILROOM_PROTO_BATCH_BODY_H
 
+#include <string.h>
+
 #include "base/shared.h"
 #include "proto/batch_parts.h"
 
@@ -34,6 +36,18 @@ static inline struct batch_parts batch_body_parts(const struct body *batch) {
 
 static inline struct batch_cursor batch_body_settled(const struct body *batch) {
     return batch_settled_list(body_head(batch), body_head_size(batch));
+}
+
+/* The value of the first header with this name; data NULL: there is none. */
+static inline struct batch_string batch_header_value(const struct batch_message *m, const char *wanted) {
+    const uint8_t *at = m->headers_start;
+    struct batch_string name, value;
+    for (unsigned i = 0; i < m->headers; i++) {
+        batch_header_next(&at, &name, &value);
+        if (name.size == strlen(wanted) && memcmp(name.data, wanted, name.size) == 0)
+            return value;
+    }
+    return (struct batch_string){0};
 }
 
 /* The bytes between two positions of batch_body_messages, with a reference. */

@@ -7,6 +7,7 @@
 #include "base/minmax.h"
 #include "mailbox/annotate.h"
 #include "model/dead_letter_key.h"
+#include "proto/batch_body.h"
 
 enum { NUMBER_BYTES = 24, ADDED_HEADERS_MAX = 8 };
 
@@ -20,15 +21,9 @@ static bool equals(struct batch_string a, const char *b) {
 
 /* Cut to the size of a routing key; data NULL: there is no such header. */
 static struct batch_string header(const struct batch_message *m, const char *wanted) {
-    const uint8_t *at = m->headers_start;
-    struct batch_string name, value;
-    for (unsigned i = 0; i < m->headers; i++) {
-        batch_header_next(&at, &name, &value);
-        if (equals(name, wanted))
-            return (struct batch_string){value.data,
-                                         value.size < ROUTE_NAME_BYTES ? value.size : ROUTE_NAME_BYTES - 1};
-    }
-    return (struct batch_string){0};
+    struct batch_string value = batch_header_value(m, wanted);
+    value.size = MIN(value.size, ROUTE_NAME_BYTES - 1);
+    return value;
 }
 
 /* With the setting "", the result is the key that the message was published with. */
@@ -180,12 +175,22 @@ static size_t own_headers(const struct batch_message *m, bool routed, size_t roo
     return MIN(kept, room);
 }
 
+/* A dead letter has no id, because its target could take it for a duplicate. A header keeps the id if there is room.
+ * One of that name, from an earlier death or from the publisher, stays as it is. Returns the number of headers: 0 or 1. */
+static size_t id_header(const struct batch_message *m, struct batch_string id, size_t room, struct batch_field *out) {
+    struct batch_string kept = batch_header_value(m, DEAD_ID_HEADER);
+    if (!room || (!kept.data && !id.size))
+        return 0;
+    *out = field(DEAD_ID_HEADER, kept.data ? kept : id);
+    return 1;
+}
+
 void death_pack(const struct mailbox *box, const struct dead_letter *letter, const struct dying_message *m,
                 struct batch_builder *out) {
     const struct entry_intent *plan = &letter->plan;
     struct batch_field headers[BATCH_HEADERS_MAX], added[ADDED_HEADERS_MAX];
     char partition[NUMBER_BYTES], offset[NUMBER_BYTES], attempts[NUMBER_BYTES];
-    struct batch_attributes before, after = {0};
+    struct batch_attributes before = {0}, after = {0};
     struct encoder history = {0};
     struct batch_builder room = {0};
     struct batch_message annotated = m->message;
@@ -214,6 +219,7 @@ void death_pack(const struct mailbox *box, const struct dead_letter *letter, con
     }
     size_t own = own_headers(&annotated, routed, BATCH_HEADERS_MAX - n - !plan->direct_reason, headers);
     memcpy(headers + own, added, n * sizeof *added);
+    n += id_header(&m->message, before.id, BATCH_HEADERS_MAX - own - n - !plan->direct_reason, headers + own + n);
     CHECK(batch_add_with(out, &after, m->message.key.data, m->message.key.size, headers, own + n,
                          m->message.payload.data, m->message.payload.size) == ERR_OK);
     encoder_free(&history);

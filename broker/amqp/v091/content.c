@@ -333,6 +333,8 @@ static void add_reason(const mr_message *m, amqp_table_t *headers, amqp_pool_t *
         if (!bytes_start_with(name, DEAD_PREFIX) || name.len > SHORT_BYTES_MAX ||
             bytes + more > DEAD_BYTES_MAX)
             continue;
+        if (bytes_equal(name, DEAD_ID_HEADER) && table_get(headers, DEAD_ID_HEADER)) /* the publisher's own */
+            continue;
         bytes += more;
         table_set(headers, name, field_of_header(value));
     }
