@@ -312,13 +312,13 @@ static void remove_at(struct consumer *c, usec_t at) {
 void consumer_remove(struct consumer *c, enum return_kind kind) {
     struct queue *q = c->queue;
     q->handover |= q->attached == c || c->leases;
+    c->leaving = true;
     for (; c->leases && !turn_is_full(q->dispatcher); q->dispatcher->steps++) {
         if (kind == RETURN_FAILED)
             isolation_lease_lost(c->leases);
         lease_end(c->leases, kind);
     }
     if (c->leases) {
-        c->leaving = true;
         c->leaves_as = kind;
         remove_at(c, q->dispatcher->now + 1);
         return;

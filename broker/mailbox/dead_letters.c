@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "mailbox/dead_letters.h"
+#include "mailbox/drops.h"
 #include "model/exchanges.h"
 #include "mailbox/failing.h"
 #include "proto/batch_body.h"
@@ -44,6 +45,10 @@ void dead_letters_start(struct queue *q, const struct range *r, enum dead_letter
                         const struct reply_to *reply_to) {
     struct dispatcher *d = q->dispatcher;
     bool wanted = dead_letters_wanted(&d->latest_settings);
+    if (wanted)
+        drops_note_dying(q, r);
+    else
+        drops_note(q, r, reason == DEAD_LETTER_REJECTED ? DROPPED_REJECTED : DROPPED_EXHAUSTED);
     messages_move(q, r, MESSAGE_ACKING, NULL);
     struct turn_list *list = wanted ? &d->dying : &d->settles;
     turn_add(list, q, r, wanted ? (uint8_t)reason : SETTLED_DROPPED, 0);
@@ -243,9 +248,11 @@ static void route_to(struct queue *q, struct entry_intent plan, const struct rou
     }
     for (size_t i = 0; i < plan.count; i++) {
         struct range r = {plan.offsets[i], plan.offsets[i] + 1, {MESSAGE_DYING, 0, 0}};
-        messages_move(q, &r, MESSAGE_ROUTED, NULL);
-        if (targets->count == 0)
+        if (targets->count == 0) {
+            drops_note(q, &r, DROPPED_UNROUTABLE);
             turn_add(&d->settles, q, &r, SETTLED_DROPPED, 0);
+        }
+        messages_move(q, &r, MESSAGE_ROUTED, NULL);
     }
     if (targets->count == 0) {
         effect_notice(d, NOTICE_UNROUTABLE, plan.count);

@@ -4,6 +4,7 @@
  */
 #include "mailbox/dispatcher.h"
 #include "mailbox/annotate.h"
+#include "mailbox/drops.h"
 #include "mailbox/hold.h"
 #include "mailbox/readers.h"
 
@@ -277,6 +278,7 @@ void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx) {
     proposals_abandon(d);
     publishers_free(d);
     dead_letters_free(d);
+    drops_free(d);
     scheduler_free(d);
     merging_free(d);
     readers_free(d);

@@ -11,6 +11,7 @@
 #include <utlist.h>
 
 #include "mailbox/dispatcher.h"
+#include "mailbox/drops.h"
 #include "mailbox/stream_cap.h"
 #include "mailbox/hold.h"
 #include "mailbox/failing.h"
@@ -51,6 +52,8 @@ void entry_apply(struct mailbox *m, const struct entry *e, struct mailbox_effect
     changes.count = 0;
     changes.before_death = m->holds ? holds_keep : NULL;
     changes.ctx = m;
+    if (m->dispatcher)
+        drops_report(m->dispatcher, e);
     ledger_apply(&m->ledger, e, &changes);
     size_t died = changes.dead_count;
     if (changes.dead) {
@@ -209,6 +212,8 @@ void mailbox_effects_clear(struct mailbox_effects *fx) {
             free(e->receipt.known);
         else if (e->type == MAILBOX_DEAD_BATCHES)
             free(e->dead_batches.indexes);
+        else if (e->type == MAILBOX_NOTICE)
+            drop_free(e->notice.drop);
         if (e->type == MAILBOX_DEAD_LETTER)
             free(e->dead_letter.target);
     }

@@ -16,6 +16,7 @@
 #include <utlist.h>
 
 #include "mailbox/dispatcher.h"
+#include "mailbox/drops.h"
 #include "mailbox/failing.h"
 #include "mailbox/hung.h"
 
@@ -215,6 +216,7 @@ void messages_requeue(struct queue *q, struct range r, enum return_kind kind, in
             continue;
         }
         failing_note(q, &r, kind, &history);
+        drops_note_return(q, &r);
         messages_move(q, &r, unclaimed ? MESSAGE_UNCLAIMED : MESSAGE_REQUEUEING, NULL);
         turn_add(&d->returns, q, &r, (uint8_t)kind,
                  attempt && !due ? back_off(d, history.attempts, r.first) : due);

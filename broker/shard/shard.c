@@ -16,6 +16,8 @@
 #include "base/xalloc.h"
 #include "config/memory.h"
 #include "journal/scrub.h"
+#include "shard/core/drop_events.h"
+#include "shard/core/losses.h"
 #include "shard/process.h"
 #include "supervisor/node.h"
 #include "supervisor/footprint.h"
@@ -187,6 +189,8 @@ static void on_tick(struct loop_timer *timer) {
     crashes_check(s);
     budget_relieve(s);
     shard_send_loads(s);
+    drop_events_tick(s);
+    losses_tick(s);
     if (!p->settled && shard_caught_up(s)) {
         p->settled = true;
         child_settled(p->child);

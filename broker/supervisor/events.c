@@ -29,6 +29,7 @@ static enum object object_of(enum event_kind kind) {
     case EVENT_MAILBOX_ADMINISTRATION:
     case EVENT_DECLARE_MISMATCH:
     case EVENT_MESSAGES_REMOVED:
+    case EVENT_MESSAGES_DROPPED:
         return OBJECT_MAILBOX;
     case EVENT_EXCHANGE_ADMINISTRATION:
     case EVENT_EXCHANGE_MISMATCH:

@@ -54,7 +54,7 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(EXCHANGE_MISMATCH, "declare-mismatch", 1, 600)                                                         \
     X(NAME_MISMATCH, "name-mismatch", 1, 600)                                                                \
     X(ANNOTATIONS_DROPPED, "annotations-dropped", 1, 600)                                                    \
-    X(DEAD_LETTER_DROPPED, "dead-letter-dropped", 1, 600)                                                    \
+    X(DEAD_LETTER_DROPPED, "dead-letter-dropped", 0, 0)                                                      \
     X(MESSAGES_DROPPED, "messages-dropped", 0, 0)                                                            \
     X(MESSAGE_DROPPED, "message-dropped", 1, 60)                                                             \
     X(MESSAGES_REMOVED, "messages-removed", LOG_LINES, LOG_PERIOD_S)                                         \

@@ -357,7 +357,7 @@ void log_put(const struct log_entry *entry) {
     pthread_mutex_lock(&lock);
     int64_t now = clock_usec(CLOCK_MONOTONIC);
     summarise_due(now, false);
-    struct cause *c = e.level == LOG_DEBUG ? NULL : cause_of(&e, now);
+    struct cause *c = e.level == LOG_DEBUG || !events[e.event].lines ? NULL : cause_of(&e, now);
     if (e.level == LOG_ERROR && last_words)
         snprintf(last_words, last_words_size, "%s", e.text);
     if (c && c->lines++ >= events[e.event].lines) { /* only count it, and remember the last one */

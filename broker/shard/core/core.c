@@ -14,8 +14,10 @@
 #include "base/counters.h"
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "shard/core/drop_events.h"
 #include "shard/core/holes.h"
 #include "shard/core/intake.h"
+#include "shard/core/losses.h"
 
 enum { SAY_BYTES_MAX = 512, LARGE_BACKLOG_BYTES = 16 << 20, PUMP_SLICE_US = 10000 };
 
@@ -194,9 +196,11 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
         break;
     case REPLICA_ACTIVE:
         mailbox_use_level(p->mailbox, h->shard->cluster_level);
+        losses_lead(h, e->epoch);
         controllers_report(h, CONTROL_LED, e->epoch, p->saving.complete ? h->shard->self : 0);
         break;
     case REPLICA_STOPPED:
+        losses_stop(h);
         h->waiting_seal.epoch = 0;
         p->saving.for_peer = false;
         if (p->saving.wanted_until != USEC_NEVER) /* otherwise, the shard stops */
@@ -469,6 +473,7 @@ static void pump_partitions(struct shard *s, usec_t now) {
             partition_pump(h->partition, now);
             replay_pump(h);
             seals_turn(h);
+            losses_turn(h);
             shard_working_on(s, 0);
         }
         h->dirty = false;
@@ -481,6 +486,7 @@ static void free_hosted(struct hosted_partition *h) {
     changes_forget(h);
     deliver_forget(h);
     dead_letters_forget(h);
+    losses_free(h);
     partition_free(h->partition);
     free(h->desired);
     free(h->user);
@@ -593,6 +599,7 @@ bool shard_idle(const struct shard *s) {
 
 void shard_free(struct shard *s) {
     struct hosted_partition *h, *next;
+    drop_events_close(s);
     HASH_ITER(hh, s->partitions, h, next) {
         HASH_DEL(s->partitions, h);
         free_hosted(h);
@@ -613,6 +620,7 @@ void shard_free(struct shard *s) {
     free(s->sweep.changes);
     own_reads_free(&s->own_reads);
     heap_free(&s->replay.queued);
+    heap_free(&s->losses);
     heap_free(&s->changes.lagging);
     free(s->pumped);
     free(s->active);

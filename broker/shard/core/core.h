@@ -489,6 +489,6 @@ void dead_letters_end_detours(struct shard *s);
 
 bool price_show(const struct hosted_partition *h, const Mr__PriceAsk *ask, Mr__Price *out); /* false: malformed */
 /* Before the mailbox gets these settings; NULL: before it is deleted. */
-void price_report(const struct hosted_partition *h, const struct mailbox_settings *after);
+void price_report(struct hosted_partition *h, const struct mailbox_settings *after);
 
 #endif

@@ -15,6 +15,7 @@
 #include "shard/core/core.h"
 #include "shard/core/holes.h"
 #include "shard/core/intake.h"
+#include "shard/core/losses.h"
 #include "peering/replication.h"
 
 enum { FIRST_EPOCH = 1 };
@@ -167,6 +168,7 @@ static void on_append_replies(struct shard_link *l, struct hosted_partition *non
         progress_answered(s, l->peer, a.sent_at);
         if (!h)
             continue;
+        losses_follower_replied(h);
         replica_on_append_reply(h->partition->replica, &a, shard_now(s), &h->partition->replica_effects);
         partition_run(h->partition, shard_now(s));
     }
@@ -349,6 +351,7 @@ const struct shard_handler from_peers[FRAME_TYPES] = {
     [FRAME_CONFIRM_REPLY] = {on_confirm_reply},
     [FRAME_FENCED] = {on_fenced},
     [FRAME_HISTORY] = {on_history},
+    [FRAME_HOLDINGS] = {on_holdings},
     [FRAME_LEAVING] = {on_leaving},
     [FRAME_LEAVING_REPLY] = {on_leaving_reply},
     [FRAME_CLOCK] = {on_clock},

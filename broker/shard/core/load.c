@@ -9,6 +9,7 @@
 #include "journal/scrub.h"
 #include "shard/core/core.h"
 #include "shard/core/health.h"
+#include "shard/core/losses.h"
 #include "shard/core/intake.h"
 
 enum {
@@ -206,6 +207,7 @@ void shard_send_loads(struct shard *s) {
         if (leads && h->record.learners.count) /* the controller needs its size if a learner has no room */
             shard_work_add(h, 1);
         update_load(h, leads, stats.messages, now);
+        losses_tell(h);
         h->active = leads && h->sample_index;
         h->active |= behind_check(h, now);
         h->active |= health_check(h);

@@ -4,6 +4,7 @@
 
 #include "base/counters.h"
 #include "shard/core/core.h"
+#include "shard/core/drop_events.h"
 
 void notices_report(struct hosted_partition *h, const struct mailbox_effect *e) {
     enum mailbox_notice kind = e->notice.kind;
@@ -24,12 +25,9 @@ void notices_report(struct hosted_partition *h, const struct mailbox_effect *e) 
         break;
     case NOTICE_UNROUTABLE:
         counters_add(COUNTER_unroutable_dead_letters, messages);
-        shard_event(
-            h->shard, LOG_WARN, EVENT_DEAD_LETTER_DROPPED, h->name,
-            "mailbox %s drops dead letters: they match no binding, or would circle without a consumer",
-            h->name);
         break;
     case NOTICE_DROPPED:
+        drop_events_add(h, e->notice.drop);
         break;
     case NOTICE_NOT_ANNOTATED:
         shard_event(

@@ -5,6 +5,8 @@
 
 #include "model/removal.h"
 #include "shard/core/core.h"
+#include "shard/core/drop_events.h"
+#include "shard/core/drop_sample.h"
 
 bool price_show(const struct hosted_partition *h, const Mr__PriceAsk *ask, Mr__Price *out) {
     struct mailbox_settings asked, after = h->settings;
@@ -22,8 +24,24 @@ bool price_show(const struct hosted_partition *h, const Mr__PriceAsk *ask, Mr__P
     return true;
 }
 
-void price_report(const struct hosted_partition *h, const struct mailbox_settings *after) {
+static void report_deleted(struct hosted_partition *h) {
+    const struct mailbox *box = h->partition->mailbox;
+    char text[DROP_SAMPLE_BYTES];
+    struct mailbox_stats stats;
+    if (!mailbox_leading(box))
+        return;
+    mailbox_stats(box, &stats);
+    if (!stats.messages && !stats.scheduled)
+        return;
+    struct drop_sample sample = mailbox_oldest_sample(box);
+    drop_sample_text(h->name, h->number, &sample, drop_events_batch(h, &sample), text);
+    drop_events_add_gone(h, DROPPED_DELETED, stats.messages + stats.scheduled, text);
+}
+
+void price_report(struct hosted_partition *h, const struct mailbox_settings *after) {
     char subject[NAME_BYTES_MAX + sizeof "/4294967295"];
+    if (!after)
+        report_deleted(h);
     if (!after && h->settings.owner[0])
         return;
     struct mailbox_price p = mailbox_price(h->partition->mailbox, after, shard_now(h->shard));

@@ -4,6 +4,7 @@
  * before it promises.
  */
 #include "base/level.h"
+#include "mailbox/drops.h"
 #include "shard/core/core.h"
 
 enum { TARGET_WAIT_US = 1000000 /* for the target of a move to store the saved messages */ };
@@ -43,20 +44,13 @@ static void send_count(struct shard_link *l, const struct hosted_partition *h, u
                       .last_epoch = epoch, .messages = messages, .granted = sealed));
 }
 
-static uint64_t messages_of(const struct hosted_partition *h) {
-    struct mailbox_stats stats;
-    mailbox_stats(h->partition->mailbox, &stats);
-    bool retains = settings_retain(&h->settings);
-    return stats.scheduled + (retains ? stats.next_offset - stats.first_offset : stats.messages);
-}
-
 /* An unsaved leader loses its messages by a seal: report their number. False: refuse the seal. */
 static bool count_volatile(struct shard_link *l, struct hosted_partition *h, const Mr__Seal *m) {
     uint64_t epoch = replica_epoch(h->partition->replica);
     if (h->settings.durability != DURABILITY_NONE || !mailbox_leading(h->partition->mailbox) ||
         m->epoch <= epoch)
         return true;
-    uint64_t messages = messages_of(h);
+    uint64_t messages = mailbox_volatile_messages(h->partition->mailbox);
     bool seals = !m->if_empty || !messages;
     send_count(l, h, epoch, messages, seals);
     return seals;
@@ -74,7 +68,7 @@ bool seals_request_saving(struct hosted_partition *h, usec_t until) {
     if (h->settings.durability != DURABILITY_NONE)
         return false;
     if (mailbox_leading(p->mailbox)) {
-        h->to_save = messages_of(h);
+        h->to_save = mailbox_volatile_messages(h->partition->mailbox);
         if (!seals_has_room(h))
             return false;
     }

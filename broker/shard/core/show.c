@@ -12,6 +12,7 @@
 #include "model/status/states.h"
 #include "shard/core/core.h"
 #include "shard/core/health.h"
+#include "shard/core/losses.h"
 
 enum { SHOWN_READERS_MAX = 1000 };
 
@@ -38,6 +39,8 @@ static void free_show(Mr__PartitionShow *show) {
     free(show->shortage);
     free(show->traffic);
     free(show->unreadable);
+    free(show->recent_exhausted);
+    free(show->recent_emptied);
 }
 
 static Mr__ConsumerShow *show_consumer(const struct mailbox *m, const struct consumer_stats *consumer) {
@@ -217,6 +220,7 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     const struct mailbox *m = h->partition->mailbox;
     mailbox_stats(m, &stats);
     show_unreadable(h, details, show);
+    losses_show(h, details, show);
     if (!obstacle && stats.much_waiting)
         show->reason = (char *)(uintptr_t)state_word(STATE_WAITING_FULL);
     if (!obstacle && (stats.full || stats.ids >= MAILBOX_IDS_MAX))

@@ -1,0 +1,269 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "mailbox/drops.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/minmax.h"
+#include "base/utf8.h"
+#include "mailbox/dispatcher.h"
+#include "proto/batch_body.h"
+
+/* Neither the ledger nor the queues know who has held a message. One run is remembered, for samples. */
+struct witness {
+    uint64_t subscription, first, end;
+    struct drop_consumer consumer;
+};
+
+struct noted_drop {
+    uint64_t proposal; /* the first SETTLE entry from this proposal on has the messages */
+    struct mailbox_drop drop;
+};
+
+struct drops {
+    struct witness returned, dying;
+    struct noted_drop *noted; /* oldest first */
+    size_t count, capacity;
+};
+
+static struct drops *drops_of(struct dispatcher *d) {
+    if (!d->drops)
+        d->drops = xcalloc(1, sizeof *d->drops);
+    return d->drops;
+}
+
+void drops_free(struct dispatcher *d) {
+    if (d->drops)
+        free(d->drops->noted);
+    free(d->drops);
+}
+
+void drop_free(struct mailbox_drop *drop) {
+    if (drop)
+        body_drop(drop->sample.body);
+    free(drop);
+}
+
+/* ---- the last consumer ---- */
+
+static const struct consumer *holder_of(const struct range *r) {
+    return state_of(r) == MESSAGE_DELIVERED ? lease_of(r)->consumer : NULL;
+}
+
+static void name_consumer(const struct consumer *c, struct drop_consumer *out) {
+    out->known = true;
+    utf8_copy(out->client, sizeof out->client, c->client);
+    utf8_copy(out->host, sizeof out->host, c->host);
+    utf8_copy(out->user, sizeof out->user, c->user);
+}
+
+static bool has_seen(const struct witness *w, uint64_t subscription, uint64_t first, uint64_t end) {
+    return w->subscription == subscription && first < w->end && w->first < end;
+}
+
+/* A witness stays with its messages until they are settled, or another delivery of them ends. */
+static void remember(struct witness *w, const struct queue *q, const struct range *r) {
+    const struct subscription *s = ledger_subscription_by_id(q->dispatcher->ledger, w->subscription);
+    bool is_needed = s && !ranges_has(&s->settled, w->first);
+    if (!holder_of(r) || (is_needed && !has_seen(w, q->id, r->first, r->end)))
+        return;
+    w->subscription = q->id;
+    w->first = r->first;
+    w->end = r->end;
+    name_consumer(holder_of(r), &w->consumer);
+}
+
+void drops_note_return(struct queue *q, const struct range *r) {
+    remember(&drops_of(q->dispatcher)->returned, q, r);
+}
+
+void drops_note_dying(struct queue *q, const struct range *r) {
+    remember(&drops_of(q->dispatcher)->dying, q, r);
+}
+
+static const struct witness *witness_of(const struct dispatcher *d, uint64_t subscription, uint64_t offset) {
+    if (!d->drops)
+        return NULL;
+    if (has_seen(&d->drops->dying, subscription, offset, offset + 1))
+        return &d->drops->dying;
+    return has_seen(&d->drops->returned, subscription, offset, offset + 1) ? &d->drops->returned : NULL;
+}
+
+/* ---- samples ---- */
+
+static void describe(const struct queue *q, uint64_t offset, struct drop_sample *out) {
+    const struct witness *w = witness_of(q->dispatcher, q->id, offset);
+    struct range r;
+    *out = (struct drop_sample){.known = true, .offset = offset};
+    name_copy(out->subscription, q->name);
+    if (messages_next(q, &(uint64_t){offset}, offset + 1, &r) && holder_of(&r))
+        name_consumer(holder_of(&r), &out->consumer);
+    else if (w)
+        out->consumer = w->consumer;
+}
+
+static void locate(const struct ledger *l, struct drop_sample *sample) {
+    const struct stored_batch *b = sample->known ? batches_at(&l->batches, sample->offset) : NULL;
+    if (!b)
+        return;
+    sample->index = b->index;
+    sample->position = (uint32_t)(sample->offset - b->base);
+    sample->body = batch_extra(&l->batches, b)->body;
+}
+
+/* Adds the subscription's unsettled messages of [first, end). The first of all becomes the sample. */
+static void add_unsettled(const struct queue *q, uint64_t first, uint64_t end, struct mailbox_drop *drop) {
+    const struct ranges *settled = &q->subscription->settled;
+    uint64_t stop;
+    end = MIN(end, q->dispatcher->ledger->next_offset);
+    if (!ranges_gap(settled, &first, end, &stop))
+        return;
+    drop->messages += end - first - (stop < end ? ranges_covered(settled, stop, end) : 0);
+    if (!drop->sample.known)
+        describe(q, first, &drop->sample);
+}
+
+uint64_t mailbox_volatile_messages(const struct mailbox *m) {
+    const struct ledger *l = &m->ledger;
+    return l->schedule.messages + (settings_retain(&l->settings) ? l->stored_messages : l->messages);
+}
+
+struct drop_sample mailbox_oldest_sample(const struct mailbox *m) {
+    const struct dispatcher *d = m->dispatcher;
+    const struct stored_batch *oldest = batches_from(&m->ledger.batches, 0);
+    struct drop_sample sample = {.known = oldest != NULL, .offset = oldest ? oldest->base : 0};
+    uint64_t below = m->ledger.next_offset;
+    for (size_t i = 0; i < d->queues_count; i++) {
+        uint64_t first = 0, stop;
+        if (!ranges_gap(&d->queues[i]->subscription->settled, &first, below, &stop))
+            continue;
+        describe(d->queues[i], first, &sample);
+        below = first;
+    }
+    locate(&m->ledger, &sample);
+    return sample;
+}
+
+/* ---- drops that a SETTLE entry will commit ---- */
+
+static bool same_kind(const struct mailbox_drop *drop, enum drop_cause cause, const struct consumer *lost) {
+    if (drop->cause != cause || drop->with_consumer != (lost != NULL))
+        return false;
+    return !lost || memcmp(&drop->lost, &lost->id, sizeof lost->id) == 0;
+}
+
+/* Drops of one kind share a note until the next proposal. */
+static struct mailbox_drop *noted_drop(struct dispatcher *d, enum drop_cause cause, const struct consumer *lost) {
+    enum { SEARCHED_MAX = 4 };
+    struct drops *all = drops_of(d);
+    uint64_t proposal = d->proposals.committed + d->proposals.count;
+    for (size_t back = 1; back <= MIN(all->count, SEARCHED_MAX); back++) {
+        struct noted_drop *n = &all->noted[all->count - back];
+        if (n->proposal == proposal && same_kind(&n->drop, cause, lost))
+            return &n->drop;
+    }
+    xgrow(&all->noted, &all->capacity, all->count + 1, sizeof *all->noted);
+    struct noted_drop *n = &all->noted[all->count++];
+    *n = (struct noted_drop){proposal, {.cause = cause, .with_consumer = lost != NULL}};
+    if (lost)
+        n->drop.lost = lost->id;
+    return &n->drop;
+}
+
+static bool is_exhausted(const struct queue *q, const struct range *r, enum drop_cause cause) {
+    struct returned history;
+    if (cause != DROPPED_UNROUTABLE)
+        return cause == DROPPED_EXHAUSTED;
+    returned_run(q->subscription, r->first, r->end, &history);
+    return history.reason == DEAD_LETTER_MAX_DELIVERIES;
+}
+
+void drops_note(struct queue *q, const struct range *r, enum drop_cause cause) {
+    const struct consumer *holder = holder_of(r);
+    struct mailbox_drop *drop = noted_drop(q->dispatcher, cause, holder && holder->leaving ? holder : NULL);
+    bool is_better_sample = !drop->sample.consumer.known && witness_of(q->dispatcher, q->id, r->first);
+    drop->messages += r->end - r->first;
+    drop->exhausted += is_exhausted(q, r, cause) ? r->end - r->first : 0;
+    if (!drop->sample.known || is_better_sample)
+        describe(q, r->first, &drop->sample);
+}
+
+/* ---- committed entries ---- */
+
+static void notify(struct dispatcher *d, const struct mailbox_drop *drop) {
+    if (!drop->messages)
+        return;
+    struct mailbox_drop *copy = memcpy(xmalloc(sizeof *drop), drop, sizeof *drop);
+    locate(d->ledger, &copy->sample);
+    body_keep(copy->sample.body);
+    effect_notice(d, NOTICE_DROPPED, drop->messages);
+    d->fx->items[d->fx->count - 1].notice.drop = copy;
+}
+
+static void report_noted(struct dispatcher *d) {
+    struct drops *all = d->drops;
+    size_t done = 0;
+    for (; all && done < all->count && all->noted[done].proposal <= d->proposals.committed; done++)
+        notify(d, &all->noted[done].drop);
+    if (!done)
+        return;
+    all->count -= done;
+    memmove(all->noted, all->noted + done, all->count * sizeof *all->noted);
+    if (all->count)
+        return;
+    free(all->noted);
+    all->noted = NULL;
+    all->capacity = 0;
+}
+
+/* Retention removes only settled messages, and unreadable ones are reported as MAILBOX_LOST. */
+static void report_removed(struct dispatcher *d, const struct entry *e) {
+    static const enum drop_cause causes[] = {
+        [DROP_EXPIRED] = DROPPED_EXPIRED, [DROP_OVERFLOW] = DROPPED_OVERFLOW, [DROP_PURGED] = DROPPED_PURGED};
+    struct entry_ranges in = entry_ranges(e);
+    if (in.range.kind == DROP_RETENTION || in.range.kind == DROP_LOST)
+        return;
+    struct mailbox_drop drop = {.cause = causes[in.range.kind]};
+    while (entry_ranges_next(&in))
+        for (size_t i = 0; i < d->queues_count; i++)
+            if (!in.range.subscription || in.range.subscription == d->queues[i]->id)
+                add_unsettled(d->queues[i], in.range.first, in.range.end, &drop);
+    if (in.range.kind == DROP_PURGED && !in.range.subscription)
+        drop.messages += d->ledger->schedule.messages;
+    notify(d, &drop);
+}
+
+static void report_unsubscribed(struct dispatcher *d, const struct entry *e) {
+    struct entry_subscribe in = entry_read_subscribe(e);
+    const struct queue *q = queue_find(d, in.name);
+    struct mailbox_drop drop = {.cause = DROPPED_DELETED};
+    if (!q || (in.begins && mailbox_has_subscription(d->mailbox, in.name, in.made)))
+        return;
+    add_unsettled(q, 0, UINT64_MAX, &drop);
+    notify(d, &drop);
+}
+
+static void report_unwanted(struct dispatcher *d, const struct entry *e) {
+    struct batch_header h;
+    if (d->queues_count || settings_retain(&d->ledger->settings))
+        return;
+    batch_read_header(body_head(e->body), &h);
+    if (h.version == BATCH_VERSION_MERGED || h.flags & BATCH_FLAG_SCHEDULED)
+        return;
+    notify(d, &(struct mailbox_drop){.cause = DROPPED_UNSUBSCRIBED,
+                                     .messages = h.count,
+                                     .sample = {.known = true, .offset = h.base_offset, .body = e->body}});
+}
+
+void drops_report(struct dispatcher *d, const struct entry *e) {
+    if (e->epoch != d->epoch)
+        return;
+    if (e->type == ENTRY_SETTLE)
+        report_noted(d);
+    else if (e->type == ENTRY_DROP)
+        report_removed(d, e);
+    else if (e->type == ENTRY_SUBSCRIBE)
+        report_unsubscribed(d, e);
+    else if (e->type == ENTRY_BATCH)
+        report_unwanted(d, e);
+}
