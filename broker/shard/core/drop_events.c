@@ -36,7 +36,7 @@ static const struct cause {
     [DROPPED_OVERFLOW] = {"overflow", "the oldest make room for new ones", true},
     [DROPPED_PURGED] = {"purged", "a user has asked for that", true},
     [DROPPED_DELETED] = {"deleted", "the mailbox or a subscription is gone", true},
-    [DROPPED_UNSUBSCRIBED] = {"no-subscription", "it has neither subscriptions nor retention", true},
+    [DROPPED_UNSUBSCRIBED] = {"no-subscriber", "it has neither subscriptions nor retention", true},
 };
 
 struct tally {
