@@ -4,6 +4,14 @@
 #include <string.h>
 
 #include "client/cli/cli.h"
+#include "model/status/status.h"
+
+static bool has_finding(const mr_explanation *e, const char *code) {
+    for (size_t i = 0; i < e->count; i++)
+        if (strcmp(e->findings[i]->code, code) == 0)
+            return true;
+    return false;
+}
 
 static const char *summary(const mr_explanation *e) {
     if (strcmp(e->findings[0]->code, "cut-off") == 0)
@@ -12,9 +20,10 @@ static const char *summary(const mr_explanation *e) {
         return "messages are stuck";
     if (e->verdict->level == MR_LEVEL_ATTENTION)
         return "publishes are refused";
-    for (size_t i = 0; i < e->count; i++)
-        if (strcmp(e->findings[i]->code, "memory-short") == 0)
-            return "its virtual host is short of memory";
+    if (has_finding(e, "memory-short"))
+        return "its virtual host is short of memory";
+    if (has_finding(e, FINDING_EXHAUSTED) || has_finding(e, FINDING_EMPTIED))
+        return "nothing is stuck, but messages were dropped";
     return "nothing is stuck";
 }
 
@@ -55,5 +64,5 @@ const struct command command_explain = {
     "explain", "MAILBOX",
     "explain why messages of a mailbox are not delivered, and what to do\n"
     "The first line has the mailbox's state, as in 'mailroom top' and the dashboard. Also explains why\n"
-    "publishes are refused.\n",
+    "publishes are refused, and names recent drops that nobody has asked for.\n",
     run};

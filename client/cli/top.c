@@ -138,8 +138,11 @@ static char *marked_cell(const char *text, int width) {
 }
 
 /* A state that is no trouble stands in parentheses, and the usual ones are left out. Returns the width. */
-static int trouble_text(const mr_verdict *v, char out[CELL_BYTES]) {
+static int trouble_text(const struct mailbox_status *m, char out[CELL_BYTES]) {
+    const mr_verdict *v = m->verdict;
     bool usual = state_is(v->state, STATE_EMPTY) || state_is(v->state, STATE_MOVING);
+    if (usual && (m->exhausted || m->emptied))
+        return snprintf(out, CELL_BYTES, " (%s)", m->exhausted ? FINDING_EXHAUSTED : FINDING_EMPTIED);
     return snprintf(out, CELL_BYTES, usual || v->level == MR_LEVEL_ATTENTION ? " %s" : " (%s)",
                     usual ? "" : v->state);
 }
@@ -181,7 +184,7 @@ static void row_text(const struct tally_mailbox *m, struct layout l, char out[TO
     snprintf(*cell++, CELL_BYTES, "%llu", (unsigned long long)m->consumers);
     snprintf(*cell++, CELL_BYTES, traffic->known ? "%llu" : "-", (unsigned long long)traffic->lag);
     snprintf(*cell++, CELL_BYTES, traffic->known ? "%llu" : "-", (unsigned long long)traffic->skipped);
-    trouble_text(m->stats->verdict, *cell);
+    trouble_text(m->stats, *cell);
     route_vhost(m->stats->name, vhost);
     table_line(l, route_queue_declared(m->stats->name, m->stats->declared_name), vhost, cells, out);
 }
@@ -271,7 +274,7 @@ static void measure_names(struct picture *p, bool with_vhosts) {
     for (size_t i = 0; i < p->tally.count; i++) {
         const struct mailbox_status *m = p->tally.mailboxes[i].stats;
         char vhost[ROUTE_NAME_BYTES] = "", trouble[CELL_BYTES];
-        p->trouble_width = within(trouble_text(m->verdict, trouble), p->trouble_width, CELL_BYTES);
+        p->trouble_width = within(trouble_text(m, trouble), p->trouble_width, CELL_BYTES);
         if (with_vhosts && route_prefix_size(m->name))
             route_vhost(m->name, vhost);
         p->name_width = within(printable_width(route_queue_declared(m->name, m->declared_name)),

@@ -202,6 +202,10 @@ json_t *json_mailbox_stats(const struct mailbox_status *m) {
         json_object_set_new(all, "retained", json_integer((json_int_t)m->retained));
         json_object_set_new(all, "readers", json_integer((json_int_t)m->reader_count));
     }
+    if (m->exhausted)
+        json_object_set_new(all, "exhausted", json_integer((json_int_t)m->exhausted));
+    if (m->emptied)
+        json_object_set_new(all, "emptied", json_integer(m->emptied));
     set_traffic(all, &m->traffic);
     json_set_queue(all, m->name, route_queue_declared(m->name, m->declared_name));
     return all;

@@ -126,6 +126,18 @@ void tally_free(struct tally *t) {
 
 /* ---- order: the most important first, equal ones by name ---- */
 
+static bool has_losses(const struct tally_mailbox *m) {
+    return m->stats->exhausted || m->stats->emptied;
+}
+
+/* Recent losses come right after the mailboxes that need attention. */
+static int urgency(const struct tally_mailbox *m) {
+    int level = m->stats->verdict->level;
+    if (level == MR_LEVEL_ATTENTION)
+        return level + 1;
+    return has_losses(m) ? MR_LEVEL_ATTENTION : level;
+}
+
 #define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
 #define COMPARISON(function, compare)                                                                        \
     static int function(const void *left, const void *right) {                                               \
@@ -146,9 +158,7 @@ COMPARISON(compare_name, 0)
 COMPARISON(compare_ready, COMPARE(b->ready, a->ready))
 COMPARISON(compare_unacked, COMPARE(b->unacked, a->unacked))
 COMPARISON(compare_consumers, COMPARE(b->consumers, a->consumers))
-COMPARISON(compare_attention, a->stats->verdict->level != b->stats->verdict->level
-                                  ? b->stats->verdict->level - a->stats->verdict->level
-                                  : COMPARE(b->ready, a->ready))
+COMPARISON(compare_attention, urgency(a) != urgency(b) ? urgency(b) - urgency(a) : COMPARE(b->ready, a->ready))
 COMPARISON(compare_oldest, COMPARE(age_order(a->oldest_us), age_order(b->oldest_us)))
 COMPARISON(compare_published, COMPARE(known(b->published_per_s), known(a->published_per_s)))
 COMPARISON(compare_delivered, COMPARE(known(b->delivered_per_s), known(a->delivered_per_s)))
@@ -201,12 +211,13 @@ json_t *tally_text(struct tally *t, const struct tally_query *query) {
     if (!tally_sort(t, query->sort, query->order))
         return NULL;
     struct encoder rows = {0};
-    size_t total = 0, attention = 0, dead_letters = 0;
+    size_t total = 0, attention = 0, dead_letters = 0, losses = 0;
     for (size_t i = 0; i < t->count; i++) {
         const struct tally_mailbox *m = &t->mailboxes[i];
         const mr_verdict *v = m->stats->verdict;
         attention += v->level == MR_LEVEL_ATTENTION;
         dead_letters += state_is(v->state, STATE_DEAD_LETTERS);
+        losses += has_losses(m);
         if (query->search && !contains(m->stats, query->search))
             continue;
         if (total++ >= query->limit)
@@ -224,8 +235,9 @@ json_t *tally_text(struct tally *t, const struct tally_query *query) {
     }
     encode_raw(&rows, "", 1);
     json_t *text =
-        json_sprintf("{\"total\":%zu,\"attention\":%zu,\"dead_letters\":%zu,\"complete\":%s,\"mailboxes\":[%s]}",
-                     total, attention, dead_letters, t->complete ? "true" : "false", (const char *)rows.data);
+        json_sprintf("{\"total\":%zu,\"attention\":%zu,\"dead_letters\":%zu,\"losses\":%zu,\"complete\":%s,"
+                     "\"mailboxes\":[%s]}",
+                     total, attention, dead_letters, losses, t->complete ? "true" : "false", (const char *)rows.data);
     encoder_free(&rows);
     return text;
 }

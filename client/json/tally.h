@@ -60,7 +60,7 @@ struct tally_query {
 /* Sort by a key of the HTTP API ("ready", ...; NULL: mailboxes with problems first). order: "asc",
  * "desc" or NULL for the key's default. False: unknown word, nothing changed. */
 bool tally_sort(struct tally *t, const char *sort, const char *order);
-/* {"total","attention","dead_letters","complete","mailboxes":[...]} as a JSON string, because a tree of all rows would
+/* {"total","attention","dead_letters","losses","complete","mailboxes":[...]} as a JSON string, because a tree of all rows would
  * take 8 KiB for each. NULL: unknown `sort` or `order`. Sorts the tally. */
 json_t *tally_text(struct tally *t, const struct tally_query *query);
 

@@ -294,13 +294,26 @@ groups:
           action: "'mailroom explain {{ $labels.mailbox }}' names it. Restart that program."
       - record: mailbox:mailroom_mailbox_dead_messages_total:max
         expr: max without (instance) (mailroom_mailbox_dead_messages_total)
-      # A retry queue passes its messages on as dead letters too.
       - alert: MailroomDeadLettersDropped
         expr: increase(mailroom_unroutable_dead_letters_total[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} drops dead letters that have no target"
           action: "The event dead-letter-dropped names the mailbox. Bind a mailbox to its dead-letter exchange."
+      # Both last until an hour has passed without a further loss. Rejects, expiry, limits and purges raise neither.
+      - alert: MailroomJobsDropped
+        expr: max without (instance) (mailroom_mailbox_exhausted_messages) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.mailbox }} has dropped {{ $value | humanize }} messages that used up their attempts"
+          action: "'mailroom explain {{ $labels.mailbox }}' names one of them. Give the mailbox a dead-letter target."
+      - alert: MailroomQueueEmptied
+        expr: max without (instance) (mailroom_mailbox_emptied_partitions) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A failover or crash has emptied {{ $labels.mailbox }}, which has durability none"
+          action: "'mailroom explain {{ $labels.mailbox }}' says what was lost. Use another durability if its messages must outlast a failure."
+      # A retry queue passes its messages on as dead letters too.
       - alert: MailroomDeadLetters
         expr: >
           increase(mailbox:mailroom_mailbox_dead_messages_total:max[15m]) > 0

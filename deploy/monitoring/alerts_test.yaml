@@ -222,6 +222,21 @@ tests:
         eval_time: 4m
         exp_samples: [{labels: '{instance="n1"}', value: 1}]
 
+  - name: only drops that nobody asked for
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_mailbox_exhausted_messages{instance="n1",mailbox="jobs"}', values: '_x4 1x4'}
+      - {series: 'mailroom_mailbox_emptied_partitions{instance="n1",mailbox="replies"}', values: '_x4 1x4'}
+      - {series: 'mailroom_mailbox_dropped_messages_total{instance="n1",mailbox="limited"}', values: '0+9x8'}
+      - {series: 'mailroom_mailbox_expired_messages_total{instance="n1",mailbox="limited"}', values: '0+9x8'}
+      - {series: 'mailroom_mailbox_purged_messages_total{instance="n1",mailbox="limited"}', values: '0+9x8'}
+    promql_expr_test:
+      - expr: count by (alertname, mailbox) (ALERTS{mailbox!="",alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="MailroomJobsDropped",mailbox="jobs"}', value: 1}
+          - {labels: '{alertname="MailroomQueueEmptied",mailbox="replies"}', value: 1}
+
   - name: a sick node is named, also if it misses scrapes
     interval: 30s
     input_series:

@@ -234,6 +234,19 @@ async function aUserSeesItsOwn(admins) {
     await visit(admins, {});
 }
 
+async function droppedJobsAreShown(page) {
+    await mailroom('mailbox', 'create', 'fragile', '--max-deliveries', '1');
+    await mailroom('publish', 'fragile', 'bad', '--id', '<img src=x>');
+    await mailroom('consume', 'fragile', '--count', '1', '--exec', 'exit 1');
+    await row(page, 'fragile').locator('.warn').filter({ hasText: '1 dropped after the last attempt' }).waitFor();
+    await sentence(page, '1 mailbox has lost messages within the last hour.');
+    await row(page, 'fragile').getByRole('link').click();
+    await page.locator('.finding.warn').filter({ hasText: 'id "<img src=x>"' }).waitFor();
+    await visit(page, {});
+    await mailroom('mailbox', 'delete', 'fragile');
+    await row(page, 'fragile').waitFor({ state: 'detached' });
+}
+
 async function deadLettersAreNoTrouble(page) {
     await mailroom('mailbox', 'create', 'failed');
     await mailroom('mailbox', 'update', 'emails', '--dead-letter', 'failed');
@@ -300,7 +313,7 @@ async function test() {
         aMailboxCanBeChanged, unverifiedOriginsAreListedFirst,
         longTextOfAnotherSubscriptionIsShown, otherPagesChangeNothing,
         exchangesAndConnectionsAreListed, declaredNamesAreShownAndFound, oneVirtualHostWithLongNames, wholeMessagesAreShown,
-        aUserSeesItsOwn, deadLettersAreNoTrouble, namesDoNotReverseEvents, looksGoodEverywhere,
+        aUserSeesItsOwn, droppedJobsAreShown, deadLettersAreNoTrouble, namesDoNotReverseEvents, looksGoodEverywhere,
         aNodeDies, theNodeOfThePageDies]) {
         await check(page);
         step(check.name);

@@ -52,13 +52,18 @@ function mailboxes(feed, vhost) {
     return ['warn', `${plural(attention, 'mailbox needs', 'mailboxes need')} attention${where}.`];
 }
 
+function losses(feed) {
+    const count = !feed.old && feed.value.losses;
+    return count ? ['warn', `${plural(count, 'mailbox has', 'mailboxes have')} lost messages within the last hour.`] : ['ok', ''];
+}
+
 const levels = ['ok', 'unknown', 'warn', 'bad'];
 
 // cluster null: the user may not see it.
 export function health(cluster, mailboxFeed, vhost) {
     const warnings = cluster?.warnings ?? [], dead = !mailboxFeed.old && mailboxFeed.value.dead_letters;
     const parts = [...cluster ? [nodes(cluster), processes(cluster), sites(cluster)] : [],
-        standsBy(cluster) ? ['ok'] : mailboxes(mailboxFeed, vhost), [warnings.length ? 'warn' : 'ok']];
+        ...standsBy(cluster) ? [] : [mailboxes(mailboxFeed, vhost), losses(mailboxFeed)], [warnings.length ? 'warn' : 'ok']];
     if (cluster?.sites?.state === 'superseded') // its view of the other site is outdated
         return { level: 'bad', text: sites(cluster)[1], notes: warnings.filter(w => w.kind === 'superseded').map(w => w.text) };
     return {

@@ -22,10 +22,12 @@ function ageOf(mailbox) {
     return times.length ? duration((nodeNow() - Math.min(...times)) / 1000) : '';
 }
 
-const Status = ({ mailbox: { verdict, scheduled, reader_lag, skipped } }) => html`
+const Status = ({ mailbox: { verdict, scheduled, reader_lag, skipped, exhausted, emptied } }) => html`
     <span class=${`state ${tone(verdict)}`} title=${printable([verdict.summary, verdict.advice].filter(Boolean).join('. '))}>${
         reason(verdict.state)}</span>
     ${verdict.level !== 'ok' && verdict.subscription && verdict.subscription !== 'default' && html`<small>${verdict.subscription}</small>`}
+    ${exhausted > 0 && html`<small><span class="state warn">${brief(exhausted)} dropped after the last attempt</span></small>`}
+    ${emptied > 0 && html`<small><span class="state warn">emptied by a failure</span></small>`}
     ${scheduled > 0 && html`<small>${brief(scheduled)} scheduled</small>`}
     ${reader_lag > 0 && html`<small>a reader lags by ${brief(reader_lag)}</small>`}
     ${skipped > 0 && html`<small>readers skipped ${brief(skipped)}</small>`}`;

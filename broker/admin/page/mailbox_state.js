@@ -22,8 +22,11 @@ const earliest = times => times.filter(Boolean).sort()[0];
 
 // ---- why messages are not delivered ----
 
+const isLoss = ({ code }) => code === 'exhausted' || code === 'emptied';
+
 // The node decides the state and the advice. The findings add details.
-const Explanation = ({ explanation: { verdict, findings }, mailbox, may }) => html`<div class=${`finding card ${tone(verdict)}`}>
+const Explanation = ({ explanation: { verdict, findings }, mailbox, may }) => html`<div class=${`finding card ${
+    findings.some(isLoss) ? 'warn' : tone(verdict)}`}>
     <p><b>${reason(verdict.state)}:</b> <${Text} text=${verdict.summary} /></p>
     ${verdict.advice && html`<p class="advice"><${Text} text=${verdict.advice} /></p>`}
     ${verdict.place && html`<div class="remedy">

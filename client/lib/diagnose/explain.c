@@ -507,6 +507,7 @@ static const mr_explanation *explain(struct explain *x, const Mr__MailboxStats *
     explain_warning(x, "sick-but-needed", "Start or resume the other nodes", &everywhere);
     explain_warning(x, "clock", "Synchronise the clocks of the nodes", &everywhere);
     explain_warning(x, "other-cluster", "", &everywhere);
+    explain_losses(x);
     mr_finding **list = info_piece(x->info, x->count * sizeof *list);
     memcpy(list, x->findings, x->count * sizeof *list);
     mr_explanation *out = info_public(x->info);

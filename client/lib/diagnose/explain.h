@@ -64,6 +64,11 @@ void explain_replicas(struct explain *x);
 /* Adds a note if a few unsettled messages keep many settled ones stored. */
 void explain_batches(struct explain *x);
 
+/* ---- explain_losses.c ---- */
+
+/* Adds a finding for each kind of recent drops that nobody has asked for. */
+void explain_losses(struct explain *x);
+
 /* ---- explain_readers.c ---- */
 
 /* Adds notes about readers that lag, or have skipped messages. */

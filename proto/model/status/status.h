@@ -11,6 +11,10 @@
 
 #include "model/status/counters.h"
 
+/* The codes of explain's findings about the counters of the same names. */
+#define FINDING_EXHAUSTED "exhausted"
+#define FINDING_EMPTIED   "emptied"
+
 struct mr_verdict;
 
 /* A consumer or a reader, in one partition. */

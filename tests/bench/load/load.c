@@ -165,7 +165,8 @@ int main(int count, char **arguments) {
         require(FIELD(ports[0]) || FIELD(ports[1]) || FIELD(ports[2]) || FIELD(replicas) || FIELD(durable) ||
                     FIELD(consume) || FIELD(size) || FIELD(window) || FIELD(batch) || FIELD(prefetch) ||
                     FIELD(rate) || FIELD(milliseconds) || FIELD(create) || FIELD(stream) || FIELD(replay) ||
-                    FIELD(partitions) || FIELD(least_loaded),
+                    FIELD(partitions) || FIELD(least_loaded) || FIELD(keeps) || FIELD(ttl_ms) ||
+                    FIELD(rejects) || FIELD(nacks),
                 arguments[i]);
     require(load.ports[0] && load.size >= 16, "expected ports[0]=PORT and a size of at least 16");
     require(load.consume >= 0 && load.consume <= CONSUMERS_MAX, "expected 0 to 256 consumers");

@@ -25,6 +25,8 @@ extern struct load {
     int stream;                   /* AMQP: a stream instead of a quorum queue */
     int replay;                   /* publish so many messages first, and measure only how they are consumed */
     int partitions, least_loaded; /* native: settings of the mailbox */
+    int keeps, ttl_ms;            /* the same: drop-oldest beyond so many messages; their time to live */
+    int rejects, nacks;           /* native: consumers do that instead of acking, to the only attempt */
 } load;
 
 /* ---- a driver ---- */

@@ -41,6 +41,10 @@ void driver_create(const char *queue) {
     settings.partitions = load.partitions;
     settings.dispatch = load.least_loaded ? MR_DISPATCH_LEAST_LOADED : MR_DISPATCH_ROUND_ROBIN;
     settings.durability = load.durable ? MR_SYNCED : MR_NONE;
+    settings.max_messages = load.keeps;
+    settings.overflow = load.keeps ? MR_OVERFLOW_DROP_OLDEST : MR_OVERFLOW_REJECT;
+    settings.ttl_ms = load.ttl_ms;
+    settings.max_deliveries = load.nacks;
     manager = manager ? manager : dial(0);
     check(mr_mailbox_create(manager, queue, &settings, WAIT_MS, &error));
 }
@@ -76,7 +80,12 @@ void driver_consume(void) {
     for (load_start(); !load_over();)
         if (mr_consumer_next(consumer, 100, &m, &error) == MR_OK) {
             load_delivered(mr_message_payload(m, &size));
-            mr_ack(m);
+            if (load.rejects)
+                mr_reject(m);
+            else if (load.nacks)
+                mr_nack(m, 0);
+            else
+                mr_ack(m);
             mr_message_free(m);
         }
     check(mr_consumer_close(consumer, WAIT_MS, &error));

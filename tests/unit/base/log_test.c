@@ -128,6 +128,12 @@ Test(log, repeated_events_are_counted_for_each_subject) {
                      "shard/0 warn mailbox-full [b] b is full ... and 1 more like this in the last 1 s\n");
 }
 
+Test(log, events_that_their_sender_sums_are_not_held_back) {
+    log_event(LOG_WARN, EVENT_MESSAGES_DROPPED, "a", "one");
+    log_event(LOG_WARN, EVENT_MESSAGES_DROPPED, "a", "two");
+    cr_assert_str_eq(events, "shard/0 warn messages-dropped [a] one\nshard/0 warn messages-dropped [a] two\n");
+}
+
 Test(log, events_with_many_subjects_are_limited_too) {
     char name[16];
     for (int round = 0; round < 3; round++)

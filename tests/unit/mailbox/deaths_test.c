@@ -40,7 +40,8 @@ STORY(deaths, a_cycle_counts_in_the_history, JOBS(.settings = {.dead_letter = "j
     cr_assert(batch_next(&cursor, &m) && attributes_read(m.attributes, &a) && deaths_next(&a.deaths, &death));
     cr_expect(a.priority == 3 && a.ttl == 0 && a.id.size == 0 && a.deaths.size == 0);
     cr_expect(death.count == 3 && death.reason == DEAD_LETTER_REJECTED && death.ttl == USEC_S);
-    cr_expect(eq(int, m.headers, 6));
+    cr_expect(eq(int, m.headers, 7));
+    cr_expect(eq(chr, world_header(&m, "mailroom-dead-id").data[0], 'a'));
     cr_expect(eq(chr, world_header(&m, "mailroom-dead-offset").data[0], '2'));
 }
 

@@ -88,6 +88,8 @@ static void trace_other(struct world *w, const struct mailbox_effect *e) {
                                           [NOTICE_UNROUTABLE] = "unroutable",
                                           [NOTICE_SCHEDULED_LOST] = "scheduled lost",
                                           [NOTICE_REPLACED] = "replaced"};
+    if (e->type == MAILBOX_NOTICE && e->notice.drop && w->on_drop)
+        w->on_drop(e->notice.drop);
     if (e->type == MAILBOX_NOTICE && notices[e->notice.kind])
         trace(w, "%s\n", notices[e->notice.kind]);
     for (size_t i = 0; e->type == MAILBOX_DEAD_BATCHES && !w->level && i < e->dead_batches.count; i++)

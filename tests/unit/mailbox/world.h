@@ -42,6 +42,7 @@ struct world {
     uint64_t intent;
     void (*on_letter)(struct world *w, const struct mailbox_effect *e); /* for each such batch; may be NULL */
     void *ctx;
+    void (*on_drop)(const struct mailbox_drop *drop); /* may be NULL */
     bool never_drops; /* of publishes */
     char *trace;
     size_t trace_size, trace_capacity;
