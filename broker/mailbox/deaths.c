@@ -175,9 +175,11 @@ static size_t own_headers(const struct batch_message *m, bool routed, size_t roo
     return MIN(kept, room);
 }
 
-/* A dead letter has no id, because its target could take it for a duplicate. A header keeps the id if there is room.
- * One of that name, from an earlier death or from the publisher, stays as it is. Returns the number of headers: 0 or 1. */
-static size_t id_header(const struct batch_message *m, struct batch_string id, size_t room, struct batch_field *out) {
+/* A dead letter has no id, because its target could take it for a duplicate. A header keeps the id if there
+ * is room. One of that name, from an earlier death or from the publisher, stays as it is. Returns the number
+ * of headers: 0 or 1. */
+static size_t id_header(const struct batch_message *m, struct batch_string id, size_t room,
+                        struct batch_field *out) {
     struct batch_string kept = batch_header_value(m, DEAD_ID_HEADER);
     if (!room || (!kept.data && !id.size))
         return 0;
@@ -219,7 +221,8 @@ void death_pack(const struct mailbox *box, const struct dead_letter *letter, con
     }
     size_t own = own_headers(&annotated, routed, BATCH_HEADERS_MAX - n - !plan->direct_reason, headers);
     memcpy(headers + own, added, n * sizeof *added);
-    n += id_header(&m->message, before.id, BATCH_HEADERS_MAX - own - n - !plan->direct_reason, headers + own + n);
+    n += id_header(&m->message, before.id, BATCH_HEADERS_MAX - own - n - !plan->direct_reason,
+                   headers + own + n);
     CHECK(batch_add_with(out, &after, m->message.key.data, m->message.key.size, headers, own + n,
                          m->message.payload.data, m->message.payload.size) == ERR_OK);
     encoder_free(&history);

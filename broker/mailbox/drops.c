@@ -153,7 +153,8 @@ static bool same_kind(const struct mailbox_drop *drop, enum drop_cause cause, co
 }
 
 /* Drops of one kind share a note until the next proposal. */
-static struct mailbox_drop *noted_drop(struct dispatcher *d, enum drop_cause cause, const struct consumer *lost) {
+static struct mailbox_drop *noted_drop(struct dispatcher *d, enum drop_cause cause,
+                                       const struct consumer *lost) {
     enum { SEARCHED_MAX = 4 };
     struct drops *all = drops_of(d);
     uint64_t proposal = d->proposals.committed + d->proposals.count;

@@ -18,7 +18,8 @@
 enum {
     NODE_TALLIES = 32, /* for one cause; the shards of a node divide them */
     SHARD_TALLIES_MIN = 8,
-    UNNAMED_EVENTS = 12, /* in a period, before the pause lasts all of it; enough for the pause to double up to that */
+    UNNAMED_EVENTS =
+        12, /* in a period, before the pause lasts all of it; enough for the pause to double up to that */
     FIRST_PAUSE_S = 1,
     FAULT_PERIOD_S = 600,
     ROUTINE_PERIOD_S = 3600
@@ -143,16 +144,18 @@ static void take_sample(struct hosted_partition *h, struct tally *t, const struc
     if (batch || !sample->index)
         return;
     struct sample_read *r = xmalloc(sizeof *r);
-    *r = (struct sample_read){.wanted = {.partition = h->id, .index = sample->index, .on_batch = on_sample_read},
-                              .cause = drop->cause,
-                              .is_exhausted = is_exhausted,
-                              .number = t->sample_number,
-                              .sample = *sample};
+    *r = (struct sample_read){
+        .wanted = {.partition = h->id, .index = sample->index, .on_batch = on_sample_read},
+        .cause = drop->cause,
+        .is_exhausted = is_exhausted,
+        .number = t->sample_number,
+        .sample = *sample};
     deliver_want(h, &r->wanted);
 }
 
 /* A consumer's messages may be in several partitions, and return over several turns. */
-static void note_lost_consumer(const struct hosted_partition *h, struct tally *t, const struct mailbox_drop *drop) {
+static void note_lost_consumer(const struct hosted_partition *h, struct tally *t,
+                               const struct mailbox_drop *drop) {
     bool could_isolate = !h->settings.isolate_retries && h->shard->cluster_level >= LEVEL_RESTRAINT;
     if (!drop->with_consumer || !could_isolate)
         return;
@@ -197,7 +200,8 @@ static void write_event(struct shard *s, enum drop_cause cause, struct tally *t)
     const struct cause *c = &causes[cause];
     enum log_level level = c->is_routine ? LOG_INFO : LOG_WARN;
     enum event_kind kind = cause == DROPPED_UNROUTABLE ? EVENT_DEAD_LETTER_DROPPED : EVENT_MESSAGES_DROPPED;
-    const char *why = t->died_together ? "several died with one consumer, so consider --isolate-retries" : c->why;
+    const char *why =
+        t->died_together ? "several died with one consumer, so consider --isolate-retries" : c->why;
     char what[64];
     snprintf(what, sizeof what, "%s%" PRIu64 " %s%s", cause == DROPPED_EMPTIED ? "about " : "", t->messages,
              cause == DROPPED_UNROUTABLE ? "dead letter" : "message", t->messages == 1 ? "" : "s");
@@ -206,7 +210,8 @@ static void write_event(struct shard *s, enum drop_cause cause, struct tally *t)
                     t->mailbox, strlen(t->mailbox) > DROP_MAILBOX_SHOWN ? "..." : "", what, c->word, why,
                     t->sample[0] ? "; sample: " : "", t->sample);
     else
-        shard_event(s, level, kind, "", "further mailboxes, too many to name, dropped %s (%s)", what, c->word);
+        shard_event(s, level, kind, "", "further mailboxes, too many to name, dropped %s (%s)", what,
+                    c->word);
     t->messages = t->sample_number = 0;
     t->sample[0] = 0;
     t->names_consumer = t->has_lost = t->died_together = false;
@@ -214,12 +219,14 @@ static void write_event(struct shard *s, enum drop_cause cause, struct tally *t)
 
 static void begin_pause(const struct shard *s, enum drop_cause cause, struct tally *t) {
     struct tallies *all = &s->drop_events->causes[cause];
-    usec_t now = shard_now(s), period = (causes[cause].is_routine ? ROUTINE_PERIOD_S : FAULT_PERIOD_S) * USEC_S;
+    usec_t now = shard_now(s),
+           period = (causes[cause].is_routine ? ROUTINE_PERIOD_S : FAULT_PERIOD_S) * USEC_S;
     if (now >= all->period_end) {
         all->period_end = now + period;
         all->named_events = all->unnamed_events = 0;
     }
-    bool is_flood = t->mailbox[0] ? ++all->named_events > tallies_max(s) : ++all->unnamed_events > UNNAMED_EVENTS;
+    bool is_flood =
+        t->mailbox[0] ? ++all->named_events > tallies_max(s) : ++all->unnamed_events > UNNAMED_EVENTS;
     t->pause = is_flood ? period : MIN(2 * t->pause, period);
     t->due = now + t->pause;
 }

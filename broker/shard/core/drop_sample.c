@@ -54,7 +54,8 @@ static void add_escaped(struct encoder *e, struct batch_string text, size_t most
 }
 
 /* Adds nothing for an empty text. */
-static void add_part(struct encoder *e, const char *before, const char *text, const char *after, size_t most) {
+static void add_part(struct encoder *e, const char *before, const char *text, const char *after,
+                     size_t most) {
     if (!text[0])
         return;
     add(e, before);
@@ -62,8 +63,8 @@ static void add_part(struct encoder *e, const char *before, const char *text, co
     add(e, after);
 }
 
-static void add_sample(struct encoder *e, uint32_t partition, const struct drop_sample *s, struct batch_string id,
-                       size_t most) {
+static void add_sample(struct encoder *e, uint32_t partition, const struct drop_sample *s,
+                       struct batch_string id, size_t most) {
     char place[64];
     snprintf(place, sizeof place, "offset %" PRIu64 " in partition %u", s->offset, partition);
     add(e, place);

@@ -145,15 +145,17 @@ void losses_show(const struct hosted_partition *h, bool details, Mr__PartitionSh
 static void send_to(struct shard *s, member_t member, Mr__Holding *m) {
     const struct peer *p = peers_find(s, member);
     if (p && p->link && !p->paused && link_level(p->link->link) >= LEVEL_RESTRAINT)
-        outbox_add(&p->link->notices, FRAME_HOLDINGS, &NEW(holdings, .n_holdings = 1, .holdings = &m)->base, NULL, 0);
+        outbox_add(&p->link->notices, FRAME_HOLDINGS, &NEW(holdings, .n_holdings = 1, .holdings = &m)->base,
+                   NULL, 0);
 }
 
 static void send_holding(struct hosted_partition *h) {
     const struct replica_record *r = &h->record;
     const struct holding *held = &h->losses->held;
-    Mr__Holding *m = NEW(holding, .partition = h->id, .epoch = h->partition->epoch, .messages = held->messages,
-                         .sample = text_of(held->sample), .exhausted = loss_message(h, LOSS_EXHAUSTED),
-                         .emptied = loss_message(h, LOSS_EMPTIED));
+    Mr__Holding *m =
+        NEW(holding, .partition = h->id, .epoch = h->partition->epoch, .messages = held->messages,
+            .sample = text_of(held->sample), .exhausted = loss_message(h, LOSS_EXHAUSTED),
+            .emptied = loss_message(h, LOSS_EMPTIED));
     for (uint32_t i = 0; i < r->current.count; i++)
         send_to(h->shard, r->current.members[i], m);
     for (uint32_t i = 0; i < r->learners.count; i++)
@@ -191,8 +193,8 @@ void losses_tell(struct hosted_partition *h) {
     send_holding(h);
 }
 
-/* Whether a queue is empty decides about an alert, so that news does not wait. The exception is a message that a
- * consumer is about to take: telling of each would double the frames of a request and its reply. */
+/* Whether a queue is empty decides about an alert, so that news does not wait. The exception is a message
+ * that a consumer is about to take: telling of each would double the frames of a request and its reply. */
 void losses_turn(struct hosted_partition *h) {
     if (!is_volatile(h) || !serves(h))
         return;
@@ -250,7 +252,8 @@ static void adopt(struct partition_losses *l, enum loss_kind kind, const Mr__Los
     set_sample(&l->recent[kind].sample, m->sample);
 }
 
-/* A leader that was paused or cut off tells its last count late. It may have taken more messages meanwhile. */
+/* A leader that was paused or cut off tells its last count late. It may have taken more messages meanwhile.
+ */
 static void amend(struct hosted_partition *h, const Mr__Holding *m) {
     struct partition_losses *l = h->losses;
     if (m->epoch != l->ended_epoch || m->messages <= l->ended_messages)
@@ -276,7 +279,8 @@ static void receive(struct hosted_partition *h, const Mr__Holding *m) {
     schedule_end(l);
 }
 
-void on_holdings(struct shard_link *l, struct hosted_partition *none, const void *message, struct body *body) {
+void on_holdings(struct shard_link *l, struct hosted_partition *none, const void *message,
+                 struct body *body) {
     const Mr__Holdings *m = message;
     for (size_t i = 0; i < m->n_holdings; i++) {
         struct hosted_partition *h = shard_find(l->shard, m->holdings[i]->partition);

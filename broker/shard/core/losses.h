@@ -3,10 +3,11 @@
  * Losses: the drops of a partition that nobody has asked for. Statistics show them until an hour has passed
  * without a further one.
  *
- * Only memory has them. The leader tells its followers (HOLDINGS), so that they outlast a change of the leader.
- * With durability none, it also tells how many messages it holds, within SHARD_LOAD_US of a change. That is how the
- * next leader knows what a failover has cost, and that the failover of an empty queue has cost nothing. A leader
- * that was told nothing, as after a crash of all replicas, reports a loss of unknown size.
+ * Only memory has them. The leader tells its followers (HOLDINGS), so that they outlast a change of the
+ * leader. With durability none, it also tells how many messages it holds, within SHARD_LOAD_US of a change.
+ * That is how the next leader knows what a failover has cost, and that the failover of an empty queue has
+ * cost nothing. A leader that was told nothing, as after a crash of all replicas, reports a loss of unknown
+ * size.
  */
 #ifndef MAILROOM_SHARD_LOSSES_H
 #define MAILROOM_SHARD_LOSSES_H

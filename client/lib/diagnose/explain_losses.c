@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The findings of mr_mailbox_explain() about recent drops that nobody has asked for. They leave the verdict as it
- * is, because nothing is stuck. */
+/* The findings of mr_mailbox_explain() about recent drops that nobody has asked for. They leave the verdict
+ * as it is, because nothing is stuck. */
 #include "base/minmax.h"
 #include "base/units.h"
 #include "client/lib/diagnose/explain.h"
@@ -26,8 +26,9 @@ static void add_loss(struct losses *all, uint32_t partition, const Mr__Loss *los
 
 static const char *with_sample(struct explain *x, const char *text, const struct losses *all) {
     char age[32];
-    return fmt(x, "%s, most recently %s ago%s%s", text, duration_about((usec_t)MIN(all->age_us, INT64_MAX), age),
-               all->sample[0] ? "; sample: " : "", all->sample);
+    return fmt(x, "%s, most recently %s ago%s%s", text,
+               duration_about((usec_t)MIN(all->age_us, INT64_MAX), age), all->sample[0] ? "; sample: " : "",
+               all->sample);
 }
 
 static void explain_exhausted(struct explain *x, const struct losses *all) {
@@ -49,10 +50,12 @@ static void explain_emptied(struct explain *x, const struct losses *all) {
     const char *lost = "any messages that it held";
     if (all->messages)
         lost = fmt(x, "about %s", messages_text(all->messages, "", number));
-    const char *text = fmt(x, "a failover or crash has emptied the mailbox, which has durability none, and dropped %s", lost);
-    add_finding(x, FINDING_EMPTIED, with_sample(x, text, all),
-                "Messages that must outlast a failure need another durability; in AMQP, declare the queue as durable",
-                &all->where);
+    const char *text = fmt(
+        x, "a failover or crash has emptied the mailbox, which has durability none, and dropped %s", lost);
+    add_finding(
+        x, FINDING_EMPTIED, with_sample(x, text, all),
+        "Messages that must outlast a failure need another durability; in AMQP, declare the queue as durable",
+        &all->where);
 }
 
 void explain_losses(struct explain *x) {

@@ -48,7 +48,8 @@ class Causes(harness.Case):
         return until(lambda: json.loads(self.cluster['n1'].http(path)[1])['mailboxes'], 'the list')[0]
 
     def test_attempts_are_used_up(self):
-        self.do('mailbox create @ --max-deliveries 2', 'publish @ done', 'consume @ --count 1', 'publish @ x --id order-17')
+        self.do('mailbox create @ --max-deliveries 2', 'publish @ done', 'consume @ --count 1')
+        self.do('publish @ x --id order-17')
         before = self.cluster.json('explain', self.name)
         self.do('consume @ --count 2 --exec "exit 1"', check=False)
         event = self.event('max-deliveries')
@@ -214,8 +215,7 @@ class Failovers(harness.Case):
     def test_a_paused_leader(self):
         self.form()
         self.leader.signal(signal.SIGSTOP)
-        for name in self.full, self.empty, self.jobs:
-            until(lambda: self.others[0].json('--timeout 2s mailbox show', name)['partitions'][0]['leader'] in ('n2', 'n3'))
+        until(lambda: 'emptied' in findings(self.others[0], self.full), 'the failover')
         self.leader.signal(signal.SIGCONT)
         self.expect_traces()
         until(lambda: dropped(drops(self.cluster, '--mailbox', self.full)) == 4, 'the whole count')

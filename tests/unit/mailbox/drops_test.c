@@ -20,9 +20,10 @@ static void on_drop(const struct mailbox_drop *drop) {
     const struct drop_sample *s = &drop->sample;
     size_t at = strlen(reports);
     cr_assert(s->index || s->body || !s->known, "the sample's batch can be read");
-    snprintf(reports + at, sizeof reports - at, "%s %d (%d exhausted), offset %d%s%s%s\n", causes[drop->cause],
-             (int)drop->messages, (int)drop->exhausted, s->known ? (int)s->offset : -1,
-             s->consumer.known ? " of " : "", s->consumer.client, drop->with_consumer ? ", which is lost" : "");
+    snprintf(reports + at, sizeof reports - at, "%s %d (%d exhausted), offset %d%s%s%s\n",
+             causes[drop->cause], (int)drop->messages, (int)drop->exhausted, s->known ? (int)s->offset : -1,
+             s->consumer.known ? " of " : "", s->consumer.client,
+             drop->with_consumer ? ", which is lost" : "");
 }
 
 #define DROPS(...) WORLD(.level = RELEASE_LEVEL, .on_drop = on_drop, __VA_ARGS__)
@@ -113,13 +114,15 @@ STORY(drops, a_purge_counts_scheduled_messages, DROPS(.settings = {0})) {
     REPORTED("");
 }
 
-STORY(drops, a_dead_letter_without_a_route, DROPS(.settings = {.dead_letter_exchange = "amq.fanout", .max_deliveries = 1})) {
+STORY(drops, a_dead_letter_without_a_route,
+      DROPS(.settings = {.dead_letter_exchange = "amq.fanout", .max_deliveries = 1})) {
     static struct exchanges none;
     w->exchanges = &none;
     deliver(w, 2);
     world_settle(w, 'A', SETTLE_REJECT, 0, 1, 0);
     world_settle(w, 'A', SETTLE_NACK, 1, 1, 0);
-    REPORTED("unroutable 1 (0 exhausted), offset 0 of client\nunroutable 1 (1 exhausted), offset 1 of client\n");
+    REPORTED(
+        "unroutable 1 (0 exhausted), offset 0 of client\nunroutable 1 (1 exhausted), offset 1 of client\n");
 }
 
 STORY(drops, without_a_subscription, DROPS(.settings = {0})) {

@@ -29,11 +29,13 @@ static void say(void *host, const struct log_entry *e) {
     events.count++;
     events.messages += strtoull(strstr(e->text, " dropped ") + strlen(" dropped "), NULL, 10);
     snprintf(events.last, sizeof events.last, "%s", e->text);
-    cr_assert_leq(sizeof "shard/15" + sizeof "dead-letter-dropped" + strlen(e->subject) + 1 + strlen(e->text) + 1,
+    cr_assert_leq(sizeof "shard/15" + sizeof "dead-letter-dropped" + strlen(e->subject) + 1 +
+                      strlen(e->text) + 1,
                   EVENT_TEXT_BYTES);
 }
 
-static struct shard shard = {.calls = &(struct shard_calls){.now = now, .say = say}, .cluster_level = RELEASE_LEVEL};
+static struct shard shard = {.calls = &(struct shard_calls){.now = now, .say = say},
+                             .cluster_level = RELEASE_LEVEL};
 static struct hosted_partition jobs = {.shard = &shard, .name = "jobs"};
 
 static void finish(void) {
@@ -100,7 +102,8 @@ Test(drop_events, ever_new_mailboxes_are_few_events_and_hide_no_other_cause) {
     cr_expect(le(uint, events.count, 2 * 32 + 13));
     exhaust(1, 0);
     pass(1);
-    cr_expect(strstr(events.last, "mailbox jobs dropped 1 message (max-deliveries)") != NULL, "%s", events.last);
+    cr_expect(strstr(events.last, "mailbox jobs dropped 1 message (max-deliveries)") != NULL, "%s",
+              events.last);
     drop_events_close(&shard);
     cr_expect(eq(u64, events.messages, 30001));
 }
@@ -121,7 +124,8 @@ Test(drop_events, isolation_is_suggested_for_several_that_died_with_one_consumer
         exhaust(cases[i].messages[0], cases[i].consumers[0]);
         exhaust(cases[i].messages[1], cases[i].consumers[1]);
         pass(10);
-        cr_expect(eq(int, strstr(events.last, "--isolate-retries") != NULL, cases[i].suggests), "case %zu", i);
+        cr_expect(eq(int, strstr(events.last, "--isolate-retries") != NULL, cases[i].suggests), "case %zu",
+                  i);
     }
 }
 
@@ -141,10 +145,12 @@ Test(drop_events, a_loss_shows_until_an_hour_has_passed_without_one) {
 Test(drop_events, texts_of_clients_are_escaped) {
     char text[DROP_SAMPLE_BYTES];
     struct body *batch = batch_with_id("a\"\n\033[2J\xff\xc3\xa9");
-    struct drop_sample sample = {.known = true, .offset = 7, .subscription = "audit", .consumer = {true, "w\\", "h:1", "ann"}};
+    struct drop_sample sample = {
+        .known = true, .offset = 7, .subscription = "audit", .consumer = {true, "w\\", "h:1", "ann"}};
     drop_sample_text("jobs", 2, &sample, batch, text);
-    cr_expect_str_eq(text, "offset 7 in partition 2, id \"a\\x22\\x0a\\x1b[2J\\xff\xc3\xa9\", last consumer \"w\\x5c\" "
-                           "at h:1 as user \"ann\", subscription audit");
+    cr_expect_str_eq(
+        text, "offset 7 in partition 2, id \"a\\x22\\x0a\\x1b[2J\\xff\xc3\xa9\", last consumer \"w\\x5c\" "
+              "at h:1 as user \"ann\", subscription audit");
     body_drop(batch);
 }
 
