@@ -30,4 +30,9 @@ void annotations_add(struct annotations *all, struct annotation one);
 void annotations_read(struct annotations *all, const void *data, size_t size); /* adds them */
 void annotations_write(const struct annotations *all, struct encoder *e);
 
+enum { ANNOTATION_NUMBER_BYTES = 24 };
+/* The value as a headers exchange compares it. It points into the annotation or into `room`. Returns NULL for
+ * any value that is no text, boolean or integer. */
+const char *annotation_text(const struct annotation *a, char room[ANNOTATION_NUMBER_BYTES], size_t *size);
+
 #endif

@@ -1,11 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Reads where a dead letter of RabbitMQ died, from the headers that it has brought along. Pure. */
+/* The AMQP headers that matter for dead letters: RabbitMQ's history of deaths, and the keys in CC. Pure. */
 #ifndef MAILROOM_MODEL_DEATH_HEADERS_H
 #define MAILROOM_MODEL_DEATH_HEADERS_H
 
-#include "model/queue_names.h"
+#include "model/route.h"
 
-#define LAST_DEATH_HEADER "x-last-death-queue"
+#define DEATHS_HEADER      "x-death"
+#define FIRST_DEATH_PREFIX "x-first-death-" /* both: then queue, reason or exchange */
+#define LAST_DEATH_PREFIX  "x-last-death-"
+#define LAST_DEATH_HEADER  LAST_DEATH_PREFIX "queue"
+
+enum { COPY_KEYS_MAX = 1 + 1024 }; /* the routing key, and as many more as a publish may have */
+
+/* True: a death sets this header, or removes it. */
+bool death_header_is_history(const char *name, size_t size);
+/* RabbitMQ's word for a reason as death_reason_name gives it. */
+const char *death_reason_in_amqp(const char *reason);
+
+/* The keys with which an AMQP 0-9-1 message was published, if it has any in CC. BCC is not stored. */
+struct copy_keys {
+    const char **items;
+    size_t count;
+    char *text; /* of all items */
+};
+
+/* False: the message whose first header `amqp-0-9-1` has this value has no such keys. Faster than reading
+ * them. */
+bool copy_keys_possible(const void *head, size_t size);
+void copy_keys_read(const struct route_header *headers, size_t count, struct copy_keys *out);
+void copy_keys_free(struct copy_keys *keys);
 
 /* The queue of the first entry of x-death, which is the most recent one. head: exchange, routing key and
  * properties, as amqp/v091/content.h stores them. False: there is none, or the bytes are malformed. */

@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/xalloc.h"
+#include "model/death_headers.h"
 #include "model/topics.h"
 
 /* ---- one binding ---- */
@@ -52,12 +53,13 @@ static struct header_index *header_index_new(const struct route_message *m) {
     return index;
 }
 
-static bool headers_match(const struct binding *b, struct header_index *index, size_t *steps) {
+static bool headers_match(const struct binding *b, struct header_index *index, struct routes *out) {
     struct decoder d = decoder_of(b->headers, b->headers_size);
     struct route_header wanted;
     while (binding_header_next(&d, &wanted)) {
         bool has = *header_slot(index, &wanted, wanted.value != NULL);
-        ++*steps;
+        out->steps++;
+        out->by_history |= death_header_is_history(wanted.name, wanted.name_size);
         if (has == b->match_any)
             return b->match_any;
     }
@@ -189,7 +191,7 @@ static void visit(struct walk *w, const struct exchange *e) {
         follow_keys(w, e);
     } else {
         BINDINGS_EACH(e, b) {
-            if (!by_headers || headers_match(b, w->headers, &w->out->steps))
+            if (!by_headers || headers_match(b, w->headers, w->out))
                 follow(w, b);
         }
     }
@@ -220,7 +222,7 @@ static void keep_each_once(struct routes *r) {
 bool route_targets(const struct exchanges *x, const char *exchange, const struct route_message *message,
                    struct routes *out) {
     out->count = out->steps = 0;
-    out->by_key = out->by_headers = out->too_costly = false;
+    out->by_key = out->by_headers = out->by_history = out->too_costly = false;
     if (message && route_is_default(exchange)) {
         out->by_key = true;
         xgrow(&out->addresses, &out->addresses_capacity, message->more_keys_count + 1,
@@ -262,6 +264,13 @@ bool route_reaches(const struct exchanges *x, const char *exchange, const char *
         reaches = step_back(&w, e->name, true);
     avl_clear(&w.seen, stop_free);
     return reaches;
+}
+
+bool routes_have(const struct routes *r, const char *mailbox) {
+    for (size_t i = 0; i < r->count; i++)
+        if (strcmp(r->items[i].mailbox, mailbox) == 0)
+            return true;
+    return false;
 }
 
 void routes_free(struct routes *r) {

@@ -10,7 +10,7 @@
 #define ROUTE_KEY_HEADER      "subject"
 #define ROUTE_EXCHANGE_HEADER "mailroom-exchange"
 /* Headers with this prefix describe the last death of a dead letter. */
-#define DEAD_PREFIX "mailroom-dead-"
+#define DEAD_PREFIX    "mailroom-dead-"
 #define DEAD_ID_HEADER DEAD_PREFIX "id"
 
 /* For the further keys of one message. The size of the table bounds the work for its first key. */
@@ -39,10 +39,12 @@ struct routes {
     bool unbound;            /* for a dead letter: nothing matched, not even a target that would be a cycle */
     size_t steps;            /* the work of finding them; a step is about one look at a binding or word */
     bool by_key, by_headers; /* these parts of the message have had a say */
+    bool by_history;         /* so has a header that a death sets: see death_header_is_history */
     bool too_costly;         /* the message has further keys, and some were not tried: see ROUTE_STEPS_MAX */
 };
 
 void routes_free(struct routes *r);
+bool routes_have(const struct routes *r, const char *mailbox);
 /* The targets of a default exchange may be queue addresses, and may not exist. message NULL: every mailbox
  * that some message could reach by bindings. False: there is no such exchange. */
 bool route_targets(const struct exchanges *x, const char *exchange, const struct route_message *message,

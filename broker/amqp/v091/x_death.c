@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "amqp/v091/x_death.h"
 
-#include <string.h>
-
 #include "amqp/value.h"
 #include "front/table.h"
-#include "model/queue_names.h"
+#include "model/death_headers.h"
 
 enum { ENTRY_FIELDS = 7, HISTORY_HEADERS = 7 };
 
@@ -20,16 +18,10 @@ static const char *queue_of(const mr_dead *death) {
     return death->declared[0] ? death->declared : death->mailbox + route_prefix_size(death->mailbox);
 }
 
-static const char *reason_of(const mr_dead *death) {
-    if (strcmp(death->reason, "max-deliveries") == 0)
-        return "delivery_limit";
-    return strcmp(death->reason, "overflow") == 0 ? "maxlen" : death->reason;
-}
-
 static void set_place(amqp_table_t *table, amqp_pool_t *pool, const mr_dead *death, const char *queue,
                       const char *reason, const char *exchange) {
     table_set(table, bytes_text(queue), field_of_text(bytes_text(queue_of(death))));
-    table_set(table, bytes_text(reason), field_of_text(bytes_text(reason_of(death))));
+    table_set(table, bytes_text(reason), field_of_text(bytes_text(death_reason_in_amqp(death->reason))));
     table_set(table, bytes_text(exchange), field_of_text(x_death_exchange(pool, death->exchange)));
 }
 
