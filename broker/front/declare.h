@@ -58,7 +58,7 @@ bool declare_permitted(struct declarer *d, enum user_action action, const char *
 
 struct queue_counts {
     uint64_t messages; /* that wait for a consumer, also after a failed delivery */
-    uint64_t unacked, scheduled, published, delivered, acked;
+    uint64_t unacked, dying, scheduled, published, delivered, acked;
     uint32_t consumers;
     /* What would end with the mailbox, although the numbers above leave it out. */
     bool other_messages, other_consumers;

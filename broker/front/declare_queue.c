@@ -143,6 +143,7 @@ struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct qu
             n.subscribed = true;
             n.messages += s->ready + s->delayed;
             n.unacked += s->leased;
+            n.dying += s->dying;
             n.published += s->published;
             n.delivered += s->delivered;
             n.acked += s->acked;

@@ -42,14 +42,14 @@ void collector_set_latencies(struct collector *c, const struct latencies *l);
 
 struct queue_sample {
     bool known, starved;
-    uint64_t redelivered, ready, unacked;
+    uint64_t redelivered, ready, unacked, dying;
     uint64_t published, delivered, acked;
 };
 
 struct rate {
     double published, delivered, acked; /* per second */
-    double redelivered, ready,
-        unacked; /* per second, of the queue's subscription; the last two can be negative */
+    double redelivered;                 /* per second, of the queue's subscription */
+    double ready, unacked, dying;       /* the same; these can be negative */
     struct queue_sample last;
     unsigned samples;      /* recent collections in a row at which it had consumers */
     double starved;        /* the share of those at which messages waited for credit */

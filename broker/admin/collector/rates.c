@@ -96,6 +96,7 @@ static struct queue_sample sample_of(const struct subscription_status *s) {
                                  .redelivered = s->redelivered,
                                  .ready = s->ready + s->delayed,
                                  .unacked = s->leased,
+                                 .dying = s->dying,
                                  .published = s->published,
                                  .delivered = s->delivered,
                                  .acked = s->acked};
@@ -111,6 +112,7 @@ static struct rate rate_since(const struct rate *before, struct queue_sample sam
         return now;
     now.ready = ((double)sample.ready - (double)then->ready) / seconds;
     now.unacked = ((double)sample.unacked - (double)then->unacked) / seconds;
+    now.dying = ((double)sample.dying - (double)then->dying) / seconds;
     now.redelivered = growth_or_zero(growth_of(sample.redelivered, then->redelivered)) / seconds;
     now.published = growth_or_zero(growth_of(sample.published, then->published)) / seconds;
     now.delivered = growth_or_zero(growth_of(sample.delivered, then->delivered)) / seconds;

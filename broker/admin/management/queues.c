@@ -78,6 +78,7 @@ bool subscription_queue_name(const mr_mailbox_list *all, const char *stream, con
 static struct totals totals_of_subscription(const struct subscription_status *s, struct rate rate) {
     return (struct totals){.counts = {.messages = s->ready + s->delayed,
                                       .unacked = s->leased,
+                                      .dying = s->dying,
                                       .published = s->published,
                                       .delivered = s->delivered,
                                       .acked = s->acked,
@@ -115,9 +116,11 @@ static void add_queue(struct totals *t, const struct totals *queue) {
     t->rate.redelivered += queue->rate.redelivered;
     t->rate.ready += queue->rate.ready;
     t->rate.unacked += queue->rate.unacked;
+    t->rate.dying += queue->rate.dying;
     t->counts.incomplete |= queue->counts.incomplete;
     t->counts.messages += queue->counts.messages;
     t->counts.unacked += queue->counts.unacked;
+    t->counts.dying += queue->counts.dying;
     t->counts.published += queue->counts.published;
     t->counts.delivered += queue->counts.delivered;
     t->counts.acked += queue->counts.acked;
@@ -224,8 +227,8 @@ void set_count_and_rate(json_t *object, const char *name, uint64_t count, double
 }
 
 void totals_set_messages(json_t *object, const struct totals *t) {
-    set_count_and_rate(object, "messages", t->counts.messages + t->counts.unacked,
-                       t->rate.ready + t->rate.unacked);
+    set_count_and_rate(object, "messages", t->counts.messages + t->counts.unacked + t->counts.dying,
+                       t->rate.ready + t->rate.unacked + t->rate.dying);
     set_count_and_rate(object, "messages_ready", t->counts.messages, t->rate.ready);
     set_count_and_rate(object, "messages_unacknowledged", t->counts.unacked, t->rate.unacked);
 }
@@ -354,6 +357,8 @@ static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char 
     json_object_set_new(json, "head_message_timestamp",
                         f->oldest_us ? json_integer(f->oldest_us / USEC_S) : json_null());
     set_count(json, "consumers", t->counts.consumers);
+    if (s->quorum)
+        set_count(json, "messages_dlx", t->counts.dying);
     totals_set_messages(json, t);
     json_object_set_new(json, "message_stats", totals_message_stats(t));
     json_object_set_new(json, "idle_since", json_time(t->rate.idle_since_us));
