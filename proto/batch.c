@@ -464,6 +464,12 @@ void batch_finish_merged(struct batch_builder *b, const void *list, size_t size)
     set_version(b, BATCH_VERSION_MERGED);
 }
 
+void batch_finish_refusing(struct batch_builder *b, const struct batch_header *published, uint32_t refused) {
+    batch_finish(b, &published->producer, published->sequence, refused, published->published,
+                 published->flags | BATCH_FLAG_FILTERED);
+    set_version(b, BATCH_VERSION_REFUSING);
+}
+
 void batch_finish_placed(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,
                          uint64_t after, int64_t first_time) {
     batch_finish(b, producer, sequence, after, first_time, BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID);

@@ -41,6 +41,9 @@
  * the batch may be only a gap. Between the messages and the list are parts (batch_parts.h), which count from
  * `published`, and their size as u32.
  *
+ * A REFUSING batch is a published one whose messages did not all fit into the mailbox. The leader has moved those
+ * to its end, and `after` is their number. They are dying from the start.
+ *
  * A publish is valid if magic and version are known, `size` equals the number of bytes, the checksum is
  * right, `count` messages fill it exactly, sequence > after, and no header name is empty. batch_check
  * names the rule that a batch violates. The client writes `size` and `crc`; they are in the first 32
@@ -64,6 +67,7 @@ enum {
     BATCH_VERSION_ATTRIBUTES = 2,
     BATCH_VERSION_MERGED = 3, /* from LEVEL_TENANTS on, and only by leaders: batch_parts.h */
     BATCH_VERSION_PLACED = 4, /* from LEVEL_TENANTS on */
+    BATCH_VERSION_REFUSING = 5, /* from LEVEL_RESTRAINT on, and only by leaders */
     BATCH_PLACED_BITS = 62,   /* of its offsets and times */
     BATCH_MAGIC = 0x4d42,
     BATCH_MESSAGES_MAX = 65536,
@@ -125,6 +129,10 @@ struct batch_cursor {
 
 /* Read the header's fields without checking them; data has at least BATCH_HEADER_BYTES. */
 void batch_read_header(const void *data, struct batch_header *out);
+/* The number of messages at the end of the batch that the mailbox has refused. */
+static inline uint32_t batch_refused(const struct batch_header *h) {
+    return h->version == BATCH_VERSION_REFUSING ? (uint32_t)h->after : 0;
+}
 /* Check all rules above. ERR_INVALID: *detail has the violated one. */
 enum err batch_check(const void *data, size_t size, struct err_detail *detail);
 /* Set the leader's three fields in place. */
@@ -198,6 +206,8 @@ void batch_finish_merged(struct batch_builder *b, const void *list, size_t size)
 /* The same for a placed batch, to which both lists are appended. */
 void batch_finish_placed(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,
                          uint64_t after, int64_t first_time);
+/* The same for a refusing batch, which takes the place of the published one with this header. */
+void batch_finish_refusing(struct batch_builder *b, const struct batch_header *published, uint32_t refused);
 void batch_builder_free(struct batch_builder *b);
 /* Empties the builder. A large batch is not copied. */
 struct body *batch_builder_body(struct batch_builder *b);

@@ -224,6 +224,7 @@ int transit_publish(struct connection *c, struct transit *t, struct destination 
             report_drop(c, error);
         return error->code;
     }
+    h->account.is_unconfirmed = t->unconfirmed;
     int code = proxy_publish(c->client, &h->account, to.exchange, to.name, message, publish_deadline(c),
                              post_decided, t, &t->held, error);
     if (code != MR_OK)

@@ -20,6 +20,7 @@ uint64_t operation_begins(const struct apply *a) {
 static void raise_level(struct apply *a, uint32_t level) {
     bool migrates = a->m->level < LEVEL_TENANTS && level >= LEVEL_TENANTS;
     bool changes_streams = a->m->level < LEVEL_RESILIENCE && level >= LEVEL_RESILIENCE;
+    bool changes_overflow = a->m->level < LEVEL_RESTRAINT && level >= LEVEL_RESTRAINT;
     if (changes_streams)
         streams_keep_retention(a);
     if (level > a->m->level)
@@ -30,6 +31,8 @@ static void raise_level(struct apply *a, uint32_t level) {
     }
     if (changes_streams)
         streams_take_caps(a);
+    if (changes_overflow)
+        queues_forward_refused(a);
 }
 
 static void apply_level(struct apply *a, const struct command *c) {

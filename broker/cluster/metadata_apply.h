@@ -46,6 +46,8 @@ void mailbox_declare_again(struct apply *a, struct metadata_mailbox *b, const st
 void streams_keep_retention(struct apply *a);
 /* After the level has risen to LEVEL_RESILIENCE: gives each stream the stream_cap of its operator policy. */
 void streams_take_caps(struct apply *a);
+/* After the level has risen to LEVEL_RESTRAINT: gives a stored reject-publish-dlx its effect. */
+void queues_forward_refused(struct apply *a);
 /* Takes that mark from the streams of a policy that was just set. The walk then changes their settings. */
 void streams_follow_policy(struct apply *a, const struct policy *p);
 void mailbox_take_policies(struct apply *a, struct metadata_mailbox *b, const struct policy_choice *choice,

@@ -34,6 +34,8 @@ static void derive(const struct metadata *m, const struct policy *const policies
         d->lowest_counts = false;
         out->stream_cap = 0;
     }
+    if (m->level < LEVEL_RESTRAINT)
+        out->forwards_refused = false;
 }
 
 /* ---- checks ---- */
@@ -78,6 +80,7 @@ void metadata_settle_new(const struct metadata *m, const struct command *create,
         declaration_set_arguments(d, create->mailbox_create.arguments);
     else if (m->level >= LEVEL_SAFETY) /* earlier checkpoints cannot hold the text */
         declaration_set_text(d, create->mailbox_create.text);
+    d->has_exact_overflow = m->level >= LEVEL_RESTRAINT && d->typed && d->said.overflow == OVERFLOW_REJECT;
     policies_chosen(m, create->mailbox_create.name, &create->choice, policies);
     derive(m, policies, create->mailbox_create.name, d, in_force);
 }
@@ -272,6 +275,24 @@ void apply_mailbox_ignored(struct apply *a, const struct command *c) {
     d.has_ignored = c->mailbox_update.fields && !settings_equal(&d.ignored, &d.own);
     if (declaration_replace(a->m, &slot->mailbox, &d))
         metadata_changed_mailbox(a->changes, slot->mailbox.id);
+}
+
+/* ---- queues from an earlier level ---- */
+
+void queues_forward_refused(struct apply *a) {
+    const struct metadata_mailbox *b;
+    for (uint64_t after = 0; (b = metadata_mailbox_next(a->m, after)); after = b->id) {
+        if (!settings_refuse_when_full(&b->settings))
+            continue;
+        const struct policy *policies[POLICY_LAYERS];
+        struct mailbox_settings next = b->settings;
+        struct declaration d;
+        declaration_of(b, &d);
+        policies_named(a->m, b->name, &d, policies);
+        next.forwards_refused = settings_ask_to_forward_refused(policies, &d, &next);
+        if (next.forwards_refused)
+            mailbox_put(a, &metadata_slot_named(a->m, b->name)->mailbox, &d, &next);
+    }
 }
 
 /* ---- streams from an earlier level ---- */

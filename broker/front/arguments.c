@@ -59,6 +59,15 @@ static const char *added_protection(struct arguments arguments, struct arguments
     return wanted.overflow == OVERFLOW_REJECT && has.overflow != OVERFLOW_REJECT ? "x-overflow" : NULL;
 }
 
+/* True: one has reject-publish and the other reject-publish-dlx, and no update has replaced that choice. */
+static bool rejects_differently(struct arguments arguments, struct arguments recorded,
+                                const struct declaration *existing) {
+    if (!existing->has_exact_overflow || existing->chosen & SETTINGS_OVERFLOW)
+        return false;
+    return queue_choices(arguments).overflow == OVERFLOW_REJECT &&
+           queue_asks_to_forward_refused(arguments, false) != queue_asks_to_forward_refused(recorded, false);
+}
+
 struct comparison arguments_compare(const char *prefix, struct arguments arguments,
                                     const struct mailbox_settings *wanted, const mr_declared *declared,
                                     uint32_t skipped) {
@@ -81,6 +90,8 @@ struct comparison arguments_compare(const char *prefix, struct arguments argumen
         bool shown = settings_limit_length(&asked) || settings_chosen_defaults(&existing) & SETTINGS_OVERFLOW;
         result.differs = added_protection(arguments, arguments_in(&record), shown);
     }
+    if (!result.differs && has_record && rejects_differently(arguments, arguments_in(&record), &existing))
+        result.differs = "x-overflow";
     encoder_free(&record);
     return result;
 }

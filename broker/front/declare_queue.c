@@ -231,6 +231,15 @@ static void warn_of_unknown_strategy(const struct declarer *d, const struct queu
                   d->user, r->queue.name);
 }
 
+/* The argument is recorded, and takes effect at LEVEL_RESTRAINT: the level that also isolates retries. */
+static void warn_of_early_overflow(const struct declarer *d, const struct queue_request *r) {
+    if (!r->queue.isolates_retries && queue_asks_to_forward_refused(r->declaration.arguments, false))
+        log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, r->queue.mailbox,
+                  "user '%s' declared queue '%s' with " OVERFLOW_WITH_LETTERS
+                  ", which makes no dead letters yet: " TEXT_UNFINISHED,
+                  d->user, r->queue.name);
+}
+
 /* Whether the part of a queue's name before this slash names a stream that the user may know of. */
 static bool follows_stream(const struct declarer *d, const char *name, const char *slash) {
     char stream[ROUTE_NAME_BYTES], address[ROUTE_ADDRESS_BYTES];
@@ -284,6 +293,7 @@ bool queue_create(struct declarer *d, struct queue_request *r) {
     r->created = code == MR_OK;
     if (r->created) {
         warn_of_unknown_strategy(d, r);
+        warn_of_early_overflow(d, r);
         warn_of_missed_subscription(d, r);
     }
     if (r->created && (r->exclusive || s.auto_delete))

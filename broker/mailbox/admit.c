@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Decides what is stored of a batch of version 2. Messages with a known id are left out. So are dead letters
- * that were stored before, or for which there is no room yet, and what an earlier attempt has restored.
+ * Decides what is stored of a batch. Messages with a known id are left out. So are dead letters that were
+ * stored before, or for which there is no room yet, and what an earlier attempt has restored. With
+ * reject-publish-dlx, messages without room are stored as dying.
  */
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/minmax.h"
 #include "mailbox/dispatcher.h"
@@ -79,39 +81,6 @@ uint64_t ids_remembered(const struct dispatcher *d) {
     return d->ledger->ids.count - ids_until(&d->ledger->ids, window_start(d)) + d->proposed_ids.count;
 }
 
-static enum err admit_ids(struct dispatcher *d, struct admitted *a, struct mailbox_refusal *why) {
-    struct batch_cursor cursor = batch_body_messages(a->body);
-    const uint8_t *start = cursor.at;
-    struct batch_builder b = {0};
-    struct batch_message m;
-    struct id_hash hash;
-    int64_t after = window_start(d);
-    bool any = a->header.flags & BATCH_FLAG_ANY_ID;
-    for (uint32_t i = 0; batch_next(&cursor, &m); i++) {
-        bool has_id = message_id(&m, &hash);
-        bool known = has_id && !any &&
-                     (ids_has(&d->ledger->ids, hash, after) || ids_has(&a->ids, hash, after) ||
-                      (ids_has(&d->proposed_ids, hash, after) && !MUTATED(ids_in_flight_ignored)));
-        if (known && !a->known) {
-            a->known = xmalloc((a->header.count - i) * sizeof *a->known);
-            batch_append(&b, start, (size_t)(m.start - start), i);
-        }
-        if (known)
-            a->known[a->known_count++] = i;
-        else if (a->known)
-            batch_append(&b, m.start, m.bytes, 1);
-        if (has_id && !known)
-            ids_add(&a->ids, hash, log_time(d));
-    }
-    if (a->known)
-        replace(a, &b, BATCH_FLAG_FILTERED);
-    if (any || !a->ids.count || ids_remembered(d) + a->ids.count <= MAILBOX_IDS_MAX)
-        return ERR_OK;
-    why->text = MAILBOX_MANY_IDS;
-    why->reason = REASON_MANY_IDS;
-    return ERR_FULL;
-}
-
 void ids_arm(struct dispatcher *d) {
     const struct ledger *l = d->ledger;
     if (l->ids.count)
@@ -122,23 +91,125 @@ void ids_arm(struct dispatcher *d) {
         heap_remove(&d->timers, &d->ids_timer);
 }
 
+/* ---- known and refused messages ---- */
+
+struct sorting {
+    struct batch_builder stored, refused;
+    uint32_t *refused_at;                 /* positions in the batch */
+    uint64_t stored_bytes, refused_bytes; /* as they count against max-bytes */
+};
+
+/* True: some messages of the batch may find no room, and would then become dead letters. */
+static bool may_refuse_some(const struct dispatcher *d, const struct admitted *a) {
+    const struct batch_header *h = &a->header;
+    if (!settings_forward_refused(&d->latest_settings) || !has_level(d, LEVEL_RESTRAINT))
+        return false;
+    if (h->flags & (BATCH_FLAG_SCHEDULED | BATCH_FLAG_RESTORED) || !a->may_become_letter)
+        return false;
+    if (d->latest_settings.max_bytes && weighing_is_due(d))
+        return false;
+    return limits_fit(d, h->count, h->size, h->flags) == ERR_FULL;
+}
+
+static bool is_known(const struct dispatcher *d, const struct admitted *a, struct id_hash hash) {
+    int64_t after = window_start(d);
+    if (a->header.flags & BATCH_FLAG_ANY_ID)
+        return false;
+    return ids_has(&d->ledger->ids, hash, after) || ids_has(&a->ids, hash, after) ||
+           (ids_has(&d->proposed_ids, hash, after) && !MUTATED(ids_in_flight_ignored));
+}
+
+/* Each message is judged alone, so a small one may fit after a large one was refused. */
+static void sort_messages(struct dispatcher *d, struct admitted *a, bool may_refuse, struct sorting *s) {
+    struct batch_cursor cursor = batch_body_messages(a->body);
+    const uint8_t *start = cursor.at;
+    bool bodies = ledger_counts_bodies(&d->latest_settings);
+    struct batch_message m;
+    struct id_hash hash;
+    s->stored_bytes = bodies ? 0 : BATCH_HEADER_BYTES;
+    for (uint32_t i = 0, stored = 0; batch_next(&cursor, &m); i++) {
+        uint64_t bytes = bodies ? m.payload.size : m.bytes;
+        bool has_id = d->latest_settings.dedup_window && message_id(&m, &hash);
+        bool known = has_id && is_known(d, a, hash);
+        bool refused = !known && may_refuse &&
+                       limits_fit(d, stored + 1, s->stored_bytes + bytes, a->header.flags) != ERR_OK;
+        if ((known || refused) && !a->known) {
+            a->known = xmalloc((a->header.count - i) * sizeof *a->known);
+            s->refused_at = xmalloc((a->header.count - i) * sizeof *s->refused_at);
+            batch_append(&s->stored, start, (size_t)(m.start - start), i);
+        }
+        if (known) {
+            a->known[a->known_count++] = i;
+        } else if (refused) {
+            s->refused_at[s->refused.count] = i;
+            s->refused_bytes += bytes;
+            batch_append(&s->refused, m.start, m.bytes, 1);
+        } else {
+            stored++;
+            s->stored_bytes += bytes;
+            if (a->known)
+                batch_append(&s->stored, m.start, m.bytes, 1);
+            if (has_id)
+                ids_add(&a->ids, hash, log_time(d));
+        }
+    }
+}
+
+static void replace_by_refusing(struct admitted *a, struct sorting *s) {
+    uint32_t count = s->refused.count;
+    memcpy(a->known + a->known_count, s->refused_at, count * sizeof *a->known);
+    a->known_count += count;
+    a->refused_bytes = (uint32_t)s->refused_bytes;
+    batch_append(&s->stored, s->refused.data + BATCH_HEADER_BYTES, s->refused.size - BATCH_HEADER_BYTES,
+                 count);
+    batch_finish_refusing(&s->stored, &a->header, count);
+    body_drop(a->body);
+    a->body = batch_builder_body(&s->stored);
+    batch_read_header(body_head(a->body), &a->header);
+}
+
+static enum err admit_each(struct dispatcher *d, struct admitted *a, bool may_refuse,
+                           struct mailbox_refusal *why) {
+    struct sorting s = {0};
+    sort_messages(d, a, may_refuse, &s);
+    enum err err = s.refused.count ? limits_fit_refused(d, s.refused_bytes) : ERR_OK;
+    if (err == ERR_OK && s.refused.count)
+        replace_by_refusing(a, &s);
+    else if (err == ERR_OK && a->known)
+        replace(a, &s.stored, BATCH_FLAG_FILTERED);
+    batch_builder_free(&s.stored);
+    batch_builder_free(&s.refused);
+    free(s.refused_at);
+    if (err != ERR_OK) {
+        why->text = "the mailbox is full, and too many dead letters are waiting for their target";
+        return err;
+    }
+    if (a->header.flags & BATCH_FLAG_ANY_ID || !a->ids.count ||
+        ids_remembered(d) + a->ids.count <= MAILBOX_IDS_MAX)
+        return ERR_OK;
+    why->text = MAILBOX_MANY_IDS;
+    why->reason = REASON_MANY_IDS;
+    return ERR_FULL;
+}
+
 /* ---- dead letters ---- */
 
-/* The messages are numbered up to the batch's sequence; `last` is the number of the last one stored. */
-static void admit_dead_letters(struct dispatcher *d, struct admitted *a, uint64_t last) {
+/* The messages are numbered up to the batch's sequence; `last` is the number of the last one stored.
+ * takes_all: those without room are not left to their source. */
+static void admit_dead_letters(struct dispatcher *d, struct admitted *a, uint64_t last, bool takes_all) {
     struct batch_cursor cursor = batch_body_messages(a->body);
     struct batch_builder b = {0};
     struct batch_message m;
     uint64_t missing = a->header.sequence - last, bytes = BATCH_HEADER_BYTES;
     bool bodies = ledger_counts_bodies(&d->latest_settings);
     if (missing >= a->header.count &&
-        limits_fit(d, a->header.count, a->header.size, a->header.flags) == ERR_OK)
+        (takes_all || limits_fit(d, a->header.count, a->header.size, a->header.flags) == ERR_OK))
         return;
     for (uint32_t left = a->header.count; batch_next(&cursor, &m); left--) {
         if (left > missing)
             continue;
         bytes += bodies ? m.payload.size : m.bytes;
-        a->partial = b.count && limits_fit(d, b.count + 1, bytes, a->header.flags) != ERR_OK;
+        a->partial = !takes_all && b.count && limits_fit(d, b.count + 1, bytes, a->header.flags) != ERR_OK;
         if (a->partial) {
             a->header.sequence -= left;
             break;
@@ -219,8 +290,9 @@ static enum err admit_placed(struct dispatcher *d, struct admitted *a, uint64_t 
 }
 
 enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, struct mailbox_refusal *why) {
+    bool may_refuse = may_refuse_some(d, a);
     if (a->header.version == BATCH_VERSION)
-        return ERR_OK;
+        return may_refuse ? admit_each(d, a, true, why) : ERR_OK;
     if (a->header.flags & BATCH_FLAG_ANY_ID && !has_level(d, LEVEL_SAFETY)) {
         why->text = "the partition has not been upgraded yet"; /* clients send it only when the cluster is */
         return ERR_UNAVAILABLE;
@@ -228,8 +300,9 @@ enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, struct m
     if (a->header.flags & BATCH_FLAG_DEAD_LETTER) {
         if (some_too_large(d, a, last))
             return ERR_TOO_LARGE;
-        admit_dead_letters(d, a, last);
-        return ERR_OK;
+        may_refuse = may_refuse && limits_fit_refused(d, a->header.size) == ERR_OK;
+        admit_dead_letters(d, a, last, may_refuse);
+        return may_refuse ? admit_each(d, a, true, why) : ERR_OK;
     }
     bool restored = a->header.flags & BATCH_FLAG_RESTORED, scheduled = a->header.flags & BATCH_FLAG_SCHEDULED;
     enum err err = ERR_OK;
@@ -241,5 +314,6 @@ enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, struct m
         admit_restored(a, last);
     if (scheduled)
         err = admit_times(d, a, why);
-    return err == ERR_OK && d->latest_settings.dedup_window ? admit_ids(d, a, why) : err;
+    bool sorts = may_refuse || d->latest_settings.dedup_window;
+    return err == ERR_OK && sorts ? admit_each(d, a, may_refuse, why) : err;
 }

@@ -311,6 +311,7 @@ static bool route(struct queue *q) {
                                 .target_partition = d->mailbox->options.partition,
                                 .time = time_shifted(log_time(d), d->skew),
                                 .routes = d->exchanges ? d->exchanges->version : 0,
+                                .flags = has_level(d, LEVEL_RESTRAINT) ? INTENT_BY_HISTORY : 0,
                                 .offsets = offsets,
                                 .count = count};
     if (!dying_gather(d, q->subscription, &plan, messages))

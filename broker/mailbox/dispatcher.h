@@ -118,6 +118,7 @@ struct proposal {
     uint64_t bytes;
     struct waiter *waiters;
     uint32_t size; /* of a publisher's batch */
+    uint32_t refused, refused_bytes; /* of that batch; `messages` and `bytes` leave them out */
 };
 
 struct proposals { /* a ring buffer in log order */
@@ -562,9 +563,10 @@ void on_producers_timer(struct dispatcher *d);
 struct admitted {
     struct body *body; /* a reference; may be replaced */
     struct batch_header header;
-    uint32_t *known, known_count; /* positions of the messages that were left out for their id */
+    uint32_t *known, known_count; /* positions of the messages that were left out for their id, then of refused ones */
     struct ids ids;               /* of the others */
-    bool partial;
+    bool partial, may_become_letter;
+    uint32_t refused_bytes;
 };
 /* last: the producer's last sequence. */
 enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, struct mailbox_refusal *why);
@@ -609,6 +611,10 @@ bool limits_full(const struct dispatcher *d); /* no room for one more small mess
 bool limits_too_large(const struct dispatcher *d, const struct batch_message *m); /* even for an empty one */
 /* Whether a batch with these flags fits, if need be after the oldest messages are dropped. */
 enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t bytes, uint8_t flags);
+/* Whether more refused messages may wait as dead letters. ERR_BUSY: not yet. ERR_FULL: their way is blocked. */
+enum err limits_fit_refused(const struct dispatcher *d, uint64_t bytes);
+/* True: these dead letters fit only because the limit spares them the waiting ones, which cannot leave. */
+bool limits_hold_back_letters(const struct dispatcher *d, uint64_t messages, uint64_t bytes);
 void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes); /* before it is proposed */
 void limits_trim(struct queue *q);                                              /* after a dispatch */
 void limits_moved(struct queue *q, const struct range *r, enum message_state to);
@@ -652,7 +658,7 @@ void dead_letters_free(struct dispatcher *d);
 void dead_letter_forget(struct dispatcher *d, uint64_t intent);
 size_t target_queues_memory(const struct dispatcher *d);
 
-/* deaths.c */
+/* deaths.c, death_routes.c */
 struct dying_message {
     struct batch_message message;
     uint64_t offset;
@@ -663,6 +669,9 @@ struct dying_message {
 /* False: the exchange does not exist, or the table is not known yet. */
 bool death_targets(const struct dispatcher *d, const struct entry_intent *plan, const struct dying_message *m,
                    struct routes *out);
+/* Whether the rule below LEVEL_RESTRAINT leads to the target: one key, and the headers from before the death. */
+bool death_reaches_without_history(const struct dispatcher *d, const struct entry_intent *plan,
+                                   const struct dying_message *m, const char *target);
 /* True: `other` is sure to have the targets that death_targets has found for `m`. */
 bool death_goes_along(const struct mailbox *box, const struct entry_intent *plan, const struct dying_message *m,
                       const struct routes *targets, const struct dying_message *other);

@@ -99,7 +99,8 @@ struct entry_dead_letter {
 
 enum {
     INTENT_ASIDE = 1,        /* a target has refused its message as too large */
-    INTENT_STORED_BEFORE = 2 /* other targets have stored it under the intent that it replaces */
+    INTENT_STORED_BEFORE = 2, /* other targets have stored it under the intent that it replaces */
+    INTENT_BY_HISTORY = 4 /* from LEVEL_RESTRAINT on: its messages were routed with their history and CC keys */
 };
 
 /* Dying messages of a subscription, and where they go. */

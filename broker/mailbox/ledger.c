@@ -58,6 +58,8 @@ void producer_published(struct ledger *l, const struct batch_header *h) {
     p->last = h->sequence;
     p->last_base = h->flags & (BATCH_FLAG_SCHEDULED | BATCH_FLAG_FILTERED) ? UINT64_MAX : h->base_offset;
     p->stamp = h->stamp;
+    if (batch_refused(h))
+        p->refused = h->sequence;
 }
 
 static void producer_free(struct ledger *l, struct producer *p) {

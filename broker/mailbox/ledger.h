@@ -132,6 +132,7 @@ struct producer {
     uint64_t last;                /* sequence of its last batch */
     uint64_t last_base;           /* its first offset; UINT64_MAX if it was scheduled or filtered */
     int64_t stamp;                /* its log time */
+    uint64_t refused;             /* sequence of its last batch with refused messages; 0: none */
 };
 
 /* The history of an unsettled message that was returned, or that is on its way to the dead-letter mailbox;
@@ -378,6 +379,7 @@ void dead_letter_settled(struct ledger *l, uint64_t intent, uint64_t first, uint
 void dead_letter_finish(struct ledger *l, struct dead_letter *d, bool cancelled,
                         struct ledger_changes *changes);
 void dead_letters_apply_dying(struct ledger *l, const struct entry *e, struct ledger_changes *changes);
+void dead_letters_apply_refused(struct ledger *l, const struct batch_header *h, struct ledger_changes *changes);
 void dead_letters_apply_intent(struct ledger *l, const struct entry *e, struct ledger_changes *changes);
 void dead_letters_apply_end(struct ledger *l, const struct entry *e, struct ledger_changes *changes);
 

@@ -403,4 +403,6 @@ void batches_store(struct ledger *l, const struct entry *entry, struct ledger_ch
         end_unless_retained(l, r, changes);
     if (h.flags & BATCH_FLAG_RESTORED)
         settle_restored(l, &h, entry->body, changes);
+    if (batch_refused(&h))
+        dead_letters_apply_refused(l, &h, changes);
 }

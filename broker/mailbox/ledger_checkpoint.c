@@ -12,7 +12,7 @@
  * (base/level.h). Keep the reader and the writer of the old version. Version 1 had no `made` of
  * subscriptions, version 2 no release level and no holders. Version 3 had only the trait KEY, only dead
  * letters of DEAD_LETTER_STARTED entries, no schedule and no ids. Version 4 had no roles of holders and no
- * clocks, version 5 no annotations and no merged batches.
+ * clocks, version 5 no annotations and no merged batches, version 6 no `refused` of producers.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -59,7 +59,7 @@ static void write_batch(const struct ledger *l, uint8_t version, const struct st
     write_traits(l, version, b, e);
 }
 
-static void write_producers(const struct producer *list, struct encoder *e) {
+static void write_producers(const struct producer *list, uint8_t version, struct encoder *e) {
     const struct producer *p;
     size_t count;
     if (MUTATED(producers_not_in_checkpoint))
@@ -71,6 +71,8 @@ static void write_producers(const struct producer *list, struct encoder *e) {
         encode_varint(e, p->last);
         encode_varint(e, p->last_base);
         encode_varint(e, (uint64_t)p->stamp);
+        if (version > 6)
+            encode_varint(e, p->refused);
     }
 }
 
@@ -213,8 +215,8 @@ static void write_head(const struct ledger *l, struct encoder *e) {
 static void write_tail(const struct ledger *l, struct encoder *e, struct ranges_writer **later) {
     uint8_t version = format_of(l);
     const struct dead_letter *d;
-    write_producers(l->idle_producers, e);
-    write_producers(l->pinned_producers, e);
+    write_producers(l->idle_producers, version, e);
+    write_producers(l->pinned_producers, version, e);
     encode_varint(e, l->subscriptions_count);
     for (size_t i = 0; i < l->subscriptions_count; i++)
         write_subscription(l, l->subscriptions[i], e, later);

@@ -77,6 +77,14 @@ void dead_letters_apply_dying(struct ledger *l, const struct entry *e, struct le
     }
 }
 
+void dead_letters_apply_refused(struct ledger *l, const struct batch_header *h,
+                                struct ledger_changes *changes) {
+    uint64_t end = h->base_offset + h->count;
+    CHECK(batch_refused(h) <= h->count);
+    for (size_t i = 0; i < l->subscriptions_count; i++)
+        mark(l->subscriptions[i], end - batch_refused(h), end, UNROUTED, DEAD_LETTER_OVERFLOW, changes);
+}
+
 void dead_letters_apply_intent(struct ledger *l, const struct entry *e, struct ledger_changes *changes) {
     struct entry_intent plan = entry_read_intent(e);
     struct subscription *s = ledger_subscription_by_id(l, plan.subscription);

@@ -59,11 +59,12 @@ static bool read_batches(struct ledger *l, struct decoder *d, uint64_t n) {
     return !d->failed && stamp <= l->last_stamp && index <= l->applied;
 }
 
-static bool read_producers(struct ledger *l, struct decoder *d, bool pinned) {
+static bool read_producers(struct ledger *l, uint8_t version, struct decoder *d, bool pinned) {
     for (uint64_t n = decode_varint(d); n > 0; n--) {
         struct producer_id id;
         const uint8_t *bytes = decode_raw(d, sizeof id.bytes);
         uint64_t last = decode_varint(d), base = decode_varint(d), stamp = decode_varint(d);
+        uint64_t refused = version > 6 ? decode_varint(d) : 0;
         if (d->failed)
             return false;
         memcpy(id.bytes, bytes, sizeof id.bytes);
@@ -72,6 +73,7 @@ static bool read_producers(struct ledger *l, struct decoder *d, bool pinned) {
         struct producer *p = producer_new(l, &id, pinned);
         p->last = last;
         p->last_base = base;
+        p->refused = refused;
         p->stamp = (int64_t)stamp;
     }
     return !d->failed;
@@ -230,7 +232,7 @@ static bool read_head(struct ledger *l, uint8_t version, struct decoder *d) {
 
 static bool read_tail(struct ledger *l, uint8_t version, struct decoder *d) {
     uint64_t dying = 0;
-    if (!read_producers(l, d, false) || !read_producers(l, d, true))
+    if (!read_producers(l, version, d, false) || !read_producers(l, version, d, true))
         return false;
     uint64_t count = decode_varint(d);
     if (count > MAILBOX_SUBSCRIPTIONS_MAX)

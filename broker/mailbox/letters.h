@@ -21,6 +21,8 @@ struct letters {
     struct heap_node timer;
     usec_t pause, retry_at;
     enum err error; /* of reading or routing */
+    /* publish.c */
+    uint64_t refused_messages, refused_bytes; /* in batches in flight */
     /* target_queues.c */
     struct letter *open;                /* hash */
     struct target_queue *target_queues; /* hash */

@@ -3,7 +3,7 @@
  * Limits and retention. The leader decides and proposes DROP entries.
  *
  * Limits count what any subscription has not settled, and drop-oldest makes room before a batch is stored. If
- * only some states count (limit_ready; dying messages under drop-oldest), each queue is limited by itself,
+ * only some states count (limit_ready; dying messages, if overflow makes them), each queue is limited by itself,
  * and trimmed after its consumers had their turn.
  */
 #include "base/minmax.h"
@@ -11,7 +11,13 @@
 #include "mailbox/dispatcher.h"
 #include "mailbox/stream_cap.h"
 
-enum { TRIM_RUNS_PER_TURN = 8192, DEAD_END_STEPS_MAX = 16 };
+enum {
+    TRIM_RUNS_PER_TURN = 8192,
+    DEAD_END_STEPS_MAX = 16,
+    /* Refused messages may wait with so many bytes beyond max-bytes. A small cap would let only a few move at a
+     * time, and one burst would hold up the messages that fit. */
+    REFUSED_SPARE_BYTES = 1 << 20
+};
 
 /* This partition's part of a limit of the whole mailbox; 0: no limit. */
 static uint64_t share(const struct dispatcher *d, uint64_t limit) {
@@ -86,7 +92,7 @@ static void drop_oldest(struct dispatcher *d, uint64_t messages, uint64_t bytes)
 }
 
 bool limits_by_queue(const struct dispatcher *d, const struct mailbox_settings *s) {
-    return s->limit_ready ||
+    return s->limit_ready || settings_forward_refused(s) ||
            (s->overflow == OVERFLOW_DROP_OLDEST && dead_letters_wanted(s) && has_level(d, LEVEL_JOBS));
 }
 
@@ -136,12 +142,33 @@ struct amount limits_queue_amount(const struct queue *q) {
     return sum;
 }
 
+static struct amount dying_amount(const struct queue *q) {
+    return (struct amount){q->counts[MESSAGE_DYING] + q->counts[MESSAGE_ROUTED], q->dying_bytes};
+}
+
+/* The most that one queue has of counted messages. With `dying`, its dead letters that wait count too. */
+static struct amount fullest(const struct dispatcher *d, bool dying) {
+    struct amount most = {0};
+    for (size_t i = 0; i < d->queues_count; i++) {
+        const struct queue *q = d->queues[i];
+        struct amount one = limits_queue_amount(q);
+        if (dying) { /* dying_bytes has those that are being dropped */
+            one.messages += dying_amount(q).messages + q->counts[MESSAGE_DROPPING];
+            one.bytes += dying_amount(q).bytes;
+        }
+        most = (struct amount){MAX(most.messages, one.messages), MAX(most.bytes, one.bytes)};
+    }
+    return most;
+}
+
+static bool counts_dying(const struct dispatcher *d) {
+    return settings_limit_dying(&d->latest_settings) && dead_letters_wanted(&d->latest_settings);
+}
+
 uint64_t limits_uncounted_bytes(const struct dispatcher *d) {
-    uint64_t most = 0;
     if (!ledger_counts_bodies(&d->ledger->settings) || weighing_is_due(d))
         return 0;
-    for (size_t i = 0; i < d->queues_count; i++)
-        most = d->queues[i]->limited_bytes > most ? d->queues[i]->limited_bytes : most;
+    uint64_t most = fullest(d, counts_dying(d)).bytes;
     return d->ledger->bytes > most ? d->ledger->bytes - most : 0;
 }
 
@@ -153,19 +180,18 @@ static struct amount scheduled(const struct dispatcher *d) {
     return (struct amount){s->messages + d->scheduling_messages, s->bytes + d->scheduling_bytes};
 }
 
-static struct amount used(const struct dispatcher *d, bool of_queues) {
-    struct amount sum =
-        of_queues ? (struct amount){0} : (struct amount){d->ledger->messages, d->ledger->bytes};
-    for (size_t i = 0; of_queues && i < d->queues_count; i++) {
-        struct amount one = limits_queue_amount(d->queues[i]);
-        sum.messages = one.messages > sum.messages ? one.messages : sum.messages;
-        sum.bytes = one.bytes > sum.bytes ? one.bytes : sum.bytes;
-    }
+/* Adds the entries in flight and the schedule to the stored messages that count. */
+static struct amount with_coming(const struct dispatcher *d, struct amount sum) {
     sum.messages += d->proposed_messages - d->scheduling_messages + scheduled(d).messages;
     sum.bytes += d->proposed_bytes - d->scheduling_bytes + scheduled(d).bytes;
     sum.messages -= d->overflow_messages < sum.messages ? d->overflow_messages : sum.messages;
     sum.bytes -= d->overflow_bytes < sum.bytes ? d->overflow_bytes : sum.bytes;
     return sum;
+}
+
+static struct amount used(const struct dispatcher *d, bool of_queues) {
+    const struct amount all = {d->ledger->messages, d->ledger->bytes};
+    return with_coming(d, of_queues ? fullest(d, counts_dying(d)) : all);
 }
 
 static struct amount over(const struct dispatcher *d, const struct mailbox_settings *s, struct amount sum,
@@ -184,11 +210,11 @@ static bool limited(const struct dispatcher *d) {
     return d->latest_settings.max_messages || d->latest_settings.max_bytes || settings_hold_none(&d->latest_settings);
 }
 
-static uint64_t most_dying(const struct dispatcher *d) {
-    uint64_t most = 0;
+static struct amount most_dying(const struct dispatcher *d) {
+    struct amount most = {0};
     for (size_t i = 0; i < d->queues_count; i++) {
-        uint64_t dying = d->queues[i]->counts[MESSAGE_DYING] + d->queues[i]->counts[MESSAGE_ROUTED];
-        most = dying > most ? dying : most;
+        struct amount one = dying_amount(d->queues[i]);
+        most = (struct amount){MAX(most.messages, one.messages), MAX(most.bytes, one.bytes)};
     }
     return most;
 }
@@ -196,7 +222,8 @@ static uint64_t most_dying(const struct dispatcher *d) {
 bool limits_too_large(const struct dispatcher *d, const struct batch_message *m) {
     const struct mailbox_settings *s = &d->latest_settings;
     uint64_t bytes = s->limit_ready ? m->payload.size : BATCH_HEADER_BYTES + m->bytes;
-    return !(s->limit_ready && s->overflow == OVERFLOW_DROP_OLDEST) && excess(0, bytes, share(d, s->max_bytes));
+    bool dies = s->overflow == OVERFLOW_DROP_OLDEST || settings_forward_refused(s);
+    return !(s->limit_ready && dies) && excess(0, bytes, share(d, s->max_bytes));
 }
 
 enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t bytes, uint8_t flags) {
@@ -204,7 +231,7 @@ enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t byte
     bool dead_letters = flags & BATCH_FLAG_DEAD_LETTER, drops = s->overflow == OVERFLOW_DROP_OLDEST;
     if (!limited(d) || messages == 0)
         return ERR_OK;
-    if (drops && by_queue(d) && !dead_letters && most_dying(d) >= MAILBOX_DYING_MAX)
+    if (drops && by_queue(d) && !dead_letters && most_dying(d).messages >= MAILBOX_DYING_MAX)
         return ERR_BUSY;
     if (s->limit_ready && (drops || flags & BATCH_FLAG_SCHEDULED))
         return ERR_OK;
@@ -213,7 +240,10 @@ enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t byte
     if (s->max_bytes && !drops && (by_queue(d) || dead_letters) && d->weighing.counted != UINT64_MAX)
         return ERR_BUSY;
     /* Dying messages take no room from arriving dead letters: a full cycle would never move again. */
-    struct amount sum = drops ? scheduled(d) : used(d, by_queue(d) || (dead_letters && most_dying(d)));
+    struct amount sum = scheduled(d);
+    if (!drops)
+        sum = dead_letters && (by_queue(d) || most_dying(d).messages) ? with_coming(d, fullest(d, false))
+                                                                      : used(d, by_queue(d));
     struct amount rest = over(d, s, sum, messages, bytes);
     if (rest.bytes && !rest.messages && weighing_is_due(d))
         return ERR_BUSY;
@@ -288,10 +318,9 @@ bool limits_much_waiting(const struct dispatcher *d, uint64_t bytes, uint8_t fla
     const struct mailbox_settings *s = &d->latest_settings;
     if (!s->max_bytes || (flags & BATCH_FLAG_DEAD_LETTER && !limits_steps_to_dead_end(d)))
         return false;
-    uint64_t cap = share(d, s->max_bytes), waiting = 0, added = 0;
-    for (size_t i = 0; i < d->queues_count; i++)
-        if (d->queues[i]->dying_bytes > waiting)
-            waiting = d->queues[i]->dying_bytes;
+    uint64_t cap = share(d, s->max_bytes), waiting = most_dying(d).bytes, added = 0;
+    if (settings_forward_refused(s))
+        waiting -= MIN(waiting, REFUSED_SPARE_BYTES);
     waiting += d->ledger->schedule.bytes + d->scheduling_bytes;
     if (flags & BATCH_FLAG_SCHEDULED) {
         added = bytes;
@@ -302,6 +331,39 @@ bool limits_much_waiting(const struct dispatcher *d, uint64_t bytes, uint8_t fla
     }
     /* With nothing waiting, even a batch above the bound passes: it would never fit. */
     return waiting && (waiting / 2 >= cap || (waiting + added - 1) / 2 >= cap);
+}
+
+bool limits_hold_back_letters(const struct dispatcher *d, uint64_t messages, uint64_t bytes) {
+    if (!counts_dying(d) || !limits_steps_to_dead_end(d))
+        return false;
+    struct amount rest = over(d, &d->latest_settings, used(d, true), messages, bytes);
+    return rest.messages || rest.bytes;
+}
+
+/* A failover or a slow read is no block, because it ends by itself. */
+static bool way_is_blocked(const struct dispatcher *d) {
+    const struct letters *all = &d->letters;
+    for (size_t i = 0; i < d->queues_count; i++)
+        if (d->queues[i]->unrouted.below)
+            return true;
+    if (all->refusal == ERR_BUSY)
+        return all->dead_end_ahead;
+    bool lacks_exchange = all->error == ERR_NOT_FOUND && d->exchanges;
+    return lacks_exchange || all->refusal == ERR_NOT_FOUND || all->refusal == ERR_FULL ||
+           all->refusal == ERR_TOO_LARGE;
+}
+
+enum err limits_fit_refused(const struct dispatcher *d, uint64_t bytes) {
+    uint64_t cap = share(d, d->latest_settings.max_bytes);
+    struct amount waiting = most_dying(d);
+    waiting.messages += d->letters.refused_messages;
+    waiting.bytes += d->letters.refused_bytes;
+    /* With nothing waiting, even a batch above the bound passes: it would never fit. */
+    bool too_large = cap && waiting.bytes && waiting.bytes + bytes > REFUSED_SPARE_BYTES &&
+                     waiting.bytes + bytes - REFUSED_SPARE_BYTES > cap;
+    if (waiting.messages < MAILBOX_DYING_MAX && !too_large)
+        return ERR_OK;
+    return way_is_blocked(d) ? ERR_FULL : ERR_BUSY;
 }
 
 struct stored_amount mailbox_stored(const struct mailbox *m) {

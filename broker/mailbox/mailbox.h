@@ -46,7 +46,7 @@ enum {
     MAILBOX_DEAD_LETTERS_MAX = 64, /* open intents: groups of dead letters in flight */
     MAILBOX_DEAD_COPIES_MAX = 16384, /* or so many pairs of intent and target, while some targets refuse */
     MAILBOX_INTENT_MESSAGES_MAX = 256,
-    MAILBOX_DYING_MAX = 65536,         /* drop-oldest: further publishes of clients get BUSY */
+    MAILBOX_DYING_MAX = 65536,         /* beyond it, overflow makes no further dead letters of publishes */
     MAILBOX_IDS_MAX = 1000000,         /* per partition; further ones get FULL */
     MAILBOX_RETRY_RUNS_MAX = 100000,   /* delayed runs of a subscription; then it makes no first deliveries */
     MAILBOX_OWNER_GRACE_US = 10000000, /* a temporary or auto-delete mailbox waits for a lost consumer */
@@ -67,6 +67,7 @@ struct mailbox_origin {
     uint64_t link;    /* the gateway's link */
     uint64_t request; /* the gateway's number of the request */
     bool never_drops; /* of a publish: refuse the batch if it would push out a message */
+    bool may_become_letter; /* of a publish: see Publish in client.proto */
 };
 
 /* 128 random bits, chosen by the client. Stays the same when it reconnects. */
@@ -185,9 +186,9 @@ struct mailbox_effect {
             struct producer_id producer;
             uint64_t sequence;
             uint64_t base_offset; /* UINT64_MAX: unknown (an old duplicate), or scheduled */
-            bool duplicate;
+            bool duplicate, maybe_refused; /* these and the next fields are those of Receipt in client.proto */
             uint32_t *known; /* positions of the messages with a known id; owned by the effects */
-            uint32_t known_count;
+            uint32_t known_count, refused;
         } receipt;
         struct {
             struct mailbox_origin origin;

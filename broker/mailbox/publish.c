@@ -35,7 +35,8 @@ static struct mailbox_effect *receipt(struct dispatcher *d, const struct produce
 void receipt_duplicate(struct dispatcher *d, const struct publisher *p, struct mailbox_origin origin,
                        uint64_t sequence) {
     const struct producer *known = ledger_producer(d->ledger, &p->id);
-    receipt(d, &p->id, origin, sequence, sequence == known->last ? known->last_base : UINT64_MAX, true);
+    uint64_t base = sequence == known->last ? known->last_base : UINT64_MAX;
+    receipt(d, &p->id, origin, sequence, base, true)->receipt.maybe_refused = sequence <= known->refused;
 }
 
 struct mailbox_effect *refuse(struct mailbox_effects *fx, const struct producer_id *id, struct mailbox_origin origin,
@@ -279,9 +280,11 @@ static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_
                                 .known = a->known,
                                 .known_count = a->known_count,
                                 .ids = (uint32_t)a->ids.count,
-                                .messages = a->header.count,
-                                .bytes = weight(d, a->body),
-                                .size = (uint32_t)a->body->size};
+                                .messages = a->header.count - batch_refused(&a->header),
+                                .bytes = weight(d, a->body) - a->refused_bytes,
+                                .size = (uint32_t)a->body->size,
+                                .refused = batch_refused(&a->header),
+                                .refused_bytes = a->refused_bytes};
     /* A backup may hold more than the limits allow: retained messages, and those that arrived while it ran. */
     uint64_t limited = a->header.flags & BATCH_FLAG_RESTORED ? 0 : proposal.messages;
     err = limits_fit(d, limited, proposal.bytes, a->header.flags);
@@ -304,6 +307,12 @@ static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_
         why->dead_end = limits_steps_to_dead_end(d);
         return ERR_BUSY;
     }
+    if (limited && a->header.flags & BATCH_FLAG_DEAD_LETTER && limits_hold_back_letters(d, limited, proposal.bytes)) {
+        why->text = "the mailbox's waiting dead letters fill its length limit";
+        why->reason = REASON_MUCH_WAITING;
+        why->dead_end = limits_steps_to_dead_end(d);
+        return ERR_BUSY;
+    }
     if (limited && stream_cap_exceeded(d, a->header.flags)) {
         why->text = "the stream's unsettled messages exceed the size in its operator policy; see 'mailroom explain'";
         why->reason = REASON_MUCH_WAITING;
@@ -319,6 +328,8 @@ static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_
     d->proposed_messages += proposal.messages;
     d->proposed_bytes += proposal.bytes;
     d->proposed_size += proposal.size;
+    d->letters.refused_messages += proposal.refused;
+    d->letters.refused_bytes += proposal.refused_bytes;
     publisher_unlist(d, p);
     p->last = proposal.sequence;
     p->in_flight++;
@@ -364,6 +375,7 @@ void mailbox_publish(struct mailbox *m, struct mailbox_origin origin, struct bod
     }
     if (code == ERR_OK) {
         struct admitted a = {.body = body_keep(body), .header = h};
+        a.may_become_letter = origin.may_become_letter || h.flags & BATCH_FLAG_DEAD_LETTER;
         code = store(d, p, origin, &a, &why);
         body_drop(a.body);
         free(a.known);
@@ -401,6 +413,8 @@ void publish_committed(struct dispatcher *d, const struct proposal *p) {
     d->proposed_messages -= p->messages;
     d->proposed_bytes -= p->bytes;
     d->proposed_size -= p->size;
+    d->letters.refused_messages -= p->refused;
+    d->letters.refused_bytes -= p->refused_bytes;
     d->mailbox->traffic_bytes += p->bytes;
     if (p->partial) {
         refuse(d->fx, &from->id, p->origin, p->sequence, ERR_STALE, 0, err_text(ERR_FULL));
@@ -408,6 +422,7 @@ void publish_committed(struct dispatcher *d, const struct proposal *p) {
         struct mailbox_effect *e = receipt(d, &from->id, p->origin, p->sequence, p->base, false);
         e->receipt.known = p->known;
         e->receipt.known_count = p->known_count;
+        e->receipt.refused = p->refused;
     }
     producers_arm(d);
 }

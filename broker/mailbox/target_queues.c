@@ -262,17 +262,17 @@ void target_queues_propose(struct dispatcher *d) {
 
 /* ---- bindings that have changed ---- */
 
-static bool routes_have(const struct routes *routes, const char *target) {
-    for (size_t i = 0; i < routes->count; i++)
-        if (strcmp(routes->items[i].mailbox, target) == 0)
-            return true;
-    return false;
-}
-
 /* A mailbox that was deleted has lost its bindings. While it has them, the gateway's map may be behind. */
 static bool deleted(const struct dispatcher *d, const struct entry_intent *plan, const char *target) {
     return plan->exchange[0] && !route_is_default(plan->exchange) && d->exchanges &&
            !route_reaches(d->exchanges, plan->exchange, target);
+}
+
+/* Through the default exchange, a key in CC may name no queue. The message does not wait for that queue once
+ * another has stored it. The first refusal proves nothing, because the gateway's map may be behind. */
+static bool names_no_queue(const struct entry_intent *plan, const struct copy *c) {
+    bool stored = c->letter->in_state[COPY_STORED] || plan->flags & INTENT_STORED_BEFORE;
+    return stored && route_is_default(plan->exchange) && c->queue->error == ERR_NOT_FOUND;
 }
 
 /* Its target refuses: have the messages other targets now? Without any, this one is their only way to arrive.
@@ -294,12 +294,15 @@ static bool check_routes(struct dispatcher *d, struct copy *c) {
     if (!dying_gather(d, l->subscription, &l->plan, messages) || !dying_may_route(d))
         return false;
     bool stored = c->letter->in_state[COPY_STORED] || l->plan.flags & INTENT_STORED_BEFORE;
+    bool may_be_older = !(l->plan.flags & INTENT_BY_HISTORY); /* an upgrade alone takes no target away */
+    const char *target = l->plan.targets[number_of(c)];
     bool moved = false;
     for (size_t i = 0; i < l->plan.count; i++) {
         if (!i || !death_goes_along(d->mailbox, &l->plan, &messages[i - 1], &now, &messages[i]))
             moved = dying_route(d, &l->plan, &messages[i], &now) && (now.count || stored) &&
-                    !routes_have(&now, l->plan.targets[number_of(c)]);
-        elsewhere += moved;
+                    !routes_have(&now, target);
+        elsewhere +=
+            moved && !(may_be_older && death_reaches_without_history(d, &l->plan, &messages[i], target));
     }
     routes_free(&now);
     c->routes_checked = d->exchanges->version;
@@ -476,7 +479,8 @@ void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, en
         c->queue->error = ERR_OK;
         copy_set(c, COPY_STORED);
         copy_leave(c);
-    } else if (code == ERR_NOT_FOUND && deleted(d, &l->plan, l->plan.targets[copy])) {
+    } else if (code == ERR_NOT_FOUND &&
+               (deleted(d, &l->plan, l->plan.targets[copy]) || names_no_queue(&l->plan, c))) {
         copy_set(c, COPY_SKIPPED);
     } else if ((code == ERR_TOO_LARGE || code == ERR_INVALID) && !c->queue->key.aside &&
                has_level(d, LEVEL_SAFETY)) {

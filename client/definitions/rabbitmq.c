@@ -152,8 +152,9 @@ static void read_settings(struct translation *t, json_t *queue, const char *pref
         document_invalid(t->d, arguments, wrong.name, wrong.expected);
         return;
     }
-    if (strcmp(document_text(t->d, arguments, "x-overflow", ""), "reject-publish-dlx") == 0)
-        skip(t, "x-overflow reject-publish-dlx acts as reject-publish");
+    bool forwards = strcmp(document_text(t->d, arguments, "x-overflow", ""), OVERFLOW_WITH_LETTERS) == 0;
+    if (forwards && cluster_level(t->apply) < LEVEL_RESTRAINT)
+        skip(t, "x-overflow " OVERFLOW_WITH_LETTERS " acts as reject-publish: " TEXT_UNFINISHED);
     if (document_integer(t->d, arguments, "x-max-priority", 0) >= MAILBOX_PRIORITIES_MAX)
         skip(t, "x-max-priority: priorities from %d on are equal", MAILBOX_PRIORITIES_MAX - 1);
 }

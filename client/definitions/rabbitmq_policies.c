@@ -103,9 +103,9 @@ static void note_differences(struct rabbitmq_policies *all, const struct policy 
             apply_skip(a, "%.*s has no effect", (int)key.name_size, key.name);
         if (argument_named(&key, POLICY_KEY_STRATEGY) && !said.has_strategy)
             apply_lose(a, POLICY_KEY_STRATEGY " has no effect: expected " POLICY_STRATEGIES_EXPECTED);
-        if (argument_named(&key, "overflow") && argument_is(&key, "reject-publish-dlx"))
-            apply_skip(a, "overflow reject-publish-dlx acts as reject-publish");
     }
+    if (queue_asks_to_forward_refused(p->definition, true) && cluster_level(a) < LEVEL_RESTRAINT)
+        apply_skip(a, "overflow " OVERFLOW_WITH_LETTERS " acts as reject-publish: " TEXT_UNFINISHED);
     if (s.ttl_zero)
         apply_skip(a, "message-ttl 0 acts as 1 ms");
     if (s.limit_zero)

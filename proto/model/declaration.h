@@ -12,7 +12,8 @@ enum { DECLARATION_TEXT_BYTES_MAX = 1024, POLICY_NAME_BYTES_MAX = 255 };
 
 /* The settings whose default can be a choice, which policies and declarations then respect. */
 enum {
-    DECLARATION_CHOOSABLE = SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_REPLICAS | LATE_ARGUMENT_FIELDS
+    DECLARATION_CHOOSABLE =
+        SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_REPLICAS | LATE_ARGUMENT_FIELDS
 };
 
 /* A mailbox has at most one policy of each layer. */
@@ -37,6 +38,9 @@ struct declaration {
     /* The policy cannot lengthen this stream's retention, as below LEVEL_RESILIENCE. Stored only from that
      * level on, for the streams whose retention the upgrade has kept. */
     bool lowest_counts;
+    /* The queue was created from LEVEL_RESTRAINT on with reject-publish or reject-publish-dlx, so a
+     * declaration with the other value differs. Earlier releases took the two for one. */
+    bool has_exact_overflow;
     bool has_ignored;
     struct mailbox_settings ignored; /* of a later declaration that had no effect */
 };

@@ -2,10 +2,13 @@
 #include "model/forecast.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/xalloc.h"
+#include "model/annotations.h"
 #include "model/dead_letter_key.h"
+#include "model/death_headers.h"
 #include "model/removal.h"
 
 enum { ARRIVALS_MAX = 200000 };
@@ -34,9 +37,38 @@ unsigned forecast_deaths(const struct mailbox_settings *s, usec_t own_ttl, usec_
 
 static const struct forecast_message any_message = {.is_any = true};
 
+/* The value is NULL if there is no such header. */
+static struct route_header header_named(const struct forecast_message *m, const char *name) {
+    for (size_t i = 0; i < m->headers_count; i++) {
+        const struct route_header *h = &m->headers[i];
+        if (h->name_size == strlen(name) && memcmp(h->name, name, h->name_size) == 0)
+            return *h;
+    }
+    return (struct route_header){0};
+}
+
+static struct route_header header_of(const char *name, const char *value) {
+    return (struct route_header){name, strlen(name), value, strlen(value)};
+}
+
+/* Like the first pass in mailbox/death_routes.c. copies NULL: the letter has only one key. */
+static bool route_letter(const struct exchanges *x, const char *exchange, const char *key,
+                         const struct copy_keys *copies, const struct forecast_message *m,
+                         struct routes *out) {
+    struct route_header *headers = xmalloc((m->headers_count + 2) * sizeof *headers);
+    struct route_message letter = {key, copies ? copies->items : NULL, copies ? copies->count : 0, headers};
+    for (; letter.headers_count < m->headers_count; letter.headers_count++)
+        headers[letter.headers_count] = m->headers[letter.headers_count];
+    headers[letter.headers_count++] = header_of(ROUTE_KEY_HEADER, key);
+    headers[letter.headers_count++] = header_of(ROUTE_EXCHANGE_HEADER, exchange);
+    bool exists = route_targets(x, exchange, &letter, out);
+    free(headers);
+    return exists;
+}
+
 static enum forecast_cause find_targets(const struct exchanges *x, const struct mailbox_settings *s,
-                                        const char *key, const struct forecast_message *m,
-                                        struct routes *out) {
+                                        const char *key, const struct copy_keys *copies,
+                                        const struct forecast_message *m, struct routes *out) {
     static const struct exchanges none;
     const char *exchange = s->dead_letter_exchange;
     out->count = 0;
@@ -52,12 +84,11 @@ static enum forecast_cause find_targets(const struct exchanges *x, const struct 
             return FORECAST_BY_MESSAGE;
         x = &none;
     }
-    const struct route_message letter = {
-        .key = key ? key : "", .headers = m->headers, .headers_count = m->headers_count};
-    if (!x || !route_targets(x, exchange, &letter, out))
+    if (!x || !route_letter(x, exchange, key ? key : "", copies, m, out))
         return FORECAST_NO_EXCHANGE;
     bool lacks_key = out->by_key && !key;
-    bool lacks_headers = out->by_headers && m->is_any;
+    bool lacks_headers =
+        out->by_headers && (m->is_any || out->by_history || header_named(m, ANNOTATIONS_HEADER).value);
     if (!lacks_key && !lacks_headers)
         return out->count ? FORECAST_NO_CAUSE : FORECAST_NO_ROUTE;
     route_targets(x, exchange, NULL, out);
@@ -66,7 +97,7 @@ static enum forecast_cause find_targets(const struct exchanges *x, const struct 
 
 enum forecast_cause forecast_targets(const struct exchanges *x, const struct mailbox_settings *s,
                                      const char *key, struct routes *out) {
-    return find_targets(x, s, key, &any_message, out);
+    return find_targets(x, s, key, NULL, &any_message, out);
 }
 
 /* ---- the whole way ---- */
@@ -74,6 +105,7 @@ enum forecast_cause forecast_targets(const struct exchanges *x, const struct mai
 struct walk {
     const struct forecast_options *options;
     size_t arrivals;
+    struct copy_keys copies; /* of the message */
     struct forecast result;
 };
 
@@ -82,7 +114,8 @@ struct hop {
     const struct hop *previous;
     struct forecast_arrival arrival;
     const struct forecast_message *message;
-    const char *key; /* the routing key; NULL if the copy has none, or if the key is not known */
+    const char *key;          /* the routing key; NULL if the copy has none, or if the key is not known */
+    const char *recorded_key; /* of a dead letter: the key with which it has died */
     bool knows_key;
     bool is_certain; /* false: the copy may never get here */
 };
@@ -117,18 +150,22 @@ static bool closes_cycle(const struct hop *hop) {
 static bool makes_letters_wait(const struct forecast_mailbox *target) {
     if (!target)
         return true;
-    return settings_hold_none(&target->settings) && settings_refuse_when_full(&target->settings);
+    const struct mailbox_settings *s = &target->settings;
+    return settings_hold_none(s) && settings_refuse_when_full(s) && !settings_forward_refused(s);
 }
 
 static void arrive(struct walk *w, struct hop hop);
 
-static void send_letter(struct walk *w, struct hop letter, const char *address) {
+/* is_one_of_several: the default exchange skips a missing queue if another one stores the letter. */
+static void send_letter(struct walk *w, struct hop letter, const char *address, bool is_one_of_several) {
     struct forecast_mailbox *target = w->options->find(w->options->ctx, address);
     letter.arrival.mailbox = target;
     if (closes_cycle(&letter))
         note_loss(w, letter.previous, FORECAST_CYCLE);
     else if (target && target->is_hidden)
         note_doubt(w, &letter, FORECAST_HIDDEN);
+    else if (!target && is_one_of_several)
+        note_doubt(w, letter.previous, FORECAST_BY_TIMING);
     else if (makes_letters_wait(target))
         note_kept(w, &letter);
     else if (letter.arrival.deaths > FORECAST_DEATHS_MAX || w->arrivals >= ARRIVALS_MAX)
@@ -146,6 +183,7 @@ static struct hop letter_of(const struct hop *dying) {
     letter.message = &any_message;
     letter.arrival.deaths++;
     letter.arrival.copies *= (double)(box->subscriptions - dying->message->settled);
+    letter.recorded_key = dead_letter_key_choose("", dying->key, s->declared_name, box->name);
     if (!s->dead_letter_exchange[0])
         return letter;
     letter.knows_key |= s->dead_letter_key[0] != 0;
@@ -154,14 +192,23 @@ static struct hop letter_of(const struct hop *dying) {
     return letter;
 }
 
+/* The keys in CC last while the message dies with one key, and no dead-letter key is set. */
+static bool has_copy_keys(const struct hop *letter, const struct mailbox_settings *source) {
+    for (const struct hop *earlier = letter->previous; earlier->previous; earlier = earlier->previous)
+        if (strcmp(earlier->recorded_key, letter->recorded_key) != 0)
+            return false;
+    return !source->dead_letter_key[0];
+}
+
 static void die(struct walk *w, const struct hop *hop) {
     const struct mailbox_settings *s = &hop->arrival.mailbox->settings;
     const struct exchanges *x = NULL;
     struct hop letter = letter_of(hop);
+    const struct copy_keys *copies = has_copy_keys(&letter, s) ? &w->copies : NULL;
     struct routes targets = {0};
     if (s->dead_letter_exchange[0] && !route_is_default(s->dead_letter_exchange))
         x = w->options->exchanges(w->options->ctx);
-    enum forecast_cause cause = find_targets(x, s, letter.key, hop->message, &targets);
+    enum forecast_cause cause = find_targets(x, s, letter.key, copies, hop->message, &targets);
     if (cause == FORECAST_NO_ROUTE && s->keeps_unrouted) {
         note_kept(w, hop);
     } else if (cause == FORECAST_NO_ROUTE || cause == FORECAST_NO_TARGET) {
@@ -171,7 +218,8 @@ static void die(struct walk *w, const struct hop *hop) {
         letter.is_certain = false;
     }
     for (size_t i = 0; i < targets.count; i++)
-        send_letter(w, letter, targets.items[i].mailbox);
+        send_letter(w, letter, targets.items[i].mailbox,
+                    targets.count > 1 && route_is_default(s->dead_letter_exchange));
     routes_free(&targets);
 }
 
@@ -184,7 +232,7 @@ static bool is_delivered_first(const struct hop *hop) {
 }
 
 static bool may_make_letters(const struct forecast_mailbox *box) {
-    if (box->consumers != FORECAST_UNATTENDED)
+    if (box->consumers != FORECAST_UNATTENDED || settings_forward_refused(&box->settings))
         return true;
     return settings_drop_oldest(&box->settings) && box->settings.dead_letter_on & DEAD_LETTER_ON_OVERFLOW;
 }
@@ -223,20 +271,12 @@ static void arrive(struct walk *w, struct hop hop) {
         note_kept(w, &hop);
     else if (is_settled)
         note_loss(w, &hop, FORECAST_NO_SUBSCRIPTION);
+    else if (hop.previous && settings_hold_none(&box->settings) && settings_forward_refused(&box->settings))
+        die(w, &hop); /* whether or not a consumer waits */
     else if (w->options->is_pessimistic && may_make_letters(box))
         die_perhaps(w, hop);
     else
         wait_for_consumer(w, hop);
-}
-
-/* The value is NULL if there is no such header. */
-static struct route_header header_named(const struct forecast_message *m, const char *name) {
-    for (size_t i = 0; i < m->headers_count; i++) {
-        const struct route_header *h = &m->headers[i];
-        if (h->name_size == strlen(name) && memcmp(h->name, name, h->name_size) == 0)
-            return *h;
-    }
-    return (struct route_header){0};
 }
 
 /* Returns NULL if the message has no routing key. */
@@ -254,10 +294,12 @@ struct forecast forecast_follow(const struct forecast_options *options, struct f
                                 const struct forecast_message *message) {
     char key[ROUTE_NAME_BYTES];
     struct walk w = {.options = options, .result.answer = FORECAST_LOST};
+    copy_keys_read(message->headers, message->headers_count, &w.copies);
     arrive(&w, (struct hop){.arrival = {.mailbox = first, .copies = 1},
                             .message = message,
                             .key = own_key(message, key),
                             .knows_key = !message->is_any,
                             .is_certain = true});
+    copy_keys_free(&w.copies);
     return w.result;
 }

@@ -32,7 +32,7 @@ enum forecast_cause {
     /* The rest of the copy's way is unknown. */
     FORECAST_NO_EXCHANGE, /* the exchange is hidden from the user, or dead letters wait for its creation */
     FORECAST_HIDDEN,      /* the user may not see the next mailbox */
-    FORECAST_BY_MESSAGE,  /* a key or headers decide, which are not known */
+    FORECAST_BY_MESSAGE,  /* a key or headers decide, which are not known; or the letter's history */
     FORECAST_BY_TIMING,   /* a consumer or another kind of death may come first */
     FORECAST_TOO_FAR
 };

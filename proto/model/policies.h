@@ -96,6 +96,9 @@ void settings_in_force(const struct policy *const policies[POLICY_LAYERS], const
                        struct declaration *d, struct mailbox_settings *out);
 /* Returns the size to which an operator policy limits streams; 0 if it gives no size, or `p` is NULL. */
 uint64_t policy_stream_cap(const struct policy *p);
+/* Returns the setting forwards_refused, given all others that are in force. */
+bool settings_ask_to_forward_refused(const struct policy *const policies[POLICY_LAYERS],
+                                     const struct declaration *d, const struct mailbox_settings *in_force);
 /* Returns what the mailbox does at its limit. Without one, returns what it would do at a policy's limit. */
 enum overflow settings_acting_overflow(const struct declaration *d, const struct mailbox_settings *in_force);
 /* Returns the settings (enum settings_field) that the policies of both layers decide. */

@@ -150,7 +150,7 @@ static bool same_history_size(const struct mailbox_settings *a, const struct mai
 /* ---- overflow and retries ---- */
 
 static const char *read_overflow(struct reader *r) {
-    if (says(r, "reject-publish") || says(r, "reject-publish-dlx"))
+    if (says(r, "reject-publish") || says(r, OVERFLOW_WITH_LETTERS))
         r->choices.overflow = OVERFLOW_REJECT;
     else if (!says(r, "drop-head"))
         return "drop-head, reject-publish or reject-publish-dlx";

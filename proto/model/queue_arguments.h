@@ -12,6 +12,7 @@
 #define ARGUMENT_TEXT_EXPECTED "a string of at most 255 bytes"
 #define ARGUMENT_DISPATCH      "x-dispatch"
 #define POLICY_KEY_DISPATCH    "dispatch"
+#define OVERFLOW_WITH_LETTERS  "reject-publish-dlx"
 #define ARGUMENT_ISOLATION     "x-isolate-retries"
 #define POLICY_KEY_ISOLATION   "isolate-retries"
 #define ISOLATION_EXPECTED     "a number of milliseconds, 0 or more"
@@ -60,6 +61,12 @@ struct wrong_argument queue_settings(const struct queue_declaration *q, struct m
 struct queue_choices queue_choices(struct arguments arguments);
 /* Whether x-dispatch names this mode. */
 bool queue_asks_for_dispatch(struct arguments arguments, enum dispatch mode);
+/* Whether x-overflow, or the key `overflow` of a policy, is reject-publish-dlx. */
+static inline bool queue_asks_to_forward_refused(struct arguments arguments, bool of_policy) {
+    struct argument a;
+    return arguments_find(arguments, of_policy ? "overflow" : "x-overflow", &a) &&
+           argument_is(&a, OVERFLOW_WITH_LETTERS);
+}
 /* Both for the definition of a policy. Of *out, only choices->fields count. */
 struct wrong_argument queue_policy_settings(const char *prefix, struct arguments definition,
                                             struct mailbox_settings *out, struct queue_choices *choices);

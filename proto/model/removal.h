@@ -55,6 +55,17 @@ static inline bool settings_forward_expired(const struct mailbox_settings *s) {
     return s->dead_letter_on & DEAD_LETTER_ON_EXPIRED && dead_letters_wanted(s);
 }
 
+/* A message that finds the mailbox full is refused, and becomes a dead letter. */
+static inline bool settings_forward_refused(const struct mailbox_settings *s) {
+    return s->forwards_refused && settings_refuse_when_full(s) && dead_letters_wanted(s) &&
+           s->dead_letter_on & DEAD_LETTER_ON_OVERFLOW;
+}
+
+/* at-least-once with reject-publish: a limit on ready messages also counts the dead letters that wait. */
+static inline bool settings_limit_dying(const struct mailbox_settings *s) {
+    return s->limit_ready && s->keeps_unrouted && settings_refuse_when_full(s) && !s->forwards_refused;
+}
+
 /* cause: DEAD_LETTER_ON_*. True: such messages became dead letters, and are dropped from now on. */
 static inline bool settings_end_dead_letters(const struct mailbox_settings *before,
                                              const struct mailbox_settings *after, unsigned cause) {

@@ -9,8 +9,10 @@ static const char *overflow_note(const struct mailbox_settings *s, const struct 
         return "no effect: retention limits a stream";
     if (settings_acting_overflow(d, s) != s->overflow)
         return "no limit yet; a policy's limit drops the oldest messages, an own limit rejects new ones";
+    if (settings_forward_refused(s))
+        return "refused messages become dead letters";
     if (s->overflow == OVERFLOW_REJECT)
-        return NULL;
+        return s->forwards_refused ? OVERFLOW_WITH_LETTERS ", but overflow makes no dead letters here" : NULL;
     if (!settings_limit_length(s))
         return "no effect without max-messages or max-bytes";
     if (causes_dropped(s) & DEAD_LETTER_ON_OVERFLOW)

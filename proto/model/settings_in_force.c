@@ -93,6 +93,17 @@ static void settle_overflow(const struct policy *const policies[POLICY_LAYERS], 
         s->overflow = own;
 }
 
+/* No setting tells reject-publish-dlx from reject-publish, so the source of the overflow is asked. */
+bool settings_ask_to_forward_refused(const struct policy *const policies[POLICY_LAYERS],
+                                     const struct declaration *d, const struct mailbox_settings *in_force) {
+    if (!settings_refuse_when_full(in_force))
+        return false;
+    for (int i = 0; i < POLICY_LAYERS; i++)
+        if (d->policies[i].fields & SETTINGS_OVERFLOW)
+            return policies[i] && queue_asks_to_forward_refused(policies[i]->definition, true);
+    return !(d->chosen & SETTINGS_OVERFLOW) && queue_asks_to_forward_refused(d->arguments, false);
+}
+
 enum overflow settings_acting_overflow(const struct declaration *d, const struct mailbox_settings *in_force) {
     enum overflow acting = in_force->overflow;
     if (!settings_limit_length(in_force) && !(settings_from_policies(d) & SETTINGS_OVERFLOW))
@@ -218,6 +229,7 @@ static void merge_policies(const struct policy *const policies[POLICY_LAYERS], c
         }
     }
     settle_overflow(policies, d, out);
+    out->forwards_refused = settings_ask_to_forward_refused(policies, d, out);
     settle_dispatch(policies, d, out);
     settle_dead_letters(policies, d, out);
     out->stream_cap = out->stream ? policy_stream_cap(policies[POLICY_OF_OPERATOR]) : 0;

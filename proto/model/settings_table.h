@@ -178,7 +178,9 @@ enum { SETTINGS_STRUCT_FIELDS = 2 * SETTINGS_DISPATCH - 1 }; /* all that mr_sett
     /* a dead letter without a route waits for one */                                                        \
     SENT(FLAG, keeps_unrouted, keeps_unrouted, "", .is_bare = true, .level = LEVEL_TENANTS)                  \
     /* an operator policy's size for a stream: publishers wait while the unsettled messages take more */     \
-    UNSENT(SIZE, stream_cap, stream_cap, "", .level = LEVEL_RESILIENCE)
+    UNSENT(SIZE, stream_cap, stream_cap, "", .level = LEVEL_RESILIENCE)                                      \
+    /* reject-publish-dlx: a message that a length limit refuses becomes a dead letter */                    \
+    SENT(FLAG, forwards_refused, forwards_refused, "", .is_bare = true, .level = LEVEL_RESTRAINT)
 /* clang-format on */
 
 #endif

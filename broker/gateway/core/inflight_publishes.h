@@ -48,6 +48,8 @@ struct publish_receipt {
     uint32_t *known;
     size_t known_count;
     uint32_t spare_messages, spare_bytes;
+    uint32_t refused;
+    bool maybe_refused;
 };
 
 struct publish_identity {
@@ -78,6 +80,7 @@ struct publish {
     bool held;                   /* to be sent (again) */
     bool was_sent;               /* without a reply, its outcome is unknown */
     bool never_drops;            /* see Publish */
+    bool may_become_letter;      /* see Publish */
     bool only_moves;             /* see ForwardPublish */
     struct publish *next, *prev; /* in the queue, by rank */
     struct publish *next_owned, *prev_owned;

@@ -17,6 +17,8 @@ struct publish_result {
     uint32_t *known; /* an owned copy of Receipt.known */
     size_t known_count;
     uint32_t spare_messages, spare_bytes;
+    uint32_t refused;
+    bool maybe_refused;
     enum err code; /* ERR_OK: a receipt */
     uint32_t reason;
     char text[ERR_DETAIL_BYTES];

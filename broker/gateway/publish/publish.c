@@ -163,6 +163,7 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         inflight_add(&g->publish->inflight, s->number, m->request, p->id, body, loop_now(g->loop));
     struct publish_receipt receipt;
     added->never_drops = m->never_drops;
+    added->may_become_letter = m->may_become_letter;
     added->return_after = m->return_after_ms * USEC_MS;
     if (added->return_after && inflight_resume(&g->publish->inflight, added, &receipt)) {
         complete_publish(g, added, &receipt);
@@ -186,6 +187,7 @@ static bool send_one(void *ctx, const struct publish *p) {
     m.partition = p->queue->partition;
     m.only_moves = p->only_moves;
     m.never_drops = p->never_drops;
+    m.may_become_letter = p->may_become_letter;
     return l->link && frame_send_shard_publish(l->link, &m, &body, 1) == ERR_OK;
 }
 
@@ -224,6 +226,8 @@ static void complete_publish(struct gateway *g, struct publish *p, const struct 
         result->duplicate = r->duplicate;
         result->spare_messages = r->spare_messages;
         result->spare_bytes = r->spare_bytes;
+        result->refused = r->refused;
+        result->maybe_refused = r->maybe_refused;
         result->known_count = r->known_count;
         size_t bytes = r->known_count * sizeof *r->known;
         if (bytes)
@@ -241,7 +245,7 @@ static void handle_receipt(struct shard_link *l, const Mr__Receipt *r) {
     struct gateway *g = l->gateway;
     struct publish *p = inflight_find(&g->publish->inflight, r->request);
     struct publish_receipt receipt = {r->base_offset, r->duplicate, r->known, r->n_known,
-                                      r->spare_messages, r->spare_bytes};
+                                      r->spare_messages, r->spare_bytes, r->refused, r->maybe_refused};
     if (!p) { /* the publish was returned too early, its session has ended, or another attempt got the reply */
         inflight_late_reply(&g->publish->inflight, r->request, &receipt);
         shards_unawaited_reply(l);

@@ -19,9 +19,9 @@ struct publish_result *results_add(struct session *s, uint64_t request) {
     struct publish_result *result = &s->publish->results[s->publish->result_count++];
     result->request = request;
     result->base_offset = result->last = 0;
-    result->duplicate = false;
+    result->duplicate = result->maybe_refused = false;
     result->known = NULL;
-    result->known_count = 0;
+    result->known_count = result->refused = 0;
     result->code = ERR_OK;
     result->text[0] = 0;
     return result;
@@ -52,6 +52,8 @@ static void send_results(struct session *s) {
             receipt->n_known = result->known_count;
             receipt->spare_messages = result->spare_messages;
             receipt->spare_bytes = result->spare_bytes;
+            receipt->refused = result->refused;
+            receipt->maybe_refused = result->maybe_refused;
         } else {
             Mr__Refused *refusal = &refused[m.n_refused];
             m.refused[m.n_refused++] = refusal;

@@ -18,6 +18,7 @@
 #include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
+#include "shard/core/limit_events.h"
 
 enum { SETTLE_ITEMS_MAX = 65536, PURGES_MAX = 4096 };
 
@@ -127,7 +128,8 @@ static void on_publish(struct shard_link *l, struct hosted_partition *h, const v
     h->partition->refusal = m->only_moves ? (struct mailbox_refusal){0} : stored_refusal(h, header.flags);
     if (h->partition->refusal.code == ERR_OK)
         h->partition->refusal.code = budget_refusal(h, body->size, &h->partition->refusal.text);
-    partition_publish(h->partition, (struct mailbox_origin){l->id, m->request, m->never_drops}, body, now);
+    const struct mailbox_origin origin = {l->id, m->request, m->never_drops, m->may_become_letter};
+    partition_publish(h->partition, origin, body, now);
     stored_count(h);
     if (!h->sample_index) { /* measure the commit time of this publish */
         h->sample_index = replica_last_index(h->partition->replica);
@@ -467,38 +469,6 @@ const struct shard_handler from_gateways[FRAME_TYPES] = {
 
 /* ---- effects of the mailbox for gateways ---- */
 
-static void report_full_vhost(const struct hosted_partition *h, const char *why) {
-    char vhost[ROUTE_NAME_BYTES];
-    route_vhost(h->name, vhost);
-    shard_event(h->shard, LOG_WARN, EVENT_LIMIT_REACHED, vhost, "publishers in '%s' wait: %s", vhost, why);
-}
-
-static void report_limits(struct hosted_partition *h, const struct mailbox_effect *e) {
-    if (e->refused.reason == REASON_MANY_IDS)
-        shard_event(h->shard, LOG_WARN, EVENT_LIMIT_REACHED, h->name,
-                    "mailbox %s refuses new ids: " MAILBOX_MANY_IDS, h->name);
-    else if (e->refused.reason == REASON_VHOST_FULL)
-        report_full_vhost(h, e->refused.text);
-    else if (e->refused.reason == REASON_MUCH_WAITING)
-        shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name, "publishers of mailbox %s wait: %s", h->name,
-                    e->refused.text);
-    else if (e->refused.code == ERR_FULL && h->settings.overflow == OVERFLOW_DROP_OLDEST)
-        shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
-                    "mailbox %s is full: it drops its oldest messages, or refuses new ones if all are scheduled", h->name);
-    else if (e->refused.code == ERR_FULL && h->settings.partitions > 1)
-        shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
-                    "a partition of mailbox %s is full: publishes that no other can take are refused", h->name);
-    else if (e->refused.code == ERR_FULL)
-        shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
-                    "mailbox %s is full: publishes are refused until messages are settled", h->name);
-    else if (e->refused.reason == REASON_MANY_PRODUCERS)
-        shard_event(h->shard, LOG_WARN, EVENT_LIMIT_REACHED, h->name,
-                    "mailbox %s: " MAILBOX_MANY_PRODUCERS
-                    " publish to one partition, at most %d; new ones are "
-                    "refused",
-                    h->name, MAILBOX_PRODUCERS_MAX);
-}
-
 static void send_receipt(struct shard_link *l, const struct hosted_partition *h, const struct mailbox_effect *e) {
     Mr__Receipt receipt = MR__RECEIPT__INIT, *list = &receipt;
     Mr__ShardReceipts m = MR__SHARD_RECEIPTS__INIT;
@@ -507,10 +477,14 @@ static void send_receipt(struct shard_link *l, const struct hosted_partition *h,
     receipt.duplicate = e->receipt.duplicate;
     receipt.known = e->receipt.known;
     receipt.n_known = e->receipt.known_count;
+    receipt.refused = e->receipt.refused;
+    receipt.maybe_refused = e->receipt.maybe_refused;
     if (h->partition)
         mailbox_spare(h->partition->mailbox, &receipt.spare_messages, &receipt.spare_bytes);
     if (receipt.n_known)
-        counters_add(COUNTER_duplicate_messages, receipt.n_known);
+        counters_add(COUNTER_duplicate_messages, receipt.n_known - receipt.refused);
+    if (receipt.refused)
+        limit_events_forwarded(h);
     m.receipts = &list;
     m.n_receipts = 1;
     outbox_add(&l->replies, FRAME_SHARD_RECEIPTS, &m.base, NULL, 0);
@@ -586,7 +560,7 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
             send_receipt(l, h, e);
         break;
     case MAILBOX_REFUSED:
-        report_limits(h, e);
+        limit_events_refused(h, e);
         if ((l = gateways_find(h->shard, e->refused.origin.link)))
             refuse(l, e->refused.origin.request,
                    (struct mailbox_refusal){e->refused.code, e->refused.text, e->refused.reason, e->refused.dead_end},

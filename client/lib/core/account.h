@@ -15,6 +15,7 @@ struct proxy_account {
     _Atomic int64_t progress_at; /* when a copy of a broadcast last got its result */
     bool by_address;             /* a message to a queue address may still lack its receipt */
     bool drops_unroutable;       /* the publisher of the next message is not told if that has no route */
+    bool is_unconfirmed;         /* nor of a refusal, so one that makes a dead letter counts as success */
     uint64_t skipped_in;         /* the router's last pass in which one of them had to stay */
 };
 

@@ -28,6 +28,7 @@ int proxy_publish(mr_client *client, struct proxy_account *account, const char *
         o.entry.ctx = ctx;
         o.entry.account = account;
         o.entry.drops_unroutable = account && account->drops_unroutable;
+        o.entry.is_unconfirmed = account && account->is_unconfirmed;
         o.entry.deadline =
             deadline == USEC_NEVER ? deadline : (deadline / DEADLINE_STEP_USEC + 1) * DEADLINE_STEP_USEC;
         client_lock(client);

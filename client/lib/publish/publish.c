@@ -105,6 +105,27 @@ void batch_complete(struct batch *b, const mr_receipt *receipt, int code, const 
     done_push(c, b);
 }
 
+void batch_receipted(struct batch *b, const Mr__Receipt *r) {
+    const mr_receipt receipt = {b->partition->number, r->base_offset, r->duplicate};
+    for (size_t i = 0; i < r->n_known; i++) {
+        if (r->known[i] >= b->built.count)
+            continue;
+        struct entry *e = &b->entries[r->known[i]];
+        e->refused = r->n_known - i <= r->refused;
+        e->known = !e->refused;
+    }
+    for (uint32_t i = 0; r->maybe_refused && i < b->built.count; i++)
+        b->entries[i].refused = true;
+    b->has_refused = r->refused || r->maybe_refused;
+    if (r->maybe_refused) /* an AMQP nack does not promise that nothing is stored */
+        batch_complete(b, &receipt, batch_is_patient(b) ? MR_EFULL : MR_EUNKNOWN,
+                       "outcome unknown: the mailbox was full, so the message is stored or a dead letter");
+    else if (r->refused)
+        batch_complete(b, &receipt, MR_EFULL, "the mailbox is full, and has made the message a dead letter");
+    else
+        batch_complete(b, &receipt, MR_OK, "");
+}
+
 char *target_text(const char *kind, const char *name) {
     char text[MR_ERROR_TEXT_BYTES];
     snprintf(text, sizeof text, "%s '%s'", kind, name);
@@ -171,11 +192,14 @@ void batch_free_done(mr_client *c) {
         for (uint32_t i = 0, stored = 0; i < b->built.count; i++) {
             const struct entry *e = &b->entries[i];
             mr_receipt receipt = e->known ? (mr_receipt){b->receipt.partition, UINT64_MAX, 2} : b->receipt;
+            if (e->refused)
+                receipt.offset = UINT64_MAX;
             if (receipt.offset != UINT64_MAX)
                 receipt.offset += stored++;
             if (!e->deadline)
                 continue;
-            if (b->error.code == MR_OK)
+            bool is_spared = b->has_refused && (!e->refused || e->is_unconfirmed);
+            if (b->error.code == MR_OK || is_spared)
                 entry_complete(c, e, &receipt, NULL, NULL);
             else
                 entry_complete(c, e, NULL, &b->error, b->target);
@@ -428,7 +452,7 @@ struct batch *batch_queue_room(struct mailbox *m, struct batch_queue *queue, siz
     /* A batch is resent unchanged, which must not include a patient message that has timed out. */
     bool may_join = b && (!e->account || b->earliest == e->deadline) && batch_pack(b) == e->pack;
     if (may_join && b->built.count)
-        may_join = b->entries[0].never_drops == e->never_drops;
+        may_join = b->entries[0].never_drops == e->never_drops && b->entries[0].is_moved == e->is_moved;
     if (may_join && b->built.size + bytes <= PUBLISH_BATCH_BYTES && b->built.count < BATCH_MESSAGES_MAX &&
         !b->asked && !b->restored && !b->shared && !b->rank && batch_takes(&b->built, a))
         return b;

@@ -28,9 +28,12 @@ struct entry { /* the outcome of one message of a batch */
     bool inner;                    /* a copy or an attempt: its callback completes the program's message */
     bool drops_unroutable;         /* the publisher is not told if the message has no route */
     bool never_drops;              /* Publish.never_drops; equal in all entries of a batch */
-    uint32_t round;                /* in publishing.backlog */
-    uint32_t pack;                 /* a batch has messages of one pack (broadcast.c); 0: of none */
-    bool has_twins;                /* it is one of at least SHARED_COPIES_MIN copies */
+    bool is_moved;                 /* its original stays after a refusal; equal in all entries of a batch */
+    bool is_unconfirmed; /* the publisher is not told of a refusal, so a dead letter is no failure */
+    bool refused;        /* the mailbox was full, and has made a dead letter of it, or may have */
+    uint32_t round;      /* in publishing.backlog */
+    uint32_t pack;       /* a batch has messages of one pack (broadcast.c); 0: of none */
+    bool has_twins;      /* it is one of at least SHARED_COPIES_MIN copies */
 };
 
 enum { OUTGOING_OWN_HEADERS = 4 }; /* that the library may add */

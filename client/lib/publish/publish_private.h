@@ -53,6 +53,7 @@ uint32_t entry_round(const mr_client *c);
 char *target_text(const char *kind, const char *name); /* "mailbox 'orders'"; free it */
 struct batch *batch_new(struct mailbox *m);
 void batch_complete(struct batch *b, const mr_receipt *receipt, int code, const char *text);
+void batch_receipted(struct batch *b, const Mr__Receipt *r); /* completes it */
 /* Remove it from all lists and free it: its messages are in other batches now. */
 void batch_discard(struct batch *b);
 /* Copy a message from another batch, with its encoding. */

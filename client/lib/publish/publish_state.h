@@ -81,8 +81,9 @@ struct batch {
     struct err_detail refusal; /* the most recent one, for the error text at the deadline */
     /* when done: */
     mr_receipt receipt;
-    mr_error error; /* MR_OK: the receipt is valid */
-    char *target;   /* after an error: as from target_text */
+    mr_error error;   /* MR_OK: the receipt is valid */
+    bool has_refused; /* the receipt is valid too, and the error is that of the refused entries */
+    char *target;     /* after an error: as from target_text */
 };
 
 struct pacing_line { /* the batches of one publisher's broadcasts that wait to be sent */

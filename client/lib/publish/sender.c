@@ -189,6 +189,7 @@ static void batch_send(struct batch *b, usec_t now) {
     m.partition = b->partition->number;
     m.exchange = b->mailbox->exchange;
     m.never_drops = b->entries[0].never_drops;
+    m.may_become_letter = !b->entries[0].is_moved;
     m.return_after_ms = batch_return_after_ms(b);
     m.may_move = !b->first_sent && !b->partition->down_since && reroute_is_allowed(b);
     struct body *bodies[] = {b->joined ? b->joined : b->body, batch_is_joined(b) ? NULL : b->shared};
@@ -560,12 +561,8 @@ static void on_receipt(mr_client *c, const Mr__Receipt *r) {
         p->retry_at = p->receipted_at;
         mailbox_wake(p->mailbox, p->receipted_at);
     }
-    for (size_t i = 0; i < r->n_known; i++)
-        if (r->known[i] < b->built.count)
-            b->entries[r->known[i]].known = true;
     b->mailbox->gone = false;
-    mr_receipt receipt = {p->number, r->base_offset, r->duplicate};
-    batch_complete(b, &receipt, MR_OK, "");
+    batch_receipted(b, r);
 }
 
 /* The leader has stored nothing after sequence `taken`. Let each batch name the previous one that

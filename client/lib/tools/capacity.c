@@ -37,7 +37,7 @@ static struct quantity used(struct capacity *c, const struct partition_status *p
     for (size_t i = 0; s->limit_ready && i < p->subscriptions_count; i++) {
         const struct subscription_status *q = p->subscriptions[i];
         uint64_t delayed = counts_later ? q->delayed : 0;
-        most = MAX(most, q->ready + delayed);
+        most = MAX(most, q->ready + delayed + (settings_limit_dying(s) ? q->dying : 0));
         if (delayed)
             bytes = p->bytes;
     }

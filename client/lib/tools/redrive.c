@@ -113,6 +113,7 @@ static int publish(struct redrive *r, mr_message *m) {
     o.entry.published = publish_waited;
     o.entry.ctx = w;
     o.entry.never_drops = !r->guard.may_drop;
+    o.entry.is_moved = true;
     client_lock(r->client);
     int code = router_publish(r->client, NULL, r->target, &o, false, &r->error);
     client_unlock(r->client);

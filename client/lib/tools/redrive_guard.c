@@ -238,8 +238,10 @@ static int follow(struct way *w) {
 
 /* ---- capacity along the way ---- */
 
+/* The forecast does not follow a dead letter that a full mailbox passes on, so that letter counts as lost. */
 static bool loses(const struct redrive_guard *g, const struct place *p) {
-    return p->capacity.drops && !g->may_drop;
+    bool passes_letters_on = p->deaths && settings_forward_refused(&p->capacity.mailbox.settings);
+    return (p->capacity.drops || passes_letters_on) && !g->may_drop;
 }
 
 static bool fits(const struct redrive_guard *g, const struct place *p, double parts) {
