@@ -54,7 +54,7 @@ static bool may_pause(const struct consumer *c) {
 
 bool isolation_shorten(const struct consumer *c, struct range *r) {
     const struct ranges *endangered = &c->queue->isolation.endangered;
-    if (!endangered->total || !may_pause(c) || MUTATED(retries_not_isolated))
+    if (!endangered->total || !may_pause(c))
         return false;
     const struct range *next = ranges_from(endangered, r->first);
     if (!next || next->first >= r->end)
@@ -106,6 +106,8 @@ void isolation_forget(struct consumer *c) {
 
 static void resume(struct consumer *c) {
     struct queue *q = c->queue;
+    if (MUTATED(pause_never_ends))
+        return;
     isolation_forget(c);
     c->isolation.excused_until = time_after(q->dispatcher->now, ack_timeout_of(q->dispatcher));
     asking_reset(c);

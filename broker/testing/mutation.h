@@ -93,7 +93,7 @@
     X(promoted_early, "a scheduled message gets its offset when it is due: it is delivered early") \
     X(taken_not_in_checkpoint, "checkpoints say which scheduled messages were moved: they are stored twice") \
     X(expired_delivered, "no delivery starts after a message has expired: consumers get outdated messages") \
-    X(retries_not_isolated, "after a loss, a consumer gets one last attempt at a time: a bad job takes others with it") \
+    X(pause_never_ends, "a consumer that isolate-retries has paused gets messages again: they wait forever") \
     X(priority_ignored, "the highest priority is delivered first: urgent messages wait") \
     X(ids_in_flight_ignored, "an id counts from its proposal on: a repeated publish is stored twice") \
     X(ids_not_in_checkpoint, "checkpoints contain the ids: a repeated publish is stored twice") \

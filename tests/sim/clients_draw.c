@@ -62,6 +62,16 @@ static void draw_durability_none(struct sim *s, struct box *b, int i) {
     s->clients->dead_letters_lost |= b->settings.dead_letter[0] != 0;
 }
 
+/* With a generator of its own, so that other seeds do not change. An update may add the delivery limit. */
+static void draw_isolation(const struct sim *s, struct box *b, int i) {
+    struct rng dice = {(s->seed * SIM_MAILBOXES_MAX + (uint64_t)i) ^ UINT64_C(0x150)};
+    if (s->swarm.older_level || !sim_chance(&dice, 5000))
+        return;
+    b->settings.isolate_retries = sim_between(&dice, 10 * USEC_MS, 10 * USEC_S);
+    if (b->settings.max_deliveries > 3 && sim_chance(&dice, 5000))
+        b->settings.max_deliveries = 3; /* so that fewer failures lead to a last attempt */
+}
+
 static void draw_box(struct sim *s, int i) {
     struct box *b = clients_box(s, i);
     snprintf(b->name, sizeof b->name, "box%d", i);
@@ -95,6 +105,7 @@ static void draw_box(struct sim *s, int i) {
     }
     draw_durability_none(s, b, i);
     jobs_draw_box(s, b);
+    draw_isolation(s, b, i);
     b->only_attempts_drop = b->exact;
     if (b->settings.max_deliveries) /* lost deliveries count as attempts: some messages are never received */
         b->exact = false;

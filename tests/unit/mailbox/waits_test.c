@@ -103,7 +103,7 @@ static void event(struct world *w) {
 /* ---- the judge ---- */
 
 struct facts {
-    unsigned connected, lost, hung, healthy_with_credit;
+    unsigned connected, lost, hung, paused, healthy_with_credit;
     uint64_t held_by_predecessors;
 };
 
@@ -117,7 +117,8 @@ static struct facts facts_of(const struct queue *q) {
         f.connected += !consumer_is_lost(c);
         f.lost += consumer_is_lost(c);
         f.hung += c->health.hung;
-        f.healthy_with_credit += c->credit && !c->health.hung;
+        f.healthy_with_credit += c->credit && !c->health.hung && !c->isolation.paused;
+        f.paused += c->isolation.paused;
     }
     return f;
 }
@@ -136,6 +137,7 @@ static bool is_true(const struct world *w, enum state wait) {
         [STATE_KEY_BLOCKED] = n[MESSAGE_BLOCKED] > 0,
         [STATE_NO_CREDIT] = (!single || (exclusive && f.hung)) && f.connected && !f.healthy_with_credit,
         [STATE_ACTIVE_BUSY] = single && f.connected && !f.healthy_with_credit,
+        [STATE_ISOLATING] = f.paused > 0,
         [STATE_ONLY_HUNG] = f.hung > 0,
         [STATE_CONSUMER_LOST] = f.lost && (single || !f.connected),
         [STATE_CHOOSING_CONSUMER] = exclusive && f.connected,
@@ -150,10 +152,14 @@ static bool is_true(const struct world *w, enum state wait) {
 }
 
 static struct world *random_world(void) {
-    struct world initial = {.level = LEVEL_RESILIENCE, .keys = true, .settings.ack_timeout = 3 * USEC_S};
+    struct world initial = {.level = LEVEL_RESTRAINT, .keys = true, .settings.ack_timeout = 3 * USEC_S};
     initial.partition = one_in(4);
     initial.settings.dispatch = (enum dispatch)below(4);
     initial.settings.max_deliveries = one_in(3) ? 2 : 0;
+    if (one_in(3)) {
+        initial.settings.max_deliveries = 3;
+        initial.settings.isolate_retries = 2 * USEC_S;
+    }
     initial.settings.ttl = one_in(4) ? 2 * USEC_S : 0;
     if (one_in(4)) {
         initial.settings.max_messages = 8;

@@ -1,0 +1,244 @@
+// SPDX-License-Identifier: Apache-2.0
+/* After the loss of a consumer, last attempts are delivered one at a time, for a limited time. */
+#include <string.h>
+
+#include <criterion/criterion.h>
+#include <criterion/new/assert.h>
+
+#include "mailbox/dispatcher.h"
+#include "world.h"
+
+#define TIMEOUT (30 * USEC_S)
+#define WINDOW  (10 * USEC_S)
+#define WITH(limit, window, ...)                                                                             \
+    WORLD(.level = LEVEL_RESTRAINT, .keys = true,                                                            \
+          .settings = {.max_deliveries = limit, .isolate_retries = window, __VA_ARGS__})
+#define HOLDS(name, n) cr_assert(eq(u64, held_by(w, name), n), "%s", w->trace)
+#define COUNTS(what, n) cr_assert(eq(u64, world_stats(w).what, n), "%s", w->trace)
+
+enum { JOBS_HELD = 6, CREDIT = 50, LAST = 2 /* the delivery number of the third attempt */ };
+
+static const enum dispatch modes[] = {DISPATCH_ROUND_ROBIN, DISPATCH_LEAST_LOADED, DISPATCH_KEY,
+                                      DISPATCH_EXCLUSIVE};
+
+static uint64_t held_by(struct world *w, char name) {
+    struct consumer_id id = world_consumer(name);
+    return consumer_find(queue_find(w->leader->dispatcher, "default"), &id)->unsettled;
+}
+
+static void lend(struct world *w, char name, uint32_t more, unsigned terms) {
+    struct consumer_id id = world_consumer(name);
+    mailbox_lend_terms(w->leader, &id, "default", terms, w->now, &w->fx);
+    mailbox_lend(w->leader, &id, "default", more, MAILBOX_MESSAGE_BYTES_ANY, w->now, &w->fx);
+    world_turn(w);
+}
+
+static void start(struct world *w, char name) {
+    world_attach_as(w, name, (struct consumer_role){0});
+    lend(w, name, CREDIT, LEND_KEEP);
+}
+
+static void crash(struct world *w, char name) {
+    world_detach(w, name, 0);
+    world_wait(w, MAILBOX_LOST_GRACE_US);
+}
+
+/* So many consumers in turn take all jobs, and are lost. */
+static void lose(struct world *w, int consumers) {
+    for (int i = 0; i < consumers; i++) {
+        start(w, 'Z');
+        crash(w, 'Z');
+    }
+}
+
+static void endanger(struct world *w) {
+    world_publish_next(w, JOBS_HELD);
+    lose(w, 2);
+}
+
+static void ack(struct world *w, char name, uint64_t offset) {
+    world_settle(w, name, SETTLE_ACK, offset, 1, LAST);
+}
+
+static void set_window(struct world *w, usec_t window) {
+    w->settings.isolate_retries = window;
+    mailbox_settings(w->leader, &w->settings, &w->fx);
+    world_turn(w);
+    world_wait(w, 0);
+}
+
+Test(isolation, only_the_bad_jobs_die) {
+    for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
+        struct world *w = WITH(3, WINDOW, .dispatch = modes[i]);
+        endanger(w);
+        start(w, 'A');
+        for (uint64_t offset = 0; offset < JOBS_HELD; offset++) {
+            HOLDS('A', 1);
+            if (offset != 1 && offset != 4) {
+                ack(w, 'A', offset);
+                continue;
+            }
+            crash(w, 'A');
+            world_wait(w, 2 * WINDOW); /* a slow restart */
+            start(w, 'A');
+        }
+        COUNTS(acked, JOBS_HELD - 2);
+        COUNTS(dropped, 2);
+        world_publish_next(w, 5);
+        HOLDS('A', 5);
+        world_close(w);
+    }
+}
+
+STORY(isolation, is_off_by_default, WITH(3, 0)) {
+    endanger(w);
+    start(w, 'A');
+    HOLDS('A', JOBS_HELD);
+}
+
+STORY(isolation, needs_three_attempts, WITH(2, WINDOW)) {
+    world_publish_next(w, JOBS_HELD);
+    lose(w, 1);
+    start(w, 'A');
+    HOLDS('A', JOBS_HELD);
+}
+
+STORY(isolation, earlier_attempts_go_together, WITH(4, WINDOW)) {
+    endanger(w);
+    start(w, 'A');
+    HOLDS('A', JOBS_HELD);
+    crash(w, 'A');
+    start(w, 'B');
+    HOLDS('B', 1);
+}
+
+Test(isolation, a_nack_counts_only_if_it_stands_for_a_loss) {
+    for (int lost = 0; lost < 2; lost++) {
+        struct world *w = WITH(3, WINDOW);
+        world_publish_next(w, JOBS_HELD);
+        lose(w, 1);
+        start(w, 'A');
+        world_settle_with(
+            w, 'A',
+            (struct mailbox_settlement){
+                .kind = SETTLE_NACK, .count = JOBS_HELD, .epoch = 1, .delivery_number = 1, .lost = lost});
+        HOLDS('A', lost ? 1 : JOBS_HELD);
+        world_close(w);
+    }
+}
+
+STORY(isolation, a_timeout_or_a_planned_stop_is_no_loss, WITH(3, WINDOW)) {
+    world_publish_next(w, JOBS_HELD);
+    lose(w, 1);
+    start(w, 'A');
+    world_detach(w, 'A', DETACH_PLANNED);
+    world_wait(w, MAILBOX_LOST_GRACE_US);
+    world_attach(w, 'B', JOBS_HELD);
+    world_wait(w, TIMEOUT);
+    COUNTS(timed_out, JOBS_HELD);
+    start(w, 'C');
+    HOLDS('C', JOBS_HELD);
+}
+
+STORY(isolation, consumers_work_side_by_side, WITH(3, WINDOW)) {
+    endanger(w);
+    world_publish_next(w, 4);
+    for (char name = 'A'; name < 'A' + JOBS_HELD; name++) {
+        start(w, name);
+        HOLDS(name, 1);
+    }
+    start(w, 'N');
+    HOLDS('N', 4);
+}
+
+STORY(isolation, a_batch_fills_after_the_window_and_has_a_whole_lease, WITH(3, WINDOW)) {
+    endanger(w);
+    start(w, 'A');
+    world_wait(w, WINDOW - 1);
+    HOLDS('A', 1);
+    cr_assert_eq(world_stats(w).wait, STATE_ISOLATING);
+    cr_assert_eq(world_stats(w).reason, STATE_NO_CREDIT);
+    world_wait(w, 1);
+    HOLDS('A', JOBS_HELD);
+    world_wait(w, TIMEOUT - 1);
+    COUNTS(timed_out, 0);
+    world_wait(w, 1);
+    COUNTS(timed_out, JOBS_HELD);
+}
+
+STORY(isolation, a_full_consumer_is_not_called_paused, WITH(3, WINDOW)) {
+    endanger(w);
+    world_attach(w, 'A', 1);
+    cr_assert_eq(world_stats(w).wait, STATE_NO_CREDIT);
+}
+
+STORY(isolation, a_new_consumer_gets_no_window_of_its_own, WITH(3, WINDOW)) {
+    endanger(w);
+    start(w, 'A');
+    world_detach(w, 'A', DETACH_CLEAN);
+    world_wait(w, WINDOW);
+    start(w, 'B');
+    HOLDS('B', JOBS_HELD);
+}
+
+STORY(isolation, further_losses_do_not_starve_a_batch, WITH(3, WINDOW)) {
+    endanger(w);
+    start(w, 'A');
+    world_wait(w, WINDOW - 2 * MAILBOX_LOST_GRACE_US);
+    lose(w, 1);
+    HOLDS('A', 1);
+    world_wait(w, MAILBOX_LOST_GRACE_US);
+    HOLDS('A', JOBS_HELD - 1);
+}
+
+STORY(isolation, a_long_window_holds_a_batch_for_half_a_lease, WITH(3, 100 * TIMEOUT)) {
+    endanger(w);
+    start(w, 'A');
+    world_wait(w, TIMEOUT / 2 - 1);
+    HOLDS('A', 1);
+    world_wait(w, 1);
+    HOLDS('A', JOBS_HELD);
+}
+
+STORY(isolation, a_renewed_job_stays_alone_for_the_whole_window, WITH(3, 2 * TIMEOUT)) {
+    endanger(w);
+    start(w, 'A');
+    for (int i = 0; i < 6; i++) {
+        HOLDS('A', 1);
+        world_settle(w, 'A', SETTLE_EXTEND, 0, 1, LAST);
+        world_wait(w, TIMEOUT / 3);
+    }
+    HOLDS('A', JOBS_HELD);
+}
+
+STORY(isolation, an_operator_can_end_the_pause, WITH(3, WINDOW)) {
+    endanger(w);
+    start(w, 'A');
+    set_window(w, 2 * WINDOW);
+    HOLDS('A', 1);
+    set_window(w, 0);
+    HOLDS('A', JOBS_HELD);
+}
+
+STORY(isolation, a_fetch_gets_what_it_asks_for, WITH(3, WINDOW)) {
+    endanger(w);
+    world_attach_as(w, 'A', (struct consumer_role){.passive = true});
+    lend(w, 'A', 4, LEND_DRAIN);
+    HOLDS('A', 4);
+}
+
+STORY(isolation, a_paused_consumer_returns_credit_that_other_partitions_need, WITH(3, WINDOW)) {
+    world_publish_next(w, 1);
+    lose(w, 2);
+    world_attach(w, 'A', CREDIT);
+    world_wait(w, MAILBOX_READY_AGAIN_US);
+    struct consumer_id id = world_consumer('A');
+    cr_assert(eq(u32, consumer_at(w->leader->dispatcher, &id, "default")->credit, 0));
+}
+
+STORY(isolation, a_new_leader_stalls_nothing, WITH(3, WINDOW)) {
+    endanger(w);
+    world_fail_over(w, NULL, 0);
+    start(w, 'A');
+    HOLDS('A', JOBS_HELD);
+}
