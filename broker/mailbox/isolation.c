@@ -106,10 +106,11 @@ void isolation_forget(struct consumer *c) {
 
 static void resume(struct consumer *c) {
     struct queue *q = c->queue;
+    const struct dispatcher *d = q->dispatcher;
     if (MUTATED(pause_never_ends))
         return;
     isolation_forget(c);
-    c->isolation.excused_until = time_after(q->dispatcher->now, ack_timeout_of(q->dispatcher));
+    c->isolation.excused_until = c->unsettled ? time_after(d->now, ack_timeout_of(d)) : 0;
     asking_reset(c);
     if (!c->credit) /* it has gone back during the pause */
         q->ready_sent = false;

@@ -13,8 +13,8 @@
  * - A later loss begins a new window, but does not prolong that of a consumer.
  * - A consumer leaves its window early when half of the message's lease has passed without an extension. The
  *   other half remains for a program that watches the lease.
- * - After a pause, the consumer's leases last for a whole ack timeout. It joins no other window in that time,
- *   so that leases can end.
+ * - If a consumer still holds messages after a pause, their leases last for a whole ack timeout. It joins no
+ *   other window in that time, so that they can end.
  *
  * Only the leader knows which messages are endangered, so a new leader begins without any.
  */

@@ -61,7 +61,7 @@ class Crashes(harness.Case):
         return bodies(self.cluster.consume(f'{self.name}.dead', dead))
 
     def python(self, program):
-        port = self.cluster['n1'].ports['amqp']
+        port = self.cluster['n1'].amqp_port
         return lambda: self.cluster.spawn([sys.executable, '-c', program, port, self.name])
 
     def test_without_the_setting_neighbours_die_too(self):

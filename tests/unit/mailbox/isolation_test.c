@@ -191,6 +191,22 @@ STORY(isolation, further_losses_do_not_starve_a_batch, WITH(3, WINDOW)) {
     HOLDS('A', JOBS_HELD - 1);
 }
 
+Test(isolation, only_a_consumer_that_still_holds_messages_skips_the_next_window) {
+    for (int skips = 0; skips < 2; skips++) {
+        struct world *w = WITH(3, WINDOW);
+        world_publish_next(w, 1);
+        lose(w, 2);
+        world_attach(w, 'A', 1);
+        if (!skips)
+            ack(w, 'A', 0);
+        world_wait(w, WINDOW);
+        endanger(w);
+        lend(w, 'A', CREDIT, LEND_KEEP);
+        HOLDS('A', skips ? 1 + JOBS_HELD : 1);
+        world_close(w);
+    }
+}
+
 STORY(isolation, a_long_window_holds_a_batch_for_half_a_lease, WITH(3, 100 * TIMEOUT)) {
     endanger(w);
     start(w, 'A');

@@ -31,6 +31,7 @@ static void settle(struct world *w, char name, const struct lease *l) {
                                       .count = (uint32_t)(l->end - l->first),
                                       .epoch = l->epoch,
                                       .delivery_number = l->number};
+    item.lost = item.kind == SETTLE_NACK;
     if (item.kind == SETTLE_NACK && one_in(2))
         item.delay = 3 * USEC_S;
     world_settle_with(w, name, item);
