@@ -7,6 +7,7 @@
 
 #include <utlist.h>
 
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 #include "mailbox/hung.h"
 #include "mailbox/readers.h"
@@ -187,16 +188,13 @@ void on_lease_timer(struct lease *l) {
     struct consumer *c = l->consumer;
     struct dispatcher *d = c->queue->dispatcher;
     d->steps++;
-    if (service_time(d) < l->ends_at) {
-        heap_put(&d->timers, &l->timer, service_timer_at(d, l->ends_at - service_time(d)));
+    usec_t remaining = MAX(l->ends_at, c->isolation.excused_until) - service_time(d);
+    if (remaining > 0) {
+        heap_put(&d->timers, &l->timer, service_timer_at(d, remaining));
         return;
     }
     if (lacked_majority(d)) {
         heap_put(&d->timers, &l->timer, d->now + MAILBOX_LEASE_EXCUSE_US);
-        return;
-    }
-    if (d->now < c->isolation.excused_until) {
-        heap_put(&d->timers, &l->timer, c->isolation.excused_until);
         return;
     }
     lease_time_out(l);

@@ -32,7 +32,7 @@ void isolation_lost(struct queue *q, struct range r) {
 
 void isolation_lease_lost(const struct lease *l) {
     uint64_t at = l->first;
-    if (!window_of(l->queue->dispatcher))
+    if (!window_of(l->queue->dispatcher) || l->unsent)
         return;
     for (struct range r; messages_next(l->queue, &at, l->end, &r);)
         if (lease_of(&r) == l)
@@ -43,7 +43,7 @@ void isolation_lease_lost(const struct lease *l) {
 
 static bool may_pause(const struct consumer *c) {
     const struct queue *q = c->queue;
-    usec_t now = q->dispatcher->now;
+    usec_t now = service_time(q->dispatcher);
     if (!window_of(q->dispatcher) || c->drains || c->role.automatic || c->role.only_moves)
         return false;
     if (now < c->isolation.window_until)
@@ -63,11 +63,16 @@ bool isolation_shorten(const struct consumer *c, struct range *r) {
     return true;
 }
 
+static usec_t after(const struct dispatcher *d, usec_t duration) {
+    return time_after(service_time(d), duration);
+}
+
 static void pause_until(struct consumer *c, usec_t end) {
     struct dispatcher *d = c->queue->dispatcher;
     end = MIN(end, c->isolation.window_until);
-    heap_put(&d->timers, &c->isolation.timer, end);
+    c->isolation.paused_until = end;
     c->isolation.excused_until = time_after(end, ack_timeout_of(d));
+    heap_put(&d->timers, &c->isolation.timer, service_timer_at(d, MAX(end - service_time(d), 0)));
 }
 
 void isolation_delivered(struct consumer *c, const struct range *r) {
@@ -76,15 +81,15 @@ void isolation_delivered(struct consumer *c, const struct range *r) {
     struct range last = {.first = r->end - 1, .end = r->end};
     if (!isolation_shorten(c, &last))
         return;
-    if (c->isolation.window_until <= d->now) {
+    if (c->isolation.window_until <= service_time(d)) {
         if (!q->isolation.window_until)
-            q->isolation.window_until = time_after(d->now, window_of(d));
+            q->isolation.window_until = after(d, window_of(d));
         c->isolation.window_until = q->isolation.window_until;
     }
     c->isolation.paused = true;
     c->isolation.offset = last.first;
     q->isolation.paused++;
-    pause_until(c, time_after(d->now, ack_timeout_of(d) / 2));
+    pause_until(c, after(d, ack_timeout_of(d) / 2));
     if (has_many_consumers(q)) /* the gateway may have asked no other consumer for credit */
         q->ready_sent = false;
 }
@@ -95,7 +100,7 @@ static bool is_paused_by(const struct consumer *c, const struct range *r) {
 
 void isolation_extended(struct consumer *c, const struct range *r, usec_t length) {
     if (is_paused_by(c, r))
-        pause_until(c, time_after(c->queue->dispatcher->now, length / 2));
+        pause_until(c, after(c->queue->dispatcher, length / 2));
 }
 
 void isolation_forget(struct consumer *c) {
@@ -110,7 +115,7 @@ static void resume(struct consumer *c) {
     if (MUTATED(pause_never_ends))
         return;
     isolation_forget(c);
-    c->isolation.excused_until = c->unsettled ? time_after(d->now, ack_timeout_of(d)) : 0;
+    c->isolation.excused_until = c->unsettled ? after(d, ack_timeout_of(d)) : 0;
     asking_reset(c);
     if (!c->credit) /* it has gone back during the pause */
         q->ready_sent = false;
@@ -123,6 +128,10 @@ void isolation_taken(struct consumer *c, const struct range *r) {
 }
 
 void on_isolation_timer(struct consumer *c) {
+    if (service_time(c->queue->dispatcher) < c->isolation.paused_until) {
+        pause_until(c, c->isolation.paused_until);
+        return;
+    }
     c->isolation.window_until = 0;
     resume(c);
     consumer_reorder(c);
@@ -130,14 +139,14 @@ void on_isolation_timer(struct consumer *c) {
 
 /* A shorter setting also shortens the windows that have begun, so an operator can end a pause. */
 void isolation_settings_changed(struct dispatcher *d) {
-    usec_t latest = time_after(d->now, window_of(d));
+    usec_t latest = after(d, window_of(d));
     for (size_t i = 0; i < d->queues_count; i++) {
         struct queue *q = d->queues[i];
         q->isolation.window_until = MIN(q->isolation.window_until, latest);
         for (struct consumer *c = q->attached; c; c = c->next) {
             c->isolation.window_until = MIN(c->isolation.window_until, latest);
             if (c->isolation.paused)
-                pause_until(c, c->isolation.timer.key);
+                pause_until(c, c->isolation.paused_until);
         }
     }
 }

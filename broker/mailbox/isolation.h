@@ -16,6 +16,7 @@
  * - If a consumer still holds messages after a pause, their leases last for a whole ack timeout. It joins no
  *   other window in that time, so that they can end.
  *
+ * All times are service time, so a partition that cannot serve uses up no window.
  * Only the leader knows which messages are endangered, so a new leader begins without any.
  */
 #ifndef MAILROOM_MAILBOX_ISOLATION_H
@@ -29,6 +30,7 @@ struct consumer_isolation {
     bool paused;
     uint64_t offset;        /* of the message that ends the pause */
     struct heap_node timer; /* runs during a pause */
+    usec_t paused_until;
     usec_t window_until;    /* of the last window that the consumer has joined */
     usec_t excused_until;   /* none of its leases ends before this time */
 };

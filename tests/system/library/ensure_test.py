@@ -65,6 +65,12 @@ class Ensure(harness.Case):
         for n in range(len(options)):
             self.assertEqual(listed[f'c{n}'] | {'queue': ''}, listed[f'cli{n}'] | {'queue': ''})
 
+    def test_a_policy_that_is_read_and_set_again_keeps_the_settings_beyond_the_struct(self):
+        self.do('mailbox create @', 'policy set @ ^@$ --ttl 1h --isolate-retries 7s')
+        program = self.compile('rewrites', (harness.ROOT / 'tests/system/library/abi/rewrites_policy.c').read_text())
+        harness.run([program, self.name], env=self.cluster.environment() | self.library)
+        self.assertEqual((self.shown()['ttl_ms'], self.shown()['isolate_retries_ms']), (5000, 7000))
+
     def test_an_update_by_name_changes_only_what_it_names(self):
         self.assertEqual(self.call('ensure', self.name, 'ttl', '1h', 'max-messages', '5'), 'OK')
         self.assertEqual(self.call('update', self.name, '--Max_Messages', '7', 'retain', '2h, 1 GiB'), 'OK')

@@ -227,6 +227,19 @@ STORY(isolation, a_renewed_job_stays_alone_for_the_whole_window, WITH(3, 2 * TIM
     HOLDS('A', JOBS_HELD);
 }
 
+STORY(isolation, the_window_stands_while_nothing_commits, WITH(3, WINDOW)) {
+    endanger(w);
+    start(w, 'A');
+    w->manual_commit = true;
+    ack(w, 'A', 0);
+    world_wait(w, 2 * WINDOW);
+    w->manual_commit = false;
+    world_turn(w);
+    HOLDS('A', 1);
+    world_wait(w, WINDOW);
+    HOLDS('A', JOBS_HELD - 1);
+}
+
 STORY(isolation, an_operator_can_end_the_pause, WITH(3, WINDOW)) {
     endanger(w);
     start(w, 'A');
