@@ -152,11 +152,11 @@ class Limits(harness.Case):
         self.assertRegex(cluster.cli('explain history', check=False).stdout, 'history .*lower its --retain')
         cluster.cli('--timeout 5s publish jobs --lines', input='a\n')
 
-    def test_history_leaves_room_on_a_smaller_follower(self):
-        cluster = self.start(3, config=lambda node: {'limits': {'memory': '64MiB' if node.name == 'n3' else '512MiB'}})
-        for name in 'jobs', *(f'history{i}' for i in range(3)):
+    def test_history_leaves_room_on_a_majority_of_smaller_followers(self):
+        cluster = self.start(3, config=lambda node: {'limits': {'memory': '512MiB' if node.name == 'n1' else '64MiB'}})
+        for name in *(f'history{i}' for i in range(3)), 'jobs':
             cluster.cli(f'mailbox create {name} --dispatch key --retain 7d --no-default')
-        history = next(f'history{i}' for i in range(3) if cluster.leader(f'history{i}').name != 'n3')
+        history = next(f'history{i}' for i in range(3) if cluster.leader(f'history{i}').name == 'n1')
         file = cluster.folder / 'lines'  # each key stays in memory
         file.write_text(''.join(json.dumps(dict(body='', key=str(i))) + '\n' for i in range(500000)))
 
