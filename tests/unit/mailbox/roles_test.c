@@ -236,11 +236,12 @@ STORY(lifetime, a_lost_owner_has_ten_seconds_with_each_leader, JOBS(.settings = 
 static struct cluster_contact contact = {.until = 1};
 
 STORY(lifetime, an_owner_has_ten_seconds_after_an_outage, JOBS(.settings = {.owner = OWNER_O})) {
+    contact.until = w->now;
     w->leader->options.contact = &contact;
     ATTACH('O', 0);
     mailbox_gateway_lost(w->leader, 1, w->now, &w->fx);
     world_wait(w, 65 * USEC_S);
-    contact = (struct cluster_contact){.until = USEC_NEVER, .regained_at = w->now};
+    contact = (struct cluster_contact){.until = USEC_NEVER, .regained_at = w->now, .lacked = 65 * USEC_S};
     world_wait(w, 10 * USEC_S - 1);
     EXPECT(w, "");
     world_wait(w, 1);
