@@ -52,14 +52,15 @@ static void letter_start(struct routed_letter *l, const struct mailbox *box, con
         add_header(l, fields[i]);
 }
 
-/* As in RabbitMQ, the keys in CC last until a dead-letter key replaces the message's own. */
+/* As in RabbitMQ, the keys in CC last until a dead-letter key replaces the message's own. For a letter from
+ * a leader below LEVEL_RESTRAINT, only the keys in its history show that. */
 static bool has_copy_keys(const struct mailbox *box, const struct entry_intent *plan,
                           const struct batch_message *m) {
     struct batch_attributes a;
     if (plan->key[0])
         return false;
     struct batch_string head = batch_header_value(m, PROPERTIES_HEADER);
-    if (!head.size || !copy_keys_possible(head.data, head.size))
+    if (!head.size || !copy_keys_possible(head.data, head.size) || batch_header_value(m, DEAD_CC_HEADER).data)
         return false;
     attributes_read(m->attributes, &a);
     for (struct batch_death death; deaths_next(&a.deaths, &death);)

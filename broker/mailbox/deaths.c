@@ -9,6 +9,7 @@
 #include "base/minmax.h"
 #include "mailbox/annotate.h"
 #include "model/dead_letter_key.h"
+#include "model/death_headers.h"
 #include "proto/batch_body.h"
 
 /* Cut to the size of a routing key; data NULL: there is no such header. */
@@ -88,6 +89,14 @@ size_t death_id_header(const struct batch_message *m, struct batch_string id, si
     return 1;
 }
 
+static bool has_lost_copy_keys(const struct entry_intent *plan, const struct dying_message *m) {
+    struct batch_string head = batch_header_value(&m->message, PROPERTIES_HEADER);
+    if (!head.size || !copy_keys_possible(head.data, head.size))
+        return false;
+    bool replaces = plan->exchange[0] && plan->key[0] && !m->set_aside;
+    return replaces || batch_header_value(&m->message, DEAD_CC_HEADER).data;
+}
+
 void death_describe(const struct mailbox *box, const struct entry_intent *plan, const struct subscription *s,
                     const struct dying_message *m, struct death_description *out) {
     struct batch_field *next = out->headers;
@@ -104,6 +113,8 @@ void death_describe(const struct mailbox *box, const struct entry_intent *plan, 
     *next++ = field(DEAD_PREFIX "offset", text(out->offset));
     *next++ = field(DEAD_PREFIX "subscription", text(s->name));
     *next++ = field(DEAD_PREFIX "attempts", text(out->attempts));
+    if (has_lost_copy_keys(plan, m))
+        *next++ = field(DEAD_CC_HEADER, text("replaced"));
     out->count = (size_t)(next - out->headers);
 }
 

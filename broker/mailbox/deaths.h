@@ -7,7 +7,10 @@
 
 #include "mailbox/dispatcher.h"
 
-enum { DEATH_NUMBER_BYTES = 24, DEATH_HEADERS_MAX = 8 };
+enum { DEATH_NUMBER_BYTES = 24, DEATH_HEADERS_MAX = 9 };
+
+/* Only a message with keys in CC gets this header: a dead-letter key has replaced them. */
+#define DEAD_CC_HEADER DEAD_PREFIX "cc"
 
 struct death_description { /* the headers that say where a message has died, and how it was routed from there
                             */

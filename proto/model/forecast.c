@@ -116,7 +116,7 @@ struct hop {
     const struct forecast_message *message;
     const char *key;          /* the routing key; NULL if the copy has none, or if the key is not known */
     const char *recorded_key; /* of a dead letter: the key with which it has died */
-    bool knows_key;
+    bool knows_key, has_fixed_key;
     bool is_certain; /* false: the copy may never get here */
 };
 
@@ -186,25 +186,26 @@ static struct hop letter_of(const struct hop *dying) {
     letter.recorded_key = dead_letter_key_choose("", dying->key, s->declared_name, box->name);
     if (!s->dead_letter_exchange[0])
         return letter;
-    letter.knows_key |= s->dead_letter_key[0] != 0;
+    letter.has_fixed_key |= s->dead_letter_key[0] != 0;
+    letter.knows_key |= letter.has_fixed_key;
     if (letter.knows_key)
         letter.key = dead_letter_key_choose(s->dead_letter_key, dying->key, s->declared_name, box->name);
     return letter;
 }
 
-/* The keys in CC last while the message dies with one key, and no dead-letter key is set. */
-static bool has_copy_keys(const struct hop *letter, const struct mailbox_settings *source) {
+/* The keys in CC last while the message dies with one key, and has met no dead-letter key. */
+static bool has_copy_keys(const struct hop *letter) {
     for (const struct hop *earlier = letter->previous; earlier->previous; earlier = earlier->previous)
         if (strcmp(earlier->recorded_key, letter->recorded_key) != 0)
             return false;
-    return !source->dead_letter_key[0];
+    return !letter->has_fixed_key;
 }
 
 static void die(struct walk *w, const struct hop *hop) {
     const struct mailbox_settings *s = &hop->arrival.mailbox->settings;
     const struct exchanges *x = NULL;
     struct hop letter = letter_of(hop);
-    const struct copy_keys *copies = has_copy_keys(&letter, s) ? &w->copies : NULL;
+    const struct copy_keys *copies = has_copy_keys(&letter) ? &w->copies : NULL;
     struct routes targets = {0};
     if (s->dead_letter_exchange[0] && !route_is_default(s->dead_letter_exchange))
         x = w->options->exchanges(w->options->ctx);
