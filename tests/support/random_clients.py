@@ -26,7 +26,8 @@ KEYS = ['a', 'a.b', '#', 'q0']
 SIZES = {0: 5, 20: 70, 5000: 20, 140000: 4, 1200000: 0.5}  # with weights
 QUEUE_ARGUMENTS = {
     'x-message-ttl': [0, 100], 'x-expires': [1000], 'x-max-length': [1, 100], 'x-max-length-bytes': [100000],
-    'x-overflow': ['drop-head', 'reject-publish'], 'x-dead-letter-exchange': EXCHANGES, 'x-delivery-limit': [1],
+    'x-overflow': ['drop-head', 'reject-publish', 'reject-publish-dlx'],
+    'x-dead-letter-exchange': EXCHANGES, 'x-delivery-limit': [1],
     'x-max-priority': [4], 'x-single-active-consumer': [True], 'x-consumer-timeout': [1000]}
 
 

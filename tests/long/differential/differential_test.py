@@ -140,8 +140,8 @@ class Sequence:
     def __init__(self, seed):
         r = self.random = random.Random(seed)
         prefix = f'{uuid.uuid4().hex[:6]}.'
-        self.dlx, self.dead = prefix + 'dlx', []
-        self.queues = {prefix + name: self.draw_queue(prefix) for name in r.sample(QUEUES, 4)}
+        self.dlx, self.by_history, self.dead, self.dead_bindings = prefix + 'dlx', prefix + 'history', [], []
+        self.queues = {prefix + name: self.draw_queue(prefix, prefix + name) for name in r.sample(QUEUES, 4)}
         names = [prefix + name for name in r.sample(EXCHANGES, 3)]
         self.exchanges = {name: dict(
             exchange_type=r.choice(['direct', 'fanout', 'topic', 'topic', 'headers']), durable=True,
@@ -152,13 +152,29 @@ class Sequence:
     def chance(self, probability):
         return self.random.random() < probability
 
-    def draw_queue(self, prefix):
+    def draw_target(self, prefix, queue):
+        """Adds a queue for the dead letters of this one. Returns the arguments that lead there."""
+        r = self.random
+        dead = f'{prefix}dead:{len(self.dead)}'
+        self.dead.append(dead)
+        exchange = r.choice(['', self.dlx, self.by_history])
+        if exchange == self.by_history:
+            wanted = {r.choice(['x-first-death-queue', 'x-last-death-queue']): queue,
+                      **r.choice([{}, {'x-death': None}, {'x-first-death-exchange': ''},
+                                  {'x-last-death-reason': r.choice(['rejected', 'maxlen'])}])}
+            wanted['x-match'] = 'all-with-x'
+            self.dead_bindings.append(dict(queue=dead, exchange=exchange, arguments=wanted))
+        else:
+            self.dead_bindings.append(dict(queue=dead, exchange=self.dlx))
+        return {'x-dead-letter-exchange': exchange, 'x-dead-letter-routing-key': dead}
+
+    def draw_queue(self, prefix, name):
         arguments = self.random.choice([{}, {}, {'x-max-priority': 3}, {'x-max-length': 3}, {'x-max-length-bytes': 40},
-                                        {'x-max-length': 3, 'x-overflow': 'reject-publish'}])
-        if self.chance(0.5):
-            self.dead.append(f'{prefix}dead:{len(self.dead)}')
-            arguments.update({'x-dead-letter-exchange': self.random.choice(['', self.dlx]),
-                              'x-dead-letter-routing-key': self.dead[-1]})
+                                        {'x-max-length': 3, 'x-overflow': 'reject-publish'},
+                                        {'x-max-length': 2, 'x-overflow': 'reject-publish-dlx'},
+                                        {'x-max-length-bytes': 25, 'x-overflow': 'reject-publish-dlx'}])
+        if self.chance(0.6):
+            arguments.update(self.draw_target(prefix, name))
         return dict(durable=self.chance(0.7), exclusive=self.chance(0.15), auto_delete=self.chance(0.15),
                     arguments=arguments)
 
@@ -212,11 +228,29 @@ class Sequence:
             (2, r.choice(['recover', 'close', 'reconnect']), {})]
         return number, *r.choices(choices, [weight for weight, *_ in choices])[0][1:]
 
+    def copied_dead_letters(self):
+        """Messages die without a dead-letter key, so their own keys and those in CC route them."""
+        r = self.random
+        source, entry, keyed = (f'{self.dlx}.{name}' for name in ('source', 'entry', 'keyed'))
+        yield 0, 'exchange_declare', dict(exchange=entry, exchange_type='fanout', durable=True)
+        yield 0, 'exchange_declare', dict(exchange=keyed, exchange_type=r.choice(['direct', 'topic']), durable=True)
+        overflow = r.choice(['drop-head', 'reject-publish-dlx'])
+        yield 0, 'queue_declare', dict(queue=source, durable=True, arguments={
+            'x-dead-letter-exchange': keyed, 'x-max-length': 0, 'x-overflow': overflow})
+        yield 0, 'queue_bind', dict(queue=source, exchange=entry)
+        for name in self.dead:
+            yield 0, 'queue_bind', dict(queue=name, exchange=keyed, routing_key=r.choice(KEYS))
+        for number in range(4):
+            yield 0, 'publish', dict(exchange=entry, routing_key=r.choice(KEYS), body=f'copied {number}',
+                                     properties=dict(headers={'CC': r.sample(KEYS, r.randrange(4))}))
+
     def operations(self, steps):
         yield 0, 'exchange_declare', dict(exchange=self.dlx, durable=True)
-        for name in self.dead:
-            yield 0, 'queue_declare', dict(queue=name, durable=True)
-            yield 0, 'queue_bind', dict(queue=name, exchange=self.dlx)
+        yield 0, 'exchange_declare', dict(exchange=self.by_history, exchange_type='headers', durable=True)
+        for binding in self.dead_bindings:
+            yield 0, 'queue_declare', dict(queue=binding['queue'], durable=True)
+            yield 0, 'queue_bind', binding
+        yield from self.copied_dead_letters()
         yield from ((0, 'queue_declare', dict(flags, queue=name)) for name, flags in self.queues.items())
         yield from ((0, 'exchange_declare', dict(flags, exchange=name)) for name, flags in self.exchanges.items())
         yield from ((0, *self.draw_binding()) for _ in range(6))

@@ -83,6 +83,9 @@ ISOLATING = {'x-isolate-retries': 7000}
 ISOLATING_ENTRY = dict(STREAM_ENTRY, arguments=ISOLATING)
 ISOLATING_POLICY = {'pattern': '^@$', 'definition': {'isolate-retries': 7000}}
 WINDOW = {'isolate-retries': '7s'}
+IS_FORWARDING = 'mailbox show @', 'refused messages become dead letters'
+FORWARDING = {'max-length': 5, 'overflow': 'reject-publish-dlx', 'dead-letter-exchange': 'amq.fanout'}
+FORWARDING_QUEUE = {f'x-{key}': value for key, value in FORWARDING.items()}
 DECLARE_STREAM = amqp091('queue_declare', queue='@', durable=True, arguments=STREAM)
 
 FEATURES = {
@@ -159,6 +162,10 @@ FEATURES = {
     'isolate-policy-apply': Row(8, apply(policies={'@': ISOLATING_POLICY}), IS_ISOLATING, MAILBOX),
     'isolate-policy-import': Row(8, apply(**rabbitmq(policies=[dict(ISOLATING_POLICY, name='@', vhost='/')])),
                                  IS_ISOLATING, MAILBOX),
+    'dlx-amqp091': Row(8, amqp091('queue_declare', queue='@', durable=True, arguments=FORWARDING_QUEUE), IS_FORWARDING),
+    'dlx-amqp10': Row(8, amqp10('PUT', '/queues/@', arguments=FORWARDING_QUEUE), IS_FORWARDING),
+    'dlx-http': Row(8, http('PUT', '/api/queues/%2F/@', durable=True, arguments=FORWARDING_QUEUE), IS_FORWARDING),
+    'dlx-import': Row(8, apply(**rabbitmq(queues=[dict(STREAM_ENTRY, arguments=FORWARDING_QUEUE)])), IS_FORWARDING),
     'alternate-cli': Row(6, cli('policy set @ ^@$ --alternate rest'), HAS_POLICY),
     'alternate-http': Row(6, http('PUT', '/api/policies/%2F/@', **ALTERNATE_POLICY), HAS_POLICY),
     'alternate-import': Row(6, apply(**rabbitmq(policies=[dict(ALTERNATE_POLICY, name='@', vhost='/')])), HAS_POLICY,
@@ -176,7 +183,8 @@ def level(node):
 
 def is_shown(node, name, shown):
     line, expression = named(shown, name)
-    return re.search(expression, node.cli('--json ' + line, check=False).stdout)
+    as_text = shown is IS_FORWARDING  # JSON has no derived settings
+    return re.search(expression, node.cli(line if as_text else '--json ' + line, check=False).stdout)
 
 
 def fill_tenants(node):

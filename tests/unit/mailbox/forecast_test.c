@@ -7,6 +7,7 @@
 
 #include "base/rng.h"
 #include "base/xalloc.h"
+#include "heads.h"
 #include "model/dead_letter_key.h"
 #include "model/forecast.h"
 #include "world.h"
@@ -36,9 +37,11 @@ struct letter {
 struct topology {
     uint64_t seed;
     struct rng rng;
+    struct rng of_amqp; /* draws history bindings, CC and reject-publish-dlx */
     struct box boxes[BOXES];
     struct exchanges exchanges;
     struct route_header headers[3];
+    struct encoder head; /* the value of one of them */
     struct forecast_message message;
     struct letter *letters; /* on their way */
     size_t letters_count, letters_capacity;
@@ -55,6 +58,10 @@ static bool chance(struct topology *t, size_t percent) {
     return pick(t, 100) < percent;
 }
 
+static size_t pick_of_amqp(struct topology *t, size_t count) {
+    return (size_t)rng_below(&t->of_amqp, count);
+}
+
 static struct route_header header(const char *name, const char *value) {
     return (struct route_header){name, strlen(name), value, strlen(value)};
 }
@@ -66,6 +73,8 @@ static struct route_header random_colour(struct topology *t) {
 static void add_binding(struct topology *t, size_t exchange) {
     struct exchange_change c = {.action = EXCHANGE_BIND, .binding.to_exchange = chance(t, 10)};
     struct route_header colour = random_colour(t);
+    if (!pick_of_amqp(t, 20))
+        colour = header("x-first-death-queue", names[pick_of_amqp(t, BOXES)]);
     name_copy(c.exchange, exchange_names[exchange]);
     name_copy(c.binding.mailbox,
               c.binding.to_exchange ? exchange_names[pick(t, EXCHANGES)] : names[pick(t, BOXES)]);
@@ -120,6 +129,8 @@ static struct mailbox_settings random_settings(struct topology *t, bool is_first
     s.limit_zero = s.limit_ready = chance(t, 20);
     if (is_first || chance(t, 75))
         s.overflow = OVERFLOW_DROP_OLDEST;
+    else
+        s.forwards_refused = pick_of_amqp(t, 3) > 0;
     if (chance(t, 92))
         choose_target(t, &s);
     return s;
@@ -169,8 +180,14 @@ static void choose_message(struct topology *t) {
     t->headers[count++] = random_colour(t);
     if (chance(t, 60))
         t->headers[count++] = header(ROUTE_KEY_HEADER, names[pick(t, BOXES)]);
-    if (chance(t, 20))
+    if (chance(t, 20)) {
         t->headers[count++] = (struct route_header){PROPERTIES_HEADER, strlen(PROPERTIES_HEADER), "", 1};
+    } else if (!pick_of_amqp(t, 3)) {
+        const char *keys[] = {names[pick_of_amqp(t, BOXES)], names[pick_of_amqp(t, BOXES + 1)]};
+        head_with_copy_keys(&t->head, "x", names[pick_of_amqp(t, BOXES)], keys, 2);
+        t->headers[count++] = (struct route_header){PROPERTIES_HEADER, strlen(PROPERTIES_HEADER),
+                                                    (const char *)t->head.data, t->head.size};
+    }
     t->message = (struct forecast_message){.headers = t->headers, .headers_count = count};
     if (chance(t, 40))
         t->message.ttl = HORIZON_US / 2;
@@ -274,7 +291,7 @@ static struct forecast compare(struct topology *t, const struct forecast_message
 Test(forecast, agrees_with_real_mailboxes) {
     unsigned answers[FORECAST_KEPT + 1] = {0}, causes[FORECAST_TOO_FAR + 1] = {0}, chains = 0;
     for (uint64_t seed = 1; seed <= TOPOLOGIES; seed++) {
-        struct topology t = {.seed = seed, .rng = {seed}};
+        struct topology t = {.seed = seed, .rng = {seed}, .of_amqp = {~seed}};
         add_exchanges(&t);
         for (size_t i = 0; i < BOXES; i++)
             add_box(&t, i);
@@ -290,6 +307,7 @@ Test(forecast, agrees_with_real_mailboxes) {
             world_close(t.boxes[i].world);
         exchanges_free(&t.exchanges);
         free(t.letters);
+        encoder_free(&t.head);
     }
     cr_log_info("%u kept, %u lost, %u unknown; %u with several deaths", answers[FORECAST_KEPT],
                 answers[FORECAST_LOST], answers[FORECAST_UNKNOWN], chains);

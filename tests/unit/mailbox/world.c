@@ -115,7 +115,8 @@ static void trace_effect(struct world *w, const struct mailbox_effect *e) {
         if (e->receipt.base_offset != UINT64_MAX)
             trace(w, " at %llu", (unsigned long long)e->receipt.base_offset);
         for (uint32_t i = 0; i < e->receipt.known_count; i++)
-            trace(w, " -%u", e->receipt.known[i]);
+            trace(w, " %c%u", e->receipt.known_count - i > e->receipt.refused ? '-' : '!', e->receipt.known[i]);
+        trace(w, "%s", e->receipt.maybe_refused ? " perhaps" : "");
         trace(w, "%s\n", e->receipt.duplicate ? " again" : "");
         break;
     case MAILBOX_REFUSED:
@@ -329,7 +330,8 @@ void world_publish_bytes(struct world *w, const void *data, size_t size) {
     struct mailbox_refusal refusal = {w->disk_full              ? ERR_DISK_FULL
                                       : w->pressure.memory_full ? ERR_NO_MEMORY
                                                                 : ERR_OK};
-    mailbox_publish(w->leader, (struct mailbox_origin){1, 1, w->never_drops}, body, w->now, &refusal, &w->fx);
+    const struct mailbox_origin origin = {1, 1, w->never_drops, w->may_become_letter};
+    mailbox_publish(w->leader, origin, body, w->now, &refusal, &w->fx);
     body_drop(body);
     world_run(w);
 }

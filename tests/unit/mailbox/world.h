@@ -43,7 +43,7 @@ struct world {
     void (*on_letter)(struct world *w, const struct mailbox_effect *e); /* for each such batch; may be NULL */
     void *ctx;
     void (*on_drop)(const struct mailbox_drop *drop); /* may be NULL */
-    bool never_drops; /* of publishes */
+    bool never_drops, may_become_letter; /* of publishes */
     char *trace;
     size_t trace_size, trace_capacity;
 };
