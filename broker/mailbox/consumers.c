@@ -52,7 +52,7 @@ bool consumer_is_lost(const struct consumer *c) {
 }
 
 bool consumer_eligible(const struct consumer *c) {
-    if (c->isolation.paused && !c->drains)
+    if (c->isolation.paused && !c->role.passive) /* also in a drain, by which a gateway takes credit back */
         return false;
     return c->credit && !consumer_is_lost(c) && c->eligible_after <= c->queue->dispatcher->proposals.committed &&
            consumer_served(c);

@@ -44,7 +44,7 @@ void isolation_lease_lost(const struct lease *l) {
 static bool may_pause(const struct consumer *c) {
     const struct queue *q = c->queue;
     usec_t now = service_time(q->dispatcher);
-    if (!window_of(q->dispatcher) || c->drains || c->role.automatic || c->role.only_moves)
+    if (!window_of(q->dispatcher) || c->role.passive || c->role.automatic || c->role.only_moves)
         return false;
     if (now < c->isolation.window_until)
         return true;

@@ -12,7 +12,7 @@ from trials import FINISH, amqp091, amqp10, apply, http, rabbitmq, run_as, run_w
 STRICT = {'amqp': {'strict_declarations': True}}
 JOBS = [str(i) for i in range(5)] + ['bad'] + [str(i) for i in range(5, 20)]
 
-# Each worker gets a port and a mailbox, fetches all jobs ahead, and dies of the bad one.
+# Each worker fetches all jobs ahead, and dies of the bad one.
 PIKA = """
 import os, sys, pika
 channel = pika.BlockingConnection(pika.ConnectionParameters('127.0.0.1', int(sys.argv[1]))).channel()
@@ -31,6 +31,23 @@ while bytes(receiver.receive(timeout=None).body) != b'bad':
     receiver.accept()
 connection.create_sender(sys.argv[2])  # the earlier acks have arrived
 os._exit(1)
+"""
+LIBRARY = """
+#include <mailroom.h>
+#include <unistd.h>
+int main(int argc, char **argv) {
+    mr_consumer_options options = {.struct_size = sizeof options, .credit = 50};
+    mr_client *client;
+    mr_consumer *jobs;
+    mr_message *job;
+    size_t size;
+    int result;
+    if (mr_client_open(NULL, &client, NULL) || mr_consumer_open(client, argv[1], &options, 60000, &jobs, NULL))
+        return 2;
+    while (!mr_consumer_next(jobs, MR_TIMEOUT_NEVER, &job, NULL) && *(char *)mr_message_payload(job, &size) != 'b')
+        mr_settle(job, MR_ACK, 0, 60000, &result, NULL);
+    _exit(1);
+}
 """
 
 
@@ -78,9 +95,10 @@ class Crashes(harness.Case):
 
     def test_library(self):
         self.create('--isolate-retries 10m')
-        command = '[ "$(cat)" != bad ] || kill -9 $PPID'
-        self.assertEqual(self.supervise(lambda: self.cluster.background('consume --credit 50 --exec', command, self.name)),
-                         ['bad'])
+        program, library = self.cluster.folder / 'crashes', earlier.with_new_library()
+        harness.run(['cc', '-I', harness.ROOT / 'client/include', '-o', program, *library['LD_PRELOAD'].split(), '-xc',
+                     '-', '-L', harness.BUILD / 'client/lib', '-lmailroom'], input=LIBRARY)
+        self.assertEqual(self.supervise(lambda: self.cluster.spawn([program, self.name], env=library)), ['bad'])
 
     def hold(self, connection, count):
         """A new consumer, once it has so many jobs. Returns its channel and their tags."""

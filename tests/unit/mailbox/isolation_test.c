@@ -157,7 +157,7 @@ STORY(isolation, a_batch_fills_after_the_window_and_has_a_whole_lease, WITH(3, W
     world_wait(w, WINDOW - 1);
     HOLDS('A', 1);
     cr_assert_eq(world_stats(w).wait, STATE_ISOLATING);
-    cr_assert_eq(world_stats(w).reason, STATE_NO_CREDIT);
+    cr_assert_str_eq(world_stats(w).reason, "no-credit");
     world_wait(w, 1);
     HOLDS('A', JOBS_HELD);
     world_wait(w, TIMEOUT - 1);
@@ -254,6 +254,16 @@ STORY(isolation, a_fetch_gets_what_it_asks_for, WITH(3, WINDOW)) {
     world_attach_as(w, 'A', (struct consumer_role){.passive = true});
     lend(w, 'A', 4, LEND_DRAIN);
     HOLDS('A', 4);
+}
+
+STORY(isolation, lowering_the_credit_ends_no_pause, WITH(3, WINDOW)) {
+    endanger(w);
+    start(w, 'A');
+    lend(w, 'A', 0, LEND_DRAIN);
+    lend(w, 'A', CREDIT, LEND_KEEP);
+    HOLDS('A', 1);
+    ack(w, 'A', 0);
+    HOLDS('A', 1);
 }
 
 STORY(isolation, a_paused_consumer_returns_credit_that_other_partitions_need, WITH(3, WINDOW)) {

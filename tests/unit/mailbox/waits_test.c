@@ -152,12 +152,12 @@ static bool is_true(const struct world *w, enum state wait) {
     return holds[wait];
 }
 
-static struct world *random_world(void) {
+static struct world *random_world(bool isolates) {
     struct world initial = {.level = LEVEL_RESTRAINT, .keys = true, .settings.ack_timeout = 3 * USEC_S};
     initial.partition = one_in(4);
     initial.settings.dispatch = (enum dispatch)below(4);
     initial.settings.max_deliveries = one_in(3) ? 2 : 0;
-    if (one_in(3)) {
+    if (isolates) {
         initial.settings.max_deliveries = 3;
         initial.settings.isolate_retries = 2 * USEC_S;
     }
@@ -171,7 +171,7 @@ static struct world *random_world(void) {
 
 static void run(unsigned seed, bool seen[STATE_UNKNOWN]) {
     rng = (struct rng){seed};
-    struct world *w = random_world();
+    struct world *w = random_world(seed % 4 == 0);
     for (int step = 0; step < STEPS; step++) {
         world_clear_trace(w);
         event(w);
