@@ -41,11 +41,10 @@ int main(int argc, char **argv) {
     mr_consumer *jobs;
     mr_message *job;
     size_t size;
-    int result;
     if (mr_client_open(NULL, &client, NULL) || mr_consumer_open(client, argv[1], &options, 60000, &jobs, NULL))
         return 2;
     while (!mr_consumer_next(jobs, MR_TIMEOUT_NEVER, &job, NULL) && *(char *)mr_message_payload(job, &size) != 'b')
-        mr_settle(job, MR_ACK, 0, 60000, &result, NULL);
+        mr_settle(job, MR_ACK, 0, 60000, NULL);
     _exit(1);
 }
 """
