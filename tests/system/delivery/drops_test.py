@@ -113,7 +113,7 @@ class Causes(harness.Case):
     def test_several_die_with_one_consumer(self):
         for name, options in (self.name, ''), (self.name + '.isolated', '--isolate-retries 1ms'):
             self.do(f'mailbox create {name} --max-deliveries 1 {options}', f'publish {name} x --count 3')
-            worker = self.cluster.background(f'consume {name} --credit 3 --exec "sleep 100"')
+            worker = self.cluster.background(f'consume {name} --credit 4 --no-ack')
             until(lambda: self.cluster.json('mailbox show', name)['partitions'][0]['subscriptions'][0]['leased'] == 3)
             harness.end(worker)
             text = await_event(self.cluster, name, 'max-deliveries')['text']
