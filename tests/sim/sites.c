@@ -154,7 +154,7 @@ static bool is_placed(struct sim *s, char *reason, size_t size) {
     const struct metadata_partition *p = NULL;
     snprintf(reason, size, "the voters are not those of site %s", site_names[t->active]);
     if (!leading || site_of(s, leading->node) != t->active ||
-        (t->sizes[t->active] == 3 && controller_voters(leading) != 3))
+        (t->sizes[t->active] == 3 && controller_voters(leading)->count != 3))
         return false;
     SITE_FOREACH(s, !t->active, node) {
         if (controller_voter(leading, sim_controller(s, node)->self))
