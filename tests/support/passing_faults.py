@@ -249,7 +249,7 @@ class SingleAttempts(Stake):
 
     def judge(self):
         self.expect('jobs', range(40))
-        subscription, = self.cluster.json('mailbox show jobs')['subscriptions']
+        subscription, = self.cluster.json('mailbox show jobs')['partitions'][0]['subscriptions']
         self.case.assertEqual(subscription['dropped'], 0)
 
 
