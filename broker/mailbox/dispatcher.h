@@ -161,6 +161,7 @@ struct consumer {
     bool inherited;             /* an earlier leader made it a holder */
     bool leaving; /* it is being removed, over several turns */
     enum return_kind leaves_as;
+    bool program_lost;          /* its adapter has lost the program, and returns the messages */
     bool sent_away;             /* it is lost because its node stops, so it uses up no attempt */
     bool lost_gateway;          /* it is lost with the link to its gateway .. */
     bool lost_in_outage;        /* .. while this leader had no majority */

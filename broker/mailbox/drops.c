@@ -181,7 +181,8 @@ static bool is_exhausted(const struct queue *q, const struct range *r, enum drop
 
 void drops_note(struct queue *q, const struct range *r, enum drop_cause cause) {
     const struct consumer *holder = holder_of(r);
-    struct mailbox_drop *drop = noted_drop(q->dispatcher, cause, holder && holder->leaving ? holder : NULL);
+    bool is_lost = holder && (holder->leaving || holder->program_lost);
+    struct mailbox_drop *drop = noted_drop(q->dispatcher, cause, is_lost ? holder : NULL);
     bool is_better_sample = !drop->sample.consumer.known && witness_of(q->dispatcher, q->id, r->first);
     drop->messages += r->end - r->first;
     drop->exhausted += is_exhausted(q, r, cause) ? r->end - r->first : 0;

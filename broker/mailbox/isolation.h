@@ -31,8 +31,8 @@ struct consumer_isolation {
     uint64_t offset;        /* of the message that ends the pause */
     struct heap_node timer; /* runs during a pause */
     usec_t paused_until;
-    usec_t window_until;    /* of the last window that the consumer has joined */
-    usec_t excused_until;   /* none of its leases ends before this time */
+    usec_t window_until;  /* of the last window that the consumer has joined */
+    usec_t excused_until; /* none of its leases ends before this time */
 };
 
 struct queue_isolation {

@@ -58,6 +58,8 @@ static void settle_run(const struct settling *g, struct range r) {
         wait_settle(d, &d->settles.waiters, &g->reply_to, SETTLE_DONE);
         break;
     case SETTLE_NACK:
+        if (item->lost && l)
+            l->consumer->program_lost = true;
         if (item->lost)
             isolation_lost(q, r);
         messages_requeue(q, r, RETURN_FAILED, delay > 0 ? time_after(log_time(d), delay) : 0, &g->reply_to);

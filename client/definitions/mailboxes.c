@@ -467,7 +467,8 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
     if (existing) {
         wanted.no_default = has.no_default; /* it only acts at creation */
         mailbox_update(a, name, mailbox, &has, &wanted, chosen & ~mr_declared_chosen(existing));
-    } else if (cluster_can_update(a, mailbox, chosen | (wanted.isolate_retries ? SETTINGS_ISOLATE_RETRIES : 0))) {
+    } else if (cluster_can_update(a, mailbox,
+                                  chosen | (wanted.isolate_retries ? SETTINGS_ISOLATE_RETRIES : 0))) {
         bool incomplete = a->document->before_pins || settings_pinned(mailbox, SETTINGS_DEAD_LETTER_EXCHANGE);
         const struct mailbox_creation creation = {name, &wanted, arguments, incomplete};
         if (a->writes)

@@ -129,7 +129,8 @@ static void use_late_keys(struct apply *a, struct policy *p) {
         if (policy_unused_fields(p) & late->field)
             apply_warn(a, "policy %s: %s has no effect: " TEXT_UNFINISHED, p->name, late->policy_key);
         else
-            apply_warn(a, "policy %s: %s has no effect: expected %s", p->name, late->policy_key, late->expected);
+            apply_warn(a, "policy %s: %s has no effect: expected %s", p->name, late->policy_key,
+                       late->expected);
     }
 }
 

@@ -89,7 +89,8 @@ static int change(mr_client *c, const mr_full_policy *in, bool removed, int64_t 
     bool has_keys = in->definition && strlen(in->definition) > strlen(NO_DEFINITION);
     if (removed || in->apply_to || (has_keys && !policy_is_for_queues(&p)))
         p.flags = (p.flags & POLICY_OPERATOR) | policy_flags_of(p.target);
-    return policy_send(c, &p, in->definition ? in->definition : "", removed, LEVEL_OF_STRUCT, timeout_ms, error);
+    return policy_send(c, &p, in->definition ? in->definition : "", removed, LEVEL_OF_STRUCT, timeout_ms,
+                       error);
 }
 
 int mr_full_policy_set(mr_client *c, const mr_full_policy *policy, int64_t timeout_ms, mr_error *error) {

@@ -84,6 +84,14 @@ class Crashes(harness.Case):
         self.create()
         self.assertEqual(self.supervise(self.python(PIKA)), JOBS[JOBS.index('bad'):])
 
+    def test_the_drops_of_a_lost_amqp_program_suggest_the_setting(self):
+        self.cluster.cli(f'mailbox create {self.name} --max-deliveries 3')
+        self.cluster.cli('publish', self.name, *JOBS)
+        with self.cluster['n1'].pika() as connection:
+            for _ in range(3):
+                self.hold(connection, len(JOBS))[0].close()
+        until(lambda: 'consider --isolate-retries' in self.cluster.cli('events').stdout, 'the suggestion')
+
     def test_amqp_0_9_1(self):
         self.create('--isolate-retries 10m')
         self.assertEqual(self.supervise(self.python(PIKA)), ['bad'])

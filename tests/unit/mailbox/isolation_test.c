@@ -13,7 +13,7 @@
 #define WITH(limit, window, ...)                                                                             \
     WORLD(.level = LEVEL_RESTRAINT, .keys = true,                                                            \
           .settings = {.max_deliveries = limit, .isolate_retries = window, __VA_ARGS__})
-#define HOLDS(name, n) cr_assert(eq(u64, held_by(w, name), n), "%s", w->trace)
+#define HOLDS(name, n)  cr_assert(eq(u64, held_by(w, name), n), "%s", w->trace)
 #define COUNTS(what, n) cr_assert(eq(u64, world_stats(w).what, n), "%s", w->trace)
 
 enum { JOBS_HELD = 6, CREDIT = 50, LAST = 2 /* the delivery number of the third attempt */ };
