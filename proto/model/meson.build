@@ -12,6 +12,7 @@ model_sources = files(
   'mismatch.c',
   'policies.c',
   'policy_table.c',
+  'queue_age.c',
   'queue_arguments.c',
   'annotations.c',
   'queue_names.c',
