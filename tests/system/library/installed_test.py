@@ -274,7 +274,9 @@ class Installed(Case):
         self.cluster.cli('publish', self.name, 'no number', '12')
         program = self.start_example('handles.cpp', self.name, stderr=subprocess.STDOUT)
         harness.until(lambda: (state := self.subscription())['dropped'] == state['acked'] == 1)
-        self.assertEqual(sorted(self.stop(program, 1).splitlines()), ['144'] + ['job failed: stoi'] * 3)
+        *lines, notice = sorted(self.stop(program, 1).splitlines())
+        self.assertEqual(lines, ['144'] + ['job failed: stoi'] * 3)
+        self.assertIn('these settings are not in force', notice)
 
 
 if __name__ == '__main__':
