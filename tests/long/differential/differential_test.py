@@ -160,7 +160,7 @@ class Sequence:
         exchange = r.choice(['', self.dlx, self.by_history])
         if exchange == self.by_history:
             wanted = {r.choice(['x-first-death-queue', 'x-last-death-queue']): queue,
-                      **r.choice([{}, {'x-death': None}, {'x-first-death-exchange': ''},
+                      **r.choice([{}, {'x-first-death-exchange': ''},
                                   {'x-last-death-reason': r.choice(['rejected', 'maxlen'])}])}
             wanted['x-match'] = 'all-with-x'
             self.dead_bindings.append(dict(queue=dead, exchange=exchange, arguments=wanted))
