@@ -62,5 +62,24 @@ class Programs(release_0_4_test.Programs):
     release = earlier.V0_5
 
 
+class Drops(harness.Case):
+    def test_a_new_leader_reports_beside_old_followers(self):
+        earlier.V0_5.build()
+        cluster = self.start(3, program=earlier.V0_5.mailroomd)
+        new, old, old_cli = cluster['n1'], cluster['n2'], {'program': earlier.V0_5.mailroom}
+        new.program = harness.MAILROOMD
+        new.restart()
+        cluster.wait()
+        cluster.cli('mailbox create q --partitions 6 --max-deliveries 1 --durability none --route key')
+        cluster.cli('cluster balance pause')
+        for key in range(40):
+            cluster.cli(f'publish q x --key {key}')
+        cluster.cli('consume q --count 40 --exec "exit 1"', check=False)
+        harness.until(lambda: '(max-deliveries)' in old.cli('events', **old_cli).stdout, 'the event')
+        self.assertIn('exhausted', [finding['code'] for finding in new.json('explain q')['findings']])
+        self.assertTrue(old.json('explain q', **old_cli)['moving'])
+        self.assertNotRegex(''.join(node.log() for node in cluster.nodes), 'unexpected frame|unknown frame')
+
+
 if __name__ == '__main__':
     harness.main()
