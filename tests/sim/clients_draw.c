@@ -67,7 +67,7 @@ static void draw_isolation(const struct sim *s, struct box *b, int i) {
     struct rng dice = {(s->seed * SIM_MAILBOXES_MAX + (uint64_t)i) ^ UINT64_C(0x150)};
     if (s->swarm.older_level || !sim_chance(&dice, 5000))
         return;
-    b->settings.isolate_retries = sim_between(&dice, 10 * USEC_MS, 10 * USEC_S);
+    b->settings.isolate_retries = sim_between(&dice, 10 * USEC_MS, USEC_S); /* checks of liveness wait longer */
     if (b->settings.max_deliveries > 3 && sim_chance(&dice, 5000))
         b->settings.max_deliveries = 3; /* so that fewer failures lead to a last attempt */
 }
