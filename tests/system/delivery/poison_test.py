@@ -204,8 +204,9 @@ class Setting(Case):
 
     def test_exports_and_backups_keep_values_and_choices(self):
         first = self.cluster
-        for name, window in ('p.off', 1000), ('p.declared', 1000), ('p.open', None), ('p.later', None), ('p.later', 4000):
+        for name, window in ('p.off', 1000), ('p.declared', 1000), ('p.open', None), ('p.later', None):
             self.declare(name, window)
+        self.declare('p.later', 4000)
         self.do('mailbox create own --isolate-retries 3s', 'mailbox update p.off --isolate-retries 0s')
         self.use(http('PUT', '/api/policies/%2F/p', pattern='^p', definition={'isolate-retries': 2000}))
         first.cli('backup', first.folder / 'saved')

@@ -143,7 +143,8 @@ STORY(isolation, a_timeout_or_a_planned_stop_is_no_loss, WITH(3, WINDOW)) {
 STORY(isolation, consumers_work_side_by_side, WITH(3, WINDOW)) {
     endanger(w);
     world_publish_next(w, 4);
-    for (char name = 'A'; name < 'A' + JOBS_HELD; name++) {
+    for (int i = 0; i < JOBS_HELD; i++) {
+        char name = (char)('A' + i);
         start(w, name);
         HOLDS(name, 1);
     }
