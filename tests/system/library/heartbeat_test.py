@@ -84,6 +84,15 @@ class OneNode(Heartbeats):
         node.signal(signal.SIGCONT, 'gateway')
         self.finish(worker)
 
+    def test_a_starved_gateway_ends_no_session(self):
+        worker, node = self.busy_worker(), self.cluster['n1']
+        for _ in range(3 * TIMEOUT_S):
+            node.signal(signal.SIGSTOP, 'gateway')
+            time.sleep(0.8)
+            node.signal(signal.SIGCONT, 'gateway')
+            time.sleep(0.1)
+        self.assertEqual(self.finish(worker), 0)
+
     def test_only_the_watched_worker_loses_its_job_in_a_pause(self):
         workers = [self.busy_worker(timeout_ms=ms) for ms in (0, TIMEOUT_S * 1000)]
         for worker in workers:
@@ -94,7 +103,7 @@ class OneNode(Heartbeats):
 
     def test_a_wrong_timeout_is_refused(self):
         for ms in -1, 999, 3600001, 2 ** 63 - 1:
-            self.assertEqual(self.worker(timeout_ms=ms).stdout.read(),
+            self.assertEqual(next(self.worker(timeout_ms=ms).stdout),
                              f'INVALID heartbeat_timeout_ms is {ms}, expected 0, or 1000 to 3600000\n')
         for value in '0', '3', '999ms', '61m', '-3s', 'soon':
             result = self.cluster.cli('mailbox list --heartbeat-timeout', value, check=False)
