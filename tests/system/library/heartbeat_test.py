@@ -128,11 +128,11 @@ class PowerCuts(Heartbeats):
     def expect_idle_worker_to_leave(self, **options):
         self.cluster = self.start(3, network=self.net, **options)
         self.do('mailbox create @')
-        worker = self.worker(timeout_ms=2000, client=self.cluster['n1'])
+        worker = self.worker(timeout_ms=2000, client=self.cluster['n1'], prefix=self.net.host().prefix)
         self.assertIn(self.cluster['n1'].server, next(worker.stdout))
         harness.until(lambda: self.subscription(self.cluster['n2'])['consumers'])
-        self.net.power_off(self.cluster['n1'])
         began = time.monotonic()
+        self.net.power_off(self.cluster['n1'])
         self.assertNotIn(self.cluster['n1'].server, next(worker.stdout))
         self.assertLess(time.monotonic() - began, 5)
 
