@@ -90,7 +90,8 @@ void service_advance(struct dispatcher *d, usec_t now) {
     usec_t stood = MAX(of_host, of_partition);
     s->stood += stood;
     s->lifetime_stood += MAX(stood, s->alone - before.alone);
-    if (paused >= MAILBOX_LEASE_EXCUSE_US) /* acks may wait unread, and the clients may have been paused too */
+    if (paused >=
+        MAILBOX_LEASE_EXCUSE_US) /* acks may wait unread, and the clients may have been paused too */
         d->excused_until = now + MAILBOX_LEASE_EXCUSE_US;
 }
 

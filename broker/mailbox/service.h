@@ -33,7 +33,8 @@ struct host_delays {
 /* The host runs now, and will call again by `next_at` unless it is paused. */
 void host_delays_look(struct host_delays *h, usec_t now, usec_t next_at, bool disk_waits);
 
-/* The host cannot send this DELIVER effect at once. The lease does not run, and its end uses up no attempt. */
+/* The host cannot send this DELIVER effect at once. The lease does not run, and its end uses up no attempt.
+ */
 void mailbox_delivery_held(struct mailbox *m, const struct mailbox_effect *deliver, usec_t now);
 /* The host has sent a delivery that it held. The lease starts. */
 void mailbox_delivery_sent(struct mailbox *m, const struct mailbox_effect *deliver, usec_t now);

@@ -67,9 +67,9 @@ struct progress {
     size_t stuck;              /* in the last pass */
 };
 
-void progress_watch(struct hosted_partition *h); /* after each pump */
-void progress_probe(struct shard *s);            /* a gateway's link has fallen silent */
-void progress_check(struct shard *s);            /* every SHARD_CONFIRM_US, unless the shard is idle */
+void progress_watch(struct hosted_partition *h);        /* after each pump */
+void progress_probe(struct shard *s);                   /* a gateway's link has fallen silent */
+void progress_check(struct shard *s);                   /* every SHARD_CONFIRM_US, unless the shard is idle */
 void progress_expect_check(struct shard *s, usec_t at); /* a later check means that the process was paused */
 void progress_answered(struct shard *s, struct peer *p, usec_t sent_at); /* it has replied to an append */
 void progress_frame_moves(struct shard *s, struct peer *p);              /* in either direction */
