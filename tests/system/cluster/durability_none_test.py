@@ -34,6 +34,7 @@ class Saving(harness.Case):
             until(lambda: stored(cluster, name) == 150, f'the messages of {name}')
             self.assertEqual([(m['body'], m['attempt']) for m in cluster.consume(name, 150)],
                              [(body, 1) for body in NUMBERS[50:]])
+            self.assertNotIn('emptied', [finding['code'] for finding in cluster.json('explain', name)['findings']])
         self.assertEqual([line for node in cluster.nodes for line in node.log().splitlines()
                           if 'durability none' in line], [])
 
