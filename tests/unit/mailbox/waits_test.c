@@ -51,8 +51,9 @@ static void fail_to_read(struct world *w, const struct lease *l) {
     mailbox_withhold(w->leader, &e, w->now, &w->fx);
 }
 
-static void attach(struct world *w, char name) {
-    struct consumer_role role = {.priority = one_in(4)};
+/* A consumer that has cancelled stays passive. `known` may be NULL. */
+static void attach(struct world *w, char name, const struct consumer *known) {
+    struct consumer_role role = {.priority = one_in(4), .passive = known && known->role.passive};
     role.sole = one_in(8);
     world_report(w, name, role, (struct mailbox_hold){0});
 }
@@ -62,7 +63,7 @@ static void consumer_event(struct world *w, char name) {
     const struct consumer *c = consumer_find(queue_of(w), &id);
     unsigned n = below(30);
     if (!c || consumer_is_lost(c)) {
-        attach(w, name);
+        attach(w, name, c);
     } else if (n < 12) {
         mailbox_lend_terms(w->leader, &id, "default", one_in(2) ? LEND_KEEP : LEND_RETURN, w->now, &w->fx);
         mailbox_total_credit(w->leader, &id, "default", 3);
