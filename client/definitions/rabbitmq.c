@@ -152,9 +152,6 @@ static void read_settings(struct translation *t, json_t *queue, const char *pref
         document_invalid(t->d, arguments, wrong.name, wrong.expected);
         return;
     }
-    bool forwards = strcmp(document_text(t->d, arguments, "x-overflow", ""), OVERFLOW_WITH_LETTERS) == 0;
-    if (forwards && cluster_level(t->apply) < LEVEL_RESTRAINT)
-        skip(t, "x-overflow " OVERFLOW_WITH_LETTERS " acts as reject-publish: " TEXT_UNFINISHED);
     if (document_integer(t->d, arguments, "x-max-priority", 0) >= MAILBOX_PRIORITIES_MAX)
         skip(t, "x-max-priority: priorities from %d on are equal", MAILBOX_PRIORITIES_MAX - 1);
 }
@@ -206,6 +203,17 @@ static uint32_t read_dispatch(struct translation *t, json_t *arguments, const mr
         return SETTINGS_DISPATCH;
     s->dispatch = dispatch_is_switchable(has) ? has : DISPATCH_ROUND_ROBIN;
     return 0;
+}
+
+/* An import changes no recorded argument, and only that tells reject-publish-dlx from reject-publish. */
+static void check_overflow(struct translation *t, json_t *arguments, const mr_declared *existing) {
+    if (strcmp(document_text(t->d, arguments, "x-overflow", ""), OVERFLOW_WITH_LETTERS) != 0)
+        return;
+    if (cluster_level(t->apply) < LEVEL_RESTRAINT)
+        skip(t, "x-overflow " OVERFLOW_WITH_LETTERS " acts as reject-publish: " TEXT_UNFINISHED);
+    else if (existing && !queue_asks_to_forward_refused(internal_declaration(existing).arguments, false))
+        skip(t,
+             "x-overflow " OVERFLOW_WITH_LETTERS " acts as reject-publish: the queue was created without it");
 }
 
 /* Completes s->isolate_retries. Without a valid x-isolate-retries, a queue that exists keeps its value. */
@@ -291,6 +299,7 @@ static void read_queue(struct translation *t, json_t *queue) {
         json_object_set_new(arguments, "x-queue-type", json_string(queue_type_name(stream, quorum)));
     t->default_quorum = (is_open ? t->default_quorum : quorum) && (!existing || existing->own->quorum);
     read_settings(t, queue, prefix, arguments, &s);
+    check_overflow(t, arguments, existing);
     uint32_t named = read_dispatch(t, arguments, existing, &s);
     read_isolation(t, arguments, existing, &s);
     uint32_t pinned = read_own_settings(t, queue, prefix, &s);

@@ -157,6 +157,13 @@ class OneNode(Case):
         self.assertEqual(self.take(dead, 1), ['job'])
         self.await_nothing_dying(work)
 
+    def test_an_import_warns_of_a_queue_that_exists_without_it(self):
+        dead = self.queue('dead')
+        entry = dict(name='@', vhost='/', durable=True, auto_delete=False, arguments=limited(dead))
+        for overflow in REJECT, DLX:
+            reply = apply(**rabbitmq(queues=[entry]))(self.node, self.queue(overflow, limited(dead, overflow)))
+            self.assertEqual('created without it' in reply, overflow == REJECT, reply)
+
     def test_every_way_to_declare_it(self):
         dead = self.queue('dead')
         arguments = limited(dead)

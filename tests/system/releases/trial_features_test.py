@@ -42,12 +42,16 @@ def on_short_stream(way):
     return use
 
 
-def new_by_form(**body):
-    """The form refuses a name that is taken, so the queue of an earlier try is deleted first."""
+def on_new_queue(way):
+    """For a way that works only at creation: deletes the queue of an earlier try first."""
     def use(node, name):
         node.cli('mailbox delete', name, check=False)
-        return http('POST', '/api/queues/%2F/@/settings', **body)(node, name)
+        return way(node, name)
     return use
+
+
+def new_by_form(**body):
+    return on_new_queue(http('POST', '/api/queues/%2F/@/settings', **body))
 
 
 class Row(typing.NamedTuple):
@@ -165,7 +169,8 @@ FEATURES = {
     'dlx-amqp091': Row(8, amqp091('queue_declare', queue='@', durable=True, arguments=FORWARDING_QUEUE), IS_FORWARDING),
     'dlx-amqp10': Row(8, amqp10('PUT', '/queues/@', arguments=FORWARDING_QUEUE), IS_FORWARDING),
     'dlx-http': Row(8, http('PUT', '/api/queues/%2F/@', durable=True, arguments=FORWARDING_QUEUE), IS_FORWARDING),
-    'dlx-import': Row(8, apply(**rabbitmq(queues=[dict(STREAM_ENTRY, arguments=FORWARDING_QUEUE)])), IS_FORWARDING),
+    'dlx-import': Row(8, on_new_queue(apply(**rabbitmq(queues=[dict(STREAM_ENTRY, arguments=FORWARDING_QUEUE)]))),
+                      IS_FORWARDING),
     'alternate-cli': Row(6, cli('policy set @ ^@$ --alternate rest'), HAS_POLICY),
     'alternate-http': Row(6, http('PUT', '/api/policies/%2F/@', **ALTERNATE_POLICY), HAS_POLICY),
     'alternate-import': Row(6, apply(**rabbitmq(policies=[dict(ALTERNATE_POLICY, name='@', vhost='/')])), HAS_POLICY,
