@@ -18,12 +18,16 @@
 enum {
     NODE_TALLIES = 32, /* for one cause; the shards of a node divide them */
     SHARD_TALLIES_MIN = 8,
+    PASSING_PART = 4, /* of the tallies: temporary mailboxes get one only while fewer are in use */
     UNNAMED_EVENTS =
         12, /* in a period, before the pause lasts all of it; enough for the pause to double up to that */
     FIRST_PAUSE_S = 1,
     FAULT_PERIOD_S = 600,
     ROUTINE_PERIOD_S = 3600
 };
+
+#define DIED_TOGETHER                                                                                        \
+    "several died with one consumer; consider --isolate-retries, 3 or more attempts, and --dead-letter"
 
 static const struct cause {
     const char *word, *why;
@@ -86,13 +90,19 @@ static struct tally *tally_find(const struct tallies *all, const char *mailbox) 
     return t;
 }
 
+/* Reply queues come and go all the time, and often with a late reply in them. */
+static bool is_passing(const struct hosted_partition *h, enum drop_cause cause) {
+    return h->settings.owner[0] && causes[cause].is_routine;
+}
+
 static struct tally *tally_of(const struct hosted_partition *h, enum drop_cause cause) {
     struct shard *s = h->shard;
     if (!s->drop_events)
         s->drop_events = xcalloc(1, sizeof *s->drop_events);
     struct tallies *all = &s->drop_events->causes[cause];
     struct tally *t = tally_find(all, h->name);
-    bool has_room = all->named < tallies_max(s);
+    size_t most = is_passing(h, cause) ? tallies_max(s) / PASSING_PART : tallies_max(s);
+    bool has_room = all->named < most;
     if (!t && !has_room)
         t = tally_find(all, "");
     if (t)
@@ -200,8 +210,7 @@ static void write_event(struct shard *s, enum drop_cause cause, struct tally *t)
     const struct cause *c = &causes[cause];
     enum log_level level = c->is_routine ? LOG_INFO : LOG_WARN;
     enum event_kind kind = cause == DROPPED_UNROUTABLE ? EVENT_DEAD_LETTER_DROPPED : EVENT_MESSAGES_DROPPED;
-    const char *why =
-        t->died_together ? "several died with one consumer, so consider --isolate-retries" : c->why;
+    const char *why = t->died_together ? DIED_TOGETHER : c->why;
     char what[64];
     snprintf(what, sizeof what, "%s%" PRIu64 " %s%s", cause == DROPPED_EMPTIED ? "about " : "", t->messages,
              cause == DROPPED_UNROUTABLE ? "dead letter" : "message", t->messages == 1 ? "" : "s");

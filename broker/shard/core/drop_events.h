@@ -6,6 +6,7 @@
  * - A mailbox has a tally. Its first event comes after a second. While the drops go on, the pause between
  *   its events doubles, up to the cause's period. A pause without a drop ends the tally.
  * - A shard has only so many tallies. One more, without a name, sums the drops of all other mailboxes.
+ *   Routine drops of temporary mailboxes leave most tallies to the others.
  * - After as many events in one period, each pause lasts a whole period.
  *
  * An event has one sample, for whose id at most one batch is read.

@@ -6,7 +6,7 @@
 #include "mailbox/drops.h"
 
 enum {
-    DROP_SAMPLE_BYTES = 288,
+    DROP_SAMPLE_BYTES = 256,
     DROP_MAILBOX_SHOWN = 48 /* bytes of a mailbox's name in the text of an event; the subject has all */
 };
 

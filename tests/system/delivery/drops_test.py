@@ -118,7 +118,7 @@ class Causes(harness.Case):
             harness.end(worker)
             text = await_event(self.cluster, name, 'max-deliveries')['text']
             self.assertIn('dropped 3 messages', text)
-            self.assertEqual('--isolate-retries' in text, not options, text)
+            self.assertEqual('--isolate-retries, 3 or more attempts' in text, not options, text)
 
     def test_text_stays_text(self):
         self.do('mailbox create @ --max-deliveries 1')

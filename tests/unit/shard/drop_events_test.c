@@ -108,6 +108,18 @@ Test(drop_events, ever_new_mailboxes_are_few_events_and_hide_no_other_cause) {
     cr_expect(eq(u64, events.messages, 30001));
 }
 
+Test(drop_events, reply_queues_hide_no_other_mailbox) {
+    for (unsigned i = 0; i < 1000; i++) {
+        struct hosted_partition replies = {.shard = &shard, .settings.owner = "4f"};
+        snprintf(replies.name, sizeof replies.name, "amq.gen.%u", i);
+        drop_events_add_gone(&replies, DROPPED_DELETED, 1, "");
+        pass(1);
+    }
+    drop_events_add_gone(&jobs, DROPPED_DELETED, 500, "");
+    pass(1);
+    cr_expect(strstr(events.last, "mailbox jobs dropped 500 messages") != NULL, "%s", events.last);
+}
+
 Test(drop_events, isolation_is_suggested_for_several_that_died_with_one_consumer) {
     const struct {
         uint64_t messages[2];
