@@ -248,11 +248,19 @@ void marks_ask(struct link *link, const struct rlogs *s, member_t peer) {
     frame_send_history(link, &m, NULL, 0);
 }
 
-void marks_tell(struct link *link, const struct rlogs *s, bool set_back) {
+void marks_tell(struct link *link, const struct rlogs *s, const struct replica *group) {
     Mr__HistoryMark mine = message_of(history_own(s));
     Mr__History m = MR__HISTORY__INIT;
     m.mine = &mine;
-    m.set_back = set_back;
+    struct replica_set voters = group ? *replica_voters(group) : (struct replica_set){0};
+    Mr__Set set = MR__SET__INIT;
+    set.members = voters.members;
+    set.n_members = voters.count;
+    if (group) {
+        m.set_back = replica_tail_suspect(group);
+        m.voters = &set;
+        m.voters_index = replica_config_index(group);
+    }
     frame_send_history(link, &m, NULL, 0);
 }
 

@@ -46,7 +46,8 @@ bool replication_read_set(const Mr__Set *in, struct replica_set *out);
 /* The first frame of a link. */
 void marks_ask(struct link *link, const struct rlogs *s, member_t peer);
 /* Only after the peer has asked on this link, because it forgets the mark that it had. */
-void marks_tell(struct link *link, const struct rlogs *s, bool set_back);
+/* `group`: the sender's replica of the metadata group; NULL for a shard. */
+void marks_tell(struct link *link, const struct rlogs *s, const struct replica *group);
 /* True: see history_check. */
 bool marks_receive(struct rlogs *s, member_t peer, const Mr__History *m, usec_t now);
 

@@ -74,6 +74,8 @@ struct controller_link {
     uint64_t id;              /* unique within the process */
     struct peer *peer;        /* LINK_CONTROLLER */
     bool asked, set_back;     /* LINK_CONTROLLER: see rollback_check.c */
+    struct replica_set voters; /* the same: of the peer's log, since this entry; 0: not told */
+    uint64_t voters_index;
     struct shard_peer *shard; /* LINK_SHARD */
     unsigned index;           /* LINK_GATEWAY: among those of the node */
     /* The gateway and own shards: metadata indexes of the exchanges that were sent, and that are in use. */

@@ -228,6 +228,14 @@ static void transfer_leadership(struct controller *c) {
     }
 }
 
+/* A node may have died without being missed yet. As a new voter, that node could cost the group its majority.
+ * So a candidate must have the latest entry; in a switch of sites, the latest change of the voters. */
+static bool can_vote(struct controller *c, const struct metadata_node *n, uint64_t latest) {
+    member_t member = n->info.controller;
+    bool is_candidate = member != c->self && !replica_set_has(replica_voters(c->replica), member);
+    return voter_alive(c, n) && (!is_candidate || replica_match(c->replica, member) >= latest);
+}
+
 /* Changes one voter at a time, after the previous change is committed. */
 static void change_voters(struct controller *c) {
     struct election_candidate all[CANDIDATES_MAX];
@@ -254,7 +262,7 @@ static void change_voters(struct controller *c) {
         bool left =
             n->state == NODE_LEFT || (n->state != NODE_ALIVE && votes_can_move) || !is_at_voting_site(c, n);
         all[count] = (struct election_candidate){.member = n->info.controller,
-                                                 .alive = voter_alive(c, n),
+                                                 .alive = can_vote(c, n, awaited),
                                                  .replace = dead && now - since >= c->config->replace_after,
                                                  .left = left,
                                                  .zone = n->info.zone};

@@ -11,16 +11,31 @@ void on_history(struct controller_link *l, const void *message, struct body *bod
         c->introduced = false; /* with a higher number of starts */
     }
     l->asked |= m->asks;
-    if (m->asks)
-        marks_tell(l->link, &c->logs, replica_tail_suspect(c->replica));
-    else
-        l->set_back = m->set_back;
+    if (m->asks) {
+        marks_tell(l->link, &c->logs, c->replica);
+        return;
+    }
+    l->set_back = m->set_back;
+    l->voters_index = m->voters && replication_read_set(m->voters, &l->voters) ? m->voters_index : 0;
+}
+
+/* A log that was set back may name voters that the group has outgrown. */
+static const struct replica_set *newest_voters(const struct controller *c) {
+    const struct replica_set *voters = replica_voters(c->replica);
+    uint64_t index = replica_config_index(c->replica);
+    for (const struct controller_link *l = c->links; l; l = l->next) {
+        if (l->voters_index <= index)
+            continue;
+        voters = &l->voters;
+        index = l->voters_index;
+    }
+    return voters;
 }
 
 /* All nodes were restored from copies of different times, so the complete voters are no majority. Then the
  * others count again one by one, until there is just a majority: it has to include the newest log. */
 static bool is_needed(const struct controller *c) {
-    const struct replica_set *voters = replica_voters(c->replica);
+    const struct replica_set *voters = newest_voters(c);
     uint32_t complete = 0;
     for (uint32_t i = 0; i < voters->count; i++) {
         const struct peer *p = controllers_member(c, voters->members[i]);
@@ -47,5 +62,5 @@ void controller_history_turn(struct controller *c) {
     c->set_back = set_back;
     for (struct controller_link *l = c->links; l; l = l->next)
         if (l->asked)
-            marks_tell(l->link, &c->logs, set_back);
+            marks_tell(l->link, &c->logs, c->replica);
 }

@@ -16,7 +16,7 @@ void rollback_check_receive(struct shard_link *l, const Mr__History *m) {
     }
     l->asked |= m->asks;
     if (m->asks)
-        marks_tell(shard_out(l), &s->logs, false);
+        marks_tell(shard_out(l), &s->logs, NULL);
 }
 
 void rollback_check_turn(struct shard *s) {
@@ -24,7 +24,7 @@ void rollback_check_turn(struct shard *s) {
         return;
     for (struct peer *p = s->peers; p; p = p->hh.next)
         if (p->link && p->link->asked)
-            marks_tell(shard_out(p->link), &s->logs, false);
+            marks_tell(shard_out(p->link), &s->logs, NULL);
 }
 
 /* A seal comes from a controller, which does not know this disk. So after a start, wait for the other

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+/* A change of the voters, and a node that has missed one, must not cost the metadata group its majority. */
+#include <criterion/criterion.h>
+#include <string.h>
+
+#include "world.h"
+
+static const struct replica_set *voters_of(const struct host *h) {
+    return replica_voters(h->core.replica);
+}
+
+Test(voters, a_node_that_has_just_died_gets_no_vote) {
+    struct world *w = world_new(4);
+    world_form(w);
+    struct host *leader = world_leader(w), *spare = NULL, *dead = NULL, *leaving = NULL;
+    cr_assert_not_null(leader);
+    for (struct host *h = w->hosts; h < w->hosts + 4; h++) {
+        if (!replica_set_has(voters_of(leader), h->core.self))
+            spare = h;
+        else if (h != leader)
+            *(dead ? &leaving : &dead) = h;
+    }
+    cr_assert(spare && dead && leaving);
+    world_kill(w, dead->index);
+    w->cut[spare->index] = true;
+    struct command command = {.type = COMMAND_NODE_STATE, .node_state = {.state = NODE_LEFT}};
+    strcpy(command.node_state.name, leaving->config.node);
+    world_request(leader, 1, &command, w->now + USEC_S);
+    world_run(w, 2 * USEC_S);
+    cr_expect_not(replica_set_has(voters_of(leader), spare->core.self));
+    cr_expect_eq(world_leader(w), leader, "it still has a majority");
+    world_free(w);
+}
+
+static struct mem_disk *disk_with_two_voters;
+
+static bool copy_founder(struct world *w, int from, int to) {
+    const struct host *founder = &w->hosts[0];
+    bool is_stored = replica_config_index(founder->core.replica) <= replica_commit(founder->core.replica);
+    if (!disk_with_two_voters && voters_of(founder)->count == 2 && is_stored)
+        disk_with_two_voters = mem_disk_copy(founder->disk);
+    return true;
+}
+
+static bool parts_n2_and_n3(struct world *w, int from, int to) {
+    return from == 0 || to == 0;
+}
+
+Test(voters, a_disk_from_a_smaller_group_does_not_count_as_most_disks) {
+    struct world *w = world_new(3);
+    struct host *restored = &w->hosts[0];
+    w->lets_pass = copy_founder;
+    world_form(w);
+    cr_assert_not_null(disk_with_two_voters);
+    for (int restarts = 0; restarts < 2; restarts++) { /* the others store later marks of its history */
+        world_kill(w, 0);
+        world_start(w, 0);
+        world_run(w, 2 * USEC_S);
+    }
+    world_kill(w, 0);
+    w->lets_pass = parts_n2_and_n3;
+    world_run(w, 2 * USEC_S);
+    mem_disk_free(restored->disk);
+    restored->disk = disk_with_two_voters;
+    world_start(w, 0);
+    world_run(w, 2 * USEC_S);
+    cr_expect(replica_tail_suspect(restored->core.replica));
+    cr_expect_null(world_leader(w), "its vote must not make a majority");
+    w->lets_pass = NULL;
+    world_run(w, 5 * USEC_S);
+    cr_expect_not(replica_tail_suspect(restored->core.replica));
+    cr_expect_eq(voters_of(restored)->count, 3);
+    world_free(w);
+}
