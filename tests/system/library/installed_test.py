@@ -183,23 +183,36 @@ class Installed(Case):
                     self.assertEqual(program.returncode, 1)
 
     def test_the_examples_of_a_job_queue_start_in_any_order(self):
+        def consumers(mailbox):
+            return self.cluster.json('mailbox show', mailbox)['partitions'][0]['subscriptions'][0]['consumers']
+
         def start(example, mailbox):
             """Returns what the example has said of its settings."""
             if example == 'publish.c':
                 return harness.run([self.example(example), mailbox, '0'], env=self.environment()).stderr
-            program = self.start_example(example, mailbox, stderr=subprocess.PIPE)
-            harness.until(lambda: any(c['name'].endswith(f'-{program.pid}') and c['consumers']
-                                      for c in self.cluster.json('connection list')['connections']))
+            if example == 'request.c':
+                program = self.start_example(example, mailbox, 'abc', stderr=subprocess.PIPE)
+                harness.until(lambda: 'abc' in self.cluster.cli('mailbox peek', mailbox).stdout)
+            else:
+                program = self.start_example(example, mailbox, *([1] if example == 'prefork.c' else []),
+                                             stderr=subprocess.PIPE)
+                harness.until(lambda: consumers(mailbox))
             program.kill()
-            return program.stderr.read()
+            said = program.stderr.read()
+            harness.until(lambda: not consumers(mailbox))
+            self.cluster.cli('mailbox purge', mailbox)
+            return said
 
-        examples = 'publish.c', 'consume.c', 'worker.c', 'pool.c', 'handles.cpp'
+        examples = [path.name for path in EXAMPLES if 'mr_mailbox_ensure' in path.read_text()]
+        self.assertIn('worker.c', examples)
         self.cluster.cli('mailbox create plain')
         for first in examples:
-            self.assertIn('dead-letter failed', start(first, 'plain'))
-            for example in first, *examples:
-                self.assertEqual(start(example, first), '', f'{example} after {first}')
-            self.assertEqual(self.cluster.json('mailbox show', first)['dead_letter'], 'failed')
+            with self.subTest(first=first):
+                self.assertIn('dead-letter failed', start(first, 'plain'))
+                # An example that agrees with worker.c in both orders agrees with every other one.
+                for mailbox, order in (first, (first, 'worker.c')), (f'{first}.second', ('worker.c', first)):
+                    self.assertEqual([start(example, mailbox) for example in order], ['', ''], order)
+                    self.assertEqual(self.cluster.json('mailbox show', mailbox)['dead_letter'], 'failed')
 
     def test_every_example_has_a_test(self):
         self.assertEqual([path.name for path in EXAMPLES if not hasattr(self, f'test_example_{path.stem}')], [])
