@@ -71,3 +71,21 @@ unsigned request_level(const Mr__Request *m) {
     unsigned of_type = request_row(m->what_case)->level, of_parts = request_parts_level(m);
     return MAX(of_parts, of_type);
 }
+
+const struct setting *request_newest_setting(const Mr__Request *m) {
+    struct mailbox_settings created = {0};
+    uint32_t updated = 0;
+    const struct setting *newest = NULL;
+    if (m->what_case == MR__REQUEST__WHAT_MAILBOX_UPDATE)
+        updated = settings_named_fields(m->mailbox_update);
+    else if (m->what_case != MR__REQUEST__WHAT_MAILBOX_CREATE || !m->mailbox_create->settings)
+        return NULL;
+    else if (!settings_read_message(m->mailbox_create->settings, &created))
+        return NULL;
+    SETTINGS_FOREACH(row) {
+        bool is_asked = row->update & updated || setting_is_on(row, &created);
+        if (is_asked && row->level > (newest ? newest->level : LEVEL_OLDEST))
+            newest = row;
+    }
+    return newest;
+}

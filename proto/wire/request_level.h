@@ -11,4 +11,9 @@ unsigned request_parts_level(const Mr__Request *m);
 /* Returns the higher of that level and the level of the request's type. */
 unsigned request_level(const Mr__Request *m);
 
+struct setting;
+/* Returns the setting of the highest level that a creation or an update of a mailbox asks for, so that a
+ * refusal can name it. NULL: every level from LEVEL_OLDEST on has all of the request's settings. */
+const struct setting *request_newest_setting(const Mr__Request *m);
+
 #endif

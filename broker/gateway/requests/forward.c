@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Requests that the controller serves. A request waits for the link until its deadline, and is sent again
  * if the link breaks before the reply. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +9,7 @@
 
 #include "base/xalloc.h"
 #include "gateway/requests/lists.h"
+#include "model/settings.h"
 #include "wire/request_level.h"
 
 struct request {
@@ -101,9 +103,24 @@ void requests_controller_down(struct gateway *g) {
     }
 }
 
+/* Refuses with ERR_VERSION. Names a setting that the cluster's level lacks: the program can leave it out. */
+static void refuse_too_new(struct gateway *g, const struct request *r, const char *reason) {
+    const struct setting *row = request_newest_setting(r->message);
+    char text[ERR_DETAIL_BYTES];
+    if (row && row->level > g->map.level) {
+        snprintf(text, sizeof text, "%s cannot be set yet: %s", row->option + strlen("--"), reason);
+        reason = text;
+    }
+    request_reply(g, r->session, r->client_request, ERR_VERSION, reason);
+}
+
 /* True: the response was one page of a list, and the request now asks for the next. */
 static bool pass_on(struct session *s, struct request *r, Mr__Response *m) {
     Mr__Request__WhatCase what = r->message->what_case;
+    if (m->code == ERR_VERSION && request_newest_setting(r->message)) {
+        refuse_too_new(s->gateway, r, m->text);
+        return false;
+    }
     if (what == MR__REQUEST__WHAT_VHOST_LIST || what == MR__REQUEST__WHAT_VHOST_KNOWN)
         return vhosts_pass_page(s, r->message->vhost_list, m);
     rewrite_response(s, m);
@@ -147,7 +164,7 @@ void forward_tick(struct gateway *g) {
         if (r->too_new) /* the map may have brought a higher level since */
             request_send(g, r);
         if (r->too_new && g->map.confirmed) {
-            request_reply(g, r->session, r->client_request, ERR_VERSION, TEXT_UNFINISHED);
+            refuse_too_new(g, r, TEXT_UNFINISHED);
             request_free(g, r);
             continue;
         }

@@ -64,6 +64,16 @@ static const struct query_type resolve_type = {.send = send_touch,
                                                .respond_deleted = reply_ended,
                                                .timeout = SHOW_TIMEOUT_US};
 
+/* No update could end an alert about a setting that the cluster's level lacks. */
+static void leave_out_above(uint32_t level, struct mailbox_settings *wanted) {
+    struct mailbox_settings defaults;
+    settings_default(&defaults);
+    SETTINGS_FOREACH(row) {
+        if (row->level > level)
+            settings_merge(wanted, &defaults, row->update);
+    }
+}
+
 /* As with a declaration in AMQP, only a user who may configure the mailbox can raise the alert. Nothing is
  * stored, so a program may ensure its mailbox before each message. */
 static void report_ignored(const struct session *s, const struct map_mailbox *box, const Mr__Settings *sent) {
@@ -74,6 +84,7 @@ static void report_ignored(const struct session *s, const struct map_mailbox *bo
         return;
     if (wanted.stream != box->settings.stream || box->settings.owner[0])
         return; /* the program gets an error */
+    leave_out_above(s->gateway->map.level, &wanted);
     declaration_decode(box->declaration, box->declaration_size, &box->settings, &declared);
     if (!mismatch_describe(&wanted, &declared, ignored, sizeof ignored))
         return;

@@ -13,6 +13,7 @@
 
 #include "base/xalloc.h"
 #include "client/lib/session/session_private.h"
+#include "model/settings.h"
 #include "wire/request_level.h"
 #include "wire/requests.h"
 
@@ -70,13 +71,22 @@ static void limit_copy(mr_client *c, struct call *call, Mr__Request *head, usec_
     call->expires = head->expires ? until : 0;
 }
 
+static void refuse_too_new(mr_client *c, struct call *call) {
+    const struct setting *row = call->newest_setting;
+    bool lacks_setting = row && row->level > link_level(c->sessions->open->link);
+    char text[ERR_DETAIL_BYTES];
+    snprintf(text, sizeof text, "the connected node is too old for %s; " TEXT_UNFINISHED,
+             lacks_setting ? row->option + strlen("--") : "this request or one of its settings");
+    call_complete(c, call, MR_EVERSION,
+                  call->what_case == MR__REQUEST__WHAT_FINISH_UPGRADE
+                      ? "the connected node runs an earlier release: upgrade all nodes first"
+                      : text);
+}
+
 static void call_send(mr_client *c, struct call *call, usec_t now) {
     Mr__Request head = MR__REQUEST__INIT;
     if (call->level > link_level(c->sessions->open->link)) {
-        call_complete(c, call, MR_EVERSION,
-                      call->what_case == MR__REQUEST__WHAT_FINISH_UPGRADE
-                          ? "the connected node runs an earlier release: upgrade all nodes first"
-                          : "the connected node is too old for this request or one of its settings; " TEXT_UNFINISHED);
+        refuse_too_new(c, call);
         return;
     }
     call->waiter->answer_size = 0;
@@ -205,6 +215,7 @@ static struct call *call_start(mr_client *c, Mr__Request__WhatCase what_case, vo
     mr__request__pack(&request, call->packed);
     call->what_case = what_case;
     call->level = request_level(&request);
+    call->newest_setting = request_newest_setting(&request);
     call->deadline = deadline;
     call->waiter = waiter_new();
     call->request = client_request(c);

@@ -31,8 +31,9 @@ struct call {
     usec_t backoff;
     struct err_detail refusal;
     struct waiter *waiter;
-    call_done done; /* may be NULL */
-    unsigned level; /* that the gateway needs */
+    call_done done;                       /* may be NULL */
+    unsigned level;                       /* that the gateway needs */
+    const struct setting *newest_setting; /* for the refusal if the gateway is too old; may be NULL */
 };
 
 enum session_state { SESSION_DIALING, SESSION_HELLO, SESSION_OPEN };

@@ -151,17 +151,48 @@ class TwoReleases(Ensuring):
 
     def test_an_update_from_before_the_upgrade_raises_nothing(self):
         self.cluster = self.start(program=earlier.V0_5.mailroomd)
-        node = self.cluster['n1']
         self.ensure('max-messages 5')
         self.do('mailbox update @ --max-messages 7')
         self.assertEqual(self.ensure(f'max-messages 5 {JOBS}'), IGNORED)
-        node.program = harness.MAILROOMD
-        node.restart()
-        self.cluster.wait()
+        self.begin_trial()
         for step in 'cluster status', 'cluster finish-upgrade':
             self.do(step)
             self.assertEqual(self.ensure(f'max-messages 5 {JOBS}'), IGNORED)
         self.assertEqual(self.counted(), 2)
+
+    def begin_trial(self):
+        self.cluster['n1'].program = harness.MAILROOMD
+        self.cluster['n1'].restart()
+        self.cluster.wait()
+
+    def test_a_refusal_names_the_setting_that_needs_the_upgrade(self):
+        def expect_refusals():
+            command = [self.compile('by_name'), 'ensure', self.name, *f'{JOBS} isolate-retries 10s'.split()]
+            texts = [harness.run(command, env=self.cluster.environment() | earlier.with_new_library()).stdout]
+            for change in f'create {self.name} --isolate-retries 10s', 'update other --ttl 1h --isolate-retries 0s':
+                texts.append(self.cluster.cli(f'mailbox {change}', check=False).stderr)
+            for text in texts:
+                with self.subTest(text=text):
+                    self.assertRegex(text, 'isolate-retries.*the upgrade is not finished.*finish-upgrade')
+
+        self.cluster = self.start(program=earlier.V0_5.mailroomd)
+        self.do('mailbox create other')
+        expect_refusals()
+        self.begin_trial()
+        expect_refusals()
+        self.assertEqual(self.ensure(JOBS), '')
+
+    def test_a_setting_that_needs_the_upgrade_raises_no_alert_during_the_trial(self):
+        self.cluster = self.start(program=earlier.V0_5.mailroomd)
+        self.ensure(JOBS)
+        self.begin_trial()
+        settings = f'{JOBS} isolate-retries 10s'
+        self.assertEqual(self.ensure(settings), 'isolate-retries 10s')
+        self.assertEqual(self.ensure(f'{settings} ttl 1h'), 'ttl 1h, isolate-retries 10s')
+        self.assertIn('asked for ttl 1h, but', harness.until(self.events)[0])
+        self.assertEqual(self.counted(), 1)
+        self.do('cluster finish-upgrade')
+        harness.until(lambda: self.ensure(settings) and self.counted() > 1, 'the alert after the trial')
 
     def test_the_earlier_library_reads_a_mailbox_with_a_record_of_updates(self):
         self.cluster = self.start()
