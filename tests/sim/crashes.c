@@ -13,6 +13,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "check.h"
+#include "shard/process.h"
 
 enum {
     ORDINARY_OF_10000 = 600,
@@ -120,6 +121,21 @@ static void crash(struct sim_crashes *c, struct process *p) {
     c->died_of_it[p->id] = true;
     c->nodes |= (uint64_t)1 << p->node;
     c->total++;
+}
+
+usec_t sim_crashes_retry_by(struct sim *s) {
+    usec_t latest = 0;
+    for (struct process *p = s->processes; p < s->processes + s->processes_count; p++) {
+        const struct shard *shard = p->kind == PROCESS_SHARD && p->up ? &p->shard->shard : NULL;
+        for (const struct hosted_partition *h = shard ? shard->crashed : NULL; h; h = h->crashes.next) {
+            if (!crashes_stopped(h))
+                continue;
+            unsigned doublings = MIN(h->crashes.own - shard->crashes_max, CRASHES_DOUBLINGS_MAX);
+            usec_t waited = process_now(p) - h->crashes.since;
+            latest = MAX(latest, s->now - waited + (CRASHES_PAUSE_US << doublings));
+        }
+    }
+    return latest;
 }
 
 /* ---- checks, and the operator ---- */

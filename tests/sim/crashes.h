@@ -10,6 +10,8 @@ void sim_crashes_draw(struct sim *s); /* after the other parameters of the seed 
 void sim_crashes_start(struct sim *s);
 /* Whether the partition has crashed shards often enough for a quarantine. */
 bool sim_crashes_suffice(const struct sim *s, uint64_t partition);
+/* The end of the longest pause that a stopped replica may be in now; 0: no replica is stopped. */
+usec_t sim_crashes_retry_by(struct sim *s);
 /* What the supervisor knows. Its counts end with the machine's power. */
 unsigned sim_crashes_of(const struct process *p, uint64_t partition);
 bool sim_crashed_on(const struct process *p, uint64_t partition);

@@ -8,6 +8,7 @@
 
 #include "base/xalloc.h"
 #include "check.h"
+#include "gateway/context/context.h"
 #include "shard/process.h"
 
 enum {
@@ -125,10 +126,19 @@ static void check_routes(struct sim *s, int node) {
     check_advances(s, "routing at node", node + 1, s->lasting->routed_at[node]);
 }
 
+/* A gateway that is cut off sends its clients away at its next scan. */
+static usec_t wait_for_redirect(const struct sim *s, const struct session *c) {
+    const struct lasting *l = s->lasting;
+    return l->failure == CUT_OFF && s->processes[c->gateway].node == l->silent ? GATEWAY_SCAN_US : 0;
+}
+
 static void check_progress(struct sim *s) {
     const struct box *b = clients_box(s, 0);
-    for (int i = 0; i < s->clients->publishers_count; i++)
-        check_advances(s, "receipt for publisher", i, s->clients->publishers[i].receipted_at);
+    for (int i = 0; i < s->clients->publishers_count; i++) {
+        const struct publisher *p = &s->clients->publishers[i];
+        usec_t last = MAX(p->receipted_at, s->lasting->judged_from);
+        check_advances(s, "receipt for publisher", i, last + wait_for_redirect(s, &p->session));
+    }
     for (int i = 0; i < b->subscriptions_count; i++)
         check_advances(s, "delivery to subscription", i, b->delivered_at[i]);
     for (int i = 0; i < NODES; i++)

@@ -108,6 +108,9 @@ static bool await(struct sim *s, bool (*is_reached)(struct sim *s, char *reason,
     char reason[200] = "";
     usec_t began = s->now, until = began + DRAIN_US_MAX;
     while (s->now < until || (s->now < until + 10 * DRAIN_US_MAX && sim_readers_at_full_pace(s))) {
+        usec_t retry_by = sim_crashes_retry_by(s);
+        if (is_reached == is_recovered && retry_by) /* a stopped replica begins to recover after its pause */
+            until = MAX(until, retry_by + DRAIN_US_MAX);
         sim_until(s, s->now + POLL_US);
         if (is_reached(s, reason, sizeof reason))
             return true;
