@@ -51,6 +51,7 @@ Test(voters, a_disk_from_a_smaller_group_does_not_count_as_most_disks) {
     struct host *restored = &w->hosts[0];
     w->lets_pass = copy_founder;
     world_form(w);
+    w->lets_pass = NULL;
     cr_assert_not_null(disk_with_two_voters);
     for (int restarts = 0; restarts < 2; restarts++) { /* the others store later marks of its history */
         world_kill(w, 0);
