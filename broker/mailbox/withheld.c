@@ -14,17 +14,22 @@ struct batch_contents mailbox_batch_contents(const struct mailbox *m, uint64_t i
     return (struct batch_contents){b ? b->base : 0, b ? b->count : 0, s ? s->count - s->taken : 0};
 }
 
-void mailbox_withhold(struct mailbox *m, const struct mailbox_effect *e, usec_t now,
-                      struct mailbox_effects *fx) {
+void mailbox_take_back(struct mailbox *m, const struct mailbox_effect *e, usec_t now,
+                       struct mailbox_effects *fx) {
     struct dispatcher *d = dispatcher_at(m, now, fx);
     for (struct lease *l; d && (l = delivery_lease(d, e));) {
-        struct queue *q = l->queue;
-        if (!q->withheld.index)
-            q->withheld = (struct withheld){
-                .waits = true, .index = e->deliver.batch_index, .offset = e->deliver.first_offset};
         lease_end(l, RETURN_UNSEEN);
         d->work = true;
     }
+}
+
+void mailbox_withhold(struct mailbox *m, const struct mailbox_effect *e, usec_t now,
+                      struct mailbox_effects *fx) {
+    const struct lease *l = m->dispatcher ? delivery_lease(m->dispatcher, e) : NULL;
+    if (l && !l->queue->withheld.index)
+        l->queue->withheld = (struct withheld){
+            .waits = true, .index = e->deliver.batch_index, .offset = e->deliver.first_offset};
+    mailbox_take_back(m, e, now, fx);
 }
 
 /* Later messages must not overtake those that are still returning. */

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Batches that cannot be read, and the subscriptions that wait for them. */
+/* Deliveries that the host cannot send, and the subscriptions that wait for a batch that cannot be read. */
 #ifndef MAILROOM_MAILBOX_WITHHELD_H
 #define MAILROOM_MAILBOX_WITHHELD_H
 
 #include "mailbox/mailbox.h"
 
-/* Takes back an unsent DELIVER whose batch cannot be read, or one that follows such a DELIVER. That uses no
- * attempt. The subscription waits until mailbox_read brings the batch. */
+/* Takes back a DELIVER that was not sent. That uses no attempt. */
+void mailbox_take_back(struct mailbox *m, const struct mailbox_effect *e, usec_t now,
+                       struct mailbox_effects *fx);
+/* The same for a DELIVER whose batch cannot be read, or one that follows such a DELIVER. The subscription
+ * waits until mailbox_read brings the batch. */
 void mailbox_withhold(struct mailbox *m, const struct mailbox_effect *e, usec_t now,
                       struct mailbox_effects *fx);
 

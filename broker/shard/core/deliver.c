@@ -113,8 +113,12 @@ static void send_run(struct hosted_partition *h, const struct mailbox_effect *e,
     struct shard_link *l = gateways_find(h->shard, e->deliver.gateway);
     struct batch_parts all = batch_body_parts(batch);
     struct batch_cursor messages = batch_body_messages(batch);
-    if (!l)
-        return; /* mailbox_gateway_lost() handles this delivery */
+    if (!l) {
+        struct partition *p = h->partition;
+        if (!e->deliver.to_reader)
+            mailbox_take_back(p->mailbox, e, shard_now(h->shard), &p->mailbox_effects);
+        return;
+    }
     CHECK(batch_skip(&messages, (uint32_t)(e->deliver.first_offset - e->deliver.base_offset)));
     for (struct batch_part part, later; next_part(&all, e, &part);) {
         struct encoder list = {0};

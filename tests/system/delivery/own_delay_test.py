@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A single node's own delay uses up no attempt. cluster/passing_faults_test.py has the same promise for clusters."""
+import signal
 import time
 
 import harness
@@ -34,6 +35,25 @@ class OwnDelay(harness.Case):
 
     def test_stalled_disk(self):
         self.check_lease_stands(passing_faults.storage(syncs=STALL))
+
+    def test_a_job_that_is_read_after_its_gateway_has_died(self):
+        self.cluster = self.start(start=False)
+        node = self.cluster['n1']
+        storage = Storage(node)
+        self.cluster.start()
+        self.do('mailbox create jobs --max-deliveries 1', 'publish jobs unsent')
+        node.stop()
+        self.cluster.start()
+        harness.until(lambda: self.counts()['ready'], 'the partition to serve')
+        storage.set(reads=STALL)
+        worker = node.background('consume jobs --wait 100s')
+        harness.until(lambda: self.counts()['leased'] and storage.hits(), 'the read of the job')
+        worker.send_signal(signal.SIGSTOP)  # the worker must not come back through the new gateway
+        node.kill('gateway')
+        harness.until(self.counts, 'the shard to answer a new gateway')
+        storage.set()
+        harness.until(lambda: self.counts()['ready'] or self.counts()['dropped'], 'the end of the lease')
+        self.assertEqual((self.counts()['ready'], self.counts()['dropped']), (1, 0))
 
 
 if __name__ == '__main__':
