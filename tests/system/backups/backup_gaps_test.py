@@ -6,7 +6,7 @@ import json
 
 import harness
 import earlier
-from faulty_storage import flip, places
+from faulty_storage import flip, held_still, places
 
 MAILBOXES = {'queue': ('', ''), 'stream': ('--stream', ''), 'later': ('', '--delay 1h')}
 
@@ -76,9 +76,11 @@ class Gaps(harness.Case):
 
     def test_a_batch_that_another_replica_has_is_no_gap(self):
         folder = self.fill(3)
-        flip(self.cluster.leader('queue'), label('queue', 3))
-        for node in self.cluster.nodes:
-            flip(node, label('queue', 1))
+        leader = self.cluster.leader('queue')
+        with held_still(*self.cluster.nodes):
+            flip(leader, label('queue', 3))
+            for node in self.cluster.nodes:
+                flip(node, label('queue', 1))
         summary = json.loads(self.cluster.cli('--json backup --skip-unreachable', folder).stdout)
         self.assertEqual(summary['unreadable'], {'queue': {'messages': 1, 'where': 'partition 0, offset 1'}})
         self.peek('queue', [0, 2, 3, 4], 1)
