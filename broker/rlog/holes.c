@@ -24,7 +24,8 @@ enum {
     PAUSE_US_MIN = 100000,
     PAUSE_US_MAX = 1000000,
     PAUSE_HOLE_US = 100, /* in addition, for each hole that is left */
-    /* A disk may take seconds to fail at a bad sector, and other reads wait meanwhile. */
+    /* A disk may take seconds to fail at a bad sector, and other reads wait meanwhile. One slow failure may
+     * be the end of an outage, so the disk rests only if the round before has also been slow. */
     DISK_PAUSE_FACTOR = 10,
     DISK_PAUSE_US_MAX = 60000000
 };
@@ -61,6 +62,7 @@ struct holes {
     struct round round;
     struct group *group; /* NULL: between groups */
     usec_t due, pause, disk_due;
+    usec_t disk_us; /* of the last round that has read the disk */
     struct rlog_read *waiting;
     bool last, reported_last;
 };
@@ -398,8 +400,11 @@ static void end_round(struct rlog *l, usec_t now) {
         h->reported_last = true;
         l->machine->problem(l->owner, RLOG_NO_COPY, first);
     }
-    if (round->reads_disk)
-        h->disk_due = now + MIN(round->disk_us * DISK_PAUSE_FACTOR, DISK_PAUSE_US_MAX);
+    if (round->reads_disk) {
+        usec_t failure_us = MIN(round->disk_us, h->disk_us);
+        h->disk_due = now + MIN(failure_us * DISK_PAUSE_FACTOR, DISK_PAUSE_US_MAX);
+        h->disk_us = round->disk_us;
+    }
     if (round->left || round->wants_checkpoint)
         h->pause = h->pause ? MIN(2 * h->pause, PAUSE_US_MAX) : PAUSE_US_MIN;
     h->due = now + (round->has_new_holes ? 0 : h->pause) + (usec_t)round->left * PAUSE_HOLE_US;

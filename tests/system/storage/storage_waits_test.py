@@ -78,6 +78,22 @@ class Waits(harness.Case):
         self.assertEqual(harness.bodies(node.consume('orders', 1)), ['kept'])
         self.assertEqual(list(node.data.glob('**/aside-*')), [])
 
+    def test_one_read_that_fails_slowly_earns_the_disk_no_long_rest(self):
+        node, storage = self.lone_node()
+        node.stop()
+        self.cluster.start()
+        self.do('publish orders later')
+        storage.set(reads=FAIL)
+        worker = node.background('consume orders --count 1 --wait 100s')
+        until(lambda: 'no running replica has supplied' in node.log(), 'the node to try again and again')
+        storage.set(reads=STALL)
+        time.sleep(5)
+        hits = storage.hits()
+        storage.set(reads=FAIL)
+        until(lambda: storage.hits() > hits, 'another read', timeout=20)
+        storage.set()
+        self.assertEqual(worker.communicate(timeout=25)[0], 'kept\n')  # a rest would take 50 s
+
     def test_lone_node_starts_with_bad_sectors_in_a_message_and_its_metadata(self):
         harness.allow('n1 metadata (damaged|unreadable)', 'n1 hit/0 unreadable')
         node, storage = self.lone_node()
