@@ -269,6 +269,8 @@ void check_commit(struct sim *s, uint64_t partition, const struct entry *e) {
         memory_saves(s, l, e);
     if (e->type == ENTRY_SUBSCRIBE)
         commit_subscribe(s, partition, e);
+    if (e->type == ENTRY_SETTLE && e->index) /* index 0: only in memory */
+        recovery_note_settlement(l, e);
     if (e->type == ENTRY_SETTINGS)
         jobs_settings(&l->jobs, e);
     if (e->type == ENTRY_DROP && e->body->data[0] == DROP_LOST)

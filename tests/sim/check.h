@@ -20,6 +20,7 @@ struct slot { /* one log index of a partition */
     bool given_up;     /* it was destroyed, and an operator has accepted that */
     uint64_t epoch;
     uint32_t crc, state;
+    uint64_t settles_first, settles_end; /* a SETTLE: its offsets lie within these */
 };
 
 struct origin { /* where the message at an offset comes from */

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The operator runs `mailbox recover` only where the faults have left too little. Only destroyed batches may
  * be given up. */
+#include "base/minmax.h"
 #include "check.h"
 #include "damage.h"
+#include "mailbox/entries.h"
 #include "sites.h"
 
 enum { REQUEST_US = 1000000 };
@@ -94,10 +96,30 @@ static void forget_later_acks(struct sim *s, const struct partition *at, struct 
     }
 }
 
+void recovery_note_settlement(struct log *l, const struct entry *e) {
+    struct slot *slot = &l->slots[e->index];
+    slot->settles_first = UINT64_MAX;
+    slot->settles_end = 0;
+    for (struct entry_ranges r = entry_ranges(e); entry_ranges_next(&r);) {
+        slot->settles_first = MIN(slot->settles_first, r.range.first);
+        slot->settles_end = MAX(slot->settles_end, r.range.end);
+    }
+}
+
+/* The messages that a lost entry has settled come again. */
+static void forget_own_acks(struct log *l, const struct slot *lost) {
+    for (int i = 0; i < SIM_SUBSCRIPTIONS_MAX; i++) {
+        uint64_t end = MIN(lost->settles_end, (uint64_t)l->histories_capacity[i]);
+        for (uint64_t offset = lost->settles_first; offset < end; offset++)
+            l->histories[i][offset].acked = false;
+    }
+}
+
 void recovery_skips(struct process *p, const struct partition *at, uint64_t index) {
     struct log *l = check_log_at(p, at->id);
     recovery_gives_up(p, at->id, index);
     if (!p->sim->sites) {
+        forget_own_acks(l, &l->slots[index]);
         forget_later_acks(p->sim, at, l);
         p->sim->clients->dead_letters_lost = true; /* the entry may have counted one that is stored */
     }
