@@ -228,12 +228,22 @@ static void transfer_leadership(struct controller *c) {
     }
 }
 
+static bool has_entry(const struct controller *c, member_t member, uint64_t index) {
+    return member == c->self || replica_match(c->replica, member) >= index;
+}
+
 /* A node may have died without being missed yet. As a new voter, that node could cost the group its majority.
- * So a candidate must have the latest entry; in a switch of sites, the latest change of the voters. */
+ * So most of the larger group must have the latest entry; in a switch of sites, the latest change of the voters. */
 static bool can_vote(struct controller *c, const struct metadata_node *n, uint64_t latest) {
-    member_t member = n->info.controller;
-    bool is_candidate = member != c->self && !replica_set_has(replica_voters(c->replica), member);
-    return voter_alive(c, n) && (!is_candidate || replica_match(c->replica, member) >= latest);
+    const struct replica_set *voters = replica_voters(c->replica);
+    if (!voter_alive(c, n))
+        return false;
+    if (replica_set_has(voters, n->info.controller))
+        return true;
+    uint32_t current = has_entry(c, n->info.controller, latest);
+    for (uint32_t i = 0; i < voters->count; i++)
+        current += has_entry(c, voters->members[i], latest);
+    return 2 * current > voters->count + 1;
 }
 
 /* Changes one voter at a time, after the previous change is committed. */

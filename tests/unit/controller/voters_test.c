@@ -32,6 +32,19 @@ Test(voters, a_node_that_has_just_died_gets_no_vote) {
     world_free(w);
 }
 
+static bool starves_the_third_node(struct world *w, int from, int to) {
+    const struct replica_set *voters = voters_of(&w->hosts[0]);
+    return from != 0 || voters->count != 2 || replica_set_has(voters, w->hosts[to].core.self);
+}
+
+Test(voters, a_slow_node_gets_a_vote_that_the_majority_does_not_need) {
+    struct world *w = world_new(3);
+    w->lets_pass = starves_the_third_node;
+    world_form(w);
+    cr_expect_eq(voters_of(&w->hosts[0])->count, 3);
+    world_free(w);
+}
+
 static struct mem_disk *disk_with_two_voters;
 
 static bool copy_founder(struct world *w, int from, int to) {
