@@ -23,7 +23,7 @@ enum {
     ROOM_LOOK_MS = 20 /* room also comes from other queues and processes, which send no signal */
 };
 
-/* What a party, or one of its paths, has of the queue. */
+/* The share of the queue that a party, or one of its paths, has. */
 struct share {
     uint64_t last_turn;
     unsigned waiting, running;

@@ -9,7 +9,7 @@
 #include "admin/api/api.h"
 #include "admin/management/management.h"
 
-/* What the threads work with. All of these last as long as the process. */
+/* The threads' shared objects. All of these last as long as the process. */
 struct services {
     const struct config *config;
     mr_client *client;     /* the node's own */

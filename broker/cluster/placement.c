@@ -92,7 +92,7 @@ bool plan_node_up(const struct placement_node *n) {
 struct chosen {
     const struct placement_node *nodes[REPLICA_SET_MAX];
     uint32_t count;
-    /* What a further replica has to copy; NULL: nothing. */
+    /* The data that a further replica has to copy; NULL: nothing. */
     const struct metadata *m;
     const struct metadata_partition *p;
 };

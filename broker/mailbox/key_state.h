@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What keys.c stores for each key. */
+/* The state that keys.c stores for each key. */
 #ifndef MAILROOM_MAILBOX_KEY_STATE_H
 #define MAILROOM_MAILBOX_KEY_STATE_H
 

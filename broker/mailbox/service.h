@@ -22,7 +22,7 @@ enum { SERVICE_PATIENCE_US = 500000 };
 
 /* ---- for the host ---- */
 
-/* What holds up all mailboxes of a host. All 0 at the start. */
+/* The delays that hold up all mailboxes of a host. All 0 at the start. */
 struct host_delays {
     usec_t looked_at, looks_by;
     bool disk_waits;

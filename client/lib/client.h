@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What client.c, drain.c and handlers.c share. These files stand above all modules, and connect them. */
+/* Shared by client.c, drain.c and handlers.c. These files stand above all modules, and connect them. */
 #ifndef MAILROOM_CLIENT_CLIENT_H
 #define MAILROOM_CLIENT_CLIENT_H
 

@@ -12,7 +12,7 @@ void sim_crashes_start(struct sim *s);
 bool sim_crashes_suffice(const struct sim *s, uint64_t partition);
 /* The end of the longest pause that a stopped replica may be in now; 0: no replica is stopped. */
 usec_t sim_crashes_retry_by(struct sim *s);
-/* What the supervisor knows. Its counts end with the machine's power. */
+/* The supervisor's state. Its counts end with the machine's power. */
 unsigned sim_crashes_of(const struct process *p, uint64_t partition);
 bool sim_crashed_on(const struct process *p, uint64_t partition);
 void sim_crashes_forgive(const struct process *p, uint64_t partition);

@@ -33,7 +33,7 @@ bool management_path_parse(const char *target, struct management_path *out);
 bool router_matches(const char *pattern, const struct management_path *path);
 bool router_is_management(const struct http_request *request);
 
-/* What the router asks of the APIs and the dashboard. */
+/* The router's calls into the APIs and the dashboard. */
 struct router_handlers {
     /* The right that a request below API_PREFIX needs. */
     enum user_action (*api_action)(struct http_request *request);

@@ -4,7 +4,7 @@
 #include "base/level.h"
 #include "controller/core/core.h"
 
-/* What another node says about a shard. Of several reports, the highest counts. */
+/* Another node's report on a shard. Of several reports, the highest counts. */
 enum report { REPORT_NO_WITNESS, REPORT_UNKNOWN, REPORT_MISSED, REPORT_REACHED };
 
 static bool is_of_own_site(const struct controller *c, const struct metadata_node *n) {

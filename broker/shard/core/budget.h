@@ -81,7 +81,7 @@ void budget_relieve(struct shard *s);          /* periodically: frees memory if 
 enum err budget_refusal(struct hosted_partition *h, size_t bytes, const char **text);
 /* Here or at another replica, which would have to store a batch too. */
 bool peers_memory_full(const struct hosted_partition *h);
-/* What any follower lacks, also one that the leader passes. */
+/* The room that any follower lacks, also one that the leader passes. */
 struct resources budget_of_followers(const struct hosted_partition *h);
 bool budget_crowded(const struct shard *s); /* too many bytes wait for the disk */
 

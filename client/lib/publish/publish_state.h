@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What a client keeps for publishing: messages, batches, batch queues, partitions and mailboxes. */
+/* A client's state for publishing: messages, batches, batch queues, partitions and mailboxes. */
 #ifndef MAILROOM_CLIENT_PUBLISH_STATE_H
 #define MAILROOM_CLIENT_PUBLISH_STATE_H
 
