@@ -114,7 +114,7 @@ void full_disks_tell_gateways(struct hosted_partition *h) {
             outbox_add(&l->notices, FRAME_NOT_LEADING, &m->base, NULL, 0);
 }
 
-/* The same for only those followers that still get the leader's batches. */
+/* The room that is lacking on the followers that still get the leader's batches. */
 static struct resources of_fed_followers(const struct hosted_partition *h) {
     const struct replica_set *set = &h->record.current;
     struct resources any = {0};
