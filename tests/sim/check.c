@@ -269,8 +269,6 @@ void check_commit(struct sim *s, uint64_t partition, const struct entry *e) {
         memory_saves(s, l, e);
     if (e->type == ENTRY_SUBSCRIBE)
         commit_subscribe(s, partition, e);
-    if (e->type == ENTRY_SETTLE && e->index) /* index 0: only in memory */
-        recovery_note_settlement(l, e);
     if (e->type == ENTRY_SETTINGS)
         jobs_settings(&l->jobs, e);
     if (e->type == ENTRY_DROP && e->body->data[0] == DROP_LOST)
@@ -333,6 +331,8 @@ void checker_apply(struct process *p, uint64_t partition, const struct entry *e)
         p->sim->committed_bytes += e->body->size;
     if (partition && p->sim->sites) /* sites_check.c follows the messages */
         return;
+    if (partition && e->type == ENTRY_SETTLE)
+        recovery_note_settlement(slot, e);
     if (partition)
         check_commit(p->sim, partition, e);
     else if (e->type == ENTRY_CONFIG)

@@ -118,7 +118,8 @@ void aftermath_scrub(struct sim *s);
 
 /* Recovers the partitions that cannot go on by themselves. False: nothing is guaranteed for one of them. */
 bool recovery_attempt(struct sim *s);
-void recovery_note_settlement(struct log *l, const struct entry *e); /* a SETTLE is committed */
+struct slot;
+void recovery_note_settlement(struct slot *slot, const struct entry *e); /* a SETTLE is committed */
 /* The only replica applies its log without this entry. */
 void recovery_skips(struct process *p, const struct partition *at, uint64_t index);
 /* The messages of this batch are dropped. */

@@ -96,8 +96,7 @@ static void forget_later_acks(struct sim *s, const struct partition *at, struct 
     }
 }
 
-void recovery_note_settlement(struct log *l, const struct entry *e) {
-    struct slot *slot = &l->slots[e->index];
+void recovery_note_settlement(struct slot *slot, const struct entry *e) {
     slot->settles_first = UINT64_MAX;
     slot->settles_end = 0;
     for (struct entry_ranges r = entry_ranges(e); entry_ranges_next(&r);) {
