@@ -27,7 +27,7 @@ class OwnDelay(harness.Case):
             worker.basic_publish('', 'results', b'another mailbox waits for the same node')
             time.sleep(DELAY_S)
         worker.basic_ack(done.delivery_tag)
-        harness.until(lambda: not self.counts()['leased'], 'the end of both leases')
+        harness.until(lambda: (c := self.counts())['acked'] + c['dropped'] == 2, 'the end of both leases')
         self.assertEqual((self.counts()['acked'], self.counts()['dropped']), (1, 1))
 
     def test_pause(self):
