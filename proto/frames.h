@@ -86,6 +86,7 @@ enum { SUBSCRIBE_AUTOMATIC = 1 << 20 };  /* the same, for a proxy */
     X(FETCHED, 25, Fetched, fetched)                                                                         \
     X(RIGHTS, 28, Rights, rights)                                                                            \
     X(VHOST_ENDED, 29, VhostEnded, vhost_ended)                                                              \
+    X(ADDRESSES, 31, Addresses, addresses)                                                                   \
     X(ROUTES, 26, Routes, routes)                                                                            \
     /* replica <-> replica, controller <-> shard */                                                          \
     X(HOLDINGS, 38, Holdings, holdings)                                                                      \

@@ -208,6 +208,7 @@ void on_map(void *ctx, struct link *link, const void *header, struct body *body)
     bool resumed = renew_lease(g, m->lease_until);
     routes_follow_map(g, m, resumed);
     routes_confirm(g, m->confirm);
+    site_tell_members(g);
     if (first && g->map.known)
         sessions_map_known(g);
     parked_retry(g);

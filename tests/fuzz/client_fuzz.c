@@ -90,6 +90,8 @@ void fuzz_seeds(void) {
     fuzz_finish(&e);
     PUT(&e, mailbox_info, .request = 1, .name = "box", .partitions = 3);
     fuzz_finish(&e);
+    PUT(&e, addresses, .n_addresses = 1, .addresses = (char *[]){"127.0.0.1:1"});
+    fuzz_finish(&e);
     PUT(&e, goaway);
     fuzz_finish(&e);
 }

@@ -84,7 +84,8 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
         session_advance(c);
     } else if (frame->type == FRAME_PING) {
         SEND(link, pong, .sent_at = frame_read_ping(link, frame)->sent_at);
-    } else if (frame->type != FRAME_PONG && frame->type != FRAME_LOADS && c->open) {
+    } else if (frame->type != FRAME_PONG && frame->type != FRAME_LOADS && frame->type != FRAME_ADDRESSES &&
+               c->open) {
         c->calls->frame(c, frame);
     }
 }

@@ -102,6 +102,8 @@ bool redirects_moving(const struct session *s);
 void redirects_shard_silent(const struct shard_link *l);
 void site_follow_map(struct gateway *g, const Mr__MapSite *m); /* m may be NULL */
 void site_tick(struct gateway *g);
+/* After a map: tells the clients if the addresses of the nodes have changed. */
+void site_tell_members(struct gateway *g);
 /* True: the session may not make this request at this site, and has got the reply. */
 bool site_refuses(const struct session *s, const Mr__Request *m);
 

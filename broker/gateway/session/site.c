@@ -13,6 +13,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/crc.h"
+#include "base/level.h"
 #include "gateway/session/private.h"
 #include "model/status/states.h"
 
@@ -83,19 +85,45 @@ void site_tick(struct gateway *g) {
         end_lingering(g);
 }
 
-static void add_addresses(const struct map *map, bool of_standby, Mr__Welcome *m) {
+static void add_addresses(const struct map *map, bool of_standby, Mr__Addresses *m) {
     for (struct map_node *n = map->nodes; n && m->n_addresses < CONFIG_NODES_MAX; n = n->hh.next)
         if (n->stands_by == of_standby && n->client_address[0] && !state_is(n->state, STATE_LEFT))
             m->addresses[m->n_addresses++] = n->client_address;
 }
 
+/* `room` has CONFIG_NODES_MAX places. */
+static Mr__Addresses members_of(const struct gateway *g, char **room) {
+    Mr__Addresses m = MR__ADDRESSES__INIT;
+    m.addresses = room;
+    add_addresses(&g->map, false, &m);
+    if (g->map.confirmed && g->site.role != MR__SITE_ROLE__SITE_SUPERSEDED)
+        m.serving = (uint32_t)m.n_addresses;
+    add_addresses(&g->map, true, &m);
+    return m;
+}
+
+void site_tell_members(struct gateway *g) {
+    char *addresses[CONFIG_NODES_MAX];
+    Mr__Addresses m = members_of(g, addresses);
+    uint32_t crc = 0;
+    for (size_t i = 0; i < m.n_addresses; i++)
+        crc = crc32c(crc, addresses[i], strlen(addresses[i]) + 1);
+    if (!g->map.confirmed || crc == g->sessions->members_crc)
+        return;
+    g->sessions->members_crc = crc;
+    if (!g->site.name[0])
+        m.serving = 0;
+    for (struct session *s = g->sessions->all; s; s = s->hh.next)
+        if (s->greeted && link_is_open(s->link) && link_level(s->link) >= LEVEL_RESTRAINT)
+            frame_send_addresses(s->link, &m, NULL, 0);
+}
+
 void site_welcome(const struct session *s, Mr__Welcome *m, Mr__WelcomeSite *site) {
     struct gateway *g = s->gateway;
+    Mr__Addresses members = members_of(g, m->addresses);
     mr__welcome_site__init(site);
-    add_addresses(&g->map, false, m);
-    if (g->map.confirmed && g->site.role != MR__SITE_ROLE__SITE_SUPERSEDED)
-        site->serving = (uint32_t)m->n_addresses;
-    add_addresses(&g->map, true, m);
+    m->n_addresses = members.n_addresses;
+    site->serving = members.serving;
     site->name = g->site.name;
     site->refusal = g->site.refusal;
     m->site = g->site.name[0] || s->own->visit ? site : NULL;

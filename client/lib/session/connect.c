@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Chooses the next address to connect to: the configured ones in turn, beginning with a random one,
- * then those that the cluster named in WELCOME. After all have failed once, the client pauses; the
+ * then those that the cluster named in WELCOME or ADDRESSES. After all have failed once, the client pauses; the
  * pause doubles each time and is randomised.
  *
  * A client behind a load balancer or NAT may not reach the named addresses at all. So if its last session was
@@ -137,7 +137,28 @@ static bool address_among(const char *address, char *const *addresses, size_t co
     return false;
 }
 
-/* Replaces the addresses that the cluster named before. */
+/* The server of the session and the one that is being tried stay, even if they are no longer named. */
+void connector_follow(struct connector *k, char *const *addresses, size_t count) {
+    size_t kept = k->configured;
+    for (size_t i = kept; i < k->count; i++) {
+        bool is_used = i == k->at || i == k->worked;
+        if (!is_used && !address_among(k->servers[i].address, addresses, count)) {
+            resolver_free(k->servers[i].resolver);
+            free(k->servers[i].address);
+            continue;
+        }
+        if (k->at == i)
+            k->at = kept;
+        if (k->worked == i)
+            k->worked = kept;
+        k->servers[kept++] = k->servers[i];
+    }
+    k->count = kept;
+    for (size_t i = 0; i < count && k->count < CLIENT_ADDRESSES_MAX; i++)
+        if (address_valid(addresses[i]) && !address_known(k, addresses[i]))
+            k->servers[k->count++] = (struct connector_server){xstrdup(addresses[i])};
+}
+
 void connector_learn(struct connector *k, char *const *addresses, size_t count) {
     const struct connector_server *used = &k->servers[k->at];
     const char *numeric = used->resolver ? strrchr(resolver_current(used->resolver), '/') : NULL;
@@ -145,21 +166,8 @@ void connector_learn(struct connector *k, char *const *addresses, size_t count) 
                   !address_among(numeric + 1, addresses, count);
     if (k->indirect)
         resolver_prefer(used->resolver);
-    size_t kept = k->configured;
-    for (size_t i = kept; i < k->count; i++) {
-        if (address_among(k->servers[i].address, addresses, count)) {
-            k->servers[kept++] = k->servers[i];
-        } else {
-            resolver_free(k->servers[i].resolver);
-            free(k->servers[i].address);
-        }
-        if (k->at == i)
-            k->at = kept - 1;
-    }
-    k->count = kept;
-    for (size_t i = 0; i < count && k->count < CLIENT_ADDRESSES_MAX; i++)
-        if (address_valid(addresses[i]) && !address_known(k, addresses[i]))
-            k->servers[k->count++] = (struct connector_server){xstrdup(addresses[i])};
+    k->worked = k->at;
+    connector_follow(k, addresses, count);
 }
 
 /* --- the next one ----------------------------------------------------------- */

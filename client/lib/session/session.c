@@ -21,6 +21,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/lineage.h"
 #include "base/xalloc.h"
 #include "client/lib/session/session_private.h"
 #include "model/password.h"
@@ -72,11 +73,19 @@ static void session_resend_all(mr_client *c) {
     calls_lost(c);
 }
 
-/* After --recover-cluster, an address that the client has learned may lead to another cluster. It goes there
- * only when its session has ended, and when no change could take effect in both clusters. */
+/* Only a configured address may lead into another cluster; a learned one only into what --recover-cluster has made
+ * of the same. A node without a cluster may yet form any. The client changes its cluster only when its session
+ * has ended, and when no change could take effect in both. */
 static bool may_enter(const mr_client *c, uint64_t cluster_id) {
-    return !cluster_id || !c->sessions->cluster_id || cluster_id == c->sessions->cluster_id ||
-           (!c->sessions->open && !calls_undecided(c));
+    uint64_t own = c->sessions->cluster_id;
+    bool is_configured = c->sessions->connector.at < c->sessions->connector.configured;
+    if (!own || cluster_id == own)
+        return true;
+    if (!cluster_id)
+        return is_configured;
+    if (!is_configured && !lineage_is_shared(own, cluster_id))
+        return false;
+    return !c->sessions->open && !calls_undecided(c);
 }
 
 /* A gateway of an earlier release answers the pings, so the client can still watch that gateway. */
@@ -220,6 +229,17 @@ static void on_goaway(void *ctx, struct link *link, const void *header, struct b
     client_wake(s->client, 0);
 }
 
+static void on_addresses(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    const Mr__Addresses *m = header;
+    struct client_sessions *all = s->client->sessions;
+    if (s != all->open || all->sites.makeshift)
+        return;
+    bool counts = !all->sites.wanted[0] && m->serving <= m->n_addresses;
+    connector_follow(&all->connector, m->addresses, m->n_addresses);
+    connector_note_serving(&all->connector, m->addresses, counts ? m->serving : 0);
+}
+
 static void on_ping(void *ctx, struct link *link, const void *header, struct body *body) {
     const Mr__Ping *m = header;
     Mr__Pong pong = MR__PONG__INIT;
@@ -303,6 +323,7 @@ static const frame_handler before_welcome[FRAME_TYPES] = {
 static const frame_handler in_session[FRAME_TYPES] = {
     [FRAME_FAIL] = on_fail, [FRAME_GOAWAY] = on_goaway, [FRAME_PING] = on_ping,
     [FRAME_PONG] = on_pong, [FRAME_RIGHTS] = on_rights, [FRAME_RESPONSE] = calls_on_response,
+    [FRAME_ADDRESSES] = on_addresses,
 };
 
 uint64_t session_token;

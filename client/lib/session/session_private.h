@@ -80,7 +80,9 @@ void connector_host(const struct connector *k, char out[ADDRESS_BYTES_MAX]);
 int connector_init(struct connector *k, const char *servers, mr_error *error);
 void connector_free(struct connector *k);
 void connector_forget(struct connector *k); /* cancel the lookup in progress */
+/* Both replace the addresses that the cluster has named: at the start of a session, and during one. */
 void connector_learn(struct connector *k, char *const *addresses, size_t count);
+void connector_follow(struct connector *k, char *const *addresses, size_t count);
 /* The url to dial now; NULL: none yet (pause, or name lookup in progress). */
 const char *connector_next(mr_client *c, usec_t now);
 /* While a session is open. True: dial a configured address now. */
