@@ -157,6 +157,34 @@ static enum err check_keys(const struct config *c, const struct keys *keys, stru
     return e;
 }
 
+/* The texts of the set that every node with TLS has. Free the result; NULL: there are none. */
+static char *cluster_texts(const struct keys *keys, struct key_texts *out) {
+    char *memory;
+    return keys->sets[KEYS_CLUSTER] >= 0 && keys_texts(keys->sets[KEYS_CLUSTER], out, &memory) ? memory : NULL;
+}
+
+/* An expired certificate of tls.clients may stay, but must not replace a valid one. */
+static enum err check_renewal(const struct config *c, const struct keys *in_use, const struct keys *next,
+                              struct err_detail *detail) {
+    struct key_texts old, new;
+    char *old_memory = cluster_texts(in_use, &old), *new_memory = cluster_texts(next, &new);
+    enum err e = check_keys(c, next, detail);
+    if (!e && old_memory && new_memory && security_check_clients(&old, NULL) == ERR_OK)
+        e = security_check_clients(&new, detail);
+    free(old_memory);
+    free(new_memory);
+    return e;
+}
+
+static void warn_of_clients_certificate(const struct keys *keys) {
+    struct key_texts texts;
+    struct err_detail why;
+    char *memory = cluster_texts(keys, &texts);
+    if (memory && security_check_clients(&texts, &why) != ERR_OK)
+        fprintf(stderr, "mailroomd: warning: %s\n", why.text);
+    free(memory);
+}
+
 /* After an error, *keys is empty. */
 static enum err open_keys(const struct config *c, struct keys *keys, struct err_detail *detail) {
     enum err e = keys_read(c, keys, detail);
@@ -186,8 +214,10 @@ static int check_config(const char *file) {
         warn_of_run_folder(&c);
     if (!e)
         e = default_port_check(&c, &d);
-    if (!e && (e = open_keys(&c, &keys, &d)) == ERR_OK)
+    if (!e && (e = open_keys(&c, &keys, &d)) == ERR_OK) {
+        warn_of_clients_certificate(&keys);
         keys_close(&keys);
+    }
     if (e)
         fprintf(stderr, "mailroomd: %s\n", d.text);
     else
@@ -196,6 +226,23 @@ static int check_config(const char *file) {
     config_free(&c);
     free(text);
     return refusal(e);
+}
+
+/* For a process that ends afterwards, so nothing is freed. */
+static enum err check_start(const char *file, const struct config *running, struct err_detail *detail) {
+    static struct config stored;
+    struct config_errors errors;
+    struct keys keys;
+    size_t size;
+    if (!file)
+        return open_keys(running, &keys, detail);
+    char *text = read_file(file, &size);
+    if (!text)
+        return err_set(detail, ERR_IO, "%.150s: %s", file, strerror(errno));
+    if (config_parse(file, text, size, &stored, &errors) != ERR_OK)
+        return err_set(detail, ERR_INVALID, "%.*s", (int)strcspn(errors.text, "\n"), errors.text);
+    enum err e = node_check(&stored, detail);
+    return e ? e : open_keys(&stored, &keys, detail);
 }
 
 static int recover_cluster(const char *file, const char *keep, bool accept_loss) {
@@ -264,7 +311,8 @@ static int supervise(struct config *c, struct keys *keys, const char *file, cons
                                    .restarts_max = restarts,
                                    .period = restarts * TREE_PERIOD_PER_RESTART,
                                    .keys = keys,
-                                   .check_keys = check_keys,
+                                   .check_keys = check_renewal,
+                                   .check_start = check_start,
                                    .lock = lock,
                                    .ready = is_first_try(file) && !handover ? print_first_steps : NULL,
                                    .reload_from = file,

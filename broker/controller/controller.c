@@ -19,6 +19,7 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "base/storage_wait.h"
+#include "base/utf8.h"
 #include "config/memory.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
@@ -159,6 +160,8 @@ static void processes(void *host, Mr__Heartbeat *m) {
     static struct board_view board;
     m->insecure = config_insecure(p->config);
     m->plain_ports = config_has_plain_ports(p->config) && p->config->tls_folder[0];
+    m->certificate_file = (char *)p->security.end.file;
+    m->start_obstacle = p->start_obstacle;
     if (!child_board(p->child, &board))
         return;
     add_usage(p, &board, m);
@@ -299,6 +302,18 @@ static void begin_stop(struct controller_process *p) {
     loop_timer_start(p->loop, &p->stop_timer, loop_now(p->loop) + wait);
 }
 
+static void renew_keys(struct controller_process *p) {
+    char date[CERTIFICATE_DATE_BYTES];
+    security_renew(&p->security, p->config, "cluster", child_keys(p->child));
+    log_info("the certificates in use are valid until %s (%s)", certificate_date(p->security.end.until, date),
+             p->security.end.file);
+}
+
+static void follow_terms(struct controller_process *p, const struct child_terms *terms) {
+    forming_old_level(&p->controller, terms->old_level);
+    utf8_copy(p->start_obstacle, sizeof p->start_obstacle, terms->start_obstacle);
+}
+
 static void on_child(struct loop_watch *watch, short ready) {
     struct controller_process *p = PROCESS_OF(watch, child_watch);
     struct child_event e;
@@ -310,11 +325,11 @@ static void on_child(struct loop_watch *watch, short ready) {
         if (e.kind == CHILD_EVENT_STOP)
             begin_stop(p);
         else if (e.kind == CHILD_EVENT_KEYS)
-            security_renew(&p->security, p->config, "cluster", child_keys(p->child));
+            renew_keys(p);
         else if (e.kind == CHILD_EVENT_ORDERED)
             node_requests_ordered(p, &e.ordered);
         else if (e.kind == CHILD_EVENT_TERMS)
-            forming_old_level(&p->controller, e.terms.old_level);
+            follow_terms(p, &e.terms);
         else if (shard && e.kind == CHILD_EVENT_PEER_UP)
             shards_own_up(&p->controller, e.peer.index, url);
         else if (shard && e.kind == CHILD_EVENT_PEER_DOWN)

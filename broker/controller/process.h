@@ -39,6 +39,7 @@ struct controller_process {
     const struct config *config;
     struct loop *loop;
     struct security security;
+    char start_obstacle[ERR_DETAIL_BYTES]; /* of struct child_terms */
     struct spare spare;
     struct connection_counts counts;
     struct exchange_sums *traffic; /* traffic.c, as the next */

@@ -68,16 +68,21 @@ struct tls_keys *security_amqp_keys(const struct config *config, const struct ke
     return keys;
 }
 
-/* The controller has the certificate of tls.clients without its key, for `cluster status`. */
-static int64_t first_expiry(const struct tls_keys *own, const struct key_texts *texts) {
-    int64_t until = tls_keys_certificate(own)->until;
-    gnutls_x509_crt_t crt = certificate_of_text(texts->clients_certificate);
-    struct certificate clients;
-    if (!crt)
-        return until;
-    certificate_read(crt, &clients);
-    gnutls_x509_crt_deinit(crt);
-    return clients.until < until ? clients.until : until;
+struct first_end security_first_end(const char *set, const struct key_texts *texts) {
+    const struct {
+        const char *set, *file, *chain;
+    } paths[] = {{"cluster", "cluster.crt", texts->of_cluster},
+                 {"gateway", "gateway.crt", texts->of_gateway},
+                 {"admin", "admin.crt", texts->of_admin},
+                 {"", SECURITY_CLIENTS_FILE, texts->clients_certificate}};
+    struct first_end first = {.file = ""};
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+        const char *chain = strcmp(paths[i].set, set) == 0 ? texts->certificate : paths[i].chain;
+        struct path_end end = certificate_path_end(chain ? chain : "", texts->authorities);
+        if (end.until && (!first.until || end.until < first.until))
+            first = (struct first_end){end.until, end.is_in_authorities ? "ca.crt" : paths[i].file};
+    }
+    return first;
 }
 
 enum err security_load(struct security *s, const struct config *config, const char *set,
@@ -96,7 +101,7 @@ enum err security_load(struct security *s, const struct config *config, const ch
     s->nodes.accepts_plain = s->clients.accepts_plain = config->tls_mode != TLS_REQUIRE;
     s->clients.keys = clients;
     s->clients.for_all = true;
-    s->until = own ? first_expiry(own, texts) : 0;
+    s->end = own ? security_first_end(set, texts) : (struct first_end){.file = ""};
     s->warn_at = 0;
     return ERR_OK;
 }
@@ -112,19 +117,28 @@ enum err security_check(const struct config *config, const char *set, const stru
                         struct err_detail *detail) {
     struct security s = {0};
     struct err_detail why;
-    char date[CERTIFICATE_DATE_BYTES];
     enum err e = security_load(&s, config, set, texts, detail);
     if (e)
         return e;
-    int64_t until = tls_keys_certificate(s.clients.keys)->until;
     e = tls_keys_check(s.nodes.keys, &why);
     if (e)
         err_set(detail, e, "%s.crt cannot be used: %.200s", set, why.text);
-    else if (until <= time(NULL))
-        e = err_set(detail, ERR_UNTRUSTED, "tls.clients: the certificate expired on %s",
-                    certificate_date(until, date));
     security_close(&s);
     return e;
+}
+
+enum err security_check_clients(const struct key_texts *texts, struct err_detail *detail) {
+    char date[CERTIFICATE_DATE_BYTES];
+    struct certificate clients;
+    gnutls_x509_crt_t crt = certificate_of_text(texts->clients_certificate);
+    if (!crt)
+        return ERR_OK;
+    certificate_read(crt, &clients);
+    gnutls_x509_crt_deinit(crt);
+    if (clients.until > time(NULL))
+        return ERR_OK;
+    return err_set(detail, ERR_UNTRUSTED, "tls.clients: the certificate expired on %s",
+                   certificate_date(clients.until, date));
 }
 
 void security_close(struct security *s) {
@@ -146,20 +160,21 @@ const struct link_security *security_of_clients(const struct security *s) {
 void security_remind(struct security *s) {
     if (!s->nodes.keys)
         return;
-    int64_t now = time(NULL), until = s->until;
+    int64_t now = time(NULL), until = s->end.until;
     char date[CERTIFICATE_DATE_BYTES];
     counters_set(COUNTER_certificate_expires_seconds, until > now ? (uint64_t)(until - now) : 1);
     if (now < s->warn_at || until - now > SECURITY_WARN_DAYS * DAY_S)
         return;
     s->warn_at = now + DAY_S;
-    if (until < tls_keys_certificate(s->nodes.keys)->until) {
-        log_warn("the certificate of tls.clients expires on %s: replace its files",
+    const char *ends = until > now ? "expires" : "has expired";
+    if (strcmp(s->end.file, SECURITY_CLIENTS_FILE) == 0) {
+        log_warn("the certificate of tls.clients %s on %s: replace its files", ends,
                  certificate_date(until, date));
         return;
     }
-    log_warn("the certificate of this process expires on %s, and no new connection is possible from then on: "
-             "renew it ('mailroom certificate renew')",
-             certificate_date(until, date));
+    log_warn("a certificate in %s %s on %s, and no new connection is possible from then on: renew it "
+             "('mailroom certificate renew')",
+             s->end.file, ends, certificate_date(until, date));
 }
 
 /* --- what a certificate allows ------------------------------------------------ */

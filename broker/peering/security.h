@@ -21,12 +21,22 @@
 /* Log a warning each day from this time before a certificate expires. */
 enum { SECURITY_WARN_DAYS = 30 };
 
+#define SECURITY_CLIENTS_FILE "tls.clients.certificate"
+
+/* The earliest end on the paths of all certificates of the node. */
+struct first_end {
+    int64_t until;    /* seconds since 1970 */
+    const char *file; /* static: a name in tls.folder, or SECURITY_CLIENTS_FILE */
+};
+/* set: the one whose certificate and key `texts` has. */
+struct first_end security_first_end(const char *set, const struct key_texts *texts);
+
 /* Zeroed: no TLS. */
 struct security {
     struct tls_expect peers;
     struct link_security nodes;   /* for links to other nodes */
     struct link_security clients; /* for the gateway's links with clients */
-    int64_t until;                /* when the first of its own and that of tls.clients expires */
+    struct first_end end;
     int64_t warn_at;              /* seconds since 1970 */
 };
 
@@ -41,6 +51,8 @@ void security_renew(struct security *s, const struct config *config, const char 
  * certificates now. */
 enum err security_check(const struct config *config, const char *set, const struct key_texts *texts,
                         struct err_detail *detail);
+/* ERR_UNTRUSTED: the certificate of tls.clients has expired. The node can run with it. */
+enum err security_check_clients(const struct key_texts *texts, struct err_detail *detail);
 /* The keys of the AMQP port; NULL: see *detail. */
 struct tls_keys *security_amqp_keys(const struct config *config, const struct key_texts *texts,
                                     struct err_detail *detail);

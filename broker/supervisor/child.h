@@ -89,6 +89,7 @@ struct child_terms {
     uint32_t lacks_plain;    /* 1: the node has no plain AMQP port */
     uint32_t cut_off_ms;     /* from amqp.close_when_cut_off; 0: never */
     uint64_t node_memory_bytes; /* limits.memory; 0: from an earlier release */
+    char start_obstacle[ERR_DETAIL_BYTES]; /* why the node would not start again; "": nothing is known */
 };
 
 /* An operator's request for the whole node. The board shows the progress. */

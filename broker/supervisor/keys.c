@@ -25,6 +25,9 @@ enum keys_text {
     KEYS_CLIENTS_KEY,
     KEYS_ADMINISTRATORS,
     KEYS_NODE_SECRET,
+    KEYS_OF_CLUSTER, /* the supervisor of an earlier release ends before this one */
+    KEYS_OF_GATEWAY,
+    KEYS_OF_ADMIN,
     KEYS_TEXTS
 };
 _Static_assert(KEYS_TEXTS == sizeof(struct key_texts) / sizeof(const char *), "all members");
@@ -62,6 +65,20 @@ static enum err read_file(const char *path, bool secret, char **text, size_t *si
     return e;
 }
 
+/* A .crt may also hold its private key, which the processes of other roles must not get. */
+static void keep_only_certificates(char *text) {
+    static const char begin[] = "-----BEGIN CERTIFICATE-----", end[] = "-----END CERTIFICATE-----";
+    char *kept = text;
+    for (const char *at = text, *stop; (at = strstr(at, begin)) && (stop = strstr(at, end));) {
+        size_t size = (size_t)(stop - at) + strlen(end);
+        size += at[size] == '\r' || at[size] == '\n';
+        memmove(kept, at, size);
+        kept += size;
+        at += size;
+    }
+    *kept = 0;
+}
+
 /* Append the file's text and a NUL to the memfd, or the login secret derived from a key. An empty path
  * gives an empty text. */
 static enum err add_file(int to, const char *path, enum keys_text which, struct err_detail *detail) {
@@ -69,6 +86,8 @@ static enum err add_file(int to, const char *path, enum keys_text which, struct 
     size_t size = 0;
     bool secret = which == KEYS_KEY || which == KEYS_CLIENTS_KEY || which == KEYS_NODE_SECRET;
     enum err e = path[0] ? read_file(path, secret, &text, &size, detail) : ERR_OK;
+    if (!e && which >= KEYS_OF_CLUSTER)
+        keep_only_certificates(text);
     const char *added = text ? text : "";
     if (!e && text && which == KEYS_NODE_SECRET) {
         struct login_secret derived;
@@ -93,6 +112,9 @@ static enum err read_set(const struct config *c, enum keys_set set, int *out, st
     snprintf(paths[KEYS_CERTIFICATE], KEYS_PATH_BYTES, "%s/%s.crt", c->tls_folder, name);
     snprintf(paths[KEYS_KEY], KEYS_PATH_BYTES, "%s/%s.key", c->tls_folder, name);
     snprintf(paths[KEYS_CLIENTS_CERTIFICATE], KEYS_PATH_BYTES, "%s", c->tls_certificate);
+    snprintf(paths[KEYS_OF_CLUSTER], KEYS_PATH_BYTES, "%s/cluster.crt", c->tls_folder);
+    snprintf(paths[KEYS_OF_GATEWAY], KEYS_PATH_BYTES, "%s/gateway.crt", c->tls_folder);
+    snprintf(paths[KEYS_OF_ADMIN], KEYS_PATH_BYTES, "%s/admin.crt", c->tls_folder);
     if (set != KEYS_CLUSTER)
         snprintf(paths[KEYS_CLIENTS_KEY], KEYS_PATH_BYTES, "%s", c->tls_key);
     if (set == KEYS_ADMIN)
@@ -169,13 +191,17 @@ bool keys_texts(int fd, struct key_texts *out, char **memory) {
     struct stat st;
     const char **texts[KEYS_TEXTS] = {&out->authorities,         &out->certificate, &out->key,
                                       &out->clients_certificate, &out->clients_key, &out->administrators,
-                                      &out->node_secret};
+                                      &out->node_secret,         &out->of_cluster,  &out->of_gateway,
+                                      &out->of_admin};
     if (fstat(fd, &st) != 0 || st.st_size > KEYS_TEXTS * (KEYS_FILE_BYTES_MAX + 1))
         return false;
     size_t size = (size_t)st.st_size, at = 0;
     *memory = xcalloc(size + 1, 1);
     bool read = pread(fd, *memory, size, 0) == (ssize_t)size;
+    *out = (struct key_texts){0};
     for (int i = 0; i < KEYS_TEXTS && read; i++) {
+        if (i == KEYS_OF_CLUSTER && at == size)
+            break;
         *texts[i] = *memory + at;
         at += strlen(*memory + at) + 1;
         read = at <= size;

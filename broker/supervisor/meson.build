@@ -19,6 +19,7 @@ supervisor = declare_dependency(
     'old.c',
     'ports.c',
     'renew.c',
+    'next_start.c',
     'report.c',
     'ring.c',
     'roles.c',

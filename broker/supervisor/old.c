@@ -141,6 +141,8 @@ struct child_terms old_terms(const struct supervisor *s, unsigned i) {
     }
     terms.memory_bytes = c->memory_bytes_max / (sharers ? sharers : 1);
     terms.node_memory_bytes = c->memory_bytes_max;
+    if (has_role(s, i, "controller"))
+        strcpy(terms.start_obstacle, s->next_start.obstacle);
     return terms;
 }
 

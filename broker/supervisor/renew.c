@@ -21,7 +21,7 @@ static _Noreturn void check(const struct supervisor *s, pid_t parent) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent)
         _exit(1);
-    enum err e = s->o->check_keys(s->o->config, &s->renewal.keys, &why);
+    enum err e = s->o->check_keys(s->o->config, s->o->keys, &s->renewal.keys, &why);
     if (e)
         log_error("new certificates refused, the old ones stay in use: %s", why.text);
     _exit(e != ERR_OK);
@@ -37,6 +37,7 @@ void renew_keys(struct supervisor *s) {
     r->tried = keys_stamp(s->o->config);
     if (keys_read(s->o->config, &r->keys, &why) != ERR_OK) {
         log_error("new certificates refused, the old ones stay in use: %s", why.text);
+        next_start_doubt(s);
         return;
     }
     r->checker = fork();
@@ -61,6 +62,10 @@ static void look_at_files(struct supervisor *s) {
         renew_keys(s);
 }
 
+void renew_retry(struct supervisor *s) {
+    s->renewal.tried = 0;
+}
+
 void renew_turn(struct supervisor *s) {
     struct renewal *r = &s->renewal;
     siginfo_t info = {0};
@@ -76,6 +81,7 @@ void renew_turn(struct supervisor *s) {
         log_info("new certificates are in use");
     } else {
         keys_close(&r->keys);
+        next_start_doubt(s);
     }
     if (r->again)
         renew_keys(s);

@@ -325,7 +325,7 @@ static void reap_outgoing(struct supervisor *s) {
 }
 
 bool supervisor_has_child(const struct supervisor *s, pid_t pid) {
-    bool own = pid == s->renewal.checker || pid == s->upgrade.checker;
+    bool own = pid == s->renewal.checker || pid == s->upgrade.checker || pid == s->next_start.checker;
     for (unsigned i = 0; i < s->o->children_count; i++)
         own |= pid == s->processes[i].pid;
     for (unsigned i = 0; i < OUTGOING_MAX; i++)
@@ -429,6 +429,7 @@ static void on_signals(struct supervisor *s) {
     reap_outgoing(s);
     reap_orphans(s);
     renew_turn(s);
+    next_start_turn(s);
 }
 
 static void wait_for_events(struct supervisor *s) {

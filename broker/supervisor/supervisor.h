@@ -27,8 +27,12 @@ struct supervisor_options {
     unsigned restarts_max;
     usec_t period;
     struct keys *keys; /* for `config`; replaced when they are renewed */
-    /* Check whether the node can work with these keys. Called in a separate process. */
-    enum err (*check_keys)(const struct config *config, const struct keys *keys, struct err_detail *detail);
+    /* Check whether `next` may replace the keys in use. Called in a separate process. */
+    enum err (*check_keys)(const struct config *config, const struct keys *in_use, const struct keys *next,
+                           struct err_detail *detail);
+    /* Check whether the node could start from `file`, or without one from `config`. Called in a separate
+     * process. May be NULL. */
+    enum err (*check_start)(const char *file, const struct config *config, struct err_detail *detail);
     int lock;                                   /* a descriptor that all children inherit, or -1 */
     void (*ready)(const struct config *config); /* may be NULL; called once when every child is ready */
     const char *reload_from;                    /* the configuration file for reloads; NULL: there is none */

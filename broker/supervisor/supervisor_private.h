@@ -70,6 +70,14 @@ struct renewal {
     usec_t look_at;
 };
 
+struct next_start { /* next_start.c */
+    bool is_doubted; /* files were refused since the last check began */
+    pid_t checker;   /* 0: none */
+    int answer;      /* the pipe from that process */
+    usec_t look_at;
+    char obstacle[ERR_DETAIL_BYTES]; /* "": none is known */
+};
+
 struct supervisor {
     const struct supervisor_options *o;
     struct tree tree;
@@ -81,6 +89,7 @@ struct supervisor {
     struct upgrade upgrade;
     bool old_libraries; /* see struct handover_head */
     struct renewal renewal;
+    struct next_start next_start;
     struct shared_core shared_core;
     int board_fd;
     int config_fd;
@@ -143,6 +152,13 @@ void local_close(struct supervisor *s);
 void renew_keys(struct supervisor *s);
 /* Once per turn. */
 void renew_turn(struct supervisor *s);
+/* Refused files get another try although they are unchanged: a certificate may have become valid. */
+void renew_retry(struct supervisor *s);
+
+/* ---- next_start.c ---- */
+
+void next_start_doubt(struct supervisor *s); /* files were refused */
+void next_start_turn(struct supervisor *s);
 
 /* ---- report.c ---- */
 

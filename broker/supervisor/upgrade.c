@@ -81,6 +81,8 @@ static void end(struct supervisor *s, bool done) {
     u->running = false;
     if (done && u->op.kind == CHILD_ORDER_UPGRADE)
         s->old_libraries = false;
+    if (!done)
+        next_start_doubt(s);
     close_files(u);
     report(s, done ? LOG_INFO : LOG_ERROR, done ? state_word(STATE_DONE) : state_word(STATE_FAILED));
 }
@@ -360,6 +362,7 @@ struct control_ordered upgrade_order(struct supervisor *s, const struct control_
     } else if (!again) {
         close_files(u);
         u->op.token = 0;
+        next_start_doubt(s);
     }
     struct control_ordered answer = {.number = o->number, .operation = u->op.id, .code = d.code};
     snprintf(answer.text, sizeof answer.text, "%s", d.text);

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/certificate.h"
@@ -98,6 +99,17 @@ static int read_authority(const struct cli *cli, const char *dir, struct certifi
                    strerror(errno));
     certificate_pair_free(out);
     return code;
+}
+
+static void warn_of_authority(const char *dir, const char *authorities) {
+    char date[CERTIFICATE_DATE_BYTES];
+    int64_t until = certificate_path_end(authorities, authorities).until;
+    if (until >= time(NULL) + (int64_t)CERTIFICATE_NODE_DAYS * 86400)
+        return;
+    fprintf(stderr,
+            "warning: the authority in %s/ca.crt ends on %s, and the new certificates end with it. Replace it: "
+            "see --authority in 'mailroom certificate renew --help'\n",
+            dir, certificate_date(until, date));
 }
 
 /* --- nodes ---------------------------------------------------------------------- */
@@ -348,6 +360,8 @@ static int run_add(struct cli *cli, char **argv) {
         code = read_authority(cli, p.items[0], &authority);
     for (size_t i = 0; i < nodes.count && code == EXIT_DONE; i++)
         code = add_node(cli, p.items[0], cluster, &nodes.items[i], &authority);
+    if (code == EXIT_DONE)
+        warn_of_authority(p.items[0], authority.certificate);
     certificate_pair_free(&authority);
     free(nodes.items);
     return code == EXIT_DONE ? cli_done(cli, "folder", p.items[0]) : code;
@@ -502,6 +516,8 @@ static int renew(const struct cli *cli, const char *dir, const char *only) {
         code = renew_nodes(cli, dir, only, &authority);
     if (code == EXIT_DONE)
         code = write_authorities(cli, dir, authority.certificate);
+    if (code == EXIT_DONE)
+        warn_of_authority(dir, authority.certificate);
     certificate_pair_free(&authority);
     return code;
 }

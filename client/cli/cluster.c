@@ -83,10 +83,12 @@ static int status_text(const mr_cluster_info *c) {
                    c->nodes[i]->name);
     for (size_t i = 0; i < c->nodes_count; i++) {
         int64_t left = c->nodes[i]->certificate_s;
+        const char *file = c->nodes[i]->certificate_file;
         char text[32];
         if (left && left < CERTIFICATE_WARN_DAYS * 86400)
-            printf("the certificate of %s expires in %s: see 'mailroom certificate renew --help'\n",
-                   c->nodes[i]->name, duration_about(left * USEC_S, text));
+            printf("the certificate of %s expires in %s: see 'mailroom certificate renew --help'%s%s\n",
+                   c->nodes[i]->name, duration_about(left * USEC_S, text), file[0] ? ". Its file is " : "",
+                   file);
     }
     for (size_t i = 0; i < c->operations_count; i++)
         printf("operation %" PRIu64 ": %s\n", c->operations[i]->id, c->operations[i]->text);

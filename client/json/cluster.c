@@ -30,6 +30,7 @@ static json_t *node_json(const mr_node_info *n) {
     json_object_set_new(node, "plain_ports", json_boolean(n->plain_ports));
     json_object_set_new(node, "site", json_name(n->site));
     json_object_set_new(node, "stands_by", json_boolean(n->stands_by));
+    json_object_set_new(node, "certificate_file", json_name(n->certificate_file));
     return node;
 }
 

@@ -51,15 +51,8 @@ static gnutls_x509_crt_t new_certificate(gnutls_x509_privkey_t key, const char *
     return crt;
 }
 
-/* Sign it, write it out, and free both. */
-static void finish(gnutls_x509_crt_t crt, gnutls_x509_privkey_t key, gnutls_x509_crt_t issuer,
-                   gnutls_x509_privkey_t issuer_key, struct certificate_pair *out) {
+static void export_pair(gnutls_x509_crt_t crt, gnutls_x509_privkey_t key, struct certificate_pair *out) {
     gnutls_datum_t text;
-    uint8_t id[KEY_ID_BYTES_MAX];
-    size_t id_size = sizeof id;
-    if (gnutls_x509_crt_get_subject_key_id(issuer, id, &id_size, NULL) >= 0)
-        MUST(gnutls_x509_crt_set_authority_key_id(crt, id, id_size));
-    MUST(gnutls_x509_crt_sign2(crt, issuer, issuer_key, GNUTLS_DIG_SHA256, 0));
     MUST(gnutls_x509_crt_export2(crt, GNUTLS_X509_FMT_PEM, &text));
     out->certificate = xstrdup((char *)text.data);
     gnutls_free(text.data);
@@ -67,8 +60,22 @@ static void finish(gnutls_x509_crt_t crt, gnutls_x509_privkey_t key, gnutls_x509
     out->key = xstrdup((char *)text.data);
     gnutls_memset(text.data, 0, text.size);
     gnutls_free(text.data);
+}
+
+/* Signs the certificate with the digest that suits the issuer's key, writes it out, and frees it with its key. */
+static enum err finish(gnutls_x509_crt_t crt, gnutls_x509_privkey_t key, gnutls_x509_crt_t issuer,
+                       gnutls_x509_privkey_t issuer_key, struct certificate_pair *out,
+                       struct err_detail *detail) {
+    uint8_t id[KEY_ID_BYTES_MAX];
+    size_t id_size = sizeof id;
+    if (gnutls_x509_crt_get_subject_key_id(issuer, id, &id_size, NULL) >= 0)
+        MUST(gnutls_x509_crt_set_authority_key_id(crt, id, id_size));
+    int rv = gnutls_x509_crt_sign2(crt, issuer, issuer_key, GNUTLS_DIG_UNKNOWN, 0);
+    if (rv >= 0)
+        export_pair(crt, key, out);
     gnutls_x509_crt_deinit(crt);
     gnutls_x509_privkey_deinit(key);
+    return rv < 0 ? err_set(detail, ERR_INVALID, "the authority cannot sign: %s", gnutls_strerror(rv)) : ERR_OK;
 }
 
 enum err certificate_authority(const char *cluster, struct certificate_pair *out, struct err_detail *detail) {
@@ -81,8 +88,7 @@ enum err certificate_authority(const char *cluster, struct certificate_pair *out
         new_certificate(key, name, 0, time(NULL) + (int64_t)CERTIFICATE_AUTHORITY_DAYS * DAY_S);
     MUST(gnutls_x509_crt_set_basic_constraints(crt, 1, 0));
     MUST(gnutls_x509_crt_set_key_usage(crt, GNUTLS_KEY_KEY_CERT_SIGN | GNUTLS_KEY_CRL_SIGN));
-    finish(crt, key, crt, key, out);
-    return ERR_OK;
+    return finish(crt, key, crt, key, out, detail);
 }
 
 static void describe(gnutls_x509_crt_t crt, const struct certificate_subject *subject) {
@@ -149,7 +155,7 @@ enum err certificate_sign(const struct certificate_pair *authority, const struct
         gnutls_x509_privkey_t key = new_key();
         gnutls_x509_crt_t crt = new_certificate(key, name, subject->from, until);
         describe(crt, subject);
-        finish(crt, key, issuer, issuer_key, out);
+        e = finish(crt, key, issuer, issuer_key, out, detail);
     }
     gnutls_x509_crt_deinit(issuer);
     gnutls_x509_privkey_deinit(issuer_key);
@@ -193,6 +199,68 @@ gnutls_x509_crt_t certificate_of_text(const char *pem) {
         return crt;
     gnutls_x509_crt_deinit(crt);
     return NULL;
+}
+
+struct bundle {
+    gnutls_x509_crt_t *items;
+    unsigned count;
+};
+
+static struct bundle bundle_of(const char *pem) {
+    gnutls_datum_t text = datum(pem);
+    struct bundle b = {0};
+    if (gnutls_x509_crt_list_import2(&b.items, &b.count, &text, GNUTLS_X509_FMT_PEM, 0) < 0)
+        return (struct bundle){0};
+    return b;
+}
+
+static void bundle_free(struct bundle b) {
+    for (unsigned i = 0; i < b.count; i++)
+        gnutls_x509_crt_deinit(b.items[i]);
+    gnutls_free(b.items);
+}
+
+/* Two authorities can have one name, so only the signature tells them apart. */
+static bool has_signed(gnutls_x509_crt_t issuer, gnutls_x509_crt_t crt) {
+    enum { TIMELESS = GNUTLS_VERIFY_DISABLE_TIME_CHECKS | GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS };
+    unsigned status = 0;
+    if (!gnutls_x509_crt_check_issuer(crt, issuer))
+        return false;
+    gnutls_x509_crt_verify(crt, &issuer, 1, TIMELESS | GNUTLS_VERIFY_DO_NOT_ALLOW_SAME, &status);
+    return !(status & GNUTLS_CERT_SIGNATURE_FAILURE);
+}
+
+/* An authority may have several certificates for one key: returns the one that ends last. NULL: there is none. */
+static gnutls_x509_crt_t issuer_in(struct bundle b, gnutls_x509_crt_t crt) {
+    gnutls_x509_crt_t best = NULL;
+    for (unsigned i = 0; i < b.count; i++) {
+        if (!has_signed(b.items[i], crt))
+            continue;
+        if (!best || gnutls_x509_crt_get_expiration_time(b.items[i]) > gnutls_x509_crt_get_expiration_time(best))
+            best = b.items[i];
+    }
+    return best;
+}
+
+struct path_end certificate_path_end(const char *chain, const char *authorities) {
+    enum { DEPTH_MAX = 16 };
+    struct bundle own = bundle_of(chain), trusted = bundle_of(authorities);
+    struct path_end end = {0};
+    gnutls_x509_crt_t crt = own.count ? own.items[0] : NULL;
+    bool is_trusted = false;
+    for (int depth = 0; crt && depth < DEPTH_MAX; depth++) {
+        int64_t until = gnutls_x509_crt_get_expiration_time(crt);
+        if (!end.until || until < end.until)
+            end = (struct path_end){until, is_trusted};
+        if (has_signed(crt, crt))
+            break;
+        gnutls_x509_crt_t issuer = issuer_in(trusted, crt);
+        is_trusted |= issuer != NULL;
+        crt = is_trusted ? issuer : issuer_in(own, crt);
+    }
+    bundle_free(own);
+    bundle_free(trusted);
+    return end;
 }
 
 bool certificate_host(gnutls_x509_crt_t from, unsigned i, char out[CERTIFICATE_HOST_BYTES]) {

@@ -51,6 +51,13 @@ void certificate_pair_free(struct certificate_pair *pair);
 void certificate_read(gnutls_x509_crt_t from, struct certificate *out);
 /* The first certificate of a PEM text; free it with gnutls_x509_crt_deinit. NULL: there is none. */
 gnutls_x509_crt_t certificate_of_text(const char *pem);
+struct path_end {
+    int64_t until; /* 0: the chain has no certificate */
+    bool is_in_authorities;
+};
+/* The earliest end on the way from the first certificate of `chain` to its root. Both texts are PEM. Certificates
+ * that are not on that way do not count. */
+struct path_end certificate_path_end(const char *chain, const char *authorities);
 /* Host name or address number `i` of a certificate; false: there are not as many. */
 bool certificate_host(gnutls_x509_crt_t from, unsigned i, char out[CERTIFICATE_HOST_BYTES]);
 /* Should a server show the operator's certificate instead of the node's own? Yes if the client has named a

@@ -31,7 +31,8 @@ enum {
 
 /* For GnuTLS. Version 1.2 also has only forward secrecy and authenticated ciphers. */
 #define TLS_CIPHERS    "-CIPHER-ALL:+AES-128-GCM:+AES-256-GCM:+CHACHA20-POLY1305"
-#define TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:" TLS_CIPHERS ":-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1"
+#define TLS_GROUPS     "-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1:+GROUP-SECP384R1:+GROUP-SECP521R1:+GROUP-X448"
+#define TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:" TLS_CIPHERS ":" TLS_GROUPS
 #define TLS_PRIORITIES_1_2                                                                                   \
     "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:" TLS_CIPHERS ":-KX-ALL:+ECDHE-ECDSA:+ECDHE-RSA:"            \
     "-GROUP-DH-ALL:-SIGN-RSA-SHA1:-SIGN-ECDSA-SHA1"

@@ -49,6 +49,7 @@ for port in sys.argv[1:]:
         if s.connect_ex(('mq1.example.com', int(port))) == 0:
             print(port)
 '''
+SERVED = "import ssl; print(ssl.get_server_certificate(('mq2.example.com', 7480)))"
 
 
 class Machine:
@@ -129,6 +130,8 @@ class Production(harness.Case):
                     printed = machines[name].run(text).stdout
                     print(f'{name}$ {text}{printed[-1500:]}', flush=True)
         self.assertEqual(printed.count('one cake'), 2)
+        renewed = (workstation.home / 'secure/mq2/admin.crt').read_text().split()
+        harness.until(lambda: workstation.run('python3 -', input=SERVED).stdout.split() == renewed, 'the renewal')
 
         network.sh(f'ip link set mq1 up; ip route add {HOSTS["mq1"]} dev mq1')
         mq1.run('systemctl start mailroom')

@@ -203,7 +203,10 @@ bool health_protocol(struct inquiry *q) {
 
 static const char *check_certificates(const struct patient *p) {
     uint64_t left_s = (uint64_t)p->node->certificate_s; /* 1 also after the end */
-    return left_s && left_s <= p->number + 1 ? "a certificate of this node expires within that time" : NULL;
+    if (!left_s || left_s > p->number + 1)
+        return NULL;
+    json_object_set_new(p->q->object, "file", json_name(p->node->certificate_file));
+    return "a certificate of this node expires within that time";
 }
 
 bool health_certificates(struct inquiry *q) {

@@ -123,3 +123,9 @@ void metrics_processes(struct text *out, const struct metrics_process *processes
         text_add(out, "mailroom_build_info{role=\"%s\",index=\"%u\",version=\"%s\"} 1\n", processes[i].role,
                  processes[i].index, processes[i].version);
 }
+
+void metrics_certificate(struct text *out, const char *file, int64_t until) {
+    metrics_head(out, "mailroom_certificate_end_time_seconds", "gauge",
+                 "when the first certificate that the node depends on expires, in seconds since 1970");
+    text_add(out, "mailroom_certificate_end_time_seconds{file=\"%s\"} %" PRId64 "\n", file, until);
+}

@@ -44,6 +44,8 @@ void metrics_head(struct text *out, const char *name, const char *type, const ch
 /* Also reads segments of other releases: metrics are matched by name. */
 void metrics_counters(struct text *out, const struct metrics_process *processes, size_t count);
 void metrics_processes(struct text *out, const struct metrics_process *processes, size_t count);
+/* file: needs no escaping. until: seconds since 1970. */
+void metrics_certificate(struct text *out, const char *file, int64_t until);
 
 /* ---- the node's own processes; for the loop's thread ---- */
 

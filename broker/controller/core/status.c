@@ -250,6 +250,8 @@ static Mr__NodeStatus *node_status(struct controller *c, const struct metadata_n
     m->site = (char *)n->info.site;
     m->stands_by = metadata_stands_by(c->metadata, n);
     m->plain_ports = heartbeat && heartbeat->plain_ports;
+    if (heartbeat)
+        m->certificate_file = heartbeat->certificate_file;
     /* the last heartbeat of a dead node is outdated */
     if (!heartbeat || (!is_own && detector_node(c->detector, n->id) == DETECTOR_DEAD))
         return m;

@@ -300,6 +300,12 @@ static void add_shortages(struct controller *c, Mr__ClusterStatus *status, const
     }
 }
 
+static void add_start_obstacle(struct controller *c, Mr__ClusterStatus *status, const char *node,
+                               const Mr__Heartbeat *m) {
+    if (m && m->start_obstacle[0])
+        warn(c, status, "would-not-start", node, "node %s would not start again: %s", node, m->start_obstacle);
+}
+
 void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__ClusterStatus *status) {
     const char *own = c->config->node;
     status->warnings = controller_part(c, WARNINGS_MAX * sizeof *status->warnings);
@@ -340,10 +346,13 @@ void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__
     }
     add_streams(c, status);
     add_shortages(c, status, own, own_heartbeat);
+    add_start_obstacle(c, status, own, own_heartbeat);
     PEERS_EACH(c, p) {
         const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
-        if (n && detector_usable(detector_node(c->detector, n->id)))
-            add_shortages(c, status, p->name, p->heartbeat);
+        if (!n || !detector_usable(detector_node(c->detector, n->id)))
+            continue;
+        add_shortages(c, status, p->name, p->heartbeat);
+        add_start_obstacle(c, status, p->name, p->heartbeat);
     }
 }
 

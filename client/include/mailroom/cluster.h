@@ -55,7 +55,7 @@ typedef struct mr_node_info {
     uint32_t leaders, replicas;
     size_t processes_count;
     const mr_process_info *const *processes;
-    int64_t certificate_s; /* seconds until its certificate expires; 0: no TLS, or not known */
+    int64_t certificate_s; /* seconds until the first of its certificates expires; 0: no TLS, or not known */
     int insecure;          /* 1: programs on other hosts can connect without TLS */
     const char *zone;      /* "": none */
     uint64_t load;         /* the work of its partitions per second, smoothed */
@@ -73,6 +73,7 @@ typedef struct mr_node_info {
     uint32_t processors;                     /* that it may use */
     const char *site;                        /* "": none */
     int stands_by;                           /* 1: it keeps copies, and serves no clients */
+    const char *certificate_file;            /* the file that decides certificate_s; "": not known */
 } mr_node_info;
 
 typedef struct mr_waiting_info {

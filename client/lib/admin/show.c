@@ -131,6 +131,7 @@ static void node_read(struct info *info, const Mr__NodeStatus *in, mr_node_info 
                         .replicas = in->replicas,
                         .processes_count = in->n_processes,
                         .certificate_s = (int64_t)in->certificate_s,
+                        .certificate_file = in->certificate_file,
                         .insecure = in->insecure,
                         .plain_ports = in->plain_ports,
                         .zone = in->zone,
