@@ -172,7 +172,8 @@ enum err readers_attach(struct mailbox *m, const struct reader_attach *a, usec_t
                                  .user = xstrdup(a->user)};
     HASH_ADD(hh, all->all, id, sizeof r->id, r);
     all->passive += r->passive;
-    move_to(all, r, r->start.resolved ? &all->near : &all->unconfirmed);
+    bool is_beyond_end = r->start.log_time && r->start.value > d->ledger->next_offset;
+    move_to(all, r, r->start.resolved && !is_beyond_end ? &all->near : &all->unconfirmed);
     lifetime_update(d);
     return ERR_OK;
 }
@@ -311,6 +312,32 @@ static uint64_t end_of_epoch(const struct dispatcher *d, const struct readers_lo
     return newer ? MIN(newer->base, d->led_from) : d->led_from;
 }
 
+/* Finds the first message that is not older than this log time. False: the reader waits for a batch. */
+static bool seek(struct dispatcher *d, struct mailbox_reader *r, const struct readers_log *log, int64_t stamp,
+                 uint64_t *offset) {
+    struct mailbox_seek at = mailbox_seek(d->mailbox, stamp);
+    const struct body *merged =
+        at.index ? body_or_wait(d, r, log, batches_at(&d->ledger->batches, at.offset)) : NULL;
+    if (at.index && !merged)
+        return false;
+    bool within = merged && !MUTATED(merged_times_ignored);
+    *offset = at.offset + (within ? batch_position_since(body_head(merged), body_head_size(merged), stamp) : 0);
+    return true;
+}
+
+/* A log that was restored from a copy uses offsets and epochs again, but not times. So the reader goes back to
+ * the first message that is newer than its position, or to the log's end. False: the reader waits for a batch. */
+static bool follow_restore(struct dispatcher *d, struct mailbox_reader *r, const struct readers_log *log) {
+    if (!r->start.resolved || r->start.log_time <= 0)
+        return true;
+    int64_t newer = time_shifted(r->start.log_time, 1);
+    uint64_t offset = mailbox_seek(d->mailbox, newer).offset;
+    if (offset < r->from && !seek(d, r, log, newer, &offset))
+        return false;
+    r->from = MIN(r->from, offset);
+    return true;
+}
+
 /* Sets the position. False: the reader waits for a batch. */
 static bool resolve(struct dispatcher *d, struct mailbox_reader *r, const struct readers_log *log) {
     const struct batches *all = &d->ledger->batches;
@@ -326,13 +353,7 @@ static bool resolve(struct dispatcher *d, struct mailbox_reader *r, const struct
         r->position = batches_item(all, last)->base;
     } else if (r->start.from == READER_TIME) {
         int64_t stamp = time_shifted((int64_t)MIN(value, INT64_MAX), -d->skew);
-        struct mailbox_seek at = mailbox_seek(d->mailbox, stamp);
-        const struct body *merged = at.index ? body_or_wait(d, r, log, batches_at(all, at.offset)) : NULL;
-        if (at.index && !merged)
-            return false;
-        bool within = merged && !MUTATED(merged_times_ignored);
-        r->position =
-            at.offset + (within ? batch_position_since(body_head(merged), body_head_size(merged), stamp) : 0);
+        return seek(d, r, log, stamp, &r->position);
     }
     return true;
 }
@@ -340,10 +361,12 @@ static bool resolve(struct dispatcher *d, struct mailbox_reader *r, const struct
 static bool start(struct dispatcher *d, struct mailbox_reader *r, const struct readers_log *log) {
     if (!resolve(d, r, log))
         return false;
-    r->started = true;
     r->from = r->position;
+    if (!MUTATED(reused_offsets_unread) && !follow_restore(d, r, log))
+        return false;
+    r->started = true;
     if (r->start.resolved && r->start.epoch && r->start.epoch < d->epoch && !MUTATED(reused_offsets_unread))
-        r->from = MIN(r->position, end_of_epoch(d, log, r->start.epoch));
+        r->from = MIN(r->from, end_of_epoch(d, log, r->start.epoch));
     if (!r->passive)
         count_skipped(d, r, log, first_stored(d->ledger));
     struct mailbox_effect *e = effect_add(d->fx, MAILBOX_STARTED);

@@ -20,6 +20,7 @@ struct reader_start { /* in one partition; see ReaderStart in client.proto */
     uint32_t from;    /* enum reader_from */
     bool resolved;    /* `value` is a position that a leader has given */
     uint64_t value, epoch;
+    int64_t log_time;
 };
 
 #endif

@@ -83,7 +83,8 @@ static void subscribe(struct sim *s, struct sim_reader *r, struct box *b) {
     for (size_t i = 0; i < count; i++) {
         starts[i] =
             *NEW(reader_start, .from = r->mailbox ? READER_OFFSET : r->start.from,
-                 .value = r->mailbox ? r->lanes[i].position : r->start.value, .epoch = r->lanes[i].epoch);
+                 .value = r->mailbox ? r->lanes[i].position : r->start.value, .epoch = r->lanes[i].epoch,
+                 .log_time = r->lanes[i].log_time);
         start_list[i] = &starts[i];
     }
     for (size_t i = 0; i < r->held_count; i++) {
@@ -113,6 +114,7 @@ static void on_subscribed(struct sim *s, struct sim_reader *r, const Mr__Subscri
     for (size_t i = 0; !r->mailbox && i < m->n_positions; i++) {
         r->lanes[i].position = m->positions[i];
         r->lanes[i].epoch = m->epochs[i];
+        r->lanes[i].log_time = i < m->n_log_times ? m->log_times[i] : 0;
     }
     r->mailbox = m->mailbox_id;
     r->subscribed = true;
@@ -143,6 +145,7 @@ static void on_delivery(struct sim *s, struct sim_reader *r, const Mr__Delivery 
     maybe_lose(s, r, d);
     r->lanes[d->partition].position = d->first_offset + d->count;
     r->lanes[d->partition].epoch = d->epoch;
+    r->lanes[d->partition].log_time = d->log_time;
     for (uint32_t i = 0; i < d->count; i++)
         r->held[r->held_count++] =
             *NEW(settlement, .kind = kinds[rng_below(&s->readers->dice, 4)], .partition = d->partition,

@@ -11,6 +11,7 @@ enum { SIM_READERS = 4, READER_CREDIT_MAX = 40 };
 
 struct reader_lane { /* in one partition */
     uint64_t position, epoch;
+    int64_t log_time;
     uint64_t committed; /* the next offset when the reader asked for its start */
     bool start_checked;
 };

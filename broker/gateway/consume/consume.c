@@ -192,7 +192,7 @@ void on_attach_reply(void *ctx, struct link *link, const void *header, struct bo
     struct consumer *c = find_named(l, p, &m->consumer_id, m->subscription);
     if (!c || (m->connection && m->connection != c->connection))
         return;
-    if (m->code == ERR_OK && (!c->starts || position_started(c, p->number, m->position, m->epoch))) {
+    if (m->code == ERR_OK && (!c->starts || position_started(c, p->number, m->position, m->epoch, m->log_time))) {
         consumer_attached(&g->consume->consumers, c, p->number);
         reader_report_later(g, c);
         if (p->number == 0 || c->starts) {
@@ -540,7 +540,8 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
         .first = d->first_offset, .count = d->count, .epoch = d->epoch, .number = d->delivery_number};
     struct consumer *c = find_named(l, p, &m->consumer_id, m->subscription);
     struct session *s = c ? sessions_find(g, c->session) : NULL;
-    if (!s || (c->starts && !position_advance(&g->consume->consumers, c, p->number, &run, d->skipped)) ||
+    if (!s ||
+        (c->starts && !position_advance(&g->consume->consumers, c, p->number, &run, d->skipped, d->log_time)) ||
         !consumer_delivered(&g->consume->consumers, c, p->number, &run, body->size)) {
         /* meanwhile, the consumer has left or the leader has changed */
         if (!is_readers_group(m->subscription))

@@ -48,7 +48,7 @@ void reader_set_starts(struct consumer *c, const Mr__Subscribe *m) {
     for (uint32_t i = 0; m->n_starts && i < c->group->partitions; i++) {
         const Mr__ReaderStart *in = m->starts[m->n_starts > 1 ? i : 0];
         bool resumes = m->mailbox_id && in->from == READER_OFFSET;
-        position_set_start(c, i, (struct reader_start){in->from, resumes, in->value, in->epoch});
+        position_set_start(c, i, (struct reader_start){in->from, resumes, in->value, in->epoch, in->log_time});
     }
 }
 
@@ -58,6 +58,7 @@ void reader_fill_attach(const struct consumer *c, uint32_t partition, Mr__Attach
     start->from = s->from;
     start->value = s->value;
     start->epoch = s->epoch;
+    start->log_time = s->log_time;
     m->start = start;
     m->newcomer = !s->resolved;
     m->n_held = 0;
@@ -65,12 +66,14 @@ void reader_fill_attach(const struct consumer *c, uint32_t partition, Mr__Attach
 }
 
 void reader_fill_subscribed(const struct consumer *c, Mr__Subscribed *m) {
-    size_t count = m->n_positions = m->n_epochs = c->group->partitions;
-    m->positions = xcalloc(2 * count, sizeof *m->positions);
+    size_t count = m->n_positions = m->n_epochs = m->n_log_times = c->group->partitions;
+    m->positions = xcalloc(3 * count, sizeof *m->positions);
     m->epochs = m->positions + count;
+    m->log_times = (int64_t *)m->epochs + count;
     for (size_t i = 0; i < count; i++) {
         m->positions[i] = c->starts[i].value;
         m->epochs[i] = c->starts[i].epoch;
+        m->log_times[i] = c->starts[i].log_time;
     }
 }
 

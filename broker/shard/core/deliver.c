@@ -82,6 +82,7 @@ static void send_frame(struct hosted_partition *h, struct shard_link *l, const s
     d.skipped = e->deliver.skipped;
     d.ack_may_wait = e->deliver.ack_may_wait;
     d.overtaken = e->deliver.overtaken;
+    d.log_time = e->deliver.to_reader ? e->deliver.stamp : 0;
     d.crc = body_crc(0, run, 0);
     run = share_if_repeated(h->shard, run, d.crc);
     frame_send_shard_delivery(shard_out(l), &m, &run, 1);

@@ -16,6 +16,7 @@
 #include "testing/fault.h"
 #include "base/level.h"
 #include "testing/mutation.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 #include "shard/core/limit_events.h"
@@ -167,7 +168,8 @@ static void attach_reader(struct shard_link *l, struct hosted_partition *h, cons
     struct reader_attach a = {.id = id,
                               .owner = owner,
                               .place = {l->id, m->connection},
-                              .start = {m->start->from, !m->newcomer, m->start->value, m->start->epoch},
+                              .start = {m->start->from, !m->newcomer, m->start->value, m->start->epoch,
+                                        m->start->log_time},
                               .reports_progress = m->reports_progress,
                               .passive = m->passive,
                               .total_credit = m->total_credit,
@@ -522,11 +524,12 @@ static void send_ready(struct hosted_partition *h, const struct mailbox_effect *
 
 static void send_started(struct hosted_partition *h, const struct mailbox_effect *e) {
     struct shard_link *l = gateways_find(h->shard, e->started.place.gateway);
+    int64_t log_time = MAX(mailbox_last_stamp(h->partition->mailbox), 1);
     if (l)
         SEND(shard_out(l), attach_reply, .partition = h->id,
              .consumer_id = CONSUMER_BYTES(&e->started.consumer), .subscription = (char *)READERS_GROUP,
              .connection = e->started.place.connection, .position = e->started.position,
-             .epoch = e->started.epoch);
+             .epoch = e->started.epoch, .log_time = e->started.epoch ? log_time : 0);
 }
 
 void gateways_return_credit(struct hosted_partition *h, uint64_t gateway, const struct consumer_id *consumer,

@@ -14,6 +14,7 @@ struct reader {
     struct position {
         uint64_t offset;
         uint64_t epoch; /* tells a later leader whether the offsets before it were lost and used again */
+        int64_t log_time; /* the same after a restore, which uses epochs again too */
     } positions[];
 };
 
@@ -53,6 +54,7 @@ Mr__ReaderStart **reader_starts(const struct reader *r, size_t *count) {
         items[i].from = r->partitions ? MR_FROM_OFFSET : r->from;
         items[i].value = r->partitions ? r->positions[i].offset : r->from_value;
         items[i].epoch = r->partitions ? r->positions[i].epoch : 0;
+        items[i].log_time = r->partitions ? r->positions[i].log_time : 0;
     }
     return list;
 }
@@ -66,7 +68,8 @@ const char *reader_subscribed(mr_consumer *k, const Mr__Subscribed *m) {
     k->reader = xrealloc(k->reader, sizeof *k->reader + m->n_positions * sizeof(struct position));
     k->reader->partitions = m->n_positions;
     for (size_t i = 0; i < m->n_positions; i++)
-        k->reader->positions[i] = (struct position){m->positions[i], i < m->n_epochs ? m->epochs[i] : 0};
+        k->reader->positions[i] = (struct position){m->positions[i], i < m->n_epochs ? m->epochs[i] : 0,
+                                                    i < m->n_log_times ? m->log_times[i] : 0};
     return NULL;
 }
 
@@ -92,7 +95,8 @@ const char *reader_delivery_error(const struct reader *r, const Mr__Delivery *m)
 }
 
 void reader_advance(struct run *run, const Mr__Delivery *m) {
-    run->consumer->reader->positions[m->partition] = (struct position){m->first_offset + m->count, m->epoch};
+    run->consumer->reader->positions[m->partition] =
+        (struct position){m->first_offset + m->count, m->epoch, m->log_time};
     run->attempt = 1;
     run->redelivered = false;
     if (m->overtaken && m->skipped)

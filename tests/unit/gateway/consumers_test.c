@@ -489,18 +489,18 @@ STORY(readers, credit_waits_for_all_positions) {
     consumer_ready(&table, c, 0, 5, SMALL);
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         cr_assert_str_eq(pump(), "");
-        cr_assert(position_started(c, p, 7, 1));
+        cr_assert(position_started(c, p, 7, 1, 0));
         consumer_attached(&table, c, p);
     }
     cr_assert_str_eq(pump(), "c1 p0 +5, ");
-    cr_assert_not(position_started(c, 0, 8, 1));
+    cr_assert_not(position_started(c, 0, 8, 1, 0));
 }
 
 STORY(readers, a_hole_makes_the_reader_attach_again) {
     struct consumer *c = reader(1, 10, true);
-    cr_assert(position_advance(&table, c, 0, &(struct unacked_range){.first = 5, .count = 2, .epoch = 1}, 5));
+    cr_assert(position_advance(&table, c, 0, &(struct unacked_range){.first = 5, .count = 2, .epoch = 1}, 5, 0));
     cr_assert_not(
-        position_advance(&table, c, 0, &(struct unacked_range){.first = 8, .count = 1, .epoch = 1}, 0));
+        position_advance(&table, c, 0, &(struct unacked_range){.first = 8, .count = 1, .epoch = 1}, 0, 0));
     cr_assert(c->parts[0].state == PART_IDLE && c->starts[0].value == 7);
 }
 
