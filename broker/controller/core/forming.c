@@ -283,6 +283,8 @@ static const char *wait_reason(const struct controller *c, const struct peer *p)
         return "";
     if (!c->empty)
         return NULL; /* this node was in a cluster, and waits for its metadata */
+    if (p->introduction.cluster_id && c->claimed)
+        return "its cluster has to take this node back; without most of its disks, it needs --recover-cluster";
     if (p->introduction.cluster_id)
         return "it already belongs to a cluster; to join that cluster, configure 'join' instead of 'initial'";
     if (is_at_other_site(c, p))

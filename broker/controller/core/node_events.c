@@ -54,7 +54,8 @@ static void node_changed(struct controller *c, const struct metadata_node *n, bo
         controller_event(c, LOG_INFO, EVENT_NODE_JOINED, name, "node %s joined the cluster (%s)", name,
                          n->info.cluster_address);
     else if (reports && s->controller != n->info.controller)
-        controller_event(c, LOG_WARN, EVENT_NODE_JOINED, name, "node %s is back with an empty disk", name);
+        controller_event(c, LOG_WARN, EVENT_NODE_JOINED, name,
+                         "node %s is back with an empty disk, or with one that it had earlier", name);
     else if (reports && s->state != n->state)
         report_state(c, n);
     s->emptied = s->emptied && s->state == n->state;

@@ -91,6 +91,18 @@ static bool is_cut_off(const struct controller *c) {
     return lost && lost * 2 >= voters->count && (!leader || leader == c->self || is_lost(c, leader));
 }
 
+/* So many voters run with an empty data folder that the others can be no majority, wherever they are. */
+static bool has_lost_most_disks(const struct controller *c) {
+    const struct replica_set *voters = replica_voters(c->replica);
+    uint32_t emptied = 0;
+    for (const struct peer *p = c->peers; p; p = p->next) {
+        const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
+        bool is_empty = p->link && p->introduced && p->introduction.empty;
+        emptied += is_empty && n && replica_set_has(voters, n->info.controller) && n->info.controller != p->member;
+    }
+    return emptied * 2 >= voters->count;
+}
+
 static bool clock_differs(const struct peer *p) {
     return p->link && llabs(p->clock_offset) >= CLOCK_OFFSET_US_MAX;
 }
@@ -321,7 +333,13 @@ void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__
         warn(c, status, "second-cluster", own, TEXT_SECOND_CLUSTER, own, c->superseded);
     if (is_removed(c))
         warn(c, status, "removed", own, TEXT_REMOVED, own);
-    if (status->cut_off)
+    if (status->cut_off && has_lost_most_disks(c))
+        warn(c, status, "cut-off", own,
+             "node %s is cut off: most nodes run with empty data folders. If their volumes are only not mounted, "
+             "mount them and restart those nodes. Otherwise stop all nodes, and run 'mailroomd --recover-cluster' "
+             "on node %s",
+             own, own);
+    else if (status->cut_off)
         warn(c, status, "cut-off", own,
              "node %s is cut off: it reaches no majority of the nodes. They may still be working, so ask "
              "another node",

@@ -71,6 +71,34 @@ class Rescue(harness.Case):
         last.kill()
         self.assertEqual(sorted(m['body'][0] for m in cluster.consume('orders', 90)), ['x'] * 60 + ['y'] * 30)
 
+    def test_the_advice_when_most_nodes_return_empty(self):
+        cluster = self.start(3)
+        *emptied, last = cluster.nodes
+        harness.until(lambda: all(node['may_go'] for node in last.json('cluster status')['nodes']), 'three voters')
+        cluster.kill()
+        last.start()
+        harness.until(lambda: 'ask another node' in last.cli('cluster status').stdout, 'the usual advice')
+        for node in emptied:
+            shutil.rmtree(node.data)
+            node.start()
+        for node in cluster.nodes:
+            harness.until(lambda node=node: '--recover-cluster' in node.cli('cluster status', check=False).stdout)
+
+    def test_the_advice_for_a_volume_that_is_not_mounted(self):
+        cluster = self.start(3)
+        cluster.cli('mailbox create single --replicas 1')
+        cluster.cli('publish single kept')
+        node = cluster.leader('single')
+        node.stop()
+        node.data.rename(node.folder / 'volume')
+        node.start()
+        harness.until(lambda: 'mount it and restart' in cluster.cli('explain single', check=False).stdout, 'the advice')
+        node.stop()
+        shutil.rmtree(node.data)
+        (node.folder / 'volume').rename(node.data)
+        node.start()
+        self.assertEqual(harness.bodies(cluster.consume('single', 1)), ['kept'])
+
     def test_surviving_zone_keeps_all_its_nodes(self):
         cluster = self.start(6, lambda node: {'zone': 'a' if node.name <= 'n3' else 'b'})
         lost, kept = cluster.nodes[:3], cluster.nodes[3:]
