@@ -20,13 +20,13 @@
 #include "base/certificate.h"
 #include "base/counters.h"
 #include "base/log.h"
+#include "config/first_end.h"
 #include "config/memory.h"
 #include "model/users.h"
 #include "client/json/json.h"
 #include "client/lib/proxy/proxy.h"
 #include "front/access.h"
 #include "front/keyfile.h"
-#include "peering/security.h"
 #include "supervisor/child.h"
 #include "supervisor/footprint.h"
 #include "supervisor/process_block.h"
@@ -237,7 +237,7 @@ static bool renew_keys(struct admin *a) {
     if (!keys)
         return true;
     http_tls_renew(keys);
-    a->first_end = security_first_end("admin", keys);
+    a->first_end = first_end_of("admin", keys);
     if (a->logins)
         logins_trust(a->logins, keys->authorities);
     return keyfile_write(&a->credentials, child_config(a->child)->cluster, a->logins ? USER_NODE : NULL,

@@ -28,7 +28,7 @@ admin_sources = files(
   'http/door.c', 'http/head.c', 'http/http.c', 'http/late_escapes.c', 'http/room.c', 'http/tls.c',
   'budget/charge.c', 'budget/list_budget.c',
 )
-admin_dependencies = [wire, config, front, supervisor, client_json, definitions, dep_microhttpd, dep_gnutls, dep_threads, dep_xxhash,
+admin_dependencies = [wire, config, first_end, front, supervisor, client_json, definitions, dep_microhttpd, dep_gnutls, dep_threads, dep_xxhash,
   dep_sodium]
 admin = declare_dependency(
   link_with: [

@@ -321,12 +321,14 @@ static bool seek(struct dispatcher *d, struct mailbox_reader *r, const struct re
     if (at.index && !merged)
         return false;
     bool within = merged && !MUTATED(merged_times_ignored);
-    *offset = at.offset + (within ? batch_position_since(body_head(merged), body_head_size(merged), stamp) : 0);
+    *offset =
+        at.offset + (within ? batch_position_since(body_head(merged), body_head_size(merged), stamp) : 0);
     return true;
 }
 
-/* A log that was restored from a copy uses offsets and epochs again, but not times. So the reader goes back to
- * the first message that is newer than its position, or to the log's end. False: the reader waits for a batch. */
+/* A log that was restored from a copy uses offsets and epochs again, but not times. So the reader goes back
+ * to the first message that is newer than its position, or to the log's end. False: the reader waits for a
+ * batch. */
 static bool follow_restore(struct dispatcher *d, struct mailbox_reader *r, const struct readers_log *log) {
     if (!r->start.resolved || r->start.log_time <= 0)
         return true;

@@ -68,23 +68,6 @@ struct tls_keys *security_amqp_keys(const struct config *config, const struct ke
     return keys;
 }
 
-struct first_end security_first_end(const char *set, const struct key_texts *texts) {
-    const struct {
-        const char *set, *file, *chain;
-    } paths[] = {{"cluster", "cluster.crt", texts->of_cluster},
-                 {"gateway", "gateway.crt", texts->of_gateway},
-                 {"admin", "admin.crt", texts->of_admin},
-                 {"", SECURITY_CLIENTS_FILE, texts->clients_certificate}};
-    struct first_end first = {.file = ""};
-    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
-        const char *chain = strcmp(paths[i].set, set) == 0 ? texts->certificate : paths[i].chain;
-        struct path_end end = certificate_path_end(chain ? chain : "", texts->authorities);
-        if (end.until && (!first.until || end.until < first.until))
-            first = (struct first_end){end.until, end.is_in_authorities ? "ca.crt" : paths[i].file};
-    }
-    return first;
-}
-
 enum err security_load(struct security *s, const struct config *config, const char *set,
                        const struct key_texts *texts, struct err_detail *detail) {
     struct tls_keys *own = texts ? load_own(config, set, texts, detail) : NULL;
@@ -101,7 +84,7 @@ enum err security_load(struct security *s, const struct config *config, const ch
     s->nodes.accepts_plain = s->clients.accepts_plain = config->tls_mode != TLS_REQUIRE;
     s->clients.keys = clients;
     s->clients.for_all = true;
-    s->end = own ? security_first_end(set, texts) : (struct first_end){.file = ""};
+    s->end = own ? first_end_of(set, texts) : (struct first_end){.file = ""};
     s->warn_at = 0;
     return ERR_OK;
 }
@@ -166,8 +149,8 @@ void security_remind(struct security *s) {
     if (now < s->warn_at || until - now > SECURITY_WARN_DAYS * DAY_S)
         return;
     s->warn_at = now + DAY_S;
-    const char *ends = until > now ? "expires" : "has expired";
-    if (strcmp(s->end.file, SECURITY_CLIENTS_FILE) == 0) {
+    const char *ends = until > now ? "expires" : "expired";
+    if (strcmp(s->end.file, FIRST_END_CLIENTS_FILE) == 0) {
         log_warn("the certificate of tls.clients %s on %s: replace its files", ends,
                  certificate_date(until, date));
         return;

@@ -13,6 +13,7 @@
 #define MAILROOM_WIRE_SECURITY_H
 
 #include "config/config.h"
+#include "config/first_end.h"
 #include "config/key_texts.h"
 #include "wire/frames.h"
 #include "wire/link.h"
@@ -20,16 +21,6 @@
 
 /* Log a warning each day from this time before a certificate expires. */
 enum { SECURITY_WARN_DAYS = 30 };
-
-#define SECURITY_CLIENTS_FILE "tls.clients.certificate"
-
-/* The earliest end on the paths of all certificates of the node. */
-struct first_end {
-    int64_t until;    /* seconds since 1970 */
-    const char *file; /* static: a name in tls.folder, or SECURITY_CLIENTS_FILE */
-};
-/* set: the one whose certificate and key `texts` has. */
-struct first_end security_first_end(const char *set, const struct key_texts *texts);
 
 /* Zeroed: no TLS. */
 struct security {

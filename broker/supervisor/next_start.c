@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * A running node keeps its old certificates and configuration if it refuses new ones, but its next start would
- * need the refused files. So after a refusal, a separate process checks the files as a start does, again and again
- * until they are fit. Meanwhile the controller shows the reason in `cluster status`.
+ * A running node keeps its old certificates and configuration if it refuses new ones, but its next start
+ * would need the refused files. So after a refusal, a separate process checks the files as a start does,
+ * again and again until they are fit. Meanwhile the controller shows the reason in `cluster status`.
  */
 #include <fcntl.h>
 #include <signal.h>

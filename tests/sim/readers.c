@@ -81,10 +81,9 @@ static void subscribe(struct sim *s, struct sim_reader *r, struct box *b) {
     if (!r->mailbox)
         draw_start(s, r, b);
     for (size_t i = 0; i < count; i++) {
-        starts[i] =
-            *NEW(reader_start, .from = r->mailbox ? READER_OFFSET : r->start.from,
-                 .value = r->mailbox ? r->lanes[i].position : r->start.value, .epoch = r->lanes[i].epoch,
-                 .log_time = r->lanes[i].log_time);
+        starts[i] = *NEW(reader_start, .from = r->mailbox ? READER_OFFSET : r->start.from,
+                         .value = r->mailbox ? r->lanes[i].position : r->start.value,
+                         .epoch = r->lanes[i].epoch, .log_time = r->lanes[i].log_time);
         start_list[i] = &starts[i];
     }
     for (size_t i = 0; i < r->held_count; i++) {

@@ -98,7 +98,8 @@ static bool has_lost_most_disks(const struct controller *c) {
     for (const struct peer *p = c->peers; p; p = p->next) {
         const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
         bool is_empty = p->link && p->introduced && p->introduction.empty;
-        emptied += is_empty && n && replica_set_has(voters, n->info.controller) && n->info.controller != p->member;
+        emptied +=
+            is_empty && n && replica_set_has(voters, n->info.controller) && n->info.controller != p->member;
     }
     return emptied * 2 >= voters->count;
 }
@@ -315,7 +316,8 @@ static void add_shortages(struct controller *c, Mr__ClusterStatus *status, const
 static void add_start_obstacle(struct controller *c, Mr__ClusterStatus *status, const char *node,
                                const Mr__Heartbeat *m) {
     if (m && m->start_obstacle[0])
-        warn(c, status, "would-not-start", node, "node %s would not start again: %s", node, m->start_obstacle);
+        warn(c, status, "would-not-start", node, "node %s would not start again: %s", node,
+             m->start_obstacle);
 }
 
 void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__ClusterStatus *status) {
@@ -335,8 +337,10 @@ void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__
         warn(c, status, "removed", own, TEXT_REMOVED, own);
     if (status->cut_off && has_lost_most_disks(c))
         warn(c, status, "cut-off", own,
-             "node %s is cut off: most nodes run with empty data folders. If their volumes are only not mounted, "
-             "mount them and restart those nodes. Otherwise stop all nodes, and run 'mailroomd --recover-cluster' "
+             "node %s is cut off: most nodes run with empty data folders. If their volumes are only not "
+             "mounted, "
+             "mount them and restart those nodes. Otherwise stop all nodes, and run 'mailroomd "
+             "--recover-cluster' "
              "on node %s",
              own, own);
     else if (status->cut_off)

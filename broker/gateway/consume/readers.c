@@ -48,7 +48,8 @@ void reader_set_starts(struct consumer *c, const Mr__Subscribe *m) {
     for (uint32_t i = 0; m->n_starts && i < c->group->partitions; i++) {
         const Mr__ReaderStart *in = m->starts[m->n_starts > 1 ? i : 0];
         bool resumes = m->mailbox_id && in->from == READER_OFFSET;
-        position_set_start(c, i, (struct reader_start){in->from, resumes, in->value, in->epoch, in->log_time});
+        position_set_start(c, i,
+                           (struct reader_start){in->from, resumes, in->value, in->epoch, in->log_time});
     }
 }
 

@@ -13,7 +13,7 @@ struct reader {
     size_t partitions; /* 0: the cluster has not turned the start into positions yet */
     struct position {
         uint64_t offset;
-        uint64_t epoch; /* tells a later leader whether the offsets before it were lost and used again */
+        uint64_t epoch;   /* tells a later leader whether the offsets before it were lost and used again */
         int64_t log_time; /* the same after a restore, which uses epochs again too */
     } positions[];
 };

@@ -94,12 +94,15 @@ static const char *recover(struct explain *x, const struct partition_status *p, 
     size_t nodes = 0;
     /* The others may be serving the mailbox: only a node in the majority can tell that data is lost. */
     if (!x->cluster || x->cluster->cut_off)
-        return fmt(x, "Ask another node with --server, because this one may be cut off: see 'mailroom cluster status'. %s",
+        return fmt(x,
+                   "Ask another node with --server, because this one may be cut off: see 'mailroom cluster "
+                   "status'. %s",
                    first);
     for (size_t i = 0; i < p->copies_count; i++)
         nodes += p->copies[i]->node[0] != 0;
     if (p->copies_count && !nodes)
-        return "The disks with its data were replaced. If a volume is only not mounted, mount it and restart its "
+        return "The disks with its data were replaced. If a volume is only not mounted, mount it and restart "
+               "its "
                "node. Otherwise the data is lost: create another mailbox, and fill it from a backup";
     return fmt(x, "%s. If the data is lost for good, read 'mailroom mailbox recover --help'. %s", first,
                best_copy(x, p));
