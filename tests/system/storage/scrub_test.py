@@ -115,7 +115,7 @@ class Scrub(harness.Case):
             result = cluster.cli(f'node {command} n1', check=False)
             self.assertEqual(result.returncode, 1)
             self.assertIn(advice, result.stderr)
-            self.assertEqual(node.pids(), before)
+            until(lambda: node.pids() == before, 'the same processes, once the check of the next start has ended')
 
         (node.data / 'controller').rename(node.folder / 'controller')
         expect_refusal('upgrade')  # even before the node has noticed
