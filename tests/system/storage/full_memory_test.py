@@ -55,14 +55,15 @@ class FullMemory(harness.Case):
         full = self.cluster['n3']
         self.do('mailbox create q --partitions 8 --dedup-window 24h')
         rounds = 0
-        while self.cluster['n1'].metric('mailroom_backlog_memory_bytes') < 48 * small_disks.MIB:
+        while self.cluster['n1'].metric('mailroom_backlog_memory_bytes') < 60 * small_disks.MIB:
             self.do(f'publish q x --id {rounds} --count 100000')
             rounds += 1
         self.await_wait('q', full)
         full.restart()
         self.await_wait('q', full)
         until(lambda: full.http('/readyz/serving')[0] == 200, 'the node to serve')
-        self.assertLess(self.part(full), 1.5)  # a table of ids doubles in one step
+        # The others hold three times its limit. Its eight tables of ids fill evenly, so all can double in one step.
+        self.assertLess(self.part(full), 2.5)
         self.do('mailbox update q --dedup-window 1s', 'mailbox purge q')
         small_disks.await_caught_up(self.cluster, 'q', full)
         until(lambda: self.part(full) < 0.5, 'free memory')
