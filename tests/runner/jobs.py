@@ -33,6 +33,7 @@ NICE = '10'  # of the jobs that compute
 DEADLINE_S = 80 * 60
 EXIT_SKIPPED = 77
 REASON_LINES = 50
+LAST_WORDS_LINES = 12  # beside the causes that the harness names
 SILENCE_S = 15  # after so long without a result, the running jobs are named
 NINJA_STEP = re.compile(r'^\[(\d+/\d+)\] .*\n?', re.M)
 # A skipped case, as criterion, unittest and our scripts print it.
@@ -165,8 +166,11 @@ def run_all(waiting: list[Job]) -> list[Result]:
 
 
 def reason_of(output: str) -> str:
-    """The lines of criterion with the failures, or else the end of the output."""
+    """The lines of criterion or of the harness with the failures, or else the end of the output."""
     lines = output.splitlines()
+    causes = [line for line in lines if line.startswith('[CAUSE]')]
+    if causes:
+        return '\n'.join([*lines[-LAST_WORDS_LINES:], *causes[:REASON_LINES]])
     told = [line for line in lines if line.startswith(('[----]', '[FAIL]', '[CRASH]'))]
     return '\n'.join((told if len(told) > 1 else lines)[-REASON_LINES:])
 

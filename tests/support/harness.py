@@ -39,6 +39,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import traceback
 import unittest
 import urllib.error
 import urllib.parse
@@ -55,6 +56,7 @@ SKIPPED = 77  # exit code
 
 sys.path.append(str(ROOT / 'tests/support'))
 import mishaps  # noqa: E402
+import shown_times  # noqa: E402
 import witnesses  # noqa: E402
 
 witness = witnesses.Witness()
@@ -122,6 +124,7 @@ def run(command, check=True, input=None, binary=False, timeout=2 * PATIENCE, **o
         out, err = process.communicate(input.encode() if isinstance(input, str) else input, timeout)
     finally:
         end(process)
+    shown_times.watch_clock()
     err = err.decode(errors='replace')
     witness.note(mishaps.in_errors(err))
     if check and process.returncode:
@@ -193,7 +196,7 @@ class Client:
                    **options)
 
     def json(self, line, *words, **options):
-        return json.loads(self.cli('--json ' + line, *words, **options).stdout)
+        return shown_times.loads(self.cli('--json ' + line, *words, **options).stdout)
 
     def background(self, line, *words, prefix=(), program=MAILROOM, **options):
         """Start mailroom, as spawn does."""
@@ -209,7 +212,7 @@ class Client:
     def consume(self, mailbox, count, *words, **options):
         """Consume and ack `count` messages; returns their JSON objects."""
         result = self.cli(f'consume --format json --count {count} --wait {PATIENCE}s', mailbox, *words, **options)
-        return [json.loads(line) for line in result.stdout.split('\n') if line]
+        return [shown_times.loads(line) for line in result.stdout.split('\n') if line]
 
 
 class Node(Client):
@@ -582,6 +585,22 @@ def bodies(messages):
 class _Result(unittest.TextTestResult):
     def _exc_info_to_string(self, err, test):
         return super()._exc_info_to_string(err, test) + ''.join(c.last_words() for c in Cluster.current)
+
+    def addFailure(self, test, err):
+        self._summarize(test, err)
+        super().addFailure(test, err)
+
+    def addError(self, test, err):
+        self._summarize(test, err)
+        super().addError(test, err)
+
+    def _summarize(self, test, err):
+        """One line for the runner's summary, which has no room for the logs."""
+        frames = [f for f in traceback.extract_tb(err[2]) if f.filename.endswith('_test.py')]
+        place = f'{Path(frames[-1].filename).name}:{frames[-1].lineno}' if frames else ''
+        step = f' (the wall clock was stepped by {shown_times.stepped_s():.3f} s)' if shown_times.stepped_s() else ''
+        text = ' '.join(str(err[1]).split())[:400]
+        self.stream.writeln(f'\n[CAUSE] {test.id()} {place}{step}: {err[0].__name__}: {text}')
 
 
 def main():

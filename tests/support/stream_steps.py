@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Creates, fills and reads a stream with the command line."""
 
+from shown_times import Time
+
 
 def create(client, name, words=''):
     client.cli(f'mailbox create {name} --stream {words}')
@@ -11,4 +13,4 @@ def publish(client, name, count, size=1, **options):
 
 
 def places(messages):
-    return [(message['offset'], message['time'], message['body']) for message in messages]
+    return [(message['offset'], Time(message['time']), message['body']) for message in messages]

@@ -1,13 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Release 0.2.0 keeps working: the tests of release_0_1_test.py, and all features that it added."""
 
-import json
-
 import pika
 
 import harness
 import earlier
 import release_0_1_test
+import shown_times
 from harness import bodies
 
 SETUP = '''
@@ -51,7 +50,7 @@ class Release(release_0_1_test.Data):
         """Everything that is stored, as an export shows it."""
         lines = {name: cluster.cli('mailbox export', name, **how).stdout.splitlines()
                  for name in ('mail', 'failed', 'grave', 'stuck', 'vh.shop.tot_40shop')}
-        return {name: [json.loads(line) for line in lines[name]] for name in lines}
+        return {name: [shown_times.loads(line) for line in lines[name]] for name in lines}
 
     def store(self, cluster):
         for line in SETUP.strip().splitlines():

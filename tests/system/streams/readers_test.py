@@ -159,7 +159,8 @@ class Faults(Case):
         for node in cluster.nodes:
             harness.until(lambda: 0 < node.metric('mailroom_backlog_memory_bytes') < count * unmerged_bytes * 3 / 4)
         cluster.leader('s').kill()
-        self.assertEqual(places(Reader(cluster, 's').take(count)), places(map(json.loads, before)))
+        for got, stored in zip(places(Reader(cluster, 's').take(count)), places(map(json.loads, before)), strict=True):
+            self.assertEqual(got, stored)
 
     def test_a_switch_a_promotion_and_a_restore_of_its_gap(self):
         sites = self.enterContext(two_sites.Sites())
