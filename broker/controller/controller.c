@@ -18,6 +18,7 @@
 #include "base/counters.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "base/storage_wait.h"
 #include "base/utf8.h"
 #include "config/memory.h"
@@ -30,6 +31,8 @@
 #include "supervisor/process_block.h"
 #include "supervisor/trial_file.h"
 #include "wire/turn_meter.h"
+
+enum { LEAVE_US_MAX = 200000 }; /* a stop waits so long for controller_has_taken_leave */
 
 #define PROCESS_OF(timer, field)                                                                             \
     ((struct controller_process *)((char *)(timer)-offsetof(struct controller_process, field)))
@@ -247,6 +250,8 @@ static void on_turn(void *ctx, struct loop *loop) {
     child_readiness(p->child, p->controller.readiness.state, p->controller.readiness.reason);
     if (controller_settled(&p->controller))
         child_settled(p->child);
+    if (loop_timer_started(&p->stop_timer) && controller_has_taken_leave(&p->controller))
+        loop_timer_start(p->loop, &p->stop_timer, p->stops_at);
     /* This turn may have ended a rest, or need an earlier tick. */
     usec_t beat = next_heartbeat(p);
     if (loop_timer_started(&p->heartbeat_timer) && beat < p->heartbeat_timer.at)
@@ -297,9 +302,9 @@ static void on_stopped(struct loop_timer *timer) {
 static void begin_stop(struct controller_process *p) {
     if (p->controller.stopping)
         return;
-    usec_t wait = controller_stop(&p->controller);
+    p->stops_at = loop_now(p->loop) + controller_stop(&p->controller);
     p->stop_timer.fire = on_stopped;
-    loop_timer_start(p->loop, &p->stop_timer, loop_now(p->loop) + wait);
+    loop_timer_start(p->loop, &p->stop_timer, MAX(p->stops_at, loop_now(p->loop) + LEAVE_US_MAX));
 }
 
 static void renew_keys(struct controller_process *p) {

@@ -15,11 +15,13 @@
 #include "base/reason.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
+#include "peering/replication.h"
 #include "wire/hello.h"
 #include "wire/refusal.h"
 
 enum { IPC_MODE = 0600, PROMISE_AGAIN_US = 100000 };
 
+#define SCHEME         "tcp://"
 #define TEXT_SAME_NAME "node %.64s belongs to another cluster with the same name"
 
 /* A link to or from a controller, or from this node's gateway. */
@@ -29,6 +31,8 @@ struct process_link {
     bool front;                  /* and welcomed there as a gateway or amqp process */
     bool fenced;                 /* the peer has another generation */
     struct peer *dialled;        /* the controller that this side has dialled; NULL: an accepted link */
+    bool only_asks;              /* the side that has dialled wants a mark, and no link (core/moves.h) */
+    bool awaits_mark;            /* this side has asked, and got WELCOME */
     struct loop_timer hello_timer;
 };
 
@@ -62,12 +66,15 @@ static Mr__Identity identity_of(const struct controller *c) {
 }
 
 /* peer: NULL for a shard. */
-static void send_hello(struct controller *c, struct link *link, struct peer *peer) {
+static void send_hello(struct controller *c, struct link *link, struct peer *peer, bool only_asks) {
     struct hello offer = hello_of_nodes();
     Mr__Identity identity = identity_of(c);
     if (peer && metadata_node_named(c->metadata, peer->name))
         identity.dials = peer->name;
     fence_identity(c, NULL, &identity);
+    identity.only_asks = only_asks;
+    if (only_asks) /* the promotion of a copy must not supersede the original */
+        identity.announced = NULL;
     hello_send(link, &offer, NEW(hello, .identity = &identity, .name = (char *)c->config->node));
     controller_sent(c);
 }
@@ -164,12 +171,16 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
     bool controller = strcmp(m->identity->role, "controller") == 0;
     if (controller && m->version_max < LEVEL_OLDEST)
         forming_met_oldest(c, m->identity->node);
-    if (controller && generation_fits(l, m->identity) && !name_fits(l, m->identity))
+    l->only_asks = controller && m->identity->only_asks;
+    bool claims_name = controller && (l->only_asks || generation_fits(l, m->identity));
+    if (claims_name && !name_fits(l, m->identity))
         return;
     fence_identity(c, m->identity, &identity);
     enum err err = hello_answer(link, &offer, m, NEW(welcome, .identity = &identity), &agreed);
     controller_sent(c);
-    if (err != ERR_OK || l->fenced)
+    if (err == ERR_OK && l->only_asks)
+        marks_ask(link, &c->logs, m->identity->member);
+    if (err != ERR_OK || l->fenced || l->only_asks)
         return;
     loop_timer_stop(process_of(c)->loop, &l->hello_timer);
     l->front = !controller;
@@ -188,6 +199,28 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
     }
 }
 
+static void dialled_address(const struct peer *peer, char out[NODE_ADDRESS_BYTES_MAX + 1]) {
+    snprintf(out, NODE_ADDRESS_BYTES_MAX + 1, "%s", dialer_attempt_url(peer->dialer) + strlen(SCHEME));
+}
+
+/* Ends a link that only asks, which may free it. If the address is proven, the next attempt makes a real link. */
+static void on_answer(struct process_link *l, const Mr__History *m) {
+    struct peer *peer = l->dialled;
+    char address[NODE_ADDRESS_BYTES_MAX + 1];
+    dialled_address(peer, address);
+    dialer_settled(peer->dialer);
+    link_close(l->link.link, ERR_CLOSED, "the question is answered");
+    moves_answered(peer, address, m);
+}
+
+/* An earlier release takes the question for a real link. It also sends the mark first, but not to another
+ * generation. */
+static void await_answer(struct process_link *l, const Mr__Identity *who) {
+    l->awaits_mark = true;
+    if (link_level(l->link.link) < LEVEL_RESTRAINT && !fence_admits(l->link.controller, who))
+        on_answer(l, NULL);
+}
+
 static void on_welcome(struct process_link *l, const struct frame *frame) {
     struct controller *c = l->link.controller;
     struct link *link = l->link.link;
@@ -195,7 +228,13 @@ static void on_welcome(struct process_link *l, const struct frame *frame) {
     struct hello_agreed agreed;
     struct hello offer = hello_of_nodes();
     if (!m || !cluster_fits(l, m->identity) || !security_vouches(link, m->identity) ||
-        hello_welcomed(link, &offer, m, &agreed) != ERR_OK || !generation_fits(l, m->identity))
+        hello_welcomed(link, &offer, m, &agreed) != ERR_OK)
+        return;
+    if (l->only_asks) {
+        await_answer(l, m->identity);
+        return;
+    }
+    if (!generation_fits(l, m->identity))
         return;
     loop_timer_stop(process_of(c)->loop, &l->hello_timer);
     if (m->identity->member == c->self) {
@@ -240,25 +279,40 @@ static enum reason reason_of(const struct process_link *l, const Mr__Fail *m) {
     return strcmp(m->text, earlier) == 0 ? REASON_SECOND_CLUSTER : (enum reason)m->reason;
 }
 
+/* The peer's reason for closing the link. Only a node that this one has dialled may refuse its name: anyone can
+ * dial this node and send such a FAIL. */
+static void on_fail(struct process_link *l, const Mr__Fail *m) {
+    if (!m || !l->dialled)
+        return;
+    struct controller *c = l->link.controller;
+    struct peer *peer = l->dialled;
+    char address[NODE_ADDRESS_BYTES_MAX + 1];
+    bool is_name_taken = m->code == ERR_EXISTS && l->link.kind == LINK_NEW, only_asks = l->only_asks;
+    dialled_address(peer, address);
+    if (reason_of(l, m) == REASON_SECOND_CLUSTER) {
+        second_cluster_refused(c, peer);
+        warnings_foreign(c, peer->name);
+    }
+    if (m->code == ERR_VERSION && l->link.kind == LINK_NEW)
+        forming_met_oldest(c, peer->name);
+    link_close(l->link.link, ERR_CLOSED, m->text); /* on_outage reports it */
+    if (is_name_taken && only_asks)
+        moves_name_taken(peer, address, m->text);
+    else if (is_name_taken)
+        controllers_name_taken(c, m->text);
+}
+
 static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     struct process_link *l = ctx;
     bool counts = frame->type == FRAME_CENSUS_ASK || frame->type == FRAME_CENSUS;
     if (l->fenced)
         return;
     if (frame->type == FRAME_FAIL) {
-        /* The peer's reason for closing the link. Only a node that this one has dialled may refuse its name:
-         * anyone can dial this node and send such a FAIL. */
-        Mr__Fail *m = frame_read_fail(link, frame);
-        if (m && m->code == ERR_EXISTS && l->dialled && l->link.kind == LINK_NEW)
-            controllers_name_taken(l->link.controller, m->text);
-        if (m && l->dialled && reason_of(l, m) == REASON_SECOND_CLUSTER) {
-            second_cluster_refused(l->link.controller, l->dialled);
-            warnings_foreign(l->link.controller, l->dialled->name);
-        }
-        if (m && l->dialled && m->code == ERR_VERSION && l->link.kind == LINK_NEW)
-            forming_met_oldest(l->link.controller, l->dialled->name);
-        if (m && l->dialled)
-            link_close(link, ERR_CLOSED, m->text); /* on_outage reports it */
+        on_fail(l, frame_read_fail(link, frame));
+    } else if (l->awaits_mark && frame->type == FRAME_HISTORY) {
+        const Mr__History *m = frame_read_history(link, frame);
+        if (m)
+            on_answer(l, m);
     } else if (frame->type == FRAME_RESPONSE && l->front) {
         node_requests_answered(process_of(l->link.controller), frame_read_response(link, frame));
     } else if (frame->type == FRAME_TRAFFIC && (l->front || l->link.kind == LINK_CONTROLLER)) {
@@ -333,10 +387,13 @@ static void dial(struct controller_process *p, struct dialer **dialer, const cha
 static void on_dialer_up(void *ctx, struct dialer *dialer, struct link *link) {
     struct peer *peer = ctx;
     struct process_link *l = add(process_of(peer->controller), link);
+    char address[NODE_ADDRESS_BYTES_MAX + 1];
     l->dialled = peer;
     l->link.remote = true;
     peer->dialled = &l->link;
-    send_hello(peer->controller, link, peer);
+    dialled_address(peer, address);
+    l->only_asks = moves_must_ask(peer->controller, address);
+    send_hello(peer->controller, link, peer, l->only_asks);
 }
 
 static void on_dialer_frame(void *ctx, struct link *link, const struct frame *frame) {
@@ -373,7 +430,7 @@ void links_dial(void *host, struct peer *peer) {
     struct controller_process *p = host;
     char url[NODE_ADDRESS_BYTES_MAX + 8] = "";
     if (peer->address[0])
-        snprintf(url, sizeof url, "tcp://%s", peer->address);
+        snprintf(url, sizeof url, SCHEME "%s", peer->address);
     else
         remove_dialled_link(peer);
     struct link_options link = link_options_to(p, metadata_node_named(p->controller.metadata, peer->name));
@@ -384,7 +441,7 @@ void links_dial(void *host, struct peer *peer) {
 /* ---- shards ---- */
 
 static void on_shard_up(void *ctx, struct dialer *dialer, struct link *link) {
-    send_hello(((struct shard_peer *)ctx)->link.controller, link, NULL);
+    send_hello(((struct shard_peer *)ctx)->link.controller, link, NULL, false);
 }
 
 static void on_shard_frame(void *ctx, struct link *link, const struct frame *frame) {

@@ -55,6 +55,7 @@ struct controller_process {
     usec_t trial_began, trial_note_due; /* as if the node had run without a break */
     struct loop_watch child_watch;
     struct loop_timer beat_timer, tick_timer, heartbeat_timer, stop_timer;
+    usec_t stops_at; /* at the earliest, once stop_timer runs */
 };
 
 /* ---- disk.c: the journal's folder and thread ---- */

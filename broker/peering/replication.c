@@ -264,6 +264,10 @@ void marks_tell(struct link *link, const struct rlogs *s, const struct replica *
     frame_send_history(link, &m, NULL, 0);
 }
 
+bool marks_show_original(const struct rlogs *s, const Mr__History *m) {
+    return history_is_foreign(s, mark_of(m->yours));
+}
+
 bool marks_receive(struct rlogs *s, member_t peer, const Mr__History *m, usec_t now) {
     history_heard(s, peer, mark_of(m->mine));
     return history_check(s, mark_of(m->yours), now);

@@ -45,6 +45,8 @@ bool replication_read_set(const Mr__Set *in, struct replica_set *out);
 
 /* The first frame of a link. */
 void marks_ask(struct link *link, const struct rlogs *s, member_t peer);
+/* For the frame that marks_ask sends. True: its sender has met a journal of which this one is a copy. */
+bool marks_show_original(const struct rlogs *s, const Mr__History *m);
 /* Only after the peer has asked on this link, because it forgets the mark that it had. */
 /* `group`: the sender's replica of the metadata group; NULL for a shard. */
 void marks_tell(struct link *link, const struct rlogs *s, const struct replica *group);

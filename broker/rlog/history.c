@@ -12,6 +12,7 @@
 #include "testing/mutation.h"
 
 enum { HISTORY_VERSION = 1 }; /* later ones only append */
+enum { AGE_SHIFT = 32 };
 
 struct history_peer {
     member_t member;
@@ -84,7 +85,7 @@ static void store(struct rlogs *s, usec_t now) {
     struct disk_history *h = &s->history;
     struct encoder e = {0};
     usec_t earlier = h->extended_until - now;
-    current(h)->step += h->worked;
+    current(h)->step += h->worked + ((uint64_t)h->ages << AGE_SHIFT);
     encode_varint(&e, HISTORY_VERSION);
     encode_varint(&e, h->set_back);
     encode_varint(&e, h->new_from);
@@ -106,7 +107,7 @@ static void store(struct rlogs *s, usec_t now) {
     struct journal_checkpoint c = {.body = encoder_body(&e), .install = true};
     CHECK(journal_write_checkpoint(s->journal, HISTORY_ID, &c) == ERR_OK);
     body_drop(c.body);
-    h->worked = h->heard = false;
+    h->worked = h->heard = h->ages = false;
     h->unflushed = true;
     h->extension_written = h->extension;
     h->write_at = now + HISTORY_STEP_US + (usec_t)HASH_COUNT(h->peers) * HISTORY_STEP_US_PER_PEER;
@@ -210,9 +211,18 @@ bool history_turn(struct rlogs *s, usec_t now) {
         h->new_from = journal_trusted(s->journal);
         h->worked = true;
     }
-    if ((h->worked || h->heard) && h->peers && now >= h->write_at)
+    bool is_due = (h->worked || h->heard) && h->peers && now >= h->write_at;
+    if (is_due || h->ages)
         store(s, now);
     return false;
+}
+
+void history_age(struct rlogs *s) {
+    s->history.ages = true;
+}
+
+bool history_is_told(const struct rlogs *s) {
+    return !s->history.ages && history_own(s).start;
 }
 
 usec_t history_extension(struct rlogs *s, usec_t wanted) {
@@ -237,11 +247,28 @@ struct history_mark history_own(const struct rlogs *s) {
 
 /* ---- a journal that was set back ---- */
 
-static bool knows(const struct disk_history *h, struct history_mark mark) {
+uint32_t history_writes(struct history_mark mark) {
+    return (uint32_t)mark.step;
+}
+
+/* This journal's last mark of the same start; NULL: it has none. */
+static const struct history_mark *own_mark_of(const struct disk_history *h, struct history_mark mark) {
     for (size_t i = 0; i < h->starts_count; i++)
-        if (h->starts[i].random == mark.random && h->starts[i].step >= mark.step)
-            return true;
+        if (h->starts[i].random == mark.random)
+            return &h->starts[i];
+    return NULL;
+}
+
+static bool knows(const struct disk_history *h, struct history_mark mark) {
+    const struct history_mark *own = own_mark_of(h, mark);
+    if (own && history_writes(*own) >= history_writes(mark))
+        return true;
     return !mark.start || mark.start < h->forgotten_below;
+}
+
+bool history_is_foreign(const struct rlogs *s, struct history_mark mark) {
+    const struct history_mark *own = own_mark_of(&s->history, mark);
+    return mark.start && (!own || own->step < mark.step);
 }
 
 bool history_check(struct rlogs *s, struct history_mark mark, usec_t now) {

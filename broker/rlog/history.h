@@ -8,6 +8,9 @@
  * in their own journals. The first frame of each link returns it. A journal that does not know this mark was
  * set back: none of its replicas counts until it has caught up (replica_set_back).
  *
+ * The upper half of a step is the mark's age, which its owner raises although the logs write nothing. The age
+ * tells a copy of the journal from the original. A copy that lacks only age has not been set back.
+ *
  * All this is the checkpoint of the partition HISTORY_ID, which earlier releases set aside. As varints:
  *
  *   version, set_back, new_from, forgotten_below, lease extension,
@@ -22,6 +25,7 @@
 
 #define HISTORY_ID (UINT64_MAX - 1)
 #define FENCE_ID   (UINT64_MAX - 3) /* another partition without a log: see controller/core/fence.h */
+#define MOVES_ID   (UINT64_MAX - 4) /* the same: see controller/core/moves.h */
 
 enum {
     HISTORY_STARTS_MAX = 64,
@@ -57,6 +61,7 @@ struct disk_history {
     usec_t extended_until;                      /* those of earlier processes have ended then */
     usec_t wall_steps; /* by how much the wall clock was set forward while the owner ran, in all its starts */
     bool worked, heard; /* since the last write: a log has written; a peer's mark has changed */
+    bool ages;          /* with the next write */
     bool unflushed;
     uint64_t ticket; /* of the last write, until it is synced */
     usec_t write_at;
@@ -77,6 +82,14 @@ bool history_turn(struct rlogs *s, usec_t now);
 usec_t history_extension(struct rlogs *s, usec_t wanted);
 /* Stores a new value of wall_steps with this turn. */
 void history_wall_steps(struct rlogs *s, usec_t steps, usec_t now);
+/* Raises the age of the mark soon. history_is_told is false until history_turn has asked to send that mark.
+ */
+void history_age(struct rlogs *s);
+bool history_is_told(const struct rlogs *s);
+/* The step without the age. */
+uint32_t history_writes(struct history_mark mark);
+/* A peer remembers this mark. True: the mark is from another journal with the same identity. */
+bool history_is_foreign(const struct rlogs *s, struct history_mark mark);
 /* This journal's mark; none while it is being written. */
 struct history_mark history_own(const struct rlogs *s);
 struct history_mark history_of(const struct rlogs *s, member_t peer);

@@ -53,6 +53,8 @@
     X(leavers_drop_early, "old replicas keep their data until the new set is active: the new set is not complete yet") \
     X(voters_without_majority, "new voters are chosen so that a majority is alive: the metadata can never be changed again") \
     /* delivery */ \
+    X(remembered_controllers_joined, "a node that has moved joins whoever answers at a remembered address") \
+    X(remembered_shards_dialled, "a node that has moved dials the shards at remembered addresses")           \
     X(generation_ignored, "processes of different generations talk to each other")                           \
     X(set_back_ignored, "a disk that was set back counts")                                                   \
     X(long_lease_not_waited, "a seal does not wait for an extended lease")                                   \

@@ -17,6 +17,7 @@ struct dialer {
     struct resolver *resolver;
     bool redirected;           /* the resolver has an earlier url */
     bool resumes;              /* the last attempt ended early: the next one tries the other addresses */
+    char *attempt_url;         /* `url` when the latest attempt began */
     bool settled;              /* dialer_settled was called for this link */
     enum link_cause cause;     /* of the attempt in progress, from the addresses that have failed */
     struct err_detail failure; /* the same */
@@ -56,6 +57,8 @@ static void begin_attempt(struct dialer *dialer) {
     if (dialer->redirected) {
         resolver_free(dialer->resolver);
         dialer->resolver = resolver_new(dialer->loop, dialer->url, dial_next, dialer);
+        free(dialer->attempt_url);
+        dialer->attempt_url = xstrdup(dialer->url);
     }
     if (dialer->redirected || !dialer->resumes)
         resolver_rewind(dialer->resolver);
@@ -176,6 +179,10 @@ const char *dialer_url(const struct dialer *dialer) {
     return dialer->url;
 }
 
+const char *dialer_attempt_url(const struct dialer *dialer) {
+    return dialer->attempt_url;
+}
+
 unsigned dialer_failures(const struct dialer *dialer) {
     return dialer->failures;
 }
@@ -212,5 +219,6 @@ void dialer_free(struct dialer *dialer) {
     }
     resolver_free(dialer->resolver);
     free(dialer->url);
+    free(dialer->attempt_url);
     free(dialer);
 }

@@ -49,6 +49,8 @@ struct dialer *dialer_new(struct loop *loop, const char *url, const struct diale
 /* The link if it is up, else NULL. */
 struct link *dialer_link(const struct dialer *dialer);
 const char *dialer_url(const struct dialer *dialer);
+/* The url of the link or attempt in progress, which dialer_redirect does not change. */
+const char *dialer_attempt_url(const struct dialer *dialer);
 /* Failed attempts since the last link was up. */
 unsigned dialer_failures(const struct dialer *dialer);
 /* Call this when the protocol works (HELLO was answered): it resets the back-off. */

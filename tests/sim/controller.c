@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "controller/process.h"
 #include "damage.h"
+#include "moves.h"
 #include "sim.h"
 
 enum {
@@ -148,7 +149,8 @@ bool controller_disk_open(struct controller_process *controller, struct err_deta
     watched = *c->calls;
     watched.effect = on_effect;
     watched.changed = on_changed;
-    c->calls = &watched;
+    if (!is_twin(p))
+        c->calls = &watched;
     c->cool = s->swarm.cool;
     c->settle = s->swarm.settle;
     c->checkpoint_entries = s->checkpoint_entries ? s->checkpoint_entries : CHECKPOINT_ENTRIES;

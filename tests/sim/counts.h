@@ -62,12 +62,17 @@
     X(lasting)                                                                                               \
     X(crash) /* blamed on a partition */                                                                     \
     X(dead_letters_cut)                                                                                      \
+    X(move) /* to another address */ \
+    X(twin) /* a copy of a node starts */ \
     X(resize) /* change the number of replicas */                                                            \
     X(upgrade)                                                                                               \
     X(go_back) /* downgrade a node */
 
 #define SIM_RARE(X)                                                                                          \
     X(leader_changes)                                                                                        \
+    X(all_moved) \
+    X(twin_answered) /* by the original's cluster, while the original was down */ \
+    X(twin_leads) \
     X(elections)                                                                                             \
     X(quarantined)                                                                                           \
     X(crashed_at_retry)                                                                                      \

@@ -7,6 +7,7 @@
 #include "clients.h"
 #include "copies.h"
 #include "damage.h"
+#include "moves.h"
 #include "scripts.h"
 
 enum {
@@ -383,6 +384,7 @@ static void (*const kinds[SIM_COUNTS])(struct sim *) = {
     [FAULT_slow_path] = partial_slow_path,
     [FAULT_memory_full] = partial_memory_full,
     [FAULT_set_back] = set_back_disks,
+    [FAULT_move] = moves_inject,
     [FAULT_resize] = life_resize,
     [FAULT_upgrade] = releases_upgrade,
     [FAULT_go_back] = releases_downgrade,

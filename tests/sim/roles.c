@@ -19,6 +19,7 @@
 #include "gateway/gateway.h"
 #include "kept.h"
 #include "shard/shard.h"
+#include "moves.h"
 #include "sim.h"
 #include "supervisor/child.h"
 #include "supervisor/footprint.h"
@@ -47,9 +48,10 @@ const char mailroom_release[] = "sim";
 /* ---- configuration ---- */
 
 static void set_address(struct config_address *a, int node, unsigned port) {
-    snprintf(a->host, sizeof a->host, SIM_HOST, (unsigned)node + 1);
+    unsigned host = node_host(sim_world(), node);
+    snprintf(a->host, sizeof a->host, SIM_HOST, host);
     a->port = (uint16_t)port;
-    snprintf(a->text, sizeof a->text, SIM_HOST ":%u", (unsigned)node + 1, port);
+    snprintf(a->text, sizeof a->text, SIM_HOST ":%u", host, port);
 }
 
 static void configure(struct config *c, const struct process *p) {
@@ -87,7 +89,7 @@ static void configure(struct config *c, const struct process *p) {
         if (s->nodes[i].joins)
             continue;
         snprintf(n->name, sizeof n->name, "%s", s->nodes[i].name);
-        set_address(&n->address, i, SIM_PORT_CLUSTER);
+        set_address(&n->address, is_twin(p) ? s->nodes_count + i : i, SIM_PORT_CLUSTER);
         c->initial_count++;
     }
 }
@@ -117,9 +119,9 @@ bool process_has_events(const struct process *p) {
 
 /* Inform the node's other processes that this one has started or ended. */
 static void announce(struct process *p, enum child_event_kind kind) {
-    for (int i = 0; i < p->sim->processes_count; i++) {
-        struct process *other = &p->sim->processes[i];
-        if (other != p && other->node == p->node && other->child)
+    for (int i = 0; i < p->sim->shards_per_node + 2; i++) {
+        struct process *other = sim_controller(p->sim, p->node) + i;
+        if (other != p && other->child)
             send_event(other, kind, &p->child->self);
     }
 }
@@ -147,8 +149,10 @@ void role_start(struct process *p) {
     if (p->kind == PROCESS_SHARD) {
         p->shard = shard_process_open(c, &exit_code);
         CHECK(p->shard);
-        shard_configure(p);
-        kept_started(p);
+        if (!is_twin(p)) {
+            shard_configure(p);
+            kept_started(p);
+        }
     } else if (p->kind == PROCESS_CONTROLLER) {
         p->controller = controller_process_open(c, &exit_code);
     } else {
@@ -156,9 +160,9 @@ void role_start(struct process *p) {
     }
     CHECK(p->gateway); /* or another pointer of the union */
     announce(p, CHILD_EVENT_PEER_UP);
-    for (int i = 0; i < p->sim->processes_count; i++) {
-        struct process *other = &p->sim->processes[i];
-        if (other != p && other->node == p->node && other->child)
+    for (int i = 0; i < p->sim->shards_per_node + 2; i++) {
+        struct process *other = sim_controller(p->sim, p->node) + i;
+        if (other != p && other->child)
             send_event(p, CHILD_EVENT_PEER_UP, &other->child->self);
     }
     process_schedule_turn(p);
@@ -234,7 +238,10 @@ void child_await_space(struct child *child) {
     (void)child;
 }
 void child_give_up(struct child *child, const char *reason) {
-    releases_too_old(child->process, reason);
+    if (is_twin(child->process))
+        twins_give_up(child->process, reason);
+    else
+        releases_too_old(child->process, reason);
 }
 usec_t child_beat_interval(const struct child *child) {
     (void)child;

@@ -13,6 +13,7 @@
 #include "damage.h"
 #include "fanouts.h"
 #include "kept.h"
+#include "moves.h"
 #include "readers.h"
 #include "sites.h"
 #include "wire/loop.h"
@@ -127,6 +128,7 @@ void sim_end(struct sim *s) {
         if (s->heap[i].drop)
             s->heap[i].drop(&s->heap[i]);
     s->heap_count = 0;
+    twins_free(s);
     for (int i = 0; i < s->processes_count; i++)
         process_free(&s->processes[i]);
     sites_free(s);
@@ -179,6 +181,8 @@ static void run_faults(struct sim *s) {
         sim_crashes_start(s);
     if (s->swarm.theme == THEME_detours)
         detours_start(s);
+    if (s->swarm.theme == THEME_twins)
+        twins_start(s);
     if (s->swarm.theme == THEME_returns)
         returns_run(s);
     else
@@ -201,6 +205,7 @@ void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
     swarm_draw(s);
     copies_draw(s);
     fanouts_draw(s);
+    moves_draw(s);
     releases_draw(s);
     sim_crashes_draw(s);
     world_make(s, s->nodes_count, s->shards_per_node, SIM_PARTITIONS_MAX + SIM_TENANT_PARTITIONS);

@@ -8,6 +8,7 @@
 
 #include "base/err.h"
 #include "clients.h"
+#include "moves.h"
 #include "wire/hello.h"
 
 enum { CONNECT_US_MAX = 20000, PING_US = 500000, REPLY_US = 1000000 };
@@ -110,7 +111,7 @@ void session_tick(struct session *c) {
         struct err_detail detail;
         if (now < c->connect_at)
             return;
-        snprintf(url, sizeof url, "tcp://" SIM_HOST ":%u", (unsigned)c->sim->processes[c->gateway].node + 1,
+        snprintf(url, sizeof url, "tcp://" SIM_HOST ":%u", node_host(c->sim, c->sim->processes[c->gateway].node),
                  SIM_PORT_CLIENT);
         c->pinged = 0;
         c->link = link_dial(c->sim->clients_loop, url,

@@ -30,7 +30,9 @@ static bool knows_better(const struct process *p, const struct copy *c) {
     if (!p->up || !history_own(logs_of(p)).start || logs_of(p)->history.heard)
         return false; /* what it knows is not synced */
     struct history_mark known = history_of(logs_of(p), c->process->self);
-    return known.start > c->mark.start || (known.start == c->mark.start && known.step > c->mark.step);
+    if (known.start != c->mark.start)
+        return known.start > c->mark.start;
+    return history_writes(known) > history_writes(c->mark);
 }
 
 static void drop_copy(struct event *e) {

@@ -7,6 +7,7 @@
 #include "copies.h"
 #include "damage.h"
 #include "kept.h"
+#include "moves.h"
 #include "readers.h"
 #include "shard/process.h"
 #include "sites.h"
@@ -172,7 +173,8 @@ bool disk_open(struct shard_process *shard, struct err_detail *detail) {
     shard_open(&shard->shard, p->journal, p->self, p->starts, process_boot(p));
     if (is_stepped())
         rlogs_set_step(&shard->shard.logs, 1 + p->sim->seed % STEP_BATCHES_MAX);
-    clocks_shard_opened(p, shard->shard.clock.steady.offset);
+    if (!is_twin(p))
+        clocks_shard_opened(p, shard->shard.clock.steady.offset);
     p->reclaimed = p->shared_writes = p->shared_moves = 0;
     return true;
 }

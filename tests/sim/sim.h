@@ -165,6 +165,7 @@ struct node {
     usec_t copy_refused_at; /* when a replica last had no room for its copy; 0: never */
     uint64_t relayed_bytes;  /* sent to other nodes, on the links between gateways and shards */
     uint64_t received_bytes; /* in the bodies of appends and chunks, by its shards */
+    unsigned moves;          /* to another address */
     uint64_t boots;
     usec_t boot_offset; /* CLOCK_BOOTTIME = simulated time + this */
     usec_t wall_offset; /* wall clock = simulated time + SIM_WALL_START + this */
@@ -208,6 +209,7 @@ enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUT_SITES, CUTS };
     X(sick)         /* a node loses packets, starves or flaps, or only looks so (sick.c) */                  \
     X(crashes)      /* a machine or a partition crashes shards again and again (crashes.c) */                \
     X(detours)      /* dead letters meet a broken path (detours.c) */                                        \
+    X(twins)        /* copies of nodes run beside their originals (twins.c) */ \
     X(sites)        /* a standby site (sites.h); this theme and the next only with --theme */                \
     X(late_attach)  /* an Attach reaches a leader of a later epoch, after its consumer has ended */
 

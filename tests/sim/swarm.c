@@ -9,6 +9,7 @@
 #include "copies.h"
 #include "crashes.h"
 #include "fanouts.h"
+#include "moves.h"
 #include "sites.h"
 
 enum {
@@ -272,6 +273,8 @@ void swarm_draw(struct sim *s) {
         w->theme = THEME_sick;
     else if (sim_chance(&own, SCRIPTED_OF_10000))
         w->theme = sim_chance(&own, 5000) ? THEME_crashes : THEME_detours;
+    else if (sim_chance(&own, SICK_OF_10000))
+        w->theme = THEME_twins;
     if (forced >= 0)
         w->theme = (enum theme)forced;
     if (w->theme == THEME_big)
@@ -301,6 +304,8 @@ void swarm_draw(struct sim *s) {
         returns_draw(s);
     else if (w->theme == THEME_detours)
         detours_draw(s);
+    else if (w->theme == THEME_twins)
+        twins_draw(s);
     else if (w->theme == THEME_leases || w->theme == THEME_late_fence || w->theme == THEME_partial)
         w->timeouts_differ = sim_chance(&s->rng, 4000);
 }

@@ -17,6 +17,7 @@
 #include "base/shared.h"
 #include "base/xalloc.h"
 #include "loops.h"
+#include "moves.h"
 #include "network.h"
 #include "sim.h"
 #include "testing/mutation.h"
@@ -281,6 +282,9 @@ enum err link_send(struct link *link, uint16_t type, const ProtobufCMessage *hea
                    struct body *const *bodies, size_t count) {
     /* before packing: a script may change the message */
     bool watched = link->loop->process && other_process(link) >= 0 && !link->loop->dead;
+    if (watched)
+        twins_sent(link->loop->process, &link->loop->sim->processes[other_process(link)], type, header);
+    watched &= !is_twin(link->loop->process);
     bool lost = watched && watch_sent(link->loop->process, other_process(link), type, header);
     size_t size = header ? protobuf_c_message_get_packed_size(header) : 0;
     struct packet *p = packet_new(type, size, bodies, count);
@@ -332,13 +336,24 @@ static void on_deferred(struct loop_deferred *d) {
 
 /* ---- receiving ---- */
 
+static void pass_frame(struct link *link, const struct frame *frame) {
+    struct process *at = link->loop->process;
+    if (is_twin(at)) {
+        link->options.handlers->frame(link->options.ctx, link, frame);
+        return;
+    }
+    watch_before_receive(at, frame);
+    if (!watch_refuse_publish(at, link, frame))
+        link->options.handlers->frame(link->options.ctx, link, frame);
+    watch_after_receive(at, frame);
+}
+
 static void handle_frames(struct arrival *a, struct link *link) {
     struct stream *st = a->stream;
     while (a->packets && st->end[a->side] == link && link->state == LINK_OPEN) {
         struct packet *p = a->packets;
         struct frame frame = {
             .type = p->type, .header = p->header, .header_size = p->header_size, .body = p->body};
-        struct process *at = link->loop->process;
         struct loop *loop = &link->loop->loop;
         a->packets = p->next;
         link->heard = loop->now;
@@ -347,10 +362,7 @@ static void handle_frames(struct arrival *a, struct link *link) {
             link_refuse(link, ERR_PROTOCOL, "a frame of %zu bytes, expected at most %zu",
                         p->header_size + (p->body ? p->body->size : 0), link->options.frame_bytes);
         } else if (!silence_takes_frame(&link->silence, &frame) && link->options.handlers->frame) {
-            watch_before_receive(at, &frame);
-            if (!watch_refuse_publish(at, link, &frame))
-                link->options.handlers->frame(link->options.ctx, link, &frame);
-            watch_after_receive(at, &frame);
+            pass_frame(link, &frame);
         }
         arena_reset(&loop->arena);
         p->next = NULL;
@@ -378,7 +390,7 @@ static void accept_link(struct arrival *a) {
     link->state = LINK_OPEN;
     int from = st->process[0];
     snprintf(link->peer, sizeof link->peer, SIM_HOST ":%u",
-             from >= 0 ? network_node_of(st->sim, from) + 1 : 200,
+             from >= 0 ? node_host(st->sim, network_node_of(st->sim, from)) : 200,
              40000 + (unsigned)(st->id % 20000));
     listener->options.handlers->accepted(listener->options.ctx, listener, link);
 }
@@ -420,7 +432,7 @@ enum err link_check_url(const char *url, struct err_detail *detail) {
     return ERR_OK;
 }
 
-/* The process with this address. NULL: nobody listens on this local socket. */
+/* The process with this address. NULL: its node has moved, or nobody listens on this local socket. */
 static struct process *process_at_address(const struct stream *st) {
     struct sim *s = st->sim;
     unsigned host, port;
@@ -428,7 +440,9 @@ static struct process *process_at_address(const struct stream *st) {
         const struct listener *listener = find_listener(s, st->url);
         return listener ? listener->loop->process : NULL;
     }
-    int node = (int)host - 1;
+    int node = node_at_host(s, host);
+    if (node < 0)
+        return NULL;
     return port == SIM_PORT_CLIENT    ? sim_gateway(s, node)
            : port == SIM_PORT_CLUSTER ? sim_controller(s, node)
                                       : sim_shard(s, node, (int)port - SIM_PORT_CLUSTER - 1);

@@ -10,6 +10,7 @@
 #include "base/xalloc.h"
 #include "copies.h"
 #include "damage.h"
+#include "moves.h"
 #include "scripts.h"
 #include "sim.h"
 
@@ -22,23 +23,23 @@ enum {
 /* ---- allocation ---- */
 
 void world_make(struct sim *s, int nodes, int shards_per_node, uint64_t partitions) {
-    size_t processes = (size_t)nodes * ((size_t)shards_per_node + 2);
+    size_t places = 2 * (size_t)nodes; /* for the nodes and their twins */
     s->nodes_count = nodes;
     s->shards_per_node = shards_per_node;
     s->partitions_max = partitions;
-    s->nodes = xcalloc((size_t)nodes, sizeof *s->nodes);
+    s->nodes = xcalloc(places, sizeof *s->nodes);
     for (int k = 0; k < CUTS; k++) {
-        s->cut[k] = xcalloc((size_t)nodes, sizeof *s->cut[k]);
-        for (int i = 0; i < nodes; i++)
-            s->cut[k][i] = xcalloc((size_t)nodes, sizeof *s->cut[k][i]);
+        s->cut[k] = xcalloc(places, sizeof *s->cut[k]);
+        for (size_t i = 0; i < places; i++)
+            s->cut[k][i] = xcalloc(places, sizeof *s->cut[k][i]);
     }
-    s->processes = xcalloc(processes, sizeof *s->processes);
+    s->processes = xcalloc(places * ((size_t)shards_per_node + 2), sizeof *s->processes);
     s->gateways_count = nodes;
 }
 
 void world_free(struct sim *s) {
     for (int k = 0; k < CUTS; k++) {
-        for (int i = 0; i < s->nodes_count; i++)
+        for (int i = 0; i < 2 * s->nodes_count; i++)
             free(s->cut[k][i]);
         free(s->cut[k]);
     }
@@ -416,7 +417,7 @@ static void restart_later(struct process *p) {
 
 void process_start(struct process *p) {
     struct node *n = &p->sim->nodes[p->node];
-    if (p->kind == PROCESS_GATEWAY && p->node >= p->sim->gateways_count)
+    if (p->kind == PROCESS_GATEWAY && p->node % p->sim->nodes_count >= p->sim->gateways_count)
         return;
     p->incarnation++;
     p->up = true;
@@ -435,13 +436,16 @@ void process_start(struct process *p) {
     }
     sim_trace(p->sim, "%s started", p->name);
     role_start(p);
+    if (is_twin(p))
+        return;
     inventory_started(p);
     p->has_hidden_damage = false;
     damage_after_start(p);
 }
 
 static void process_end(struct process *p, bool power) {
-    inventory_update_shard(p);
+    if (!is_twin(p))
+        inventory_update_shard(p);
     if (p->journal)
         stop_jobs(p, power);
     role_end(p, power);

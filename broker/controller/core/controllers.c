@@ -50,7 +50,7 @@ void controllers_set_address(struct controller *c, const char *name, const char 
     if (strcmp(name, c->config->node) == 0)
         return;
     struct peer *p = address[0] ? add(c, name) : controllers_named(c, name);
-    if (!p || strcmp(p->address, address) == 0)
+    if (!p || strcmp(p->address, address) == 0 || !moves_may_dial(p, address))
         return;
     snprintf(p->address, sizeof p->address, "%s", address);
     c->calls->dial(c->host, p);
@@ -171,14 +171,18 @@ enum err controllers_replaceable(struct controller *c, const struct node_info *i
     return name_in_use(info->name, n->info.cluster_address, detail);
 }
 
-void controllers_name_taken(struct controller *c, const char *text) {
-    const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
-    const char *address = c->config->advertise_cluster.text;
+bool controllers_name_stays_taken(struct controller *c) {
     usec_t now = controller_now(c), wait = CONTROLLER_NAME_TAKEN_US + config_times(c->config).failover;
     if (!c->name_taken_at || now - c->name_taken_at > CONTROLLER_NAME_TAKEN_US)
         c->name_taken_since = now;
     c->name_taken_at = now;
-    if (now - c->name_taken_since < wait)
+    return now - c->name_taken_since >= wait;
+}
+
+void controllers_name_taken(struct controller *c, const char *text) {
+    const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
+    const char *address = c->config->advertise_cluster.text;
+    if (!controllers_name_stays_taken(c))
         return; /* the others may not have noticed yet that the previous node is gone */
     if (own && own->info.controller == c->self)
         controller_give_up(c, "this node, at %s, was replaced, or runs on a copy of another node's data: %s",

@@ -217,6 +217,7 @@ void controller_on_timer(struct controller *c) {
     trial_tick(c);
     sites_tick(c);
     forming_check(c);
+    moves_tick(c);
     controllers_try_addresses(c);
     requests_tick(c);
     node_events_tick(c);
@@ -276,7 +277,7 @@ void controller_open(struct controller *c, struct journal *journal, member_t sel
     history_open(&c->logs, 0, controller_now(c));
     c->self = self;
     c->next_request = 1;
-    c->leader_heard_at = controller_now(c);
+    c->leader_heard_at = c->mark_aged_at = controller_now(c);
     c->changes.exchange_edits = &c->news.bytes;
     group_open(c);
     fence_open(c);
@@ -292,6 +293,7 @@ void controller_open(struct controller *c, struct journal *journal, member_t sel
 /* A transfer is faster than an election, which starts only after a timeout. */
 usec_t controller_stop(struct controller *c) {
     c->stopping = true;
+    controller_history_stop(c);
     if (!election_leading(c->election) ||
         election_transfer(c->election, 0, controller_now(c), &c->election_effects) != ERR_OK)
         return 0;
@@ -311,6 +313,7 @@ void controller_free(struct controller *c) {
     shards_free(c);
     stored_sums_free(&c->stored);
     controllers_free(c);
+    moves_free(&c->moves);
     encoder_free(&c->news.bytes);
     free(c->seen);
 }

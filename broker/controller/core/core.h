@@ -24,6 +24,7 @@
 #include "cluster/election.h"
 #include "config/config.h"
 #include "config/key_texts.h"
+#include "controller/core/moves.h"
 #include "controller/core/pings.h"
 #include "controller/core/promotion.h"
 #include "controller/core/reach.h"
@@ -111,6 +112,7 @@ struct peer {
     char name[NODE_NAME_BYTES_MAX + NODE_ADDRESS_BYTES_MAX +
               1];                             /* for cluster.join: the address, until the name is known */
     char address[NODE_ADDRESS_BYTES_MAX + 1]; /* where to dial it; "": do not dial */
+    char avoided[NODE_ADDRESS_BYTES_MAX + 1]; /* where the cluster of this node's original answers (moves.h) */
     member_t member;                          /* 0: not known yet */
     uint64_t instance;            /* of its process; differs for a process that runs on a copy of its data */
     struct controller_link *link; /* the newest link that has completed HELLO; NULL: down */
@@ -298,6 +300,7 @@ struct controller {
     uint64_t users_saved; /* their version at the last checkpoint that was written for them */
     usec_t users_save_at; /* the next checkpoint for them is written no earlier */
     bool set_back;        /* as last sent to the other controllers */
+    usec_t mark_aged_at;  /* see rollback_check.c */
     uint32_t old_level;   /* see forming_old_level */
     bool members_changed; /* own shards need the member list: a shard has returned or has a new address */
     struct control_proposal *proposals, *proposals_last;
@@ -338,6 +341,7 @@ struct controller {
 
     struct sites_state sites;
     struct fence fence;
+    struct moves moves;
     struct promotion promotion;
     struct readiness readiness;
     struct safe_point safe_point;
@@ -384,6 +388,8 @@ void controller_hang_up(struct controller *c);
 void controller_free(struct controller *c);
 /* Transfers leadership before the process stops. Returns how long to wait for this; 0: do not wait. */
 usec_t controller_stop(struct controller *c);
+/* After controller_stop: the other controllers have been sent this node's last mark (rlog/history.h). */
+bool controller_has_taken_leave(const struct controller *c);
 /* Handles a frame from a link that has completed HELLO. */
 void controller_receive(struct controller_link *from, const struct frame *frame);
 /* Call once at the end of each turn that had an event. */
@@ -456,6 +462,7 @@ void group_send_election(struct controller *c, const struct election_effect *e);
 controller_handler on_heartbeat, on_heartbeat_reply;
 controller_handler on_history; /* rollback_check.c */
 void controller_history_turn(struct controller *c);
+void controller_history_stop(struct controller *c);
 /* NULL: unknown. */
 struct peer *controllers_named(struct controller *c, const char *name);
 struct peer *controllers_member(const struct controller *c, member_t m);
@@ -466,6 +473,8 @@ enum err controllers_claim(struct controller *c, const char *name, member_t memb
                            struct err_detail *detail);
 /* Another controller has sent that FAIL to this node. */
 void controllers_name_taken(struct controller *c, const char *text);
+/* Counts such a refusal. True: they have gone on for so long that the other process must be alive. */
+bool controllers_name_stays_taken(struct controller *c);
 /* A link to or from another controller has completed HELLO. Older links may still be open. */
 void controllers_up(struct controller_link *l, const Mr__Identity *who);
 /* Its port refuses connections. If it has no link either, the process is gone. */

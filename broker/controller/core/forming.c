@@ -167,6 +167,7 @@ void forming_introduced(struct controller *c, struct peer *p, const struct intro
     p->introduction = *in;
     const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
     p->introduced = true;
+    moves_prove(c, in->node.cluster_address);
     if (too_old(c, in))
         controller_say(c, LOG_ERROR, "node %s runs a release that is too old for this cluster: upgrade it",
                        p->name);

@@ -538,10 +538,10 @@ static const struct machine machine = {.apply = apply,
                                        .run = run,
                                        .problem = problem};
 
-/* After a restart, the newest nodes may be named only in entries that are not known to be committed. This
- * node may need their addresses to reach a majority. An address from an entry that is never committed does no
- * harm. */
-static void dial_logged_nodes(struct controller *c) {
+typedef void node_visitor(struct controller *c, const struct node_info *node, void *ctx);
+
+/* After a restart, the newest nodes may be named only in entries that are not known to be committed. */
+static void visit_logged_nodes(struct controller *c, node_visitor *visit, void *ctx) {
     struct entry e;
     for (uint64_t i = c->log->applied + 1; i <= replica_last_index(c->replica); i++) {
         struct command command;
@@ -549,13 +549,32 @@ static void dial_logged_nodes(struct controller *c) {
             break;
         if (e.type == ENTRY_COMMAND && command_decode(e.body->data, e.body->size, &command)) {
             if (command.type == COMMAND_NODE_SET)
-                controllers_set_address(c, command.node.name, command.node.cluster_address);
+                visit(c, &command.node, ctx);
             for (uint32_t n = 0; command.type == COMMAND_FORM && n < command.form.count; n++)
-                controllers_set_address(c, command.form.nodes[n].name, command.form.nodes[n].cluster_address);
+                visit(c, &command.form.nodes[n], ctx);
             command_free(&command);
         }
         body_drop(e.body);
     }
+}
+
+static void note_own_address(struct controller *c, const struct node_info *node, void *address) {
+    if (node->controller == c->self)
+        memcpy(address, node->cluster_address, sizeof node->cluster_address);
+}
+
+static void detect_move(struct controller *c) {
+    char last_address[NODE_ADDRESS_BYTES_MAX + 1] = "";
+    const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
+    if (own)
+        note_own_address(c, &own->info, last_address);
+    visit_logged_nodes(c, note_own_address, last_address);
+    moves_open(c, last_address);
+}
+
+/* This node may need the address to reach a majority. One from an entry that is never committed does no harm. */
+static void dial_logged_node(struct controller *c, const struct node_info *node, void *unused) {
+    controllers_set_address(c, node->name, node->cluster_address);
 }
 
 /* The founder of a cluster is its only voter until its log names others (see forming.c). After a restart, its
@@ -631,7 +650,8 @@ void group_open(struct controller *c) {
                              c->metadata, c->detector);
     open_log(c, false);
     forming_check_folder(c);
-    dial_logged_nodes(c);
+    detect_move(c);
+    visit_logged_nodes(c, dial_logged_node, NULL);
     c->empty = replica_last_index(c->replica) == 0 && replica_promise(c->replica) == 0;
     c->election = election_new(c->replica, &c->rng, config_times(c->config).election, now);
     metadata_changes_clear(&c->changes);

@@ -3,6 +3,10 @@
 #include "controller/core/core.h"
 #include "peering/replication.h"
 
+/* The mark of an idle node ages too, so that the others can tell the node from a copy of its disk (moves.h).
+ */
+enum { MARK_AGES_US = 60000000 };
+
 void on_history(struct controller_link *l, const void *message, struct body *body) {
     const Mr__History *m = message;
     struct controller *c = l->controller;
@@ -48,7 +52,23 @@ static bool is_needed(const struct controller *c) {
     return complete * 2 <= voters->count && replica_set_has(voters, c->self);
 }
 
+static void age_mark(struct controller *c) {
+    c->mark_aged_at = controller_now(c);
+    if (controllers_any_up(c))
+        history_age(&c->logs);
+}
+
+void controller_history_stop(struct controller *c) {
+    age_mark(c);
+}
+
+bool controller_has_taken_leave(const struct controller *c) {
+    return !controllers_any_up(c) || history_is_told(&c->logs);
+}
+
 void controller_history_turn(struct controller *c) {
+    if (controller_now(c) - c->mark_aged_at >= MARK_AGES_US)
+        age_mark(c);
     if (replica_tail_suspect(c->replica) && is_needed(c)) {
         controller_event(
             c, LOG_WARN, EVENT_DISK_SET_BACK, c->config->node,

@@ -152,8 +152,9 @@ void shards_sweep(struct shard_peer *s, const Mr__Inventory *m) {
 /* ---- addresses of shards ---- */
 
 /* "host:port" from the metadata: shards listen on the ports after the controller's. */
-static bool named_address(const struct metadata_node *n, unsigned index, char *out, size_t size) {
-    const char *colon = strrchr(n->info.cluster_address, ':');
+static bool named_address(const struct controller *c, const struct metadata_node *n, unsigned index, char *out,
+                          size_t size) {
+    const char *colon = moves_trusts(c, n) ? strrchr(n->info.cluster_address, ':') : NULL;
     if (colon)
         snprintf(out, size, "%.*s:%d", (int)(colon - n->info.cluster_address), n->info.cluster_address,
                  atoi(colon + 1) + 1 + (int)index);
@@ -170,7 +171,7 @@ Mr__MemberAddress *shards_member_address(struct controller *c, const struct meta
         address_local(&c->config->listen_cluster, 1 + index, address, ADDRESS_BYTES);
     else if (s && s->numeric_address[0])
         snprintf(address, ADDRESS_BYTES, "%s", s->numeric_address);
-    else if (!named_address(n, index, address, ADDRESS_BYTES) || !address_parse(address, &named) ||
+    else if (!named_address(c, n, index, address, ADDRESS_BYTES) || !address_parse(address, &named) ||
              !address_is_numeric(named.host)) /* an open link stays, and is not reported again */
         snprintf(address, ADDRESS_BYTES, "%s", s && s->link.link ? link_peer(s->link.link) : "");
     return PART(c, member_address, .member = n->info.shards[index], .node = (char *)n->info.name,
@@ -555,15 +556,14 @@ static void refresh_node(struct controller *c, const struct metadata_node *n) {
         return;
     }
     for (uint32_t i = 0; i < n->info.shards_count; i++) {
-        if (!named_address(n, i, url + scheme, sizeof url - scheme))
-            continue;
         struct shard_peer *s = add(c, n->id, i, false);
         if (s->member != n->info.shards[i] && s->link.link) {
             link_close(s->link.link, ERR_STALE, "the shard's identity has changed");
             shards_down(s);
         }
         s->member = n->info.shards[i];
-        dial(c, s, url);
+        if (named_address(c, n, i, url + scheme, sizeof url - scheme))
+            dial(c, s, url);
     }
 }
 

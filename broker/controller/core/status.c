@@ -37,9 +37,16 @@ static Mr__Settings *settings_message(struct controller *c, const struct mailbox
 
 /* ---- the map ---- */
 
+/* Where clients are sent; "": nowhere. */
+static const char *client_address_of(const struct controller *c, const struct metadata_node *n) {
+    if (moves_trusts(c, n))
+        return n->info.client_address;
+    return strcmp(n->info.name, c->config->node) == 0 ? c->config->advertise_client.text : "";
+}
+
 static Mr__MapNode *map_node(struct controller *c, const struct metadata_node *n) {
     Mr__MapNode *m = PART(c, map_node, .name = (char *)n->info.name, .state = (char *)state_of_node(c, n),
-                          .client_address = (char *)n->info.client_address);
+                          .client_address = (char *)client_address_of(c, n));
     m->stands_by = metadata_stands_by(c->metadata, n);
     m->shards = controller_part(c, n->info.shards_count * sizeof *m->shards);
     for (uint32_t i = 0; i < n->info.shards_count; i++)
