@@ -125,8 +125,9 @@ static int load_config(const char *file, char **text, size_t *size, struct confi
     *size = strlen(without);
     *text = file ? read_file(file, size) : xstrdup(without);
     if (!*text) {
+        int code = keys_read_error(errno) == ERR_IO ? EXIT_REFUSED : EXIT_USAGE;
         fprintf(stderr, "mailroomd: %s: %s\n", file, strerror(errno));
-        return EXIT_USAGE;
+        return code;
     }
     if (config_parse(file ? file : DEFAULT_SETTINGS, *text, *size, out, &errors) == ERR_OK) {
         for (char *rest = errors.warnings, *line; (line = strsep(&rest, "\n")) && line[0];)
@@ -157,32 +158,35 @@ static enum err check_keys(const struct config *c, const struct keys *keys, stru
     return e;
 }
 
-/* The texts of the set that every node with TLS has. Free the result; NULL: there are none. */
-static char *cluster_texts(const struct keys *keys, struct key_texts *out) {
+static enum err check_clients_certificate(const struct keys *keys, struct err_detail *detail) {
+    struct key_texts texts;
     char *memory;
-    return keys->sets[KEYS_CLUSTER] >= 0 && keys_texts(keys->sets[KEYS_CLUSTER], out, &memory) ? memory : NULL;
+    if (keys->sets[KEYS_CLUSTER] < 0 || !keys_texts(keys->sets[KEYS_CLUSTER], &texts, &memory))
+        return ERR_OK;
+    enum err e = security_check_clients(&texts, detail);
+    free(memory);
+    return e;
 }
 
 /* An expired certificate of tls.clients may stay, but must not replace a valid one. */
 static enum err check_renewal(const struct config *c, const struct keys *in_use, const struct keys *next,
                               struct err_detail *detail) {
-    struct key_texts old, new;
-    char *old_memory = cluster_texts(in_use, &old), *new_memory = cluster_texts(next, &new);
     enum err e = check_keys(c, next, detail);
-    if (!e && old_memory && new_memory && security_check_clients(&old, NULL) == ERR_OK)
-        e = security_check_clients(&new, detail);
-    free(old_memory);
-    free(new_memory);
+    if (!e && check_clients_certificate(in_use, NULL) == ERR_OK)
+        e = check_clients_certificate(next, detail);
     return e;
 }
 
+/* The same rule for a reload or an upgrade, which knows of the keys in use only their stamps. */
+static enum err check_successor(const struct handover *h, const struct keys *next, struct err_detail *detail) {
+    bool is_in_use = next->clients_stamp == h->head.clients_stamp || next->stamp == h->head.keys_stamp;
+    return is_in_use ? ERR_OK : check_clients_certificate(next, detail);
+}
+
 static void warn_of_clients_certificate(const struct keys *keys) {
-    struct key_texts texts;
     struct err_detail why;
-    char *memory = cluster_texts(keys, &texts);
-    if (memory && security_check_clients(&texts, &why) != ERR_OK)
+    if (check_clients_certificate(keys, &why) != ERR_OK)
         fprintf(stderr, "mailroomd: warning: %s\n", why.text);
-    free(memory);
 }
 
 /* After an error, *keys is empty. */
@@ -439,6 +443,8 @@ static int check_handover(const char *file, int fd) {
     struct err_detail d = {0};
     struct keys keys;
     enum err e = prepare(file, fd, &h, &next, &keys, &d);
+    if (!e)
+        e = check_successor(&h, &keys, &d);
     config_free(&next);
     if (e != ERR_OK) {
         handover_refuse(fd, d.text);

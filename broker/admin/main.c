@@ -53,7 +53,7 @@ struct admin {
     struct services services;
     struct workers *workers;
     struct keyfile credentials; /* for the api's connection to the gateway */
-    struct first_end first_end; /* of the certificates; zeroed without TLS */
+    struct first_ends first_ends; /* of the certificates; zeroed without TLS */
     struct processes *processes;
     struct loop_watch child_watch;
     struct loop_timer beat_timer, latency_timer, memory_timer;
@@ -142,8 +142,8 @@ static void metrics_page(struct admin *a, struct http_request *request, struct h
     out->type = "text/plain; version=0.0.4; charset=utf-8";
     metrics_processes(&out->body, processes, count);
     metrics_counters(&out->body, processes, count);
-    if (a->first_end.until)
-        metrics_certificate(&out->body, a->first_end.file, a->first_end.until);
+    if (a->first_ends.own.until)
+        metrics_certificates(&out->body, &a->first_ends);
     /* only one node reports these, so that sums over nodes are right */
     const void *controller = child_counters_of(a->child, "controller", 0);
     if (counters_find(controller, "leads_cluster") && !counters_find(controller, "site_superseded"))
@@ -237,7 +237,7 @@ static bool renew_keys(struct admin *a) {
     if (!keys)
         return true;
     http_tls_renew(keys);
-    a->first_end = first_end_of("admin", keys);
+    a->first_ends = first_ends_of("admin", keys);
     if (a->logins)
         logins_trust(a->logins, keys->authorities);
     return keyfile_write(&a->credentials, child_config(a->child)->cluster, a->logins ? USER_NODE : NULL,

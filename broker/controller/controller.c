@@ -164,6 +164,10 @@ static void processes(void *host, Mr__Heartbeat *m) {
     m->insecure = config_insecure(p->config);
     m->plain_ports = config_has_plain_ports(p->config) && p->config->tls_folder[0];
     m->certificate_file = (char *)p->security.end.file;
+    if (p->security.end.until < p->security.ends.own.until && security_ends_soon(p->security.ends.own)) {
+        m->own_certificate_file = (char *)p->security.ends.own.file;
+        m->own_certificate_until = p->security.ends.own.until;
+    }
     m->start_obstacle = p->start_obstacle;
     if (!child_board(p->child, &board))
         return;

@@ -84,7 +84,8 @@ enum err security_load(struct security *s, const struct config *config, const ch
     s->nodes.accepts_plain = s->clients.accepts_plain = config->tls_mode != TLS_REQUIRE;
     s->clients.keys = clients;
     s->clients.for_all = true;
-    s->end = own ? first_end_of(set, texts) : (struct first_end){.file = ""};
+    s->ends = own ? first_ends_of(set, texts) : (struct first_ends){.own.file = ""};
+    s->end = first_end_earlier(s->ends.own, s->ends.clients);
     s->warn_at = 0;
     return ERR_OK;
 }
@@ -140,24 +141,31 @@ const struct link_security *security_of_clients(const struct security *s) {
 
 /* --- expiry ------------------------------------------------------------------- */
 
+bool security_ends_soon(struct first_end end) {
+    return end.until && end.until - time(NULL) <= SECURITY_WARN_DAYS * DAY_S;
+}
+
+static const char *tense_of(struct first_end end) {
+    return end.until > time(NULL) ? "expires" : "expired";
+}
+
 void security_remind(struct security *s) {
     if (!s->nodes.keys)
         return;
     int64_t now = time(NULL), until = s->end.until;
+    struct first_end own = s->ends.own, clients = s->ends.clients;
     char date[CERTIFICATE_DATE_BYTES];
     counters_set(COUNTER_certificate_expires_seconds, until > now ? (uint64_t)(until - now) : 1);
-    if (now < s->warn_at || until - now > SECURITY_WARN_DAYS * DAY_S)
+    if (now < s->warn_at || !security_ends_soon(s->end))
         return;
     s->warn_at = now + DAY_S;
-    const char *ends = until > now ? "expires" : "expired";
-    if (strcmp(s->end.file, FIRST_END_CLIENTS_FILE) == 0) {
-        log_warn("the certificate of tls.clients %s on %s: replace its files", ends,
-                 certificate_date(until, date));
-        return;
-    }
-    log_warn("a certificate in %s %s on %s, and no new connection is possible from then on: renew it "
-             "('mailroom certificate renew')",
-             s->end.file, ends, certificate_date(until, date));
+    if (security_ends_soon(clients))
+        log_warn("the certificate of tls.clients %s on %s: replace its files", tense_of(clients),
+                 certificate_date(clients.until, date));
+    if (security_ends_soon(own))
+        log_warn("a certificate in %s %s on %s, and no new connection is possible from then on: renew it "
+                 "('mailroom certificate renew')",
+                 own.file, tense_of(own), certificate_date(own.until, date));
 }
 
 /* --- what a certificate allows ------------------------------------------------ */

@@ -27,7 +27,8 @@ struct security {
     struct tls_expect peers;
     struct link_security nodes;   /* for links to other nodes */
     struct link_security clients; /* for the gateway's links with clients */
-    struct first_end end;
+    struct first_ends ends;
+    struct first_end end;         /* the earlier of them */
     int64_t warn_at;              /* seconds since 1970 */
 };
 
@@ -56,6 +57,7 @@ const struct link_security *security_of_clients(const struct security *s);
 
 /* Call this regularly: it updates the counter of the remaining time, and warns before certificates expire. */
 void security_remind(struct security *s);
+bool security_ends_soon(struct first_end end); /* within SECURITY_WARN_DAYS */
 
 /* Check the peer's HELLO or WELCOME against its certificate, or on a local socket against its role. False:
  * they contradict, and the link was refused. TCP without TLS has neither: true. */

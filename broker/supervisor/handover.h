@@ -72,6 +72,7 @@ struct handover_head {
     uint32_t lacks_amqp; /* 1: the node runs without listen.amqp */
     uint64_t keys_stamp; /* of the keys that the children have */
     struct handover_listener listeners[AMQP_PORTS];
+    uint64_t clients_stamp; /* of the keys that the children have, too */
 };
 
 struct handover {

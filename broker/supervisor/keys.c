@@ -37,6 +37,14 @@ static const struct keys no_keys = {{-1, -1, -1, -1}};
 
 /* --- the supervisor's side -------------------------------------------------- */
 
+enum err keys_read_error(int number) {
+    static const int passing[] = {EIO, ESTALE, ENOTCONN, ETIMEDOUT, EHOSTDOWN, ENOMEM, ENFILE};
+    for (size_t i = 0; i < sizeof passing / sizeof *passing; i++)
+        if (number == passing[i])
+            return ERR_IO;
+    return ERR_INVALID;
+}
+
 /* *text is malloc'ed; *size is without the NUL. */
 static enum err read_file(const char *path, bool secret, char **text, size_t *size,
                           struct err_detail *detail) {
@@ -44,7 +52,7 @@ static enum err read_file(const char *path, bool secret, char **text, size_t *si
     enum err e = ERR_OK;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        return err_set(detail, ERR_INVALID, "tls: %.150s: %s%s", path, strerror(errno),
+        return err_set(detail, keys_read_error(errno), "tls: %.150s: %s%s", path, strerror(errno),
                        errno == ENOENT ? " ('mailroom certificate renew' writes all files)" : "");
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode))
         e = err_set(detail, ERR_INVALID, "%.200s is not a file", path);
@@ -57,7 +65,10 @@ static enum err read_file(const char *path, bool secret, char **text, size_t *si
                     (long long)st.st_size, KEYS_FILE_BYTES_MAX);
     *size = e ? 0 : (size_t)st.st_size;
     *text = xcalloc(*size + 1, 1);
-    if (!e && read(fd, *text, *size) != (ssize_t)*size)
+    ssize_t got = e ? 0 : read(fd, *text, *size);
+    if (got < 0)
+        e = err_set(detail, keys_read_error(errno), "tls: %.150s cannot be read: %s", path, strerror(errno));
+    else if (got != (ssize_t)*size)
         e = err_set(detail, ERR_INVALID, "tls: %.200s cannot be read", path);
     if (!e && strlen(*text) != *size)
         e = err_set(detail, ERR_INVALID, "tls: %.200s is not a text file", path);
@@ -142,11 +153,15 @@ static uint64_t stamp_file(uint64_t stamp, const char *path) {
     return stamp;
 }
 
+static uint64_t stamp_clients(const struct config *config) {
+    return stamp_file(stamp_file(0, config->tls_certificate), config->tls_key);
+}
+
 uint64_t keys_stamp(const struct config *config) {
     static const char *const names[] = {"ca.crt",      "cluster.crt", "cluster.key", "gateway.crt",
                                         "gateway.key", "admin.crt",   "admin.key",   "administrators"};
     char path[KEYS_PATH_BYTES];
-    uint64_t stamp = stamp_file(stamp_file(0, config->tls_certificate), config->tls_key);
+    uint64_t stamp = stamp_clients(config);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         snprintf(path, sizeof path, "%s/%s", config->tls_folder, names[i]);
         stamp = stamp_file(stamp, path);
@@ -160,6 +175,7 @@ enum err keys_read(const struct config *config, struct keys *out, struct err_det
         return ERR_OK;
     enum err e = ERR_OK;
     out->stamp = keys_stamp(config);
+    out->clients_stamp = stamp_clients(config);
     for (int i = 0; i < KEYS_SETS && !e; i++)
         e = read_set(config, i, &out->sets[i], detail);
     if (e)

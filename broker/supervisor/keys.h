@@ -32,7 +32,12 @@ extern const char *const keys_sets[KEYS_SETS]; /* names of the files */
 struct keys {
     int sets[KEYS_SETS]; /* -1: none */
     uint64_t stamp;      /* keys_stamp, before they were read */
+    uint64_t clients_stamp; /* the same, only of the files of tls.clients */
 };
+
+/* The error for a file of the configuration that could not be read, by its errno. ERR_IO: the storage or the system
+ * has failed, so a later start may work. ERR_INVALID: the configuration is wrong. */
+enum err keys_read_error(int number);
 
 /* A number that changes when one of the files is written or replaced. */
 uint64_t keys_stamp(const struct config *config);

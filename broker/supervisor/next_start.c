@@ -2,7 +2,7 @@
 /*
  * A running node keeps its old certificates and configuration if it refuses new ones, but its next start
  * would need the refused files. So after a refusal, a separate process checks the files as a start does,
- * again and again until they are fit. Meanwhile the controller shows the reason in `cluster status`.
+ * again and again until they are corrected. Meanwhile the controller shows the reason in `cluster status`.
  */
 #include <fcntl.h>
 #include <signal.h>
@@ -15,6 +15,8 @@
 #include "supervisor/supervisor_private.h"
 
 #define NEXT_START_LOOK_US (2 * USEC_S)
+
+enum { CHECK_S_MAX = 30 };
 
 void next_start_doubt(struct supervisor *s) {
     s->next_start.is_doubted = s->o->check_start != NULL;
@@ -46,11 +48,12 @@ static void begin_check(struct supervisor *s) {
         return;
     }
     n->checker = checker;
+    n->checker_until = supervisor_now() + CHECK_S_MAX * USEC_S;
     n->answer = ends[0];
     n->is_doubted = false;
 }
 
-/* A checker that has crashed leaves the verdict as it was. */
+/* A checker that has crashed or hung leaves the verdict as it was. */
 static void end_check(struct supervisor *s) {
     struct next_start *n = &s->next_start;
     siginfo_t info = {0};
@@ -61,6 +64,7 @@ static void end_check(struct supervisor *s) {
     has_answer &= read(n->answer, text, sizeof text - 1) >= 0;
     close(n->answer);
     n->checker = 0;
+    n->is_doubted |= !has_answer;
     if (!has_answer || strcmp(text, n->obstacle) == 0)
         return;
     strcpy(n->obstacle, text);
@@ -74,6 +78,8 @@ static void end_check(struct supervisor *s) {
 
 void next_start_turn(struct supervisor *s) {
     struct next_start *n = &s->next_start;
+    if (n->checker && supervisor_now() >= n->checker_until)
+        kill(n->checker, SIGKILL);
     if (n->checker)
         end_check(s);
     if (!n->checker && (n->is_doubted || n->obstacle[0]) && supervisor_now() >= n->look_at)

@@ -73,6 +73,7 @@ struct renewal {
 struct next_start { /* next_start.c */
     bool is_doubted; /* files were refused since the last check began */
     pid_t checker;   /* 0: none */
+    usec_t checker_until;
     int answer;      /* the pipe from that process */
     usec_t look_at;
     char obstacle[ERR_DETAIL_BYTES]; /* "": none is known */

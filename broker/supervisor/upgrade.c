@@ -103,6 +103,7 @@ static struct handover state_of(const struct supervisor *s, int config) {
                                   .operation = s->upgrade.op,
                                   .closes = s->upgrade.closes,
                                   .keys_stamp = s->o->keys ? s->o->keys->stamp : 0}};
+    h.head.clients_stamp = s->o->keys ? s->o->keys->clients_stamp : 0;
     h.head.old_libraries = has_old_libraries(s);
     h.head.lacks_amqp = !config_amqp_port(s->o->config, AMQP_PORT_MAIN);
     for (unsigned port = 0; port < AMQP_PORTS; port++)

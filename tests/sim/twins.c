@@ -47,7 +47,8 @@ static void add_twins(struct sim *s) {
                               .kind = original->kind,
                               .node = s->nodes_count + original->node,
                               .index = original->index};
-        snprintf(p->name, sizeof p->name, "%.16s'", original->name);
+        memcpy(p->name, original->name, sizeof p->name);
+        p->name[strlen(p->name)] = '\'';
         memcpy(s->nodes[p->node].name, s->nodes[original->node].name, SIM_NAME_BYTES);
     }
 }

@@ -124,8 +124,14 @@ void metrics_processes(struct text *out, const struct metrics_process *processes
                  processes[i].index, processes[i].version);
 }
 
-void metrics_certificate(struct text *out, const char *file, int64_t until) {
+static void add_certificate(struct text *out, struct first_end end) {
+    if (end.until)
+        text_add(out, "mailroom_certificate_end_time_seconds{file=\"%s\"} %" PRId64 "\n", end.file, end.until);
+}
+
+void metrics_certificates(struct text *out, const struct first_ends *ends) {
     metrics_head(out, "mailroom_certificate_end_time_seconds", "gauge",
-                 "when the first certificate that the node depends on expires, in seconds since 1970");
-    text_add(out, "mailroom_certificate_end_time_seconds{file=\"%s\"} %" PRId64 "\n", file, until);
+                 "when the node's first certificate expires, and the one for its clients, in seconds since 1970");
+    add_certificate(out, ends->own);
+    add_certificate(out, ends->clients);
 }

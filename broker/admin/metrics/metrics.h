@@ -18,6 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "config/first_end.h"
 #include "front/text.h"
 #include "supervisor/board.h"
 #include "supervisor/child.h"
@@ -45,7 +46,7 @@ void metrics_head(struct text *out, const char *name, const char *type, const ch
 void metrics_counters(struct text *out, const struct metrics_process *processes, size_t count);
 void metrics_processes(struct text *out, const struct metrics_process *processes, size_t count);
 /* file: needs no escaping. until: seconds since 1970. */
-void metrics_certificate(struct text *out, const char *file, int64_t until);
+void metrics_certificates(struct text *out, const struct first_ends *ends);
 
 /* ---- the node's own processes; for the loop's thread ---- */
 

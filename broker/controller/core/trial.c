@@ -32,10 +32,21 @@ uint32_t trial_kept_level(const struct controller *c) {
     return MAX(level, LEVEL_OLDEST);
 }
 
+/* The new release may be what crashes on such a partition, so the way back stays open. */
+static bool has_quarantine(const struct controller *c) {
+    const struct metadata_partition *p = NULL;
+    while ((p = metadata_partition_next(c->metadata, p ? p->id : 0)))
+        if (metadata_quarantined(p))
+            return true;
+    return false;
+}
+
 uint32_t trial_level(struct controller *c) {
     const char *lowest;
     uint32_t level = forming_level(c, &lowest);
-    return level > trial_kept_level(c) && time_left(c) ? trial_kept_level(c) : level;
+    if (level <= trial_kept_level(c))
+        return level;
+    return time_left(c) || has_quarantine(c) ? trial_kept_level(c) : level;
 }
 
 /* Names a node that could not work at this release's level. False: there is none. */
@@ -99,7 +110,12 @@ static usec_t describe(struct controller *c, char text[TEXT_BYTES]) {
     char obstacle[ERR_DETAIL_BYTES], date[32];
     usec_t ends = c->calls->wall(c->host) + time_left(c);
     instant_format(ends, date);
-    if (!find_obstacle(c, obstacle))
+    bool has_obstacle = find_obstacle(c, obstacle);
+    if (!has_obstacle && !time_left(c) && has_quarantine(c))
+        snprintf(text, TEXT_BYTES,
+                 "the upgrade is on trial: nodes can go back while a mailbox is quarantined, "
+                 "or until " TEXT_FINISH_COMMAND);
+    else if (!has_obstacle)
         snprintf(text, TEXT_BYTES,
                  "the upgrade is on trial: nodes can go back until %s, or until " TEXT_FINISH_COMMAND, date);
     else if (time_left(c))

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/certificate.h"
 #include "base/counters.h"
 #include "base/minmax.h"
 #include "cluster/waits.h"
@@ -313,11 +314,29 @@ static void add_shortages(struct controller *c, Mr__ClusterStatus *status, const
     }
 }
 
-static void add_start_obstacle(struct controller *c, Mr__ClusterStatus *status, const char *node,
-                               const Mr__Heartbeat *m) {
+static void add_files(struct controller *c, Mr__ClusterStatus *status, const char *node,
+                      const Mr__Heartbeat *m) {
+    char date[CERTIFICATE_DATE_BYTES];
+    if (m && m->own_certificate_until)
+        warn(c, status, "certificate", node,
+             "a certificate in %.20s of node %s ends on %s: see 'mailroom certificate renew --help'",
+             m->own_certificate_file, node, certificate_date(m->own_certificate_until, date));
     if (m && m->start_obstacle[0])
         warn(c, status, "would-not-start", node, "node %s would not start again: %s", node,
              m->start_obstacle);
+}
+
+static void add_lost_disks(struct controller *c, Mr__ClusterStatus *status) {
+    const char *own = c->config->node;
+    bool has_other_survivors = false;
+    PEERS_EACH(c, p) {
+        has_other_survivors |= p->link && metadata_node_of(c->metadata, p->member, NULL);
+    }
+    warn(c, status, "cut-off", own,
+         "node %s is cut off: most nodes run with empty data folders. If their volumes are missing, mount "
+         "them "
+         "and restart those nodes. Otherwise stop all nodes, and run 'mailroomd --recover-cluster' on %s",
+         own, has_other_survivors ? "one node that has its data; name the other survivors with --keep" : own);
 }
 
 void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__ClusterStatus *status) {
@@ -336,13 +355,7 @@ void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__
     if (is_removed(c))
         warn(c, status, "removed", own, TEXT_REMOVED, own);
     if (status->cut_off && has_lost_most_disks(c))
-        warn(c, status, "cut-off", own,
-             "node %s is cut off: most nodes run with empty data folders. If their volumes are only not "
-             "mounted, "
-             "mount them and restart those nodes. Otherwise stop all nodes, and run 'mailroomd "
-             "--recover-cluster' "
-             "on node %s",
-             own, own);
+        add_lost_disks(c, status);
     else if (status->cut_off)
         warn(c, status, "cut-off", own,
              "node %s is cut off: it reaches no majority of the nodes. They may still be working, so ask "
@@ -368,13 +381,13 @@ void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__
     }
     add_streams(c, status);
     add_shortages(c, status, own, own_heartbeat);
-    add_start_obstacle(c, status, own, own_heartbeat);
+    add_files(c, status, own, own_heartbeat);
     PEERS_EACH(c, p) {
         const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
         if (!n || !detector_usable(detector_node(c->detector, n->id)))
             continue;
         add_shortages(c, status, p->name, p->heartbeat);
-        add_start_obstacle(c, status, p->name, p->heartbeat);
+        add_files(c, status, p->name, p->heartbeat);
     }
 }
 

@@ -101,9 +101,9 @@ static const char *recover(struct explain *x, const struct partition_status *p, 
     for (size_t i = 0; i < p->copies_count; i++)
         nodes += p->copies[i]->node[0] != 0;
     if (p->copies_count && !nodes)
-        return "The disks with its data were replaced. If a volume is only not mounted, mount it and restart "
-               "its "
-               "node. Otherwise the data is lost: create another mailbox, and fill it from a backup";
+        return "The disks with its data were replaced. If a volume is missing, mount it and restart its "
+               "node. "
+               "Otherwise the data is lost: create another mailbox, and fill it from a backup";
     return fmt(x, "%s. If the data is lost for good, read 'mailroom mailbox recover --help'. %s", first,
                best_copy(x, p));
 }

@@ -197,6 +197,24 @@ class BesideRelease05(Case):
         self.poison(self.cluster['n1'])
 
 
+class OnTrial(Case):
+    def choose_releases(self):
+        earlier.V0_5.build()
+        self.cluster['n1'].program = earlier.V0_5.mailroomd
+
+    def test_a_quarantine_keeps_the_way_back_open(self):
+        [node] = self.form(1, 1)
+        node.program = harness.MAILROOMD
+        node.restart()
+        self.poison(node)
+        node.configure({'upgrade_trial': '1ms'})
+        self.do('node reload n1')
+        harness.until(lambda: 'go back while a mailbox is quarantined' in self.do('cluster status').stdout, 'the wait')
+        self.repair(node)
+        self.do('mailbox release q')
+        harness.until(lambda: not self.cluster.json('cluster status')['trial'], 'the end of the trial')
+
+
 class Admin(harness.Case):
     def test_its_crashes_never_stop_the_node(self):
         harness.allow('n1 admin SIGABRT')

@@ -84,6 +84,16 @@ class Rescue(harness.Case):
         for node in cluster.nodes:
             harness.until(lambda node=node: '--recover-cluster' in node.cli('cluster status', check=False).stdout)
 
+    def test_the_advice_for_several_survivors(self):
+        cluster = self.start(5)
+        harness.until(lambda: all(node['may_go'] for node in cluster.json('cluster status')['nodes']), 'five voters')
+        cluster.kill()
+        for node in cluster.nodes[:3]:
+            shutil.rmtree(node.data)
+        for node in cluster.nodes:
+            node.start()
+        harness.until(lambda: '--keep' in cluster['n5'].cli('cluster status', check=False).stdout, 'the advice')
+
     def test_the_advice_for_a_volume_that_is_not_mounted(self):
         cluster = self.start(3)
         cluster.cli('mailbox create single --replicas 1')

@@ -10,6 +10,7 @@ import ssl
 import time
 
 import harness
+import faulty_storage
 from harness import until
 
 DAY, EC = 86400, 'ec -pkeyopt ec_paramgen_curve:P-256'
@@ -133,13 +134,37 @@ class Ends(Case):
         until(lambda: self.first_end() == (0, 'tls.clients.certificate'), 'the warning')
         self.cluster.cli('certificate renew', self.cluster.secure)
         until(lambda: 'new certificates are in use' in self.node.log(), 'the renewal')
+        self.cluster.cli('certificate renew', self.cluster.secure)
+        self.cluster.cli('node reload n1')
 
     def test_an_expired_certificate_for_clients_replaces_no_valid_one(self):
         self.serve_own(90)
         self.cluster.start()
         self.serve_own(-1)
         until(lambda: 'stay in use: tls.clients: the certificate expired' in self.node.log(), 'the refusal')
+        self.assertIn('the certificate expired', self.cluster.cli('node reload n1', check=False).stderr)
         self.assertEqual(self.first_end(), (90, 'tls.clients.certificate'))
+
+    def test_an_expired_certificate_for_clients_hides_no_end_of_the_nodes_own(self):
+        self.issue('root', None, 3650)
+        self.issue_node('root', cluster=2)
+        self.trust('root')
+        self.serve_own(-1)
+        self.cluster.start()
+        until(lambda: 'a certificate in cluster.crt of node n1' in self.cluster.cli('cluster status').stdout, 'both')
+        self.assertEqual(self.first_end(), (0, 'tls.clients.certificate'))
+        self.assertIn('a certificate in cluster.crt expires', self.node.log())
+        ends_at = self.node.metric('mailroom_certificate_end_time_seconds', file='cluster.crt')
+        self.assertEqual(round((ends_at - time.time()) / DAY), 2)
+
+    def test_a_key_inside_a_certificate_file_changes_nothing(self):
+        self.issue('root', None, 3650)
+        self.issue_node('root', gateway=4)
+        self.trust('root')
+        for role in ROLES:
+            file = self.tls / f'{role}.crt'
+            file.write_text((self.tls / f'{role}.key').read_text() + file.read_text())
+        self.expect(4, 'gateway.crt')
 
     def test_every_port_takes_the_larger_curves(self):
         self.cluster.start()
@@ -151,6 +176,25 @@ class Ends(Case):
                 with socket.create_connection((self.node.address, port), harness.PATIENCE) as plain, \
                         context.wrap_socket(plain, server_hostname=self.node.address) as secure:
                     self.assertEqual(secure.version(), 'TLSv1.3')
+
+
+class UnreadableFiles(Case):
+    def test_an_io_error_is_no_wrong_configuration(self):
+        """systemd starts a node again after the exit code 1, but not after 2."""
+        def exit_code(file):
+            return harness.run([node.program, '--check-config', file], check=False, env=node.env).returncode
+        self.prepare()
+        node = self.node
+        shutil.copytree(self.tls, node.data / 'tls')
+        node.configure({'tls': {'folder': node.data / 'tls'}})
+        storage = faulty_storage.Storage(node)
+        storage.set(reads=faulty_storage.FAIL)
+        self.assertEqual(exit_code(node.config_file), 1)
+        storage.set()
+        self.assertEqual(exit_code(node.config_file), 0)
+        self.assertEqual(exit_code('/proc/self/mem'), 1)  # reading its first byte fails with EIO
+        (node.data / 'tls/ca.crt').unlink()
+        self.assertEqual((exit_code(node.config_file), exit_code(node.folder / 'missing.yaml')), (2, 2))
 
 
 class RefusedFiles(Case):
