@@ -70,21 +70,19 @@ class Moves(Case):
         self.expect_whole(cluster, 'd')
 
     def test_a_moved_node_reaches_the_leaders_without_a_majority_of_controllers(self):
-        cluster = self.start(3, config={'failure': {'watchdog': '10m'}})
+        cluster = self.start(3, tls=True, config={'failure': {'watchdog': '10m'}})
         self.move(*cluster.nodes)
         cluster.start()
         cluster.cli('mailbox create one')
         cluster.cli('cluster balance pause')
         leader = cluster.leader('one')
         node = next(node for node in cluster.nodes if node is not leader)
-        node.restart()  # which writes a checkpoint of the metadata
-        cluster.wait()
+        cluster.user('watcher', '--observe')  # for such a user, each node writes a checkpoint of the metadata
         node.cli('publish one first')
         for other in cluster.nodes:
             if other is not node:
                 other.signal(signal.SIGSTOP, 'controller')
-        node.kill('controller')
-        node.kill('gateway')
+        node.restart()
         self.assertEqual(node.json('publish one second')['published'], 1)
 
 
