@@ -2,7 +2,8 @@
 /* One node, or all, lose power and return at other addresses. Each start reads a corrected configuration. */
 #include "moves.h"
 
-enum { HOSTS_PER_MOVE = 1000, SEEDS_OF_10000 = 800, ALL_OF_10000 = 3000 };
+enum { HOSTS_PER_MOVE = 10, HOSTS_PER_NODE = 19 }; /* within the last byte of an address */
+enum { SEEDS_OF_10000 = 800, ALL_OF_10000 = 3000 };
 
 void moves_draw(struct sim *s) {
     struct swarm *w = &s->swarm;
@@ -14,12 +15,14 @@ void moves_draw(struct sim *s) {
 }
 
 unsigned node_host(const struct sim *s, int node) {
-    return s->nodes[node].moves * HOSTS_PER_MOVE + (unsigned)node + 1;
+    return s->nodes[node].moves % HOSTS_PER_NODE * HOSTS_PER_MOVE + (unsigned)node + 1;
 }
 
 int node_at_host(const struct sim *s, unsigned host) {
-    int node = (int)(host % HOSTS_PER_MOVE) - 1;
-    return node_host(s, node) == host ? node : -1;
+    for (int node = 0; node < 2 * s->nodes_count; node++)
+        if (node_host(s, node) == host)
+            return node;
+    return -1;
 }
 
 static void move_node(struct sim *s, int node) {
