@@ -7,12 +7,20 @@ import signal
 import harness
 
 
-def readdress(*nodes):
-    """For nodes that do not run: new ports, and the addresses of today in their own `initial` or `join`."""
+def ports_of(node):
+    return node.client_port, node.admin_port, node.amqp_port, node.cluster_port
+
+
+def readdress(*nodes, ports=None):
+    """For nodes that do not run: new ports, and the addresses of today in their own `initial` or `join`.
+
+    `ports` may give the result of an earlier `ports_of` for a node's name.
+    """
     moved = {}
     for node in nodes:
         before = node.peer
-        node.client_port, node.admin_port, node.amqp_port, node.cluster_port = node.cluster.free_ports()[:4]
+        chosen = (ports or {}).get(node.name) or node.cluster.free_ports()[:4]
+        node.client_port, node.admin_port, node.amqp_port, node.cluster_port = chosen
         node.server, node.peer = (f'{node.address}:{port}' for port in (node.client_port, node.cluster_port))
         moved[before] = node.peer
     for node in nodes:

@@ -124,8 +124,14 @@ void controllers_try_addresses(struct controller *c) {
                                     strcmp(p->address, seed->address.text) == 0 ? n->info.cluster_address
                                                                                 : seed->address.text);
     }
-    for (size_t i = 0; i < c->config->join_count && !controllers_any_up(c); i++)
-        controllers_set_address(c, c->config->join[i].text, c->config->join[i].text);
+    for (size_t i = 0; i < c->config->join_count && controllers_needs_join(c); i++)
+        if (strcmp(c->config->join[i].text, c->config->advertise_cluster.text) != 0)
+            controllers_set_address(c, c->config->join[i].text, c->config->join[i].text);
+}
+
+/* Nodes that have moved together may all have to find each other before they can elect a leader. */
+bool controllers_needs_join(const struct controller *c) {
+    return !controllers_any_up(c) || moves_seeks(c);
 }
 
 bool controllers_any_up(const struct controller *c) {

@@ -456,6 +456,9 @@ bool group_left(const struct controller *c, const struct metadata_node *n);
 controller_handler on_appends, on_append_replies, on_chunk, on_chunk_reply;
 controller_handler on_pre_vote, on_pre_vote_reply, on_vote, on_vote_reply, on_timeout_now;
 void group_send(struct controller *c, const struct replica_effect *e);
+typedef void node_visitor(struct controller *c, const struct node_info *node, void *ctx);
+/* After a restart, the newest nodes may be named only in entries that are not known to be committed. */
+void group_visit_logged_nodes(struct controller *c, node_visitor *visit, void *ctx);
 void group_send_election(struct controller *c, const struct election_effect *e);
 
 /* ---- controllers.c: other controllers ---- */
@@ -488,6 +491,8 @@ void controllers_heard_self(struct controller *c); /* report this process as ali
 void controllers_set_address(struct controller *c, const char *name, const char *address);
 void controllers_try_addresses(struct controller *c); /* try unreachable nodes at other addresses */
 bool controllers_any_up(const struct controller *c);
+/* The addresses in `join` are to be dialled. */
+bool controllers_needs_join(const struct controller *c);
 /* Whether node `info` may replace the node of the same name. ERR_EXISTS while the controller in the metadata
  * may be alive: the cluster would lose one of the two. */
 enum err controllers_replaceable(struct controller *c, const struct node_info *info,

@@ -402,7 +402,7 @@ void forming_check(struct controller *c) {
         return;
     }
     for (size_t i = 0; i < c->config->join_count; i++)
-        if (metadata_node_named(c->metadata, c->config->node) && controllers_any_up(c))
+        if (metadata_node_named(c->metadata, c->config->node) && !controllers_needs_join(c))
             controllers_set_address(c, c->config->join[i].text, "");
     propose_node(c, &(struct introduction){.node = own_node(c), .level = own_level(c)});
     PEERS_EACH(c, p) {

@@ -538,10 +538,7 @@ static const struct machine machine = {.apply = apply,
                                        .run = run,
                                        .problem = problem};
 
-typedef void node_visitor(struct controller *c, const struct node_info *node, void *ctx);
-
-/* After a restart, the newest nodes may be named only in entries that are not known to be committed. */
-static void visit_logged_nodes(struct controller *c, node_visitor *visit, void *ctx) {
+void group_visit_logged_nodes(struct controller *c, node_visitor *visit, void *ctx) {
     struct entry e;
     for (uint64_t i = c->log->applied + 1; i <= replica_last_index(c->replica); i++) {
         struct command command;
@@ -556,20 +553,6 @@ static void visit_logged_nodes(struct controller *c, node_visitor *visit, void *
         }
         body_drop(e.body);
     }
-}
-
-static void note_own_address(struct controller *c, const struct node_info *node, void *address) {
-    if (node->controller == c->self)
-        memcpy(address, node->cluster_address, sizeof node->cluster_address);
-}
-
-static void detect_move(struct controller *c) {
-    char last_address[NODE_ADDRESS_BYTES_MAX + 1] = "";
-    const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
-    if (own)
-        note_own_address(c, &own->info, last_address);
-    visit_logged_nodes(c, note_own_address, last_address);
-    moves_open(c, last_address);
 }
 
 /* This node may need the address to reach a majority. One from an entry that is never committed does no harm. */
@@ -650,8 +633,8 @@ void group_open(struct controller *c) {
                              c->metadata, c->detector);
     open_log(c, false);
     forming_check_folder(c);
-    detect_move(c);
-    visit_logged_nodes(c, dial_logged_node, NULL);
+    moves_open(c);
+    group_visit_logged_nodes(c, dial_logged_node, NULL);
     c->empty = replica_last_index(c->replica) == 0 && replica_promise(c->replica) == 0;
     c->election = election_new(c->replica, &c->rng, config_times(c->config).election, now);
     metadata_changes_clear(&c->changes);

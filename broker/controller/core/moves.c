@@ -5,13 +5,95 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/crc.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
 #include "controller/core/core.h"
 #include "peering/replication.h"
 #include "testing/mutation.h"
 
-enum { PROVEN_MAX = 2 * CLUSTER_NODES_MAX, CONFIGURED_FIRST_US = 2000000, REPLACES_AFTER_US = 20000000 };
+enum { PROVEN_MAX = 2 * CLUSTER_NODES_MAX, CONFIGURED_FIRST_US = 2000000 };
+/* A lone node waits this many times `failure.rebuild_grace` for its original: longer than a reboot takes. */
+enum { REPLACES_AFTER_GRACES = 10, REPLACES_AFTER_US_MIN = 20000000 };
+
+/* ---- seeds: the addresses in `initial` and `join` ---- */
+
+/* NULL: there are no more. */
+static const char *seed_at(const struct config *config, size_t i) {
+    if (i < config->initial_count)
+        return config->initial[i].address.text;
+    i -= config->initial_count;
+    return i < config->join_count ? config->join[i].text : NULL;
+}
+
+static bool is_seed(const struct config *config, const char *address) {
+    for (size_t i = 0; seed_at(config, i); i++)
+        if (strcmp(seed_at(config, i), address) == 0)
+            return true;
+    return false;
+}
+
+static uint32_t seeds_checksum(const struct config *config) {
+    uint32_t sum = 0;
+    for (size_t i = 0; seed_at(config, i); i++)
+        sum += crc32c(0, seed_at(config, i), strlen(seed_at(config, i)));
+    return sum;
+}
+
+/* ---- the last address of each node, by the metadata and the log ---- */
+
+struct last_addresses {
+    struct last_address {
+        char node[NODE_NAME_BYTES_MAX + 1], address[NODE_ADDRESS_BYTES_MAX + 1];
+    } *items;
+    size_t count, capacity;
+    char own[NODE_ADDRESS_BYTES_MAX + 1]; /* of this disk; "": none */
+};
+
+static void note_address(struct controller *c, const struct node_info *node, void *ctx) {
+    struct last_addresses *last = ctx;
+    size_t i = 0;
+    while (i < last->count && strcmp(last->items[i].node, node->name) != 0)
+        i++;
+    if (i == last->count)
+        xgrow(&last->items, &last->capacity, ++last->count, sizeof *last->items);
+    strcpy(last->items[i].node, node->name);
+    strcpy(last->items[i].address, node->cluster_address);
+    if (node->controller == c->self)
+        strcpy(last->own, node->cluster_address);
+}
+
+/* The caller frees the items. */
+static struct last_addresses last_addresses(struct controller *c) {
+    struct last_addresses last = {0};
+    for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++)
+        note_address(c, &metadata_node_at(c->metadata, i)->info, &last);
+    group_visit_logged_nodes(c, note_address, &last);
+    return last;
+}
+
+static bool is_last_address(const struct last_addresses *last, const char *address) {
+    for (size_t i = 0; i < last->count; i++)
+        if (strcmp(last->items[i].address, address) == 0)
+            return true;
+    return false;
+}
+
+static bool has_unknown_seed(const struct config *config, const struct last_addresses *last) {
+    for (size_t i = 0; seed_at(config, i); i++)
+        if (!is_last_address(last, seed_at(config, i)))
+            return true;
+    return false;
+}
+
+/* A copy may run at an address that a node has left. */
+static void forget_left_addresses(struct moves *m, const struct last_addresses *last) {
+    size_t kept = 0;
+    for (size_t i = 0; i < m->proven_count; i++)
+        if (is_last_address(last, m->proven[i]))
+            memmove(m->proven[kept++], m->proven[i], sizeof *m->proven);
+    m->proven_count = kept;
+}
 
 /* ---- the record ---- */
 
@@ -21,6 +103,7 @@ static void store(struct controller *c) {
     struct journal_partition jp;
     struct encoder e = {0};
     encode_string(&e, c->config->advertise_cluster.text);
+    encode_varint(&e, seeds_checksum(c->config));
     encode_varint(&e, m->proven_count);
     for (size_t i = 0; i < m->proven_count; i++)
         encode_string(&e, m->proven[i]);
@@ -37,8 +120,8 @@ static char *new_place(struct moves *m) {
     return m->proven[m->proven_count++];
 }
 
-/* False: the record is unreadable, or its proofs were made at another address. */
-static bool load(struct controller *c) {
+/* False: the record is unreadable, or its proofs were made at another address or among other neighbours. */
+static bool load(struct controller *c, bool names_strangers) {
     struct moves *m = &c->moves;
     char own[NODE_ADDRESS_BYTES_MAX + 1] = "";
     struct body *body;
@@ -46,28 +129,36 @@ static bool load(struct controller *c) {
         return false;
     struct decoder d = decoder_of(body->data, body->size);
     decode_string(&d, own, sizeof own);
+    bool has_same_seeds = decode_varint(&d) == seeds_checksum(c->config);
     uint64_t count = decode_varint(&d);
     while (m->proven_count < MIN(count, PROVEN_MAX) && !d.failed)
         decode_string(&d, new_place(m), sizeof *m->proven);
     body_drop(body);
-    return !d.failed && strcmp(own, c->config->advertise_cluster.text) == 0;
+    if (d.failed || strcmp(own, c->config->advertise_cluster.text) != 0)
+        return false;
+    return has_same_seeds || !names_strangers;
 }
 
-void moves_open(struct controller *c, const char *last_address) {
+void moves_open(struct controller *c) {
     struct moves *m = &c->moves;
     struct journal_partition jp;
-    bool address_differs = last_address[0] && strcmp(last_address, c->config->advertise_cluster.text) != 0;
+    struct last_addresses last = last_addresses(c);
+    bool names_strangers = last.own[0] && has_unknown_seed(c->config, &last);
     m->opened_at = controller_now(c);
-    m->has_moved = address_differs || journal_get(c->logs.journal, MOVES_ID, &jp);
-    if (!m->has_moved || load(c))
-        return;
-    m->proven_count = 0;
-    store(c);
-    controller_say(
-        c, LOG_INFO,
-        "this node has a new address, %s. In case it runs on a copy of another node's data, it stays "
-        "apart from the addresses that it remembers until it has checked them",
-        c->config->advertise_cluster.text);
+    m->has_new_address = last.own[0] && strcmp(last.own, c->config->advertise_cluster.text) != 0;
+    m->doubts = m->has_new_address || names_strangers || journal_get(c->logs.journal, MOVES_ID, &jp);
+    if (m->doubts && !load(c, names_strangers)) {
+        m->proven_count = 0;
+        store(c);
+    }
+    forget_left_addresses(m, &last);
+    free(last.items);
+    if (m->has_new_address)
+        controller_say(
+            c, LOG_INFO,
+            "this node has a new address, %s. In case it runs on a copy of another node's data, it stays "
+            "apart from the addresses that it remembers until it has checked them",
+            c->config->advertise_cluster.text);
 }
 
 void moves_free(struct moves *m) {
@@ -81,7 +172,7 @@ static bool is_proven(const struct controller *c, const char *address) {
     for (size_t i = 0; i < m->proven_count; i++)
         if (strcmp(m->proven[i], address) == 0)
             return true;
-    return !m->has_moved || strcmp(address, c->config->advertise_cluster.text) == 0;
+    return !m->doubts || strcmp(address, c->config->advertise_cluster.text) == 0;
 }
 
 static bool is_in_metadata(const struct controller *c, const char *address) {
@@ -91,20 +182,14 @@ static bool is_in_metadata(const struct controller *c, const char *address) {
     return false;
 }
 
-static void forget_unused(struct controller *c) {
-    struct moves *m = &c->moves;
-    size_t kept = 0;
-    for (size_t i = 0; i < m->proven_count; i++)
-        if (is_in_metadata(c, m->proven[i]))
-            memmove(m->proven[kept++], m->proven[i], sizeof *m->proven);
-    m->proven_count = kept;
-}
-
 void moves_prove(struct controller *c, const char *address) {
     if (!address[0] || is_proven(c, address))
         return;
-    if (c->moves.proven_count == PROVEN_MAX)
-        forget_unused(c);
+    if (c->moves.proven_count == PROVEN_MAX) {
+        struct last_addresses last = last_addresses(c);
+        forget_left_addresses(&c->moves, &last);
+        free(last.items);
+    }
     snprintf(new_place(&c->moves), sizeof *c->moves.proven, "%s", address);
     store(c);
     shards_refresh(c);
@@ -117,20 +202,15 @@ bool moves_trusts(const struct controller *c, const struct metadata_node *n) {
 
 /* ---- dialling controllers ---- */
 
-static bool is_configured(const struct config *config, const char *address) {
-    for (size_t i = 0; i < config->initial_count; i++)
-        if (strcmp(config->initial[i].address.text, address) == 0)
-            return true;
-    for (size_t i = 0; i < config->join_count; i++)
-        if (strcmp(config->join[i].text, address) == 0)
-            return true;
-    return false;
+bool moves_seeks(const struct controller *c) {
+    return c->moves.has_new_address && !is_in_metadata(c, c->config->advertise_cluster.text);
 }
 
+/* Whoever gives a node a new address also checks its seeds. Otherwise they may be outdated. */
 bool moves_must_ask(const struct controller *c, const char *address) {
-    if (c->moves.replaces || MUTATED(remembered_controllers_joined))
+    if (c->moves.replaces || is_proven(c, address) || MUTATED(remembered_controllers_joined))
         return false;
-    return !is_proven(c, address) && !is_configured(c->config, address);
+    return !(c->moves.has_new_address && is_seed(c->config, address));
 }
 
 static bool is_initial(const struct config *config, const char *node) {
@@ -148,16 +228,25 @@ bool moves_may_dial(const struct peer *p, const char *address) {
     if (strcmp(p->avoided, address) == 0)
         return false;
     bool has_just_started = controller_now(c) - c->moves.opened_at < CONFIGURED_FIRST_US;
-    return !(has_just_started && is_initial(c->config, p->name));
+    return !(has_just_started && c->moves.has_new_address && is_initial(c->config, p->name));
 }
 
 static void stay_apart(struct peer *p, const char *address, const char *evidence) {
     struct controller *c = p->controller;
-    controller_event(
-        c, LOG_WARN, EVENT_OTHER_CLUSTER, p->name,
-        "this node runs on a copy of the data of node %s, and stays apart from node %s at %s: %s. "
-        "To replace the original instead, name that address in 'initial' or 'join'",
-        c->config->node, p->name, address, evidence);
+    char other[sizeof p->name + NODE_ADDRESS_BYTES_MAX + 16];
+    if (strcmp(p->name, address) == 0)
+        snprintf(other, sizeof other, "the node at %s", address);
+    else
+        snprintf(other, sizeof other, "node %s at %s", p->name, address);
+    if (c->moves.has_new_address)
+        controller_event(c, LOG_WARN, EVENT_OTHER_CLUSTER, p->name,
+                         "this node runs on a copy of the data of node %s, and stays apart from %s: %s. "
+                         "To replace the original instead, name that address in 'initial' or 'join'",
+                         c->config->node, other, evidence);
+    else
+        controller_event(c, LOG_WARN, EVENT_OTHER_CLUSTER, p->name,
+                         "this node stays apart from %s, because one of the two runs on a copy: %s", other,
+                         evidence);
     snprintf(p->avoided, sizeof p->avoided, "%s", address);
     if (strcmp(p->address, address) == 0)
         controllers_set_address(c, p->name, "");
@@ -165,29 +254,30 @@ static void stay_apart(struct peer *p, const char *address, const char *evidence
 
 void moves_answered(struct peer *p, const char *address, const Mr__History *m) {
     if (m && marks_show_original(&p->controller->logs, m))
-        stay_apart(p, address, "that node has met the original since the copy was made");
+        stay_apart(p, address, "that node has met a later state of this node's data");
     else
         moves_prove(p->controller, address);
 }
 
-/* A copy that has found no other node is only a second node of its name, and ends like one. */
+/* A copy that has found no other node is only a second node of its name, and ends like one. A node that has
+ * kept its address gives way to nobody at an outdated seed. */
 void moves_name_taken(struct peer *p, const char *address, const char *text) {
     struct controller *c = p->controller;
-    if (!c->moves.proven_count)
+    bool is_outdated_seed = !c->moves.has_new_address && is_seed(c->config, address);
+    if (!c->moves.proven_count && !is_outdated_seed)
         controllers_name_taken(c, text);
     else if (controllers_name_stays_taken(c))
         stay_apart(p, address, text);
 }
 
-/* The first node of a cluster that grew by `join` has no configured address of another node. Restored from a
- * snapshot, it looks like a copy. It counts as restored once no other copy has called, and its name has not
- * been in use, for a while. */
+/* A node from a snapshot looks like a copy if no node runs at any of its seeds. It counts as restored once no
+ * other copy has called, and its name has not been in use, for a while. */
 void moves_tick(struct controller *c) {
     struct moves *m = &c->moves;
-    bool names_nobody = !c->config->join_count && c->config->initial_count <= 1;
-    if (!m->has_moved || m->replaces || m->proven_count || !names_nobody)
+    usec_t wait = MAX(REPLACES_AFTER_GRACES * c->config->rebuild_grace, REPLACES_AFTER_US_MIN);
+    if (!m->has_new_address || m->replaces || m->proven_count)
         return;
-    if (controller_now(c) - MAX(m->opened_at, c->name_taken_at) < REPLACES_AFTER_US)
+    if (controller_now(c) - MAX(m->opened_at, c->name_taken_at) < wait)
         return;
     m->replaces = true;
     PEERS_EACH(c, p) {

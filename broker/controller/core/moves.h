@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * A node that starts at another address than before has moved, or it is a copy of a node that still runs. The
- * addresses in its metadata may then belong to the original's cluster, so it uses them only when they are
- * proven.
+ * same holds for a node whose `initial` or `join` names an address that its metadata lack. The addresses in
+ * its metadata may then belong to the original's cluster, so it uses them only when they are proven.
  *
  *   address of another node     its controller                    its shards and its client port
  *   proven                      is dialled                        are used
- *   in `initial` or `join`      is dialled                        are not used
+ *   in `initial` or `join`      is dialled if this node's own     are not used
+ *                               address is new, else asked first
  *   only remembered             is asked first                    are not used
  *
  * An address is proven when a linked controller introduces itself with it, or when the controller there has
@@ -15,10 +16,10 @@
  * stops dialling that address. The original's cluster never learns the addresses of the copy, so it dials
  * none of them.
  *
- * Nothing of this applies to a node that has never moved. From its first move on, a node keeps the checkpoint
- * of MOVES_ID in its controller's journal, which earlier releases ignore. Later releases only append.
+ * From its first such start on, a node keeps the checkpoint of MOVES_ID in its controller's journal, which
+ * earlier releases ignore. Later releases only append.
  *
- *   string own address, varint count of proven addresses, string each
+ *   string own address, varint checksum of `initial` and `join`, varint count of proven addresses, string each
  */
 #ifndef MAILROOM_CONTROLLER_MOVES_H
 #define MAILROOM_CONTROLLER_MOVES_H
@@ -30,7 +31,8 @@ struct controller;
 struct peer;
 
 struct moves {
-    bool has_moved;
+    bool doubts;          /* false: all addresses count as proven */
+    bool has_new_address; /* since its last run */
     bool replaces; /* it takes the place of its original, so it asks nobody (moves_tick) */
     usec_t opened_at;
     char (*proven)[NODE_ADDRESS_BYTES_MAX + 1];
@@ -49,12 +51,13 @@ void moves_name_taken(struct peer *p, const char *address, const char *text);
 
 /* ---- for the files of this folder ---- */
 
-/* last_address: of this node, by its metadata and its log; "": they name none. */
-void moves_open(struct controller *c, const char *last_address);
+void moves_open(struct controller *c);
 void moves_free(struct moves *m);
 void moves_prove(struct controller *c, const char *address);
 /* Whether the addresses that the metadata have for this node may be used. */
 bool moves_trusts(const struct controller *c, const struct metadata_node *n);
+/* This node has moved, and its cluster has not recorded that yet. */
+bool moves_seeks(const struct controller *c);
 bool moves_may_dial(const struct peer *p, const char *address);
 void moves_tick(struct controller *c);
 

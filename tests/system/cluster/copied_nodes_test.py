@@ -7,7 +7,7 @@ import harness
 import earlier
 import two_sites
 from harness import bodies
-from moving import copy_of
+from moving import copy_of, ports_of, readdress
 
 NAMES = [f'q{i}' for i in range(3)]
 
@@ -106,6 +106,43 @@ class Copies(Case):
         for name in 'n1', 'n3':
             self.await_apart(copy['n2'], original[name])
         self.expect_untouched(original, ['old'])
+
+    def move(self, original, node):
+        """Returns the ports that the node has left."""
+        left = ports_of(node)
+        node.stop()
+        readdress(node)
+        original.start()
+        return left
+
+    def test_a_copy_at_the_address_that_its_original_has_left_is_careful_too(self):
+        original = self.original()
+        self.move(original, original['n3'])  # the copy inherits proofs
+        copy = self.copy_stopped(original, ('n3',))
+        readdress(copy['n3'], ports={'n3': self.move(original, original['n3'])})
+        original['n3'].stop()
+        copy['n3'].start()
+        for name in 'n1', 'n2':
+            self.await_apart(copy['n3'], original[name])
+        copy['n3'].stop()
+        self.expect_untouched(original)
+
+    def test_an_outdated_seed_that_leads_to_a_copy_does_not_stop_the_original(self):
+        original = self.original()
+        node = original['n1']
+        self.move(original, node)  # it proves the addresses that the others are about to leave
+        left = {name: self.move(original, original[name]) for name in ('n2', 'n3')}
+        copy = self.copy_stopped(original)
+        readdress(*copy.nodes, ports=left)
+        copy.start()
+        for other in original.nodes:
+            other.stop()
+        node.start()
+        for name in left:
+            harness.until(lambda name=name: f'stays apart from node {name} at {copy[name].peer}' in node.log(),
+                          f'n1 to stay apart from the copy of {name}')
+        self.expect_untouched(original)
+        self.empty(copy)
 
     def test_a_copy_of_the_last_release_stays_apart_from_it(self):
         earlier.V0_5.build()

@@ -58,6 +58,17 @@ class Moves(Case):
         self.move(*cluster.nodes)
         self.expect_whole(cluster)
 
+    def test_seeds_that_spell_the_addresses_differently_keep_nobody_apart(self):
+        cluster = self.grown()
+        self.fill(cluster)
+        for node in cluster.nodes[1:]:
+            node.configure({'cluster': {'join': [f'localhost:{cluster["n1"].cluster_port}']}})
+        for _ in range(2):
+            cluster.kill()
+            cluster.start()
+        self.expect_whole(cluster)
+        self.assertNotRegex(''.join(node.log() for node in cluster.nodes), 'stays apart')
+
     def test_two_nodes_move_while_the_third_is_down(self):
         cluster = self.start(3)
         self.fill(cluster)
@@ -109,19 +120,29 @@ class Snapshots(Case):
         self.restore_elsewhere(cluster, cluster['n3'])
 
     def test_a_first_node_that_names_no_other(self):
-        cluster = self.grown()
+        cluster = self.grown(config={'failure': {'rebuild_grace': '2s'}})
         self.restore_elsewhere(cluster, cluster['n1'])
+
+    def test_a_node_whose_join_is_outdated(self):
+        cluster = self.grown(config={'failure': {'rebuild_grace': '2s'}})
+        self.move(cluster['n1'])
+        cluster.start()
+        self.restore_elsewhere(cluster, cluster['n3'])
 
     def test_all_nodes_from_different_times(self):
         cluster = self.grown()
         self.fill(cluster)
         for node in cluster.nodes:
             copy_data(node, node.folder / 'snapshot')
+            node.restart()
+            cluster.wait()
             cluster.cli('mailbox create', node.name)
         cluster.kill()
         for node in cluster.nodes:
             shutil.rmtree(node.data)
             (node.folder / 'snapshot').rename(node.data)
+        for node in cluster.nodes[1:]:
+            node.configure({'cluster': {'join': [other.peer for other in cluster.nodes]}})
         readdress(*cluster.nodes)
         self.expect_whole(cluster)
 
