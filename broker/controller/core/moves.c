@@ -45,7 +45,7 @@ static uint32_t seeds_checksum(const struct config *config) {
 struct last_addresses {
     struct last_address {
         char node[NODE_NAME_BYTES_MAX + 1], address[NODE_ADDRESS_BYTES_MAX + 1];
-    } *items;
+    } * items;
     size_t count, capacity;
     char own[NODE_ADDRESS_BYTES_MAX + 1]; /* of this disk; "": none */
 };

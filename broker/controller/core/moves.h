@@ -19,7 +19,8 @@
  * From its first such start on, a node keeps the checkpoint of MOVES_ID in its controller's journal, which
  * earlier releases ignore. Later releases only append.
  *
- *   string own address, varint checksum of `initial` and `join`, varint count of proven addresses, string each
+ *   string own address, varint checksum of `initial` and `join`, varint count of proven addresses, string
+ * each
  */
 #ifndef MAILROOM_CONTROLLER_MOVES_H
 #define MAILROOM_CONTROLLER_MOVES_H
@@ -33,7 +34,7 @@ struct peer;
 struct moves {
     bool doubts;          /* false: all addresses count as proven */
     bool has_new_address; /* since its last run */
-    bool replaces; /* it takes the place of its original, so it asks nobody (moves_tick) */
+    bool replaces;        /* it takes the place of its original, so it asks nobody (moves_tick) */
     usec_t opened_at;
     char (*proven)[NODE_ADDRESS_BYTES_MAX + 1];
     size_t proven_count, proven_capacity;
