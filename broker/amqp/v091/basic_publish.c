@@ -121,11 +121,31 @@ static bool is_internal(const struct channels *a, const char *declared) {
     return proxy_is_internal(a->connection->client, exchange);
 }
 
-static void send_refusal(struct channel *ch, const struct publication *m) {
+/* Nobody learns the results of this message and of all later ones. */
+static void abandon_from(struct channel *ch, struct publication *first) {
+    for (struct publication *m = first, *next; m; m = next) {
+        next = m->next;
+        DL_DELETE(ch->publications, m);
+        ch->publications_count--;
+        ch->decided -= m->done;
+        m->channel = NULL;
+        if (m->done)
+            publication_free(m);
+    }
+}
+
+/* later: the next message of the channel, or NULL. An ack for several must not cover a refused message, so a
+ * refusal that ends the channel also ends the later results. */
+static void send_refusal(struct channel *ch, const struct publication *m, struct publication *later) {
     const mr_error *error = m->transit.error;
     amqp_basic_nack_t nack = {.delivery_tag = m->number};
     bool wrong = error->code == MR_EDENIED || error->code == MR_EINVALID || error->code == MR_EVERSION ||
                  error->code == MR_ETOOLARGE;
+    if (error->code != MR_ENOTFOUND && !wrong && m->number) {
+        channel_send(ch, AMQP_BASIC_NACK_METHOD, &nack);
+        return;
+    }
+    abandon_from(ch, later);
     if (error->code == MR_ENOTFOUND)
         channel_fail(ch, AMQP_NOT_FOUND, AMQP_BASIC_PUBLISH_METHOD, "no exchange '%s' in vhost '%s'",
                      m->exchange, ch->all->connection->vhost);
@@ -136,10 +156,8 @@ static void send_refusal(struct channel *ch, const struct publication *m) {
     else if (!wrong && ch->mode == MODE_TX)
         channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_TX_COMMIT_METHOD, "partial tx completion: %s",
                      error->text);
-    else if (wrong || !m->number)
-        channel_refuse(ch, AMQP_BASIC_PUBLISH_METHOD, error);
     else
-        channel_send(ch, AMQP_BASIC_NACK_METHOD, &nack);
+        channel_refuse(ch, AMQP_BASIC_PUBLISH_METHOD, error);
 }
 
 /* Confirms `count` messages, up to `last`. */
@@ -184,12 +202,14 @@ void basic_publish_turn(struct channel *ch) {
             if (accepted)
                 send_ack(ch, m->number, 1);
             else if (!transit_dropped(&m->transit))
-                send_refusal(ch, m);
+                send_refusal(ch, m, next);
         }
         publication_free(m);
     }
     send_ack(ch, last, count);
     end_results(ch);
+    if (!ch->publications)
+        channel_send_failure(ch);
     counters_add(COUNTER_amqp_visits, 1);
     if (!ch->publications && !ch->arriving) { /* an idle channel keeps no buffer */
         encoder_free(&ch->arrival.properties);
@@ -460,17 +480,20 @@ void basic_body(struct channel *ch, const struct framed *f) {
                      ARRIVING_MESSAGES_MAX);
 }
 
+bool basic_publish_may_return(const struct channel *ch) {
+    for (const struct publication *m = ch->publications; m; m = m->next)
+        if (m->kept)
+            return true;
+    return false;
+}
+
+void basic_publish_stop(struct channel *ch) {
+    end_arrival(ch);
+}
+
 void basic_publish_close(struct channel *ch) {
-    struct publication *m, *next;
     basic_publish_rollback(ch);
-    DL_FOREACH_SAFE(ch->publications, m, next) {
-        m->channel = NULL;
-        if (m->done)
-            publication_free(m);
-    }
-    ch->publications = NULL;
-    ch->publications_count = 0;
-    ch->decided = 0;
+    abandon_from(ch, ch->publications);
     end_results(ch);
     end_arrival(ch);
     encoder_free(&ch->arrival.properties);

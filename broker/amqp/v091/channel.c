@@ -9,6 +9,8 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 
+#define FAILURE_WAITS_USEC (2 * USEC_S) /* for the confirms of earlier messages */
+
 enum { CHANNEL_BYTES = sizeof(struct channel) };
 
 void channel_send(struct channel *ch, amqp_method_number_t method, void *fields) {
@@ -36,7 +38,28 @@ void channel_release(struct channel *ch) {
         free(ch);
 }
 
+static void forget_failure(struct channel *ch) {
+    loop_timer_stop(ch->all->connection->server->loop, &ch->failure_timer);
+    encoder_free(&ch->failure);
+}
+
+void channel_send_failure(struct channel *ch) {
+    if (!ch->failure.size)
+        return;
+    if (ch->all->phase == PHASE_OPENED)
+        encode_raw(&ch->all->out, ch->failure.data, ch->failure.size);
+    forget_failure(ch);
+    basic_publish_close(ch);
+}
+
+static void on_failure_due(struct loop_timer *timer) {
+    struct channel *ch = (struct channel *)((char *)timer - offsetof(struct channel, failure_timer));
+    channel_send_failure(ch);
+    connection_dirty(ch->all->connection);
+}
+
 static void channel_free(struct channel *ch) {
+    forget_failure(ch);
     close_all(ch);
     channel_take_rest(ch);
     HASH_DEL(ch->all->channels, ch);
@@ -67,10 +90,19 @@ void channel_fail(struct channel *ch, uint16_t code, amqp_method_number_t method
                               .reply_text = bytes_text(text),
                               .class_id = (uint16_t)(method >> 16),
                               .method_id = (uint16_t)method};
-    channel_send(ch, AMQP_CHANNEL_CLOSE_METHOD, &m);
     ch->closing = true;
     claim_less(&ch->all->connection->channels);
-    close_all(ch);
+    if (ch->mode != MODE_CONFIRM || !ch->publications) {
+        channel_send(ch, AMQP_CHANNEL_CLOSE_METHOD, &m);
+        close_all(ch);
+        return;
+    }
+    struct loop *loop = ch->all->connection->server->loop;
+    framing_method(&ch->failure, ch->number, AMQP_CHANNEL_CLOSE_METHOD, &m);
+    ch->failure_timer.fire = on_failure_due;
+    loop_timer_start(loop, &ch->failure_timer, loop_now(loop) + FAILURE_WAITS_USEC);
+    basic_publish_stop(ch);
+    basic_consume_close(ch);
 }
 
 void channel_refuse(struct channel *ch, amqp_method_number_t method, const mr_error *error) {
@@ -162,6 +194,7 @@ static void on_closed(struct channels *a, struct channel *ch) {
 /* Both sides have closed it; each confirms the other's close. */
 static void on_crossed(struct channel *ch) {
     ch->crossed = true;
+    channel_send_failure(ch);
     channel_ok(ch, AMQP_CHANNEL_CLOSE_OK_METHOD);
 }
 
@@ -181,15 +214,26 @@ static void on_flow(struct channel *ch, const amqp_channel_flow_t *m) {
         channels_fail(ch->all, AMQP_NOT_IMPLEMENTED, AMQP_CHANNEL_FLOW_METHOD, "active=false");
 }
 
+/* Clients take a return after this reply for that of a message that will be confirmed. */
+static void on_selected(struct channels *a, struct channel *ch) {
+    if (!ch->closing)
+        channel_ok(ch, AMQP_CONFIRM_SELECT_OK_METHOD);
+}
+
 static void on_confirm(struct channel *ch, const amqp_confirm_select_t *m) {
     if (ch->mode == MODE_TX) {
         channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_CONFIRM_SELECT_METHOD,
                      "cannot switch from tx to confirm mode");
         return;
     }
+    bool awaits_returns = ch->mode == MODE_PLAIN && basic_publish_may_return(ch);
     ch->mode = MODE_CONFIRM;
-    if (!m->nowait)
-        channel_ok(ch, AMQP_CONFIRM_SELECT_OK_METHOD);
+    if (m->nowait)
+        return;
+    if (awaits_returns)
+        channel_then(ch, on_selected);
+    else
+        on_selected(ch->all, ch);
 }
 
 /* Deliver the channel's unacknowledged messages again, like after a nack. */

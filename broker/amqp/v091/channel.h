@@ -98,6 +98,8 @@ struct channel {
     struct channel *prev_decided, *next_decided; /* in channels.decided; prev_decided NULL: it is not */
     struct channel *prev_rested, *next_rested;   /* likewise in channels.rested */
     bool closing;                                /* ignore everything until the client confirms the close */
+    struct encoder failure;                      /* its channel.close, which waits for earlier confirms */
+    struct loop_timer failure_timer;             /* ends that wait */
     bool crossed;                                /* the client has closed it too */
     char queue[CHANNEL_TEXT_BYTES];              /* the last declared queue; clients can call it "" */
 
@@ -218,6 +220,8 @@ void channels_fail(struct channels *a, uint16_t code, amqp_method_number_t metho
 /* channel.c */
 struct channel *channel_find(const struct channels *a, uint16_t number);
 void channel_method(struct channels *a, uint16_t number, amqp_method_number_t method, void *fields);
+/* Sends the error that waits for earlier confirms, if there is one. */
+void channel_send_failure(struct channel *ch);
 /* End the channel with an error; method 0: no method caused it. */
 void channel_fail(struct channel *ch, uint16_t code, amqp_method_number_t method, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
@@ -299,6 +303,8 @@ bool basic_content_waits(struct channel *ch, const struct framed *f);
 void basic_publish_turn(struct channel *ch);   /* confirms */
 bool basic_publish_commit(struct channel *ch); /* false: the turn is over, and some are left */
 void basic_publish_rollback(struct channel *ch);
+bool basic_publish_may_return(const struct channel *ch); /* a mandatory message has no result yet */
+void basic_publish_stop(struct channel *ch);             /* published messages still get their results */
 void basic_publish_close(struct channel *ch);
 
 /* basic_consume.c */
