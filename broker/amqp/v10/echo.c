@@ -199,6 +199,21 @@ static uint32_t left_of(struct window w, uint32_t next) {
     return used < w.size ? w.size - used : 0;
 }
 
+static void write_available(bool sends, struct encoder *out) {
+    if (sends)
+        amqp_write_uint(out, 0);
+    else
+        amqp_write_null(out);
+}
+
+bool echo_is_senders_flow(const struct echo *e, unsigned channel, const struct performative *p) {
+    enum { HANDLE = 4 };
+    if (p->code != PERFORMATIVE_FLOW || channel >= ECHO_CHANNELS || !e->sessions[ECHO_BROKER][channel])
+        return false;
+    const struct echo_link *l = link_of(e->sessions[ECHO_BROKER][channel], ECHO_BROKER, p, HANDLE);
+    return l && l->sender == ECHO_BROKER;
+}
+
 /* l NULL: only the state of the session. */
 static void write_flow(const struct echo_session *s, const struct echo_link *l, struct encoder *out) {
     enum { SESSION_FIELDS = 4, LINK_FIELDS = 9 };
@@ -215,7 +230,7 @@ static void write_flow(const struct echo_session *s, const struct echo_link *l, 
         amqp_write_uint(out, l->handle[ECHO_BROKER]);
         amqp_write_uint(out, l->deliveries);
         amqp_write_uint(out, left_of(l->credit, l->deliveries));
-        amqp_write_null(out); /* available */
+        write_available(l->sender == ECHO_BROKER, out);
         amqp_write_bool(out, l->drain);
     }
     amqp_end(out, list, l ? LINK_FIELDS : SESSION_FIELDS);

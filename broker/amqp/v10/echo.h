@@ -21,6 +21,8 @@ struct echo { /* start with zeros */
 void echo_received(struct echo *e, unsigned channel, const struct performative *p);
 /* The next frame of libqpid-proton's output. */
 void echo_sent(struct echo *e, unsigned channel, const struct performative *p);
+/* True: that frame is the flow of a link on which the broker sends. */
+bool echo_is_senders_flow(const struct echo *e, unsigned channel, const struct performative *p);
 /* Appends the flows that are due. Send them when libqpid-proton has no more output. */
 void echo_answer(struct echo *e, struct encoder *out);
 void echo_free(struct echo *e);

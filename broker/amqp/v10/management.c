@@ -9,6 +9,7 @@
 
 #include "amqp/v10/engine.h"
 #include "amqp/v10/topology.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 
 enum { UNREAD_RESPONSES_MAX = 256, PROPERTIES = 0x73, VALUE = 0x77 };
@@ -17,18 +18,31 @@ struct management {
     struct job job;
     struct connection *connection;
     const pn_session_t *session; /* only compared: it may have ended */
+    char *pair;                  /* the name of the link on which the request came */
     struct encoder id;           /* the request's message-id */
     struct terminus queue;
     struct topology_request request;
 };
 
-/* The one in this session, or else any; NULL: none. Other open senders have a consumer as context. */
-static pn_link_t *response_link(const struct engine *e, const pn_session_t *session) {
+static const char *name_of(pn_link_t *link) {
+    return pn_link_name(link) ? pn_link_name(link) : "";
+}
+
+/* The links of a pair have the same name. Clients that do not know that get the one in this session, or else
+ * any. NULL: there is none. Other open senders have a consumer as context. */
+static pn_link_t *response_link(const struct engine *e, const pn_session_t *session, const char *pair) {
     const pn_state_t open = PN_LOCAL_ACTIVE | PN_REMOTE_ACTIVE;
     pn_link_t *found = NULL;
-    for (pn_link_t *l = pn_link_head(e->driver.connection, open); l; l = pn_link_next(l, open))
-        if (pn_link_is_sender(l) && !pn_link_get_context(l) && (!found || pn_link_session(l) == session))
+    int best = 0;
+    for (pn_link_t *l = pn_link_head(e->driver.connection, open); l; l = pn_link_next(l, open)) {
+        if (!pn_link_is_sender(l) || pn_link_get_context(l))
+            continue;
+        int fit = 2 * (pn_link_session(l) == session) + (strcmp(name_of(l), pair) == 0);
+        if (!found || fit >= MAX(best, 1)) {
             found = l;
+            best = fit;
+        }
+    }
     return found;
 }
 
@@ -41,7 +55,7 @@ static int unread_responses(const struct engine *e) {
 }
 
 static void respond(struct engine *e, const struct management *m) {
-    pn_link_t *link = response_link(e, m->session);
+    pn_link_t *link = response_link(e, m->session, m->pair);
     struct encoder head = {0};
     char status[12];
     if (!link)
@@ -83,6 +97,7 @@ static void update_owned(struct engine *e, const struct management *m) {
 static void management_free(struct management *m) {
     topology_free(&m->request);
     encoder_free(&m->id);
+    free(m->pair);
     free(m);
 }
 
@@ -127,7 +142,7 @@ int management_request(struct engine *e, pn_link_t *link, mr_error *error) {
     struct connection *c = e->connection;
     if (e->managing)
         return MR_EBUSY;
-    pn_link_t *back = response_link(e, pn_link_session(link));
+    pn_link_t *back = response_link(e, pn_link_session(link), name_of(link));
     if (!back || unread_responses(e) >= UNREAD_RESPONSES_MAX || !in->message_id.at) {
         *error = (mr_error){.code = MR_EINVALID,
                             .text = "a request needs a message-id, and a link from /management with credit"};
@@ -136,6 +151,7 @@ int management_request(struct engine *e, pn_link_t *link, mr_error *error) {
     struct management *m = xcalloc(1, sizeof *m);
     *m = (struct management){
         .job = {.event.fire = on_done, .run = run}, .connection = c, .session = pn_link_session(link)};
+    m->pair = xstrdup(name_of(link));
     encode_raw(&m->id, in->message_id.at, (size_t)(in->message_id.end - in->message_id.at));
     topology_read(&m->request, c->vhost, header_of(p, "subject"), header_of(p, "to"), body_of(p));
     terminus_of_queue(e->prefix, m->request.q.queue.name, &m->queue);

@@ -101,11 +101,32 @@ static void append_cancelled(struct encoder *out, const uint8_t *header, const s
     put_u32(out->data + start, __builtin_bswap32((uint32_t)(out->size - start)));
 }
 
+/* libqpid-proton leaves out the optional field `available`, without which RabbitMQ's client for Erlang
+ * receives nothing more. Only the end of a drain has such a flow, so no message is available. */
+static void append_flow(struct encoder *out, const uint8_t *header, const struct performative *p) {
+    enum { LINK_CREDIT = 6, DRAIN = 8 };
+    const struct amqp_value *credit = &p->fields[LINK_CREDIT];
+    size_t start = out->size;
+    encode_raw(out, header, HEADER_BYTES);
+    amqp_write_descriptor(out, PERFORMATIVE_FLOW);
+    size_t list = amqp_begin(out, AMQP_LIST32);
+    encode_raw(out, p->list.data, (size_t)(credit->data + credit->size - p->list.data));
+    amqp_write_uint(out, 0);
+    amqp_write_bool(out, amqp_is_true(&p->fields[DRAIN]));
+    amqp_end(out, list, DRAIN + 1);
+    put_u32(out->data + start, __builtin_bswap32((uint32_t)(out->size - start)));
+}
+
 static void append_frame(struct outlet *o, uint8_t *frame, size_t size) {
     struct performative p;
     const char *unreadable = performative_read(frame + HEADER_BYTES, size - HEADER_BYTES, &p);
+    unsigned channel = (unsigned)frame[6] << 8 | frame[7];
     if (!unreadable)
-        echo_sent(o->echo, (unsigned)frame[6] << 8 | frame[7], &p);
+        echo_sent(o->echo, channel, &p);
+    if (!unreadable && echo_is_senders_flow(o->echo, channel, &p)) {
+        append_flow(&o->frames, frame, &p);
+        return;
+    }
     if (unreadable || p.code != PERFORMATIVE_TRANSFER || p.fields[FIELD_TAG].size != LARGE_TAG_BYTES) {
         encode_raw(&o->frames, frame, size);
         return;
