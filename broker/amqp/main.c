@@ -323,6 +323,8 @@ int amqp_main(struct child *child) {
     a.child = a.server.child = child;
     a.config = *child_config(child);
     a.server.config = &a.config;
+    if (a.config.convert_messages)
+        proxy_route_annotations();
     a.server.loop = loop_new(NULL);
     a.server.jobs = jobs_new(a.server.loop);
     vhosts_watch(&a.server);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "amqp/sections.h"
 #include "client/lib/proxy/proxy.h"
 #include "front/stream_start.h"
 
@@ -13,23 +14,8 @@
 
 enum { BODY_SECTIONS_MAX = 65536 };
 
-enum section {
-    HEADER = 0x70,
-    DELIVERY_ANNOTATIONS = 0x71,
-    MESSAGE_ANNOTATIONS = 0x72,
-    PROPERTIES = 0x73,
-    APPLICATION_PROPERTIES = 0x74,
-    DATA = 0x75,
-    SEQUENCE = 0x76,
-    VALUE = 0x77,
-    FOOTER = 0x78
-};
-
-/* The fields of the header section. */
-enum { DURABLE, PRIORITY, TTL, FIRST_ACQUIRER, DELIVERY_COUNT, HEADER_FIELDS };
-
 /* The fields of the properties section, in their order. */
-enum { MESSAGE_ID = 0, USER_ID = 1, TO = 2, REPLY_TO = 4, GROUP_ID = 10 };
+enum { MESSAGE_ID = 0, USER_ID = 1, TO = 2, SUBJECT = 3, REPLY_TO = 4, GROUP_ID = 10 };
 static const struct {
     const char *name; /* of the header; NULL: none */
     uint8_t kind;
@@ -48,35 +34,15 @@ static const struct {
 };
 enum { PROPERTIES_COUNT = sizeof properties / sizeof *properties };
 
-/* A number or a symbol. */
-static bool read_descriptor(struct amqp_cursor *c, enum section *section) {
-    static const char *const symbols[] = {
-        "amqp:header:list",        "amqp:delivery-annotations:map",   "amqp:message-annotations:map",
-        "amqp:properties:list",    "amqp:application-properties:map", "amqp:data:binary",
-        "amqp:amqp-sequence:list", "amqp:amqp-value:*",               "amqp:footer:map"};
-    struct amqp_value v;
-    if (c->at == c->end || *c->at++ != AMQP_DESCRIBED || !amqp_read(c, &v))
-        return false;
-    uint64_t number = v.code == AMQP_SMALL_ULONG ? v.data[0]
-                      : v.code == AMQP_ULONG     ? __builtin_bswap64(get_u64(v.data))
-                                                 : 0;
-    for (unsigned i = HEADER; i <= FOOTER && !number && amqp_kind(&v) == AMQP_SYMBOL8; i++)
-        if (amqp_text_equals(v.data, v.size, symbols[i - HEADER]))
-            number = i;
-    *section = (enum section)(uint8_t)number;
-    return number >= HEADER && number <= FOOTER;
-}
-
-static bool read_section(struct amqp_cursor *c, enum section *section, struct amqp_value *contents) {
-    return read_descriptor(c, section) && amqp_read(c, contents);
-}
-
 struct message_sections message_sections(const uint8_t *head, size_t size) {
     struct amqp_value v = {.code = AMQP_NULL, .data = head};
-    struct message_sections found = {v, v, v};
+    struct message_sections found = {v, v, v, v, head};
     enum section section;
-    for (struct amqp_cursor c = {head, head + size}; read_section(&c, &section, &v) && section < DATA;)
-        if (section == MESSAGE_ANNOTATIONS)
+    for (struct amqp_cursor c = {head, head + size}; section_read(&c, &section, &v) && section < DATA;
+         found.body = c.at)
+        if (section == HEADER)
+            found.header = v;
+        else if (section == MESSAGE_ANNOTATIONS)
             found.annotations = v;
         else if (section == PROPERTIES)
             found.properties = v;
@@ -88,7 +54,7 @@ struct message_sections message_sections(const uint8_t *head, size_t size) {
 /* Copy the beginning of a valid section, or all of it, with the short form of its descriptor. */
 static void copy_section(struct encoder *e, struct amqp_cursor c) {
     enum section section = DATA;
-    read_descriptor(&c, &section);
+    section_read_descriptor(&c, &section);
     amqp_write_descriptor(e, (uint8_t)section);
     encode_raw(e, c.at, (size_t)(c.end - c.at));
 }
@@ -120,7 +86,7 @@ bool message_reply_queue(char name[ROUTE_NAME_BYTES]) {
 void incoming_start(struct incoming *in) {
     in->publication = (mr_publication){.struct_size = sizeof in->publication, .headers = in->headers};
     in->to = NULL;
-    in->user.size = 0;
+    in->user.size = in->subject.size = 0;
     in->message_id = (struct amqp_cursor){0};
     in->head.size = in->texts.size = 0;
 }
@@ -229,6 +195,8 @@ static void read_properties(struct incoming *in, const struct amqp_value *list) 
             in->to = (const char *)v.data;
             in->to_size = v.size;
         }
+        if (i == SUBJECT && amqp_is_text(&v))
+            in->subject = v;
         if (i == GROUP_ID && v.size <= MR_KEY_BYTES_MAX) {
             in->publication.key = v.data;
             in->publication.key_size = v.size;
@@ -258,7 +226,7 @@ static const char *read_body(struct incoming *in, const uint8_t *body, const uin
     struct amqp_value v;
     in->publication.payload = body;
     in->publication.payload_size = (size_t)(end - body);
-    bool plain = body < end && read_section(&c, &section, &v) && c.at == end &&
+    bool plain = body < end && section_read(&c, &section, &v) && c.at == end &&
                  (section == DATA || section == VALUE) && amqp_is_text(&v) && amqp_kind(&v) != AMQP_SYMBOL8;
     if (plain) {
         in->publication.payload = v.data;
@@ -268,7 +236,7 @@ static const char *read_body(struct incoming *in, const uint8_t *body, const uin
     }
     c.at = body;
     for (size_t count = 0; c.at < end; count++) {
-        if (!read_section(&c, &section, &v) || section < DATA)
+        if (!section_read(&c, &section, &v) || section < DATA)
             return "malformed message: expected a body";
         if (count == BODY_SECTIONS_MAX)
             return "the body has too many sections, expected at most 65536";
@@ -292,7 +260,7 @@ const char *incoming_parse(struct incoming *in, const void *data, size_t size) {
     unsigned seen = 0;
     incoming_start(in);
     for (; c.at < c.end && !wrong; at = c.at) {
-        if (!read_section(&c, &section, &v))
+        if (!section_read(&c, &section, &v))
             return "malformed message: expected sections of AMQP 1.0";
         if (section >= DATA)
             break;
@@ -569,7 +537,7 @@ static bool is_message(const uint8_t *head, size_t size, const void *body, size_
     struct amqp_value v;
     const uint8_t *at = head;
     *out = (struct stored){.behind_header = head, .behind_annotations = head};
-    for (; c.at < c.end && read_section(&c, &section, &v) && section < DATA; at = c.at)
+    for (; c.at < c.end && section_read(&c, &section, &v) && section < DATA; at = c.at)
         if (section == HEADER && at == head && (v.code == AMQP_LIST0 || amqp_kind(&v) == AMQP_LIST8)) {
             out->header = v;
             out->behind_header = out->behind_annotations = c.at;
@@ -577,13 +545,8 @@ static bool is_message(const uint8_t *head, size_t size, const void *body, size_
             out->annotations = v;
             out->behind_annotations = c.at;
         }
-    if (at == c.end) { /* the payload has the encoded body */
-        c = (struct amqp_cursor){body, (const uint8_t *)body + payload};
-        while (c.at < c.end)
-            if (!read_section(&c, &section, &v) || section < DATA)
-                return false;
-        return true;
-    }
+    if (at == c.end) /* the payload has the encoded body */
+        return sections_are_body((struct amqp_cursor){body, (const uint8_t *)body + payload});
     /* the beginning of a data section, or of a string or binary value */
     size_t left = (size_t)(c.end - at), wide = left == 8;
     if ((left != 5 && left != 8) || at[0] != AMQP_DESCRIBED || at[1] != AMQP_SMALL_ULONG)
@@ -656,10 +619,24 @@ static void write_application_properties(const mr_message *m, bool of_stream, st
         e->size = before;
 }
 
+const uint8_t *message_stored_head(const mr_message *m, size_t *size) {
+    size_t payload_size;
+    struct stored unused;
+    const uint8_t *head = mr_message_header_get(m, MESSAGE_AMQP_HEADER, size);
+    const void *payload = mr_message_payload(m, &payload_size);
+    return head && is_message(head, *size, payload, payload_size, &unused) ? head : NULL;
+}
+
 void outgoing_head(const mr_message *m, int64_t wall, bool of_stream, const char *queue, struct encoder *e) {
-    size_t size, payload_size;
-    struct stored s;
+    size_t size = 0;
     const uint8_t *head = mr_message_header_get(m, MESSAGE_AMQP_HEADER, &size);
+    outgoing_head_from(head, size, m, wall, of_stream, queue, e);
+}
+
+void outgoing_head_from(const uint8_t *head, size_t size, const mr_message *m, int64_t wall, bool of_stream,
+                        const char *queue, struct encoder *e) {
+    size_t payload_size;
+    struct stored s;
     const void *payload = mr_message_payload(m, &payload_size);
     e->size = 0;
     if (head && is_message(head, size, payload, payload_size, &s)) {

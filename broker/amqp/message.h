@@ -15,7 +15,7 @@
  * To another AMQP client, the header "amqp" and the payload are sent as they are, so it receives the
  * message bit for bit. Only the header section changes, for first-acquirer and delivery-count, and the
  * annotations, for exchanges, deaths and what consumers have noted.
- * For messages of native clients, the sections are built from key and headers.
+ * For other messages, the sections are built from key and headers, unless conversion.h applies.
  *
  * Pure.
  */
@@ -28,7 +28,7 @@
 #include "model/annotations.h"
 #include "model/queue_names.h"
 
-#define MESSAGE_AMQP_HEADER "amqp"
+#define MESSAGE_AMQP_HEADER HEAD_HEADER
 #define MESSAGE_091_HEADER  "amqp-0-9-1" /* see content.h */
 
 /* How RabbitMQ's clients of AMQP 1.0 know QUEUE_REPLY_TO. */
@@ -46,6 +46,7 @@ struct incoming {
     const char *to; /* address; NULL: none */
     size_t to_size;
     struct amqp_value user;       /* user-id; size 0: none */
+    struct amqp_value subject;    /* likewise */
     struct amqp_cursor message_id; /* encoded; empty: none */
     char id[256];                 /* for publication.id */
     struct encoder head, texts;
@@ -61,9 +62,12 @@ void message_annotations(const mr_message *m, struct annotations *out);
 
 /* The sections of a message's head. A missing one is null. */
 struct message_sections {
-    struct amqp_value annotations, properties, application;
+    struct amqp_value header, annotations, properties, application;
+    const uint8_t *body; /* what follows them */
 };
 struct message_sections message_sections(const uint8_t *head, size_t size);
+/* The header "amqp". NULL: there is none, or it forms no message with the payload. */
+const uint8_t *message_stored_head(const mr_message *m, size_t *size);
 
 /* For a message of any protocol: start, add headers, end. Headers that do not fit are left out: they are
  * in `head`, which incoming_end adds as header `head_name` (NULL: not needed). */
@@ -82,5 +86,8 @@ void incoming_free(struct incoming *in);
  * A message `of_stream` gets its offset as an annotation, and its ttl does not run.
  * `queue` is the routing key of a message that has passed no exchange; NULL: such a message gets none. */
 void outgoing_head(const mr_message *m, int64_t wall, bool of_stream, const char *queue, struct encoder *head);
+/* The same with other bytes in place of the header "amqp". */
+void outgoing_head_from(const uint8_t *published, size_t size, const mr_message *m, int64_t wall, bool of_stream,
+                        const char *queue, struct encoder *head);
 
 #endif

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "amqp/conversion.h"
+
 #define FILTER_VALUE    "x-stream-filter-value"
 #define VALUES_EXPECTED "a text, or a list of texts with at most 16 KiB"
 #define PAIRS_EXPECTED  "a map of at most 16 names and simple values, with at most 16 KiB"
@@ -262,9 +264,12 @@ bool reading_selects(const struct reading *r, const mr_message *m, struct encode
         return false;
     if (!r->properties.size && !r->application.size)
         return true;
-    outgoing_head(m, 0, false, NULL, scratch);
-    struct message_sections s = message_sections(scratch->data, scratch->size);
     bool untyped = !mr_message_header_get(m, MESSAGE_AMQP_HEADER, NULL);
+    if (!r->converts)
+        outgoing_head(m, 0, false, NULL, scratch);
+    else if (conversion_head(m, 0, false, NULL, scratch))
+        untyped = false;
+    struct message_sections s = message_sections(scratch->data, scratch->size);
     return has_all(&s.properties, &r->properties, untyped) &&
            has_all(&s.application, &r->application, untyped);
 }

@@ -30,6 +30,7 @@
  *   amqp.rabbitmq_compatible  true, false   false; true: strict_declarations and exact_answers default to
  *                                           true, and rabbitmq_version to 4.2.0
  *   amqp.strict_declarations  true, false   false; true: refuse a declaration that would have no effect
+ *   amqp.convert_messages     true, false   false; true: amqp/conversion.h, and annotations are routed
  *   amqp.publish_timeout      duration      0s: a held publish waits without a limit
  *   amqp.consumer_timeout     duration      0s: QUEUE_ACK_TIMEOUT_US stays
  *   amqp.close_when_cut_off   duration      0s: the clients of a node that is cut off wait
@@ -127,7 +128,7 @@ struct config {
     unsigned shards;         /* 0: auto; never 0 in a child process */
     unsigned gateways;       /* 0: auto. A child gets the actual number */
     unsigned amqp_processes; /* 0: auto */
-    bool rabbitmq_compatible, strict_declarations, exact_answers, open_start_page;
+    bool rabbitmq_compatible, strict_declarations, exact_answers, convert_messages, open_start_page;
     usec_t publish_timeout; /* 0: none */
     usec_t consumer_timeout, amqp_heartbeat;
     usec_t close_when_cut_off; /* 0: never */

@@ -41,6 +41,7 @@ static const struct use uses[] = {
     USE(exact_answers, CONFIG_ADMIN | CONFIG_AMQP),
     USE(strict_declarations, CONFIG_ADMIN | CONFIG_AMQP),
     USE(rabbitmq_version, CONFIG_ADMIN | CONFIG_AMQP),
+    USE(convert_messages, CONFIG_ADMIN | CONFIG_AMQP | CONFIG_SHARD),
     USE(advertise_client, CONFIG_CONTROLLER | CONFIG_ADMIN),
     USE(advertise_cluster, CONFIG_CONTROLLER | CONFIG_ADMIN),
     USE(advertise_admin, CONFIG_CONTROLLER | CONFIG_ADMIN),

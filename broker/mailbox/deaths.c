@@ -8,6 +8,7 @@
 
 #include "base/minmax.h"
 #include "mailbox/annotate.h"
+#include "model/annotations.h"
 #include "model/dead_letter_key.h"
 #include "model/death_headers.h"
 #include "proto/batch_body.h"
@@ -89,9 +90,22 @@ size_t death_id_header(const struct batch_message *m, struct batch_string id, si
     return 1;
 }
 
-static bool has_lost_copy_keys(const struct entry_intent *plan, const struct dying_message *m) {
-    struct batch_string head = batch_header_value(&m->message, PROPERTIES_HEADER);
-    if (!head.size || !copy_keys_possible(head.data, head.size))
+struct batch_string death_routed_head(const struct mailbox *box, const struct batch_message *m) {
+    return box->options.routes_annotations ? batch_header_value(m, HEAD_HEADER) : (struct batch_string){0};
+}
+
+bool death_may_have_copy_keys(const struct mailbox *box, const struct batch_message *m) {
+    struct annotation unused;
+    struct batch_string head = batch_header_value(m, PROPERTIES_HEADER);
+    if (head.size)
+        return copy_keys_possible(head.data, head.size);
+    head = death_routed_head(box, m);
+    return head.size && annotation_find(head.data, head.size, ANNOTATION_CC, &unused);
+}
+
+static bool has_lost_copy_keys(const struct mailbox *box, const struct entry_intent *plan,
+                               const struct dying_message *m) {
+    if (!death_may_have_copy_keys(box, &m->message))
         return false;
     bool replaces = plan->exchange[0] && plan->key[0] && !m->set_aside;
     return replaces || batch_header_value(&m->message, DEAD_CC_HEADER).data;
@@ -113,7 +127,7 @@ void death_describe(const struct mailbox *box, const struct entry_intent *plan, 
     *next++ = field(DEAD_PREFIX "offset", text(out->offset));
     *next++ = field(DEAD_PREFIX "subscription", text(s->name));
     *next++ = field(DEAD_PREFIX "attempts", text(out->attempts));
-    if (has_lost_copy_keys(plan, m))
+    if (has_lost_copy_keys(box, plan, m))
         *next++ = field(DEAD_CC_HEADER, text("replaced"));
     out->count = (size_t)(next - out->headers);
 }

@@ -80,3 +80,104 @@ const char *annotation_text(const struct annotation *a, char room[ANNOTATION_NUM
     *size = strlen(room);
     return room;
 }
+
+/* ---- the annotations of a publisher ---- */
+
+enum { DESCRIBED = 0x00, NULL_CODE = 0x40, EMPTY_LIST = 0x45, SMALL_ULONG = 0x53, LIST8 = 0xc0, MAP8 = 0xc1 };
+enum { WIDE = 0x10 }; /* added to the code of a type whose size takes four bytes */
+enum { ANNOTATIONS_SECTION = 0x72, BODY_SECTIONS = 0x75 };
+
+static struct decoder failed_decoder(void) {
+    struct decoder d = decoder_of(NULL, 0);
+    d.failed = true;
+    return d;
+}
+
+/* Reads the bytes that follow a type code, without their size. */
+static struct decoder read_contents(struct decoder *d, uint8_t code) {
+    static const uint8_t fixed_sizes[] = {[5] = 1, [6] = 2, [7] = 4, [8] = 8, [9] = 16};
+    unsigned half = code >> 4;
+    size_t size = half < sizeof fixed_sizes ? fixed_sizes[half]
+                  : code & WIDE             ? __builtin_bswap32(decode_u32(d))
+                                            : decode_u8(d);
+    const uint8_t *contents = decode_raw(d, size);
+    return d->failed ? failed_decoder() : decoder_of(contents, size);
+}
+
+/* A described value is two values. */
+static void skip_value(struct decoder *d) {
+    for (size_t left = 1; left && !d->failed;) {
+        uint8_t code = decode_u8(d);
+        if (code == DESCRIBED) {
+            left++;
+        } else {
+            read_contents(d, code);
+            left--;
+        }
+    }
+}
+
+/* kind: LIST8 or MAP8. */
+static struct decoder read_elements(struct decoder *d, uint8_t kind) {
+    uint8_t code = decode_u8(d);
+    if (code == EMPTY_LIST && kind == LIST8)
+        return decoder_of(NULL, 0);
+    if ((code & ~WIDE) != kind)
+        return failed_decoder();
+    struct decoder elements = read_contents(d, code);
+    decode_raw(&elements, code & WIDE ? sizeof(uint32_t) : 1); /* their count */
+    return elements;
+}
+
+struct decoder annotation_list(const struct annotation *a) {
+    struct decoder d = decoder_of(a->value, a->value_size);
+    return read_elements(&d, LIST8);
+}
+
+struct decoder annotation_next_text(struct decoder *list) {
+    struct decoder start = *list;
+    uint8_t code = decode_u8(&start);
+    skip_value(list);
+    return is_one_of(code & (uint8_t)~WIDE, "\xa0\xa1\xa3") ? read_contents(&start, code) : failed_decoder();
+}
+
+/* Stored sections have the short form of their descriptors. */
+static struct decoder map_of_head(const void *head, size_t size) {
+    struct decoder d = decoder_of(head, size);
+    for (;;) {
+        const uint8_t *descriptor = decode_raw(&d, 3);
+        if (d.failed || descriptor[0] != DESCRIBED || descriptor[1] != SMALL_ULONG ||
+            descriptor[2] >= BODY_SECTIONS)
+            return failed_decoder();
+        if (descriptor[2] == ANNOTATIONS_SECTION)
+            return read_elements(&d, MAP8);
+        skip_value(&d);
+    }
+}
+
+static bool next_annotation(struct decoder *map, struct annotation *out) {
+    while (!map->failed && decoder_left(map)) {
+        struct decoder name = annotation_next_text(map);
+        size_t start = map->position;
+        skip_value(map);
+        if (map->failed || name.failed)
+            continue;
+        *out = (struct annotation){name.data, map->data + start, name.size, map->position - start};
+        return true;
+    }
+    return false;
+}
+
+void annotations_read_head(struct annotations *all, const void *head, size_t size) {
+    struct decoder map = map_of_head(head, size);
+    for (struct annotation a; all->count < ANNOTATIONS_MAX && next_annotation(&map, &a);)
+        if (a.name_size >= strlen("x-") && memcmp(a.name, "x-", strlen("x-")) == 0)
+            annotations_add(all, a);
+}
+
+bool annotation_find(const void *head, size_t size, const char *name, struct annotation *out) {
+    for (struct decoder map = map_of_head(head, size); next_annotation(&map, out);)
+        if (out->name_size == strlen(name) && memcmp(out->name, name, out->name_size) == 0)
+            return out->value[0] != NULL_CODE;
+    return false;
+}

@@ -30,6 +30,20 @@ void annotations_add(struct annotations *all, struct annotation one);
 void annotations_read(struct annotations *all, const void *data, size_t size); /* adds them */
 void annotations_write(const struct annotations *all, struct encoder *e);
 
+/* ---- those of an AMQP 1.0 publisher, which are in the header HEAD_HEADER (broker/amqp/message.h) ---- */
+
+#define HEAD_HEADER   "amqp"
+#define ANNOTATION_CC "x-cc" /* a list of further routing keys */
+
+/* Adds those whose names start with "x-". */
+void annotations_read_head(struct annotations *all, const void *head, size_t size);
+/* False: there is none of this name, or it is null. */
+bool annotation_find(const void *head, size_t size, const char *name, struct annotation *out);
+/* The elements of a list. The result has failed if the value is no list. */
+struct decoder annotation_list(const struct annotation *a);
+/* Reads the next of them. The result has failed if that is no text. */
+struct decoder annotation_next_text(struct decoder *list);
+
 enum { ANNOTATION_NUMBER_BYTES = 24 };
 /* The value as a headers exchange compares it. It points into the annotation or into `room`. Returns NULL for
  * any value that is no text, boolean or integer. */

@@ -7,6 +7,7 @@
 #include "base/codec.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
+#include "model/annotations.h"
 #include "model/dead_letter_key.h"
 
 enum { HAS_CONTENT_TYPE = 1 << 15, HAS_CONTENT_ENCODING = 1 << 14, HAS_HEADERS = 1 << 13, MORE_FLAGS = 1 };
@@ -163,6 +164,24 @@ void copy_keys_read(const struct route_header *headers, size_t count, struct cop
         }
     }
     encoder_free(&head);
+}
+
+bool copy_keys_read_annotation(const void *head, size_t size, struct copy_keys *out) {
+    struct annotation cc;
+    *out = (struct copy_keys){0};
+    if (!annotation_find(head, size, ANNOTATION_CC, &cc))
+        return true;
+    struct decoder list = annotation_list(&cc);
+    out->items = xmalloc(MIN(cc.value_size, COPY_KEYS_MAX) * sizeof *out->items);
+    out->text = xmalloc(cc.value_size); /* a key takes more bytes in the list than with its NUL */
+    for (char *at = out->text; !list.failed && decoder_left(&list) && out->count < COPY_KEYS_MAX;) {
+        struct decoder key = annotation_next_text(&list);
+        char *next = key.failed ? at : add_key(out, at, key);
+        if (next == at)
+            return false;
+        at = next;
+    }
+    return !list.failed;
 }
 
 void copy_keys_free(struct copy_keys *keys) {

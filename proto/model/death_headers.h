@@ -17,7 +17,7 @@ bool death_header_is_history(const char *name, size_t size);
 /* RabbitMQ's word for a reason as death_reason_name gives it. */
 const char *death_reason_in_amqp(const char *reason);
 
-/* The keys with which an AMQP 0-9-1 message was published, if it has any in CC. BCC is not stored. */
+/* The keys with which an AMQP message was published, if it has any in CC or x-cc. BCC is not stored. */
 struct copy_keys {
     const char **items;
     size_t count;
@@ -28,6 +28,9 @@ struct copy_keys {
  * them. */
 bool copy_keys_possible(const void *head, size_t size);
 void copy_keys_read(const struct route_header *headers, size_t count, struct copy_keys *out);
+/* The keys in x-cc, from the header `amqp`. False: that annotation is no list of routing keys, so some or all
+ * are missing. */
+bool copy_keys_read_annotation(const void *head, size_t size, struct copy_keys *out);
 void copy_keys_free(struct copy_keys *keys);
 
 /* The queue of the first entry of x-death, which is the most recent one. head: exchange, routing key and

@@ -4,10 +4,14 @@
 #include <string.h>
 
 #include "amqp/reading.h"
+#include "amqp/sections.h"
 #include "amqp/v091/content.h"
 #include "amqp/v091/table_check.h"
+#include "amqp/v10/terminus.h"
+#include "base/minmax.h"
 #include "front/arguments.h"
 #include "fuzz.h"
+#include "model/death_headers.h"
 #include "model/exchange_arguments.h"
 #include "unit/amqp/delivered.h"
 
@@ -18,12 +22,66 @@ enum { FRAME_MAX = 65536 };
 static struct incoming in;
 static amqp_pool_t pool;
 
+/* A client of AMQP 0-9-1 must be able to read a converted message, and to publish it again. */
+static void check_converted_content(const mr_message *m) {
+    struct content_reader reader = {.queue = "orders", .converts = true, .frame_max = FRAME_MAX};
+    struct encoder scratch = {0}, body = {0};
+    struct content c;
+    recycle_amqp_pool(&pool);
+    content_of(m, &reader, &pool, &scratch, &c);
+    amqp_bytes_t properties = {c.size, (void *)(uintptr_t)c.properties};
+    EXPECT(table_check_properties(properties) && properties_decode(&pool, properties));
+    conversion_join_body(&c.body, m, &body);
+    encoder_free(&scratch);
+    encoder_free(&body);
+}
+
+static void check_converted_head(const mr_message *m) {
+    struct encoder head = {0};
+    enum section section = 0;
+    struct amqp_value v;
+    EXPECT(conversion_head(m, 0, false, "orders", &head));
+    struct amqp_cursor c = {head.data, head.data + head.size};
+    while (c.at < c.end && section != DATA)
+        EXPECT(section_read(&c, &section, &v));
+    encoder_free(&head);
+}
+
+/* Exchanges read the header "amqp", which a native publisher may have written too. */
+static void check_routed_head(const uint8_t *head, size_t size) {
+    struct annotations all = {0};
+    struct copy_keys keys;
+    char room[ANNOTATION_NUMBER_BYTES];
+    size_t text_size;
+    annotations_read_head(&all, head, size);
+    for (size_t i = 0; i < all.count; i++) {
+        EXPECT(all.items[i].value >= head && all.items[i].value + all.items[i].value_size <= head + size);
+        annotation_text(&all.items[i], room, &text_size);
+    }
+    copy_keys_read_annotation(head, size, &keys);
+    for (size_t i = 0; i < keys.count; i++)
+        EXPECT(strlen(keys.items[i]) < ROUTE_NAME_BYTES);
+    copy_keys_free(&keys);
+}
+
+static void check_address(const uint8_t *data, size_t size) {
+    struct terminus t;
+    char text[ERR_DETAIL_BYTES], shown[64];
+    snprintf(text, sizeof text, "%.*s", (int)MIN(size, sizeof text), (const char *)data);
+    bool is_valid = terminus_parse("vh.a.", (const char *)data, size, &t);
+    terminus_show_names("vh.a.", is_valid ? t.name : "", text, shown, sizeof shown);
+    EXPECT(strlen(shown) < sizeof shown);
+}
+
 static void check_message(const uint8_t *data, size_t size) {
     struct delivered d = {0};
     struct encoder head = {0};
+    check_routed_head(data, size);
+    check_address(data, size);
     if (incoming_parse(&in, data, size))
         return;
     deliver(&d, &in.publication, 2);
+    check_converted_content(&d.message);
     outgoing_head(&d.message, 0, size % 2, "orders", &head);
     encoder_free(&head);
     batch_builder_free(&d.batch);
@@ -64,6 +122,7 @@ static void check_content(const uint8_t *properties, size_t size) {
     content_of(&d.message, &reader, &pool, &scratch, &c);
     EXPECT(size > FRAME_MAX - 64 || memmem(c.properties, c.size, STREAM_OFFSET, strlen(STREAM_OFFSET)));
     outgoing_head(&d.message, 0, false, "orders", &scratch);
+    check_converted_head(&d.message);
     d.run.attempt = 2; /* the properties are written anew */
     content_of(&d.message, &reader, &pool, &scratch, &c);
     encoder_free(&scratch);
@@ -84,6 +143,7 @@ static void check_filters(const uint8_t *data, size_t size) {
         deliver(&d, &(mr_publication){.headers = &head, .headers_count = 1}, 1);
         EXPECT(reading_selects(&reading, &d.message, &scratch) || filters.count);
         EXPECT(reading.start.value <= INT64_MAX);
+        check_converted_content(&d.message);
         encoder_free(&scratch);
         batch_builder_free(&d.batch);
     }
@@ -178,7 +238,12 @@ void fuzz_seeds(void) {
         {bytes_text("x-message-ttl"), field_of_integer(5)},
         {bytes_text("x-dead-letter-exchange"), field_of_text(bytes_text("a:b"))}};
     amqp_queue_declare_t declare = {.queue = bytes_text("orders"), .durable = 1, .arguments = {2, arguments}};
+    static const char annotated[] = "\0\0Sr\xc1\x1e\x04\xa3\x04x-cc\xc0\x04\x01\xa1\x01k"
+                                    "\xa3\x03x-a\xe0\x0a\x02\x71\0\0\0\x01\0\0\0\x02\0Sw\xa1\x03one";
+    static const char address[] = "\0/exchange/a%2Fb/'vh.a.c'";
     fuzz_seed(message, sizeof message - 1);
+    fuzz_seed(annotated, sizeof annotated - 1);
+    fuzz_seed(address, sizeof address - 1);
     const size_t head = sizeof message - sizeof "\0\0Su\xa0\x03one";
     seed_filter("rabbitmq:stream-offset-spec", "\xa1\0027D", message + 1, head);
     seed_filter("rabbitmq:stream-filter", "\xc0\x04\x01\xa1\x01v", message + 1, head);

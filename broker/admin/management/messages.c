@@ -233,20 +233,26 @@ static bool open_consumer(struct inquiry *q, struct getting *g) {
     return !q->by.error.code;
 }
 
-/* The JSON of a message without its payload, to be freed. NULL: it cannot be built. */
-static char *describe(const struct inquiry *q, const struct getting *g, const mr_message *m, uint64_t left) {
+/* The JSON of a message without its payload, to be freed. NULL: it cannot be built.
+ * *body: the message's payload, or a converted one in `joined`. */
+static char *describe(const struct inquiry *q, const struct getting *g, const mr_message *m, uint64_t left,
+                      struct encoder *joined, amqp_bytes_t *body) {
     struct content_reader reader = {.queue = g->queue.name,
                                     .counts_deliveries = g->queue.settings.quorum,
+                                    .converts = q->all->config->convert_messages,
                                     .frame_max = FRAMING_FRAME_BYTES_MAX};
     struct encoder scratch = {0};
     struct content c;
     amqp_pool_t pool;
-    size_t size;
     init_amqp_pool(&pool, AMQP_FRAME_MIN_SIZE);
     content_of(m, &reader, &pool, &scratch, &c);
-    mr_message_payload(m, &size);
+    body->bytes = (void *)(uintptr_t)mr_message_payload(m, &body->len);
+    if (c.body.lead.len || c.body.has_sections) {
+        conversion_join_body(&c.body, m, joined);
+        *body = joined->size ? (amqp_bytes_t){joined->size, joined->data} : bytes_text("");
+    }
     json_t *json =
-        json_pack("{s:I, s:b, s:o, s:o, s:I, s:o}", "payload_bytes", (json_int_t)size, "redelivered",
+        json_pack("{s:I, s:b, s:o, s:o, s:I, s:o}", "payload_bytes", (json_int_t)body->len, "redelivered",
                   mr_message_redelivered(m), "exchange", json_name(pool_text(&pool, c.exchange)),
                   "routing_key", json_name(pool_text(&pool, c.key)), "message_count", (json_int_t)left,
                   "properties", properties_json((amqp_bytes_t){c.size, (void *)c.properties}, &pool));
@@ -268,11 +274,11 @@ static void add_base64(struct text *out, const uint8_t *bytes, size_t size) {
 }
 
 /* Adds a message to the reply. The payload bypasses jansson, which would make several copies of it. */
-static void add_message(struct inquiry *q, const struct getting *g, const mr_message *m,
+static void add_message(struct inquiry *q, const struct getting *g, amqp_bytes_t body,
                         const char *described) {
     struct text *out = &q->answer.body;
-    size_t size;
-    const void *payload = mr_message_payload(m, &size);
+    size_t size = body.len;
+    const void *payload = body.bytes;
     if (!inquiry_has_room(q, strlen(described) + GET_COPIES * size))
         return;
     if (size > g->payload_bytes_max)
@@ -301,12 +307,15 @@ static bool fetch_next(struct inquiry *q, struct getting *g) {
     outcome_await(&o, &q->by.error);
     if (q->by.error.code || mr_consumer_next(g->consumer, 0, &m, NULL) != MR_OK)
         return false;
-    char *line = describe(q, g, m, o.ready);
+    struct encoder joined = {0};
+    amqp_bytes_t body;
+    char *line = describe(q, g, m, o.ready, &joined, &body);
     if (line)
-        add_message(q, g, m, line);
+        add_message(q, g, body, line);
     else
         error_of(&q->by.error, MR_EUNAVAILABLE, "a message cannot be written as JSON");
     free(line);
+    encoder_free(&joined);
     mr_message_trim(m);
     g->messages[g->count++] = m;
     proxy_extend(g->consumer);

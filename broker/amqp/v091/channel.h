@@ -365,7 +365,7 @@ void exchange_delete(struct channel *ch, const amqp_exchange_delete_t *m);
 void exchange_binding(struct channel *ch, amqp_method_number_t method, const void *fields);
 
 /* output.c */
-void output_message(struct channel *ch, const void *properties, size_t properties_size, const mr_message *m);
+void output_message(struct channel *ch, const struct content *c, const mr_message *m);
 size_t output_memory(const struct channels *a);
 bool output_is_full(const struct channels *a);
 bool output_write(struct channels *a); /* true: the stream accepts no more now */

@@ -49,18 +49,6 @@ static amqp_bytes_t *text_at(amqp_basic_properties_t *p, int i) {
     return (amqp_bytes_t *)((char *)p + texts[i].offset);
 }
 
-/* NULL: malformed. */
-static amqp_basic_properties_t *read_properties(amqp_pool_t *pool, amqp_bytes_t encoded) {
-    void *decoded;
-    if (encoded.len < 2 || amqp_decode_properties(AMQP_BASIC_CLASS, pool, encoded, &decoded) < 0)
-        return NULL;
-    amqp_basic_properties_t *p = decoded;
-    p->_flags &= UINT16_MAX; /* further words of flags stand for no properties */
-    if (!(p->_flags & AMQP_BASIC_HEADERS_FLAG))
-        p->headers = amqp_empty_table;
-    return p;
-}
-
 /* The codec cannot tell the size in advance. */
 static void write_properties(struct encoder *e, amqp_basic_properties_t *p) {
     int size = -1;
@@ -194,7 +182,7 @@ const char *content_parse(struct incoming *in, amqp_pool_t *pool, const struct c
                           amqp_bytes_t *user_id) {
     if (!table_check_properties(from->properties))
         return "malformed properties: " TABLE_EXPECTED;
-    amqp_basic_properties_t *p = read_properties(pool, from->properties);
+    amqp_basic_properties_t *p = properties_decode(pool, from->properties);
     if (!p)
         return "malformed properties";
     *user_id = p->_flags & AMQP_BASIC_USER_ID_FLAG ? p->user_id : amqp_empty_bytes;
@@ -237,34 +225,6 @@ static amqp_bytes_t header_named(const mr_message *m, const char *name) {
     size_t size = 0;
     const void *data = mr_message_header_get(m, name, &size);
     return (amqp_bytes_t){data ? size : 0, (void *)(uintptr_t)data};
-}
-
-static amqp_bytes_t join_head(const mr_message *m, amqp_pool_t *pool, struct encoder *scratch) {
-    amqp_bytes_t name, part = header_named(m, MESSAGE_091_HEADER);
-    if (part.len < MESSAGE_HEAD_BYTES_MAX)
-        return part;
-    scratch->size = 0;
-    for (size_t i = 0; scratch->size <= FRAMING_FRAME_BYTES_MAX + KIB && header_at(m, i, &name, &part); i++)
-        if (bytes_equal(name, MESSAGE_091_HEADER))
-            encode_raw(scratch, part.bytes, part.len);
-    return (amqp_bytes_t){scratch->size, pool_text(pool, (amqp_bytes_t){scratch->size, scratch->data})};
-}
-
-/* NULL: none, or malformed. A native client may have written any header "amqp-0-9-1". */
-static amqp_basic_properties_t *read_head(amqp_bytes_t head, amqp_pool_t *pool, struct content *out) {
-    if (!head.len)
-        return NULL;
-    struct decoder d = decoder_of(head.bytes, head.len);
-    out->exchange.len = decode_u8(&d);
-    out->exchange.bytes = (void *)(uintptr_t)decode_raw(&d, out->exchange.len);
-    out->key.len = decode_u8(&d);
-    out->key.bytes = (void *)(uintptr_t)decode_raw(&d, out->key.len);
-    if (d.failed)
-        return NULL;
-    amqp_bytes_t encoded = {decoder_left(&d), (uint8_t *)head.bytes + d.position};
-    out->properties = encoded.bytes;
-    out->size = encoded.len;
-    return read_properties(pool, encoded);
 }
 
 /* The exchange that routed a native message or a dead letter. False: there was none. */
@@ -361,14 +321,25 @@ void content_of(const mr_message *m, const struct content_reader *reader, amqp_p
     size_t room = reader->frame_max - FRAMING_BYTES - FRAMING_CONTENT_BYTES;
     bool counted = reader->counts_deliveries && mr_message_attempt(m) > 1;
     bool annotated = header_named(m, ANNOTATIONS_HEADER).bytes;
-    amqp_basic_properties_t *p = read_head(join_head(m, pool, scratch), pool, out);
-    const amqp_bytes_t key = p ? out->key : amqp_empty_bytes, *published_key = p ? &key : NULL;
+    struct published sent;
+    amqp_basic_properties_t *p = properties_stored(m, pool, &sent);
+    const amqp_bytes_t *published_key = p ? &sent.key : NULL;
+    bool is_converted = false;
+    *out = (struct content){.key = bytes_text(reader->queue)};
+    if (p) {
+        *out = (struct content){
+            .exchange = sent.exchange, .key = sent.key, .properties = sent.encoded.bytes, .size = sent.encoded.len};
+    } else if (reader->converts) {
+        p = conversion_to_091(m, BUILT_BYTES_MAX, pool, &out->body);
+        is_converted = p != NULL;
+    }
     if (!p) {
-        *out = (struct content){.key = bytes_text(reader->queue)};
         p = build_properties(m, pool, read_route(m, pool, out));
     } else if (mr_message_death(m, 0) || header_named(m, DEAD_PREFIX "reason").bytes) {
         read_route(m, pool, out);
         add_reason(m, &p->headers, pool);
+    } else if (is_converted) {
+        read_route(m, pool, out);
     } else if (!counted && !annotated && !reader->of_stream) {
         return;
     }
@@ -385,6 +356,8 @@ void content_of(const mr_message *m, const struct content_reader *reader, amqp_p
         table_set(&p->headers, bytes_text(STREAM_OFFSET), field_of_integer((int64_t)mr_message_offset(m)));
     }
     x_death_add(m, published_key, p, pool);
+    if (is_converted && !p->headers.num_entries)
+        p->_flags &= ~(amqp_flags_t)AMQP_BASIC_HEADERS_FLAG;
     do {
         scratch->size = 0;
         write_properties(scratch, p);

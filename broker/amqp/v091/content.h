@@ -13,14 +13,15 @@
  *   exchange, routing key and all properties     header "amqp-0-9-1", repeated for each 65,535 bytes
  *
  * Another client of AMQP 0-9-1 gets the properties from the last one, bit for bit. For other messages
- * they are built from key and headers. A dead letter also gets its history (x_death.h).
+ * they are built from key and headers, unless ../conversion.h applies. A dead letter also gets its history
+ * (x_death.h).
  *
  * Pure.
  */
 #ifndef MAILROOM_AMQP_CONTENT_H
 #define MAILROOM_AMQP_CONTENT_H
 
-#include "amqp/message.h"
+#include "amqp/conversion.h"
 #include "amqp/v091/framing.h"
 
 /* Clients consume from this queue to get replies without declaring one, and name it in `reply-to`. */
@@ -43,6 +44,7 @@ struct content_reader {
     const char *queue;
     bool counts_deliveries; /* add x-delivery-count */
     bool of_stream;         /* add x-stream-offset */
+    bool converts;          /* amqp.convert_messages */
     size_t frame_max;
 };
 
@@ -50,6 +52,7 @@ struct content {
     amqp_bytes_t exchange, key;
     const void *properties; /* encoded; valid until `pool` or `scratch` is used again */
     size_t size;
+    struct converted_body body;
 };
 void content_of(const mr_message *m, const struct content_reader *reader, amqp_pool_t *pool,
                 struct encoder *scratch, struct content *out);

@@ -28,6 +28,7 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
     struct content_reader reader = {.queue = k->queue,
                                     .counts_deliveries = k->quorum,
                                     .of_stream = k->of_stream,
+                                    .converts = a->connection->server->config->convert_messages,
                                     .frame_max = a->frame_max};
     struct content c;
     size_t size;
@@ -53,7 +54,7 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
                                         .routing_key = c.key};
         channel_send(ch, AMQP_BASIC_DELIVER_METHOD, &deliver);
     }
-    output_message(ch, c.properties, c.size, m);
+    output_message(ch, &c, m);
     size += c.size;
     k->message_bytes = size > k->message_bytes ? size : (k->message_bytes * 63 + size) / 64;
     if (k->no_ack) {

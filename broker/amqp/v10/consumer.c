@@ -22,6 +22,7 @@
 
 #include <utlist.h>
 
+#include "amqp/conversion.h"
 #include "amqp/v10/engine.h"
 #include "amqp/value.h"
 #include "base/body.h"
@@ -271,7 +272,10 @@ static bool send_message(struct consumer *k, mr_message *m) {
     uint64_t most = pn_link_remote_max_message_size(k->link);
     size_t size;
     mr_message_payload(m, &size);
-    outgoing_head(m, loop_wall(s->loop), k->of_stream, terminus_queue(&k->address), head);
+    if (s->config->convert_messages)
+        conversion_head(m, loop_wall(s->loop), k->of_stream, terminus_queue(&k->address), head);
+    else
+        outgoing_head(m, loop_wall(s->loop), k->of_stream, terminus_queue(&k->address), head);
     if (most && head->size + size > most) {
         mr_consumer_cancel(k->consumer);
         mr_message_free(m);
@@ -352,6 +356,12 @@ static void post_fetched(void *reply, uint64_t ready, const mr_error *error) {
     reply_post(reply, error);
 }
 
+/* libqpid-proton forgets to report the end of a drain that it was told of while messages waited for the
+ * session's window. */
+static bool may_go_on_draining(const struct consumer *k) {
+    return !k->fetch && has_room(k) && !pn_link_queued(k->link);
+}
+
 /* Drain: the client wants all available messages, and then its remaining credit is cancelled. There are no
  * more when a fetch has brought none. A fetch may outlast its drain, and the library allows only one: the
  * next drain waits for its end, and then fetches again. A filter may leave out all that a fetch brings, so a
@@ -363,7 +373,7 @@ static void drain(struct consumer *k) {
     if (!pn_link_get_drain(k->link) || credit <= 0) {
         k->tag_at_fetch = UINT64_MAX;
         k->drained_at = 0;
-    } else if (k->fetch || !has_room(k) || k->readable) {
+    } else if (!may_go_on_draining(k) || k->readable) {
         return;
     } else if (k->drained_at > loop_now(c->server->loop)) {
         connection_wake(c, k->drained_at);
@@ -423,7 +433,8 @@ void consumer_turn(struct consumer *k) {
     if (k->tag != tag_before && pn_link_queued(k->link))
         engine_send(k->engine);
     if (code != MR_OK && code != MR_ETIMEOUT) {
-        engine_refuse(k->link, engine_condition(code), error.text);
+        error.code = code;
+        engine_refuse_for(k->engine, k->link, k->address.name, &error);
         consumer_watch_stop(&k->watch);
         return;
     }
@@ -455,7 +466,7 @@ void consumer_wait(struct consumer *k) {
         proxy_extend(k->consumer);
         connection_wake(c, loop_now(c->server->loop) + EXTEND_USEC);
     }
-    bool drains = pn_link_get_drain(k->link) && has_room(k) && !k->fetch;
+    bool drains = pn_link_get_drain(k->link) && may_go_on_draining(k);
     if (goes_on || (drains && k->drained_at <= loop_now(c->server->loop) && connection_may_fetch(c)))
         connection_dirty(c);
 }

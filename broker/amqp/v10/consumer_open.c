@@ -74,7 +74,7 @@ static void on_joined(struct loop_event *event) {
     } else {
         mr_consumer_close_async(r->consumer);
         if (k)
-            engine_refuse(k->link, engine_condition(r->error.code), r->error.text);
+            engine_refuse_for(k->engine, k->link, k->address.name, &r->error);
     }
     if (k)
         k->opening = NULL;
@@ -129,6 +129,7 @@ static bool read_filters(struct consumer *k, pn_terminus_t *source) {
     struct amqp_value filters = engine_map(pn_terminus_filter(source)), name, v;
     bool unknown;
     k->reads = asks_for_copies(k);
+    k->reading.converts = k->engine->connection->server->config->convert_messages;
     for (struct amqp_cursor c = amqp_elements(&filters); amqp_read(&c, &name) && amqp_read(&c, &v);)
         k->reads |= v.code != AMQP_NULL;
     const char *wrong =
@@ -139,11 +140,16 @@ static bool read_filters(struct consumer *k, pn_terminus_t *source) {
         engine_refuse(k->link, unknown ? "amqp:not-implemented" : "amqp:invalid-field", wrong);
         return false;
     }
-    if (k->reads && (k->address.part[0] || pn_terminus_is_dynamic(source))) {
+    bool is_whole_mailbox = k->address.kind != TERMINUS_EXCHANGE && !k->address.part[0];
+    if (k->reads && (!is_whole_mailbox || pn_terminus_is_dynamic(source))) {
         engine_refuse(k->link, "amqp:not-implemented", needs_stream(k));
         return false;
     }
     return true;
+}
+
+static bool is_source(const struct terminus *t) {
+    return t->kind != TERMINUS_EXCHANGE || (t->is_older && t->exchange[0]);
 }
 
 void consumer_open(struct engine *e, pn_link_t *link) {
@@ -151,8 +157,8 @@ void consumer_open(struct engine *e, pn_link_t *link) {
     const char *name = pn_terminus_get_address(source);
     bool dynamic = pn_terminus_is_dynamic(source);
     struct terminus address = {0};
-    if (!dynamic && (!name || !terminus_parse(e->prefix, name, strlen(name), &address) ||
-                     address.kind == TERMINUS_EXCHANGE)) {
+    if (!dynamic &&
+        (!name || !terminus_parse(e->prefix, name, strlen(name), &address) || !is_source(&address))) {
         engine_refuse(link, "amqp:not-found", "expected MAILBOX[/SUBSCRIPTION] or /queues/NAME as source");
         return;
     }
@@ -171,10 +177,15 @@ void consumer_open(struct engine *e, pn_link_t *link) {
     k->address = address;
     if (!read_filters(k, source))
         return;
-    if (dynamic) {
-        k->opening = reply_new(e->connection, k, on_created);
-        node_create(k->opening, link, &k->address);
-    } else {
+    if (!dynamic && !address.declares && address.kind != TERMINUS_EXCHANGE) {
         join(k);
+        return;
     }
+    k->opening = reply_new(e->connection, k, on_created);
+    if (dynamic)
+        node_create(k->opening, link, &k->address);
+    else if (address.declares)
+        node_declare(k->opening, source, &address);
+    else
+        node_subscribe(k->opening, link, &k->address);
 }

@@ -21,6 +21,7 @@
 #include <utlist.h>
 
 #include "base/log.h"
+#include "base/minmax.h"
 #include "base/utf8.h"
 #include "base/xalloc.h"
 
@@ -112,6 +113,12 @@ void engine_refuse(pn_link_t *link, const char *condition, const char *text) {
     pn_link_close(link);
 }
 
+void engine_refuse_for(const struct engine *e, pn_link_t *link, const char *address, const mr_error *error) {
+    char text[sizeof error->text + ROUTE_NAME_BYTES];
+    terminus_show_names(e->prefix, address, error->text, text, sizeof text);
+    engine_refuse(link, engine_condition(error->code), text);
+}
+
 void engine_settle(struct engine *e, pn_delivery_t *d) {
     struct pool_side *side = pn_link_is_sender(pn_delivery_link(d)) ? &e->pool.out : &e->pool.in;
     side->settled++;
@@ -199,7 +206,8 @@ static void on_admitted(struct connection *own, const char *refusal) {
 
 static void on_session_admitted(struct connection *own, const char *refusal) {
     struct engine *e = own->state;
-    pn_session_set_incoming_capacity(e->beginning, ENGINE_SESSION_BYTES);
+    uint64_t capacity = (uint64_t)ENGINE_SESSION_FRAMES * CONNECTION_FRAME_BYTES;
+    pn_session_set_incoming_capacity(e->beginning, (size_t)MIN(capacity, SIZE_MAX / 2));
     if (refusal) {
         fail(e, "amqp:resource-limit-exceeded", refusal);
         return;

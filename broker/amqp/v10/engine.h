@@ -22,8 +22,9 @@ enum {
     ENGINE_INCOMPLETE_MESSAGES = 8, /* limit of engine.incomplete, in messages of the largest size */
     ENGINE_WINDOW = 4096,           /* messages that a publisher may send before it gets an outcome */
     ENGINE_SETTLED_MAX = 16,        /* presettled messages that are read before their deliveries are reused */
-    /* Flow control of a session. It does not limit memory, because frames are read as they arrive. */
-    ENGINE_SESSION_BYTES = ENGINE_WINDOW * CONNECTION_FRAME_BYTES
+    /* The window of a session, which should never hold back a link that has credit. It does not limit memory,
+     * because frames are read as they arrive. */
+    ENGINE_SESSION_FRAMES = 256 * ENGINE_WINDOW
 };
 
 struct engine;
@@ -127,6 +128,8 @@ struct engine {
 const char *engine_condition(int code);
 /* End the link and send the reason to the client. The link may not be open yet. */
 void engine_refuse(pn_link_t *link, const char *condition, const char *text);
+/* The same for an error of the client library. address: the name of the link's terminus. */
+void engine_refuse_for(const struct engine *e, pn_link_t *link, const char *address, const mr_error *error);
 /* Set both parts of a condition. */
 void engine_explain(pn_condition_t *c, const char *condition, const char *text);
 /* Open the link with the termini that the client has asked for; `node` gives a dynamic one its address. */
@@ -157,8 +160,13 @@ void engine_keep_properties(struct connection *c, const struct amqp_value *map);
 void engine_describe(const struct connection *c, Mr__Connection *out, struct roster_page *page);
 
 /* nodes.c. The reply fires when the exchange is found, or the node is created. */
-void node_find_exchange(struct reply *r, const char *exchange);
+void node_find_exchange(struct reply *r, const struct terminus *exchange);
 void node_create(struct reply *r, pn_link_t *link, struct terminus *out);
+/* Creates the queue of an address that declares, unless it exists. */
+void node_declare(struct reply *r, pn_terminus_t *asked, const struct terminus *queue);
+/* Creates a queue that ends with the link, and binds it to the exchange in *address. If the reply has no error,
+ * *address is then that queue. It must stay valid while the reply has an owner. */
+void node_subscribe(struct reply *r, pn_link_t *link, struct terminus *address);
 void node_set_address(pn_terminus_t *dynamic, const char *queue);
 struct owned *owned_find(const struct engine *e, const struct terminus *node); /* NULL: not its own */
 void owned_release(struct engine *e, const pn_link_t *link); /* delete those of a link; NULL: all */

@@ -22,6 +22,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "front/access.h"
+#include "model/death_headers.h"
 
 #define TARGET_EXPECTED "expected MAILBOX, /queues/NAME or /exchanges/NAME[/KEY]"
 
@@ -31,6 +32,7 @@ struct publication {
     struct publication *prev, *next; /* in publisher.first */
     struct publisher *publisher;     /* NULL: its link has ended */
     pn_delivery_t *delivery;         /* NULL: the client wants no outcome */
+    char *address;                   /* of its queue, if its link has none and errors name it otherwise */
     bool done;
 };
 
@@ -43,12 +45,14 @@ void publisher_wake(struct publisher *p) {
 static void send_outcome(struct publisher *p, const struct publication *m) {
     pn_delivery_t *d = m->delivery;
     const mr_error *e = m->transit.error;
-    bool exchange_gone = e && e->code == MR_ENOTFOUND && p->address.kind == TERMINUS_EXCHANGE;
+    bool has_named_exchange = p->address.kind == TERMINUS_EXCHANGE && p->address.exchange[0];
+    bool exchange_gone = e && e->code == MR_ENOTFOUND && has_named_exchange;
     bool ends_link = exchange_gone && p->engine->connection->server->config->exact_answers;
+    const char *address = m->address ? m->address : p->address.name;
     if (!d) {
         if (e && e->code != MR_ENOROUTE &&
             !transit_dropped(&m->transit)) /* the only way to report the reason */
-            engine_refuse(p->link, engine_condition(e->code), e->text);
+            engine_refuse_for(p->engine, p->link, address, e);
         return;
     }
     /* the client should not retry at once */
@@ -61,17 +65,20 @@ static void send_outcome(struct publisher *p, const struct publication *m) {
         pn_disposition_set_failed(pn_delivery_local(d), true);
         pn_delivery_update(d, PN_MODIFIED);
     } else {
-        engine_explain(pn_disposition_condition(pn_delivery_local(d)), engine_condition(e->code), e->text);
+        char text[sizeof e->text + ROUTE_NAME_BYTES];
+        terminus_show_names(p->engine->prefix, address, e->text, text, sizeof text);
+        engine_explain(pn_disposition_condition(pn_delivery_local(d)), engine_condition(e->code), text);
         pn_delivery_update(d, PN_REJECTED);
     }
     pn_delivery_set_context(d, NULL);
     engine_settle(p->engine, d);
     if (ends_link)
-        engine_refuse(p->link, engine_condition(e->code), e->text);
+        engine_refuse_for(p->engine, p->link, address, e);
 }
 
 static void publication_free(struct publication *m) {
     free(m->transit.error);
+    free(m->address);
     free(m);
 }
 
@@ -131,8 +138,47 @@ static size_t misplaced_body_bytes(const struct publisher *p) {
     return is_request && memcmp(p->message, null_body, sizeof null_body) == 0 ? sizeof null_body : 0;
 }
 
+/* False: the subject is no routing key. */
+static bool read_key(const struct incoming *in, char out[ROUTE_NAME_BYTES]) {
+    out[0] = 0;
+    return !in->subject.size ||
+           bytes_copy((amqp_bytes_t){in->subject.size, (void *)in->subject.data}, out, ROUTE_NAME_BYTES);
+}
+
+/* As in RabbitMQ, the keys in x-cc name further queues if the address is a queue. */
+static int send_parsed(struct publisher *p, const struct terminus *to, struct transit *t, mr_error *error) {
+    struct connection *c = p->engine->connection;
+    struct incoming *in = &p->engine->incoming;
+    struct destination destination = destination_of(to);
+    struct copy_keys copies = {0};
+    char key[ROUTE_NAME_BYTES], default_exchange[NAME_BYTES_MAX + 1];
+    if (to->kind == TERMINUS_EXCHANGE && to->is_older && !to->part[0]) {
+        if (!read_key(in, key))
+            return refusal(error, MR_EINVALID, "the subject is no routing key, expected at most 255 bytes");
+        destination.name = key;
+    }
+    bool is_routed = to->kind == TERMINUS_EXCHANGE || to->names_queue;
+    if (is_routed && c->server->config->convert_messages &&
+        !copy_keys_read_annotation(in->head.data, in->head.size, &copies)) {
+        copy_keys_free(&copies);
+        return refusal(error, MR_EINVALID, ANNOTATION_CC ": expected a list of routing keys");
+    }
+    if (copies.count && to->names_queue) {
+        route_exchange_name(p->engine->prefix, "", default_exchange);
+        destination = (struct destination){default_exchange, terminus_queue(to)};
+    }
+    in->publication.more_keys = copies.items;
+    in->publication.more_keys_count = copies.count;
+    incoming_fit(in, to->kind == TERMINUS_EXCHANGE);
+    c->holding.account.drops_unroutable = t->unconfirmed;
+    int code = transit_publish(c, t, destination, &in->publication, p->size, error);
+    copy_keys_free(&copies);
+    return code;
+}
+
 /* Give the message to the client library. MR_EBUSY: not now. */
-static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
+static int hand_over(struct publisher *p, struct publication *m, mr_error *error) {
+    struct transit *t = &m->transit;
     struct connection *c = p->engine->connection;
     struct incoming *in = &p->engine->incoming;
     struct terminus own;
@@ -161,9 +207,9 @@ static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
         return error->code;
     if (to == &own && connection_must_wait(c, destination_of(to), p->size))
         return MR_EBUSY;
-    incoming_fit(in, to->kind == TERMINUS_EXCHANGE);
-    c->holding.account.drops_unroutable = t->unconfirmed;
-    return transit_publish(c, t, destination_of(to), &in->publication, p->size, error);
+    if (to == &own && route_is_address(own.name))
+        m->address = xstrdup(own.name);
+    return send_parsed(p, to, t, error);
 }
 
 /* False: it has to wait. */
@@ -174,7 +220,7 @@ static bool publish(struct publisher *p, pn_delivery_t *d) {
     m->publisher = p;
     m->delivery = pn_delivery_settled(d) ? NULL : d;
     m->transit.unconfirmed = !m->delivery;
-    int code = hand_over(p, &m->transit, &error);
+    int code = hand_over(p, m, &error);
     if (code == MR_EBUSY) {
         publication_free(m);
         return false;
@@ -339,7 +385,7 @@ static void on_found(struct loop_event *event) {
         p->lookup = NULL;
         publisher_wake(p);
         if (r->error.code)
-            engine_refuse(p->link, engine_condition(r->error.code), r->error.text);
+            engine_refuse_for(p->engine, p->link, p->address.name, &r->error);
         else if (!(pn_link_state(p->link) & PN_LOCAL_CLOSED))
             engine_grant(p->engine, p->link, &p->address);
     }
@@ -373,7 +419,8 @@ void publisher_open(struct engine *e, pn_link_t *link) {
     pn_link_set_context(link, p);
     DL_APPEND(e->publishers, p);
     publisher_wake(p);
-    if (!dynamic && !is_target(&address)) {
+    bool is_default_exchange = address.kind == TERMINUS_EXCHANGE && !address.exchange[0];
+    if (!dynamic && (!is_target(&address) || is_default_exchange)) {
         engine_grant(e, link, &address);
         return;
     }
@@ -381,7 +428,9 @@ void publisher_open(struct engine *e, pn_link_t *link) {
     if (dynamic)
         node_create(p->lookup, link, &p->address);
     else if (address.kind == TERMINUS_EXCHANGE)
-        node_find_exchange(p->lookup, address.name);
+        node_find_exchange(p->lookup, &address);
+    else if (address.declares)
+        node_declare(p->lookup, target, &address);
     else if (mr_mailbox_find_async(e->connection->client, address.name, MR_TIMEOUT_DEFAULT, post_found,
                                    p->lookup, &error) != MR_OK)
         reply_post(p->lookup, &error);

@@ -6,6 +6,7 @@
 
 #include "amqp/arguments.h"
 #include "amqp/message.h"
+#include "amqp/v10/terminus.h"
 #include "client/lib/admin/admin.h"
 
 enum { BODY_BYTES_MAX = 65536 };
@@ -277,7 +278,10 @@ void topology_run(struct topology_request *r) {
     if (!r->run || !r->run(r)) {
         r->status = status_of(&r->by);
         r->result.size = 0;
-        amqp_write_string(&r->result, r->by.error.text);
+        char address[ROUTE_ADDRESS_BYTES], text[sizeof r->by.error.text + ROUTE_NAME_BYTES];
+        route_address(r->prefix, r->q.queue.name, address);
+        terminus_show_names(r->prefix, address, r->by.error.text, text, sizeof text);
+        amqp_write_string(&r->result, r->by.code ? r->by.error.text : text);
     } else if (!r->result.size) {
         amqp_write_null(&r->result);
     }

@@ -24,6 +24,7 @@ static void on_applies(void *partition, const struct entry *entry) {
 static struct mailbox *mailbox_of(const struct partition *p) {
     struct mailbox_options o = {.id = p->id, .partition = p->number, .step = p->step, .contact = p->contact};
     o.delays = p->delays;
+    o.routes_annotations = p->routes_annotations;
     name_copy(o.name, p->name);
     /* all others change with SETTINGS entries, at the same point of the log on every replica */
     settings_unchanging(&p->settings, &o.settings);
@@ -394,6 +395,7 @@ struct partition *partition_new(const struct partition_options *options) {
     p->level = options->level;
     p->failure_timeout = options->failure_timeout;
     p->contact = options->contact;
+    p->routes_annotations = options->routes_annotations;
     p->delays = options->delays;
     p->step = options->logs->step;
     p->mailbox = mailbox_of(p);

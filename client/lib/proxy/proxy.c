@@ -39,6 +39,10 @@ int proxy_publish(mr_client *client, struct proxy_account *account, const char *
     return code;
 }
 
+void proxy_route_annotations(void) {
+    router_reads_annotations = true;
+}
+
 void proxy_keep_to_site(void) {
     sites_keep_to_own = true;
 }

@@ -31,6 +31,8 @@ void proxy_set_token(uint64_t token);
 /* Before the first client is opened: clients use only the site of their configured address, also while that
  * site does not serve. */
 void proxy_keep_to_site(void);
+/* Before the first client is opened: exchanges see the annotations of an AMQP 1.0 publisher as headers. */
+void proxy_route_annotations(void);
 
 /* For mr_consumer_options.flags: the proxy acks each message as it passes the message on. */
 enum { PROXY_CONSUMER_AUTOMATIC = 1 << 20 };

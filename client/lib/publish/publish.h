@@ -103,6 +103,7 @@ void mailbox_deleted(mr_client *c, const char *name);
 void mailboxes_vhost_ended(mr_client *c, const char *prefix);
 /* Waits for the exchange's bindings, without the lock. MR_ENOTFOUND: there is no such exchange. */
 int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error);
+extern bool router_reads_annotations;                   /* see proxy_route_annotations */
 const struct exchanges *router_exchanges(mr_client *c); /* the table with which the client has last routed */
 /* True if a patient message would probably wait for long. */
 bool router_would_wait(mr_client *c, const char *exchange, const char *name);

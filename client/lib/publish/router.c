@@ -11,6 +11,7 @@
 
 #include "base/xalloc.h"
 #include "client/lib/publish/router.h"
+#include "model/annotations.h"
 
 #define DELAY_HEADER "x-delay"
 
@@ -115,9 +116,10 @@ static void accept_copies(mr_client *c, const char *exchange, struct outgoing *o
 /* --- routing --------------------------------------------------------------------- */
 
 /* As in RabbitMQ's plugin, a value that is no positive number means no delay. */
-static int read_delay(const struct outgoing *o, int64_t *delay, mr_error *error) {
-    for (size_t i = 0; i < o->headers_count && !*delay && !attributes_timed(&o->attributes); i++) {
-        const struct batch_field *h = &o->headers[i];
+static int read_delay(const struct outgoing *o, const struct route_message *m, int64_t *delay,
+                      mr_error *error) {
+    for (size_t i = 0; i < m->headers_count && !*delay && !attributes_timed(&o->attributes); i++) {
+        const struct route_header *h = &m->headers[i];
         char text[32] = "";
         if (h->name_size != strlen(DELAY_HEADER) || memcmp(h->name, DELAY_HEADER, h->name_size) != 0 ||
             !h->value_size || h->value_size >= sizeof text)
@@ -131,11 +133,32 @@ static int read_delay(const struct outgoing *o, int64_t *delay, mr_error *error)
     return MR_OK;
 }
 
+bool router_reads_annotations;
+
+/* Adds the simple annotations of an AMQP 1.0 message to its `count` headers, and returns the new count. */
+static size_t add_annotations(struct route_header *headers, size_t count,
+                              char numbers[ANNOTATIONS_MAX][ANNOTATION_NUMBER_BYTES]) {
+    struct annotations all;
+    all.count = all.bytes = 0;
+    for (const struct route_header *h = headers; h < headers + count; h++)
+        if (h->name_size == strlen(HEAD_HEADER) && memcmp(h->name, HEAD_HEADER, h->name_size) == 0)
+            annotations_read_head(&all, h->value, h->value_size);
+    for (size_t i = 0; i < all.count; i++) {
+        size_t size;
+        const char *text = annotation_text(&all.items[i], numbers[i], &size);
+        if (text)
+            headers[count++] =
+                (struct route_header){(const char *)all.items[i].name, all.items[i].name_size, text, size};
+    }
+    return count;
+}
+
 /* Sets the router's routes. */
 static int find_routes(mr_client *c, const char *exchange, const char *key, struct outgoing *o,
                        mr_error *error) {
     struct router *r = router_of(c);
-    struct route_header headers[sizeof o->headers / sizeof *o->headers];
+    struct route_header headers[sizeof o->headers / sizeof *o->headers + ANNOTATIONS_MAX];
+    char numbers[ANNOTATIONS_MAX][ANNOTATION_NUMBER_BYTES];
     struct route_message message = {key, o->given.more_keys, o->given.more_keys_count, headers,
                                     o->headers_count};
     const struct exchange *e = exchanges_find(&r->table, exchange);
@@ -145,6 +168,8 @@ static int find_routes(mr_client *c, const char *exchange, const char *key, stru
         const struct batch_field *h = &o->headers[i];
         headers[i] = (struct route_header){h->name, h->name_size, h->value, h->value_size};
     }
+    if (router_reads_annotations)
+        message.headers_count = add_annotations(headers, o->headers_count, numbers);
     if (e && e->internal)
         return error_set(error, MR_EDENIED, "cannot publish to internal exchange '%s'", exchange);
     if (!route_targets(&r->table, exchange, &message, &r->routes))
@@ -167,7 +192,7 @@ static int find_routes(mr_client *c, const char *exchange, const char *key, stru
     r->delay = 0;
     for (size_t i = 0; i < r->routes.count; i++)
         if (r->routes.items[i].delayed)
-            return read_delay(o, &r->delay, error);
+            return read_delay(o, &message, &r->delay, error);
     return MR_OK;
 }
 

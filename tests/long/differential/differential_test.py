@@ -4,7 +4,8 @@ counts, messages with their properties, confirms, returns, and the codes and tex
 
 The sequences leave out the differences that docs/reference/rabbitmq-differences.md and docs/amqp.md list,
 and results that depend on timing.
-Then it does the same with streams, and with requests to the management API.
+Then it does the same with streams, with messages between the two AMQP versions, and with requests to the
+management API.
 """
 
 import argparse
@@ -22,6 +23,7 @@ from pika.exceptions import ChannelClosedByBroker, NackError, UnroutableError
 
 import harness
 import http_requests
+import mixed_versions
 import rabbitmq
 import streams
 
@@ -326,9 +328,13 @@ def compare_streams(ports, seed, options, tally):
 
 
 @contextlib.contextmanager
-def amqp_ports(nodes):
-    with harness.Cluster(nodes) as cluster:
+def amqp_ports(nodes, config=None):
+    with harness.Cluster(nodes, config) as cluster:
         yield rabbitmq.start(cluster), cluster.nodes[-1].amqp_port
+
+
+def converting_ports(nodes):
+    return amqp_ports(nodes, {'amqp': {'convert_messages': True}})
 
 
 @contextlib.contextmanager
@@ -346,6 +352,7 @@ def http_ports(nodes):
 
 
 PROTOCOLS = {'amqp': (amqp_ports, compare), 'streams': (amqp_ports, compare_streams),
+             'versions': (converting_ports, mixed_versions.compare),
              'http': (http_ports, http_requests.compare)}
 
 

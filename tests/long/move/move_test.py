@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Moves a running site from RabbitMQ to mailroom with the commands of docs/from-rabbitmq.md.
 
-    tests/long/move/run [Move | Rights]
+    tests/long/move/run [Move | Rights | Versions]
 
 Both brokers have the default ports, on two loopback addresses. RabbitMQ and Celery come from conda-forge.
 """
@@ -15,6 +15,7 @@ import subprocess
 import threading
 
 import pika
+import proton.utils
 
 import harness
 import rabbitmq
@@ -30,7 +31,7 @@ DEAD, HELD = 5, 3  # of invoices.open: rejected, and delivered without an ack
 
 
 def install():
-    packages = ['jq', 'openssl', 'iproute2', 'python3-pika']
+    packages = ['jq', 'openssl', 'iproute2', 'python3-pika', 'python3-qpid-proton']
     if harness.run(['dpkg', '-s', *packages], check=False).returncode:
         for words in ['update'], ['install', '-y', '--no-install-recommends', *packages]:
             subprocess.run([*(['sudo'] if os.getuid() else []), 'apt-get', '-qq', *words], check=True)
@@ -125,6 +126,38 @@ def take_all(channel, queue):
     while (message := channel.basic_get(queue, auto_ack=True))[0]:
         taken.append((message[2].decode(), vars(message[1])))
     return taken
+
+
+class Versions(Site):
+    FIELDS = dict(durable=True, id='m1', correlation_id='c1', group_id='eu', creation_time=1700000000, priority=7,
+                  reply_to='/queues/mail%2Fin', content_type='application/json',
+                  properties={'dry_run': False, 'amount': 250, 'share': 0.5, 'city': 'Köln', 'small': proton.short(-3)})
+    BODIES = ('{"order": 7}', {'order': 7, 'items': ['cake']}, b'\1\2\3', [1, 'two'], 'x' * 200000)
+
+    def connect(self, host):
+        return contextlib.closing(proton.utils.BlockingConnection(
+            f'amqp://{host}', user='admin', password=shop.USERS['admin'][0], allowed_mechs='PLAIN',
+            timeout=harness.PATIENCE))
+
+    def test_waiting_messages_of_amqp_10_move_unchanged(self):
+        address, noted = '/queues/mail%2Fout', {proton.symbol('x-team'): ['billing', 1]}
+        sent = [(body, inferred) for body in self.BODIES for inferred in (False, True)]
+        with self.connect(OLD) as connection:
+            sender = connection.create_sender(address)
+            for body, inferred in sent:
+                sender.send(proton.Message(body, inferred=inferred, annotations=noted, **self.FIELDS))
+        for name in 'start', 'user', 'definitions', 'shovels':
+            self.step(name)
+        with self.connect(NEW) as connection:
+            receiver = connection.create_receiver(address)
+            for body, _ in sent:
+                message = receiver.receive()
+                receiver.accept()
+                self.assertEqual(message.body, body)
+                self.assertEqual({name: getattr(message, name) for name in self.FIELDS}, self.FIELDS)
+                self.assertEqual({name: type(value) for name, value in message.properties.items()},
+                                 {name: type(value) for name, value in self.FIELDS['properties'].items()})
+                self.assertEqual(message.annotations['x-team'], noted['x-team'])
 
 
 class Move(Site):
