@@ -252,7 +252,7 @@ class Amqp10(harness.Case):
                 (self.client.receiver, '/exchanges/amq.topic/k', None, 'as source'),
                 (self.client.receiver, '/queues/' + 'é' * 120, None, 'not-found'),
                 (self.client.sender, '/exchanges/missing/k', None, 'not-found'),
-                (self.client.sender, '/topic/k', None, 'as target'),
+                (self.client.sender, '/topics/k', None, 'as target'),
                 (self.client.sender, None, coordinator, 'transactions')):
             with self.assertRaisesRegex(LinkDetached, cause):
                 attach(address, options=option)

@@ -162,7 +162,7 @@ Test(message, addresses) {
                                            {"", "/queues/"},
                                            {"", "/queues/a%00"},
                                            {"", "/exchanges//k"},
-                                           {"", "/topic/k"},
+                                           {"", "/topics/k"},
                                            {"", "q/"}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         const char *const *c = cases[i];
