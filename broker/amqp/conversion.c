@@ -118,9 +118,9 @@ static bool read_property(const struct property *row, const struct amqp_value *v
     case FORM_ADDRESS:
         return read_address(v, room->pool, text_at(p, row));
     case FORM_TIME:
-        if (v->code != AMQP_TIMESTAMP)
+        if (v->code != AMQP_TIMESTAMP || field_bits_of(v) > INT64_MAX) /* negative */
             return false;
-        p->timestamp = (uint64_t)((int64_t)field_bits_of(v) / MS_PER_S);
+        p->timestamp = field_bits_of(v) / MS_PER_S;
         return true;
     default:
         *text_at(p, row) = bytes_of(v);

@@ -9,6 +9,7 @@
 #include "front/stream_start.h"
 
 #define USER_HEADER     "user-id"
+#define ID_HEADER       "x-deduplication-header"
 #define EXCHANGE_HEADER "mailroom-exchange"
 #define HEAD_TOO_LARGE  "the properties and annotations are too large, expected at most 65535 bytes"
 
@@ -216,7 +217,7 @@ static const char *read_application_properties(struct incoming *in, const struct
         if (amqp_is_text(&name) && !amqp_text_equals(name.data, name.size, USER_HEADER) &&
             !amqp_text_equals(name.data, name.size, EXCHANGE_HEADER))
             header_add(in, name.data, name.size, &v);
-    return amqp_find(map, "x-deduplication-header", &v) ? read_id(in, &v) : NULL;
+    return amqp_find(map, ID_HEADER, &v) ? read_id(in, &v) : NULL;
 }
 
 /* The sections from `body` on: only the body, and a footer. */
@@ -290,6 +291,11 @@ const char *incoming_parse(struct incoming *in, const void *data, size_t size) {
         return wrong;
     incoming_end(in, is_bare(in) ? NULL : MESSAGE_AMQP_HEADER);
     return NULL;
+}
+
+const char *incoming_read_annotated_id(struct incoming *in) {
+    struct amqp_value annotations = message_sections(in->head.data, in->head.size).annotations, v;
+    return !in->publication.id && amqp_find(&annotations, ID_HEADER, &v) ? read_id(in, &v) : NULL;
 }
 
 void incoming_free(struct incoming *in) {

@@ -169,6 +169,8 @@ static bool read_value(const struct amqp_value *v, struct field_room *room, int 
     case AMQP_TIMESTAMP:
         *out = (amqp_field_value_t){.kind = AMQP_FIELD_KIND_TIMESTAMP,
                                     .value.i64 = (int64_t)field_bits_of(v) / MS_PER_S};
+        if (out->value.i64 < 0) /* a timestamp has no sign */
+            out->kind = AMQP_FIELD_KIND_I64;
         return take_room(room, sizeof(int64_t));
     case AMQP_UUID:
         return read_text(field_text_of_uuid(v, room->pool), room, out);

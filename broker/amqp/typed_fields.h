@@ -8,7 +8,7 @@
  *   string                      <-    long string: UTF-8 without a zero byte, of at most 4 KiB
  *   binary                      <-    any other long string; byte array
  *   ulong                       ->    long; text if it is too large
- *   timestamp, in ms            <->   timestamp, in s
+ *   timestamp, in ms            <->   timestamp, in s; before 1970 a long
  *   list, array                 <->   array (back: list)
  *   map                         <->   table (back: ASCII keys are symbols)
  *   uuid                        ->    long string "urn:uuid:..."

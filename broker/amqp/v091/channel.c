@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 
-#define FAILURE_WAITS_USEC (2 * USEC_S) /* for the confirms of earlier messages */
+#define ORDER_USEC (2 * USEC_S) /* a reply waits so long for the results of earlier messages */
 
 enum { CHANNEL_BYTES = sizeof(struct channel) };
 
@@ -39,7 +39,7 @@ void channel_release(struct channel *ch) {
 }
 
 static void forget_failure(struct channel *ch) {
-    loop_timer_stop(ch->all->connection->server->loop, &ch->failure_timer);
+    loop_timer_stop(ch->all->connection->server->loop, &ch->order_timer);
     encoder_free(&ch->failure);
 }
 
@@ -52,10 +52,27 @@ void channel_send_failure(struct channel *ch) {
     basic_publish_close(ch);
 }
 
-static void on_failure_due(struct loop_timer *timer) {
-    struct channel *ch = (struct channel *)((char *)timer - offsetof(struct channel, failure_timer));
+/* Clients take a return after this reply for that of a message that will be confirmed. */
+static void on_selected(struct channels *a, struct channel *ch) {
+    if (ch->closing)
+        return;
+    loop_timer_stop(a->connection->server->loop, &ch->order_timer);
+    channel_ok(ch, AMQP_CONFIRM_SELECT_OK_METHOD);
+}
+
+/* An earlier message is held, perhaps until this very client has acknowledged others. */
+static void on_order_late(struct loop_timer *timer) {
+    struct channel *ch = (struct channel *)((char *)timer - offsetof(struct channel, order_timer));
     channel_send_failure(ch);
+    if (ch->rest == on_selected && ch->all->phase == PHASE_OPENED)
+        channel_take_rest(ch)(ch->all, ch);
     connection_dirty(ch->all->connection);
+}
+
+static void start_order_timer(struct channel *ch) {
+    struct loop *loop = ch->all->connection->server->loop;
+    ch->order_timer.fire = on_order_late;
+    loop_timer_start(loop, &ch->order_timer, loop_now(loop) + ORDER_USEC);
 }
 
 static void channel_free(struct channel *ch) {
@@ -97,10 +114,8 @@ void channel_fail(struct channel *ch, uint16_t code, amqp_method_number_t method
         close_all(ch);
         return;
     }
-    struct loop *loop = ch->all->connection->server->loop;
     framing_method(&ch->failure, ch->number, AMQP_CHANNEL_CLOSE_METHOD, &m);
-    ch->failure_timer.fire = on_failure_due;
-    loop_timer_start(loop, &ch->failure_timer, loop_now(loop) + FAILURE_WAITS_USEC);
+    start_order_timer(ch);
     basic_publish_stop(ch);
     basic_consume_close(ch);
 }
@@ -214,12 +229,6 @@ static void on_flow(struct channel *ch, const amqp_channel_flow_t *m) {
         channels_fail(ch->all, AMQP_NOT_IMPLEMENTED, AMQP_CHANNEL_FLOW_METHOD, "active=false");
 }
 
-/* Clients take a return after this reply for that of a message that will be confirmed. */
-static void on_selected(struct channels *a, struct channel *ch) {
-    if (!ch->closing)
-        channel_ok(ch, AMQP_CONFIRM_SELECT_OK_METHOD);
-}
-
 static void on_confirm(struct channel *ch, const amqp_confirm_select_t *m) {
     if (ch->mode == MODE_TX) {
         channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_CONFIRM_SELECT_METHOD,
@@ -230,10 +239,12 @@ static void on_confirm(struct channel *ch, const amqp_confirm_select_t *m) {
     ch->mode = MODE_CONFIRM;
     if (m->nowait)
         return;
-    if (awaits_returns)
-        channel_then(ch, on_selected);
-    else
+    if (!awaits_returns) {
         on_selected(ch->all, ch);
+        return;
+    }
+    start_order_timer(ch);
+    channel_then(ch, on_selected);
 }
 
 /* Deliver the channel's unacknowledged messages again, like after a nack. */

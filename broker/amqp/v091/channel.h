@@ -99,7 +99,7 @@ struct channel {
     struct channel *prev_rested, *next_rested;   /* likewise in channels.rested */
     bool closing;                                /* ignore everything until the client confirms the close */
     struct encoder failure;                      /* its channel.close, which waits for earlier confirms */
-    struct loop_timer failure_timer;             /* ends that wait */
+    struct loop_timer order_timer;               /* ends that wait, or that of confirm.select-ok */
     bool crossed;                                /* the client has closed it too */
     char queue[CHANNEL_TEXT_BYTES];              /* the last declared queue; clients can call it "" */
 

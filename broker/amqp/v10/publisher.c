@@ -145,6 +145,15 @@ static bool read_key(const struct incoming *in, char out[ROUTE_NAME_BYTES]) {
            bytes_copy((amqp_bytes_t){in->subject.size, (void *)in->subject.data}, out, ROUTE_NAME_BYTES);
 }
 
+/* Returns NULL, or what is wrong. */
+static const char *read_copy_keys(const struct incoming *in, const struct terminus *to, struct copy_keys *out) {
+    if (!copy_keys_read_annotation(in->head.data, in->head.size, out))
+        return ANNOTATION_CC ": expected a list of routing keys";
+    if (out->count && to->kind == TERMINUS_MAILBOX && !to->names_queue)
+        return ANNOTATION_CC ": this target needs the form /queues/NAME";
+    return NULL;
+}
+
 /* As in RabbitMQ, the keys in x-cc name further queues if the address is a queue. */
 static int send_parsed(struct publisher *p, const struct terminus *to, struct transit *t, mr_error *error) {
     struct connection *c = p->engine->connection;
@@ -157,11 +166,10 @@ static int send_parsed(struct publisher *p, const struct terminus *to, struct tr
             return refusal(error, MR_EINVALID, "the subject is no routing key, expected at most 255 bytes");
         destination.name = key;
     }
-    bool is_routed = to->kind == TERMINUS_EXCHANGE || to->names_queue;
-    if (is_routed && c->server->config->convert_messages &&
-        !copy_keys_read_annotation(in->head.data, in->head.size, &copies)) {
+    const char *wrong = c->server->config->convert_messages ? read_copy_keys(in, to, &copies) : NULL;
+    if (wrong) {
         copy_keys_free(&copies);
-        return refusal(error, MR_EINVALID, ANNOTATION_CC ": expected a list of routing keys");
+        return refusal(error, MR_EINVALID, wrong);
     }
     if (copies.count && to->names_queue) {
         route_exchange_name(p->engine->prefix, "", default_exchange);
@@ -191,6 +199,8 @@ static int hand_over(struct publisher *p, struct publication *m, mr_error *error
         return refusal(error, MR_EINVALID, "the connection is closed");
     size_t skipped = misplaced_body_bytes(p);
     const char *wrong = incoming_parse(in, p->message + skipped, p->size - skipped);
+    if (!wrong && c->server->config->convert_messages && in->head.size)
+        wrong = incoming_read_annotated_id(in);
     if (wrong)
         return refusal(error, MR_EINVALID, wrong);
     if (to == &own &&

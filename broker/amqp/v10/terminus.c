@@ -107,9 +107,10 @@ bool terminus_parse(const char *prefix, const char *text, size_t size, struct te
     if (exchange)
         return set_exchange(prefix, name, out);
     terminus_of_queue(prefix, name, out);
-    out->names_queue = false;
-    if (!prefix[0] && name_valid(name) && !route_prefix_size(name)) /* whatever name it was declared with */
+    if (!prefix[0] && name_valid(name) && !route_prefix_size(name)) { /* whatever name it was declared with */
+        out->names_queue = strcmp(out->name, name) == 0;
         name_copy(out->name, name);
+    }
     return !slash || name_valid(out->part);
 }
 

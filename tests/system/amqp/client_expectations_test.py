@@ -85,7 +85,7 @@ class Version091(harness.Case):
     """Sends all frames at once, so that the later ones arrive before the cluster has answered the first."""
     shared = dict(count=1)
 
-    def replies(self, last, *frames):
+    def replies(self, last, *frames, vhost='/'):
         node = self.cluster['n1']
         link = self.enterContext(socket.create_connection((node.address, node.amqp_port), harness.PATIENCE))
         self.link, self.input = link, b''
@@ -93,7 +93,7 @@ class Version091(harness.Case):
         self.read(Connection.Start)
         self.send(0, Connection.StartOk({}, 'PLAIN', '\0ann\0x'), Connection.Tune)
         self.send(0, Connection.TuneOk(0, 65536, 0))
-        self.send(0, Connection.Open(), Connection.OpenOk)
+        self.send(0, Connection.Open(vhost), Connection.OpenOk)
         self.send(1, Channel.Open(), Channel.OpenOk)
         link.sendall(b''.join(frames))
         return self.read(last)
@@ -125,6 +125,16 @@ class Version091(harness.Case):
     def test_a_return_precedes_the_reply_to_a_later_confirm_select(self):
         methods = self.replies(Confirm.SelectOk, self.message('', 'none', True), self.method(Confirm.Select()))
         self.assertEqual([method.NAME for method in methods], ['Basic.Return', 'Confirm.SelectOk'])
+
+    def test_a_held_message_delays_neither_reply_for_long(self):
+        self.cluster.cli('vhost create full --max-messages 1')
+        self.cluster.cli('--vhost full mailbox create q')
+        self.cluster.cli('--vhost full publish q a')
+        harness.until(lambda: self.cluster.cli('--vhost full --timeout 200ms publish q b', check=False).returncode,
+                      'the virtual host to be full')
+        methods = self.replies(Channel.Close, self.message('', 'q', True), self.method(Confirm.Select()),
+                               self.method(Basic.Ack(99)), vhost='full')
+        self.assertEqual([method.NAME for method in methods], ['Confirm.SelectOk', 'Channel.Close'])
 
     def test_an_error_follows_the_confirms_of_earlier_messages_and_nothing_confirms_its_cause(self):
         self.cluster.cli('mailbox create', self.name)

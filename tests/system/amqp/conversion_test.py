@@ -82,10 +82,11 @@ class Converted(Case):
             self.address, b'body', inferred=True, durable=True, priority=3, ttl=600, id=ID, correlation_id=b'\0\1',
             creation_time=SECONDS + 0.5, group_id='shop', reply_to='/queues/a%20b', subject='left out',
             properties={'dry_run': False, 'n': int32(-5), 'large': ulong(2 ** 64 - 1), 'id': ID, 'x-both': 'lost',
-                        'no counterpart': char('c'), 'at': timestamp(SECONDS * 1000)},
+                        'no counterpart': char('c'), 'at': timestamp(SECONDS * 1000), 'born': timestamp(-2000)},
             annotations=annotations(basic_type='order', both='wins', list=[1, {'k': None}], exchange='left out',
                                     array=Array(UNDESCRIBED, Data.INT, 1, 2)) | {symbol('other'): 1})
         properties, body = self.get()
+        self.assertEqual(properties.headers.pop('born') % 2 ** 64, -2 % 2 ** 64)  # Pika may read a long as unsigned
         self.assertEqual(calendar.timegm(properties.headers.pop('at').timetuple()), SECONDS)
         self.assertEqual((body, {name: value for name, value in vars(properties).items() if value is not None}), (
             b'body', dict(delivery_mode=2, priority=3, expiration='600000', message_id=ID.urn, timestamp=SECONDS,
@@ -145,13 +146,23 @@ class Converted(Case):
         self.channel.basic_publish('', self.get()[0].reply_to, b'answer', mandatory=True)
         self.assertEqual(replies.receive().body, b'answer')
 
+    def test_a_message_keeps_its_id_in_a_worker_of_10(self):
+        address = self.declare('once', message_deduplication=True, cache_ttl=600000)
+        self.publish(headers={'x-deduplication-header': 'job 1'})
+        message, = self.client.take(self.address)
+        sender = self.client.sender(address)
+        for _ in range(3):
+            sender.send(message)
+        self.assertEqual(self.count('once'), 1)
+
     def test_x_cc_names_further_keys_and_queues(self):
         self.declare('copies')
         self.channel.queue_bind('copies', 'amq.direct', 'copies')
-        for address in '/exchanges/amq.direct/unbound', self.address:
+        self.declare('bare')
+        for address in '/exchanges/amq.direct/unbound', self.address, 'bare':
             self.assertEqual(self.client.send(address, 'job', annotations=annotations(cc=['copies'])), 'ACCEPTED')
             self.assertEqual(self.get('copies')[0].headers, {'CC': ['copies']})
-        self.assertEqual(self.count(self.name), 1)
+        self.assertEqual((self.count(self.name), self.count('bare')), (1, 1))
         for wrong in 'copies', [1], ['x' * 256]:
             self.assertRegex(self.client.send(self.address, 'job', annotations=annotations(cc=wrong)),
                              'REJECTED.*expected a list of routing keys')
