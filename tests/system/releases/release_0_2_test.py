@@ -75,7 +75,12 @@ class Release(release_0_1_test.Data):
         self.declared = cluster.cli('definitions export', **self.old).stdout
 
     def read_back(self, cluster, routed):
-        self.assertEqual(self.exported(cluster, **self.old), self.messages)
+        now = self.exported(cluster, **self.old)
+        if shown_times.stepped_s():  # the checksum of a scheduled message covers the time that is shown
+            for line in (line for export in (now, self.messages) for lines in export.values() for line in lines):
+                if line.get('due'):
+                    line['crc'] = None
+        self.assertEqual(now, self.messages)
         (cluster.folder / 'declared.yaml').write_text(self.declared)
         before = cluster.cli('definitions export').stdout
         cluster.cli('definitions apply declared.yaml')
