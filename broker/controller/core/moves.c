@@ -185,7 +185,7 @@ static bool is_in_metadata(const struct controller *c, const char *address) {
 void moves_prove(struct controller *c, const char *address) {
     if (!address[0] || is_proven(c, address))
         return;
-    if (c->moves.proven_count == PROVEN_MAX) {
+    if (c->moves.proven_count >= PROVEN_MAX) {
         struct last_addresses last = last_addresses(c);
         forget_left_addresses(&c->moves, &last);
         free(last.items);
