@@ -91,7 +91,9 @@ size_t death_id_header(const struct batch_message *m, struct batch_string id, si
 }
 
 struct batch_string death_routed_head(const struct mailbox *box, const struct batch_message *m) {
-    return box->options.routes_annotations ? batch_header_value(m, HEAD_HEADER) : (struct batch_string){0};
+    bool all_leaders_can = MAX(box->ledger.level, box->usable_level) >= LEVEL_RESTRAINT;
+    bool is_routed = box->options.routes_annotations && all_leaders_can;
+    return is_routed ? batch_header_value(m, HEAD_HEADER) : (struct batch_string){0};
 }
 
 bool death_may_have_copy_keys(const struct mailbox *box, const struct batch_message *m) {

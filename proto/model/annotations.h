@@ -34,6 +34,7 @@ void annotations_write(const struct annotations *all, struct encoder *e);
 
 #define HEAD_HEADER   "amqp"
 #define ANNOTATION_CC "x-cc" /* a list of further routing keys */
+#define DELAY_HEADER  "x-delay"
 
 /* Adds those whose names start with "x-". */
 void annotations_read_head(struct annotations *all, const void *head, size_t size);

@@ -136,6 +136,7 @@ struct sessions {
     usec_t controller_missed_since; /* 0: the controller was connected at the last scan */
     bool site_changed;              /* some visits may be from before the latest change of the site's role */
     uint32_t members_crc;           /* of the addresses that the clients were told last */
+    uint32_t level;                 /* of the cluster, as they were told last; 0: none yet */
 
     struct passwords passwords;
     struct parked_frames parked;

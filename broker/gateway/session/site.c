@@ -108,9 +108,12 @@ void site_tell_members(struct gateway *g) {
     uint32_t crc = 0;
     for (size_t i = 0; i < m.n_addresses; i++)
         crc = crc32c(crc, addresses[i], strlen(addresses[i]) + 1);
-    if (!g->map.confirmed || crc == g->sessions->members_crc)
+    if (!g->map.confirmed)
+        return;
+    if (crc == g->sessions->members_crc && g->map.level == g->sessions->level)
         return;
     g->sessions->members_crc = crc;
+    m.level = g->sessions->level = g->map.level;
     if (!g->site.name[0])
         m.serving = 0;
     for (struct session *s = g->sessions->all; s; s = s->hh.next)
@@ -123,6 +126,7 @@ void site_welcome(const struct session *s, Mr__Welcome *m, Mr__WelcomeSite *site
     Mr__Addresses members = members_of(g, m->addresses);
     mr__welcome_site__init(site);
     m->n_addresses = members.n_addresses;
+    m->level = g->sessions->level;
     site->serving = members.serving;
     site->name = g->site.name;
     site->refusal = g->site.refusal;

@@ -43,6 +43,13 @@ void proxy_route_annotations(void) {
     router_reads_annotations = true;
 }
 
+bool proxy_cluster_lacks(mr_client *client, unsigned level) {
+    client_lock(client);
+    bool lacks = session_cluster_lacks(client, level);
+    client_unlock(client);
+    return lacks;
+}
+
 void proxy_keep_to_site(void) {
     sites_keep_to_own = true;
 }

@@ -13,8 +13,6 @@
 #include "client/lib/publish/router.h"
 #include "model/annotations.h"
 
-#define DELAY_HEADER "x-delay"
-
 #define ROUTER_PASS_USEC  (20 * USEC_MS) /* between two looks at patient messages whose copies did not fit */
 #define ROUTER_TURN_USEC  (5 * USEC_MS)  /* for the messages that wait, in one turn */
 #define ROUTER_SHARE_USEC (1 * USEC_MS)  /* after a message that took so long, other accounts go first */
@@ -168,7 +166,7 @@ static int find_routes(mr_client *c, const char *exchange, const char *key, stru
         const struct batch_field *h = &o->headers[i];
         headers[i] = (struct route_header){h->name, h->name_size, h->value, h->value_size};
     }
-    if (router_reads_annotations)
+    if (router_reads_annotations && !session_cluster_lacks(c, LEVEL_RESTRAINT))
         message.headers_count = add_annotations(headers, o->headers_count, numbers);
     if (e && e->internal)
         return error_set(error, MR_EDENIED, "cannot publish to internal exchange '%s'", exchange);

@@ -47,6 +47,10 @@ bool session_is_older(const mr_client *c) {
     return session_is_open(c) && link_level(c->sessions->open->link) < LEVEL_JOBS;
 }
 
+bool session_cluster_lacks(const mr_client *c, unsigned level) {
+    return c->sessions->level && c->sessions->level < level;
+}
+
 struct link *session_link(const mr_client *c) {
     return c->sessions->open->link;
 }
@@ -136,6 +140,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
         s->limits.batch_bytes = s->limits.window;
     s->state = SESSION_OPEN;
     s->was_sound = m->sound;
+    c->sessions->level = link_level(link) < LEVEL_RESTRAINT ? link_level(link) : m->level;
     remote_clock_set(&s->clock, m->clock, clock_now());
     s->since = loop_now(c->loop);
     if (sites_want(&c->sessions->sites, m->site))
@@ -233,7 +238,10 @@ static void on_addresses(void *ctx, struct link *link, const void *header, struc
     struct session *s = ctx;
     const Mr__Addresses *m = header;
     struct client_sessions *all = s->client->sessions;
-    if (s != all->open || all->sites.makeshift)
+    if (s != all->open)
+        return;
+    all->level = m->level;
+    if (all->sites.makeshift)
         return;
     bool counts = !all->sites.wanted[0] && m->serving <= m->n_addresses;
     connector_follow(&all->connector, m->addresses, m->n_addresses);

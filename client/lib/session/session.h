@@ -27,8 +27,10 @@ struct session_limits {
 };
 
 bool session_is_open(const mr_client *c);
-bool session_is_older(const mr_client *c);     /* it is open, and its gateway is below LEVEL_JOBS */
-struct link *session_link(const mr_client *c); /* a session must be open */
+bool session_is_older(const mr_client *c); /* it is open, and its gateway is below LEVEL_JOBS */
+/* True: the cluster is known to be below this release level, as during the trial of an upgrade. */
+bool session_cluster_lacks(const mr_client *c, unsigned level);
+struct link *session_link(const mr_client *c);                   /* a session must be open */
 const struct session_limits *session_limits(const mr_client *c); /* NULL: no session is open */
 /* Ends the open session because its gateway has violated the protocol. The client reconnects. */
 void session_refuse(mr_client *c, const char *format, ...) __attribute__((format(printf, 2, 3)));

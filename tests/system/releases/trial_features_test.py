@@ -4,12 +4,16 @@
 For a new feature, add a row to FEATURES for each way in.
 """
 
+import contextlib
 import re
 import typing
+
+from proton import symbol
 
 import harness
 import earlier
 from harness import Failed, bodies, until
+from proton_client import Client
 from trials import FINISH, amqp091, amqp10, apply, cli, http, named, rabbitmq, run_as, run_with_checkpoint
 
 STREAM = {'x-queue-type': 'stream'}
@@ -266,6 +270,41 @@ class Features(harness.Case):
 
     def test_from_0_5(self):
         self.round_trip(earlier.V0_5, 7)
+
+    def test_annotations_route_from_the_end_of_the_trial_also_on_an_open_connection(self):
+        earlier.V0_5.build()
+        node = self.start(1, program=earlier.V0_5.mailroomd)['n1']
+        node.configure({'amqp': {'convert_messages': True}})
+        run_as(node, harness.MAILROOMD)
+        channel = self.enterContext(node.pika()).channel()
+        client = self.enterContext(contextlib.closing(Client(node)))
+        channel.queue_declare('found', durable=True)
+        channel.queue_bind('found', 'amq.headers', '', {'x-match': 'all-with-x', 'x-team': 'billing'})
+        channel.queue_declare('expiring', durable=True,
+                              arguments={'x-message-ttl': 0, 'x-dead-letter-exchange': 'amq.headers'})
+        channel.queue_declare('all', durable=True)
+        channel.queue_bind('all', 'amq.headers', '', {'letter': 'yes'})
+        team, copy = {symbol('x-team'): 'billing'}, {symbol('x-cc'): ['found']}
+
+        def count(queue):
+            return channel.queue_declare(queue, passive=True).method.message_count
+
+        def send_letter():
+            before = count('all')
+            client.send('/queues/expiring', 'job', annotations=team, properties={'letter': 'yes'})
+            until(lambda: count('all') > before, 'the dead letter')
+
+        for annotations in copy, {symbol('x-delay'): 1000}:
+            self.assertRegex(client.send('/exchanges/amq.fanout', 'job', annotations=annotations),
+                             'REJECTED.*finish-upgrade')
+        self.assertEqual(client.send('/exchanges/amq.headers', 'job', annotations=team), 'RELEASED')
+        send_letter()
+        self.assertEqual(count('found'), 0)
+
+        node.cli(FINISH)
+        until(lambda: client.send('/exchanges/amq.headers', 'job', annotations=team) == 'ACCEPTED', 'the routing')
+        self.assertEqual(client.send('/queues/all', 'job', annotations=copy), 'ACCEPTED')
+        until(lambda: send_letter() or count('found') > 2, 'a dead letter that is routed by its annotation')
 
     def lead(self, node):
         def leads():
