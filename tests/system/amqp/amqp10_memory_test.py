@@ -16,6 +16,7 @@ from lean10 import (ACCEPTED, ATTACH, BEGIN, CLOSE, DETACH, DISPOSITION, END, FL
                     SOURCE, TRANSFER, ZERO, Peer, attach, begin, credit, described, flags, frame, transfer)
 
 SETTLED, MORE, ABORTED = 4, 5, 9  # fields of a transfer
+SESSION_FRAMES = 256 * 4096  # the incoming window of the broker
 
 
 def section(body):
@@ -153,8 +154,9 @@ class Payloads(WithQueue):
         attach_sender(peer, self.name)
         aborted = frame(TRANSFER, ZERO, *[None] * 8, True, payload=b'rest')
         parts = [transfer(1, True, payload=bytes([byte])) for byte in section(body)]
-        renewal = peer.ask(FLOW, transfer(0, True, payload=bytes(9000)), aborted, *parts[:4094])  # a whole window
-        self.assertEqual(renewal[1], 4096)
+        rest_of_window = transfer(1, True, payload=b'') * (SESSION_FRAMES - 4096)
+        renewal = peer.ask(FLOW, transfer(0, True, payload=bytes(9000)), aborted, *parts[:4094], rest_of_window)
+        self.assertEqual(renewal[1], SESSION_FRAMES)
         outcome = peer.ask(DISPOSITION, *parts[4094:], transfer(1, payload=b''))
         self.assertEqual((outcome[1], outcome[4].descriptor), (1, ACCEPTED))
         self.assertEqual(self.other.basic_get(self.name)[2], body)
