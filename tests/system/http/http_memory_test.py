@@ -45,16 +45,29 @@ class Memory(harness.Case):
         super().setUp()
         self.cluster = self.start(tls=True, config={'limits': {'memory': f'{MEMORY // MIB}MiB', 'message': '8MiB'}})
         self.node, self.users = self.cluster['n1'], {}
-        self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(20))
+        self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(21))
         for host in 'ab':
             self.users[host] = self.cluster.user(host)
             self.do(f'user permit {host} .* .* .* --vhost {host}', f'mailbox create q --vhost {host}')
+        self.beside_admin = self.node.memory() - self.node.memory('admin')
+        self.is_measured = threading.Event()
+        self.highest_sample = self.pool.submit(self.sample_memory)
+        self.addCleanup(self.is_measured.set)
+
+    def sample_memory(self):
+        highest = self.node.memory()
+        while not self.is_measured.wait(0.01):
+            highest = max(highest, self.node.memory())
+        return highest
 
     def assert_peak_is_within_the_limit(self):
-        """The kernel keeps the admin process's peak, so no short one is missed."""
+        """The processes have their peaks at different times, so the whole node is sampled. The kernel keeps the
+        admin process's peak, so no short one of that process is missed."""
+        self.is_measured.set()
+        self.assertLess(self.highest_sample.result(), MEMORY)
         status = Path(f'/proc/{self.node.pids("admin")[0]}/status').read_text()
         peak, now = (int(status.split(field)[1].split()[0]) * 1024 for field in ('VmHWM:', 'VmRSS:'))
-        self.assertLess(self.node.memory() + peak - now, MEMORY)
+        self.assertLess(self.beside_admin + self.node.memory('admin') + peak - now, MEMORY)
         harness.until(lambda: self.counted() < 1000, 'empty accounts')
         harness.until(lambda: self.node.memory('admin') < MEMORY / 5, 'the return of freed memory')
 
