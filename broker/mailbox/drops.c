@@ -128,6 +128,12 @@ uint64_t mailbox_volatile_messages(const struct mailbox *m) {
     return l->schedule.messages + (settings_retain(&l->settings) ? l->stored_messages : l->messages);
 }
 
+uint64_t mailbox_began_epoch(const struct mailbox *m, const char *subscription) {
+    const struct dispatcher *d = m->dispatcher;
+    const struct queue *q = queue_find(d, subscription);
+    return d->loaded && q ? q->subscription->first_epoch : d->epoch;
+}
+
 struct drop_sample mailbox_oldest_sample(const struct mailbox *m) {
     const struct dispatcher *d = m->dispatcher;
     const struct stored_batch *oldest = batches_from(&m->ledger.batches, 0);

@@ -32,6 +32,18 @@ static int create_mailboxes(mr_client *client, const char *requests, mr_error *e
 }
 
 /* Ack only after the reply is stored: if this program dies in between, another one answers again. */
+static void on_replied(void *request, const mr_receipt *receipt, const mr_error *error) {
+    (void)receipt;
+    if (!error)
+        mr_ack(request);
+    else if (error->advice == MR_FATAL)
+        mr_reject(request);
+    else
+        mr_nack(request, 1000);
+    mr_message_free(request);
+}
+
+/* Does not wait for the reply's receipt, so one commit stores the replies to many requests. */
 static void answer(mr_client *client, mr_message *request) {
     char text[32];
     size_t size;
@@ -39,13 +51,8 @@ static void answer(mr_client *client, mr_message *request) {
     mr_message_payload(request, &size);
     snprintf(text, sizeof text, "%zu bytes", size);
     mr_publication reply = {.struct_size = sizeof reply, .payload = text, .payload_size = strlen(text)};
-    if (mr_reply(client, request, &reply, MR_TIMEOUT_DEFAULT, &error) == MR_OK)
-        mr_ack(request);
-    else if (error.advice == MR_FATAL)
-        mr_reject(request);
-    else
-        mr_nack(request, 1000);
-    mr_message_free(request);
+    if (mr_reply_async(client, request, &reply, MR_TIMEOUT_DEFAULT, 0, on_replied, request, &error) != MR_OK)
+        on_replied(request, NULL, &error);
 }
 
 int main(int argc, char **argv) {

@@ -685,7 +685,8 @@ MR_API int mr_release(mr_message *message);
 
 /* Publish a request to the mailbox `name`, or with that key to an exchange (may be NULL), and wait for
  * the first reply. Free the reply; it needs no ack. The request gets the headers "reply-to" and
- * "correlation-id", and expires with the timeout. It may be processed twice.
+ * "correlation-id", and expires with the timeout. It may be processed twice. If the mailbox has durability
+ * none, the reply stays in memory too, and the library repeats the request if a failure takes the reply.
  *   MR_ETIMEOUT  no reply; the request may have been processed */
 MR_API int mr_request(mr_client *client, const char *exchange, const char *name, const mr_publication *request,
                       int64_t timeout_ms, mr_message **reply, mr_error *error);

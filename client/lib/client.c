@@ -125,8 +125,7 @@ static void *client_thread(void *arg) {
     publisher_leave(c);
     session_hang_up(c);
     client_unlock(c);
-    batch_free_done(c);
-    while (callbacks_run(c)) { /* the last message may end a flush */
+    while (batch_free_done(c) || callbacks_run(c)) { /* the last message may end a flush */
     }
     client_lock(c);
     consumers_forget(c);

@@ -86,6 +86,8 @@ const struct client_handlers library_handlers = {
     .fail_consumers = consumers_abort,
     .awaits_gateway = awaits_gateway,
     .consumers_ended = consumers_ended,
+    .request_reply_to = request_reply_to,
     .replies_arrived = replies_take,
+    .replies_lost = replies_lost,
     .replies_ended = replies_ended,
 };

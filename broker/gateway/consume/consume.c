@@ -110,6 +110,7 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     m.relays_health = link_level(l->link) >= LEVEL_RESILIENCE;
     m.hung = m.relays_health && c->hung;
     m.newcomer = c->newcomer;
+    m.asks_again = c->asks_again;
     m.partial = c->partial || n < part->unacked.count;
     m.connection = c->connection;
     m.total_credit = c->credit;
@@ -166,7 +167,7 @@ void send_subscribed(struct gateway *g, struct consumer *c, const struct map_mai
         NEW(subscribed, .request = request, .consumer = c->handle, .mailbox_id = box->id,
             .mailbox = (char *)(uintptr_t)box->name, .partitions = (uint32_t)box->partition_count,
             .ack_timeout_us = c->ack_timeout, .any_order = c->any_order, .shown_id = id_bytes(c->key.id),
-            .stream = box->settings.stream, .hung = c->hung);
+            .stream = box->settings.stream, .hung = c->hung, .began_epoch = c->began_epoch);
     if (c->starts)
         reader_fill_subscribed(c, m);
     if (s)
@@ -182,6 +183,15 @@ static void answer_subscribe(struct gateway *g, struct consumer *c, const struct
     c->answer_at = 0;
 }
 
+static void tell_began_epoch(struct gateway *g, struct consumer *c, const struct map_mailbox *box,
+                             uint64_t epoch) {
+    if (epoch == c->began_epoch)
+        return;
+    c->began_epoch = epoch;
+    if (!c->answer_at)
+        send_subscribed(g, c, box, 0);
+}
+
 static void end_consumer(struct gateway *g, struct consumer *c, bool clean, enum err code, const char *text);
 
 void on_attach_reply(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -195,6 +205,7 @@ void on_attach_reply(void *ctx, struct link *link, const void *header, struct bo
     if (m->code == ERR_OK && (!c->starts || position_started(c, p->number, m->position, m->epoch, m->log_time))) {
         consumer_attached(&g->consume->consumers, c, p->number);
         reader_report_later(g, c);
+        tell_began_epoch(g, c, p->mailbox, m->began_epoch);
         if (p->number == 0 || c->starts) {
             c->newcomer = false;
             answer_subscribe(g, c, p->mailbox);
@@ -402,6 +413,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     workload_init(&c->workload, c->held, loop_now(g->loop));
     c->priority = m->priority;
     c->hung = m->hung;
+    c->asks_again = m->asks_again && box->partition_count == 1;
     c->newcomer = !m->mailbox_id;
     c->partial = m->n_held >= SUBSCRIBE_RANGES_MAX;
     consumer_bytes_until(&g->consume->consumers, c, m->bytes_until);

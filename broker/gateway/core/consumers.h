@@ -166,6 +166,8 @@ struct consumer {
     bool unseen, planned;                 /* see Detach */
     bool any_order;                       /* see Subscribed */
     bool hung;                            /* see gateway/consume/health.c */
+    bool asks_again;                      /* see Subscribe */
+    uint64_t began_epoch;                 /* see Subscribed */
     int32_t priority;
     uint64_t unanswered; /* its Subscribe, which waits for the leader of partition 0, */
     usec_t answer_at;    /* until then; 0: it is answered */

@@ -173,7 +173,7 @@ void parked_forget_session(struct session *s) {
 
 void parked_turn(struct gateway *g) {
     struct parked_frames *t = &g->sessions->parked;
-    Mr__Empty empty = MR__EMPTY__INIT;
+    Mr__CatchUp empty = MR__CATCH_UP__INIT;
     if (!t->all || t->all->prev->round <= t->rounds_done)
         return;
     if (g->map.level < LEVEL_OLDEST || !controller_connected(g))

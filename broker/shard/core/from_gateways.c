@@ -18,8 +18,10 @@
 #include "testing/mutation.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
+#include "mailbox/drops.h"
 #include "shard/core/core.h"
 #include "shard/core/limit_events.h"
+#include "shard/core/losses.h"
 
 enum { SETTLE_ITEMS_MAX = 65536, PURGES_MAX = 4096 };
 
@@ -152,13 +154,14 @@ static uint32_t delivery_number(const struct hosted_partition *h, uint64_t epoch
     return index && replica_epoch_at(r, index) > epoch ? UINT32_MAX : number;
 }
 
-static void reply_attach(struct shard_link *l, const Mr__Attach *m, enum err code) {
+static void reply_attach(struct shard_link *l, const Mr__Attach *m, enum err code, uint64_t began_epoch) {
     Mr__AttachReply a = MR__ATTACH_REPLY__INIT;
     a.partition = m->partition;
     a.consumer_id = m->consumer_id;
     a.subscription = m->subscription;
     a.connection = m->connection;
     a.code = code;
+    a.began_epoch = began_epoch;
     a.text = (char *)(uintptr_t)(code == ERR_OK ? "" : err_text(code));
     frame_send_attach_reply(shard_out(l), &a, NULL, 0);
 }
@@ -179,7 +182,7 @@ static void attach_reader(struct shard_link *l, struct hosted_partition *h, cons
     enum err err =
         readers_attach(h->partition->mailbox, &a, shard_now(l->shard), &h->partition->mailbox_effects);
     if (err != ERR_OK)
-        reply_attach(l, m, err);
+        reply_attach(l, m, err, 0);
     else if (m->newcomer)
         leases_ask(h);
 }
@@ -202,7 +205,7 @@ static void on_attach(struct shard_link *l, struct hosted_partition *h, const vo
     if (!read_consumer(l, &m->consumer_id, &id))
         return;
     if (!h) {
-        reply_attach(l, m, ERR_NOT_LEADER);
+        reply_attach(l, m, ERR_NOT_LEADER, 0);
         return;
     }
     /* It was on the way for long, and its consumer may have ended since. The gateway has sent another one for
@@ -230,9 +233,12 @@ static void on_attach(struct shard_link *l, struct hosted_partition *h, const vo
     }
     enum err err = mailbox_attach_as(box, &id, (struct mailbox_place){l->id, m->connection}, m->subscription,
                                      m->client, &role, now, fx);
-    reply_attach(l, m, err);
+    bool asks_again = err == ERR_OK && m->asks_again && h->settings.durability == DURABILITY_NONE;
+    reply_attach(l, m, err, asks_again ? mailbox_began_epoch(box, m->subscription) : 0);
     if (err != ERR_OK)
         return;
+    if (asks_again && h->settings.owner[0])
+        losses_waive(h);
     struct mailbox_hold *held = xcalloc(m->n_held, sizeof *held);
     for (size_t i = 0; i < m->n_held; i++) {
         const Mr__Held *in = m->held[i];

@@ -30,6 +30,7 @@ struct partition_losses {
     struct holding held;                  /* as the latest leader has told; epoch 0: none has */
     uint64_t ended_epoch, ended_messages; /* the holding that this leader has counted as lost */
     bool untold;                          /* a follower may lack some of this */
+    bool is_waived;                       /* followers are told that the leader holds nothing */
 };
 
 static struct partition_losses *losses_of(struct hosted_partition *h) {
@@ -101,6 +102,14 @@ void losses_describe(struct hosted_partition *h, enum loss_kind kind, const char
     h->losses->untold = true;
 }
 
+void losses_waive(struct hosted_partition *h) {
+    struct partition_losses *l = losses_of(h);
+    l->is_waived = true;
+    free(l->recent[LOSS_EMPTIED].sample);
+    l->recent[LOSS_EMPTIED] = (struct loss){0};
+    schedule_end(l);
+}
+
 void losses_tick(struct shard *s) {
     usec_t now = shard_now(s);
     for (struct heap_node *n; (n = heap_first(&s->losses)) && n->key <= now;) {
@@ -164,10 +173,14 @@ static void send_holding(struct hosted_partition *h) {
     free(m->emptied);
 }
 
+static uint64_t messages_at_risk(struct hosted_partition *h) {
+    return losses_of(h)->is_waived ? 0 : mailbox_volatile_messages(h->partition->mailbox);
+}
+
 static void count_held(struct hosted_partition *h) {
     const struct mailbox *box = h->partition->mailbox;
     struct partition_losses *l = losses_of(h);
-    uint64_t messages = mailbox_volatile_messages(box);
+    uint64_t messages = messages_at_risk(h);
     char text[DROP_SAMPLE_BYTES] = "";
     if (messages) {
         struct drop_sample sample = mailbox_oldest_sample(box);
@@ -200,7 +213,7 @@ void losses_turn(struct hosted_partition *h) {
         return;
     const struct mailbox *box = h->partition->mailbox;
     const struct holding *held = &losses_of(h)->held;
-    bool has_messages = mailbox_volatile_messages(box) > 0;
+    bool has_messages = messages_at_risk(h) > 0;
     bool has_emptied = held->messages && !has_messages;
     bool has_filled = !held->messages && has_messages && !mailbox_consumers(box);
     if (has_emptied || has_filled || held->epoch != h->partition->epoch)

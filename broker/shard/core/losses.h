@@ -24,6 +24,8 @@ enum loss_kind {
 bool losses_add(struct hosted_partition *h, enum loss_kind kind, uint64_t messages);
 /* Replaces the sample of a recent loss. */
 void losses_describe(struct hosted_partition *h, enum loss_kind kind, const char *sample);
+/* The owner of this temporary mailbox gets lost messages made again, so an emptied mailbox is no loss. */
+void losses_waive(struct hosted_partition *h);
 /* Fills in the counters, and with `details` the losses, which the caller frees. Their samples belong to h. */
 void losses_show(const struct hosted_partition *h, bool details, Mr__PartitionShow *show);
 

@@ -67,7 +67,7 @@ const uint8_t *temporary_owner_id(const mr_client *c, const char *mailbox);
 
 /* Starts a consumer that reports to the handlers for replies. The program gets no notice about the mailbox.
  */
-mr_consumer *reply_consumer_open(mr_temporary *owner, uint32_t credit, const uint8_t id[16]);
+mr_consumer *reply_consumer_open(mr_temporary *owner, uint32_t credit, const uint8_t id[16], bool in_memory);
 void reply_consumer_close(mr_consumer *k, mr_temporary *owner); /* gives up both handles */
 /* Takes the next message, or returns NULL. reply_consumer_ack must follow. */
 mr_message *reply_consumer_next(mr_consumer *k);

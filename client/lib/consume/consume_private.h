@@ -93,6 +93,9 @@ void fetch_pump(mr_consumer *k);
 void fetch_tick(mr_consumer *k, usec_t now);
 void fetch_done(mr_consumer *k, uint64_t ready, int code, const char *text);
 
+/* reply_consumer.c */
+void reply_consumer_follow(mr_consumer *k, uint64_t began_epoch); /* for any consumer, from Subscribed */
+
 /* temporary.c */
 void temporary_delete(const mr_consumer *owner);
 

@@ -167,6 +167,7 @@ struct mr_consumer {
     char *resolved;      /* the mailbox's name, if `mailbox` is an address */
     uint64_t mailbox_id; /* 0: not subscribed yet */
     enum { ROLE_PROGRAM, ROLE_OWNER, ROLE_REPLIES } role;
+    uint64_t began_epoch;  /* of a mailbox for replies with durability none, see Subscribed; otherwise 0 */
     struct reader *reader; /* NULL: it consumes from a subscription */
     bool has_owner;
     uint8_t owner[16];

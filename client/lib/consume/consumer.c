@@ -120,7 +120,7 @@ static void consumer_end(mr_consumer *k, int code, const char *text) {
     notice_consumer_ended(k);
     fetch_done(k, 0, code, text);
     if (k->role == ROLE_REPLIES)
-        k->client->handlers->replies_ended(k->client, &k->end);
+        k->client->handlers->replies_ended(k->client, k, &k->end);
     if (k->opening)
         opening_failed(k, &k->end);
     consumer_notify(k);
@@ -201,6 +201,7 @@ static void subscribe(mr_consumer *k) {
     m.flags = k->flags;
     m.priority = k->priority;
     m.hung = k->hung;
+    m.asks_again = k->began_epoch != 0;
     m.host = k->host;
     k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
     k->fetch_sent = false;
@@ -336,6 +337,7 @@ void on_subscribed(mr_client *c, const Mr__Subscribed *m) {
     if (k && k->state == CONSUMER_READY && m->request == 0) { /* the settings or the health have changed */
         leases_set_timeout(k, m->ack_timeout_us);
         k->hung = m->hung;
+        reply_consumer_follow(k, m->began_epoch);
     }
     if (!k || k->state != CONSUMER_SUBSCRIBING || k->request != m->request)
         return;
@@ -359,6 +361,7 @@ void on_subscribed(mr_client *c, const Mr__Subscribed *m) {
     k->of_stream = m->stream;
     k->hung = m->hung;
     k->backoff = 0;
+    reply_consumer_follow(k, m->began_epoch);
     leases_resume(k);
     consumer_notify(k);
     consumer_dirty(k);

@@ -11,6 +11,8 @@
 #include "client/include/mailroom.h"
 #include "wire/frames.h"
 
+struct request;
+
 enum timer_kind { TIMER_OF_MAILBOX, TIMER_OF_CONSUMER, TIMER_KINDS };
 
 struct client_handlers {
@@ -28,9 +30,14 @@ struct client_handlers {
     bool (*awaits_gateway)(const mr_client *c); /* some frame has no reply yet */
     bool (*consumers_ended)(const mr_client *c);
 
-    /* Called by consume/, for the consumer that receives replies. */
+    /* Called by publish/ before it routes a request. Returns the name of the mailbox for the reply. NULL: the
+     * request fails with *error, or waits if that has no code. */
+    const char *(*request_reply_to)(struct request *r, mr_error *error);
+
+    /* Called by consume/, for the consumers that receive replies. */
     void (*replies_arrived)(mr_client *c, mr_consumer *k);
-    void (*replies_ended)(mr_client *c, const mr_error *why);
+    void (*replies_lost)(mr_client *c); /* a failure has emptied the mailbox with durability none */
+    void (*replies_ended)(mr_client *c, const mr_consumer *k, const mr_error *why);
 };
 
 #endif

@@ -40,6 +40,26 @@ void finds_tick(struct mailbox *m, usec_t now) {
     }
 }
 
+int mailbox_find_later(mr_client *c, const char *name, usec_t deadline, mr_found found, void *ctx,
+                       mr_error *error) {
+    if (c->stopping)
+        return error_set(error, MR_ECANCELLED, TEXT_CLOSING);
+    struct mailbox *m = mailbox_find(c, "", name, error);
+    if (!m)
+        return error->code;
+    struct callback *b = xcalloc(1, sizeof *b);
+    b->done = found;
+    b->ctx = ctx;
+    b->until = deadline;
+    LL_PREPEND(m->finds, b);
+    if (m->state == MAILBOX_KNOWN) /* it may have been deleted since */
+        mailbox_stale(m);
+    mailbox_mark_dirty(m);
+    mailbox_wake(m, deadline);
+    client_kick(c);
+    return MR_OK;
+}
+
 int mr_mailbox_find_async(mr_client *c, const char *mailbox, int64_t timeout_ms, mr_found found, void *ctx,
                           mr_error *error) {
     usec_t deadline;
@@ -55,22 +75,7 @@ int mr_mailbox_find_async(mr_client *c, const char *mailbox, int64_t timeout_ms,
     if (code != MR_OK)
         return code;
     client_lock(c);
-    struct mailbox *m = c->stopping ? NULL : mailbox_find(c, "", mailbox, &why);
-    if (m) {
-        struct callback *b = xcalloc(1, sizeof *b);
-        b->done = found;
-        b->ctx = ctx;
-        b->until = deadline;
-        LL_PREPEND(m->finds, b);
-        if (m->state == MAILBOX_KNOWN) /* it may have been deleted since */
-            mailbox_stale(m);
-        mailbox_mark_dirty(m);
-        mailbox_wake(m, deadline);
-        client_kick(c);
-    } else {
-        code = c->stopping ? error_set(error, MR_ECANCELLED, TEXT_CLOSING)
-                           : error_set(error, why.code, "%s", why.text);
-    }
+    code = mailbox_find_later(c, mailbox, deadline, found, ctx, &why);
     client_unlock(c);
-    return code;
+    return code == MR_OK ? MR_OK : error_set(error, code, "%s", why.text);
 }

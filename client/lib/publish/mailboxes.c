@@ -120,6 +120,14 @@ bool mailbox_waits(const mr_client *c, const char *exchange, const char *target)
     return m && m->batches && (m->stalled || m->refusal.code);
 }
 
+enum keeping mailbox_keeping(const mr_client *c, const char *name) {
+    const struct mailbox *m;
+    HASH_FIND_STR(c->publishing->mailboxes, name, m);
+    if (!m || !m->id)
+        return KEEPING_UNKNOWN;
+    return m->in_memory && m->level >= LEVEL_RESTRAINT ? KEEPING_IN_MEMORY : KEEPING_OTHER;
+}
+
 void mailbox_set_producer(struct mailbox *m) {
     uint64_t of_alias = m->alias ? batch_key_hash(m->name, strlen(m->name)) : 0;
     m->producer = m->client->producer;
@@ -316,6 +324,7 @@ void on_mailbox_info(mr_client *c, const Mr__MailboxInfo *info) {
         route_by_key(m);
     HASH_DELETE(hh_lookup, c->publishing->lookups, m);
     m->level = info->level;
+    m->in_memory = info->durability == DURABILITY_NONE;
     m->priorities = info->priorities;
     m->state = MAILBOX_KNOWN;
     m->backoff = 0;

@@ -179,13 +179,27 @@ void completions_end(mr_client *c) {
     pthread_cond_broadcast(&c->changed);
 }
 
-void batch_free_done(mr_client *c) {
+/* All waiting messages can end at once, as when their virtual host is deleted. They then take several turns. */
+static struct batch *take_done(mr_client *c) {
+    enum { TURN_MESSAGES = 16384 };
+    struct batch *list = NULL;
+    for (size_t messages = 0; c->publishing->done && messages < TURN_MESSAGES;) {
+        struct batch *b = c->publishing->done;
+        DL_DELETE(c->publishing->done, b);
+        DL_APPEND(list, b);
+        messages += b->built.count;
+    }
+    if (c->publishing->done)
+        client_kick(c);
+    return list;
+}
+
+bool batch_free_done(mr_client *c) {
     client_lock(c);
-    struct batch *list = c->publishing->done, *b, *next;
-    c->publishing->done = NULL;
+    struct batch *list = take_done(c), *b, *next;
     client_unlock(c);
     if (!list)
-        return;
+        return false;
     size_t bytes = 0;
     uint32_t count = 0;
     DL_FOREACH_SAFE(list, b, next) {
@@ -213,6 +227,7 @@ void batch_free_done(mr_client *c) {
     c->publishing->completing -= count;
     completions_end(c);
     client_unlock(c);
+    return true;
 }
 
 /* --- deadlines -------------------------------------------------------------- */
@@ -293,7 +308,7 @@ void batch_sweep(mr_client *c, usec_t now) {
 
 void publish_fail_all(mr_client *c, int code, const char *text) {
     finds_fail_all(c, code, text);
-    router_fail(c, false, code, text);
+    router_fail(c, code, text);
     struct batch *b, *next;
     DL_FOREACH_SAFE2(c->publishing->batches, b, next, all_next) {
         b->mailbox->unsure |= b->body != NULL;
@@ -366,6 +381,7 @@ int outgoing_read(mr_client *c, const mr_publication *message, int64_t timeout_m
     error_clear(error);
     out->deaths = (struct encoder){0};
     out->entry = (struct entry){.optional = flags & MR_IF_SUPPORTED};
+    out->request = NULL;
     out->flags = flags;
     int code = client_check(c, error);
     if (code != MR_OK)
@@ -575,7 +591,7 @@ int publish_start(mr_client *c, const char *exchange, const char *name, const mr
         o.entry.published = published;
         o.entry.ctx = ctx;
         client_lock(c);
-        code = router_publish(c, exchange, name, &o, false, error);
+        code = router_publish(c, exchange, name, &o, error);
         client_unlock(c);
     }
     encoder_free(&o.deaths);

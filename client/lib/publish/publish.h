@@ -36,7 +36,11 @@ struct entry { /* the outcome of one message of a batch */
     bool has_twins;      /* it is one of at least SHARED_COPIES_MIN copies */
 };
 
-enum { OUTGOING_OWN_HEADERS = 4 }; /* that the library may add */
+enum {
+    OUTGOING_OWN_HEADERS = 4,      /* that the library may add */
+    CLIENT_PUBLISH_MS_MAX = 600000 /* less than the broker remembers a producer */
+};
+#define REPLY_TO "reply-to"
 
 /* A checked message. It points into the program's memory. */
 struct outgoing {
@@ -44,6 +48,8 @@ struct outgoing {
     struct batch_attributes attributes;
     struct encoder deaths;
     struct entry entry;
+    struct request
+        *request; /* not NULL: it is routed only once client_handlers.request_reply_to has a name */
     unsigned flags;
     size_t headers_count;
     struct batch_field headers[MR_HEADERS_MAX + OUTGOING_OWN_HEADERS];
@@ -60,21 +66,20 @@ int outgoing_fits(const mr_client *c, const struct outgoing *o, mr_error *error)
 /* Waits until the buffer has room for the copies. Meanwhile, the lock is released. */
 int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_error *error);
 void outgoing_encode(const struct outgoing *o, struct batch_builder *to);
+/* Sets the message of *o, which then points into `message`. */
+void outgoing_decode(const struct batch_builder *message, struct outgoing *o);
 
 /* ---- handing a message over. Where `exchange` is NULL, `name` is a mailbox and not a routing key. ---- */
 
-/* Accepts a message. A `request` waits while requests are not admitted. */
-int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,
-                   mr_error *error);
+/* Accepts a message. */
+int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, mr_error *error);
 /* Accepts a patient message. *stalled: a copy has joined messages that have been waiting for long. */
 int router_publish_patient(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
                            bool *stalled, mr_error *error);
-/* Accepts an encoded message, also if the buffer is full or the client is closing. */
-void router_publish_again(mr_client *c, const char *exchange, const char *key,
-                          const struct batch_builder *message, const struct entry *e);
-void router_admit_requests(mr_client *c, bool admit);
+/* Accepts a message with an inner entry, also if the buffer is full or the client is closing. */
+void router_publish_again(mr_client *c, const char *exchange, const char *name, const struct outgoing *o);
 /* Fails the messages that are not routed yet. */
-void router_fail(mr_client *c, bool only_requests, int code, const char *text);
+void router_fail(mr_client *c, int code, const char *text);
 /* As `duplicate` in its receipt: a RESTORED batch was not stored, because the numbers end at `offset`. */
 enum { RECEIPT_RESTORE_GAP = -1 };
 /* Takes the bytes of a finished RESTORED batch, and sends them like a single message. `error` is not NULL. */
@@ -100,6 +105,15 @@ int publish_wait(struct waiter *w, int accepted, usec_t deadline, mr_receipt *re
 /* The program has deleted this mailbox, so forget its ids: a new one with the same name has others. Any
  * thread, without the lock. */
 void mailbox_deleted(mr_client *c, const char *name);
+enum keeping {
+    KEEPING_UNKNOWN,   /* the client has not looked the mailbox up, or has forgotten it */
+    KEEPING_IN_MEMORY, /* durability none, in a cluster that can report the loss of replies */
+    KEEPING_OTHER
+};
+enum keeping mailbox_keeping(const mr_client *c, const char *name); /* as of the last lookup */
+/* Looks a mailbox up. Unless this call fails, `found` follows. `error` is not NULL. */
+int mailbox_find_later(mr_client *c, const char *name, usec_t deadline, mr_found found, void *ctx,
+                       mr_error *error);
 void mailboxes_vhost_ended(mr_client *c, const char *prefix);
 /* Waits for the exchange's bindings, without the lock. MR_ENOTFOUND: there is no such exchange. */
 int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error);
@@ -117,7 +131,7 @@ bool publisher_is_stalled(const mr_client *c);
 /* These three run without the lock. */
 void publisher_new(mr_client *c, const mr_client_options *o);
 void publisher_free(mr_client *c);
-void batch_free_done(mr_client *c); /* runs the callbacks of completed batches */
+bool batch_free_done(mr_client *c); /* runs callbacks of completed batches; false: there were none */
 
 void completions_end(mr_client *c); /* follows each run of callbacks */
 void publisher_tick(mr_client *c, usec_t now);

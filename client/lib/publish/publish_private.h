@@ -7,8 +7,7 @@
 #include "client/lib/session/session.h"
 
 enum {
-    CLIENT_PUBLISH_MS_MAX = 600000, /* less than the broker remembers a producer */
-    CLIENT_MAILBOXES_MAX = 16384,   /* that one client remembers */
+    CLIENT_MAILBOXES_MAX = 16384, /* that one client remembers */
 };
 
 /* Leaders short of memory forget producers that are idle for 10 min. After a pause of this length, the

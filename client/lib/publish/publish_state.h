@@ -172,6 +172,7 @@ struct mailbox {
     uint32_t level, priorities; /* from MailboxInfo */
     bool drops_oldest;          /* from MailboxInfo */
     bool limited;               /* from MailboxInfo */
+    bool in_memory;             /* from MailboxInfo: durability none */
     uint64_t refusals;          /* batches that were refused as FULL */
     uint32_t part_messages;     /* half of the last batch that was too large for the mailbox */
     enum mailbox_state state;   /* in this session */
@@ -207,7 +208,6 @@ struct client_publishing {
     /* Messages that are not routed yet. */
     struct router *router; /* NULL: no exchange was used yet */
     uint32_t held_back;    /* messages that wait in the router */
-    bool admits_requests;  /* the mailbox for their replies exists */
 
     /* Mailboxes. */
     struct mailbox *mailboxes; /* oldest first */

@@ -27,7 +27,7 @@ struct held {
     size_t more_keys_count;
     size_t buffered;
     usec_t since;
-    bool request;
+    struct request *request;
 };
 
 struct router *router_of(mr_client *c) {
@@ -38,10 +38,6 @@ struct router *router_of(mr_client *c) {
 
 const struct exchanges *router_exchanges(mr_client *c) {
     return &router_of(c)->table;
-}
-
-void router_admit_requests(mr_client *c, bool admit) {
-    c->publishing->admits_requests = admit;
 }
 
 /* --- the copies of one message --------------------------------------------------- */
@@ -258,10 +254,10 @@ static const char *held_exchange(const struct held *h) {
 }
 
 static void hold(mr_client *c, const char *exchange, const char *name, const struct outgoing *o,
-                 size_t copies, bool request) {
+                 size_t copies) {
     struct router *r = router_of(c);
     struct held *h = xmalloc(sizeof *h);
-    *h = (struct held){.entry = o->entry, .since = clock_now(), .request = request};
+    *h = (struct held){.entry = o->entry, .since = clock_now(), .request = o->request};
     outgoing_encode(o, &h->message);
     encode_raw(&h->names, exchange ? exchange : "", exchange ? strlen(exchange) + 1 : 1);
     encode_raw(&h->names, name, strlen(name) + 1);
@@ -295,8 +291,7 @@ static void held_end(mr_client *c, struct held *h, const mr_error *error) {
     pthread_cond_broadcast(&c->changed);
 }
 
-/* *o points into the message afterwards. */
-static void outgoing_decode(const struct batch_builder *message, struct outgoing *o) {
+void outgoing_decode(const struct batch_builder *message, struct outgoing *o) {
     struct batch_cursor cursor = batch_messages(message->data, message->size);
     struct batch_message m;
     batch_next(&cursor, &m);
@@ -306,19 +301,18 @@ static void outgoing_decode(const struct batch_builder *message, struct outgoing
         .payload = m.payload.data, .payload_size = m.payload.size, .key = m.key.data, .key_size = m.key.size};
 }
 
-void router_publish_again(mr_client *c, const char *exchange, const char *key,
-                          const struct batch_builder *message, const struct entry *e) {
-    struct outgoing o = {.entry = *e};
-    outgoing_decode(message, &o);
-    hold(c, exchange, key, &o, 1, false);
+void router_publish_again(mr_client *c, const char *exchange, const char *name, const struct outgoing *o) {
+    hold(c, exchange, name, o, 1);
 }
 
-/* False: the message has to stay. */
-static bool held_accept(mr_client *c, struct held *h) {
+/* False: the message has to stay. reply_to: NULL, unless it is a request. */
+static bool held_accept(mr_client *c, struct held *h, const char *reply_to) {
     const char *exchange = held_exchange(h), *names[1 + ROUTER_MORE_KEYS_MAX];
     struct outgoing o = {.entry = h->entry};
     mr_error error;
     outgoing_decode(&h->message, &o);
+    if (reply_to)
+        outgoing_header(&o, REPLY_TO, reply_to, strlen(reply_to));
     for (size_t i = 0; i <= h->more_keys_count; i++)
         names[i] = strchr(i ? names[i - 1] : (const char *)h->names.data, 0) + 1;
     o.given.more_keys = names + 1;
@@ -353,17 +347,15 @@ void router_tick(mr_client *c, usec_t now) {
     }
 }
 
-void router_fail(mr_client *c, bool only_requests, int code, const char *text) {
+void router_fail(mr_client *c, int code, const char *text) {
     struct held *h, *next;
     mr_error error;
     if (!c->publishing->held_back)
         return;
-    if (!only_requests)
-        broadcasts_fail(c, USEC_NEVER, code, text);
+    broadcasts_fail(c, USEC_NEVER, code, text);
     error_set(&error, code, "%s", text);
     DL_FOREACH_SAFE(c->publishing->router->held, h, next) {
-        if (h->request || !only_requests)
-            held_end(c, h, &error);
+        held_end(c, h, &error);
     }
 }
 
@@ -396,13 +388,20 @@ static void pass_over_held(mr_client *c, usec_t now) {
         if (!account && c->publishing->buffered > c->buffer_max &&
             c->publishing->batches) /* the copies count against it too */
             break;
+        mr_error why;
+        const char *reply_to = h->request ? c->handlers->request_reply_to(h->request, &why) : NULL;
+        bool lacks_reply_to = h->request && !reply_to;
+        if (lacks_reply_to && why.code) {
+            held_end(c, h, &why);
+            continue;
+        }
         bool lacks = router_lacks(c, held_exchange(h), h->since);
         if (lacks)
             ask_for_held(c, h);
-        if (lacks || (h->request && !c->publishing->admits_requests))
+        if (lacks || lacks_reply_to)
             break;
         usec_t began = clock_now();
-        bool stays = broadcast_spreads(c, account) || !held_accept(c, h);
+        bool stays = broadcast_spreads(c, account) || !held_accept(c, h, reply_to);
         usec_t ended = clock_now();
         bool had_share = !stays && ended - began >= ROUTER_SHARE_USEC;
         r->some_stay |= stays;
@@ -487,12 +486,21 @@ static int publish_patient(mr_client *c, const char *exchange, const char *name,
         if (!must_wait(c, exchange, name, o))
             return accept_now(c, exchange, name, o, error);
     }
-    hold(c, exchange, name, o, 1, false);
+    hold(c, exchange, name, o, 1);
     return MR_OK;
 }
 
+/* False: the request has to wait. If it fails instead, the next pass over the held messages ends it. */
+static bool set_reply_to(mr_client *c, struct outgoing *o) {
+    mr_error unused;
+    const char *reply_to = c->handlers->request_reply_to(o->request, &unused);
+    if (reply_to)
+        outgoing_header(o, REPLY_TO, reply_to, strlen(reply_to));
+    return reply_to != NULL;
+}
+
 static int publish_timed(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
-                         bool request, mr_error *error) {
+                         mr_error *error) {
     /* The table may change during a wait, so route again after it. */
     for (size_t copies = 1;;) {
         int code = outgoing_wait(c, o, copies, error);
@@ -500,7 +508,7 @@ static int publish_timed(mr_client *c, const char *exchange, const char *name, s
             return code;
         o->entry.round = entry_round(c);
         bool lacks = router_lacks(c, exchange, 0), routes = exchange && !lacks;
-        bool waits = c->publishing->held_back || lacks || (request && !c->publishing->admits_requests);
+        bool waits = c->publishing->held_back || (o->request && !set_reply_to(c, o)) || lacks;
         code = routes ? find_routes(c, exchange, name, o, error) : MR_OK;
         if (code != MR_OK && !waits)
             return code;
@@ -509,7 +517,7 @@ static int publish_timed(mr_client *c, const char *exchange, const char *name, s
             copies = count;
         } else if (waits || must_wait(c, exchange, name, o)) {
             error_clear(error);
-            hold(c, exchange, name, o, count, request);
+            hold(c, exchange, name, o, count);
             return MR_OK;
         } else {
             return accept_now(c, exchange, name, o, error);
@@ -517,7 +525,7 @@ static int publish_timed(mr_client *c, const char *exchange, const char *name, s
     }
 }
 
-int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,
+int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
                    mr_error *error) {
     int code = exchange ? keys_check(exchange, name, &o->given, error) : MR_OK;
     if (code == MR_OK)
@@ -528,7 +536,7 @@ int router_publish(mr_client *c, const char *exchange, const char *name, struct 
     if (by_default_exchange)
         router_watch(c, exchange, name, &o->entry);
     code = o->entry.account ? publish_patient(c, exchange, name, o, error)
-                            : publish_timed(c, exchange, name, o, request, error);
+                            : publish_timed(c, exchange, name, o, error);
     if (code == MR_OK)
         backlog_add(&c->publishing->backlog, o->entry.round);
     else if (by_default_exchange)
@@ -541,7 +549,7 @@ int router_publish(mr_client *c, const char *exchange, const char *name, struct 
 int router_publish_patient(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
                            bool *stalled, mr_error *error) {
     c->publishing->joined_stalled = false;
-    int code = router_publish(c, exchange, name, o, false, error);
+    int code = router_publish(c, exchange, name, o, error);
     *stalled = c->publishing->joined_stalled;
     return code;
 }

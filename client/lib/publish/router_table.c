@@ -130,9 +130,9 @@ static void on_polled(mr_client *c, const struct waiter *result) {
     Mr__Response *m =
         result->error.code ? NULL : mr__response__unpack(NULL, result->answer_size, result->answer);
     if (result->error.code)
-        router_fail(c, false, result->error.code, result->error.text);
+        router_fail(c, result->error.code, result->error.text);
     else if (!m || m->what_case != MR__RESPONSE__WHAT_EXCHANGES || !table_read(c, m->exchanges, until))
-        router_fail(c, false, MR_EPROTOCOL, "the list of exchanges is malformed");
+        router_fail(c, MR_EPROTOCOL, "the list of exchanges is malformed");
     mr__response__free_unpacked(m, NULL);
 }
 

@@ -1,53 +1,70 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Request and reply. The first request creates the client's temporary mailbox; requests wait in the router
- * until it exists. If it is lost, the waiting requests fail, and the next one creates another.
+ * Request and reply. A request waits in the router until the mailbox for its reply exists (reply_mailbox.c).
+ * If that mailbox is stored and gets lost, its requests fail, and the next one creates another.
+ *
+ * The reply to a request for a mailbox with durability none stays in memory too. The library keeps a copy of
+ * such a request, and sends it again if a failure may have taken the reply.
  */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
-#include "client/lib/consume/consume.h"
 #include "client/lib/publish/publish.h"
-#include "client/lib/reply/reply.h"
+#include "client/lib/reply/reply_private.h"
 #include "client/lib/session/session.h"
-#include "wire/settings_message.h"
 
-#define REPLY_TO       "reply-to"
 #define CORRELATION_ID "correlation-id"
 
-enum { REQUESTS_MAX = 65536, REPLIES_CREDIT = 1024 };
+enum { REQUESTS_MAX = 65536 };
 
 struct request {
     UT_hash_handle hh; /* in replies.requests, while it has a callback */
     mr_client *client;
     char id[17];
     struct callback *callback;
-    bool publishing;
+    usec_t since, until;
+    struct reply_mailbox *reply_to; /* NULL: this attempt is not routed yet */
+    char *target;                   /* not NULL: `copy` can be sent to this mailbox */
+    struct batch_builder copy;
+    mr_error *failure; /* of the lookup of `target` */
+    bool publishing, looks_up;
+    bool has_ended;
+    bool is_repeated;
+    bool repeats_after_receipt;
 };
 
-struct replies {
-    enum { REPLIES_NONE, REPLIES_CREATING, REPLIES_OPEN } state;
-    char mailbox[NAME_BYTES_MAX + 1];
-    uint8_t owner_id[16], consumer_id[16];
-    mr_temporary *owner; /* these two may have ended */
-    mr_consumer *consumer;
-    struct request *requests;
-    usec_t due_at; /* none of them has an earlier deadline that is still to be handled */
-    struct mailbox_settings settings;
-};
+static void forget_copy(struct request *r) {
+    if (!r->target)
+        return;
+    r->client->replies->kept_bytes -= r->copy.size;
+    batch_builder_free(&r->copy);
+    free(r->target);
+    r->target = NULL;
+}
+
+static void request_release(struct request *r) {
+    if (!r->has_ended || r->publishing || r->looks_up)
+        return;
+    free(r->failure);
+    free(r);
+}
 
 static void request_end(struct request *r, mr_message *reply, int code, const char *text) {
     CHECK(r->callback);
     HASH_DEL(r->client->replies->requests, r);
     r->callback->reply = reply;
     error_set(&r->callback->error, code, "%s", text);
+    if (code && r->is_repeated)
+        r->callback->error.advice = MR_MAYBE;
     callback_push(r->client, r->callback);
     r->callback = NULL;
-    if (!r->publishing)
-        free(r);
+    r->has_ended = true;
+    forget_copy(r);
+    request_release(r);
 }
 
 void replies_fail_all(mr_client *c, int code, const char *text) {
@@ -57,7 +74,6 @@ void replies_fail_all(mr_client *c, int code, const char *text) {
     HASH_ITER(hh, c->replies->requests, r, next) {
         request_end(r, NULL, code, text);
     }
-    router_fail(c, true, code, text);
 }
 
 void replies_free(mr_client *c) {
@@ -92,59 +108,94 @@ void replies_tick(mr_client *c, usec_t now) {
     }
 }
 
-/* --- the mailbox for replies ----------------------------------------------------- */
+/* --- the mailbox for the reply --------------------------------------------------- */
 
-static void on_created(mr_client *c, const struct waiter *result);
-
-static void request_mailbox(mr_client *c) {
-    Mr__Settings wire;
-    Mr__MailboxCreate what = MR__MAILBOX_CREATE__INIT;
-    settings_fill_message(&c->replies->settings, &wire);
-    what.name = c->replies->mailbox;
-    what.settings = &wire;
-    c->replies->state = REPLIES_CREATING;
-    call_background(c, MR__REQUEST__WHAT_MAILBOX_CREATE, &what, on_created);
+static void on_looked_up(void *ctx, const mr_error *error) {
+    struct request *r = ctx;
+    mr_client *c = r->client;
+    client_lock(c);
+    r->looks_up = false;
+    if (error && !r->failure)
+        r->failure = memcpy(xmalloc(sizeof *error), error, sizeof *error);
+    request_release(r);
+    client_kick(c);
+    client_unlock(c);
 }
 
-static void on_created(mr_client *c, const struct waiter *result) {
-    struct replies *all = c->replies;
-    bool unanswered = result->error.code == MR_ETIMEOUT || result->error.code == MR_EUNKNOWN;
-    if (unanswered && all->requests && !c->stopping) { /* requests have their own deadlines */
-        request_mailbox(c);
+/* False: the durability of the target is not known yet, or *error says why it never will be. */
+static bool keep_copy_if_needed(struct request *r, mr_error *error) {
+    mr_client *c = r->client;
+    enum keeping keeping = mailbox_keeping(c, r->target);
+    bool waits = keeping == KEEPING_UNKNOWN && c->replies->stored.state != REPLIES_OPEN;
+    if (waits && r->failure)
+        *error = *r->failure;
+    else if (waits && !r->looks_up)
+        r->looks_up = mailbox_find_later(c, r->target, r->until, on_looked_up, r, error) == MR_OK;
+    else if (!waits && keeping != KEEPING_IN_MEMORY)
+        forget_copy(r);
+    return !waits;
+}
+
+const char *request_reply_to(struct request *r, mr_error *error) {
+    error->code = MR_OK;
+    if (r->has_ended) {
+        error_set(error, MR_ECANCELLED, "the request has ended");
+        return NULL;
+    }
+    if (r->target && !r->is_repeated && !keep_copy_if_needed(r, error))
+        return NULL;
+    r->reply_to = reply_mailbox_choose(r->client, r->target != NULL, r->since, error);
+    r->repeats_after_receipt = false;
+    if (r->reply_to == &r->client->replies->stored)
+        forget_copy(r);
+    return r->reply_to ? r->reply_to->name : NULL;
+}
+
+/* --- replies that a failure may have taken ---------------------------------------- */
+
+static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *error);
+
+/* A request expires when its caller stops waiting. Returns 0 if that time is too far away. */
+static usec_t ttl_until(usec_t deadline) {
+    usec_t ttl = ((deadline - clock_now()) / USEC_MS + 1) * USEC_MS;
+    return ttl > 0 && ttl < ATTRIBUTE_US_MAX ? ttl : 0;
+}
+
+/* Before its receipt, the first attempt may still be refused. The caller then learns that nothing was stored.
+ */
+static void repeat(struct request *r) {
+    usec_t deadline = MIN(r->until, clock_now() + CLIENT_PUBLISH_MS_MAX * USEC_MS);
+    struct outgoing o = {.entry = {.published = on_published, .ctx = r, .deadline = deadline, .inner = true},
+                         .request = r};
+    r->repeats_after_receipt = r->publishing;
+    if (r->publishing || r->client->stopping || clock_now() >= r->until)
         return;
-    }
-    int code = result->error.code ? result->error.code : c->stopping ? MR_ECANCELLED : MR_OK;
-    all->state = code ? REPLIES_NONE : REPLIES_OPEN;
-    if (code) {
-        replies_fail_all(c, code == MR_EUNKNOWN ? MR_ETIMEOUT : code,
-                         result->error.code ? result->error.text : TEXT_CLOSING);
-        return;
-    }
-    all->owner = temporary_attach(c, all->mailbox, all->owner_id);
-    all->consumer = reply_consumer_open(all->owner, REPLIES_CREDIT, all->consumer_id);
-    router_admit_requests(c, true);
+    outgoing_decode(&r->copy, &o);
+    o.attributes.ttl = ttl_until(r->until);
+    r->publishing = r->is_repeated = true;
+    r->reply_to = NULL;
+    r->since = clock_now();
+    router_publish_again(r->client, NULL, r->target, &o);
 }
 
-void replies_ended(mr_client *c, const mr_error *why) {
-    router_admit_requests(c, false);
-    c->replies->state = REPLIES_NONE;
-    replies_fail_all(c, why->code == MR_ENOTFOUND ? MR_EUNKNOWN : why->code, why->text);
+void replies_lost(mr_client *c) {
+    for (struct request *r = c->replies->requests; r; r = r->hh.next)
+        if (r->reply_to == &c->replies->in_memory && r->target)
+            repeat(r);
 }
 
-static int replies_create(mr_client *c, mr_error *error) {
-    struct replies *all = c->replies;
-    if (all->owner) {
-        reply_consumer_close(all->consumer, all->owner);
-        all->owner = NULL;
+void replies_ended(mr_client *c, const mr_consumer *k, const mr_error *why) {
+    const struct reply_mailbox *box = reply_mailbox_ended(c, k, why);
+    bool is_deleted = why->code == MR_ENOTFOUND;
+    struct request *r, *next;
+    HASH_ITER(hh, c->replies->requests, r, next) {
+        if (r->reply_to != box)
+            continue;
+        if (is_deleted && r->target && !c->stopping)
+            repeat(r);
+        else
+            request_end(r, NULL, is_deleted ? MR_EUNKNOWN : why->code, why->text);
     }
-    settings_default(&all->settings);
-    all->settings.durability = DURABILITY_WRITTEN;
-    if (temporary_draw(all->owner_id, &all->settings, all->mailbox, error) != MR_OK ||
-        consumer_draw_id(all->consumer_id, error) != MR_OK)
-        return MR_EIO;
-    route_name_tag(all->mailbox, sizeof all->mailbox, session_login_status(c).name);
-    request_mailbox(c);
-    return MR_OK;
 }
 
 void replies_take(mr_client *c, mr_consumer *k) {
@@ -168,41 +219,81 @@ static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *e
     mr_client *c = r->client;
     client_lock(c);
     r->publishing = false;
-    if (!r->callback) {
-        free(r);
-    } else if (error) {
-        request_end(r, NULL, error->code, error->text);
+    /* If the target refuses a repetition, an earlier attempt may still get its reply. */
+    bool may_be_answered = !error || (r->is_repeated && (r->reply_to || error->code == MR_ETIMEOUT));
+    if (r->has_ended) {
+        request_release(r);
+    } else if (!may_be_answered) {
+        request_end(r, NULL, r->is_repeated ? MR_EUNKNOWN : error->code, error->text);
         client_kick(c);
-    } else if (r->callback->until < c->replies->due_at) {
-        tick_by(c, r->callback->until);
-        client_kick(c);
+    } else {
+        if (r->repeats_after_receipt)
+            repeat(r);
+        if (r->until < c->replies->due_at) {
+            tick_by(c, r->until);
+            client_kick(c);
+        }
     }
     client_unlock(c);
+}
+
+static int replies_new(mr_client *c, mr_error *error) {
+    uint8_t random[16];
+    if (consumer_draw_id(random, error) != MR_OK)
+        return MR_EIO;
+    c->replies = xcalloc(1, sizeof *c->replies);
+    c->replies->last_id = get_u64(random);
+    return MR_OK;
+}
+
+/* A second attempt would be dropped for its id, would be delayed again, or would outlive its own ttl. */
+static bool can_be_repeated(const struct outgoing *o, usec_t ttl_of_timeout) {
+    const struct batch_attributes *a = &o->attributes;
+    return !a->id.size && !attributes_timed(a) && a->ttl == ttl_of_timeout;
+}
+
+static void keep_copy(struct request *r, const char *target, const struct outgoing *o) {
+    mr_client *c = r->client;
+    if (mailbox_keeping(c, target) == KEEPING_OTHER)
+        return;
+    if (c->replies->kept_bytes + outgoing_bytes(o) > c->buffer_max || outgoing_fits(c, o, NULL) != MR_OK)
+        return;
+    outgoing_encode(o, &r->copy);
+    r->target = xstrdup(target);
+    c->replies->kept_bytes += r->copy.size;
 }
 
 /* With the lock. */
 static int request_start(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
                          const struct callback *callback, mr_error *error) {
-    if (!c->replies)
-        c->replies = xcalloc(1, sizeof *c->replies);
+    int code = c->replies ? MR_OK : replies_new(c, error);
     struct replies *all = c->replies;
-    int code = outgoing_wait(c, o, 1, error);
+    if (code == MR_OK)
+        code = outgoing_wait(c, o, 1, error);
     if (code == MR_OK && HASH_COUNT(all->requests) >= REQUESTS_MAX)
         code = error_set(error, MR_EBUSY, "too many requests wait for a reply, at most %d", REQUESTS_MAX);
-    if (code == MR_OK && all->state == REPLIES_NONE)
-        code = replies_create(c, error);
+    if (code == MR_OK)
+        code = reply_mailbox_name(c, &all->stored, error);
     if (code != MR_OK)
         return code;
+    usec_t ttl = ttl_until(callback->until);
+    if (ttl && (!o->attributes.ttl || ttl < o->attributes.ttl))
+        o->attributes.ttl = ttl;
     struct request *r = xmalloc(sizeof *r);
-    *r = (struct request){.client = c, .publishing = true};
-    snprintf(r->id, sizeof r->id, "%016" PRIx64, get_u64(all->consumer_id) + client_request(c));
-    outgoing_header(o, REPLY_TO, all->mailbox, strlen(all->mailbox));
+    *r = (struct request){.client = c, .since = clock_now(), .until = callback->until, .publishing = true};
+    snprintf(r->id, sizeof r->id, "%016" PRIx64, ++all->last_id);
+    outgoing_header(o, REPLY_TO, all->stored.name, strlen(all->stored.name)); /* as long as the final one */
     outgoing_header(o, CORRELATION_ID, r->id, strlen(r->id));
     o->entry.published = on_published;
-    o->entry.ctx = r;
-    code = router_publish(c, exchange, name, o, true, error);
+    o->entry.ctx = o->request = r;
+    if (!exchange && can_be_repeated(o, ttl))
+        keep_copy(r, name, o);
+    code = router_publish(c, exchange, name, o, error);
     if (code != MR_OK) {
-        free(r);
+        r->publishing = false;
+        r->has_ended = true;
+        forget_copy(r);
+        request_release(r);
         return code;
     }
     r->callback = callback_copy(callback);
@@ -223,9 +314,6 @@ int mr_request_async(mr_client *client, const char *exchange, const char *name, 
     if (code == MR_OK)
         code = deadline_of(client, timeout_ms, &callback.until, error);
     if (code == MR_OK) {
-        usec_t ttl = ((callback.until - clock_now()) / USEC_MS + 1) * USEC_MS;
-        if (ttl > 0 && ttl < (o.attributes.ttl ? o.attributes.ttl : ATTRIBUTE_US_MAX))
-            o.attributes.ttl = ttl;
         client_lock(client);
         code = request_start(client, exchange, name, &o, &callback, error);
         client_unlock(client);
@@ -298,8 +386,11 @@ static void on_reply_published(void *ctx, const mr_receipt *receipt, const mr_er
     if (gone && r->message.count && !r->second) {
         client_lock(c);
         r->second = !c->closed;
-        if (r->second)
-            router_publish_again(c, "amq.default", r->queue, &r->message, &e);
+        if (r->second) {
+            struct outgoing o = {.entry = e};
+            outgoing_decode(&r->message, &o);
+            router_publish_again(c, "amq.default", r->queue, &o);
+        }
         client_unlock(c);
         if (r->second)
             return;
@@ -348,7 +439,7 @@ static int reply_start(struct reply *r, const mr_message *request, struct outgoi
     if (code == MR_OK && prefix_size && strncmp(r->queue, "amq.gen.", strlen("amq.gen.")) == 0)
         outgoing_encode(o, &r->message);
     if (code == MR_OK)
-        code = router_publish(c, exchange, r->queue, o, false, &why);
+        code = router_publish(c, exchange, r->queue, o, &why);
     if (code == MR_ENOROUTE) { /* on_reply_published decides what that means */
         entry_accept_failed(c, &o->entry, r->queue, &why);
         code = MR_OK;

@@ -5,15 +5,21 @@
  *
  * Invariants:
  * - Each request ends exactly once: with its first reply, with an error, or at its deadline.
- * - A request is routed only while the client's mailbox for replies exists.
+ * - A request is routed only while the mailbox for its reply exists.
+ * - A request is sent again only if a failure may have taken its reply, and only after its first receipt.
+ * - The copies that are kept for that take at most buffer_bytes.
  */
 #ifndef MAILROOM_CLIENT_REPLY_H
 #define MAILROOM_CLIENT_REPLY_H
 
 #include "client/lib/core/core.h"
 
-void replies_take(mr_client *c, mr_consumer *k);       /* the consumer of the replies has messages */
-void replies_ended(mr_client *c, const mr_error *why); /* that consumer has ended */
+/* These four are described in core/handlers.h. */
+const char *request_reply_to(struct request *r, mr_error *error);
+void replies_take(mr_client *c, mr_consumer *k);
+void replies_lost(mr_client *c);
+void replies_ended(mr_client *c, const mr_consumer *k, const mr_error *why);
+
 void replies_tick(mr_client *c, usec_t now);
 void replies_fail_all(mr_client *c, int code, const char *text);
 void replies_free(mr_client *c); /* without the lock */

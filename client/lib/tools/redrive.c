@@ -115,7 +115,7 @@ static int publish(struct redrive *r, mr_message *m) {
     o.entry.never_drops = !r->guard.may_drop;
     o.entry.is_moved = true;
     client_lock(r->client);
-    int code = router_publish(r->client, NULL, r->target, &o, false, &r->error);
+    int code = router_publish(r->client, NULL, r->target, &o, &r->error);
     client_unlock(r->client);
     if (code != MR_OK)
         return publish_wait(w, code, 0, NULL, NULL);
