@@ -412,8 +412,9 @@ static enum err check_room(const struct exchanges *x, const struct exchange_chan
     return ERR_OK;
 }
 
-static enum err create(struct exchanges *x, const struct exchange_change *c, unsigned level,
-                       struct err_detail *detail) {
+/* For a creation. ERR_OK: the exchange is new, or agrees with the one that exists. */
+static enum err check_agreement(const struct exchanges *x, const struct exchange_change *c,
+                                struct err_detail *detail) {
     enum exchange_type type;
     bool predeclared = exchange_is_predeclared(c->exchange, &type);
     const struct exchange *found = exchanges_find(x, c->exchange);
@@ -431,6 +432,16 @@ static enum err create(struct exchanges *x, const struct exchange_change *c, uns
         return err_set(detail, ERR_EXISTS,
                        "exchange '%s' already exists with another value of alternate, internal or delayed",
                        c->exchange);
+    return ERR_OK;
+}
+
+static enum err create(struct exchanges *x, const struct exchange_change *c, unsigned level,
+                       struct err_detail *detail) {
+    bool predeclared = exchange_is_predeclared(c->exchange, NULL);
+    const struct exchange *found = exchanges_find(x, c->exchange);
+    enum err disagrees = check_agreement(x, c, detail);
+    if (disagrees)
+        return disagrees;
     if (found && !predeclared && supplies(x, c, found->declared.recorded)) {
         struct exchange like = *found;
         like.declared = c->declared;
@@ -496,6 +507,30 @@ static enum err bind(struct exchanges *x, const struct exchange_change *c, unsig
     if (old) /* last, so that the route never ends */
         exchanges_remove_binding(x, old);
     return ERR_OK;
+}
+
+static bool has_exchange(const struct exchanges *x, const struct exchange_change *c, struct err_detail *result) {
+    const struct exchange *found = exchanges_find(x, c->exchange);
+    bool predeclared = exchange_is_predeclared(c->exchange, NULL);
+    if (!found && !predeclared)
+        return false;
+    return check_agreement(x, c, result) != ERR_OK || predeclared || !supplies(x, c, found->declared.recorded);
+}
+
+static bool has_binding(const struct exchanges *x, const struct exchange_change *c) {
+    const struct binding *old = binding_meant(x, c);
+    if (!old || supplies(x, c, old->recorded))
+        return false;
+    return can_be_exported(c, exchanges_find(x, c->exchange)->type);
+}
+
+bool exchanges_have(const struct exchanges *x, const struct exchange_change *c, struct err_detail *result) {
+    *result = (struct err_detail){0};
+    if (!name_valid(c->exchange))
+        return false;
+    if (c->action == EXCHANGE_CREATE)
+        return has_exchange(x, c, result);
+    return c->action == EXCHANGE_BIND && has_binding(x, c);
 }
 
 enum err exchanges_change(struct exchanges *x, const struct exchange_change *c, struct err_detail *detail) {

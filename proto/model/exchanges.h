@@ -194,6 +194,9 @@ enum err exchanges_change_at(struct exchanges *x, const struct exchange_change *
                              struct err_detail *detail);
 /* True: the change adds an exchange or a binding. */
 bool exchanges_would_grow(const struct exchanges *x, const struct exchange_change *c);
+/* True: the change creates or binds what exists, and would leave the table as it is. *result is then what
+ * exchanges_change would report. */
+bool exchanges_have(const struct exchanges *x, const struct exchange_change *c, struct err_detail *result);
 /* True: the change adds something that only fits into a table from LEVEL_SAFETY on. */
 bool exchanges_outgrow_small(const struct exchanges *x, const struct exchange_change *c);
 /* A node has a copy of the table in each shard, the controller, the gateway and the amqp process. */

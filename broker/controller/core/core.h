@@ -182,6 +182,7 @@ struct request_terms {
     usec_t expires;  /* it must not begin later (wire/requests.h); 0: until the timeout */
     uint64_t id;     /* the same in all copies; 0: none */
     bool renews;     /* it catches up to renew a lease, and nobody waits for it */
+    bool in_force;   /* it catches up, and waits until no lease is older than the exchanges */
     bool is_step;    /* it removes one thing of a virtual host, and the client asks again (vhosts.c) */
 };
 

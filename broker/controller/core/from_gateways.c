@@ -342,6 +342,7 @@ static void on_change(struct controller_link *l, const Mr__Request *m) {
 
 static void on_catch_up(struct controller_link *l, const Mr__Request *m) {
     struct request_terms terms = terms_of(l, m);
+    terms.in_force = m->catch_up->in_force;
     requests_catch_up(l->controller, &terms);
 }
 

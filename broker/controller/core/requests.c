@@ -327,7 +327,8 @@ static void process_request(struct controller *c, struct request *r) {
     if (SEND(leader->link->link, propose, .request = r->own_number,
              .deadline_us = r->deadline - controller_now(c), .command = command,
              .recover_mailbox = r->recover_mailbox, .recover_node = r->recover_node, .expires = expires,
-             .recover_worse = r->recover_worse, .id = r->terms.id, .renews = r->terms.renews) == ERR_OK) {
+             .recover_worse = r->recover_worse, .id = r->terms.id, .renews = r->terms.renews,
+             .in_force = r->terms.in_force) == ERR_OK) {
         r->forwarded_to = leader->link->id;
         r->leader = leading;
         r->passed_on = true;
@@ -394,6 +395,7 @@ void on_propose(struct controller_link *l, const void *message, struct body *non
     const Mr__Propose *m = message;
     struct controller *c = l->controller;
     struct request_terms terms = {FROM_CONTROLLER, l->id, m->request, m->deadline_us, m->expires, m->id, m->renews};
+    terms.in_force = m->in_force;
     if (m->node_request.len) {
         Mr__Request *r = mr__request__unpack(NULL, m->node_request.len, m->node_request.data);
         if (!r) {
@@ -534,17 +536,27 @@ static bool slices_remain(const struct controller *c, const struct request *r) {
     return deletes_vhost(r) ? vhosts_still_deleting(c, r->command) : walk_of(c, r).next != 0;
 }
 
+/* At the leading controller, for a request to catch up. Raft's read index: this node still led after the
+ * request had arrived. */
+static void take_read_index(struct controller *c, struct request *r) {
+    if (!election_confirmed(c->election, r->started_at))
+        return;
+    if (r->terms.in_force && metadata_index(c->metadata) < replica_commit(c->replica))
+        return;
+    r->applied = true;
+    r->applied_at = controller_now(c);
+    r->visible_index = replica_commit(c->replica);
+    r->visible_by = USEC_NEVER;
+    r->leases_index = r->terms.in_force ? c->routes_index : 0;
+}
+
 void requests_answer_visible(struct controller *c) {
     usec_t now = controller_now(c);
     uint64_t own = c->requests ? exchanges_visible_index(c) : 0;
     for (struct request *r = c->requests, *next; r; r = next) {
         next = r->next;
-        /* Raft's read index: this node still led after the request had arrived */
-        if (r->catch_up && r->proposed && !r->applied && election_confirmed(c->election, r->started_at)) {
-            r->applied = true;
-            r->visible_index = replica_commit(c->replica);
-            r->visible_by = USEC_NEVER;
-        }
+        if (r->catch_up && r->proposed && !r->applied)
+            take_read_index(c, r);
         if (r->walks && slices_remain(c, r))
             continue;
         if (r->walks) /* nodes have to confirm the last slice */

@@ -7,6 +7,7 @@
 
 #include <xxhash.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "gateway/requests/lists.h"
 #include "model/settings.h"
@@ -19,6 +20,7 @@ struct request {
     usec_t deadline;
     struct start_deadline start;
     Mr__Request *message; /* owned */
+    uint64_t routes;      /* ERR_OK shows that so many routes_changes are in force; 0: it shows nothing */
     bool sent;
     bool sent_before; /* on an earlier connection: it may have been applied */
     bool too_new;     /* for the controller: the next tick refuses the request */
@@ -64,7 +66,7 @@ static uint64_t new_id(const struct gateway *g, uint64_t number) {
     return XXH64(g->config->node, strlen(g->config->node), XXH64(unique, sizeof unique, 0));
 }
 
-void forward_begin(struct session *s, const Mr__Request *message, usec_t deadline) {
+static struct request *request_begin(struct session *s, const Mr__Request *message, usec_t deadline) {
     struct gateway *g = s->gateway;
     Mr__Request forwarded = *message;
     forwarded.by = s->user;
@@ -80,6 +82,18 @@ void forward_begin(struct session *s, const Mr__Request *message, usec_t deadlin
     s->requests->count++;
     HASH_ADD(hh, g->requests->forwarded, number, sizeof r->number, r);
     request_send(g, r);
+    return r;
+}
+
+void forward_begin(struct session *s, const Mr__Request *message, usec_t deadline) {
+    request_begin(s, message, deadline);
+}
+
+void forward_await_routes(struct session *s, const Mr__Request *message, usec_t deadline) {
+    const Mr__Request *question =
+        NEW(request, .request = message->request, .what_case = MR__REQUEST__WHAT_CATCH_UP,
+            .catch_up = NEW(catch_up, .in_force = true));
+    request_begin(s, question, deadline)->routes = routes_changes(s->gateway);
 }
 
 void forward_ponged(const struct session *s, usec_t sent_at) {
@@ -147,6 +161,8 @@ void requests_take_response(struct gateway *g, Mr__Response *m) {
     }
     if (r->sent_before && m->code == ERR_UNAVAILABLE && r->start.kind != REQUEST_READS)
         m->code = ERR_TIMEOUT; /* the client must not conclude that nothing was changed */
+    if (m->code == ERR_OK)
+        g->requests->routes_in_force = MAX(g->requests->routes_in_force, r->routes);
     m->request = r->client_request;
     m->clock = loop_now(g->loop);
     if (s && pass_on(s, r, m)) {

@@ -53,7 +53,8 @@ struct requests {
     struct stats_watch *watches;
     struct list_party *list_parties; /* the first one has the next turn */
     struct loop_timer list_timer;
-    struct vhosts vhosts; /* from the map */
+    struct vhosts vhosts;     /* from the map */
+    uint64_t routes_in_force; /* all nodes and clients use the table as of this value of routes_changes */
 };
 
 /* ---- requests.c ---- */
@@ -84,9 +85,16 @@ void start_deadline_ponged(struct start_deadline *p, usec_t sent_at);
 /* ---- forward.c ---- */
 /* Copies the message. */
 void forward_begin(struct session *s, const Mr__Request *message, usec_t deadline);
+/* Replies to the request with ERR_OK once all nodes and clients use the exchanges that this gateway has now.
+ */
+void forward_await_routes(struct session *s, const Mr__Request *message, usec_t deadline);
 void forward_ponged(const struct session *s, usec_t sent_at);
 void forward_tick(struct gateway *g);
 void forward_forget_session(struct gateway *g, const struct session *s);
+
+/* ---- repeats.c ---- */
+/* True: the request declares what exists, and gets its reply without a change of the metadata. */
+bool repeat_answer(struct session *s, const Mr__Request *m, usec_t deadline);
 
 /* ---- vhosts.c ---- */
 /* Passes on what the user may see of one page. True: send the request again, for the next page. */

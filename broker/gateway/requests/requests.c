@@ -97,6 +97,6 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
              .not_begun = true, .clock = loop_now(s->gateway->loop));
     else if (request_row(m->what_case)->server == SERVED_BY_GATEWAY)
         handlers[m->what_case](s, m, deadline);
-    else
+    else if (!repeat_answer(s, m, deadline))
         forward_begin(s, m, deadline);
 }

@@ -24,6 +24,10 @@ const struct exchanges *routes_table(const struct gateway *g) {
     return &g->routes->exchanges;
 }
 
+uint64_t routes_changes(const struct gateway *g) {
+    return g->routes->changes;
+}
+
 enum tick_need routes_tick_need(const struct gateway *g) {
     if (g->routes->oldest_change.confirm)
         return TICK_SOON;

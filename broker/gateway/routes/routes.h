@@ -21,6 +21,7 @@ void routing_free(struct gateway *g);
 enum tick_need routes_tick_need(const struct gateway *g);
 void routes_tick(struct gateway *g);
 const struct exchanges *routes_table(const struct gateway *g);
+uint64_t routes_changes(const struct gateway *g); /* rises with each change of that table */
 
 /* ---- the controller ---- */
 /* older_map: the controller is behind this gateway. */

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Many programs declare what they need each time they connect. If it exists, the gateway replies, so the
+ * declaration makes no log entry and no event.
+ *
+ * That needs a lease: a deletion is confirmed only when each node knows of it, or has no lease any more.
+ * Without a lease, the request goes to the controller.
+ */
+#include <string.h>
+
+#include "base/level.h"
+#include "gateway/requests/private.h"
+
+static bool knows_deletions(const struct gateway *g) {
+    return g->map.confirmed && gateway_lease(g) > loop_now(g->loop);
+}
+
+/* A declaration creates a missing virtual host, and is refused in one that is being deleted. */
+static bool has_host(const struct gateway *g, const char *stored_name) {
+    const struct vhost *host = vhosts_find(&g->requests->vhosts, stored_name);
+    return host && !host->deleting;
+}
+
+/* The declaration that has made the exchange or binding may be unconfirmed still. Then another node may lack
+ * the change, and would not route the messages that follow this reply. */
+static bool answer_exchange(struct session *s, const Mr__Request *m, usec_t deadline) {
+    struct gateway *g = s->gateway;
+    struct decoder d = decoder_of(m->exchange_change->change.data, m->exchange_change->change.len);
+    struct exchange_change change;
+    struct err_detail result;
+    if (!exchange_change_decode(&d, &change) || strcmp(change.exchange, m->exchange_change->exchange) != 0)
+        return false;
+    if (!has_host(g, change.exchange) || !exchanges_have(routes_table(g), &change, &result))
+        return false;
+    if (result.code || g->requests->routes_in_force == routes_changes(g))
+        request_reply(g, s->number, m->request, result.code, result.text);
+    else
+        forward_await_routes(s, m, deadline);
+    return true;
+}
+
+/* A mailbox with a lifetime may just be ending, and arguments may complete the stored declaration. */
+static bool answer_mailbox(struct session *s, const Mr__Request *m) {
+    struct gateway *g = s->gateway;
+    const Mr__MailboxCreate *asked = m->mailbox_create;
+    const struct map_mailbox *box = map_find(&g->map, asked->name);
+    struct mailbox_settings wanted;
+    struct declaration declared;
+    if (!box || !has_host(g, box->name))
+        return false;
+    if (settings_have_lifetime(&box->settings) || asked->arguments[0])
+        return false;
+    settings_default(&wanted);
+    if (asked->settings && !settings_read_message(asked->settings, &wanted))
+        return false;
+    declaration_decode(box->declaration, box->declaration_size, &box->settings, &declared);
+    if (settings_have_derived(&wanted) || settings_difference(&declared.own, &wanted))
+        return false;
+    request_reply(g, s->number, m->request, ERR_OK, "");
+    return true;
+}
+
+bool repeat_answer(struct session *s, const Mr__Request *m, usec_t deadline) {
+    if (s->gateway->map.level < LEVEL_RESTRAINT || !knows_deletions(s->gateway))
+        return false;
+    if (m->what_case == MR__REQUEST__WHAT_EXCHANGE_CHANGE)
+        return answer_exchange(s, m, deadline);
+    return m->what_case == MR__REQUEST__WHAT_MAILBOX_CREATE && answer_mailbox(s, m);
+}
