@@ -72,13 +72,14 @@ class Broker:
 
     def __init__(self, count: int, cleanup: contextlib.ExitStack, shards: int | None = None, tls: bool = False,
                  build: Path | None = None) -> None:
-        """shards and another build are for mailroom, tls also for RabbitMQ's clients."""
+        """shards and another build are for mailroom, tls also for NATS and for RabbitMQ's clients."""
         self.place = cleanup.enter_context(harness.Cluster(0, start=False))
         self.shards, self.tls, self.build = shards, tls, build
         self.login, self.authority = 'guest:guest', self.place.secure / 'ca.crt'
         self.peer_ports: list[int] = []  # on which the nodes reach each other
         self.count, self.free, self.version = count, self.place.free_ports(), ''
         self.pids: list[int] = []
+        self.environment: dict[str, str] = {}  # that its drivers need
         self.ports: dict[str, Sequence[int]] = {}
         self.start()
 
@@ -127,6 +128,7 @@ class Mailroom(Broker):
         self.peer_ports = [node.cluster_port + i for node in nodes for i in range(1 + len(node.pids('shard')))]
         if self.tls:
             self.login, self.authority = f'admin:{self.cluster.admin.secret}', self.cluster.secure / 'ca.crt'
+            self.environment['MAILROOM_CREDENTIALS'] = str(self.cluster.secure / 'admin.credentials')
         self.pids = [node.process.pid for node in nodes]
         self.ports = {'native': [node.client_port for node in nodes], 'amqp': [node.amqp_port for node in nodes]}
         self.version = harness.run([program, '--version']).stdout.split()[1]
@@ -169,12 +171,24 @@ class Redis(Broker):
 class NATS(Broker):
     durability = 'JetStream: written by a majority, not synced'
 
+    def tls_options(self) -> list[object]:
+        """One self-signed certificate serves for clients and between the nodes."""
+        certificate, key, config = (self.place.folder / name for name in ('nats.crt', 'nats.key', 'nats.conf'))
+        harness.run(['openssl', 'req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes',
+                     '-subj', '/CN=localhost', '-addext', f'subjectAltName=DNS:localhost,IP:{HOST}',
+                     '-keyout', key, '-out', certificate])
+        files = f'cert_file: "{certificate}", key_file: "{key}", ca_file: "{certificate}"'
+        config.write_text(f'tls {{{files}}}\n' + (f'cluster {{tls {{{files}}}}}\n' if self.count > 1 else ''))
+        self.environment['NATS_AUTHORITY'] = str(certificate)
+        return ['-c', config]
+
     def start(self) -> None:
+        secure = self.tls_options() if self.tls else []
         self.ports['nats'] = self.free[:self.count]
         routes = [f'nats://{HOST}:{port + 10}' for port in self.ports['nats']]
         for i, port in enumerate(self.ports['nats']):
             cluster = f'-js -sd {i} --cluster_name c --cluster {routes[i]} --routes {",".join(routes)}'
-            self.spawn(PEERS / 'usr/sbin/nats-server', '-a', HOST, '-p', port, '-n', f'n{i + 1}',
+            self.spawn(PEERS / 'usr/sbin/nats-server', *secure, '-a', HOST, '-p', port, '-n', f'n{i + 1}',
                        *(cluster.split() if self.count > 1 else []))
             self.version = wait_for(port, b'', '"version":"([^"]+)')
         if not (PEERS / 'testing').exists():

@@ -9,11 +9,14 @@ from html import escape
 # part -> workload -> contender -> the figures of each round
 Runs = dict[str, dict[str, dict[str, list[dict[str, float]]]]]
 OVER_AMQP, OTHER_BUILD = ' over AMQP', 'other build'
+LIBRARY = 'The C library, with TLS'
 COLUMNS = {
     'Idle': {'percent': '% of a core, per node', 'wakeups': 'wake-ups a second', 'rss': 'sum of RSS, MB',
              'pss': 'PSS, MB', 'anonymous': 'anonymous, MB'},
     'Load': {'rate': 'per second', 'cpu': 'server CPU, us each', 'p50': 'median ms', 'p99': 'p99 ms'},
     'AMQP 1.0': {'rate': 'per second', 'cpu': 'CPU of the amqp process, us each'},
+    'Repeated declarations': {'share': 'times as long as a synced publish', 'declaration': 'declaration, ms',
+                              'publish': 'publish, ms'},
     'Scale': {'few': 'server CPU beside few, us', 'many': 'beside many, us', 'growth': 'growth'},
     'Wide fan-out': {'ms': 'until the confirm, ms', 'cpu': 'server CPU, ms', 'memory': 'most anonymous memory, MB'},
     'Clients that lose their node': {'first': 'server CPU at first, s', 'again': 'again, s', 'growth': 'growth'},
@@ -26,7 +29,7 @@ COLUMNS = {
     'A sick node': {'sick': 'jobs a second (one run)', 'dead': 'beside a dead node', 'share': 'sick / dead'},
     'Storage': {'figure': 'one run'},
 }
-COLUMNS['Dispatch'] = COLUMNS['Load']
+COLUMNS['Dispatch'] = COLUMNS[LIBRARY] = COLUMNS['Load']
 
 
 def median(runs: list[dict[str, float]], figure: str) -> float:
@@ -41,23 +44,41 @@ def cell(runs: list[dict[str, float]], figure: str) -> str:
     return number(max(run['ms'] for run in runs) if figure == 'worst' else median(runs, figure))
 
 
+def spread(values: Sequence[float]) -> str:
+    low, high = number(min(values, default=0)), number(max(values, default=0))
+    return f' ({low or 0} to {high})' if low != high else ''
+
+
+def cell_with_spread(runs: list[dict[str, float]], figure: str) -> str:
+    return cell(runs, figure) + spread([run.get(figure, 0) for run in runs])
+
+
 def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Leaves out empty columns."""
     columns = [(head, '---', *cells) for head, *cells in zip(heads, *rows) if any(cells)]
     return ''.join(f'| {" | ".join(row)} |\n' for row in zip(*columns))
 
 
-def advantage(contenders: dict[str, list[dict[str, float]]], peer: str) -> float:
-    """How many times better mailroom is; against RabbitMQ, with the same client if that was run. 0: unknown."""
+def our_runs(contenders: dict[str, list[dict[str, float]]], peer: str) -> list[dict[str, float]]:
+    """Those to compare with the peer's; against RabbitMQ, with the same client if that was run."""
+    if peer not in contenders or peer.startswith('mailroom'):
+        return []
     same_client = peer == 'RabbitMQ' or peer.endswith(OVER_AMQP)
-    ours = (same_client and contenders.get('mailroom' + OVER_AMQP)) or contenders.get('mailroom')
-    if not ours or peer not in contenders or peer.startswith('mailroom'):
-        return 0
-    return median(ours, 'score') / median(contenders[peer], 'score')
+    return (same_client and contenders.get('mailroom' + OVER_AMQP)) or contenders.get('mailroom', [])
 
 
-def ratio_cell(ratio: float) -> str:
-    return f'**{number(ratio)}**' if 0 < ratio < 1 else number(ratio)
+def advantage(contenders: dict[str, list[dict[str, float]]], peer: str) -> float:
+    """How many times better mailroom is. 0: unknown."""
+    ours = our_runs(contenders, peer)
+    return median(ours, 'score') / median(contenders[peer], 'score') if ours else 0
+
+
+def ratio_cell(contenders: dict[str, list[dict[str, float]]], peer: str) -> str:
+    """The range is that of the ratios within each round."""
+    ratio = advantage(contenders, peer)
+    rounds = zip(our_runs(contenders, peer), contenders.get(peer, []))
+    text = f'**{number(ratio)}**' if 0 < ratio < 1 else number(ratio)
+    return text + spread([ours['score'] / theirs['score'] for ours, theirs in rounds if theirs.get('score')])
 
 
 def part_table(part: str, workloads: dict[str, dict[str, list[dict[str, float]]]]) -> str:
@@ -65,12 +86,12 @@ def part_table(part: str, workloads: dict[str, dict[str, list[dict[str, float]]]
         names = list(next(iter(workloads.values())))
         peers = [name for name in names if name != 'mailroom']
         return table(['per second', *names, *(f'ratio to {peer}' for peer in peers)],
-                     ([title, *(number(median(row.get(name, []), 'score')) for name in names),
-                       *(ratio_cell(advantage(row, peer)) for peer in peers)] for title, row in workloads.items()))
-    columns = COLUMNS[part]
-    return table(['workload', 'broker', *columns.values(), 'ratio'],
-                 ([title if i == 0 else '', name, *(cell(row[name], figure) for figure in columns),
-                   ratio_cell(advantage(row, name))]
+                     ([title, *(cell_with_spread(row.get(name, []), 'score') for name in names),
+                       *(ratio_cell(row, peer) for peer in peers)] for title, row in workloads.items()))
+    first, *others = COLUMNS[part]
+    return table(['workload', 'broker', *COLUMNS[part].values(), 'ratio'],
+                 ([title if i == 0 else '', name, cell_with_spread(row[name], first),
+                   *(cell(row[name], figure) for figure in others), ratio_cell(row, name)]
                   for title, row in workloads.items() for i, name in enumerate(row)))
 
 

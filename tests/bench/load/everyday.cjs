@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Workloads of ordinary applications over AMQP 0-9-1. Prints operations per second as one JSON object.
-// usage: node everyday.cjs URL SECONDS [PATTERN]    (needs amqplib)
+// Workloads of ordinary applications over AMQP 0-9-1. Runs one, and prints its operations per second.
+// usage: node everyday.cjs URL SECONDS TITLE    (needs amqplib). Without arguments, it lists the titles.
 const amqp = require('amqplib');
 const connect = () => amqp.connect(process.argv[2], { noDelay: true });
 const body = Buffer.alloc(256, 'x');
@@ -74,6 +74,11 @@ const workloads = {
             await c.close();
         });
     },
+    'declare an exchange that exists': async ch => {
+        const declare = () => ch.assertExchange('unchanged', 'topic');
+        await declare();
+        return rate(1, declare);
+    },
     'declare a replicated queue': ch => rate(1, () => queue(ch)),
     'temporary queue: declare, bind, consume, delete': ch => rate(1, async () => {
         const q = (await ch.assertQueue('', { exclusive: true, durable: false })).queue;
@@ -107,15 +112,14 @@ const workloads = {
     },
 };
 
-(async () => {
-    const out = {};
-    for (const [title, run] of Object.entries(workloads)) {
-        if (!title.match(process.argv[4])) continue;
-        const c = await connect();
-        out[title] = Math.round(await run(await c.createConfirmChannel(), c));
-        const ch = await c.createChannel();
-        while (declared.length) await ch.deleteQueue(declared.pop()); // or they burden the next workloads
-        await c.close();
-    }
-    console.log(JSON.stringify(out));
-})();
+async function run(title) {
+    const c = await connect();
+    const result = await workloads[title](await c.createConfirmChannel(), c);
+    const ch = await c.createChannel();
+    while (declared.length) await ch.deleteQueue(declared.pop()); // or they burden the next workloads
+    await c.close();
+    console.log(Math.round(result));
+}
+
+if (process.argv[4]) run(process.argv[4]);
+else console.log(Object.keys(workloads).join('\n'));

@@ -83,7 +83,7 @@ void load_delivered(const void *body) {
     int64_t due, number;
     if (load.replay) { /* old messages have no latency */
         memcpy(&number, (const char *)body + sizeof due, sizeof number);
-        require(number == delivered++, "each message once and in order");
+        require(number == delivered++ || load.workers, "each message once and in order");
         return;
     }
     memcpy(&due, body, sizeof due);
@@ -159,6 +159,47 @@ static void replay_messages(void) {
     }
 }
 
+static void call_once(void *connection, const void *body) {
+    if (load.call == CALL_REQUEST) {
+        driver_calls.request(connection, body);
+    } else if (load.call == CALL_PUBLISH) {
+        driver_calls.publish(connection, body);
+    } else {
+        connection = driver_calls.connect(1);
+        driver_calls.publish(connection, body);
+        driver_calls.close(connection);
+    }
+}
+
+static void *call_repeatedly(void *connection) {
+    void *body = calloc(1, load.size);
+    call_once(connection, body); /* the first call looks up names, and creates what it needs */
+    load_start();
+    for (int64_t now; (now = now_us()) - began < load.milliseconds * INT64_C(1000); sent++) {
+        memcpy(body, &now, sizeof now);
+        call_once(connection, body);
+        load_delivered(body);
+    }
+    free(body);
+    return NULL;
+}
+
+/* The callers share one connection. They, the queue's leader and the server are on different nodes. */
+static void make_calls(void) {
+    pthread_t threads[CONSUMERS_MAX];
+    require(&driver_calls && load.callers <= CONSUMERS_MAX, "a driver with calls, and at most 256 callers");
+    if (load.call == CALL_REQUEST)
+        driver_calls.serve(driver_calls.connect(2));
+    void *connection = driver_calls.connect(1);
+    pthread_barrier_init(&ready, NULL, load.callers);
+    for (int i = 0; i < load.callers; i++)
+        require(pthread_create(&threads[i], NULL, call_repeatedly, connection) == 0, "a thread");
+    for (int i = 0; i < load.callers; i++)
+        pthread_join(threads[i], NULL);
+    report();
+    driver_calls.close(connection);
+}
+
 int main(int count, char **arguments) {
 #define FIELD(name) (sscanf(arguments[i], #name "=%d", &load.name) == 1)
     for (int i = 1; i < count; i++)
@@ -166,14 +207,18 @@ int main(int count, char **arguments) {
                     FIELD(consume) || FIELD(size) || FIELD(window) || FIELD(batch) || FIELD(prefetch) ||
                     FIELD(rate) || FIELD(milliseconds) || FIELD(create) || FIELD(stream) || FIELD(replay) ||
                     FIELD(partitions) || FIELD(least_loaded) || FIELD(keeps) || FIELD(ttl_ms) ||
-                    FIELD(rejects) || FIELD(nacks),
+                    FIELD(rejects) || FIELD(nacks) || FIELD(workers) || FIELD(callers) || FIELD(call) ||
+                    FIELD(sends_at_once),
                 arguments[i]);
     require(load.ports[0] && load.size >= 16, "expected ports[0]=PORT and a size of at least 16");
     require(load.consume >= 0 && load.consume <= CONSUMERS_MAX, "expected 0 to 256 consumers");
     setlinebuf(stdout);
     alarm(PATIENCE_S + load.milliseconds / 1000);
     driver_create(QUEUE);
-    (load.create ? create_queues : load.replay ? replay_messages : move_messages)();
+    (load.create    ? create_queues
+     : load.callers ? make_calls
+     : load.replay  ? replay_messages
+                    : move_messages)();
     driver_delete(QUEUE);
     return 0;
 }

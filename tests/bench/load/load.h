@@ -27,7 +27,25 @@ extern struct load {
     int partitions, least_loaded; /* native: settings of the mailbox */
     int keeps, ttl_ms;            /* the same: drop-oldest beyond so many messages; their time to live */
     int rejects, nacks;           /* native: consumers do that instead of acking, to the only attempt */
+    int workers;                  /* native and NATS: threads of the one consumer in a replay */
+    int callers, call;            /* instead of messages: so many threads repeat an enum call */
+    int sends_at_once;            /* NATS: the option SendAsap */
 } load;
+
+enum call {
+    CALL_PUBLISH, /* and wait for the confirm */
+    CALL_REQUEST, /* and wait for the reply */
+    CALL_CONNECT  /* connect, publish, and close */
+};
+
+/* The blocking calls of a client library. */
+struct calls {
+    void *(*connect)(int hops); /* to the node so many places after the queue's leader */
+    void (*close)(void *connection);
+    void (*publish)(void *connection, const void *body);
+    void (*request)(void *connection, const void *body);
+    void (*serve)(void *connection); /* answers requests in the background, with their bodies */
+};
 
 /* ---- a driver ---- */
 void driver_create(const char *queue);
@@ -35,6 +53,7 @@ void driver_delete(const char *queue);
 /* Both connect, call load_start and then work until load_over. */
 void driver_publish(void);
 void driver_consume(void);
+extern const struct calls driver_calls __attribute__((weak)); /* not all drivers have them */
 
 /* ---- load.c ---- */
 void load_start(void);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* mailroom's own library. */
 #include <mailroom.h>
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,11 +28,15 @@ static mr_client *dial(int node) {
 }
 
 /* The nodes are named n1, n2, ... */
-static mr_client *dial_leader(void) {
+static int leader_node(void) {
     const mr_mailbox_info *info;
     check(mr_mailbox_show(manager, QUEUE, WAIT_MS, &info, &error));
     const char *leader = info->partitions[0]->leader;
-    return dial(leader[0] ? leader[1] - '1' : 0);
+    return leader[0] ? leader[1] - '1' : 0;
+}
+
+static mr_client *dial_leader(void) {
+    return dial(leader_node());
 }
 
 void driver_create(const char *queue) {
@@ -68,8 +73,26 @@ void driver_publish(void) {
     free(body);
 }
 
+static void on_job(void *ctx, mr_consumer *consumer, mr_message *m) {
+    load_delivered(mr_message_payload(m, NULL));
+    mr_ack(m);
+    mr_message_free(m);
+}
+
+static void run_workers(void) {
+    mr_client *client = dial_leader();
+    mr_consumer *consumer;
+    mr_consumer_options options = {.struct_size = sizeof options, .consume = on_job, .threads = load.workers};
+    load_start();
+    check(mr_consumer_open(client, QUEUE, &options, WAIT_MS, &consumer, &error));
+}
+
 /* Several consumers are spread over the nodes. */
 void driver_consume(void) {
+    if (load.workers) {
+        run_workers();
+        return;
+    }
     static atomic_int opened;
     mr_client *client = load.consume > 1 ? dial(opened++ % load.replicas) : dial_leader();
     mr_consumer *consumer;
@@ -90,3 +113,60 @@ void driver_consume(void) {
         }
     check(mr_consumer_close(consumer, WAIT_MS, &error));
 }
+
+/* ---- blocking calls ---- */
+
+static void *connect_after_leader(int hops) {
+    static int leader = -1;
+    if (leader < 0)
+        leader = leader_node();
+    return dial((leader + hops) % load.replicas);
+}
+
+static void close_client(void *client) {
+    check(mr_client_close(client, WAIT_MS, &error));
+}
+
+static mr_publication message_of(const void *body) {
+    return (mr_publication){
+        .struct_size = sizeof(mr_publication), .payload = body, .payload_size = load.size};
+}
+
+static void publish(void *client, const void *body) {
+    mr_publication m = message_of(body);
+    check(mr_publish(client, QUEUE, &m, WAIT_MS, NULL, &error));
+}
+
+static void request(void *client, const void *body) {
+    mr_publication m = message_of(body);
+    mr_message *reply;
+    check(mr_request(client, NULL, QUEUE, &m, WAIT_MS, &reply, &error));
+    mr_message_free(reply);
+}
+
+static void on_replied(void *request, const mr_receipt *receipt, const mr_error *failure) {
+    require(receipt, receipt ? "" : failure->text);
+    mr_ack(request);
+    mr_message_free(request);
+}
+
+static mr_client *server;
+
+/* The server of the manual. */
+static void *answer_requests(void *consumer) {
+    for (mr_message *m; mr_consumer_next(consumer, MR_TIMEOUT_NEVER, &m, &error) == MR_OK;) {
+        mr_publication reply = message_of(mr_message_payload(m, NULL));
+        check(mr_reply_async(server, m, &reply, WAIT_MS, 0, on_replied, m, &error));
+    }
+    return NULL;
+}
+
+static void serve(void *client) {
+    mr_consumer *consumer;
+    pthread_t thread;
+    server = client;
+    check(mr_consumer_open(client, QUEUE, NULL, WAIT_MS, &consumer, &error));
+    require(pthread_create(&thread, NULL, answer_requests, consumer) == 0, "a thread");
+}
+
+const struct calls driver_calls = {connect_after_leader, close_client, publish, request, serve};

@@ -8,6 +8,8 @@
 
 #include "load.h"
 
+enum { WAIT_MS = 60000 };
+
 static jsCtx *manager;
 static int stream_leader, consumer_leader;
 
@@ -15,11 +17,30 @@ static void check(natsStatus status) {
     require(status == NATS_OK, natsStatus_GetText(status));
 }
 
+/* With $NATS_AUTHORITY, the file of a certificate, connections use TLS. */
+static natsOptions *new_options(void) {
+    const char *authority = getenv("NATS_AUTHORITY");
+    natsOptions *options;
+    check(natsOptions_Create(&options));
+    check(natsOptions_SetSendAsap(options, load.sends_at_once));
+    check(natsOptions_IPResolutionOrder(options, 4));
+    if (authority) {
+        check(natsOptions_SetSecure(options, true));
+        check(natsOptions_LoadCATrustedCertificates(options, authority));
+    }
+    return options;
+}
+
+/* A thread keeps its options, because new ones read all authorities of the system. */
 static natsConnection *dial(int node) {
+    static _Thread_local natsOptions *options;
     char url[32];
     natsConnection *c;
-    snprintf(url, sizeof url, "nats://" HOST ":%d", load.ports[node]);
-    check(natsConnection_ConnectTo(&c, url));
+    if (!options)
+        options = new_options();
+    snprintf(url, sizeof url, "nats://localhost:%d", load.ports[node]);
+    check(natsOptions_SetURL(options, url));
+    check(natsConnection_Connect(&c, options));
     return c;
 }
 
@@ -28,11 +49,21 @@ static int leader_of(const jsClusterInfo *cluster) {
     return cluster && cluster->Leader ? cluster->Leader[1] - '1' : 0;
 }
 
+static void add_consumer(const char *queue) {
+    jsConsumerConfig consumer;
+    jsConsumerInfo *added;
+    jsConsumerConfig_Init(&consumer);
+    consumer.Durable = consumer.DeliverSubject = "worker";
+    consumer.DeliverGroup = load.workers ? "pool" : NULL;
+    consumer.AckPolicy = js_AckExplicit;
+    consumer.MaxAckPending = load.prefetch;
+    check(js_AddConsumer(&added, manager, queue, &consumer, NULL, NULL));
+    consumer_leader = leader_of(added->Cluster);
+}
+
 void driver_create(const char *queue) {
     jsStreamConfig stream;
-    jsConsumerConfig consumer;
     jsStreamInfo *created;
-    jsConsumerInfo *added;
     if (!load.durable)
         return;
     if (!manager)
@@ -44,14 +75,8 @@ void driver_create(const char *queue) {
     while (js_AddStream(&created, manager, &stream, NULL, NULL) != NATS_OK)
         usleep(200000); /* a new cluster is still electing; the program's deadline ends this */
     stream_leader = leader_of(created->Cluster);
-    if (!load.consume)
-        return;
-    jsConsumerConfig_Init(&consumer);
-    consumer.Durable = consumer.DeliverSubject = "worker";
-    consumer.AckPolicy = js_AckExplicit;
-    consumer.MaxAckPending = load.prefetch;
-    check(js_AddConsumer(&added, manager, queue, &consumer, NULL, NULL));
-    consumer_leader = leader_of(added->Cluster);
+    if (load.consume && !load.workers)
+        add_consumer(queue);
 }
 
 void driver_delete(const char *queue) {
@@ -92,8 +117,61 @@ static void on_delivery(natsConnection *c, natsSubscription *s, natsMsg *m, void
     natsMsg_Destroy(m);
 }
 
+/* Each subscription has a thread. */
+static void run_workers(void) {
+    natsConnection *c = dial(stream_leader);
+    natsSubscription *s;
+    for (int i = 0; i < load.workers; i++)
+        check(natsConnection_QueueSubscribe(&s, c, "worker", "pool", on_delivery, NULL));
+    check(natsConnection_Flush(c));
+    load_start();
+    add_consumer(QUEUE);
+}
+
 /* The library's thread does the work. */
 void driver_consume(void) {
+    if (load.workers) {
+        run_workers();
+        return;
+    }
     subscribe(dial(consumer_leader), load.durable ? "worker" : QUEUE, on_delivery);
     load_start();
 }
+
+/* ---- blocking calls ---- */
+
+static void *connect_after_leader(int hops) {
+    return dial((stream_leader + hops) % load.replicas);
+}
+
+static void close_connection(void *c) {
+    natsConnection_Destroy(c);
+}
+
+static void publish(void *c, const void *body) {
+    natsMsg *confirm;
+    check(natsConnection_Request(&confirm, c, QUEUE, body, load.size, WAIT_MS));
+    on_confirm(c, NULL, confirm, NULL);
+}
+
+/* Until the server's subscription has reached the caller's node, a request finds no responder. */
+static void request(void *c, const void *body) {
+    natsMsg *reply;
+    natsStatus status;
+    while ((status = natsConnection_Request(&reply, c, QUEUE, body, load.size, WAIT_MS)) ==
+           NATS_NO_RESPONDERS)
+        usleep(10000);
+    check(status);
+    natsMsg_Destroy(reply);
+}
+
+static void on_request(natsConnection *c, natsSubscription *s, natsMsg *m, void *ctx) {
+    check(natsConnection_Publish(c, natsMsg_GetReply(m), natsMsg_GetData(m), natsMsg_GetDataLength(m)));
+    natsMsg_Destroy(m);
+}
+
+static void serve(void *c) {
+    subscribe(c, QUEUE, on_request);
+}
+
+const struct calls driver_calls = {connect_after_leader, close_connection, publish, request, serve};
