@@ -64,7 +64,9 @@ def our_runs(contenders: dict[str, list[dict[str, float]]], peer: str) -> list[d
     if peer not in contenders or peer.startswith('mailroom'):
         return []
     same_client = peer == 'RabbitMQ' or peer.endswith(OVER_AMQP)
-    return (same_client and contenders.get('mailroom' + OVER_AMQP)) or contenders.get('mailroom', [])
+    if same_client and 'mailroom' + OVER_AMQP in contenders:
+        return contenders['mailroom' + OVER_AMQP]
+    return contenders.get('mailroom', [])
 
 
 def advantage(contenders: dict[str, list[dict[str, float]]], peer: str) -> float:
