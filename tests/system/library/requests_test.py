@@ -151,13 +151,21 @@ class Failures(Case):
         self.check_nothing_was_repeated()
         return second
 
-    def test_a_reply_that_dies_with_its_node_is_made_again_and_raises_no_alert(self):
+    def test_a_reply_that_dies_with_its_node_is_made_again(self):
         first, stored = self.open_requests()
         self.asking.signal(signal.SIGSTOP, 'gateway')
         self.reply(first)
         self.asking.kill()
         self.check_repeated_once(first, stored)
-        self.assertNotIn('emptied', self.serving.cli('explain', first.reply_to, check=False).stdout)
+
+    def test_only_the_mailbox_of_the_requests_counts_as_emptied(self):
+        self.begin(1)
+        first = self.ask('open')
+        harness.allow('n1 shard.* SIGKILL')
+        self.asking.kill('shard')
+        self.answer(self.take())
+        explained = [self.cluster.cli('explain', name, check=False).stdout for name in (self.name, first.reply_to)]
+        self.assertEqual(['emptied the mailbox' in text for text in explained], [True, False], explained)
 
     def test_a_crashed_shard_repeats_requests_within_the_same_session(self):
         first, stored = self.open_requests()
