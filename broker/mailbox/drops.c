@@ -134,6 +134,30 @@ uint64_t mailbox_began_epoch(const struct mailbox *m, const char *subscription) 
     return d->loaded && q ? q->subscription->first_epoch : d->epoch;
 }
 
+/* Looks only at the last chunk of ranges, so the work is bounded. */
+static uint64_t ready_tail(const struct queue *q, uint64_t end) {
+    const struct range_chunk *last = q->messages.count ? &q->messages.chunks[q->messages.count - 1] : NULL;
+    uint64_t first = end;
+    for (uint32_t i = last ? last->count : 0; i-- > 0;) {
+        const struct range *r = &last->items[i];
+        if (r->end != first || state_of(r) != MESSAGE_READY)
+            break;
+        first = r->first;
+    }
+    return end - first;
+}
+
+uint64_t mailbox_waiting_tail(const struct mailbox *m) {
+    const struct ledger *l = &m->ledger;
+    uint64_t tail = l->subscriptions_count ? UINT64_MAX : 0;
+    for (size_t i = 0; i < l->subscriptions_count; i++) {
+        const struct queue *q = queue_find(m->dispatcher, l->subscriptions[i]->name);
+        uint64_t own = q ? ready_tail(q, l->next_offset) : 0;
+        tail = MIN(tail, own);
+    }
+    return tail;
+}
+
 struct drop_sample mailbox_oldest_sample(const struct mailbox *m) {
     const struct dispatcher *d = m->dispatcher;
     const struct stored_batch *oldest = batches_from(&m->ledger.batches, 0);

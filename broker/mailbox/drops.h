@@ -53,6 +53,8 @@ struct mailbox_drop {
 uint64_t mailbox_volatile_messages(const struct mailbox *m);
 /* Durability none, at a leader: the last epoch that began without the subscription's earlier messages. */
 uint64_t mailbox_began_epoch(const struct mailbox *m, const char *subscription);
+/* At a leader: at least so many of the last offsets are ready in each subscription. */
+uint64_t mailbox_waiting_tail(const struct mailbox *m);
 /* The oldest unsettled message of a leader, or else the oldest retained one. The body has no reference. */
 struct drop_sample mailbox_oldest_sample(const struct mailbox *m);
 

@@ -16,7 +16,7 @@ mailroom_sources = files(
   'consume/fetch.c', 'consume/lease.c', 'consume/notices.c', 'consume/readable.c', 'consume/reader.c',
   'consume/reply_consumer.c', 'consume/settle.c', 'consume/surplus.c', 'consume/temporary.c', 'consume/worker.c',
 
-  'reply/reply.c', 'reply/reply_mailbox.c',
+  'reply/repeat.c', 'reply/reply.c', 'reply/reply_mailbox.c',
 
   'verdict/verdict.c',
 

@@ -10,6 +10,7 @@
 
 #include "base/xalloc.h"
 #include "model/status/states.h"
+#include "mailbox/drops.h"
 #include "shard/core/core.h"
 #include "shard/core/health.h"
 #include "shard/core/losses.h"
@@ -251,6 +252,8 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     if (details) {
         if (!obstacle || peers_memory_full(h))
             show->shortage = shares_show(h);
+        if (h->settings.durability == DURABILITY_NONE)
+            show->waiting_tail = mailbox_waiting_tail(m);
         show_readers(m, show);
         show_copies(h, &h->record.current, state_word(STATE_FOLLOWER), show);
         show_copies(h, &h->record.learners, state_word(STATE_LEARNER), show);

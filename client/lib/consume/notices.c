@@ -22,6 +22,8 @@ void notice_too_late(const struct settlement *item) {
     const struct run *r = item->run;
     mr_client *c = r->consumer->client;
     mr_error detail;
+    if (r->consumer->internal) /* the library has acked a reply */
+        return;
     c->consuming->too_late += item->count;
     for (uint32_t i = 0; i < item->count && notices_have_room(c); i++) {
         error_set(&detail, MR_ETOOLATE, "mailbox '%s', message %" PRIu32 "/%" PRIu64 ": %s",

@@ -125,7 +125,14 @@ enum keeping mailbox_keeping(const mr_client *c, const char *name) {
     HASH_FIND_STR(c->publishing->mailboxes, name, m);
     if (!m || !m->id)
         return KEEPING_UNKNOWN;
-    return m->in_memory && m->level >= LEVEL_RESTRAINT ? KEEPING_IN_MEMORY : KEEPING_OTHER;
+    bool reports_losses = m->level >= LEVEL_RESTRAINT || session_cluster_has(c, LEVEL_RESTRAINT);
+    return m->in_memory && reports_losses ? KEEPING_IN_MEMORY : KEEPING_OTHER;
+}
+
+size_t *mailbox_reply_bytes(const mr_client *c, const char *name) {
+    struct mailbox *m;
+    HASH_FIND_STR(c->publishing->mailboxes, name, m);
+    return m ? &m->reply_bytes : NULL;
 }
 
 void mailbox_set_producer(struct mailbox *m) {

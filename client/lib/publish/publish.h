@@ -111,6 +111,9 @@ enum keeping {
     KEEPING_OTHER
 };
 enum keeping mailbox_keeping(const mr_client *c, const char *name); /* as of the last lookup */
+/* A place for reply/, which is 0 at first and lasts while the client remembers the mailbox. NULL: it does
+ * not. */
+size_t *mailbox_reply_bytes(const mr_client *c, const char *name);
 /* Looks a mailbox up. Unless this call fails, `found` follows. `error` is not NULL. */
 int mailbox_find_later(mr_client *c, const char *name, usec_t deadline, mr_found found, void *ctx,
                        mr_error *error);

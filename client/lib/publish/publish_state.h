@@ -173,6 +173,7 @@ struct mailbox {
     bool drops_oldest;          /* from MailboxInfo */
     bool limited;               /* from MailboxInfo */
     bool in_memory;             /* from MailboxInfo: durability none */
+    size_t reply_bytes;         /* see mailbox_reply_bytes */
     uint64_t refusals;          /* batches that were refused as FULL */
     uint32_t part_messages;     /* half of the last batch that was too large for the mailbox */
     enum mailbox_state state;   /* in this session */

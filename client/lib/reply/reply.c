@@ -3,48 +3,20 @@
  * Request and reply. A request waits in the router until the mailbox for its reply exists (reply_mailbox.c).
  * If that mailbox is stored and gets lost, its requests fail, and the next one creates another.
  *
- * The reply to a request for a mailbox with durability none stays in memory too. The library keeps a copy of
- * such a request, and sends it again if a failure may have taken the reply.
+ * The reply to a request for a mailbox with durability none stays in memory too, if repeat.c keeps a copy.
  */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
-#include "base/minmax.h"
 #include "base/xalloc.h"
-#include "client/lib/publish/publish.h"
 #include "client/lib/reply/reply_private.h"
 #include "client/lib/session/session.h"
 
 #define CORRELATION_ID "correlation-id"
 
 enum { REQUESTS_MAX = 65536 };
-
-struct request {
-    UT_hash_handle hh; /* in replies.requests, while it has a callback */
-    mr_client *client;
-    char id[17];
-    struct callback *callback;
-    usec_t since, until;
-    struct reply_mailbox *reply_to; /* NULL: this attempt is not routed yet */
-    char *target;                   /* not NULL: `copy` can be sent to this mailbox */
-    struct batch_builder copy;
-    mr_error *failure; /* of the lookup of `target` */
-    bool publishing, looks_up;
-    bool has_ended;
-    bool is_repeated;
-    bool repeats_after_receipt;
-};
-
-static void forget_copy(struct request *r) {
-    if (!r->target)
-        return;
-    r->client->replies->kept_bytes -= r->copy.size;
-    batch_builder_free(&r->copy);
-    free(r->target);
-    r->target = NULL;
-}
 
 static void request_release(struct request *r) {
     if (!r->has_ended || r->publishing || r->looks_up)
@@ -63,7 +35,7 @@ static void request_end(struct request *r, mr_message *reply, int code, const ch
     callback_push(r->client, r->callback);
     r->callback = NULL;
     r->has_ended = true;
-    forget_copy(r);
+    repeat_forget(r);
     request_release(r);
 }
 
@@ -90,6 +62,7 @@ void replies_tick(mr_client *c, usec_t now) {
     struct request *r, *next;
     if (!c->replies)
         return;
+    repeat_tick(c, now);
     if (now < c->replies->due_at) {
         client_wake(c, c->replies->due_at);
         return;
@@ -132,7 +105,7 @@ static bool keep_copy_if_needed(struct request *r, mr_error *error) {
     else if (waits && !r->looks_up)
         r->looks_up = mailbox_find_later(c, r->target, r->until, on_looked_up, r, error) == MR_OK;
     else if (!waits && keeping != KEEPING_IN_MEMORY)
-        forget_copy(r);
+        repeat_forget(r);
     return !waits;
 }
 
@@ -145,43 +118,10 @@ const char *request_reply_to(struct request *r, mr_error *error) {
     if (r->target && !r->is_repeated && !keep_copy_if_needed(r, error))
         return NULL;
     r->reply_to = reply_mailbox_choose(r->client, r->target != NULL, r->since, error);
-    r->repeats_after_receipt = false;
+    r->doubt = DOUBT_NONE;
     if (r->reply_to == &r->client->replies->stored)
-        forget_copy(r);
+        repeat_forget(r);
     return r->reply_to ? r->reply_to->name : NULL;
-}
-
-/* --- replies that a failure may have taken ---------------------------------------- */
-
-static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *error);
-
-/* A request expires when its caller stops waiting. Returns 0 if that time is too far away. */
-static usec_t ttl_until(usec_t deadline) {
-    usec_t ttl = ((deadline - clock_now()) / USEC_MS + 1) * USEC_MS;
-    return ttl > 0 && ttl < ATTRIBUTE_US_MAX ? ttl : 0;
-}
-
-/* Before its receipt, the first attempt may still be refused. The caller then learns that nothing was stored.
- */
-static void repeat(struct request *r) {
-    usec_t deadline = MIN(r->until, clock_now() + CLIENT_PUBLISH_MS_MAX * USEC_MS);
-    struct outgoing o = {.entry = {.published = on_published, .ctx = r, .deadline = deadline, .inner = true},
-                         .request = r};
-    r->repeats_after_receipt = r->publishing;
-    if (r->publishing || r->client->stopping || clock_now() >= r->until)
-        return;
-    outgoing_decode(&r->copy, &o);
-    o.attributes.ttl = ttl_until(r->until);
-    r->publishing = r->is_repeated = true;
-    r->reply_to = NULL;
-    r->since = clock_now();
-    router_publish_again(r->client, NULL, r->target, &o);
-}
-
-void replies_lost(mr_client *c) {
-    for (struct request *r = c->replies->requests; r; r = r->hh.next)
-        if (r->reply_to == &c->replies->in_memory && r->target)
-            repeat(r);
 }
 
 void replies_ended(mr_client *c, const mr_consumer *k, const mr_error *why) {
@@ -192,7 +132,7 @@ void replies_ended(mr_client *c, const mr_consumer *k, const mr_error *why) {
         if (r->reply_to != box)
             continue;
         if (is_deleted && r->target && !c->stopping)
-            repeat(r);
+            repeat_doubt(r, DOUBT_CERTAIN);
         else
             request_end(r, NULL, is_deleted ? MR_EUNKNOWN : why->code, why->text);
     }
@@ -207,14 +147,17 @@ void replies_take(mr_client *c, mr_consumer *k) {
         if (id)
             HASH_FIND(hh, c->replies->requests, id, size, r);
         reply_consumer_ack(m, r != NULL); /* nobody awaits a late reply, or a second one */
-        if (r)
-            request_end(r, m, MR_OK, "");
+        if (!r)
+            continue;
+        mr_message_payload(m, &size);
+        repeat_note_reply(r, size);
+        request_end(r, m, MR_OK, "");
     }
 }
 
 /* --- requests -------------------------------------------------------------------- */
 
-static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *error) {
+void request_published(void *ctx, const mr_receipt *receipt, const mr_error *error) {
     struct request *r = ctx;
     mr_client *c = r->client;
     client_lock(c);
@@ -227,14 +170,20 @@ static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *e
         request_end(r, NULL, r->is_repeated ? MR_EUNKNOWN : error->code, error->text);
         client_kick(c);
     } else {
-        if (r->repeats_after_receipt)
-            repeat(r);
+        r->receipt = receipt ? *receipt : (mr_receipt){.offset = UINT64_MAX};
+        if (r->doubt)
+            repeat_doubt(r, r->doubt);
         if (r->until < c->replies->due_at) {
             tick_by(c, r->until);
             client_kick(c);
         }
     }
     client_unlock(c);
+}
+
+usec_t request_ttl(usec_t deadline) {
+    usec_t ttl = ((deadline - clock_now()) / USEC_MS + 1) * USEC_MS;
+    return ttl > 0 && ttl < ATTRIBUTE_US_MAX ? ttl : 0;
 }
 
 static int replies_new(mr_client *c, mr_error *error) {
@@ -244,23 +193,6 @@ static int replies_new(mr_client *c, mr_error *error) {
     c->replies = xcalloc(1, sizeof *c->replies);
     c->replies->last_id = get_u64(random);
     return MR_OK;
-}
-
-/* A second attempt would be dropped for its id, would be delayed again, or would outlive its own ttl. */
-static bool can_be_repeated(const struct outgoing *o, usec_t ttl_of_timeout) {
-    const struct batch_attributes *a = &o->attributes;
-    return !a->id.size && !attributes_timed(a) && a->ttl == ttl_of_timeout;
-}
-
-static void keep_copy(struct request *r, const char *target, const struct outgoing *o) {
-    mr_client *c = r->client;
-    if (mailbox_keeping(c, target) == KEEPING_OTHER)
-        return;
-    if (c->replies->kept_bytes + outgoing_bytes(o) > c->buffer_max || outgoing_fits(c, o, NULL) != MR_OK)
-        return;
-    outgoing_encode(o, &r->copy);
-    r->target = xstrdup(target);
-    c->replies->kept_bytes += r->copy.size;
 }
 
 /* With the lock. */
@@ -276,7 +208,7 @@ static int request_start(mr_client *c, const char *exchange, const char *name, s
         code = reply_mailbox_name(c, &all->stored, error);
     if (code != MR_OK)
         return code;
-    usec_t ttl = ttl_until(callback->until);
+    usec_t ttl = request_ttl(callback->until);
     if (ttl && (!o->attributes.ttl || ttl < o->attributes.ttl))
         o->attributes.ttl = ttl;
     struct request *r = xmalloc(sizeof *r);
@@ -284,15 +216,15 @@ static int request_start(mr_client *c, const char *exchange, const char *name, s
     snprintf(r->id, sizeof r->id, "%016" PRIx64, ++all->last_id);
     outgoing_header(o, REPLY_TO, all->stored.name, strlen(all->stored.name)); /* as long as the final one */
     outgoing_header(o, CORRELATION_ID, r->id, strlen(r->id));
-    o->entry.published = on_published;
+    o->entry.published = request_published;
     o->entry.ctx = o->request = r;
-    if (!exchange && can_be_repeated(o, ttl))
-        keep_copy(r, name, o);
+    if (!exchange)
+        repeat_prepare(r, name, o, ttl);
     code = router_publish(c, exchange, name, o, error);
     if (code != MR_OK) {
         r->publishing = false;
         r->has_ended = true;
-        forget_copy(r);
+        repeat_forget(r);
         request_release(r);
         return code;
     }

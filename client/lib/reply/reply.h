@@ -7,7 +7,7 @@
  * - Each request ends exactly once: with its first reply, with an error, or at its deadline.
  * - A request is routed only while the mailbox for its reply exists.
  * - A request is sent again only if a failure may have taken its reply, and only after its first receipt.
- * - The copies that are kept for that take at most buffer_bytes.
+ * - The copies that are kept for that take at most buffer_bytes, and their expected replies at most 16 MiB.
  */
 #ifndef MAILROOM_CLIENT_REPLY_H
 #define MAILROOM_CLIENT_REPLY_H

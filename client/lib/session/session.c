@@ -47,6 +47,10 @@ bool session_is_older(const mr_client *c) {
     return session_is_open(c) && link_level(c->sessions->open->link) < LEVEL_JOBS;
 }
 
+bool session_cluster_has(const mr_client *c, unsigned level) {
+    return c->sessions->level >= level;
+}
+
 bool session_cluster_lacks(const mr_client *c, unsigned level) {
     return c->sessions->level && c->sessions->level < level;
 }

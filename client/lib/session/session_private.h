@@ -60,7 +60,7 @@ struct session { /* one connection; there are two while the client moves to anot
 struct client_sessions {
     struct session *open; /* NULL: none */
     struct session *next; /* being opened */
-    unsigned level;       /* the cluster has no higher release level; 0: unknown */
+    unsigned level;       /* of the cluster, or of an earlier gateway; 0: unknown */
     struct credentials credentials;
     struct connector connector;
     struct sites sites;

@@ -53,8 +53,8 @@ class Case(harness.Case):
         self.assertEqual(request.text, text)
         return request
 
-    def reply(self, request):
-        self.channel.basic_publish('', request.reply_to, b'answer',
+    def reply(self, request, body=b'answer'):
+        self.channel.basic_publish('', request.reply_to, body,
                                    pika.BasicProperties(correlation_id=request.correlation_id))
 
     def outcome(self):
@@ -78,6 +78,13 @@ class Case(harness.Case):
 
 
 class Choice(Case):
+    def await_reply_in_memory(self):
+        def is_in_memory():
+            request = self.ask('next')
+            self.answer(request)
+            return self.durability(request) == 'none'
+        until(is_in_memory, 'a reply in memory')
+
     def test_only_requests_that_can_be_repeated_get_their_replies_in_memory(self):
         self.begin(1)
         self.do('mailbox create stored')
@@ -102,15 +109,23 @@ class Choice(Case):
             self.answer(request)
         self.assertEqual(self.durability(self.ask('third', 'large')), 'none')
 
+    def test_only_few_large_replies_may_wait_in_memory_but_many_small_ones(self):
+        def count_in_memory(reply):
+            requests = [self.ask(f'r{n}') for n in range(40)]
+            durabilities = {name: self.durability(request) for name, request in
+                            {request.reply_to: request for request in requests}.items()}
+            for request in requests:
+                self.reply(request, reply)
+                self.outcome()
+            return sum(durabilities[request.reply_to] == 'none' for request in requests)
+        self.begin(1)
+        large = b'x' * (2 << 20)
+        self.assertEqual([count_in_memory(reply) for reply in (b'small', large, b'small')], [16, 40, 8])
+
     def test_a_client_with_a_stored_mailbox_changes_to_memory(self):
         self.begin(1)
         self.answer(self.ask('first', 'id'))
-
-        def is_in_memory():
-            request = self.ask('next')
-            self.answer(request)
-            return self.durability(request) == 'none'
-        until(is_in_memory, 'a reply in memory')
+        self.await_reply_in_memory()
 
     def test_one_mailbox_takes_all_replies_at_a_limit(self):
         self.begin(1)
@@ -133,6 +148,8 @@ class Choice(Case):
         trials.run_as(self.serving, harness.MAILROOMD)
         self.connect()
         self.assertEqual(self.durability(self.ask('first')), 'written')
+        self.cluster.cli(trials.FINISH)
+        self.await_reply_in_memory()
 
 
 class Failures(Case):
@@ -171,6 +188,21 @@ class Failures(Case):
         first, stored = self.open_requests()
         harness.allow(f'{self.asking.name} shard.* SIGKILL')
         self.asking.kill('shard')
+        self.check_repeated_once(first, stored)
+
+    def test_a_request_that_still_waits_is_not_repeated(self):
+        first, stored = self.open_requests()
+        self.send('waiting')
+
+        def ready():
+            return self.channel.queue_declare(self.name, passive=True).method.message_count
+        until(ready, 'the waiting request')
+        harness.allow(f'{self.asking.name} shard.* SIGKILL')
+        self.asking.kill('shard')
+        until(lambda: ready() > 1, 'the repetition')
+        waiting = self.take()
+        self.assertEqual(waiting.text, 'waiting')
+        self.answer(waiting)
         self.check_repeated_once(first, stored)
 
     def test_a_deleted_mailbox_is_replaced(self):
