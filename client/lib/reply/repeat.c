@@ -18,7 +18,7 @@
 #define EXPECTED_BYTES_MAX (16 * MIB) /* of all replies; a single one may exceed it */
 #define FIRST_REPLY_BYTES  (1 * MIB)  /* expected until a mailbox has sent a reply */
 #define LEAST_REPLY_BYTES  (16 * KIB)
-#define CHECK_DELAY_USEC   (100 * USEC_MS) /* for the replies that are on their way */
+#define CHECK_DELAY_USEC   (400 * USEC_MS) /* for the replies that servers are still retrying */
 
 enum { FORGETTING_REPLIES = 256 }; /* the size of a large reply fades over about so many others */
 

@@ -205,6 +205,19 @@ class Failures(Case):
         self.answer(waiting)
         self.check_repeated_once(first, stored)
 
+    def test_the_late_ack_of_a_reply_is_no_notice(self):
+        first, stored = self.open_requests()
+        answered = self.ask('answered')
+        harness.freeze(self.caller)
+        self.reply(answered)
+        until(lambda: self.cluster.json('mailbox show', first.reply_to)['partitions'][0]['subscriptions'][0]['leased'],
+              'the delivery of the reply')
+        harness.allow(f'{self.asking.name} shard.* SIGKILL')
+        self.asking.kill('shard')
+        self.caller.send_signal(signal.SIGCONT)
+        self.assertEqual(self.outcome(), 'answered: answer')
+        self.check_repeated_once(first, stored)
+
     def test_a_deleted_mailbox_is_replaced(self):
         first, stored = self.open_requests()
         self.cluster.cli('mailbox delete', first.reply_to)

@@ -20,6 +20,11 @@ static void on_replied(void *text, mr_message *reply, const mr_error *error) {
     free(text);
 }
 
+static void on_notice(void *ctx, int kind, const mr_error *detail) {
+    if (kind == MR_NOTICE_SETTLE_TOO_LATE)
+        printf("notice: %s\n", detail->text);
+}
+
 static void ask(mr_client *client, const char *kind, const char *mailbox, const char *text) {
     static char body[LARGE_BYTES];
     mr_publication request = {.struct_size = sizeof request, .payload = body, .payload_size = strlen(text)};
@@ -39,7 +44,8 @@ static void ask(mr_client *client, const char *kind, const char *mailbox, const 
 
 int main(void) {
     char kind[16], mailbox[256], text[64];
-    mr_client_options options = {.struct_size = sizeof options, .buffer_bytes = BUFFER_BYTES};
+    mr_client_options options = {
+        .struct_size = sizeof options, .buffer_bytes = BUFFER_BYTES, .notice = on_notice};
     mr_client *client;
     setlinebuf(stdout);
     if (mr_client_open(&options, &client, NULL) != MR_OK)
