@@ -80,6 +80,7 @@ class Machine(Case):
         harness.until(lambda: self.warned_of(other) == [sick.name], 'the warning')
         self.do('publish q still')
         self.repair(sick)
+        harness.until(lambda: sick.log().count(RETRIED) > 1, 'the next retry')  # before it, the state may be outdated
         self.await_all_replicas()
         self.assertEqual(sick.log().count(RETRIED), 2)
         leader.kill()
