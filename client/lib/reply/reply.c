@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "client/lib/reply/reply_private.h"
 #include "client/lib/session/session.h"
@@ -182,8 +183,10 @@ void request_published(void *ctx, const mr_receipt *receipt, const mr_error *err
 }
 
 usec_t request_ttl(usec_t deadline) {
-    usec_t ttl = ((deadline - clock_now()) / USEC_MS + 1) * USEC_MS;
-    return ttl > 0 && ttl < ATTRIBUTE_US_MAX ? ttl : 0;
+    usec_t left = deadline - clock_now();
+    if (left >= ATTRIBUTE_US_MAX - USEC_MS)
+        return 0;
+    return (MAX(left, 0) / USEC_MS + 1) * USEC_MS;
 }
 
 static int replies_new(mr_client *c, mr_error *error) {
