@@ -26,6 +26,10 @@ usec_t gateway_lease(const struct gateway *g) {
     return g->map.superseded ? 0 : g->lease_until;
 }
 
+bool gateway_has_lease(const struct gateway *g) {
+    return g->map.confirmed && gateway_lease(g) > loop_now(g->loop);
+}
+
 void site_set(struct gateway *g, const Mr__MapSite *m) {
     struct site *site = &g->site;
     bool knows_successor = m->active[0] && strcmp(m->active, m->own) != 0;

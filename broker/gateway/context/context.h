@@ -118,6 +118,7 @@ uint64_t gateway_next_number(struct gateway *g);
 void gateway_identity(const struct gateway *g, Mr__Identity *out);
 /* The time until which this node's metadata count as current. */
 usec_t gateway_lease(const struct gateway *g);
+bool gateway_has_lease(const struct gateway *g); /* now, and for a confirmed map */
 
 void site_set(struct gateway *g, const Mr__MapSite *m);
 void site_linger(struct gateway *g, usec_t until);

@@ -11,10 +11,6 @@
 #include "base/level.h"
 #include "gateway/requests/private.h"
 
-static bool knows_deletions(const struct gateway *g) {
-    return g->map.confirmed && gateway_lease(g) > loop_now(g->loop);
-}
-
 /* A declaration creates a missing virtual host, and is refused in one that is being deleted. */
 static bool has_host(const struct gateway *g, const char *stored_name) {
     const struct vhost *host = vhosts_find(&g->requests->vhosts, stored_name);
@@ -61,7 +57,7 @@ static bool answer_mailbox(struct session *s, const Mr__Request *m) {
 }
 
 bool repeat_answer(struct session *s, const Mr__Request *m, usec_t deadline) {
-    if (s->gateway->map.level < LEVEL_RESTRAINT || !knows_deletions(s->gateway))
+    if (s->gateway->map.level < LEVEL_RESTRAINT || !gateway_has_lease(s->gateway))
         return false;
     if (m->what_case == MR__REQUEST__WHAT_EXCHANGE_CHANGE)
         return answer_exchange(s, m, deadline);

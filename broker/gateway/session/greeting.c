@@ -99,14 +99,10 @@ void greeting_begin(struct session *s) {
 
 /* ---- welcome ---- */
 
-static bool reaches_cluster(const struct gateway *g) {
-    return g->map.confirmed && gateway_lease(g) > loop_now(g->loop);
-}
-
 void on_client_ping(void *ctx, struct link *link, const void *header, struct body *body) {
     const struct session *s = ctx;
     const Mr__Ping *m = header;
-    SEND(link, pong, .sent_at = m->sent_at, .reaches_cluster = reaches_cluster(s->gateway));
+    SEND(link, pong, .sent_at = m->sent_at, .reaches_cluster = gateway_has_lease(s->gateway));
 }
 
 static void send_welcome(struct session *s, const Mr__Hello *hello) {
@@ -123,7 +119,7 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
     m.message_bytes_max = g->message_bytes_max;
     m.window_bytes = g->window_bytes;
     m.clock = loop_now(g->loop);
-    m.sound = reaches_cluster(g) && !g->stopping && !redirects_under_way(g);
+    m.sound = gateway_has_lease(g) && !g->stopping && !redirects_under_way(g);
     m.gateways = g->count;
     m.addresses = addresses; /* of the nodes to which the client library may connect instead */
     site_welcome(s, &m, &site);
