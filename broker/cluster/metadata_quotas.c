@@ -93,6 +93,13 @@ bool within_quotas(struct apply *a, const char *name, uint64_t max_bytes,
     return true;
 }
 
+bool quota_counts(const struct metadata *m, const char *name) {
+    const struct vhost *host = metadata_vhost(m, name);
+    if (host && host->limits[VHOST_QUEUES] != VHOST_UNLIMITED)
+        return true;
+    return next_quota(m, name, &(struct rule_cursor){0}) != NULL;
+}
+
 uint64_t quota_for_replies(const struct metadata *m, const char *name) {
     struct rule_cursor at = {0};
     uint64_t bytes = REPLY_BYTES_MAX;

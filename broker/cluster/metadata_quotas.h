@@ -11,6 +11,8 @@ uint64_t quota_bytes(const struct metadata *m, const struct declaration *d,
                      const struct mailbox_settings *in_force);
 /* False: the command is refused. old: NULL for a new mailbox. */
 bool within_quotas(struct apply *a, const char *name, uint64_t max_bytes, const struct metadata_mailbox *old);
+/* Whether a mailbox with this name would count against a rule's quota, or against max-queues. */
+bool quota_counts(const struct metadata *m, const char *name);
 /* The cap for a new mailbox of direct reply-to; 0: no quota asks for one. */
 uint64_t quota_for_replies(const struct metadata *m, const char *name);
 

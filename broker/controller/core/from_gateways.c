@@ -9,6 +9,7 @@
 #include "base/body.h"
 #include "base/expression.h"
 #include "client/json/arguments.h"
+#include "cluster/metadata_quotas.h"
 #include "controller/core/core.h"
 #include "controller/core/vhosts.h"
 #include "model/password_hash.h"
@@ -69,7 +70,12 @@ static bool deletion_of(const Mr__MailboxName *m, struct command *out) {
 }
 
 /* The arguments are only a record, so a cluster that cannot keep them still creates the mailbox. */
-static bool creation_of(const struct controller *c, const Mr__MailboxCreate *m, struct command *out) {
+static bool creation_of(const struct controller *c, const Mr__MailboxCreate *m, struct command *out,
+                        struct err_detail *detail) {
+    if (m->is_spare && name_valid(m->name) && quota_counts(c->metadata, m->name)) {
+        err_set(detail, ERR_LIMIT, "a spare mailbox must not count against a quota");
+        return false;
+    }
     out->type = COMMAND_MAILBOX_CREATE;
     unsigned level = metadata_level(c->metadata);
     if (level >= LEVEL_SAFETY && arguments_from_text(m->arguments, &out->room)) {
@@ -183,7 +189,7 @@ static bool command_of(const struct controller *c, const Mr__Request *m, struct 
             NAME_BYTES_MAX);
     switch (m->what_case) {
     case MR__REQUEST__WHAT_MAILBOX_CREATE:
-        return creation_of(c, m->mailbox_create, out);
+        return creation_of(c, m->mailbox_create, out, detail);
     case MR__REQUEST__WHAT_MAILBOX_IGNORED:
         return ignored_of(m->mailbox_ignored, out);
     case MR__REQUEST__WHAT_POLICY_CHANGE:

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The client's temporary mailboxes for replies: one that is stored, and one with durability none. The first
- * request that needs one creates it. A client that has the stored one never waits for the other. If the
- * cluster refuses a second mailbox, as at a limit, the first one takes all replies.
+ * request that needs one creates it.
+ *
+ * The mailbox in memory is a spare: the stored one can take any reply. So a client that has the stored one
+ * never waits for the other, and the cluster refuses the spare where it would use up a quota.
  */
 #include "base/minmax.h"
 #include "client/lib/reply/reply_private.h"
 #include "client/lib/session/session.h"
 #include "wire/settings_message.h"
 
-#define REFUSAL_PAUSE_USEC (10 * USEC_S) /* before a second mailbox is asked for again */
+#define REFUSAL_PAUSE_USEC (10 * USEC_S) /* before the mailbox in memory is asked for again */
 
 enum { REPLIES_CREDIT = 1024 };
 
@@ -28,6 +30,7 @@ static void request_creation(mr_client *c, struct reply_mailbox *box) {
     settings_fill_message(&box->settings, &wire);
     what.name = box->name;
     what.settings = &wire;
+    what.is_spare = box == &c->replies->in_memory;
     box->state = REPLIES_CREATING;
     call_background(c, MR__REQUEST__WHAT_MAILBOX_CREATE, &what,
                     box == &c->replies->stored ? on_stored_created : on_in_memory_created);
@@ -93,21 +96,24 @@ static bool refused_since(const struct reply_mailbox *box, usec_t time) {
     return box->refused_at && box->refused_at >= time;
 }
 
+static void create_if_missing(mr_client *c, struct reply_mailbox *box, usec_t unless_refused_since) {
+    if (box->state != REPLIES_OPEN && !refused_since(box, unless_refused_since))
+        create(c, box);
+}
+
 struct reply_mailbox *reply_mailbox_choose(mr_client *c, bool in_memory, usec_t since, mr_error *error) {
-    struct reply_mailbox *wanted = in_memory ? &c->replies->in_memory : &c->replies->stored;
-    struct reply_mailbox *other = in_memory ? &c->replies->stored : &c->replies->in_memory;
-    if (wanted->state == REPLIES_OPEN)
-        return wanted;
-    bool has_other = other->state == REPLIES_OPEN;
-    if (has_other)
-        since = MIN(since, clock_now() - REFUSAL_PAUSE_USEC);
-    if (!refused_since(wanted, since))
-        create(c, wanted);
-    bool is_refused = refused_since(wanted, since);
-    if (has_other && (in_memory || is_refused))
-        return other;
-    if (is_refused && other->state != REPLIES_CREATING)
-        *error = wanted->refusal;
+    struct reply_mailbox *spare = &c->replies->in_memory, *stored = &c->replies->stored;
+    if (in_memory)
+        create_if_missing(c, spare, MIN(since, clock_now() - REFUSAL_PAUSE_USEC));
+    if (in_memory && spare->state == REPLIES_OPEN)
+        return spare;
+    if (stored->state == REPLIES_OPEN)
+        return stored;
+    if (in_memory && spare->state == REPLIES_CREATING)
+        return NULL;
+    create_if_missing(c, stored, since);
+    if (refused_since(stored, since))
+        *error = stored->refusal;
     return NULL;
 }
 

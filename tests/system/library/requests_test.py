@@ -127,13 +127,39 @@ class Choice(Case):
         self.answer(self.ask('first', 'id'))
         self.await_reply_in_memory()
 
-    def test_one_mailbox_takes_all_replies_at_a_limit(self):
-        self.begin(1)
-        self.do('vhost update / --max-queues 2')
-        requests = [self.ask('first'), self.ask('second', 'id')]
-        self.assertEqual(requests[0].reply_to, requests[1].reply_to)
+    def check_one_stored_mailbox(self):
+        requests = [self.ask('first'), self.ask('second', 'id'), self.ask('third')]
+        self.assertEqual(len({request.reply_to for request in requests}), 1)
+        self.assertEqual(self.durability(requests[0]), 'written')
+        self.do('mailbox create amq.gen.neighbour')
         for request in requests:
             self.answer(request)
+
+    def test_a_client_takes_one_place_of_max_queues(self):
+        self.begin(1)
+        self.do('vhost update / --max-queues 3')
+        self.check_one_stored_mailbox()
+        self.do('vhost update / --max-queues none')
+        self.await_reply_in_memory()
+
+    def test_a_client_takes_one_place_of_max_mailboxes(self):
+        self.begin(1, tls=True)
+        self.cluster.user('tenant', '--manage amq.gen.* --max-mailboxes 2')
+        self.check_one_stored_mailbox()
+
+    def test_quotas_of_others_leave_replies_in_memory(self):
+        self.begin(1, tls=True)
+        self.cluster.user('tenant', '--manage tenant.* --max-mailboxes 1')
+        self.do('vhost create shop --max-queues 1')
+        self.assertEqual(self.durability(self.ask('first')), 'none')
+
+    def test_a_later_limit_refuses_a_request_whose_reply_must_be_stored(self):
+        self.begin(1)
+        self.answer(self.ask('first'))
+        self.do('vhost update / --max-queues 2')
+        self.send('second', 'id')
+        self.assertEqual(self.outcome(), 'second: LIMIT not')
+        self.answer(self.ask('third'))
 
     def test_a_missing_mailbox_fails_only_its_request(self):
         self.begin(1)
