@@ -233,7 +233,7 @@ struct placement_node *plan_host(const struct plan *plan, member_t member, int *
     return host_of(plan->v, plan->m, member, shard ? shard : &(int){0});
 }
 
-bool plan_has_step(const struct plan *p, uint64_t partition) {
+static bool plan_has_step(const struct plan *p, uint64_t partition) {
     for (size_t i = 0; i < p->count; i++) {
         if (p->out[i].partition == partition)
             return true;

@@ -29,7 +29,6 @@ struct plan {
 /* The member's node in this view; NULL: none. */
 struct placement_node *plan_host(const struct plan *plan, member_t member, int *shard);
 bool plan_node_up(const struct placement_node *n);
-bool plan_has_step(const struct plan *plan, uint64_t partition);
 /* Whether the partition may be moved now, for another reason than a repair. */
 bool plan_may_balance(const struct plan *plan, const struct metadata_partition *p);
 struct spread plan_spread(struct plan *p, bool leaders);

@@ -21,12 +21,17 @@ bool plan_has_room_to_spare(const struct plan *plan, const struct metadata_parti
            usage_holds(&n->disk, &n->memory, usage_of(plan->v->usage, p->id), ROOM_OPTIONAL);
 }
 
-static bool is_being_copied(const struct plan *plan, const struct metadata_partition *p) {
+/* Whether the rebuild has learners, and they have room, so that it will need no other node. */
+static bool has_found_room(const struct plan *plan, const struct metadata_partition *p) {
     const struct replica_set *learners = &p->record.learners;
-    for (uint32_t i = 0; i < learners->count; i++)
-        if (usage_waits(plan->v->usage, learners->members[i], p->id))
+    for (uint32_t i = 0; i < learners->count; i++) {
+        const struct placement_node *n = plan_host(plan, learners->members[i], NULL);
+        if (!n || usage_waits(plan->v->usage, learners->members[i], p->id))
             return false;
-    return learners->count || p->record.activating || plan_has_step(plan, p->id);
+        if (placement_room_rank(plan->v, plan->m, p, n) == RANK_WAITS)
+            return false;
+    }
+    return learners->count > 0;
 }
 
 /* Counts the replicas that are not lost: those on `node`, or all if `node` is NULL. */
@@ -45,17 +50,19 @@ static void mark_awaited(struct plan *plan, const struct metadata_partition *p) 
     uint32_t kept = count_kept(plan, set, NULL);
     if (kept == set->count || kept * 2 <= set->count || metadata_quarantined(p))
         return;
-    if (is_being_copied(plan, p) || !claims_are_optional(plan->m, p))
+    if (!claims_are_optional(plan->m, p))
         return;
+    bool is_placed = has_found_room(plan, p);
     for (size_t i = 0; i < plan->v->count; i++) {
         const struct placement_node *n = &plan->v->nodes[i];
-        if (!plan->awaited[i] && plan_node_up(n) && !count_kept(plan, set, n))
+        bool may_get_it = is_placed ? count_kept(plan, &p->record.learners, n) : !count_kept(plan, set, n);
+        if (!plan->awaited[i] && plan_node_up(n) && may_get_it)
             plan->awaited[i] = placement_room_rank(plan->v, plan->m, p, n) != RANK_WAITS;
     }
 }
 
-/* A rebuild that waits for room turns to another node only after a pause. Balancing must not fill that node
- * meanwhile. */
+/* Balancing must not take the room that a rebuild is about to need. The view does not show that room as used
+ * until the copy has arrived, and a rebuild that waits turns to another node only after a pause. */
 void plan_find_awaited(struct plan *plan) {
     const struct metadata_partition *p = NULL;
     plan->awaited = xcalloc(plan->v->count + 1, sizeof *plan->awaited);

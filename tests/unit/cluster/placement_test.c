@@ -220,6 +220,34 @@ STORY(placement, a_fourth_node_gets_its_share_with_few_moves, cluster_of(3, 60, 
     expect_sets_sound(m, 3);
 }
 
+/* The number of replicas that one plan moves for balance, while node 4 is lost. */
+static unsigned balancing_moves(const struct metadata *m) {
+    struct placement_view v = view_of(m, 4, true);
+    struct placement_step steps[PLACEMENT_STEPS_MAX];
+    size_t count = placement_plan(&v, m, may_all, NULL, steps, PLACEMENT_STEPS_MAX);
+    unsigned moves = 0;
+    for (size_t i = 0; i < count; i++)
+        moves += steps[i].type == PLACEMENT_SET && steps[i].reason != PLACEMENT_REPAIR;
+    free(v.nodes);
+    return moves;
+}
+
+STORY(placement, balancing_leaves_a_new_node_to_the_rebuild_until_that_is_done, cluster_of(4, 0, 3)) {
+    struct placing lost = fixture_placing(3, (unsigned[]){1, 2, 4}), whole[20];
+    for (int i = 0; i < 20; i++)
+        whole[i] = fixture_placing(3, (unsigned[]){1, 2, 3});
+    cr_assert_eq(fixture_create(m, "whole", NULL, whole, 20).code, ERR_OK);
+    uint64_t mailbox = fixture_create(m, "lost", NULL, &lost, 1).id;
+    uint64_t partition = metadata_mailbox(m, mailbox)->partitions[0];
+    fixture_node_set(m, 5, SHARDS);
+    cr_expect_eq(balancing_moves(m), 0, "in the plan that begins the rebuild");
+
+    struct placement_step done = {.type = PLACEMENT_SET, .partition = partition};
+    done.set = fixture_placing(3, (unsigned[]){1, 2, 5}).set;
+    apply_step(m, &done);
+    cr_expect_gt(balancing_moves(m), 0);
+}
+
 static unsigned node_of(const struct metadata *m, member_t member) {
     return metadata_node_of(m, member, &(int){0})->id;
 }
