@@ -104,12 +104,13 @@ class Stories:
         self.await_whole()
 
     def test_a_new_node_takes_the_place_of_a_dead_one(self):
-        *others, absent = self.cluster_at(4, 0.82).nodes
+        *others, absent = self.cluster_at(4, self.CROWDED_PART).nodes
+        share = min(self.part(absent), self.WORKING_PART)  # the nodes do not fill evenly
         self.lose(absent)
         self.await_waits(others)
         successor = self.add_node()
         self.await_whole()
-        until(lambda: self.part(successor) > self.WORKING_PART - 0.04, 'its share')
+        until(lambda: self.part(successor) > share - 0.04, 'its share')
 
     def test_a_new_disk_takes_the_place_of_the_old_one(self):
         node = self.cluster_at(3, 0.85)['n3']
@@ -141,7 +142,7 @@ class Stories:
 
 class Disks(Stories, harness.Case):
     LACKS = r'\d+ MiB of disk space'
-    WORKING_PART, DRAINED_PART, SUM_OF_SINGLES = 0.78, 0.63, 0.9
+    WORKING_PART, CROWDED_PART, DRAINED_PART, SUM_OF_SINGLES = 0.78, 0.82, 0.63, 0.9
 
     def part(self, node):
         return 1 - small_disks.free(node) / (DISK_MIB * small_disks.MIB)
@@ -165,7 +166,7 @@ class Disks(Stories, harness.Case):
 
 class Memory(Stories, harness.Case):
     LACKS = 'memory'
-    WORKING_PART, DRAINED_PART, SUM_OF_SINGLES = 0.83, 0.66, 0.86
+    WORKING_PART, CROWDED_PART, DRAINED_PART, SUM_OF_SINGLES = 0.83, 0.85, 0.66, 0.86
 
     def part(self, node):
         return node.metric('mailroom_backlog_memory_bytes') / (node.metric('mailroom_backlog_memory_limit_bytes') or 1)
