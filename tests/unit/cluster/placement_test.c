@@ -220,32 +220,49 @@ STORY(placement, a_fourth_node_gets_its_share_with_few_moves, cluster_of(3, 60, 
     expect_sets_sound(m, 3);
 }
 
-/* The number of replicas that one plan moves for balance, while node 4 is lost. */
-static unsigned balancing_moves(const struct metadata *m) {
+/* The number of replicas that one plan moves to the node for balance, while node 4 is lost. */
+static unsigned balancing_moves(const struct metadata *m, uint32_t node) {
     struct placement_view v = view_of(m, 4, true);
     struct placement_step steps[PLACEMENT_STEPS_MAX];
     size_t count = placement_plan(&v, m, may_all, NULL, steps, PLACEMENT_STEPS_MAX);
     unsigned moves = 0;
     for (size_t i = 0; i < count; i++)
-        moves += steps[i].type == PLACEMENT_SET && steps[i].reason != PLACEMENT_REPAIR;
+        if (steps[i].type == PLACEMENT_SET && steps[i].reason == PLACEMENT_COUNT)
+            moves += metadata_node_of(m, steps[i].to, NULL)->id == node;
     free(v.nodes);
     return moves;
 }
 
-STORY(placement, balancing_leaves_a_new_node_to_the_rebuild_until_that_is_done, cluster_of(4, 0, 3)) {
+/* Nodes 1 to 3 have many partitions. Returns a further one, which has a replica on node 4. */
+static uint64_t create_one_to_rebuild(struct metadata *m) {
     struct placing lost = fixture_placing(3, (unsigned[]){1, 2, 4}), whole[20];
     for (int i = 0; i < 20; i++)
         whole[i] = fixture_placing(3, (unsigned[]){1, 2, 3});
     cr_assert_eq(fixture_create(m, "whole", NULL, whole, 20).code, ERR_OK);
-    uint64_t mailbox = fixture_create(m, "lost", NULL, &lost, 1).id;
-    uint64_t partition = metadata_mailbox(m, mailbox)->partitions[0];
-    fixture_node_set(m, 5, SHARDS);
-    cr_expect_eq(balancing_moves(m), 0, "in the plan that begins the rebuild");
+    return metadata_mailbox(m, fixture_create(m, "lost", NULL, &lost, 1).id)->partitions[0];
+}
 
-    struct placement_step done = {.type = PLACEMENT_SET, .partition = partition};
+STORY(placement, balancing_leaves_a_new_node_to_the_rebuild_until_that_is_done, cluster_of(4, 0, 3)) {
+    struct placement_step done = {.type = PLACEMENT_SET, .partition = create_one_to_rebuild(m)};
+    fixture_node_set(m, 5, SHARDS);
+    cr_expect_eq(balancing_moves(m, 5), 0, "in the plan that begins the rebuild");
+
     done.set = fixture_placing(3, (unsigned[]){1, 2, 5}).set;
     apply_step(m, &done);
-    cr_expect_gt(balancing_moves(m), 0);
+    cr_expect_gt(balancing_moves(m, 5), 0);
+}
+
+STORY(placement, a_copy_under_way_keeps_balancing_off_its_own_node_alone, cluster_of(4, 0, 3)) {
+    const struct metadata_partition *p = metadata_partition(m, create_one_to_rebuild(m));
+    struct record_change c = {.partition = p->id, .base_version = p->record.version, .record = p->record};
+    struct command command = {.type = COMMAND_RECORDS, .records = {.count = 1, .changes = &c}};
+    fixture_node_set(m, 5, SHARDS);
+    fixture_node_set(m, 6, SHARDS);
+    c.record.epoch++;
+    c.record.learners = fixture_placing(1, (unsigned[]){5}).set;
+    cr_assert_eq(fixture_apply(m, &command, NULL).code, ERR_OK);
+    cr_expect_eq(balancing_moves(m, 5), 0);
+    cr_expect_gt(balancing_moves(m, 6), 0);
 }
 
 static unsigned node_of(const struct metadata *m, member_t member) {
