@@ -9,6 +9,7 @@
 enum { TYPE_WITH_ID = 0x80 }; /* in the first byte: the id follows it */
 enum { SHARDS_WITH_SITE = 0x80 }; /* in the number of shards: the name of the site follows it */
 enum { PLACING_STANDBY = 0x7f };  /* instead of the size of a set: the copy follows, then the set */
+enum { CREATE_REPLACES = 0xff };  /* instead of the format of the settings: a name follows, then those */
 enum {
     RECORD_ACTIVATING = 1,
     RECORD_WAIT_LEASE = 2,
@@ -189,6 +190,11 @@ static bool decode_node_state(struct decoder *d, struct command *c) {
 
 static void encode_mailbox_create(const struct command *c, struct encoder *e) {
     encode_string(e, c->mailbox_create.name);
+    if (c->mailbox_create.replaces[0]) {
+        encoder_needs(e, LEVEL_RESTRAINT);
+        encode_u8(e, CREATE_REPLACES);
+        encode_string(e, c->mailbox_create.replaces);
+    }
     settings_encode(&c->mailbox_create.settings, e);
     encode_varint(e, c->mailbox_create.count);
     for (uint32_t i = 0; i < c->mailbox_create.count; i++) {
@@ -215,6 +221,13 @@ static void encode_mailbox_create(const struct command *c, struct encoder *e) {
 
 static bool decode_mailbox_create(struct decoder *d, struct command *c) {
     decode_string(d, c->mailbox_create.name, sizeof c->mailbox_create.name);
+    struct decoder marked = *d;
+    if (decode_u8(&marked) == CREATE_REPLACES) {
+        *d = marked;
+        decode_string(d, c->mailbox_create.replaces, sizeof c->mailbox_create.replaces);
+        if (!c->mailbox_create.replaces[0])
+            return false;
+    }
     if (!settings_decode(d, &c->mailbox_create.settings) ||
         !count_decode(d, 9, MAILBOX_PARTITIONS_MAX, &c->mailbox_create.count))
         return false;

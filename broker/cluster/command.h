@@ -156,6 +156,7 @@ struct command {
             char text[DECLARATION_TEXT_BYTES_MAX + 1]; /* these three are as in struct declaration */
             bool typed;
             struct arguments arguments;
+            char replaces[NAME_BYTES_MAX + 1]; /* see quota_predecessor */
         } mailbox_create;
         struct {
             char name[NAME_BYTES_MAX + 1];

@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
-#include "cluster/metadata_apply.h"
+#include "cluster/metadata_quotas.h"
 
 /* FROM_FIRST of mailbox/mailbox.h, for the subscription "default". */
 enum { SUBSCRIBE_FROM_FIRST = 1 };
@@ -246,9 +246,13 @@ static uint64_t partition_create(struct apply *a, uint64_t mailbox, uint32_t num
     return p->id;
 }
 
+static void mailbox_delete(struct apply *a, struct mailbox_slot *slot);
+
 static void apply_mailbox_create(struct apply *a, const struct command *c) {
     if (!mailbox_new(a, c))
         return;
+    if (quota_predecessor(a->m, c))
+        mailbox_delete(a, metadata_slot_named(a->m, c->mailbox_create.replaces));
     struct mailbox_slot *slot = xcalloc(1, sizeof *slot);
     struct metadata_mailbox *b = &slot->mailbox;
     b->id = a->m->next_mailbox++;

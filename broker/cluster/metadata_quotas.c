@@ -100,6 +100,30 @@ bool quota_counts(const struct metadata *m, const char *name) {
     return next_quota(m, name, &(struct rule_cursor){0}) != NULL;
 }
 
+static bool have_same_quotas(const struct metadata *m, const char *a, const char *b) {
+    struct rule_cursor at_a = {0}, at_b = {0};
+    const struct user_rule *r;
+    do {
+        r = next_quota(m, a, &at_a);
+        if (r != next_quota(m, b, &at_b))
+            return false;
+    } while (r);
+    return metadata_vhost(m, a) == metadata_vhost(m, b);
+}
+
+const struct metadata_mailbox *quota_predecessor(const struct metadata *m, const struct command *create) {
+    const char *name = create->mailbox_create.name;
+    const struct metadata_mailbox *old = metadata_mailbox_named(m, create->mailbox_create.replaces);
+    struct mailbox_settings in_force;
+    struct declaration d;
+    if (!old || !old->settings.owner[0] || old->settings.durability != DURABILITY_NONE)
+        return NULL;
+    if (!metadata_is_queue(old->name, &old->settings) || !have_same_quotas(m, name, old->name))
+        return NULL;
+    metadata_settle_new(m, create, &d, &in_force);
+    return in_force.owner[0] && quota_bytes(m, &d, &in_force) == quota_bytes_of(m, old) ? old : NULL;
+}
+
 uint64_t quota_for_replies(const struct metadata *m, const char *name) {
     struct rule_cursor at = {0};
     uint64_t bytes = REPLY_BYTES_MAX;

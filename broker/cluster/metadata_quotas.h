@@ -13,6 +13,9 @@ uint64_t quota_bytes(const struct metadata *m, const struct declaration *d,
 bool within_quotas(struct apply *a, const char *name, uint64_t max_bytes, const struct metadata_mailbox *old);
 /* Whether a mailbox with this name would count against a rule's quota, or against max-queues. */
 bool quota_counts(const struct metadata *m, const char *name);
+/* The temporary mailbox in memory that a creation deletes, so that the new one needs no room in any quota.
+ * NULL: the creation names none that all quotas count as they will count the new one. */
+const struct metadata_mailbox *quota_predecessor(const struct metadata *m, const struct command *create);
 /* The cap for a new mailbox of direct reply-to; 0: no quota asks for one. */
 uint64_t quota_for_replies(const struct metadata *m, const char *name);
 

@@ -92,6 +92,8 @@ bool mailbox_admitted(struct apply *a, const struct command *create) {
     /* release 0.3 checks the quotas first, which do not depend on policies there */
     if (a->m->level >= LEVEL_TENANTS && !policies_choice_current(a, name, create))
         return false;
+    if (quota_predecessor(a->m, create))
+        return true;
     metadata_settle_new(a->m, create, &d, &in_force);
     return within_quotas(a, name, quota_bytes(a->m, &d, &in_force), NULL) &&
            policies_choice_current(a, name, create);

@@ -11,7 +11,7 @@
 
 #include "base/level.h"
 #include "base/xalloc.h"
-#include "cluster/metadata_apply.h"
+#include "cluster/metadata_quotas.h"
 
 /* The size of a slice is an effect of a log entry, so other numbers need another release level. */
 enum {
@@ -104,7 +104,7 @@ bool vhosts_admit(struct apply *a, const struct command *c) {
         has_room(a, &added);
     } else if (v->deleting) {
         refuse(a, ERR_INVALID, TEXT_DELETING, v->name);
-    } else if (c->type == COMMAND_MAILBOX_CREATE) {
+    } else if (c->type == COMMAND_MAILBOX_CREATE && !quota_predecessor(a->m, c)) {
         check_queues(a, v, name, &c->mailbox_create.settings);
     } else if (c->type == COMMAND_EXCHANGE && c->exchange.action == EXCHANGE_BIND) {
         check_bindings(a, v, &c->exchange);

@@ -78,6 +78,8 @@ static bool creation_of(const struct controller *c, const Mr__MailboxCreate *m, 
     }
     out->type = COMMAND_MAILBOX_CREATE;
     unsigned level = metadata_level(c->metadata);
+    if (level >= LEVEL_RESTRAINT && !name_fits(m->replaces, out->mailbox_create.replaces))
+        return false;
     if (level >= LEVEL_SAFETY && arguments_from_text(m->arguments, &out->room)) {
         out->mailbox_create.typed = level >= LEVEL_TENANTS && !m->incomplete;
         if (out->mailbox_create.typed)

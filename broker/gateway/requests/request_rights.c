@@ -103,6 +103,8 @@ static bool may_create(const struct session *s, enum user_action action, const M
     if (declared && !leads_to(declared, m->name) && !rights_on(s, MAY_NAME_FREELY, wanted, NULL))
         return rights_deny(s, text, "create mailbox '%.128s' with a declared name that does not lead to it",
                            m->name);
+    if (m->replaces[0] && !may_change(s, action, m->replaces, text))
+        return false;
     return may_divert(s, present, m->settings, DEAD_LETTER_FIELDS, text);
 }
 

@@ -4,7 +4,8 @@
  * request that needs one creates it.
  *
  * The mailbox in memory is a spare: the stored one can take any reply. So a client that has the stored one
- * never waits for the other, and the cluster refuses the spare where it would use up a quota.
+ * never waits for the other, and the cluster refuses the spare where it would use up a quota. If a
+ * later quota has no room for the stored mailbox, the cluster gives it the spare's place.
  */
 #include "base/minmax.h"
 #include "client/lib/reply/reply_private.h"
@@ -31,6 +32,8 @@ static void request_creation(mr_client *c, struct reply_mailbox *box) {
     what.name = box->name;
     what.settings = &wire;
     what.is_spare = box == &c->replies->in_memory;
+    if (box->replaces_spare)
+        what.replaces = c->replies->in_memory.name;
     box->state = REPLIES_CREATING;
     call_background(c, MR__REQUEST__WHAT_MAILBOX_CREATE, &what,
                     box == &c->replies->stored ? on_stored_created : on_in_memory_created);
@@ -38,8 +41,14 @@ static void request_creation(mr_client *c, struct reply_mailbox *box) {
 
 static void on_created(mr_client *c, struct reply_mailbox *box, const mr_error *error) {
     bool unanswered = error->code == MR_ETIMEOUT || error->code == MR_EUNKNOWN;
-    client_kick(c);                                           /* requests wait in the router */
-    if (unanswered && c->replies->requests && !c->stopping) { /* requests have their own deadlines */
+    bool is_needed = c->replies->requests && !c->stopping;
+    bool may_be_quota = error->code == MR_ELIMIT || error->code == MR_EFULL || error->code == MR_EINVALID;
+    bool has_spare = c->replies->in_memory.state == REPLIES_OPEN;
+    client_kick(c);                /* requests wait in the router */
+    if (unanswered && is_needed) { /* requests have their own deadlines */
+        request_creation(c, box);
+    } else if (may_be_quota && is_needed && has_spare && !box->replaces_spare) {
+        box->replaces_spare = true;
         request_creation(c, box);
     } else if (error->code) {
         refuse(box, unanswered ? MR_ETIMEOUT : error->code, error->text);
@@ -86,6 +95,7 @@ static void create(mr_client *c, struct reply_mailbox *box) {
         reply_consumer_close(box->consumer, box->owner);
     box->owner = NULL;
     box->consumer = NULL;
+    box->replaces_spare = false;
     if (reply_mailbox_name(c, box, &error) == MR_OK)
         request_creation(c, box);
     else

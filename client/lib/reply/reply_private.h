@@ -15,8 +15,9 @@ struct reply_mailbox {
     mr_temporary *owner; /* these two may have ended */
     mr_consumer *consumer;
     struct mailbox_settings settings;
-    mr_error refusal;  /* of its creation, or of its consumer */
-    usec_t refused_at; /* 0: never */
+    bool replaces_spare; /* its creation is being tried in place of the mailbox in memory */
+    mr_error refusal;    /* of its creation, or of its consumer */
+    usec_t refused_at;   /* 0: never */
 };
 
 enum doubt { /* about the reply to a request */

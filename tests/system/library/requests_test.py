@@ -153,13 +153,45 @@ class Choice(Case):
         self.do('vhost create shop --max-queues 1')
         self.assertEqual(self.durability(self.ask('first')), 'none')
 
-    def test_a_later_limit_refuses_a_request_whose_reply_must_be_stored(self):
+    def reply_mailboxes(self):
+        names = [mailbox['name'] for mailbox in self.cluster.json('mailbox list')['mailboxes']]
+        return {name for name in names if name.startswith('amq.gen.')}
+
+    def check_stored_mailbox_replaces_spare(self, set_quota):
+        self.do('mailbox create stored')
+        first = self.ask('first')
+        set_quota()
+        second = self.ask('second', mailbox='stored')
+        self.assertEqual(self.durability(second), 'written')
+        self.assertEqual(self.reply_mailboxes(), {second.reply_to})
+        repeated = self.take()
+        self.assertEqual(repeated, first._replace(reply_to=second.reply_to))
+        self.answer(repeated)
+        self.answer(second)
+        self.check_nothing_was_repeated()
+
+    def test_a_client_keeps_its_place_of_a_later_max_queues(self):
         self.begin(1)
-        self.answer(self.ask('first'))
-        self.do('vhost update / --max-queues 2')
-        self.send('second', 'id')
-        self.assertEqual(self.outcome(), 'second: LIMIT not')
-        self.answer(self.ask('third'))
+        self.check_stored_mailbox_replaces_spare(lambda: self.do('vhost update / --max-queues 3'))
+
+    def test_a_client_keeps_its_place_of_a_later_quota_that_is_exceeded(self):
+        self.begin(1)
+        self.check_stored_mailbox_replaces_spare(lambda: self.do('vhost update / --max-queues 1'))
+
+    def test_a_client_keeps_its_place_of_a_later_rule(self):
+        self.begin(1, tls=True)
+        self.check_stored_mailbox_replaces_spare(
+            lambda: self.cluster.user('tenant', '--manage amq.gen.* --max-mailboxes 1 --max-bytes 1MiB'))
+
+    def test_a_later_quota_with_room_repeats_nothing(self):
+        self.begin(1)
+        first = self.ask('first')
+        self.do('vhost update / --max-queues 3')
+        second = self.ask('second', 'id')
+        self.assertEqual(self.reply_mailboxes(), {first.reply_to, second.reply_to})
+        self.answer(first)
+        self.answer(second)
+        self.check_nothing_was_repeated()
 
     def test_a_missing_mailbox_fails_only_its_request(self):
         self.begin(1)

@@ -50,3 +50,9 @@ Test(command, the_parts_of_release_0_3_need_no_later_one) {
         NULL};
     expect_level(commands, LEVEL_SAFETY);
 }
+
+Test(command, a_creation_that_replaces_a_mailbox_needs_release_0_6) {
+    struct command *commands[] = {COMMAND(MAILBOX_CREATE, .mailbox_create = {.replaces = "a", .typed = true}),
+                                  NULL};
+    expect_level(commands, LEVEL_RESTRAINT);
+}

@@ -556,6 +556,38 @@ STORY(metadata, a_rule_limits_the_mailboxes_that_match_it, formed(3)) {
     cr_expect_eq(fixture_apply(m, &update, NULL).code, ERR_OK);
 }
 
+static enum err create_temporary(struct metadata *m, const char *name, enum durability durability,
+                                 uint64_t bytes, const char *replaces) {
+    struct placing p = fixture_placing(3, three);
+    struct command c = {.type = COMMAND_MAILBOX_CREATE, .mailbox_create = {.count = 1, .placing = &p}};
+    struct mailbox_settings *s = &c.mailbox_create.settings;
+    settings_default(s);
+    strcpy(s->owner, "0123456789abcdef0123456789abcdef");
+    s->durability = durability;
+    s->max_bytes = bytes;
+    strcpy(c.mailbox_create.name, name);
+    strcpy(c.mailbox_create.replaces, replaces);
+    return fixture_apply(m, &c, NULL).code;
+}
+
+STORY(metadata, a_replacement_gets_only_the_place_that_it_frees, formed(3)) {
+    struct user_rule rules[] = {{.rights = RIGHT_MANAGE, .pattern = "team1.*", .mailboxes_max = 1}};
+    struct command c = {.type = COMMAND_USER, .user.user = {.name = "ann", .rules_count = 1, .rules = rules}};
+    cr_assert_eq(create_temporary(m, "team1.spare", DURABILITY_NONE, 100, ""), ERR_OK);
+    cr_assert_eq(create_temporary(m, "team1.stored", DURABILITY_WRITTEN, 100, ""), ERR_OK);
+    cr_assert_eq(create_temporary(m, "team2.spare", DURABILITY_NONE, 100, ""), ERR_OK);
+    cr_assert_eq(fixture_apply(m, &c, NULL).code, ERR_OK);
+
+    cr_expect_eq(create_temporary(m, "team1.a", DURABILITY_WRITTEN, 100, "team2.spare"), ERR_FULL);
+    cr_expect_eq(create_temporary(m, "team1.a", DURABILITY_WRITTEN, 100, "team1.stored"), ERR_FULL);
+    cr_expect_eq(create_temporary(m, "team1.a", DURABILITY_WRITTEN, 101, "team1.spare"), ERR_FULL);
+    cr_expect_eq(metadata_partitions_count(m), 3, "a refusal deletes nothing");
+
+    cr_expect_eq(create_temporary(m, "team1.a", DURABILITY_WRITTEN, 100, "team1.spare"), ERR_OK);
+    cr_expect_null(metadata_mailbox_named(m, "team1.spare"));
+    cr_expect_eq(create_temporary(m, "team1.b", DURABILITY_WRITTEN, 100, "team1.spare"), ERR_FULL);
+}
+
 STORY(metadata, a_truncated_checkpoint_is_refused_and_leaves_no_metadata, formed(3)) {
     struct placing p = fixture_placing(3, three);
     fixture_create(m, "orders", NULL, &p, 1);
