@@ -35,6 +35,7 @@
 #include "supervisor/roles.h"
 #include "supervisor/sandbox.h"
 #include "supervisor/supervisor.h"
+#include "supervisor/throwaway.h"
 #include "wire/local.h"
 #include "wire/nng/shared_port.h"
 
@@ -55,6 +56,11 @@ static const struct role roles[] = {
 static const char help[] =
     "usage: mailroomd                       run a single node with default settings\n"
     "       mailroomd --config FILE         run a node with the settings in FILE\n"
+    "       mailroomd --throwaway COMMAND [ARGUMENT ...]\n"
+    "                                       run COMMAND, such as a test, beside a new node\n"
+    "                                       with free ports, and then delete the node;\n"
+    "                                       COMMAND gets $MAILROOM_SERVER,\n"
+    "                                       $MAILROOM_AMQP_URL and $MAILROOM_ADMIN_URL\n"
     "       mailroomd --check-config FILE   check FILE and the data folder, start nothing\n"
     "       mailroomd --config FILE --reload\n"
     "                                       let the running node read FILE again\n"
@@ -376,6 +382,23 @@ static int run_node(const char *file, char *const *arguments) {
     return code;
 }
 
+static int run_default_node(void *program) {
+    return run_node(NULL, (char *const[]){program, NULL});
+}
+
+static int throwaway_usage(void) {
+    return usage("expected --throwaway COMMAND, without other options", "");
+}
+
+/* The command's own options are not ours. */
+static int run_throwaway(char *program, char *const *command) {
+    if (command[0] && strcmp(command[0], "--") == 0)
+        command++;
+    if (!command[0] || command[0][0] == '-')
+        return throwaway_usage();
+    return throwaway_run(command, run_default_node, program);
+}
+
 /* ---- taking over a running node (supervisor/upgrade.c) ---- */
 
 static enum err read_config(const char *file, int fd, struct config *out, struct err_detail *detail) {
@@ -556,6 +579,7 @@ enum option_code {
     OPTION_INDEX,
     OPTION_HANDOVER,
     OPTION_CHECK_HANDOVER,
+    OPTION_THROWAWAY,
     OPTION_VERSION,
     OPTION_HELP
 };
@@ -573,6 +597,7 @@ static const struct option options[] = {{"config", required_argument, NULL, OPTI
                                         {"index", required_argument, NULL, OPTION_INDEX},
                                         {"handover", required_argument, NULL, OPTION_HANDOVER},
                                         {"check-handover", required_argument, NULL, OPTION_CHECK_HANDOVER},
+                                        {"throwaway", no_argument, NULL, OPTION_THROWAWAY},
                                         {"version", no_argument, NULL, OPTION_VERSION},
                                         {"help", no_argument, NULL, OPTION_HELP},
                                         {0}};
@@ -582,9 +607,13 @@ int main(int count, char **arguments) {
 #ifdef MAILROOM_LEVEL /* an earlier release, for tests */
     mailroom_level = MAILROOM_LEVEL;
 #endif
+    if (count > 1 && strcmp(arguments[1], "--throwaway") == 0)
+        return run_throwaway(arguments[0], arguments + 2);
     for (int o; (o = getopt_long(count, arguments, "hV", options, NULL)) != -1;) {
         if (o == '?')
             return usage("wrong option", "");
+        if (o == OPTION_THROWAWAY)
+            return throwaway_usage();
         values[o == 'h' ? OPTION_HELP : o == 'V' ? OPTION_VERSION : o] = optarg ? optarg : "";
     }
     if (optind < count)

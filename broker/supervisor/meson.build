@@ -28,6 +28,7 @@ supervisor = declare_dependency(
     'spawn.c',
     'stack.c',
     'supervisor.c',
+    'throwaway.c',
     'tree.c',
     'upgrade.c',
     nng_cpu_count, nng_shared_port,
