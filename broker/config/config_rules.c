@@ -217,9 +217,23 @@ static enum err check_sizes(struct reader *r) {
     return e ? e : memory;
 }
 
+/* Only a warning: a running cluster no longer reads `initial`, and an address may be translated. */
+static void check_own_port(struct reader *r) {
+    const struct config *c = r->out;
+    for (size_t i = 0; i < c->initial_count; i++) {
+        unsigned port = c->initial[i].address.port;
+        bool is_own = strcmp(c->initial[i].name, c->node) == 0;
+        if (is_own && port == c->listen_client.port && port != c->advertise_cluster.port)
+            config_warn(r, line_at(r, "cluster", "initial"),
+                        "'initial' names the client port %u of %.64s, expected cluster ports such as %u", port,
+                        c->node, (unsigned)c->advertise_cluster.port);
+    }
+}
+
 static enum err check_ports(struct reader *r) {
     struct err_detail d;
     const struct config *c = r->out;
+    check_own_port(r);
     for (size_t i = 0; i < c->initial_count; i++)
         if (strcmp(c->initial[i].name, c->node) != 0 &&
             c->initial[i].address.port == c->advertise_cluster.port &&

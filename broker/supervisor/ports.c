@@ -90,7 +90,10 @@ static void name_port_user(const char *host, unsigned port, char *out, size_t si
 
 /* ---- checks ---- */
 
-/* Returns 0 or an errno value. The socket is bound but does not listen, so nobody can connect. */
+enum { LOOKUP_FAILED = -1 };
+
+/* Returns 0, LOOKUP_FAILED or an errno value.
+ * The socket is bound but does not listen, so nobody can connect. */
 static int try_port(const char *host, unsigned port) {
     char service[16];
     struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
@@ -98,7 +101,7 @@ static int try_port(const char *host, unsigned port) {
     int on = 1, error = 0;
     snprintf(service, sizeof service, "%u", port);
     if (getaddrinfo(host, service, &hints, &address) != 0)
-        return EADDRNOTAVAIL;
+        return LOOKUP_FAILED;
     int fd = socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
         bind(fd, address->ai_addr, address->ai_addrlen) != 0)
@@ -119,6 +122,9 @@ static enum err wait_port(const struct config_address *address, unsigned port, c
     }
     if (error == 0)
         return ERR_OK;
+    if (error == LOOKUP_FAILED)
+        return err_set(detail, ERR_BUSY, "cannot listen on %.80s port %u (%s): the lookup of that name fails",
+                       address->host, port, setting);
     if (error == EADDRINUSE)
         name_port_user(address->host, port, holder, sizeof holder);
     return err_set(detail, ERR_BUSY, "cannot listen on %.80s port %u (%s): %s%s", address->host, port,

@@ -198,7 +198,7 @@ static void except(int rules, const char *path, uint64_t rights) {
 
 /* Files that the C library needs to resolve host names, and its libraries. */
 static void except_names(int rules, uint64_t rights) {
-    static const char *const folders[] = {"/etc", "/lib", "/usr/lib"};
+    static const char *const folders[] = {"/etc", "/lib", "/lib64", "/usr/lib", "/usr/lib64"};
     char *servers =
         realpath("/etc/resolv.conf", NULL); /* often a link to a file that is replaced from time to time */
     for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++)

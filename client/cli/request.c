@@ -5,10 +5,28 @@
 #include "client/cli/cli.h"
 #include "client/cli/input.h"
 
+static bool lacks_consumers(struct cli *cli, const char *name) {
+    enum { LOOK_MS = 1000 };
+    const mr_mailbox_info *info;
+    if (mr_mailbox_show(cli->client, name, LOOK_MS, &info, NULL) != MR_OK)
+        return false;
+    size_t subscriptions = 0, consumers = 0;
+    for (size_t i = 0; i < info->partitions_count; i++)
+        for (size_t k = 0; k < info->partitions[i]->subscriptions_count; k++) {
+            subscriptions++;
+            consumers += info->partitions[i]->subscriptions[k]->consumers_count;
+        }
+    mr_info_free(info);
+    return subscriptions && !consumers;
+}
+
 static int ask(struct cli *cli, const char *exchange, const char *name, const mr_publication *request) {
     mr_message *reply;
     mr_error error;
-    if (mr_request(cli->client, exchange, name, request, MR_TIMEOUT_DEFAULT, &reply, &error) != MR_OK)
+    int code = mr_request(cli->client, exchange, name, request, MR_TIMEOUT_DEFAULT, &reply, &error);
+    if (code == MR_ETIMEOUT && !exchange && lacks_consumers(cli, name))
+        cli_warn(cli, "no consumer is connected to '%s': start the program that answers", name);
+    if (code != MR_OK)
         return cli_fail(cli, &error);
     size_t size;
     const void *body = mr_message_payload(reply, &size);

@@ -397,8 +397,29 @@ static int change(struct cli *cli, const char *name, int (*edit)(struct cli *cli
     return code;
 }
 
+struct rights_edit {
+    const struct rights_args *rights;
+    char lost[1024]; /* the patterns that new ones replace, as options; cut if they are many */
+};
+
+static bool is_replaced(const struct rights_args *r, int right, const char *pattern) {
+    for (size_t i = 0; i < r->patterns[right].count; i++)
+        if (strcmp(r->patterns[right].items[i], pattern) == 0)
+            return false;
+    return r->patterns[right].count > 0;
+}
+
 static int edit_rights(struct cli *cli, struct draft *d, void *ctx) {
-    rights_apply(d, ctx);
+    struct rights_edit *e = ctx;
+    e->lost[0] = 0;
+    for (size_t i = 0; i < d->user.rules_count; i++)
+        for (int k = 0; k < RIGHTS; k++) {
+            const mr_user_rule *rule = &d->rules[i];
+            size_t used = strlen(e->lost);
+            if (rule->rights & 1u << k && is_replaced(e->rights, k, rule->pattern))
+                snprintf(e->lost + used, sizeof e->lost - used, " --%s '%s'", right_names[k], rule->pattern);
+        }
+    rights_apply(d, e->rights);
     return EXIT_DONE;
 }
 
@@ -420,10 +441,13 @@ static int update(struct cli *cli, char **argv) {
     if (code == EXIT_DONE)
         code = cli_client(cli, 0);
     mr_error error;
+    struct rights_edit edit = {.rights = &rights};
     if (code == EXIT_DONE)
-        code = change(cli, p.items[0], edit_rights, &rights, &error);
+        code = change(cli, p.items[0], edit_rights, &edit, &error);
     if (code != EXIT_DONE)
         return code;
+    if (error.code == MR_OK && edit.lost[0])
+        cli_warn(cli, "the new patterns have replaced%s; name a pattern again to keep it", edit.lost);
     return error.code == MR_OK ? cli_done(cli, "updated", p.items[0]) : cli_fail(cli, &error);
 }
 

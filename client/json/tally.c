@@ -138,6 +138,11 @@ static int urgency(const struct tally_mailbox *m) {
     return has_losses(m) ? MR_LEVEL_ATTENTION : level;
 }
 
+static bool is_generated(const struct tally_mailbox *m) {
+    const char *name = m->stats->name;
+    return strncmp(name + route_prefix_size(name), "amq.", strlen("amq.")) == 0;
+}
+
 #define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
 #define COMPARISON(function, compare)                                                                        \
     static int function(const void *left, const void *right) {                                               \
@@ -154,11 +159,20 @@ static int64_t age_order(int64_t oldest_us) {
     return oldest_us ? oldest_us : INT64_MAX;
 }
 
+/* Generated names, such as those of reply mailboxes, come after the others. */
+static int attention_order(const struct tally_mailbox *a, const struct tally_mailbox *b) {
+    if (urgency(a) != urgency(b))
+        return urgency(b) - urgency(a);
+    if (a->ready != b->ready)
+        return COMPARE(b->ready, a->ready);
+    return COMPARE(is_generated(a), is_generated(b));
+}
+
 COMPARISON(compare_name, 0)
 COMPARISON(compare_ready, COMPARE(b->ready, a->ready))
 COMPARISON(compare_unacked, COMPARE(b->unacked, a->unacked))
 COMPARISON(compare_consumers, COMPARE(b->consumers, a->consumers))
-COMPARISON(compare_attention, urgency(a) != urgency(b) ? urgency(b) - urgency(a) : COMPARE(b->ready, a->ready))
+COMPARISON(compare_attention, attention_order(a, b))
 COMPARISON(compare_oldest, COMPARE(age_order(a->oldest_us), age_order(b->oldest_us)))
 COMPARISON(compare_published, COMPARE(known(b->published_per_s), known(a->published_per_s)))
 COMPARISON(compare_delivered, COMPARE(known(b->delivered_per_s), known(a->delivered_per_s)))

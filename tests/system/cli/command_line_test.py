@@ -291,5 +291,45 @@ class CommandLine(harness.Case):
         self.assertIn('login', text)
 
 
+class Hints(harness.Case):
+    shared = dict(tls=True)
+
+    def test_an_update_names_the_patterns_that_it_replaces(self):
+        def warning(options):
+            return self.cluster.cli(f'user update ann {options}').stderr
+        self.cluster.user('ann', '--publish shop.* --consume shop.*')
+        self.assertEqual(warning('--publish shop.* --publish mail.*'), '')
+        self.assertIn("replaced --publish 'shop.*';", warning('--publish mail.*'))
+        self.assertEqual(warning("--consume ''"), '')
+
+    def test_a_request_says_that_nobody_consumes(self):
+        def complaint():
+            result = self.cluster.cli(f'--timeout 2s request {self.name} hello', check=False)
+            self.assertEqual(result.returncode, 3)
+            return result.stderr
+        self.do('mailbox create @')
+        self.assertIn('no consumer is connected', complaint())
+        self.cluster.background(f'consume {self.name}')
+        harness.until(lambda: self.cluster.json('mailbox show', self.name)['partitions'][0]['subscriptions'][0]
+                      ['consumers'], 'the consumer')
+        self.assertNotIn('no consumer', complaint())
+
+    def test_top_lists_generated_names_last_unless_messages_wait(self):
+        def place(name):
+            return self.cluster.cli('top --once').stdout.index(name)
+        self.do('mailbox create amq.gen.one', 'mailbox create zebra')
+        harness.until(lambda: 'zebra' in self.cluster.cli('top --once').stdout)
+        self.assertLess(place('zebra'), place('amq.gen.one'))
+        self.do('publish amq.gen.one text')
+        harness.until(lambda: place('amq.gen.one') < place('zebra'), 'the waiting message')
+
+    def test_the_check_of_a_configuration_names_a_client_port_in_initial(self):
+        def check(port):
+            text = f'{{node: n1, data: {self.cluster.folder}/new, cluster: {{initial: {{n1: "127.0.0.1:{port}"}}}}}}'
+            return harness.run([harness.MAILROOMD, '--check-config', '/dev/stdin'], input=text).stderr
+        self.assertIn('names the client port 7400', check(7400))
+        self.assertNotIn('client port', check(7410))
+
+
 if __name__ == '__main__':
     harness.main()
