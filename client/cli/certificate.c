@@ -497,9 +497,9 @@ static int renew_authority(const struct cli *cli, const char *dir) {
     free(old);
     if (code == EXIT_DONE && !cli->json)
         printf(
-            "1. Copy %s/NODE to each node: the nodes accept both authorities.\n"
+            "1. Copy %s/NODE to each node: the nodes accept both CAs.\n"
             "2. Put the certificates in %s/ca.crt into the credentials files of clients.\n"
-            "3. Run 'mailroom certificate renew %s' and copy the folders again: the new authority is in "
+            "3. Run 'mailroom certificate renew %s' and copy the folders again: the new CA is in "
             "use.\n"
             "The old one is accepted until the renewal after that.\n",
             dir, dir, dir);
@@ -542,7 +542,7 @@ static int run_renew(struct cli *cli, char **argv) {
 const struct command command_certificate_create = {
     "certificate create", "DIR --cluster NAME --node NAME=HOST[,HOST...] ...",
     "create the certificates of a new cluster\n"
-    "DIR is created with an authority, a folder for each node, and a credentials file for clients.\n"
+    "DIR is created with a CA, a folder for each node, and a credentials file for clients.\n"
     "HOST is a name or an address of the node, without a port.\n",
     run_create};
 const struct command command_certificate_add = {
@@ -553,6 +553,6 @@ const struct command command_certificate_renew = {
     "replace the certificates of all nodes, or of one\n"
     "They are valid for a year. Copy the folder to the node, which reads it by itself:\n"
     "connections stay open. Needs DIR/ca.key.\n"
-    "  --authority  create a new authority, for example if DIR/ca.key was leaked. The nodes'\n"
+    "  --authority  create a new CA, for example if DIR/ca.key was leaked. The nodes'\n"
     "               certificates stay; the next renewal replaces them.\n",
     run_renew};

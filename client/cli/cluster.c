@@ -181,8 +181,8 @@ static int finish_upgrade(struct cli *cli, char **argv) {
 
 const struct command command_finish_upgrade = {
     "cluster finish-upgrade", "",
-    "end the trial of an upgrade now\n"
-    "New features work afterwards, and no node can go back. All nodes must be up and upgraded.\n",
+    "end the rollback window of an upgrade now\n"
+    "New features work afterwards, and no node can roll back. All nodes must be up and upgraded.\n",
     finish_upgrade};
 const struct command command_balance_pause = {
     "cluster balance pause", "",
@@ -194,6 +194,6 @@ const struct command command_cluster_status = {
     "cluster status", "[--wait]",
     "show the nodes, their processes and the partitions\n"
     "While a cluster forms, shows which nodes are missing.\n"
-    "A node 'may go' if the controller and all partitions keep a majority without it.\n"
+    "A node is safe to stop ('may go') if the controller and all partitions keep a majority without it.\n"
     "  --wait  wait until the cluster has formed and its processes have started, for at most --timeout\n",
     status};

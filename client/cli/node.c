@@ -151,5 +151,5 @@ const struct command command_node_upgrade = {
     "The node keeps its pid; its processes are replaced one by one and hand over their\n"
     "work. If the binary does not start, the command prints the reason and the old binary\n"
     "continues. AMQP connections stay with their old process until they end or the setting\n"
-    "upgrade_grace has passed. Upgrade one node after the other.\n",
+    "upgrade_grace has passed. Upgrade one node at a time.\n",
     upgrade};

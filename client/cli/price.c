@@ -88,7 +88,7 @@ bool price_agreed(const struct cli *cli, struct price *p, bool yes) {
             return false;
         if (!price_has_risen(p))
             break;
-        puts("The price has risen meanwhile.");
+        puts("The impact has grown meanwhile.");
     }
     return true;
 }

@@ -70,13 +70,13 @@ static int status(struct cli *cli, char **argv) {
 
 const struct command command_site_status = {
     "site status", "",
-    "show the active site, the standby and its safe point\n"
-    "A promotion keeps everything that was confirmed before the safe point. The states:\n"
+    "show the active site, the standby and its recovery point (RPO)\n"
+    "A promotion keeps everything that was confirmed before the recovery point ('safe point'). The states:\n"
     "  none        no site stands by\n"
     "  copying     the standby is getting its first copies\n"
-    "  following   the safe point is recent\n"
-    "  behind      the safe point stands still, or is old\n"
-    "  incomplete  the safe point does not hold for some partitions\n"
+    "  following   the recovery point is recent\n"
+    "  behind      the recovery point stands still, or is old\n"
+    "  incomplete  the recovery point does not hold for some partitions\n"
     "  switching   'site switch' is running\n"
     "  superseded  another site was promoted in place of the one that answers\n",
     status};

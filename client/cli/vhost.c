@@ -197,7 +197,7 @@ const struct command command_vhost_create = {
     "  --max-connections N  further AMQP connections are refused\n"
     "  --max-queues N       further mailboxes are refused\n"
     "  --max-bindings N     further bindings are refused\n"
-    "  --max-messages N     with so many stored messages, its publishers wait\n"
+    "  --max-messages N     with so many stored messages, its publishers wait (backpressure)\n"
     "  --max-bytes SIZE     the same for stored bytes\n",
     change};
 const struct command command_vhost_update = {
@@ -211,6 +211,6 @@ const struct command command_vhost_show = {"vhost show", "VHOST",
 const struct command command_vhost_delete = {
     "vhost delete", "VHOST" CONSENT_USAGE,
     "delete a virtual host with all its messages\n"
-    "Its mailboxes, exchanges and policies go too, and the rights that name only this host.\n"
+    "Its mailboxes, exchanges and policies go too, and the rights that name only this vhost.\n"
     "Its AMQP connections are closed.\n" CONSENT_HELP,
     delete_vhost};

@@ -72,7 +72,7 @@ groups:
         expr: mailroom_node_superseded > 0 unless mailroom_site_superseded == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has founded a second cluster, and confirms no messages"
+          summary: "{{ $labels.instance }} has founded a second cluster (split brain), and confirms no messages"
           action: "Run 'mailroom cluster status' on that node: it says how to rejoin."
       - alert: MailroomPartitionsWithoutLeader
         expr: sum by (job) (mailroom_partitions_without_leader unless on (job, instance) instance:mailroom_site_standby:or_old) > 0

@@ -46,7 +46,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: 'n1:7480'}
             exp_annotations:
-              summary: "n1:7480 has founded a second cluster, and confirms no messages"
+              summary: "n1:7480 has founded a second cluster (split brain), and confirms no messages"
               action: "Run 'mailroom cluster status' on that node: it says how to rejoin."
 
   - name: one consumer stays hung, and another recovers

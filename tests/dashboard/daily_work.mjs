@@ -122,24 +122,24 @@ async function aPolicyShowsItsPriceFirst(page) {
     await follow(page, 'Policies');
     const folded = await unfold(page, 'New policy');
     await submit(folded, { name: 'cap', vhost: [HOST], pattern: '^for', definition: 'max-length=100\noverflow=drop-head' },
-        'Show the price', 'changes 1 mailbox and removes no message');
+        'Show the impact', 'changes 1 mailbox and removes no message');
     await submit(folded, {}, 'Create', 'Created.');
     await page.getByRole('link', { name: 'cap' }).waitFor();
     await photograph(page, 'policies');
     await follow(page, 'cap');
     const change = form(page, 'Change the policy');
     assert.equal(await change.getByLabel('Definition').inputValue(), 'max-length=100\noverflow=drop-head');
-    await submit(change, { definition: 'max-length=3\noverflow=drop-head' }, 'Show the price', 'removes 7 stored messages.');
+    await submit(change, { definition: 'max-length=3\noverflow=drop-head' }, 'Show the impact', 'removes 7 stored messages.');
     await photograph(page, 'price');
     await press(change, 'Save'); // without accepting the loss
     await inHost('publish', 'foreign', 'job', '--count', '10');
     await change.getByLabel('I accept').check();
-    await submit(change, {}, 'Save', 'The price has risen.');
+    await submit(change, {}, 'Save', 'The impact has grown.');
     assert.equal(await waiting('foreign'), 20);
     await change.getByLabel('I accept').check();
     await submit(change, {}, 'Save', 'Saved.');
     assert.equal((await shown('foreign')).max_messages, 3);
-    await press(form(page, 'Delete the policy'), 'Show the price');
+    await press(form(page, 'Delete the policy'), 'Show the impact');
     await press(page, 'Delete');
     await section(page, 'Policies').getByText('There is none.').waitFor();
 }
@@ -166,7 +166,7 @@ async function theTenantIsSavedAndRemoved(page) {
     const [download] = await Promise.all([page.waitForEvent('download'), press(page, 'Download definitions')]);
     assert.ok(JSON.parse(readFileSync(await download.path())).permissions.some(p => p.user === 'bea' && p.vhost === HOST));
     await follow(page, HOST);
-    await press(page, 'Show the price');
+    await press(page, 'Show the impact');
     await page.getByLabel('I accept').check();
     await press(page, 'Delete');
     await page.getByText('New virtual host').waitFor();
@@ -183,7 +183,7 @@ async function aStreamShowsItsHistory(page) {
     await mailroom('publish', 'log', 'first entry');
     await follow(page, 'Policies');
     const policy = await unfold(page, 'New policy');
-    await submit(policy, { name: 'longer', pattern: '^log$', definition: 'max-age=30D' }, 'Show the price', 'changes 1 mailbox');
+    await submit(policy, { name: 'longer', pattern: '^log$', definition: 'max-age=30D' }, 'Show the impact', 'changes 1 mailbox');
     await submit(policy, {}, 'Create', 'Created.');
     assert.match(await mailroom('mailbox', 'show', 'log'), /retain.*policy 'longer'/);
     await visit(page, { mailbox: 'log' });

@@ -84,13 +84,13 @@ async function aPolicyHasTheSameFields(page) {
     await follow(page, 'Policies');
     const creation = await unfold(page, 'New policy');
     await submit(creation, { name: 'cap', pattern: '^tasks$', 'max-messages': '50000', 'max-deliveries': '4', definition: 'queue-mode=lazy' },
-        'Show the price', 'queue-mode has no effect');
+        'Show the impact', 'queue-mode has no effect');
     await creation.getByText('it will drop the oldest messages').waitFor();
     await submit(creation, {}, 'Create', 'Created.');
     await expectSettings('tasks', { max_messages: 50000, max_deliveries: 4 });
     await page.getByRole('row').filter({ hasText: /max-messages\s*50000/ }).getByRole('link').click();
     const editor = form(page, 'Change the policy');
-    await submit(editor, { 'max-deliveries': '' }, 'Show the price', 'changes 1 mailbox');
+    await submit(editor, { 'max-deliveries': '' }, 'Show the impact', 'changes 1 mailbox');
     await submit(editor, {}, 'Save', 'Saved.');
     await expectSettings('tasks', { max_messages: 50000, max_deliveries: 0 });
 }

@@ -46,7 +46,7 @@ class Creation extends Component {
                 <${Field} label="Name" name="name" required />
                 <${HostChoice} hosts=${hosts} place=${place} />
                 <${Choice} label="Type" name="type"
-                    options=${[['', "queue of the host's type"], ['classic', 'classic queue'], ['quorum', 'quorum queue'], 'stream']} />
+                    options=${[['', "queue of the vhost's type"], ['classic', 'classic queue'], ['quorum', 'quorum queue'], 'stream']} />
             </div>
             <h4>Settings <span class="quiet">All are optional.</span></h4>
             <${SettingFields} creates rows=${rowsFor(table, stream)} textsOf=${defaults} />

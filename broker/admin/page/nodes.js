@@ -56,7 +56,7 @@ const Sites = ({ sites: s }) => html`<div class=${`card node ${siteLevel(s)}`}>
     <span class=${`state ${siteLevel(s)}`}>${s.state === 'none' ? 'No standby' : s.state[0].toUpperCase() + s.state.slice(1)}</span>
     <p class="quiet">This node is at ${s.own}, generation ${s.generation}</p>
     ${s.standby && s.state !== 'superseded' && html`<dl class="usage">
-        <div><dt>Safe point</dt><dd title=${s.safe_point}>${s.safe_point ? `${duration(s.safe_age_s)} ago` : 'none'}</dd></div>
+        <div><dt>Recovery point</dt><dd title=${s.safe_point}>${s.safe_point ? `${duration(s.safe_age_s)} ago` : 'none'}</dd></div>
         <div><dt>Behind</dt><dd>${size(s.behind_bytes)}</dd></div>
         <div><dt>Incomplete</dt><dd>${plural(s.incomplete, 'partition')}</dd></div></dl>`}
 </div>`;

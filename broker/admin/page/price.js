@@ -44,7 +44,7 @@ export class Priced extends Component {
         if (shown ? hasRisen(shown, price) : !harmless) {
             this.setState({ price, of: JSON.stringify(change) });
             if (shown)
-                throw new Error('The price has risen. Nothing was changed.');
+                throw new Error('The impact has grown. Nothing was changed.');
             return '';
         }
         this.setState({ price: null });
@@ -54,7 +54,7 @@ export class Priced extends Component {
 
     // The check box keeps a double click, or a key that is held, from skipping the price.
     render({ title, label, destroys, direct, danger, children }, { price }) {
-        return html`<${Action} title=${title} danger=${danger} label=${price || direct ? label : 'Show the price'} run=${this.run}
+        return html`<${Action} title=${title} danger=${danger} label=${price || direct ? label : 'Show the impact'} run=${this.run}
             onInput=${e => e.target.name && this.setState({ price: null })}>
             ${children}${price && html`<${Price} price=${price} />`}
             ${price && (destroys || losing(price).length > 0) && html`<label class="check" key=${affected(price)}><input type="checkbox" required />I accept this loss</label>`}

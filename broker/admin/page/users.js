@@ -11,7 +11,7 @@ import { Search, Section, Subject } from './section.js';
 import { firstPage, Listed, Table } from './table.js';
 
 const tagLabels = { management: 'management: may use this dashboard', monitoring: 'monitoring: also sees nodes and connections',
-    administrator: 'administrator: manages users, hosts and policies' };
+    administrator: 'administrator: manages users, vhosts and policies' };
 
 const UserFields = ({ user }) => html`
     <${Field} label="Password" name="password" type="password" autocomplete="new-password" required=${!user} placeholder=${user && 'unchanged'} />
@@ -63,7 +63,7 @@ const Permissions = ({ feeds: { permissions: feed, vhosts }, place }) => html`<$
         run=${({ vhost, ...given }) => send('PUT', api`permissions/${vhost}/${place.user}`, given).then(() => 'Set.')}>
         <${HostChoice} hosts=${vhosts.value.vhosts} place=${place} />
         ${permits.map(label => html`<${Field} key=${label} label=${label} name=${label.toLowerCase()} value=".*" placeholder="nothing" />`)}
-        <p class="quiet">Regular expressions on the names of queues and exchanges. They replace the user's in that host.</p>
+        <p class="quiet">Regular expressions on the names of queues and exchanges. They replace the user's in that vhost.</p>
     <//><//>`}
     <${Table} caption="Permissions" columns=${permissionColumns} rows=${feed.value} id=${p => p.vhost} empty="The user has no permission." />`} />`;
 

@@ -128,7 +128,7 @@ MR_API int mr_cluster_status(mr_client *client, int64_t timeout_ms, const mr_clu
 /* Stop (1) or resume (0) the moves that only balance the cluster. Failovers, repairs and drains go on. */
 MR_API int mr_cluster_balancing_pause(mr_client *client, int paused, int64_t timeout_ms, mr_error *error);
 
-/* End the trial of an upgrade: new features work, and no node can go back. MR_OK also without a trial.
+/* End the rollback window of an upgrade: new features work, and no node can roll back. MR_OK without one.
  * MR_EVERSION: a node is down, or still runs an earlier release. */
 MR_API int mr_cluster_finish_upgrade(mr_client *client, int64_t timeout_ms, mr_error *error);
 

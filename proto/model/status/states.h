@@ -60,7 +60,7 @@ enum state_kind {
     /* verdicts and findings */                                                                              \
     X(OK, "ok", PLAIN, "", "", "")                                                                           \
     X(EMPTY, "empty", PLAIN, "Empty", "", "")                                                                \
-    X(MOVING, "moving", PLAIN, "Moving", "", "")                                                             \
+    X(MOVING, "moving", PLAIN, "Running", "", "")                                                            \
     X(RETAINING, "retaining", PLAIN, "Retaining", "", "")                                                    \
     X(EXPIRING, "expiring", PLAIN, "Waits to expire", "", "")                                                \
     X(IN_PROGRESS, "in-progress", PLAIN, "Being processed", "",                                              \
