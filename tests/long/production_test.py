@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Follows docs/production.md with its own commands and files: real packages, certificates, nftables and pika.
+"""Follows docs/production.md with its own commands and files: real packages or the archive, TLS, nftables and clients.
 
 Each machine has its own network, and copies of /usr, /etc, /var and /run that vanish afterwards. The test is the
 router. tests/cluster/packages stands in for systemd, and cp for scp. It needs root on Debian.
@@ -18,7 +18,13 @@ import harness  # noqa: E402
 import network  # noqa: E402
 
 PAGE = (harness.ROOT / 'docs/production.md').read_text()
-STEPS = re.findall(r'(<!-- without mq1 -->\n)?<!-- on (\w+)(?:: (\w+) (\S+))? -->\n```\w+\n(.*?)```', PAGE, re.S)
+STEPS = re.findall(r'(<!-- without mq1 -->\n)?<!-- on (\w+)(?: with (\w+))?(?:: (\w+) (\S+))? -->\n```\w+\n(.*?)```',
+                   PAGE, re.S)
+SERVICE = re.search(r'<!-- archive as a service -->\n```sh\n(.*?)```', (harness.ROOT / 'docs/service.md').read_text(),
+                    re.S)[1]
+LIBRARY = {'packages': 'apt-get install -y ../workstation/release/libmailroom*.deb',
+           'archive': 'tar -xf ../workstation/release/*-linux-*.tar.gz --strip-components 1\n'
+                      'export PKG_CONFIG_PATH=$PWD/lib/pkgconfig\n'}
 HOSTS = {'mq1': '10.0.1.11', 'mq2': '10.0.1.12', 'mq3': '10.0.1.13'}
 OTHERS = {'application': '10.0.2.5', 'workstation': '10.0.3.5', 'stranger': '10.0.4.5'}
 OPEN = {'mq2': {7400, 7410, 7411}, 'application': {5671, 7400}, 'workstation': {7400, 7480}, 'stranger': set()}
@@ -38,6 +44,7 @@ SCP = '''#!/bin/bash
 [[ ${!#} =~ ^root@([a-z0-9]+)[^:]*:(.*) ]] && exec cp "${@:1:$#-1}" "$HOME/../${BASH_REMATCH[1]}/${BASH_REMATCH[2]}"
 '''
 SYSTEMCTL = '''#!/bin/sh
+[ "$2" != --now ] || set -- start "$3"
 [ "$1" != enable ] || SYSTEMD_OFFLINE=1 exec /usr/bin/systemctl "$@"
 exec "${0%/*}/../systemctl" "$@"
 '''
@@ -49,6 +56,10 @@ for port in sys.argv[1:]:
         if s.connect_ex(('mq1.example.com', int(port))) == 0:
             print(port)
 '''
+BACKUP = '''mailroom publish shop.orders 'one tea'; mailroom backup ~/backup
+mailroomd --throwaway sh -ec 'mailroom restore ~/backup; echo "in the drill: $(mailroom mailbox peek shop.orders)"'
+'''
+DRILL = {'archive': BACKUP, 'packages': f'apt-get install -y ~/release/mailroom-server_*.deb\n{BACKUP}'}
 SERVED = "import ssl; print(ssl.get_server_certificate(('mq2.example.com', 7480)))"
 
 
@@ -101,6 +112,7 @@ class Production(harness.Case):
         for name, address in (HOSTS | OTHERS).items():
             machines[name] = Machine(folder, name, address)
             self.addCleanup(harness.end, machines[name].holder)
+            self.addCleanup(network.sh, f'ip link delete {name}')
         return machines
 
     def check_firewall(self, machines):
@@ -108,28 +120,42 @@ class Production(harness.Case):
             reached = machines[name].run('python3 - 5671 7400 7410 7411 7480', input=PROBE).stdout
             self.assertEqual(set(map(int, reached.split())), expected, name)
 
-    def test_the_walk(self):
+    def test_the_walk_with_packages(self):
+        self.walk('packages')
+
+    def test_the_walk_with_the_archive(self):
+        self.walk('archive')
+
+    def walk(self, way):
         network.require()
         if not os.access('/var/lib/dpkg', os.W_OK):
             self.skipTest('only root can install packages, and only on Debian')
         self.assertEqual(len(STEPS), len(re.findall(r'^```\w', PAGE, re.M)), 'a block has no mark')
         machines = self.machines()
         mq1, application, workstation = machines['mq1'], machines['application'], machines['workstation']
-        for without_mq1, where, how, path, text in STEPS:
+        workstation.run('deploy/packages; deploy/deb ~/release; deploy/archive ~/release')
+        application.run(LIBRARY[way])
+        for without_mq1, where, only_with, how, path, text in STEPS:
+            if only_with not in ('', way):
+                continue
             if without_mq1:
                 self.check_firewall(machines)
                 network.sh('ip link set mq1 down')
                 mq1.run('kill -9 $(cat /run/mailroom.pid)')
-                application.run('python3 order.py')
+                application.run('./invoice; python3 order.py')
             if how and where == 'application':
-                application.run('cp ../workstation/secure/ca.crt .')
+                application.run('cp -p ../workstation/secure/ca.crt ../workstation/billing.credentials .')
             for name in HOSTS if where == 'hosts' else [where]:
                 if how:
                     machines[name].write(how, path, text)
                 else:
                     printed = machines[name].run(text).stdout
                     print(f'{name}$ {text}{printed[-1500:]}', flush=True)
-        self.assertEqual(printed.count('one cake'), 2)
+            if (only_with, where) == ('archive', 'workstation'):
+                for name in HOSTS:
+                    machines[name].run(SERVICE)
+        self.assertEqual((printed.count('one invoice'), printed.count('one cake')), (2, 2))
+        self.assertIn('in the drill: one tea', workstation.run(DRILL[way]).stdout)
         renewed = (workstation.home / 'secure/mq2/admin.crt').read_text().split()
         harness.until(lambda: workstation.run('python3 -', input=SERVED).stdout.split() == renewed, 'the renewal')
 

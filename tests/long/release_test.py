@@ -224,7 +224,7 @@ class Installed(harness.Case):
 
     def test_the_archive_as_a_service(self):
         # No systemd runs here, so a function makes the unit's folders and runs its command.
-        steps = block('archive as a service', page=(harness.ROOT / 'docs/operations.md').read_text())
+        steps = block('archive as a service', page=(harness.ROOT / 'docs/service.md').read_text())
         self.log_in(['--sudo', '13'], ARCHIVE)
         self.assertIn('one tea\n', self.type(f'''sudo bash -e <<'END'
             trap 'kill $!; wait; userdel mailroom; rm -rf /opt/mailroom /etc/mailroom /var/lib/mailroom /run/mailroom \\

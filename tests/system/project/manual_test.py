@@ -61,6 +61,19 @@ class Manual(harness.Case):
             found += [f'{page.name}: {link}' for link in links if (page.parent / link).resolve() != README]
         self.assertEqual(found, [], 'move that text to docs/reference')
 
+    def test_the_c_programs_compile_without_warnings(self):
+        programs = [text for page in PAGES for text in re.findall(r'```c\n(.*?)```', page.read_text(), re.S)
+                    if 'int main' in text]
+        self.assertGreater(len(programs), 5)
+        for text in programs:
+            harness.run(['cc', '-Wall', '-Wextra', '-Werror', '-O2', '-I', harness.ROOT / 'client/include',
+                         '-x', 'c', '-c', '-o', '/dev/null', '-'], input=text)
+
+    def test_the_terms_that_readers_search_for_are_in_headings(self):
+        headings = ' '.join(' '.join(anchors(page)) for page in PAGES)
+        terms = 'rollback', 'split-brain', 'backpressure', 'poison', 'idempotent', 'dead-letter-queue'
+        self.assertEqual([term for term in terms if term not in headings], [])
+
     def test_only_upgrading_speaks_of_earlier_releases(self):
         current = re.escape(harness.run([harness.MAILROOM, '--version']).stdout.split()[1])
         history = re.compile(rf'(?<![\d.])(?!{current})0\.\d+\.\d+(?!\.?\d)|'
