@@ -68,7 +68,8 @@ class Machine:
         self.name, self.home = name, folder / name
         self.home.mkdir()
         self.exports = ''
-        self.environment = {**os.environ, 'HOME': str(self.home), 'PATH': f'{folder}/bin:/usr/bin:/usr/sbin',
+        self.environment = {**os.environ, 'HOME': str(self.home),
+                            'PATH': f'{folder}/bin:/usr/local/bin:/usr/bin:/usr/sbin',
                             'APT_CONFIG': f'{folder}/apt.conf', 'DEBIAN_FRONTEND': 'noninteractive',
                             'MAILROOM_BUILD': str(harness.BUILD), 'DPKG_DEB_COMPRESSOR_TYPE': 'none'}
         self.holder = harness.spawn(['unshare', '--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc',
@@ -133,7 +134,7 @@ class Production(harness.Case):
         self.assertEqual(len(STEPS), len(re.findall(r'^```\w', PAGE, re.M)), 'a block has no mark')
         machines = self.machines()
         mq1, application, workstation = machines['mq1'], machines['application'], machines['workstation']
-        workstation.run('deploy/packages; deploy/deb ~/release; deploy/archive ~/release')
+        workstation.run('deploy/packages release; deploy/deb ~/release; deploy/archive ~/release')
         application.run(LIBRARY[way])
         for without_mq1, where, only_with, how, path, text in STEPS:
             if only_with not in ('', way):
