@@ -95,8 +95,15 @@ static bool hold_ports(struct throwaway *t) {
 
 static bool make_folder(struct throwaway *t) {
     const char *parent = getenv("TMPDIR");
-    if (!parent || parent[0] != '/' || strlen(parent) > TMPDIR_BYTES_MAX || strchr(parent, '$'))
+    if (!parent || !parent[0])
         parent = "/tmp";
+    if (parent[0] != '/' || strlen(parent) > TMPDIR_BYTES_MAX || strchr(parent, '$')) {
+        fprintf(stderr,
+                "mailroomd: warning: the node is in /tmp, because TMPDIR is no absolute path of at most %d "
+                "bytes without '$'\n",
+                TMPDIR_BYTES_MAX);
+        parent = "/tmp";
+    }
     snprintf(t->folder, sizeof t->folder, "%s/mailroom-XXXXXX", parent);
     return mkdtemp(t->folder) || fail(parent);
 }

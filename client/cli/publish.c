@@ -159,7 +159,7 @@ static void warn_of_settings(const struct publish *p) {
         mr_mailbox_show(p->cli->client, p->name, MR_TIMEOUT_DEFAULT, &m, NULL) != MR_OK)
         return;
     if (p->id && !m->settings->dedup_window_ms)
-        cli_warn(p->cli, "--id has no effect, because mailbox '%s' has no --dedup-window", p->name);
+        cli_warn(p->cli, "--id has no effect on duplicates, because mailbox '%s' has no --dedup-window", p->name);
     if (p->priority && !m->settings->priorities)
         cli_warn(p->cli, "--priority has no effect, because mailbox '%s' has no --priorities", p->name);
     mr_info_free(m);

@@ -32,7 +32,7 @@ static int run(struct cli *cli, char **argv) {
 
 const struct command command_mailbox_set_aside = {
     "mailbox set-aside", "NAME --offset N [--partition P] [--subscription S]",
-    "move one message to the mailbox NAME.aside\n"
+    "move a poison message to the mailbox NAME.aside\n"
     "Creates that mailbox if it is missing. Also works while a consumer holds the message.\n"
     "  --offset N        as 'explain' or 'mailbox peek --format json' show it\n"
     "  --partition P     default 0\n"

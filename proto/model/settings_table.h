@@ -89,7 +89,7 @@ enum { SETTINGS_STRUCT_FIELDS = 2 * SETTINGS_DISPATCH - 1 }; /* all that mr_sett
         "  --max-deliveries N   reject a message after N failed deliveries (default 0: never)\n",            \
         .option = "--max-deliveries", .update = SETTINGS_MAX_DELIVERIES)                                     \
     CHANGING(NAME, dead_letter, dead_letter,                                                                 \
-        "  --dead-letter NAME   mailbox for dead letters\n",                                                 \
+        "  --dead-letter NAME   the dead-letter queue: a mailbox for dead letters\n",                        \
         .option = "--dead-letter", .update = SETTINGS_DEAD_LETTER)                                           \
     CHANGING(DURATION, ack_timeout, ack_timeout,                                                             \
         "  --ack-timeout DUR    deliver a message again if it is not settled by then (default 30s; for\n"    \

@@ -218,17 +218,21 @@ static mr_verdict of_failing(const struct verdict_input *in) {
         line(in, " --partition %u --offset %" PRIu64, s->failing_partition, s->failing_offset);
     const char *others =
         s->failing > 1 ? line(in, ", and %" PRIu64 " more keep coming back", s->failing - 1) : "";
-    const char *limit = "The mailbox has a delivery limit, which";
+    const char *doubt = "";
+    if (s->failing > 1)
+        doubt =
+            "If a worker crashes while it holds several jobs, this one may be a good job. Then run a worker "
+            "with one thread and credit 1 until it crashes, and ask again. ";
+    const char *limit = "The mailbox's delivery limit counts a nack, but no release or AMQP 1.0 requeue";
     if (!in->mailbox->limits_deliveries)
-        limit = "For the next one, set a delivery limit (--max-deliveries, with --dead-letter) or a back-off "
-                "(--retry-backoff). A limit";
+        limit =
+            "When nothing fails any more, set --max-deliveries, --dead-letter and --isolate-retries. That "
+            "limit counts a nack, but no release or AMQP 1.0 requeue";
     return stuck_with(
         STATE_FAILING,
         line(in, "message %u/%" PRIu64 " fails again and again: it has come back %u times%s",
              s->failing_partition, s->failing_offset, s->failing_returns, others),
-        line(in,
-             "Take it out of the way with 'mailroom mailbox set-aside %s'. %s does not count a release, such "
-             "as an AMQP 1.0 requeue: let the consumer nack (modified with delivery-failed) or reject",
+        line(in, "%sTake the poison message out of the way with 'mailroom mailbox set-aside %s'. %s", doubt,
              arguments_of(in, place, ""), limit));
 }
 

@@ -49,6 +49,29 @@ class Failing(harness.Case):
         method, properties, body = next(deliveries)
         self.assertEqual((method.routing_key, properties.headers['n'], body), ('the.key', 1, b'bad'))
 
+    def test_the_advice_finds_a_poison_message_among_good_jobs(self):
+        def crash(prefetch):
+            """The worker acks the jobs before the bad one only if it holds one at a time."""
+            with connection.channel() as channel:
+                channel.basic_qos(prefetch_count=prefetch)
+                for count, (method, _, body) in enumerate(channel.consume(self.name), 1):
+                    if prefetch == 1 and body != b'bad':
+                        channel.basic_ack(method.delivery_tag)
+                    elif count >= prefetch:
+                        break
+            until(lambda: not self.cluster.json('mailbox show', self.name)['partitions'][0]['subscriptions'][0]
+                  ['leased'], 'the return of the jobs')
+        connection = self.enterContext(self.cluster['n1'].pika())
+        self.do('mailbox create @', 'publish @ first second bad last')
+        for _ in range(10):
+            crash(4)
+        self.assertIn('may be a good job', self.verdict(self.name)['advice'])
+        for _ in range(3):
+            crash(1)
+        command = re.search("'mailroom (.*?)'", self.verdict(self.name)['advice'])[1]
+        self.cluster.cli(command)
+        self.assertEqual(harness.bodies(self.cluster.consume(f'{self.name}.aside', 1)), ['bad'])
+
     def test_workers_that_leave(self):
         def work_once(acks):
             with connection.channel() as channel:

@@ -80,6 +80,11 @@ class Throwaway(harness.Case):
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertEqual(real.json('mailbox list')['mailboxes'], [])
 
+    def test_an_unusable_tmpdir_is_named(self):
+        done = self.throwaway('true', TMPDIR=str(self.folder / ('long' * 20)))
+        self.assertEqual(done.returncode, 0)
+        self.assertIn('the node is in /tmp', done.stderr)
+
     def test_a_wrong_limit_is_named_and_the_command_is_not_run(self):
         done = self.throwaway('echo', 'run', MAILROOMD_LIMITS_MEMORY='1MiB')
         self.assertEqual((done.returncode, done.stdout), (1, ''))
