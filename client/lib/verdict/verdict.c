@@ -221,8 +221,8 @@ static mr_verdict of_failing(const struct verdict_input *in) {
     const char *doubt = "";
     if (s->failing > 1)
         doubt =
-            "If a worker crashes while it holds several jobs, this one may be a good job. Then run a worker "
-            "with one thread and credit 1 until it crashes, and ask again. ";
+            "If a worker crashes while it holds several jobs, this one may be a good job. Then let a worker "
+            "with one thread and credit 1 crash three times, and ask again. ";
     const char *limit = "The mailbox's delivery limit counts a nack, but no release or AMQP 1.0 requeue";
     if (!in->mailbox->limits_deliveries)
         limit =
