@@ -31,6 +31,8 @@ static struct segment_view view_segment(const struct process *p, uint32_t number
     const uint8_t *bytes = mem_disk_synced(p->disk, file, &size);
     if (!bytes || size < SEGMENT_HEADER_BYTES || segment_header_decode(bytes, &v.header) != HEADER_OK)
         return v;
+    if (v.header.number != number) /* a reused file, whose new header is not synced yet */
+        return v;
     uint32_t seed = segment_seed(v.header.identity, v.header.number);
     size_t end = size < v.header.data_bytes ? size : v.header.data_bytes;
     scan_bytes(bytes, end, seed, SEGMENT_HEADER_BYTES, &v.scan);
