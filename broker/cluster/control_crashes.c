@@ -11,6 +11,8 @@
 #include "cluster/control_private.h"
 #include "testing/mutation.h"
 
+#define DUPLICATE_USEC (5 * USEC_S)
+
 static uint32_t node_id(const struct control *c, member_t member) {
     const struct metadata_node *n = metadata_node_of(c->m, member, NULL);
     return n ? n->id : 0;
@@ -29,17 +31,30 @@ static bool counts_every_crash(const struct control *c, const struct metadata_pa
            MUTATED(one_node_quarantines);
 }
 
-/* epoch 0: the report repeats crashes, which may have been counted already. */
+/* With epoch 0, a report repeats crashes that may have been counted already. Like any frame, the report of
+ * a new crash may also arrive twice. A shard's count starts again only with its node, so the same count soon
+ * after is the same crash. */
+static bool take_as_new(struct watch *w, const struct control_report *r, usec_t now) {
+    struct crash_news *last = &w->crash_news;
+    bool is_duplicate =
+        last->from == r->from && last->crashes == r->crashes && now - last->at < DUPLICATE_USEC;
+    if (!r->epoch || is_duplicate)
+        return false;
+    *last = (struct crash_news){.from = r->from, .crashes = r->crashes, .at = now};
+    return true;
+}
+
 void control_on_crashed(struct control *c, struct watch *w, const struct control_report *r, usec_t now,
                         struct control_effects *fx) {
     const struct metadata_partition *p = control_partition(c, w);
     uint32_t node = node_id(c, r->from), crashes = r->crashes;
     char name[NAME_BYTES_MAX + 16];
-    if (!r->epoch && (crashes <= p->crashes || !metadata_holds(&p->record, r->from)))
+    bool is_new = take_as_new(w, r, now);
+    if (!is_new && (crashes <= p->crashes || !metadata_holds(&p->record, r->from)))
         return; /* an earlier crash, which is counted already or concerns a former replica */
     if (metadata_stands_by(c->m, metadata_node_of(c->m, r->from, NULL)))
         return; /* that shard stops its copy, and the replicas go on */
-    if (r->epoch)
+    if (is_new)
         control_log(c, fx, LOG_WARN, "partition %s crashed a shard on node %s", control_name(c, p, name),
                     control_node(c, r->from));
     bool is_second_node = has_suspect(w, now) && w->suspect.node != node && !MUTATED(second_node_excused);
@@ -53,7 +68,7 @@ void control_on_crashed(struct control *c, struct watch *w, const struct control
         w->crash_number = p->crash_number;
     struct command command = {
         .type = COMMAND_CRASHES,
-        .crashes = {.partition = p->id, .number = r->epoch ? ++w->crash_number : 0, .crashes = crashes}};
+        .crashes = {.partition = p->id, .number = is_new ? ++w->crash_number : 0, .crashes = crashes}};
     control_propose(c, &command, fx);
 }
 

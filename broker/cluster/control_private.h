@@ -79,6 +79,13 @@ struct crash_suspect {
     usec_t at;
 };
 
+/* The latest report of a new crash. */
+struct crash_news {
+    member_t from;
+    uint32_t crashes;
+    usec_t at;
+};
+
 /* The state of a partition in the control module, beyond its record. */
 struct watch {
     uint64_t partition;
@@ -94,6 +101,7 @@ struct watch {
     uint64_t promise_seen;
     uint64_t cannot_epoch;
     struct crash_suspect suspect;
+    struct crash_news crash_news;
     uint64_t applied_crash_number;
     uint64_t crash_number; /* of the latest crash that was proposed */
     bool mended;           /* a damaged replica was repaired, so a new epoch is needed */

@@ -768,6 +768,15 @@ STORY(control, each_crash_of_a_sole_replica_counts, story_new(3, 14)) {
     cr_assert(metadata_quarantined(metadata_partition(s->m, 1)));
 }
 
+STORY(control, a_report_that_arrives_twice_is_one_crash, story_new(3, 14)) {
+    create(s, "orders", 1, 1);
+    member_t leader = record(s, 1)->leader;
+    cr_assert_eq(crashes_after(s, leader, 1, 1), 1);
+    cr_assert_eq(crashes_after(s, leader, 1, 1), 1);
+    world_run(s->world, 10 * USEC_S);
+    cr_assert_eq(crashes_after(s, leader, 1, 1), 2, "the first crash after a restart of the node");
+}
+
 STORY(control, a_deleted_mailbox_is_deleted_on_all_nodes, story_new(3, 15)) {
     create(s, "orders", 3, 3);
     publish_all(s);
