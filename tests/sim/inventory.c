@@ -172,6 +172,8 @@ static void check_deleted(struct process *p, uint64_t partition, const struct lo
         const struct stored_entry *e = entry_in(before, index);
         if (e && !e->synced && entry_in(now, index)) /* it was written to a damaged place */
             continue;
+        if (!e && before->damaged && slot->is_published) /* a settled batch, under an untrusted checkpoint */
+            continue;
         if (is_preserved(s, partition, l, index, 0))
             continue;
         for (int i = 0; i < s->processes_count; i++) /* the others may have got it since their last look */
