@@ -402,9 +402,14 @@ struct rights_edit {
     char lost[1024]; /* the patterns that new ones replace, as options; cut if they are many */
 };
 
+/* A leading slash narrows a pattern, which the text of another pattern does not show. */
+static bool covers(const char *wider, const char *pattern) {
+    return wider[0] == '/' ? strcmp(wider, pattern) == 0 : user_pattern_matches(wider, pattern);
+}
+
 static bool is_replaced(const struct rights_args *r, int right, const char *pattern) {
     for (size_t i = 0; i < r->patterns[right].count; i++)
-        if (strcmp(r->patterns[right].items[i], pattern) == 0)
+        if (covers(r->patterns[right].items[i], pattern))
             return false;
     return r->patterns[right].count > 0;
 }
@@ -446,8 +451,8 @@ static int update(struct cli *cli, char **argv) {
         code = change(cli, p.items[0], edit_rights, &edit, &error);
     if (code != EXIT_DONE)
         return code;
-    if (error.code == MR_OK && edit.lost[0])
-        cli_warn(cli, "the new patterns have replaced%s; name a pattern again to keep it", edit.lost);
+    if (error.code == MR_OK && edit.lost[0] && !cli->json)
+        print_line(stdout, "the new patterns have replaced%s; name a pattern again to keep it", edit.lost);
     return error.code == MR_OK ? cli_done(cli, "updated", p.items[0]) : cli_fail(cli, &error);
 }
 

@@ -223,17 +223,17 @@ static mr_verdict of_failing(const struct verdict_input *in) {
         doubt =
             "If a worker crashes while it holds several jobs, this one may be a good job. Then let a worker "
             "with one thread and credit 1 crash three times, and ask again. ";
-    const char *limit = "The mailbox's delivery limit counts a nack, but no release or AMQP 1.0 requeue";
+    const char *limit = "The mailbox has a delivery limit";
     if (!in->mailbox->limits_deliveries)
-        limit =
-            "When nothing fails any more, set --max-deliveries, --dead-letter and --isolate-retries. That "
-            "limit counts a nack, but no release or AMQP 1.0 requeue";
+        limit = "When nothing fails any more, set --max-deliveries, --dead-letter and --isolate-retries";
     return stuck_with(
         STATE_FAILING,
         line(in, "message %u/%" PRIu64 " fails again and again: it has come back %u times%s",
              s->failing_partition, s->failing_offset, s->failing_returns, others),
-        line(in, "%sTake the poison message out of the way with 'mailroom mailbox set-aside %s'. %s", doubt,
-             arguments_of(in, place, ""), limit));
+        line(in,
+             "%sTake the poison message out of the way with 'mailroom mailbox set-aside %s'. %s. A release "
+             "counts as no delivery, so let the consumer nack (AMQP 1.0: delivery-failed) or reject",
+             doubt, arguments_of(in, place, ""), limit));
 }
 
 static mr_verdict of_messages(const struct verdict_input *in) {

@@ -295,12 +295,13 @@ class Hints(harness.Case):
     shared = dict(tls=True)
 
     def test_an_update_names_the_patterns_that_it_replaces(self):
-        def warning(options):
-            return self.cluster.cli(f'user update ann {options}').stderr
+        def update(options):
+            return self.cluster.cli(f'user update ann {options}').stdout
         self.cluster.user('ann', '--publish shop.* --consume shop.*')
-        self.assertEqual(warning('--publish shop.* --publish mail.*'), '')
-        self.assertIn("replaced --publish 'shop.*';", warning('--publish mail.*'))
-        self.assertEqual(warning("--consume ''"), '')
+        self.assertEqual(update('--publish shop.* --publish mail.*'), '')
+        self.assertIn("replaced --publish 'shop.*';", update('--publish mail.*'))
+        self.assertEqual(update("--publish * --consume ''"), '')
+        self.assertIn("replaced --publish '*';", update('--publish /*'))
 
     def test_a_request_says_that_nobody_consumes(self):
         def complaint():
