@@ -32,8 +32,8 @@ static bool counts_every_crash(const struct control *c, const struct metadata_pa
 }
 
 /* With epoch 0, a report repeats crashes that may have been counted already. Like any frame, the report of
- * a new crash may also arrive twice. A shard's count starts again only with its node, so the same count soon
- * after is the same crash. */
+ * a new crash may also arrive twice. Each crash raises the shard's count, so the same count soon after is the
+ * same crash. */
 static bool take_as_new(struct watch *w, const struct control_report *r, usec_t now) {
     struct crash_news *last = &w->crash_news;
     bool is_duplicate =

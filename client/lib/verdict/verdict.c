@@ -222,7 +222,7 @@ static mr_verdict of_failing(const struct verdict_input *in) {
     if (s->failing > 1)
         doubt =
             "If a worker crashes while it holds several jobs, this one may be a good job. Then let a worker "
-            "with one thread and credit 1 crash three times, and ask again. ";
+            "with one thread and credit 1 crash a few times, and ask again. ";
     const char *limit = "The mailbox has a delivery limit";
     if (!in->mailbox->limits_deliveries)
         limit = "When nothing fails any more, set --max-deliveries, --dead-letter and --isolate-retries";

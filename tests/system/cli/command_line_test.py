@@ -324,6 +324,12 @@ class Hints(harness.Case):
         self.do('publish amq.gen.one text')
         harness.until(lambda: place('amq.gen.one') < place('zebra'), 'the waiting message')
 
+    def test_a_start_names_a_failed_lookup(self):
+        text = (f'{{data: {self.cluster.folder}/new, insecure: true, '
+                'listen: {client: "a..b:7400"}, advertise: {client: "127.0.0.1:7400"}}')  # no name server is asked
+        result = harness.run([harness.MAILROOMD, '--config', '/dev/stdin'], input=text, check=False)
+        self.assertIn('the lookup of that name fails', result.stderr)
+
     def test_the_check_of_a_configuration_names_a_client_port_in_initial(self):
         def check(port):
             text = f'{{node: n1, data: {self.cluster.folder}/new, cluster: {{initial: {{n1: "127.0.0.1:{port}"}}}}}}'

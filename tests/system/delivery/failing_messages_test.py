@@ -66,8 +66,7 @@ class Failing(harness.Case):
         for _ in range(10):
             crash(4)
         self.assertIn('may be a good job', self.verdict(self.name)['advice'])
-        for _ in range(3):
-            crash(1)
+        until(lambda: crash(1) or self.verdict(self.name)['state'] == 'failing', 'the next verdict')
         command = re.search("'mailroom (.*?)'", self.verdict(self.name)['advice'])[1]
         self.cluster.cli(command)
         self.assertEqual(harness.bodies(self.cluster.consume(f'{self.name}.aside', 1)), ['bad'])

@@ -23,7 +23,7 @@ class Request(typing.NamedTuple):
 class Case(harness.Case):
     """A C program asks through one node. The test answers over AMQP, through the node that leads the requests."""
 
-    def begin(self, count, **options):
+    def begin(self, count, rights=None, **options):
         self.cluster = self.start(count, **options)
         self.do('mailbox create @ --durability none')
         self.serving = self.cluster.leader(self.name)
@@ -32,7 +32,8 @@ class Case(harness.Case):
         program, library = self.cluster.folder / 'caller', earlier.with_new_library()
         harness.run(['cc', '-I', harness.ROOT / 'client/include', '-o', program, *library['LD_PRELOAD'].split(),
                      harness.ROOT / 'tests/system/library/abi/caller.c', '-L', earlier.NEW_LIBRARY, '-lmailroom'])
-        self.caller = self.asking.spawn([program], env=library, stdin=subprocess.PIPE)
+        user = rights and self.cluster.user('caller', rights)
+        self.caller = self.asking.spawn([program], user=user, env=library, stdin=subprocess.PIPE)
 
     def connect(self):
         self.channel = self.enterContext(self.serving.pika()).channel()
@@ -179,7 +180,7 @@ class Choice(Case):
         self.check_stored_mailbox_replaces_spare(lambda: self.do('vhost update / --max-queues 1'))
 
     def test_a_client_keeps_its_place_of_a_later_rule(self):
-        self.begin(1, tls=True)
+        self.begin(1, '--publish * --consume amq.gen.* --manage amq.gen.*', tls=True)
         self.check_stored_mailbox_replaces_spare(
             lambda: self.cluster.user('tenant', '--manage amq.gen.* --max-mailboxes 1 --max-bytes 1MiB'))
 

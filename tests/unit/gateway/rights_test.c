@@ -237,6 +237,21 @@ STORY_BETWEEN(begin, end, rights, a_dead_letter_mailbox_requires_the_right_to_pu
     end_expect(&w->controller, FRAME_REQUEST);
 }
 
+STORY_BETWEEN(begin, end, rights, replacing_a_mailbox_requires_the_right_to_delete_it) {
+    user("ann", RIGHT_MANAGE, false);
+    struct end *e = user_client(0, "ann");
+    Mr__Request m = MR__REQUEST__INIT;
+    Mr__MailboxCreate create = MR__MAILBOX_CREATE__INIT;
+    m.what_case = MR__REQUEST__WHAT_MAILBOX_CREATE;
+    m.mailbox_create = &create;
+    create.name = (char *)"orders.new";
+    create.replaces = (char *)"secret";
+    cr_assert_eq(ask(e, &m)->code, ERR_DENIED);
+    create.replaces = (char *)"orders.old";
+    frame_send_request(e->link, &m, NULL, 0);
+    end_expect(&w->controller, FRAME_REQUEST);
+}
+
 /* The consumer id that the shard receives. */
 static void attached_id(struct end *e, uint8_t out[16]) {
     subscribe(e);
