@@ -36,8 +36,9 @@ void redirects_shard_silent(const struct shard_link *l) {
         redirect_clients(l, GATEWAY_REDIRECT_US);
 }
 
+/* A controller with an empty disk sends a map without nodes, until it has met its cluster. */
 static bool has_other_nodes(const struct gateway *g) {
-    if (g->map.known)
+    if (g->map.known && g->map.nodes)
         return HASH_COUNT(g->map.nodes) > 1;
     return g->config->initial_count > 1 || g->config->join_count;
 }

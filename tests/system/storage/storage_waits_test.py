@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Processes wait for storage that is away, but not for a bad sector."""
+import shutil
 import time
 from pathlib import Path
 
@@ -59,6 +60,27 @@ class Waits(harness.Case):
             storage[other].set()
         self.assertEqual(operator.wait(harness.PATIENCE), 0)
         self.assertEqual(sockets_of(worker), connection)
+
+    def test_clients_leave_an_empty_node_whose_controller_fails_before_it_knows_the_cluster(self):
+        cluster = self.start(3, start=False)
+        node, *others = cluster.nodes
+        storage = Storage(node, 'controller')
+        cluster.start()
+        cluster.cli('mailbox create jobs')
+        for stopped in cluster.nodes:
+            stopped.stop()
+        shutil.rmtree(node.data)
+        node.start()
+        sessions = node.metric('mailroom_sessions')
+        servers = ','.join(each.server for each in cluster.nodes)
+        publisher = cluster.background('publish jobs first --timeout 100s --server', servers)
+        until(lambda: node.metric('mailroom_sessions') > sessions, 'the publisher at the empty node')
+        storage.set(reads=FAIL)
+        node.kill('controller')
+        for other in others:
+            other.start()
+        self.assertEqual(publisher.wait(harness.PATIENCE), 0)
+        self.assertEqual(harness.bodies(others[0].consume('jobs', 1)), ['first'])
 
     def lone_node(self):
         self.cluster = self.start(1, start=False)
