@@ -120,6 +120,7 @@ static void crash(struct sim_crashes *c, struct process *p) {
     c->counts[p->id]++;
     c->died_of_it[p->id] = true;
     c->nodes |= (uint64_t)1 << p->node;
+    c->may_quarantine |= p->sim->level < LEVEL_RESTRAINT; /* check_blame may find no controller meanwhile */
     c->total++;
 }
 
