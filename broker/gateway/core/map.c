@@ -201,6 +201,10 @@ struct map_partition *map_led(struct map *m, uint64_t partition, uint64_t epoch,
     struct map_partition *p = partition_of(m, partition);
     if (epoch < p->epoch)
         return NULL;
+    /* A quarantined partition gets no new leader. So a later epoch proves the release, also while this
+     * node's controller is down and sends no map. */
+    if (epoch > p->epoch && map_quarantined(p))
+        copy_text(p->state, sizeof p->state, state_word(STATE_OK));
     p->epoch = epoch;
     p->leader = member;
     p->led = true;

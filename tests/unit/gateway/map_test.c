@@ -70,6 +70,19 @@ Test(map, the_state_of_a_partition_follows_its_shards) {
     map_free(&map);
 }
 
+Test(map, only_a_leader_of_a_later_epoch_ends_a_quarantine) {
+    struct map_mailbox *box = put_mailbox(1, "orders", 1);
+    uint64_t replicas[] = {11, 12, 13};
+    struct map_partition_news news = {100, 0, 11, 5, "quarantined", replicas, 3};
+    map_partition_put(&map, box, &news);
+    cr_expect(map_quarantined(map_led(&map, 100, 5, 11)), "a late report from before the quarantine");
+    cr_expect_not(map_quarantined(map_led(&map, 100, 6, 12)));
+    news.epoch = 6;
+    map_partition_put(&map, box, &news);
+    cr_expect(map_quarantined(box->partitions[0]), "the new leader has crashed too");
+    map_free(&map);
+}
+
 Test(map, a_shard_may_lead_before_the_map_names_the_partition) {
     cr_assert_not_null(map_led(&map, 100, 3, 12));
     struct map_mailbox *box = put_mailbox(1, "orders", 2);
