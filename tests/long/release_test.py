@@ -245,7 +245,7 @@ class Installed(harness.Case):
 
     def first_program(self):
         self.type(f"cat > hello.c <<'END'\n{block('write hello.c')}END")
-        self.assertIn('hello\n', self.type(block('run', 'cc -o hello')))
+        self.assertIn('hello\n', self.type(block('run', '-o hello')))
 
     def with_compiler(self, script):
         harness.run([IN_DEBIAN, '--sudo', '--online', '13', f'''sudo apt-get update
@@ -295,7 +295,7 @@ class Arm64(Unpacking):
             cc() {{ aarch64-linux-gnu-gcc "$@"; }}
             mailroom() {{ command mailroom --timeout 60s "$@"; }}
             {block('run', 'mailroomd &')}
-            {block('run', 'cc -o hello')}
+            {block('run', '-o hello')}
             mailroom publish orders kept
             kill $!; wait $!
             mailroomd &
