@@ -201,8 +201,9 @@ struct map_partition *map_led(struct map *m, uint64_t partition, uint64_t epoch,
     struct map_partition *p = partition_of(m, partition);
     if (epoch < p->epoch)
         return NULL;
-    /* A quarantined partition gets no new leader. So a later epoch proves the release, also while this
-     * node's controller is down and sends no map. */
+    /* No change of leader begins in a quarantine. So a later epoch is taken for the release, also while
+     * this node's controller is down and sends no map. If the change began before the quarantine, the
+     * next map restores the mark. */
     if (epoch > p->epoch && map_quarantined(p))
         copy_text(p->state, sizeof p->state, state_word(STATE_OK));
     p->epoch = epoch;

@@ -232,7 +232,8 @@ static mr_verdict of_failing(const struct verdict_input *in) {
              s->failing_partition, s->failing_offset, s->failing_returns, others),
         line(in,
              "%sTake the poison message out of the way with 'mailroom mailbox set-aside %s'. %s. A release "
-             "is no failed attempt, so let the consumer nack (AMQP 1.0: delivery-failed) or reject",
+             "does not count as a failed attempt, so let the consumer nack (AMQP 1.0: delivery-failed) or "
+             "reject",
              doubt, arguments_of(in, place, ""), limit));
 }
 
