@@ -75,6 +75,7 @@ class Waits(harness.Case):
         servers = ','.join(each.server for each in cluster.nodes)
         publisher = cluster.background('publish jobs first --timeout 100s --server', servers)
         until(lambda: node.metric('mailroom_sessions') > sessions, 'the publisher at the empty node')
+        self.assertEqual(node.json('cluster status')['nodes'], [])  # the gateway answers only when it has a map
         storage.set(reads=FAIL)
         node.kill('controller')
         for other in others:
