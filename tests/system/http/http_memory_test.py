@@ -60,14 +60,14 @@ class Memory(harness.Case):
             highest = max(highest, self.node.memory())
         return highest
 
-    def assert_peak_is_within_the_limit(self):
+    def assert_peak_is_within_the_limit(self, overshoot=0):
         """The processes have their peaks at different times, so the whole node is sampled. The kernel keeps the
         admin process's peak, so no short one of that process is missed."""
         self.is_measured.set()
-        self.assertLess(self.highest_sample.result(), MEMORY)
+        self.assertLess(self.highest_sample.result(), MEMORY + overshoot)
         status = Path(f'/proc/{self.node.pids("admin")[0]}/status').read_text()
         peak, now = (int(status.split(field)[1].split()[0]) * 1024 for field in ('VmHWM:', 'VmRSS:'))
-        self.assertLess(self.beside_admin + self.node.memory('admin') + peak - now, MEMORY)
+        self.assertLess(self.beside_admin + self.node.memory('admin') + peak - now, MEMORY + overshoot)
         harness.until(lambda: self.counted() < 1000, 'empty accounts')
         harness.until(lambda: self.node.memory('admin') < MEMORY / 5, 'the return of freed memory')
 
@@ -149,7 +149,8 @@ class Memory(harness.Case):
             self.assertEqual(self.node.http(path)[0], 200, path)
         hurry.set()
         self.assertEqual(sorted(get.result() for get in gets), list(range(count)))
-        self.assert_peak_is_within_the_limit()
+        # One get of a virtual host may go on without room. It holds a message, and that message as text.
+        self.assert_peak_is_within_the_limit(overshoot=2 * size)
 
     def test_unfinished_bodies_use_up_only_their_hosts_share(self):
         large, links = message('x' * 2000000), []
