@@ -12,6 +12,7 @@ from faulty_storage import FAIL, SECTOR, STALL, Storage
 from harness import until
 
 WATCHDOG = 3
+ORPHANED = 10  # seconds without a controller, after which a gateway of a cluster sends its waiting clients away
 
 
 def sockets_of(process):
@@ -90,6 +91,25 @@ class Waits(harness.Case):
         self.cluster.start()
         self.do('mailbox create orders', 'publish orders kept')
         return node, storage
+
+    def check_lone_node_keeps_its_waiting_client(self, *victims):
+        node, storage = self.lone_node()
+        storage.set(reads=FAIL)
+        for victim in victims:
+            node.kill(victim)
+        until(lambda: 'fail: waiting to start' in node.log(), 'the controller to wait')
+        operator = node.background('mailbox create later --timeout 100s')
+        time.sleep(ORPHANED + 4)
+        self.assertIsNone(operator.poll())
+        self.assertNotIn('sending clients to other nodes', node.log())
+        storage.set()
+        self.assertEqual(operator.wait(harness.PATIENCE), 0)
+
+    def test_lone_node_without_its_controller_sends_no_client_away(self):
+        self.check_lone_node_keeps_its_waiting_client('controller')
+
+    def test_lone_node_without_a_controller_or_a_map_sends_no_client_away(self):
+        self.check_lone_node_keeps_its_waiting_client('controller', 'gateway')
 
     def test_lone_node_waits_at_its_start_and_keeps_its_metadata(self):
         node, storage = self.lone_node()
