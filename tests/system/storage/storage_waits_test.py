@@ -72,11 +72,11 @@ class Waits(harness.Case):
             stopped.stop()
         shutil.rmtree(node.data)
         node.start()
-        sessions = node.metric('mailroom_sessions')
+        self.assertEqual(node.json('cluster status')['nodes'], [])  # the gateway answers only when it has a map
+        until(lambda: node.metric('mailroom_sessions') == 1, 'no session but that of the HTTP process')
         servers = ','.join(each.server for each in cluster.nodes)
         publisher = cluster.background('publish jobs first --timeout 100s --server', servers)
-        until(lambda: node.metric('mailroom_sessions') > sessions, 'the publisher at the empty node')
-        self.assertEqual(node.json('cluster status')['nodes'], [])  # the gateway answers only when it has a map
+        until(lambda: node.metric('mailroom_sessions') == 2, 'the publisher at the empty node')
         storage.set(reads=FAIL)
         node.kill('controller')
         for other in others:
