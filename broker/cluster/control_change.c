@@ -452,11 +452,15 @@ struct may {
     bool overtakes; /* plan only repairs, and only in the lane without a backlog */
 };
 
-/* Whether the leader is repairing a damaged replica of this partition. */
-static bool repair_in_progress(const struct watch *w, const struct replica_record *r) {
-    for (uint32_t i = 0; i < w->damaged.count; i++)
-        if (metadata_holds(r, w->damaged.members[i]) && w->damaged.members[i] != r->standby)
+/* Whether the leader is repairing a damaged replica of this partition. A replica that is down, or whose disk
+ * was replaced, may never report the end of its repair. */
+static bool repair_in_progress(const struct control *c, const struct watch *w,
+                               const struct replica_record *r) {
+    for (uint32_t i = 0; i < w->damaged.count; i++) {
+        member_t m = w->damaged.members[i];
+        if (metadata_holds(r, m) && m != r->standby && control_usable(c, m))
             return true;
+    }
     return false;
 }
 
@@ -471,7 +475,7 @@ static bool may_change(void *ctx, const struct metadata_partition *p) {
         return false; /* it hands over first: it could not be its own learner */
     return w && !w->op && !w->queued && !w->blocked && may->now >= w->cool_until &&
            may->now >= w->occupied_until && control_led(w, p) && !metadata_quarantined(p) &&
-           !repair_in_progress(w, &p->record) && detector_majority(may->c->d, &p->record.current);
+           !repair_in_progress(may->c, w, &p->record) && detector_majority(may->c->d, &p->record.current);
 }
 
 static member_t heading(void *ctx, const struct metadata_partition *p) {

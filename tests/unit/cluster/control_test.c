@@ -214,6 +214,41 @@ STORY(control, a_repair_whose_report_was_lost_does_not_block_changes, story_new(
     expect_all_led(s, "on the other nodes");
 }
 
+/* Returns the node of a follower that has reported damage, and reports no repair. */
+static unsigned damage_a_follower(struct story *s) {
+    create(s, "orders", 1, 3);
+    const struct replica_record *r = record(s, 1);
+    member_t follower = r->current.members[r->current.members[0] == r->leader];
+    report(s, (struct control_report){
+                  .partition = 1, .kind = CONTROL_DAMAGED, .from = follower, .epoch = r->epoch});
+    world_run(s->world, MS(5)); /* the report arrives */
+    return metadata_node_of(s->m, follower, NULL)->id;
+}
+
+STORY(control, a_damaged_replica_whose_node_stays_dead_is_rebuilt, story_new(4, 41)) {
+    unsigned n = damage_a_follower(s);
+    kill_node(s, n, true);
+    world_run(s->world, 20 * USEC_S);
+    cr_expect_eq(replicas_on(s, n), 0);
+    cr_expect_eq(record(s, 1)->current.count, 3);
+    expect_all_led(s, "on the other nodes");
+}
+
+STORY(control, a_damaged_replica_whose_disk_is_replaced_is_rebuilt, story_new(3, 42)) {
+    unsigned n = damage_a_follower(s);
+    wipe_node(s, n);
+    world_run(s->world, 20 * USEC_S);
+    cr_expect(replica_set_has(&record(s, 1)->current, member_on(s, n, 0)));
+    expect_all_led(s, "with the new disk");
+}
+
+STORY(control, a_repair_on_a_running_node_postpones_changes, story_new(4, 43)) {
+    unsigned n = damage_a_follower(s);
+    drain_node(s, n);
+    world_run(s->world, 20 * USEC_S);
+    cr_expect_eq(replicas_on(s, n), 1);
+}
+
 /* From {A} to {B}: in between, the leader is not a member of its own set. */
 STORY(control, a_single_replica_moves_to_another_node, story_new(3, 9)) {
     create(s, "orders", 1, 1);
