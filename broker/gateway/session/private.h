@@ -73,7 +73,7 @@ struct session_private {
 
     /* redirects.c */
     bool carries_messages; /* the client has published or subscribed */
-    usec_t advised_at;     /* to leave this sick node; 0: never */
+    usec_t advised_at;     /* to leave this node; 0: never */
 
     /* site.c */
     enum { VISIT_NONE, VISIT_CURRENT, VISIT_OUTDATED, VISIT_ENDING } visit;
@@ -134,6 +134,8 @@ struct sessions {
     usec_t cut_off_since;
     usec_t sick_since;              /* 0: the node was well at the last scan */
     usec_t controller_missed_since; /* 0: the controller was connected at the last scan */
+    usec_t unjoined_since;          /* 0: the node knew its cluster at the last scan, or had no map */
+    bool unjoined_logged;
     bool site_changed;              /* some visits may be from before the latest change of the site's role */
     uint32_t members_crc;           /* of the addresses that the clients were told last */
     uint32_t level;                 /* of the cluster, as they were told last; 0: none yet */

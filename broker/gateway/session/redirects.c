@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Sends clients to other nodes while this node cannot reach a leader or its own controller, or is sick. */
+/* Sends clients to other nodes while this node cannot reach a leader or its own controller, has not met its
+ * cluster, or is sick. */
 #include <stdio.h>
 
 #include "base/log.h"
@@ -7,10 +8,12 @@
 #include "gateway/session/private.h"
 
 #define GATEWAY_ORPHANED_US (10 * USEC_S) /* without the node's controller: longer than its restart takes */
+#define GATEWAY_UNJOINED_US (10 * USEC_S) /* without a cluster: longer than forming or joining takes */
 #define GATEWAY_REDIRECT_US (5 * USEC_S)  /* the longest pause between two redirects */
 #define GATEWAY_MOVE_US     (10 * USEC_S) /* for a client to leave a sick node */
 #define GATEWAY_SETTLE_US   (30 * USEC_S) /* before an earlier library is sent away again */
 #define TEXT_SICK           "the other nodes find this node sick"
+#define TEXT_UNJOINED       "this node has not met its cluster"
 
 static void note_redirect(struct gateway *g, const char *why, usec_t pause) {
     g->sessions->next_redirect = loop_now(g->loop) + pause;
@@ -68,10 +71,42 @@ static void check_own_controller(struct gateway *g, usec_t now) {
         redirect_waiting_clients(g);
 }
 
-/* Sessions that only administer stay, because an operator may have chosen this node. So do those of amqp and
- * admin processes, whose clients are here in any case. */
+/* The clients of amqp and admin processes are here in any case, and a visitor has chosen this site. */
+static bool is_free_to_move(const struct session *s) {
+    return !s->internal && !s->own->of_node && !s->own->visit;
+}
+
+/* The client moves only to a node that is sound. */
+static void advise_to_leave(struct session *s, const char *why, usec_t now) {
+    s->own->advised_at = now;
+    SEND(s->link, goaway, .text = (char *)why, .optional = true);
+}
+
+/* A node that cannot join refuses all work. The other nodes may still be forming the cluster too, so the
+ * clients get no order. An earlier library would take the advice for one. */
+static void check_membership(struct gateway *g) {
+    usec_t now = loop_now(g->loop);
+    bool is_unjoined = g->map.known && !g->map.nodes && has_other_nodes(g);
+    if (!is_unjoined || !g->sessions->unjoined_since) {
+        g->sessions->unjoined_since = is_unjoined ? now : 0;
+        return;
+    }
+    if (now - g->sessions->unjoined_since <= GATEWAY_UNJOINED_US)
+        return;
+    for (struct session *s = g->sessions->all; s; s = s->hh.next) {
+        bool takes_advice = s->greeted && link_level(s->link) >= LEVEL_RESTRAINT && is_free_to_move(s);
+        if (!takes_advice || s->own->sent_away || s->own->advised_at)
+            continue;
+        if (!g->sessions->unjoined_logged)
+            log_warn(TEXT_UNJOINED ": advising clients to try other nodes");
+        g->sessions->unjoined_logged = true;
+        advise_to_leave(s, TEXT_UNJOINED, now);
+    }
+}
+
+/* Sessions that only administer stay, because an operator may have chosen this node. */
 static bool gains_by_moving(const struct session *s) {
-    return s->own->carries_messages && !s->internal && !s->own->of_node && !s->own->visit;
+    return s->own->carries_messages && is_free_to_move(s);
 }
 
 /* An earlier library takes the advice for an order. It abandons its requests, and connects to this node again
@@ -94,10 +129,8 @@ static void check_sickness(struct gateway *g) {
     }
     for (struct session *s = g->sessions->all; s; s = s->hh.next) {
         bool is_told = s->own->sent_away || s->own->advised_at >= g->sessions->sick_since;
-        if (is_told || !gains_by_moving(s) || !may_advise(s, now))
-            continue;
-        s->own->advised_at = now;
-        SEND(s->link, goaway, .text = (char *)TEXT_SICK, .optional = true);
+        if (!is_told && gains_by_moving(s) && may_advise(s, now))
+            advise_to_leave(s, TEXT_SICK, now);
     }
 }
 
@@ -124,5 +157,6 @@ void redirects_scan(struct gateway *g) {
     if (unreachable && may_redirect(g))
         redirect_clients(unreachable, pause);
     check_own_controller(g, now);
+    check_membership(g);
     check_sickness(g);
 }
