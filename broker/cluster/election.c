@@ -281,9 +281,11 @@ void election_heard(struct election *e, member_t from, uint64_t epoch, usec_t no
         schedule_timeout(e, now);
 }
 
-void election_seen(struct election *e, member_t from, usec_t sent_at) {
+void election_seen(struct election *e, member_t from, uint64_t promise, usec_t sent_at) {
     struct peer *p = peer_of(e, from);
     p->gone = false;
+    if (promise > replica_epoch(e->replica) && !MUTATED(any_reply_confirms))
+        return; /* the voter may have elected a successor */
     if (sent_at > p->seen_at)
         p->seen_at = sent_at;
 }

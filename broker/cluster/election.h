@@ -104,8 +104,9 @@ void election_round_trip(struct election *e, usec_t longest);
 
 /* A frame from the leader of `epoch` has arrived. */
 void election_heard(struct election *e, member_t from, uint64_t epoch, usec_t now);
-/* A voter has replied to something that this leader sent at sent_at. */
-void election_seen(struct election *e, member_t from, usec_t sent_at);
+/* A voter has replied to something that this leader sent at sent_at. `promise` is the highest epoch that the
+ * voter had promised by then; 0: unknown. */
+void election_seen(struct election *e, member_t from, uint64_t promise, usec_t sent_at);
 /* The peer's connection was reset and its port refuses. */
 void election_gone(struct election *e, member_t peer, usec_t now);
 void election_back(struct election *e, member_t peer);

@@ -4,6 +4,7 @@
 
 #include "base/body.h"
 #include "base/check.h"
+#include "check.h"
 #include "controller/process.h"
 #include "damage.h"
 #include "moves.h"
@@ -85,6 +86,20 @@ void controller_synced(struct process *p, uint64_t ticket) {
 }
 
 /* ---- hooks for the checker ---- */
+
+/* A controller answers reads, and renews leases, if a majority has confirmed its epoch since the request. */
+void controller_check_deposed(struct process *p) {
+    const struct election *e = p->controller && !is_twin(p) ? p->controller->controller.election : NULL;
+    bool is_deposed =
+        e && election_leading(e) && election_epoch(e) < check_log_at(p, GROUP_PARTITION)->active_epoch;
+    if (!is_deposed)
+        p->deposed_since = 0;
+    else if (!p->deposed_since)
+        p->deposed_since = process_now(p) + 1;
+    else if (election_confirmed(e, p->deposed_since))
+        sim_violation(p->sim, "fenced", "a majority confirms %s in epoch %llu, although a newer one is active",
+                      p->name, (unsigned long long)election_epoch(e));
+}
 
 static struct process *process_of(const void *controller) {
     return child_process(((const struct controller_process *)controller)->child);

@@ -69,6 +69,8 @@ static void on_turn(struct sim *s, struct event *e) {
         loop->options.turn(loop->options.ctx, loop);
     deferred_fire(loop);
     turning = NULL;
+    if (l->process && l->process->kind == PROCESS_CONTROLLER && l->process->up)
+        controller_check_deposed(l->process);
     if (timers_next(loop) != USEC_NEVER)
         turn_at(l, s->now + timers_next(loop) - loop->now);
 }

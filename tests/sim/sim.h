@@ -125,6 +125,7 @@ struct process {
     usec_t damaged_at;      /* when a fault last damaged bytes of its disk; 0: never */
     bool has_hidden_damage; /* its next start may miss identifiers or promises */
     bool had_hidden_damage; /* at any time, on this disk */
+    usec_t deposed_since;   /* a controller leads although a newer epoch is active, by its clock; 0: it does not */
     uint64_t disk_failures; /* storage failures; each may have lost unsynced writes */
 
     union { /* depends on `kind` */
@@ -408,6 +409,7 @@ const struct replica_record *shard_record(struct process *p, uint64_t id);
 
 /* ---- controller.c ---- */
 void controller_synced(struct process *p, uint64_t ticket);
+void controller_check_deposed(struct process *p); /* after each of its turns */
 bool controller_leads(const struct process *p);
 /* True if m votes in the metadata group, or if a change of the voters is not yet committed. */
 bool controller_voter(const struct process *p, member_t m);

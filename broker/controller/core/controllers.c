@@ -343,7 +343,8 @@ void on_heartbeat(struct controller_link *l, const void *message, struct body *b
     if (m->term || m->behind || controller_now(c) - p->replied_at >= USEC_S) {
         p->replied_at = controller_now(c);
         SEND(l->link, heartbeat_reply, .sequence = m->sequence, .sent_at = m->sent_at,
-             .wall = c->calls->wall(c->host), .reached = readiness_reaches(c, p));
+             .wall = c->calls->wall(c->host), .reached = readiness_reaches(c, p),
+             .promise = replica_promise(c->replica));
     }
     p->applied = m->applied;
     p->behind = m->behind;
@@ -388,5 +389,5 @@ void on_heartbeat_reply(struct controller_link *l, const void *message, struct b
     note_round_trip(c, l->peer, took);
     if (m->wall > 0)
         note_clock(c, l->peer, m->wall, took);
-    election_seen(c->election, l->peer->member, m->sent_at);
+    election_seen(c->election, l->peer->member, m->promise, m->sent_at);
 }

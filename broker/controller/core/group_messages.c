@@ -67,7 +67,7 @@ void on_append_replies(struct controller_link *l, const void *message, struct bo
     for (size_t i = 0; i < m->n_append_replies; i++) {
         if (!replication_read_append_reply(m->append_replies[i], &a) || a.to != c->self)
             continue;
-        election_seen(c->election, a.from, a.sent_at);
+        election_seen(c->election, a.from, a.promise, a.sent_at);
         replica_on_append_reply(c->replica, &a, controller_now(c), &c->replica_effects);
     }
 }

@@ -105,10 +105,12 @@ static void receive(void *ctx, void *argument) {
     } else if (m->kind == ANSWER) {
         receive_answer(v, m, now, &rfx, &fx);
     } else if (m->kind == SEEN) {
-        election_seen(v->election, m->from, m->sent_at);
+        election_seen(v->election, m->from, m->epoch, m->sent_at);
     } else {
         election_heard(v->election, m->from, m->epoch, now);
-        post(s, &(struct mail){.kind = SEEN, .from = m->to, .to = m->from, .sent_at = m->sent_at});
+        struct mail reply = {.kind = SEEN, .from = m->to, .to = m->from, .sent_at = m->sent_at};
+        reply.epoch = replica_promise(v->copy->r);
+        post(s, &reply);
     }
     carry(s, v, &rfx, &fx);
 }
@@ -373,6 +375,57 @@ STORY(election, a_voter_that_is_cut_off_from_the_leader_causes_no_election, with
     world_run(s->world, USEC_S);
     cr_expect_eq(leader(s), lead);
     cr_expect_eq(election_epoch(voter_of(s, lead)->election), epoch, "pre-votes do not increase the epoch");
+}
+
+/* The third voter elects a successor, and still replies to the heartbeats of the old leader. */
+STORY(election, a_replaced_leader_is_not_confirmed_by_a_voter_that_reaches_both, with_leader(3, 8)) {
+    member_t old = leader(s), next = old % 3 + 1;
+    struct election *deposed = voter_of(s, old)->election;
+    struct election_ask order = {.epoch = election_epoch(deposed), .from = old, .to = next};
+    struct replica_effects rfx = {0};
+    struct election_effects fx = {0};
+    world_cut(s->world, old, next, true);
+    election_on_timeout_now(voter_of(s, next)->election, &order, world_now(s->world), &rfx, &fx);
+    carry(s, voter_of(s, next), &rfx, &fx);
+    world_run(s->world, MS(20));
+    cr_assert_eq(leader(s), next);
+    usec_t replaced_at = world_now(s->world);
+    world_run(s->world, 2 * ELECTION_HEARTBEAT_US_MAX);
+    cr_expect_not(election_confirmed(deposed, replaced_at));
+    cr_expect(election_confirmed(voter_of(s, next)->election, replaced_at));
+    world_run(s->world, USEC_S);
+    cr_expect_not(election_leading(deposed));
+    cr_expect_eq(leader(s), next);
+}
+
+/* As if the voter had voted for a candidate that then died. */
+static void promise_to_a_loser(struct story *s, member_t voter, member_t loser) {
+    struct replica *r = voter_of(s, voter)->copy->r;
+    struct replica_seal seal = {.to = voter, .epoch = replica_promise(r) + 1, .candidate = loser};
+    struct replica_effects rfx = {0};
+    replica_on_seal(r, &seal, world_now(s->world), &rfx);
+    world_handle(voter_of(s, voter)->copy, &rfx);
+}
+
+STORY(election, a_promise_to_a_loser_leaves_a_leader_with_a_majority_alone, with_leader(3, 9)) {
+    member_t lead = leader(s), voter = lead % 3 + 1;
+    promise_to_a_loser(s, voter, voter % 3 + 1);
+    for (int i = 0; i < 20; i++) {
+        usec_t since = world_now(s->world);
+        world_run(s->world, 2 * ELECTION_HEARTBEAT_US_MAX);
+        cr_assert(election_confirmed(voter_of(s, lead)->election, since));
+    }
+}
+
+STORY(election, a_promise_to_a_loser_by_a_needed_voter_leads_to_an_election, with_leader(3, 10)) {
+    member_t voter = leader(s) % 3 + 1, loser = voter % 3 + 1;
+    kill_voter(s, loser);
+    promise_to_a_loser(s, voter, loser);
+    world_run(s->world, USEC_S);
+    cr_assert_neq(leader(s), 0);
+    usec_t since = world_now(s->world);
+    world_run(s->world, 2 * ELECTION_HEARTBEAT_US_MAX);
+    cr_expect(election_confirmed(voter_of(s, leader(s))->election, since));
 }
 
 STORY(election, leadership_is_transferred_within_milliseconds, with_leader(3, 7)) {
