@@ -90,7 +90,7 @@ void replica_fetched(struct replica *r, member_t reader, uint64_t from, const st
         return;
     p->fetch_from = 0;
     if (count == 0 && unreadable)
-        r->dirty = true;
+        peer_fetch_failed(r, p, from);
     else if (count == 0 && !replica_accepts_loss(r, from) && lost(r, p, from))
         damage_found(r, from, fx);
     else

@@ -363,6 +363,7 @@ void peer_forget_sent(struct peer *p);
 void peer_sent(struct peer *p, uint64_t last, size_t bytes, usec_t now);
 void peer_arrived(struct peer *p, uint64_t upto, usec_t now);
 void peer_fetch(struct peer *p, uint64_t from, uint64_t to, struct replica_effects *fx);
+void peer_fetch_failed(struct replica *r, struct peer *p, uint64_t index); /* the entry is unreadable */
 void peer_fetched(struct replica *r, struct peer *p, const struct entry *entries, size_t count, usec_t now,
                   struct replica_effects *fx);
 void peer_send_empty(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);

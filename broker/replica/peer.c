@@ -272,6 +272,15 @@ void peer_fetched(struct replica *r, struct peer *p, const struct entry *entries
         send_unsent(r, p, now, fx);
 }
 
+/* The search for the last common entry goes back by whole epochs, so the peer may have the unreadable entry
+ * already. A probe after that entry finds out. If the peer lacks it, the leader comes back and reads again. */
+void peer_fetch_failed(struct replica *r, struct peer *p, uint64_t index) {
+    bool is_next = p->mode == PEER_STREAM && p->next == index;
+    r->dirty = true;
+    if (is_next && !p->damaged && log_epoch_at(&r->log, index))
+        peer_probe(r, p, index + 1);
+}
+
 /* ---- the turn ---- */
 
 static bool can_feed(const struct replica *r, uint64_t next) {

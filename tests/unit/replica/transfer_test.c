@@ -223,6 +223,33 @@ STORY(transfer, a_leader_with_an_unreadable_entry_leads_on_and_reads_again, lagg
     expect_agreement(h);
 }
 
+/* The old leader has restarted, so it knows no commit index, and its tail differs. The search for the last
+ * common entry then goes back to before the unreadable one. */
+STORY(transfer, a_follower_that_has_the_leaders_unreadable_entry_catches_up,
+      harness_new(3, &(struct replica_options){.synced = true, .cache_bytes = 1})) {
+    struct replica_record record = first_epoch(h, SET(1, 2, 3));
+    propose_some(h, 1, 8);
+    isolate(h, 1, true);
+    propose_some(h, 1, 5);
+    crash(h, 1, 99);
+    cr_assert(reseal(h, &record, SET(2, 3)));
+    propose_some(h, record.leader, 2);
+    cr_assert(reseal(h, &record, SET(2, 3))); /* so that the first probe fails */
+    run_until_idle(h);
+    struct node *leader = node_of(h, record.leader);
+    leader->unreadable = 4;
+    leader->manual_reads = true;
+    restart(h, 1);
+    isolate(h, 1, false);
+    send_record(h, 1, &record);
+    for (int i = 0; i < 20; i++) {
+        run_for(h, USEC_S);
+        read_node(h, record.leader);
+    }
+    cr_assert_eq(replica_match(leader->r, 1), last_of(h, record.leader));
+    expect_agreement(h);
+}
+
 /* Writing a checkpoint deletes the entries that it covers, but the replica is informed only after the
  * sync. A read in between finds no entry. That is no damage. */
 STORY(transfer, a_read_of_entries_replaced_by_an_unsynced_checkpoint_is_no_damage, harness_new(3, &small)) {
