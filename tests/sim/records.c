@@ -31,13 +31,14 @@ static bool follows(const struct replica_record *old, const struct replica_recor
     return replica_set_equal(&new->current, &old->current) || survivors(&old->current, &new->current);
 }
 
-/* A partition with durability none starts empty on other shards if all its disks were replaced. */
+/* A partition with durability none starts again on one shard if most of its disks were replaced. */
 static bool starts_anew(const struct metadata *m, const struct metadata_partition *at,
-                        const struct replica_set *old) {
-    for (uint32_t i = 0; i < old->count; i++)
-        if (metadata_node_of(m, old->members[i], NULL))
-            return false;
-    return metadata_volatile(m, at);
+                        const struct replica_record *old) {
+    const struct replica_set *set = old->activating ? &old->previous : &old->current;
+    uint32_t replaced = 0;
+    for (uint32_t i = 0; i < set->count; i++)
+        replaced += !metadata_node_of(m, set->members[i], NULL);
+    return metadata_volatile(m, at) && replaced * 2 > set->count && at->record.current.count == 1;
 }
 
 static uint32_t copies_at_node(const struct metadata *m, member_t shard) {
@@ -67,7 +68,7 @@ void records_changed(struct process *p, const struct metadata *m, const struct m
         struct replica_record *old = &check_log_at(p, at->id)->record;
         const struct replica_record *new = &at->record;
         bool recovers = check_log_at(p, at->id)->recovered && new->current.count == 1;
-        recovers |= starts_anew(m, at, &old->current);
+        recovers |= starts_anew(m, at, old);
         if (new->version == old->version + 1 && old->version && !follows(old, new) && !recovers)
             sim_violation(
                 p->sim, "agreement",
