@@ -129,9 +129,9 @@ extern "C" {
 #define MR_API
 #endif
 
-#define MR_VERSION "0.6.0"
+#define MR_VERSION "0.7.0"
 
-/* The version of the library that is linked, "0.6.0". Static string. */
+/* The version of the library that is linked, "0.7.0". Static string. */
 MR_API const char *mr_version(void);
 
 /* ------------------------------------------------------------------ errors */

@@ -54,7 +54,8 @@ enum {
     LEVEL_TENANTS = 6,    /* release 0.4.0 */
     LEVEL_RESILIENCE = 7, /* release 0.5.0 */
     LEVEL_RESTRAINT = 8,  /* release 0.6.0 */
-    RELEASE_LEVEL = LEVEL_RESTRAINT,
+    LEVEL_ORDER = 9,      /* release 0.7.0 */
+    RELEASE_LEVEL = LEVEL_ORDER,
     /* The lowest level of a node that may run beside this release. Data and clients of all levels work. A
      * cluster with older data does nothing until its controllers have committed this level. */
     LEVEL_OLDEST = LEVEL_SAFETY

@@ -151,7 +151,7 @@ static enum remains remains_in_set(struct sim *s, uint64_t partition, const stru
     }
     if (count_votes(&v, set) < majority)
         return has_whole_replica(&v) ? REMAINS_NO_MAJORITY : REMAINS_NO_LOG;
-    bool fetches_bodies = s->level == RELEASE_LEVEL;
+    bool fetches_bodies = s->level >= LEVEL_RESTRAINT;
     if (flawed && !fetches_bodies && !has_whole_replica(&v))
         return REMAINS_NO_LOG;
     return remains_of_entries(s, &v);

@@ -67,7 +67,8 @@ V0_2 = Release('0.2.0', '245fcf9')
 V0_3 = Release('0.3.0', 'ed6234dd')
 V0_4 = Release('0.4.0', '4608831e')
 V0_5 = Release('0.5.0', '054837f3')
-ALL = V0_1, V0_2, V0_3, V0_4, V0_5
+V0_6 = Release('0.6.0', '51bc326d')
+ALL = V0_1, V0_2, V0_3, V0_4, V0_5, V0_6
 CHOSEN = tuple(release for release in ALL if release.chosen)
 
 if __name__ == '__main__':
