@@ -14,7 +14,8 @@ from typing import Any
 from . import system
 from .jobs import CORES, ROOT, Job
 
-ALL = ['unit', 'sim', 'cluster', 'system', 'manual', 'torture', 'neighbours', 'lint', 'clang', 'asan', 'tsan', 'fuzz']
+ALL = ['unit', 'sim', 'cluster', 'system', 'file-systems', 'manual', 'torture', 'neighbours', 'lint', 'clang', 'asan',
+       'tsan', 'fuzz']
 DEFAULT = ['unit', 'short-sim', 'nodes']
 STRICT = '--strict'
 SELECTIONS = {'--all': [*ALL, STRICT], '--default': DEFAULT, '--quick': ['unit', 'short-sim', 'cluster:story']}
@@ -24,8 +25,8 @@ USE_THE_BUILD = ('system:installed', 'cluster:packages')  # they compile or inst
 SLOW_CLUSTER_TESTS = ('admin_port', 'changes', 'collector', 'dashboard', 'dashboard_daily_work',
                       'dashboard_settings_and_traffic', 'dispatch', 'durability', 'garbage', 'identity', 'monitoring',
                       'packages', 'processes', 'quarantine', 'sizes', 'small_disk', 'tls', 'upgrade', 'year')
-TAKE_LONG = (*(f'cluster:{name}' for name in SLOW_CLUSTER_TESTS),
-             *(name for name, test in system.TESTS.items() if 'slow' in test.marks))
+TAKE_LONG = (*(f'cluster:{name}' for name in SLOW_CLUSTER_TESTS), *system.marked('slow'))
+FILE_SYSTEMS = ('xfs', 'ext4', 'btrfs')
 LAST_RELEASE = '0.5.0'
 NEW_SEED = os.environ.get('TEST_SEED') or str(random.randrange(10 ** 4, 10 ** 9))
 TAKE_A_SEED = ('torture', 'mixed', 'library_threads', 'neighbours')
@@ -114,7 +115,8 @@ def unknown(name: str) -> Job:
 def needs_releases(job: Job) -> bool:
     if job.environment.get('TEST_RELEASES') == '':
         return False
-    return job.name.startswith('system:') and '\nimport earlier\n' in Path(job.command[-1]).read_text()
+    is_system_test = job.name.split(':')[0] in ('system', *FILE_SYSTEMS)
+    return is_system_test and '\nimport earlier\n' in Path(job.command[-1]).read_text()
 
 
 def with_releases(job: Job, versions: str) -> Job:
@@ -153,6 +155,22 @@ def selects(name: str, job_name: str) -> bool:
     return name in (job_name, *job_name.split(':'), *system.other_names(job_name))
 
 
+def on_file_system(kind: str, test: str, folder: str) -> Job:
+    job = system_test(test, folder)
+    return replace(job, name=test.replace('system:', f'{kind}:'),
+                   environment=job.environment | {'TEST_FILE_SYSTEM': kind})
+
+
+def file_system_tests(name: str, folder: str) -> list[Job]:
+    """The jobs for the suite file-systems, or for a name such as xfs:storage. Other names have none."""
+    if name == 'file-systems':
+        return [on_file_system(kind, test, folder) for kind in FILE_SYSTEMS for test in system.marked(name)]
+    kind, _, chosen = name.partition(':')
+    if kind not in FILE_SYSTEMS:
+        return []
+    return [on_file_system(kind, test, folder) for test in system.TESTS if selects(f'system:{chosen}', test)]
+
+
 def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
     """A test that several names choose runs once, in the form of the last name."""
     programs = programs_in(folder)
@@ -170,7 +188,8 @@ def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
     short = short_suites(jobs, folder)
     chosen: dict[str, Job] = {}
     for name in names:
-        named = short.get(name) or [with_new_seed(job) for job in jobs if selects(name, job.name)]
+        named = short.get(name) or file_system_tests(name, folder)
+        named = named or [with_new_seed(job) for job in jobs if selects(name, job.name)]
         chosen |= {job.name: job for job in named or [unknown(name)]}
     return list(chosen.values())
 

@@ -3,8 +3,9 @@
 
 A test marks itself with a line "# tests/run: MARK...":
 
-    slow     the default selection and CI leave the test out
-    alone    the test needs idle cores
+    slow            the default selection and CI leave the test out
+    alone           the test needs idle cores
+    file-systems    --all also runs the test on XFS, ext4 and btrfs
 """
 
 import re
@@ -15,7 +16,7 @@ from typing import NamedTuple
 from .jobs import ROOT
 
 FOLDER = ROOT / 'tests/system'
-MARKS = {'slow', 'alone'}
+MARKS = {'slow', 'alone', 'file-systems'}
 # These tests also run by their former names.
 FORMER_NAMES = {
     'copy_pacing': 'pacing',
@@ -65,6 +66,10 @@ def find_tests() -> dict[str, Test]:
 
 TESTS = find_tests()
 SUBJECTS = sorted({test.path.parent.name for test in TESTS.values()})
+
+
+def marked(mark: str) -> list[str]:
+    return [name for name, test in TESTS.items() if mark in test.marks]
 
 
 def other_names(job_name: str) -> list[str]:
