@@ -103,7 +103,7 @@ static bool read_address(const struct amqp_value *v, amqp_pool_t *pool, amqp_byt
         return is_short_text(v);
     if (!route_queue_of_path(pool_text(pool, *out), queue))
         return false;
-    message_reply_queue(queue);
+    route_reply_queue(queue);
     *out = bytes_text(pool_text(pool, bytes_text(queue)));
     return true;
 }
@@ -456,13 +456,15 @@ static void write_head(struct encoder *e, const mr_message *m, amqp_basic_proper
 }
 
 bool conversion_head(const mr_message *m, int64_t wall, bool of_stream, const char *queue,
-                     struct encoder *head) {
+                     bool shows_reply_alias, struct encoder *head) {
     struct encoder converted = {0};
     struct published published;
     amqp_pool_t pool;
     init_amqp_pool(&pool, POOL_PAGE_BYTES);
     amqp_basic_properties_t *p = properties_stored(m, &pool, &published);
     if (p) {
+        if (shows_reply_alias)
+            properties_alias_reply_to(p, &pool);
         write_head(&converted, m, p, &pool);
         outgoing_head_from(converted.data, converted.size, m, wall, of_stream, queue, head);
     } else {

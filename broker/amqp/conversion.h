@@ -35,6 +35,6 @@ void conversion_join_body(const struct converted_body *body, const mr_message *m
 
 /* outgoing_head, but for a message of AMQP 0-9-1 by conversion. True: it was such a message. */
 bool conversion_head(const mr_message *m, int64_t wall, bool of_stream, const char *queue,
-                     struct encoder *head);
+                     bool shows_reply_alias, struct encoder *head);
 
 #endif

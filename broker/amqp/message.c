@@ -75,15 +75,6 @@ bool message_is_head(const void *name, size_t size) {
            amqp_text_equals(name, size, MESSAGE_091_HEADER) || amqp_text_equals(name, size, ANNOTATIONS_HEADER);
 }
 
-bool message_reply_queue(char name[ROUTE_NAME_BYTES]) {
-    const size_t theirs = strlen(MESSAGE_REPLY_TO), ours = strlen(QUEUE_REPLY_TO);
-    if (strncmp(name, MESSAGE_REPLY_TO, theirs) != 0)
-        return false;
-    memcpy(name, QUEUE_REPLY_TO, ours);
-    memmove(name + ours, name + theirs, strlen(name + theirs) + 1);
-    return true;
-}
-
 void incoming_start(struct incoming *in) {
     in->publication = (mr_publication){.struct_size = sizeof in->publication, .headers = in->headers};
     in->to = NULL;
@@ -175,7 +166,7 @@ static const char *read_id(struct incoming *in, const struct amqp_value *v) {
 static void read_reply_to(struct incoming *in, struct amqp_value v) {
     char path[ROUTE_NAME_BYTES], queue[ROUTE_NAME_BYTES];
     snprintf(path, sizeof path, "%.*s", (int)v.size, (const char *)v.data);
-    if (route_queue_of_path(path, queue) && message_reply_queue(queue))
+    if (route_queue_of_path(path, queue) && route_reply_queue(queue))
         v = (struct amqp_value){.code = AMQP_STRING8, .data = (const uint8_t *)queue, .size = strlen(queue)};
     header_add(in, properties[REPLY_TO].name, strlen(properties[REPLY_TO].name), &v);
 }

@@ -31,8 +31,6 @@
 #define MESSAGE_AMQP_HEADER HEAD_HEADER
 #define MESSAGE_091_HEADER  "amqp-0-9-1" /* see content.h */
 
-/* How RabbitMQ's clients of AMQP 1.0 know QUEUE_REPLY_TO. */
-#define MESSAGE_REPLY_TO "amq.rabbitmq.reply-to."
 
 #define MESSAGE_DELIVERY_TIME  "x-opt-delivery-time"
 #define MESSAGE_DELIVERY_DELAY "x-opt-delivery-delay"
@@ -55,8 +53,6 @@ struct incoming {
 /* The name of a header that only clients of one protocol can read. */
 bool message_is_head(const void *name, size_t size);
 
-/* Replaces MESSAGE_REPLY_TO in the name of a queue. False: it does not start so. */
-bool message_reply_queue(char name[ROUTE_NAME_BYTES]);
 /* The annotations that consumers have added. Each value is well formed. */
 void message_annotations(const mr_message *m, struct annotations *out);
 

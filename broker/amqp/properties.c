@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "amqp/properties.h"
 
+#include <stdio.h>
+#include <string.h>
+
 enum { HEAD_PARTS_MAX = 3 }; /* the properties came in one frame */
 
 amqp_basic_properties_t *properties_decode(amqp_pool_t *pool, amqp_bytes_t encoded) {
@@ -45,4 +48,19 @@ amqp_basic_properties_t *properties_stored(const mr_message *m, amqp_pool_t *poo
         return NULL;
     out->encoded = (amqp_bytes_t){decoder_left(&d), (uint8_t *)head.bytes + d.position};
     return properties_decode(pool, out->encoded);
+}
+
+bool properties_alias_key(amqp_bytes_t *key, amqp_pool_t *pool) {
+    const size_t start = strlen(QUEUE_REPLY_TO);
+    if (!route_name_is_generated(QUEUE_REPLY_TO, key->bytes, key->len))
+        return false;
+    char *alias = pool_alloc(pool, ROUTE_NAME_BYTES);
+    snprintf(alias, ROUTE_NAME_BYTES, QUEUE_REPLY_ALIAS "%.*s", (int)(key->len - start),
+             (const char *)key->bytes + start);
+    *key = bytes_text(alias);
+    return true;
+}
+
+bool properties_alias_reply_to(amqp_basic_properties_t *p, amqp_pool_t *pool) {
+    return p->_flags & AMQP_BASIC_REPLY_TO_FLAG && properties_alias_key(&p->reply_to, pool);
 }

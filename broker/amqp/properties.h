@@ -22,4 +22,9 @@ amqp_basic_properties_t *properties_decode(amqp_pool_t *pool, amqp_bytes_t encod
  * results point into the message and the pool. */
 amqp_basic_properties_t *properties_stored(const mr_message *m, amqp_pool_t *pool, struct published *out);
 
+/* Replaces an address of direct reply-to by its alias (model/queue_names.h), in the pool. False: there is no
+ * such address. */
+bool properties_alias_key(amqp_bytes_t *key, amqp_pool_t *pool);
+bool properties_alias_reply_to(amqp_basic_properties_t *p, amqp_pool_t *pool);
+
 #endif

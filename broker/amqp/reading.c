@@ -267,7 +267,7 @@ bool reading_selects(const struct reading *r, const mr_message *m, struct encode
     bool untyped = !mr_message_header_get(m, MESSAGE_AMQP_HEADER, NULL);
     if (!r->converts)
         outgoing_head(m, 0, false, NULL, scratch);
-    else if (conversion_head(m, 0, false, NULL, scratch))
+    else if (conversion_head(m, 0, false, NULL, false, scratch))
         untyped = false;
     struct message_sections s = message_sections(scratch->data, scratch->size);
     return has_all(&s.properties, &r->properties, untyped) &&

@@ -415,6 +415,7 @@ static const struct key amqp_keys[] = {{"rabbitmq_compatible", read_bool, FIELD(
                                        {"strict_declarations", read_bool, FIELD(strict_declarations)},
                                        {"exact_answers", read_bool, FIELD(exact_answers)},
                                        {"convert_messages", read_bool, FIELD(convert_messages)},
+                                       {"rabbitmq_reply_to", read_bool, FIELD(rabbitmq_reply_to)},
                                        {"rabbitmq_version", read_version, FIELD(rabbitmq_version)},
                                        {"publish_timeout", read_duration, FIELD(publish_timeout)},
                                        {"consumer_timeout", read_duration, FIELD(consumer_timeout)},

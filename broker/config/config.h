@@ -31,6 +31,7 @@
  *                                           true, and rabbitmq_version to 4.2.0
  *   amqp.strict_declarations  true, false   false; true: refuse a declaration that would have no effect
  *   amqp.convert_messages     true, false   false; true: amqp/conversion.h, and annotations are routed
+ *   amqp.rabbitmq_reply_to    true, false   false; true: clients see QUEUE_REPLY_ALIAS
  *   amqp.publish_timeout      duration      0s: a held publish waits without a limit
  *   amqp.consumer_timeout     duration      0s: QUEUE_ACK_TIMEOUT_US stays
  *   amqp.close_when_cut_off   duration      0s: the clients of a node that is cut off wait
@@ -129,6 +130,7 @@ struct config {
     unsigned gateways;       /* 0: auto. A child gets the actual number */
     unsigned amqp_processes; /* 0: auto */
     bool rabbitmq_compatible, strict_declarations, exact_answers, convert_messages, open_start_page;
+    bool rabbitmq_reply_to;
     usec_t publish_timeout; /* 0: none */
     usec_t consumer_timeout, amqp_heartbeat;
     usec_t close_when_cut_off; /* 0: never */

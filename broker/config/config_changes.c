@@ -42,6 +42,7 @@ static const struct use uses[] = {
     USE(strict_declarations, CONFIG_ADMIN | CONFIG_AMQP),
     USE(rabbitmq_version, CONFIG_ADMIN | CONFIG_AMQP),
     USE(convert_messages, CONFIG_ADMIN | CONFIG_AMQP | CONFIG_SHARD),
+    USE(rabbitmq_reply_to, CONFIG_ADMIN | CONFIG_AMQP),
     USE(advertise_client, CONFIG_CONTROLLER | CONFIG_ADMIN),
     USE(advertise_cluster, CONFIG_CONTROLLER | CONFIG_ADMIN),
     USE(advertise_admin, CONFIG_CONTROLLER | CONFIG_ADMIN),

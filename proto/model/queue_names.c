@@ -161,6 +161,25 @@ bool route_is_for_replies(const char *mailbox) {
     return strncmp(mailbox + route_prefix_size(mailbox), QUEUE_REPLY_TO, strlen(QUEUE_REPLY_TO)) == 0;
 }
 
+bool route_reply_queue(char *name) {
+    const size_t theirs = strlen(QUEUE_REPLY_ALIAS), ours = strlen(QUEUE_REPLY_TO);
+    if (strncmp(name, QUEUE_REPLY_ALIAS, theirs) != 0)
+        return false;
+    memcpy(name, QUEUE_REPLY_TO, ours);
+    memmove(name + ours, name + theirs, strlen(name + theirs) + 1);
+    return true;
+}
+
+bool route_name_is_generated(const char *start, const char *name, size_t size) {
+    size_t random_at = strlen(start), tag_at = random_at + RANDOM_DIGITS;
+    if (size != tag_at + TAG_BYTES || memcmp(name, start, random_at) != 0)
+        return false;
+    for (size_t i = random_at; i < tag_at; i++)
+        if (hex_digit(name[i]) < 0)
+            return false;
+    return memcmp(name + tag_at, TAG_MARK, strlen(TAG_MARK)) == 0;
+}
+
 void route_address(const char *prefix, const char *name, char out[ROUTE_ADDRESS_BYTES]) {
     snprintf(out, ROUTE_ADDRESS_BYTES, "%s:%s", prefix, name);
 }
@@ -199,6 +218,8 @@ bool route_default_target(const char *exchange, const char *key, char out[ROUTE_
         out[prefix++] = ':';
     memcpy(out + prefix, key, size);
     out[prefix + size] = 0;
+    if (route_name_is_generated(QUEUE_REPLY_ALIAS, key, size))
+        route_reply_queue(out + prefix);
     return size > 0;
 }
 

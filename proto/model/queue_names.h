@@ -54,6 +54,13 @@ bool route_is_aside(const char *mailbox, const char *declared_name);
 /* The mailboxes of direct reply-to. Users do not see them as queues, and they end with their channels. */
 #define QUEUE_REPLY_TO "amq.gen.reply-to."
 bool route_is_for_replies(const char *mailbox);
+/* The alias of such a mailbox has RabbitMQ's prefix in place of QUEUE_REPLY_TO. */
+#define QUEUE_REPLY_ALIAS "amq.rabbitmq.reply-to."
+/* Replaces QUEUE_REPLY_ALIAS by QUEUE_REPLY_TO, which is shorter. False: the name starts otherwise. */
+bool route_reply_queue(char *name);
+/* True: the name consists of `start` and a generated ending. That tells an alias from an address that
+ * RabbitMQ has made, and from a mailbox that a user has given a similar name. */
+bool route_name_is_generated(const char *start, const char *name, size_t size);
 
 /* The name in "/queues/NAME", as AMQP 1.0 clients write it. False: the text has another form. */
 bool route_queue_of_path(const char *path, char out[ROUTE_NAME_BYTES]);

@@ -40,7 +40,7 @@ static void check_converted_head(const mr_message *m) {
     struct encoder head = {0};
     enum section section = 0;
     struct amqp_value v;
-    EXPECT(conversion_head(m, 0, false, "orders", &head));
+    EXPECT(conversion_head(m, 0, false, "orders", true, &head));
     struct amqp_cursor c = {head.data, head.data + head.size};
     while (c.at < c.end && section != DATA)
         EXPECT(section_read(&c, &section, &v));

@@ -11,6 +11,7 @@
 #include "admin/router/router.h"
 #include "amqp/v091/content.h"
 #include "base/base64.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "base/minmax.h"
 #include "base/utf8.h"
@@ -240,6 +241,8 @@ static char *describe(const struct inquiry *q, const struct getting *g, const mr
     struct content_reader reader = {.queue = g->queue.name,
                                     .counts_deliveries = g->queue.settings.quorum,
                                     .converts = q->all->config->convert_messages,
+                                    .shows_reply_alias = q->all->config->rabbitmq_reply_to &&
+                                                         !proxy_cluster_lacks(q->by.client, LEVEL_ORDER),
                                     .frame_max = FRAMING_FRAME_BYTES_MAX};
     struct encoder scratch = {0};
     struct content c;

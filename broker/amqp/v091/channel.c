@@ -154,10 +154,15 @@ bool channel_name(struct channel *ch, amqp_method_number_t method, amqp_bytes_t 
 
 bool channel_queue(struct channel *ch, amqp_method_number_t method, amqp_bytes_t name,
                    char out[CHANNEL_TEXT_BYTES]) {
-    if (name.len || ch->queue[0])
-        return channel_name(ch, method, name.len ? name : bytes_text(ch->queue), out);
-    channel_fail(ch, AMQP_NOT_FOUND, method, "no previously declared queue");
-    return false;
+    if (!name.len && !ch->queue[0]) {
+        channel_fail(ch, AMQP_NOT_FOUND, method, "no previously declared queue");
+        return false;
+    }
+    if (!channel_name(ch, method, name.len ? name : bytes_text(ch->queue), out))
+        return false;
+    if (route_name_is_generated(QUEUE_REPLY_ALIAS, name.bytes, name.len))
+        route_reply_queue(out);
+    return true;
 }
 
 /* ---- class channel ---- */

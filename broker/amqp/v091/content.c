@@ -178,6 +178,18 @@ static void add_headers(struct incoming *in, amqp_basic_properties_t *p, bool ro
     }
 }
 
+/* A program that passes a request on may name the alias. Responders of other protocols need the queue's own
+ * name. */
+static void resolve_reply_alias(amqp_basic_properties_t *p, amqp_pool_t *pool) {
+    if (!(p->_flags & AMQP_BASIC_REPLY_TO_FLAG))
+        return;
+    if (!route_name_is_generated(QUEUE_REPLY_ALIAS, p->reply_to.bytes, p->reply_to.len))
+        return;
+    char *queue = pool_text(pool, p->reply_to);
+    route_reply_queue(queue);
+    p->reply_to = bytes_text(queue);
+}
+
 const char *content_parse(struct incoming *in, amqp_pool_t *pool, const struct content_source *from,
                           amqp_bytes_t *user_id) {
     if (!table_check_properties(from->properties))
@@ -202,6 +214,7 @@ const char *content_parse(struct incoming *in, amqp_pool_t *pool, const struct c
         write_properties(&in->head, p);
     else
         encode_raw(&in->head, from->properties.bytes, from->properties.len);
+    resolve_reply_alias(p, pool);
     add_headers(in, p, from->exchange[0]);
     const char *wrong = read_attributes(&in->publication, pool, p);
     incoming_fit(in, from->exchange[0]);
@@ -324,7 +337,7 @@ void content_of(const mr_message *m, const struct content_reader *reader, amqp_p
     struct published sent;
     amqp_basic_properties_t *p = properties_stored(m, pool, &sent);
     const amqp_bytes_t *published_key = p ? &sent.key : NULL;
-    bool is_converted = false;
+    bool is_converted = false, gets_headers = true;
     *out = (struct content){.key = bytes_text(reader->queue)};
     if (p) {
         *out = (struct content){
@@ -340,10 +353,16 @@ void content_of(const mr_message *m, const struct content_reader *reader, amqp_p
         add_reason(m, &p->headers, pool);
     } else if (is_converted) {
         read_route(m, pool, out);
-    } else if (!counted && !annotated && !reader->of_stream) {
-        return;
+    } else {
+        gets_headers = counted || annotated || reader->of_stream;
     }
-    p->_flags |= AMQP_BASIC_HEADERS_FLAG;
+    if (reader->shows_reply_alias && !out->exchange.len)
+        properties_alias_key(&out->key, pool);
+    bool has_alias = reader->shows_reply_alias && properties_alias_reply_to(p, pool);
+    if (gets_headers)
+        p->_flags |= AMQP_BASIC_HEADERS_FLAG;
+    else if (!has_alias)
+        return;
     if (annotated)
         add_annotations(m, &p->headers, pool);
     if (counted) {

@@ -45,6 +45,7 @@ struct content_reader {
     bool counts_deliveries; /* add x-delivery-count */
     bool of_stream;         /* add x-stream-offset */
     bool converts;          /* amqp.convert_messages */
+    bool shows_reply_alias; /* amqp.rabbitmq_reply_to */
     size_t frame_max;
 };
 

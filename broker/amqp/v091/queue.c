@@ -14,6 +14,7 @@ struct request {
     struct queue_request q;
     amqp_pool_t pool;
     bool nowait;
+    bool by_alias; /* the client has named an address of direct reply-to by its alias */
 };
 
 /* ---- on a worker thread ---- */
@@ -39,7 +40,7 @@ static void run_purge(struct call *call) {
 /* ---- on the loop ---- */
 
 static void send_reply(struct channel *ch, struct call *call) {
-    const struct request *r = (struct request *)call;
+    struct request *r = (struct request *)call;
     uint32_t messages = framing_count(r->q.counts.messages);
     amqp_queue_declare_ok_t declared = {.queue = bytes_text(r->q.queue.name),
                                         .message_count = messages,
@@ -48,6 +49,8 @@ static void send_reply(struct channel *ch, struct call *call) {
     amqp_queue_purge_ok_t purged = {.message_count = messages};
     if (r->nowait)
         return;
+    if (r->by_alias)
+        properties_alias_key(&declared.queue, &r->pool);
     if (call->method == AMQP_QUEUE_DECLARE_METHOD)
         channel_send(ch, AMQP_QUEUE_DECLARE_OK_METHOD, &declared);
     else if (call->method == AMQP_QUEUE_DELETE_METHOD)
@@ -74,6 +77,7 @@ void queue_declare(struct channel *ch, const amqp_queue_declare_t *m) {
                                  .run = run_declare,
                                  .release = release_declaration},
                         .q.server_named = !m->queue.len && !m->passive,
+                        .by_alias = route_name_is_generated(QUEUE_REPLY_ALIAS, m->queue.bytes, m->queue.len),
                         .nowait = m->nowait};
     struct declarer reader = channels_declarer(ch->all);
     if (r.q.server_named)

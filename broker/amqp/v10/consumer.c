@@ -273,7 +273,8 @@ static bool send_message(struct consumer *k, mr_message *m) {
     size_t size;
     mr_message_payload(m, &size);
     if (s->config->convert_messages)
-        conversion_head(m, loop_wall(s->loop), k->of_stream, terminus_queue(&k->address), head);
+        conversion_head(m, loop_wall(s->loop), k->of_stream, terminus_queue(&k->address),
+                        connection_shows_reply_alias(k->engine->connection), head);
     else
         outgoing_head(m, loop_wall(s->loop), k->of_stream, terminus_queue(&k->address), head);
     if (most && head->size + size > most) {

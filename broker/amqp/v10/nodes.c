@@ -177,7 +177,7 @@ static bool wants_direct_reply_to(pn_link_t *link) {
 void node_set_address(pn_terminus_t *dynamic, const char *queue) {
     char path[ROUTE_ADDRESS_BYTES];
     if (route_is_for_replies(queue)) {
-        snprintf(path, sizeof path, "/queues/" MESSAGE_REPLY_TO "%s", queue + strlen(QUEUE_REPLY_TO));
+        snprintf(path, sizeof path, "/queues/" QUEUE_REPLY_ALIAS "%s", queue + strlen(QUEUE_REPLY_TO));
         queue = path;
     }
     pn_terminus_set_address(dynamic, queue);

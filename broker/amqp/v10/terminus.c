@@ -93,7 +93,7 @@ bool terminus_parse(const char *prefix, const char *text, size_t size, struct te
         return true;
     if (skip(&text, &size, "/queues/")) {
         bool valid = terminus_decode(text, size, name);
-        message_reply_queue(name);
+        route_reply_queue(name);
         return valid && terminus_of_queue(prefix, name, out);
     }
     bool exchange = skip(&text, &size, "/exchanges/");
@@ -106,6 +106,8 @@ bool terminus_parse(const char *prefix, const char *text, size_t size, struct te
         return false;
     if (exchange)
         return set_exchange(prefix, name, out);
+    if (route_name_is_generated(QUEUE_REPLY_ALIAS, name, strlen(name)))
+        route_reply_queue(name);
     terminus_of_queue(prefix, name, out);
     if (!prefix[0] && name_valid(name) && !route_prefix_size(name)) { /* whatever name it was declared with */
         out->names_queue = strcmp(out->name, name) == 0;

@@ -56,8 +56,8 @@ static bool describe_queue(struct topology_request *r) {
 
 /* A responder asks whether its caller still waits. It has no right to see more. */
 static bool describe_reply_queue(struct topology_request *r) {
-    char name[sizeof MESSAGE_REPLY_TO + ROUTE_NAME_BYTES];
-    snprintf(name, sizeof name, MESSAGE_REPLY_TO "%s", r->q.queue.name + strlen(QUEUE_REPLY_TO));
+    char name[sizeof QUEUE_REPLY_ALIAS + ROUTE_NAME_BYTES];
+    snprintf(name, sizeof name, QUEUE_REPLY_ALIAS "%s", r->q.queue.name + strlen(QUEUE_REPLY_TO));
     size_t map = amqp_begin(&r->result, AMQP_MAP32);
     amqp_write_string(field(r, "name"), name);
     amqp_write_string(field(r, "vhost"), r->vhost);
@@ -75,7 +75,7 @@ static bool describe_reply_queue(struct topology_request *r) {
 
 static bool get_queue(struct topology_request *r) {
     r->q.passive = true;
-    if (message_reply_queue(r->q.queue.name))
+    if (route_reply_queue(r->q.queue.name))
         return declare_queue(&r->by, &r->q) && describe_reply_queue(r);
     return declare_queue(&r->by, &r->q) && describe_queue(r);
 }
