@@ -202,7 +202,7 @@ Test(upgrade, a_node_can_return_to_the_earlier_release_until_all_are_upgraded) {
     SHELL(c, 0, "mailroom node upgrade n1 --binary next");
     SHELL(c, 0, "mailroom node upgrade n3 --binary next");
     SHELL(c, 0, "mailroom cluster finish-upgrade");
-    UNTIL(c, shell(c, "test $(cat n?/level | grep -c '^8 ') = 3") == 0);
+    UNTIL(c, shell(c, "test $(cat n?/level | grep -c '^9 ') = 3") == 0);
     use_mailbox(4);
     SHELL(c, 1, "grep -h 'needs release level\\|unexpected frame' n*.log");
     SHELL(c, 1, "mailroom node upgrade n1 --binary earlier");

@@ -27,7 +27,7 @@ SLOW_CLUSTER_TESTS = ('admin_port', 'changes', 'collector', 'dashboard', 'dashbo
                       'packages', 'processes', 'quarantine', 'sizes', 'small_disk', 'tls', 'upgrade', 'year')
 TAKE_LONG = (*(f'cluster:{name}' for name in SLOW_CLUSTER_TESTS), *system.marked('slow'))
 FILE_SYSTEMS = ('xfs', 'ext4', 'btrfs')
-LAST_RELEASE = '0.5.0'
+LAST_RELEASE = '0.6.0'
 NEW_SEED = os.environ.get('TEST_SEED') or str(random.randrange(10 ** 4, 10 ** 9))
 TAKE_A_SEED = ('torture', 'mixed', 'library_threads', 'neighbours')
 READ_SOURCES = ('clang', 'lint', 'short-lint')  # they need the main build's generated files

@@ -245,7 +245,7 @@ class Generations(harness.Case):
         self.assertEqual((node.data / 'level').read_text().split()[0], '5')
         channel.connection.close()
         until(lambda: node.cli('cluster finish-upgrade', check=False).returncode == 0, 'the end of the trial')
-        until(lambda: (node.data / 'level').read_text().split()[0] == '8', 'the new release level')
+        until(lambda: (node.data / 'level').read_text().split()[0] == '9', 'the new release level')
 
 
 if __name__ == '__main__':

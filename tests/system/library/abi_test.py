@@ -169,6 +169,10 @@ class Programs(Case):
         found = self.copies_settings(earlier.V0_5, '-DPRIORITIES=4', earlier.V0_5.built / 'client/lib/libmailroom.so')
         self.assertEqual(found, [(3600000, 4)] * 3)
 
+    def test_a_program_of_0_6_passes_copied_settings_back(self):
+        found = self.copies_settings(earlier.V0_6, '-DPRIORITIES=4', earlier.V0_6.built / 'client/lib/libmailroom.so')
+        self.assertEqual(found, [(3600000, 4)] * 3)
+
     def test_an_object_of_0_1_links_with_the_static_library(self):
         libraries = harness.run(['pkg-config', '--variable=static_libs',
                                  harness.BUILD / 'meson-uninstalled/mailroom-uninstalled.pc']).stdout.split()

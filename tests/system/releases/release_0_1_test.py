@@ -14,7 +14,7 @@ import earlier
 from earlier import NEW_LIBRARY, with_new_library
 from harness import bodies
 
-LEVEL = '8'
+LEVEL = '9'
 NUMBERS = [str(i) for i in range(300)]
 PROPERTIES = dict(delivery_mode=2, priority=5, expiration='86400000', headers={'n': 7, 'list': [1, 'two']})
 

@@ -271,6 +271,9 @@ class Features(harness.Case):
     def test_from_0_5(self):
         self.round_trip(earlier.V0_5, 7)
 
+    def test_from_0_6(self):
+        self.round_trip(earlier.V0_6, 8)
+
     def test_annotations_route_from_the_end_of_the_trial_also_on_an_open_connection(self):
         earlier.V0_5.build()
         node = self.start(1, program=earlier.V0_5.mailroomd)['n1']

@@ -114,6 +114,9 @@ class Single(Machines):
         self.expect_suspect(node)
         self.expect_messages('three', 'four')
 
+    def test_power_cut_after_going_back_to_0_6(self):
+        self.power_cut_under(earlier.V0_6)
+
     def test_power_cut_after_going_back_to_0_5(self):
         self.power_cut_under(earlier.V0_5)
 

@@ -155,7 +155,7 @@ class StoppedPartitions(Damage):
         self.expect(without(4))
         self.await_counts(without_leader=0, under_replicated=0)
 
-    def test_the_last_release_is_compared_and_protected(self):
+    def test_release_0_5_is_compared_and_protected(self):
         earlier.V0_5.build()
         n1, n2, n3 = self.fill(program=earlier.V0_5.mailroomd)
         self.damage({n1: [1], n2: [2]})
