@@ -16,7 +16,7 @@ from .jobs import CORES, ROOT, Job
 
 ALL = ['unit', 'sim', 'cluster', 'system', 'file-systems', 'manual', 'torture', 'neighbours', 'lint', 'clang', 'asan',
        'tsan', 'fuzz']
-DEFAULT = ['unit', 'short-sim', 'nodes']
+DEFAULT = ['unit', 'short-sim', 'short-nodes']
 STRICT = '--strict'
 SELECTIONS = {'--all': [*ALL, STRICT], '--default': DEFAULT, '--quick': ['unit', 'short-sim', 'cluster:story']}
 # "nodes" has the tests of these suites, except the tests that take long, and the cases that need an earlier release.
@@ -26,6 +26,7 @@ SLOW_CLUSTER_TESTS = ('admin_port', 'changes', 'collector', 'dashboard', 'dashbo
                       'dashboard_settings_and_traffic', 'dispatch', 'durability', 'garbage', 'identity', 'monitoring',
                       'packages', 'processes', 'quarantine', 'sizes', 'small_disk', 'tls', 'upgrade', 'year')
 TAKE_LONG = (*(f'cluster:{name}' for name in SLOW_CLUSTER_TESTS), *system.marked('slow'))
+SHORT_NODES = ('manual:README.md', 'cluster:story', *system.marked('default'))
 FILE_SYSTEMS = ('xfs', 'ext4', 'btrfs')
 LAST_RELEASE = '0.6.0'
 NEW_SEED = os.environ.get('TEST_SEED') or str(random.randrange(10 ** 4, 10 ** 9))
@@ -48,8 +49,9 @@ WITH_NODES = ('library_threads', 'library_worker')  # their programs have the sa
 SANITIZED_NODES = 'asan:random_clients'
 NODES = ['broker/mailroomd', 'client/cli/mailroom']
 PACKAGES: dict[str, list[str]] = {
+    'cluster:story': [],
     'unit': [], 'sim': [], 'short-sim': [], 'more-sim': [], 'nodes': ['nodes'], 'lint': ['lint'],
-    'short-lint': ['lint'], 'clang': ['clang'], 'fuzz': ['clang', 'ccache']}
+    'short-nodes': ['basic'], 'short-lint': ['lint'], 'clang': ['clang'], 'fuzz': ['clang', 'ccache']}
 SLOWER = 5  # multiplies the timeouts of meson.build: they only end a test that hangs
 BUILDS_FIRST = 10_000
 
@@ -136,6 +138,7 @@ def short_suites(jobs: list[Job], folder: str) -> dict[str, list[Job]]:
     torture = next(job for job in jobs if job.name == 'torture:torture')
     return {'short-sim': [Job('sim:short', [f'{folder}/tests/sim/sim', '--seeds', '200'], 'computes')],
             'more-sim': simulations(folder, 'more', '201'),
+            'short-nodes': [with_releases(job, '') for job in nodes if job.name in SHORT_NODES],
             'nodes': [with_releases(job, '') for job in nodes],
             'last-release': [with_releases(job, LAST_RELEASE) for job in nodes if needs_releases(job)],
             'short-torture': [replace(torture, command=[*torture.command, '--seconds', '30', '--seed', '1'])]}

@@ -3,7 +3,8 @@
 
 A test marks itself with a line "# tests/run: MARK...":
 
-    slow            the default selection and CI leave the test out
+    default         tests/run without a name runs the test, with the group "basic" of deploy/packages
+    slow            CI leaves the test out
     alone           the test needs idle cores
     file-systems    --all also runs the test on XFS, ext4 and btrfs
 """
@@ -16,7 +17,7 @@ from typing import NamedTuple
 from .jobs import ROOT
 
 FOLDER = ROOT / 'tests/system'
-MARKS = {'slow', 'alone', 'file-systems'}
+MARKS = {'default', 'slow', 'alone', 'file-systems'}
 # These tests also run by their former names.
 FORMER_NAMES = {
     'copy_pacing': 'pacing',

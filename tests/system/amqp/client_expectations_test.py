@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """Details of flow control, of the order of replies and of error texts, without which real clients stall."""
 
 import contextlib

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """With amqp.convert_messages, a message means the same in AMQP 0-9-1 and 1.0. Without it, fields stay text."""
 
 import base64

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """A client repeats its declarations while its old exclusive queue ends, and takes auto-delete exchanges with it."""
 
 import pika

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """Export and import of messages and definitions, and RabbitMQ's definitions.json."""
 
 import base64

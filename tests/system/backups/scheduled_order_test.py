@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """The place of scheduled messages in backups and exports."""
 
 import json

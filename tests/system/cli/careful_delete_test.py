@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """The conditions and warnings of a deletion cover all that it would remove."""
 
 import harness

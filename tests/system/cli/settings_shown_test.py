@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """A setting is shown as it acts, and a change says when a mailbox begins to drop messages."""
 
 import json

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """Where a queue's leader starts and stays, which decides how many round trips a confirm takes."""
 
 import collections

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """Dead letters arrive after a recovery, and one that does not fit stops no other."""
 
 import harness

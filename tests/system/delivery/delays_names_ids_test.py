@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """Delays, names and ids mean the same on every path, or the difference is reported."""
 
 import pika

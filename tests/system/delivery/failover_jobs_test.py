@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """Each feature of a job queue holds through kill -9 of its leader, and then of all nodes.
 
 A scenario is a generator: it prepares its mailboxes, and each `yield` is a failure. All share the failures.

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """Changes of exchanges travel as changes, and only to those whom they concern."""
 
 import contextlib

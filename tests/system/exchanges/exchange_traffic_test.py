@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """The counts of exchanges: from each protocol and node, in each view, and only for those who may see them."""
 
 import json

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """The management API's connections, channels, consumers, figures and health checks."""
 
 import contextlib

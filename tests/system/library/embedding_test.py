@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """The library inside a program that has signals, limits, children and plugins of its own: tests/long/embedding/."""
 
 import shutil

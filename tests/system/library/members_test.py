@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """A client knows the current nodes of its cluster. Only an address from its program leads it into another cluster."""
 
 import subprocess

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """The table of exchanges counts in limits.memory."""
 
 import json

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """Virtual hosts: their records, their limits of queues and bindings, and their end."""
 
 import concurrent.futures

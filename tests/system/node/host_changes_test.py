@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """The host changes while its node is stopped: the run folder vanishes, or cores are added."""
 
 import os

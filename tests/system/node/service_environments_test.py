@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """A node as a service, as process 1 of a container, and on a machine with a wrong clock or many CPUs."""
 
 import os

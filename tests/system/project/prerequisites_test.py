@@ -120,6 +120,14 @@ class WithDpkg(System):
         self.assertCountEqual(self.packages(*suites.packages(suites.ALL, strict=True)).stderr.split(':')[-1].split(),
                               ['debhelper', 'chromium', 'clang', 'clang-format', 'clang-tidy', 'mypy'])
 
+    def test_the_default_tests_install_only_what_they_run(self):
+        self.program('id', 'echo 1000')
+        self.program('dpkg-query', 'exit 1')
+        build, tests = (set(self.packages(*groups).stderr.split(':')[-1].split())
+                        for groups in (['build'], suites.packages(suites.DEFAULT, strict=False)))
+        self.assertEqual(tests - build,
+                         {'libcriterion-dev', 'prometheus', 'iproute2', 'python3-pika', 'python3-qpid-proton'})
+
     def test_an_old_library_is_named(self):
         self.library('jansson', '2.13.1')
         self.assertEqual(self.unmet(), ['library jansson 2.14 or later: found 2.13.1'])

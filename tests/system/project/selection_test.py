@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """The names by which tests/run selects system tests."""
 
 import sys
@@ -27,6 +28,16 @@ class Selection(unittest.TestCase):
         for name, former in system.FORMER_NAMES.items():
             self.assertEqual(selected(former), [name])
             self.assertIn(name, selected(f'system:{former}'))
+
+    def test_the_default_has_a_few_tests_of_each_subject(self):
+        for subject in set(system.SUBJECTS) - {'releases'}:  # these would have to build an earlier release
+            chosen = [name for name in suites.SHORT_NODES if suites.selects(f'system:{subject}', name)]
+            self.assertIn(len(chosen), (2, 3), subject)
+
+    def test_a_file_system_takes_a_test_or_a_subject(self):
+        job, = suites.file_system_tests('xfs:reboot', 'build')
+        self.assertEqual((job.name, job.environment['TEST_FILE_SYSTEM']), ('xfs:reboot', 'xfs'))
+        self.assertEqual(len(suites.file_system_tests('btrfs:storage', 'build')), len(selected('system:storage')))
 
     def test_marks_reach_the_runner(self):
         self.assertIn('system:balance', suites.TAKE_LONG)

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """The table of states is their only home in C, and the manual agrees with it."""
 
 import re

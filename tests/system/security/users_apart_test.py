@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """Users stay apart: rights on the default virtual host alone, and names that the broker generates."""
 
 import pika

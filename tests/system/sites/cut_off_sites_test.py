@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """amqp.close_when_cut_off in a cluster with a standby site."""
 
 import pika

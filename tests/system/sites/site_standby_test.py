@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """A standby site with real nodes: how it joins, that nothing waits for it, and the planned switch."""
 
 import json

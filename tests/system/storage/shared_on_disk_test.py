@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """A body that goes to many queues is stored once by each shard, and counts once for each queue."""
 import contextlib
 import os

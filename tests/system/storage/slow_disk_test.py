@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """`cluster status` warns of a disk whose syncs take long."""
 import re
 

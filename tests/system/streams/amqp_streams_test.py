@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """Reading streams over AMQP 0-9-1 (pika) and 1.0 (Qpid Proton)."""
 
 import contextlib

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: default
 """A reader that runs while its cluster is restored from a copy gets every new message, and is told."""
 
 import shutil
