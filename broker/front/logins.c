@@ -413,7 +413,8 @@ void logins_check(struct logins *l, const char *user, const char *secret, const 
     release_left(l);
     pthread_mutex_lock(&l->lock);
     struct login *known = find(l, user, secret, remote);
-    bool usable = known && known->until_ms && !proxy_is_expelled(known->client);
+    bool usable =
+        known && known->until_ms && !proxy_is_expelled(known->client) && !proxy_is_doubted(known->client);
     int state = usable ? mr_client_wait(known->client, 0, NULL) : MR_ELOGIN;
     if (state == MR_OK) /* the gateway closes the connection of a login that has become invalid */
         known->until_ms = now_ms() + LOGINS_KEPT_MS;

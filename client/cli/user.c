@@ -17,7 +17,7 @@
 #include "base/xalloc.h"
 #include "client/cli/user.h"
 #include "model/credentials_file.h"
-#include "model/password.h"
+#include "model/password_hash.h"
 
 enum { PATH_BYTES_MAX = 4096 };
 
@@ -55,8 +55,8 @@ struct rights_args {
     uint64_t mailboxes_max, bytes_max; /* limits for the `manage` patterns */
     bool admin, observe, no_admin, no_observe;
     bool impersonate, local, no_impersonate, no_local;
-    bool password; /* read one; then its key and label: */
-    char key[LOGIN_TEXT_BYTES], label[PASSWORD_LABEL_BYTES];
+    bool password; /* read one into `typed` */
+    struct password typed;
 };
 
 enum { RIGHTS_ARGS = 16 };
@@ -99,16 +99,8 @@ static const char *type_password(struct password *out) {
 }
 
 static int read_password(const struct cli *cli, struct rights_args *r) {
-    struct password p = {0};
-    uint8_t key[USER_KEY_BYTES];
-    const char *wrong = type_password(&p);
-    bool made = !wrong && password_create(&p, r->label);
-    login_public(&p.secret, key);
-    login_key_text(key, r->key);
-    explicit_bzero(&p, sizeof p);
-    if (wrong)
-        return args_wrong(cli, "--password", "%s", wrong);
-    return made ? EXIT_DONE : cli_failed(cli, MR_ENOMEMORY, "a password needs 64 MiB of memory");
+    const char *wrong = type_password(&r->typed);
+    return wrong ? args_wrong(cli, "--password", "%s", wrong) : EXIT_DONE;
 }
 
 static int rights_check(const struct cli *cli, const char *user, struct rights_args *r) {
@@ -156,6 +148,7 @@ struct draft {
     mr_user_limits limits;
     mr_user_key keys[USER_KEYS_MAX + 1];
     mr_user_rule rules[RIGHTS * USER_RULES_MAX + USER_RULES_MAX];
+    char password_key[LOGIN_TEXT_BYTES], password_label[NAME_BYTES_MAX + 1]; /* for one of `keys` */
 };
 
 static void draft_init(struct draft *d, const mr_user *from) {
@@ -180,16 +173,24 @@ static void rule_add(struct draft *d, uint32_t right, const char *pattern) {
 }
 
 /* The new password replaces the old one. */
-static void password_apply(struct draft *d, const struct rights_args *r) {
+static int password_apply(const struct cli *cli, struct draft *d, struct password *typed) {
+    struct user_key key = {0};
     size_t i = 0;
     while (i < d->user.keys_count && !password_label_parse(d->keys[i].label, NULL))
         i++;
-    d->keys[i] = (mr_user_key){r->key, r->label, 0};
+    if (i < d->user.keys_count && login_key_parse(d->keys[i].key, key.key))
+        name_copy(key.label, d->keys[i].label);
+    if (!password_set(typed, &key))
+        return cli_failed(cli, MR_ENOMEMORY, "a password needs 64 MiB of memory");
+    login_key_text(key.key, d->password_key);
+    name_copy(d->password_label, key.label);
+    d->keys[i] = (mr_user_key){d->password_key, d->password_label, 0};
     d->user.keys_count += i == d->user.keys_count;
+    return EXIT_DONE;
 }
 
 /* New patterns for a right replace all earlier ones. */
-static void rights_apply(struct draft *d, const struct rights_args *r) {
+static int rights_apply(const struct cli *cli, struct draft *d, struct rights_args *r) {
     size_t kept = 0;
     for (size_t i = 0; i < d->user.rules_count; i++) {
         for (int k = 0; k < RIGHTS; k++)
@@ -217,8 +218,7 @@ static void rights_apply(struct draft *d, const struct rights_args *r) {
         d->limits.connections = r->connections.most;
     if (r->channels.given)
         d->limits.channels = r->channels.most;
-    if (r->password)
-        password_apply(d, r);
+    return r->password ? password_apply(cli, d, &r->typed) : EXIT_DONE;
 }
 
 /* ---- credentials files ---- */
@@ -366,7 +366,10 @@ static int create(struct cli *cli, char **argv) {
     if (code != EXIT_DONE)
         return code;
     draft_init(&d, &(mr_user){.name = p.items[0]});
-    rights_apply(&d, &rights);
+    code = rights_apply(cli, &d, &rights);
+    explicit_bzero(&rights.typed, sizeof rights.typed);
+    if (code != EXIT_DONE)
+        return code;
     if (!anonymous && (path || !rights.password))
         return create_with_key(cli, &d, path);
     mr_error error;
@@ -398,7 +401,7 @@ static int change(struct cli *cli, const char *name, int (*edit)(struct cli *cli
 }
 
 struct rights_edit {
-    const struct rights_args *rights;
+    struct rights_args *rights;
     char lost[1024]; /* the patterns that new ones replace, as options; cut if they are many */
 };
 
@@ -424,8 +427,7 @@ static int edit_rights(struct cli *cli, struct draft *d, void *ctx) {
             if (rule->rights & 1u << k && is_replaced(e->rights, k, rule->pattern))
                 snprintf(e->lost + used, sizeof e->lost - used, " --%s '%s'", right_names[k], rule->pattern);
         }
-    rights_apply(d, e->rights);
-    return EXIT_DONE;
+    return rights_apply(cli, d, e->rights);
 }
 
 static int update(struct cli *cli, char **argv) {
@@ -449,6 +451,7 @@ static int update(struct cli *cli, char **argv) {
     struct rights_edit edit = {.rights = &rights};
     if (code == EXIT_DONE)
         code = change(cli, p.items[0], edit_rights, &edit, &error);
+    explicit_bzero(&rights.typed, sizeof rights.typed);
     if (code != EXIT_DONE)
         return code;
     if (error.code == MR_OK && edit.lost[0] && !cli->json)

@@ -47,7 +47,7 @@ struct apply {
     bool vhosts_optional; /* a user who may not change them still imports the rest */
     bool writes;          /* the second pass */
     bool imports_users;   /* they are from RabbitMQ's file */
-    json_t *passwords;    /* passwords.c: keys by user; the document owns it */
+    json_t *passwords;    /* passwords.c: the computed keys; the document owns it */
     mr_error error;       /* of a request; it ends the pass */
 };
 

@@ -6,8 +6,8 @@
 #include "client/definitions/apply.h"
 #include "model/password_hash.h"
 
-/* salt: of the key that is found. */
-static bool find_password(const struct user *has, struct user_key *out, uint8_t salt[PASSWORD_SALT_BYTES]) {
+/* salt: of the key that is found; may be NULL. */
+static bool find_password(const struct user *has, struct user_key *out, uint8_t *salt) {
     for (size_t i = 0; has && i < has->keys_count; i++)
         if (password_label_parse(has->keys[i].label, salt)) {
             name_copy(out->label, has->keys[i].label);
@@ -42,14 +42,9 @@ static void key_of_hash(struct apply *a, const struct password_hash *hash, const
 
 static bool key_of_text(const char *text, const struct user *has, struct user_key *key) {
     struct password p = {0};
-    uint8_t salt[PASSWORD_SALT_BYTES], stretched[USER_KEY_BYTES];
     snprintf(p.text, sizeof p.text, "%s", text);
-    bool same =
-        find_password(has, key, salt) && !password_label_method(key->label) && password_stretch(&p, salt);
-    login_public(&p.secret, stretched);
-    same = same && memcmp(stretched, key->key, sizeof stretched) == 0;
-    bool made = same || password_create(&p, key->label);
-    login_public(&p.secret, key->key);
+    find_password(has, key, NULL);
+    bool made = password_set(&p, key);
     explicit_bzero(&p, sizeof p);
     return made;
 }
@@ -85,19 +80,24 @@ static json_t *compute(struct apply *a, const char *name, json_t *user, const st
         document_error(d, user, "%s: %s", text ? "password" : "password-hash", wrong);
         return NULL;
     }
-    if (text && password_fault(text))
+    if (text && password_fault(text) && !a->writes)
         apply_warn(a, "user %s: %s; it works all the same", name, password_fault(text));
     login_key_text(key.key, public);
     return json_pack("[s, s]", public, key.label);
 }
 
+/* A key is computed again if another client has set a password meanwhile, which may be the same one. */
 bool passwords_read(struct apply *a, const char *name, json_t *user, const struct user *has,
                     struct user_key *out) {
+    struct user_key present = {0};
+    char id[2 * (NAME_BYTES_MAX + 1)];
+    find_password(has, &present, NULL);
+    snprintf(id, sizeof id, "%s %s", present.label, name);
     if (!a->passwords)
         a->passwords = document_keep(a->document, json_object(), 0);
-    json_t *key = json_object_get(a->passwords, name);
+    json_t *key = json_object_get(a->passwords, id);
     if (!key && (key = compute(a, name, user, has)))
-        json_object_set_new(a->passwords, name, key);
+        json_object_set_new_nocheck(a->passwords, id, key);
     if (!key)
         return false;
     *out = (struct user_key){0};

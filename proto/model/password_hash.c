@@ -107,3 +107,28 @@ bool password_hash_is_known(const struct password_hash *h, const struct user_key
         return memcmp(digest.key, key->key, sizeof digest.key) == 0;
     return check && check == password_hash_check(&digest, key->key);
 }
+
+/* The password must be stretched with the salt of the key. */
+static bool is_password_of(const struct password *p, const struct user_key *key) {
+    uint8_t public[USER_KEY_BYTES];
+    struct password_hash hash;
+    if (method_of(key)) {
+        password_hash_compute(key, p->text, strlen(p->text), &hash);
+        return password_hash_fits(key, hash.bytes, hash.size);
+    }
+    login_public(&p->secret, public);
+    return memcmp(public, key->key, sizeof public) == 0;
+}
+
+bool password_set(struct password *p, struct user_key *key) {
+    uint8_t salt[PASSWORD_SALT_BYTES];
+    bool has_salt = password_label_parse(key->label, salt);
+    if (has_salt && !password_stretch(p, salt))
+        return false;
+    if (has_salt && is_password_of(p, key))
+        key->label[PASSWORD_LABEL_BYTES - 1] = 0;
+    else if (!password_create(p, key->label))
+        return false;
+    login_public(&p->secret, key->key);
+    return true;
+}

@@ -40,4 +40,8 @@ uint64_t password_hash_check(const struct user_key *digest, const uint8_t key[US
 /* True if the password of a user with this key and this hash_check is known to be that of the hash. */
 bool password_hash_is_known(const struct password_hash *h, const struct user_key *key, uint64_t check);
 
+/* Makes *key the key of the password. On entry, *key is the user's present key or digest, or is empty. An
+ * unchanged password keeps its salt, and so the key that its sessions use. False: out of memory. */
+bool password_set(struct password *p, struct user_key *key);
+
 #endif

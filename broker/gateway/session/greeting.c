@@ -147,6 +147,7 @@ static void refuse(struct session *s, enum err code) {
     char host[LINK_PEER_BYTES];
     const Mr__Login *login = s->own->hello->login;
     const char *text = code == ERR_UNAVAILABLE ? TEXT_CATCHING_UP
+                       : code == ERR_STALE     ? TEXT_PROVE_AGAIN
                        : login                 ? err_text(ERR_LOGIN)
                                : "login required: this cluster accepts only clients with credentials";
     if (code == ERR_LOGIN)
@@ -235,6 +236,11 @@ void greeting_reply(struct session *s) {
         admit(s);
         return;
     }
+    if (e == ERR_STALE) { /* this reply tells nothing about the password, so it needs no delay */
+        refuse(s, e);
+        free_hello(s);
+        return;
+    }
     if (!s->own->stranger)
         stranger_add(s);
     usec_t now = loop_now(g->loop), wait = LOGIN_REFUSAL_US;
@@ -264,6 +270,7 @@ void on_login_ask(void *ctx, struct link *link, const void *header, struct body 
     } else if (!g->map.known) {
         session_end(s, ERR_UNAVAILABLE, TEXT_CATCHING_UP);
     } else {
+        s->own->has_salt = true;
         s->own->salt_unsure = map_lacks(&g->map) != ERR_NOT_FOUND;
         password_salt(&g->sessions->users, m->user, g->cluster_id, s->own->salt);
         SEND(link, login_terms, .salt = {sizeof s->own->salt, s->own->salt},

@@ -69,6 +69,7 @@ bool rights_update(struct session *s) {
         s->rights = (struct rights){.stored = u, .of_cluster = true};
     else
         return false;
+    s->own->hash_check = u ? u->hash_check : 0;
     s->rights.all = rights_allow(s, MAY_DO_ALL, "");
     return true;
 }
@@ -76,6 +77,15 @@ bool rights_update(struct session *s) {
 static bool signature_valid(const struct session *s, const Mr__Login *l) {
     return user_name_valid(l->user) && l->key.len == USER_KEY_BYTES && s->own->has_binding &&
            login_verify(l->key.data, s->own->binding, l->user, l->signature.data, l->signature.len);
+}
+
+/* A key from an earlier salt must not replace an imported hash: no later login would arrive at that key. */
+static bool salt_outdated(const struct session *s, const char *user) {
+    uint8_t salt[PASSWORD_SALT_BYTES];
+    if (!s->own->has_salt)
+        return false;
+    password_salt(&s->gateway->sessions->users, user, s->gateway->cluster_id, salt);
+    return memcmp(salt, s->own->salt, sizeof salt) != 0;
 }
 
 enum err rights_login(struct session *s, const Mr__Login *login) {
@@ -93,6 +103,8 @@ enum err rights_login(struct session *s, const Mr__Login *login) {
     }
     if (login && !signature_valid(s, login))
         return ERR_LOGIN;
+    if (login && salt_outdated(s, login->user))
+        return ERR_STALE;
     snprintf(s->user, sizeof s->user, "%s", login ? login->user : USER_ANONYMOUS);
     if (login)
         memcpy(s->own->key, login->key.data, USER_KEY_BYTES);
@@ -131,12 +143,14 @@ void rights_tell(struct session *s) {
 
 /* ---- changes of users ---- */
 
-/* An import has put a hash with the same salt in place of the session's key. It may be the same password. */
+/* True if an imported hash has replaced the password of an amqp or admin process. Only a new login shows
+ * whether the password is the same. A node that was behind may see only the key after the hash. */
 static bool may_prove_again(const struct session *s) {
-    const struct user_key *digest = password_hash_of(users_find(&s->gateway->sessions->users, s->user));
-    uint8_t salt[PASSWORD_SALT_BYTES];
-    return s->internal && digest && password_label_parse(digest->label, salt) &&
-           memcmp(salt, s->own->salt, sizeof salt) == 0;
+    const struct user *u = users_find(&s->gateway->sessions->users, s->user);
+    if (!u || !s->own->has_salt || !address_fits(s, u))
+        return false;
+    bool imported = password_hash_of(u) || u->hash_check != s->own->hash_check;
+    return imported && (s->internal || s->own->of_node);
 }
 
 static void end_invalid_login(struct session *s) {
@@ -145,7 +159,7 @@ static void end_invalid_login(struct session *s) {
         return;
     s->gateway->handlers->login_revoked(s);
     if (may_prove_again(s)) {
-        session_end(s, ERR_CLOSED, "the password has to be checked again");
+        session_end(s, ERR_STALE, TEXT_PROVE_AGAIN);
         return;
     }
     log_event(LOG_WARN, EVENT_USER_EXPELLED, s->user,

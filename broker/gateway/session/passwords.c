@@ -21,6 +21,8 @@ struct replacement {
 };
 
 static void forget(struct passwords *all, struct replacement *r) {
+    if (r == all->due) /* a late response must not count for the next one */
+        all->request = 0;
     HASH_DEL(all->due, r);
     explicit_bzero(r, sizeof *r);
     free(r);
@@ -71,6 +73,10 @@ const struct user_key *passwords_check(struct gateway *g, const Mr__Login *login
     password_hash_compute(digest, login->password.data, login->password.len, &r->hash);
     bool right = is_due(g, r);
     HASH_FIND_STR(all->due, r->user, known);
+    if (right && known && memcmp(known->key, r->key, sizeof r->key) != 0) { /* from an earlier hash */
+        forget(all, known);
+        known = NULL;
+    }
     if (!right || known) {
         explicit_bzero(r, sizeof *r);
         free(r);
@@ -78,7 +84,7 @@ const struct user_key *passwords_check(struct gateway *g, const Mr__Login *login
     }
     HASH_ADD_STR(all->due, user, r);
     all->timer.fire = on_timer;
-    if (!loop_timer_started(&all->timer))
+    if (all->due == r || !loop_timer_started(&all->timer))
         loop_timer_start(g->loop, &all->timer, loop_now(g->loop));
     return digest;
 }

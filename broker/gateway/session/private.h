@@ -24,6 +24,8 @@ enum {
     LOGIN_COUNTERS_BITS = 10
 };
 
+#define TEXT_PROVE_AGAIN "the password has to be checked again"
+
 #define SESSION_MAP_WAIT_US (2 * USEC_S) /* how long a HELLO waits for the first map */
 
 /* For a client that has announced no deadline (wire/silence.h), and for a frame that is held. */
@@ -50,7 +52,8 @@ struct session_private {
     bool without_tls;                     /* although the node has certificates; counted */
     bool has_binding;                     /* the link has TLS or a local socket */
     uint8_t binding[LOGIN_BINDING_BYTES]; /* what the login must sign */
-    uint8_t salt[PASSWORD_SALT_BYTES];    /* as told to a client with a password */
+    bool has_salt;                        /* the client logs in with a password */
+    uint8_t salt[PASSWORD_SALT_BYTES];    /* as told to that client */
     bool salt_unsure;                     /* the salt was told while the map was not confirmed */
     Mr__Hello *hello;                     /* waits for the first map, or for its refusal; NULL: none */
     struct loop_timer refusal;            /* delays the refusal of a wrong login */
@@ -62,6 +65,7 @@ struct session_private {
     uint8_t key[USER_KEY_BYTES];
     bool has_digest; /* the login had the password of the imported hash `digest` */
     uint8_t digest[USER_KEY_BYTES];
+    uint64_t hash_check;  /* of the user, when the login was last found valid */
     bool rights_due;      /* set by rights_check_later */
     uint64_t rights_told; /* the digest of the user that the client knows */
     const char *action;   /* the request that is being denied; NULL: none */
@@ -160,7 +164,8 @@ void greeting_end(struct session *s);
 
 /* ---- logins.c ---- */
 /* Sets the session's user and rights. NULL: the client does not log in. ERR_LOGIN: refused;
- * ERR_UNAVAILABLE: refused, but this node may not know all users yet. */
+ * ERR_UNAVAILABLE: refused, but this node may not know all users yet; ERR_STALE: the client has to ask for
+ * the salt again. */
 enum err rights_login(struct session *s, const Mr__Login *login);
 /* Updates the session's rights from the table of users. False: the user or the key was removed. */
 bool rights_update(struct session *s);

@@ -123,6 +123,13 @@ bool proxy_is_expelled(mr_client *client) {
     return expelled;
 }
 
+bool proxy_is_doubted(mr_client *client) {
+    client_lock(client);
+    bool doubted = session_login_status(client).doubted;
+    client_unlock(client);
+    return doubted;
+}
+
 bool proxy_probe_gateway(mr_client *client) {
     client_lock(client);
     bool succeeded = session_probe_gateway(client);

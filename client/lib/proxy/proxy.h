@@ -67,6 +67,8 @@ void proxy_user_unlock(mr_client *client);
 
 /* True from when a gateway has ended the session because of its login, until a gateway admits it again. */
 bool proxy_is_expelled(mr_client *client);
+/* True while the client has to show that its password fits a newly imported hash. */
+bool proxy_is_doubted(mr_client *client);
 
 /* Asks the client's gateway whether it reaches the cluster, without waiting for the answer. Returns true if
  * the gateway has said yes since the previous call. */

@@ -293,6 +293,12 @@ void connector_lost(mr_client *c, bool lasted, usec_t now) {
         connector_advance(k);
 }
 
+/* The same server comes next, because other nodes may not know the user's new salt yet. */
+void connector_repeat(struct connector *k, usec_t now) {
+    k->begun = false;
+    k->dial_at = now + CONNECT_PAUSE_MIN_USEC;
+}
+
 void connector_goaway(struct connector *k) {
     if (!k->returning)
         connector_advance(k);

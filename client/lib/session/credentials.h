@@ -27,6 +27,7 @@ struct credentials {
     bool told_stored; /* the node has reached no majority since its start */
     bool told_of_node;
     bool expelled;       /* a gateway has ended the session because of its login */
+    bool doubted;        /* a gateway wants to check the password again, and none has admitted it since */
     bool for_remote;     /* sent as Hello.for_remote */
     bool forwards;       /* the password may be sent: model/password_hash.h */
     bool reading_system; /* a thread reads them again */

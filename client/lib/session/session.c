@@ -154,6 +154,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     c->sessions->next = NULL;
     c->sessions->opened++;
     c->sessions->credentials.expelled = false;
+    c->sessions->credentials.doubted = false;
     c->sessions->trouble[0] = 0;
     connector_opened(&c->sessions->connector);
     k->gateway = gateway;
@@ -185,11 +186,14 @@ static void session_denied(struct session *s, int code, const char *text) {
         c->sessions->connector.local == LOCAL_CONNECTED; /* the gateway has not seen the login */
     if (s == c->sessions->next && (c->sessions->connector.returning || before_challenge))
         return;
+    s->proves_again = code == MR_ESTALE;
+    c->sessions->credentials.doubted |= s->proves_again;
     bool proxy_away = session_token && s == c->sessions->next &&
                       c->sessions->connector.at >= c->sessions->connector.configured;
     if (proxy_away && code == MR_ELOGIN) { /* its own node may still accept the login */
         c->sessions->connector.stays_home = true;
-        return;
+        if (!c->sessions->credentials.doubted)
+            return;
     }
     c->sessions->credentials.expelled |=
         code == MR_ELOGIN && c->sessions->opened && (s == c->sessions->open || !c->sessions->open);
@@ -408,11 +412,16 @@ static void session_gone(struct session *s, const char *text) {
         c->sessions->open = NULL;
         notice_disconnected(c, MR_ECLOSED);
         session_resend_all(c);
-        connector_lost(c, now - s->since > SESSION_LASTED_USEC, now);
+        if (s->proves_again && !c->sessions->next)
+            connector_repeat(&c->sessions->connector, now);
+        else
+            connector_lost(c, now - s->since > SESSION_LASTED_USEC, now);
     } else {
         c->sessions->next = NULL;
         if (c->sessions->refused.code)
             connector_refused(c, now);
+        else if (s->proves_again)
+            connector_repeat(&c->sessions->connector, now);
         else
             connector_failed(c, now);
     }

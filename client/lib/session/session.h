@@ -75,6 +75,7 @@ struct login_status {
     bool user_is_stored;              /* the node has reached no majority since its start */
     bool user_is_of_node;             /* Rights.of_node */
     bool expelled;                    /* a gateway has ended the session because of its login */
+    bool doubted;                     /* the password has to be checked again */
     uint64_t password_turn;           /* in which the password was stretched; 0: none */
 };
 struct login_status session_login_status(const mr_client *c);

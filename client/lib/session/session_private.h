@@ -52,6 +52,7 @@ struct session { /* one connection; there are two while the client moves to anot
     usec_t stretch_since;            /* not 0: HELLO waits until the password is stretched with `salt` */
     uint8_t salt[PASSWORD_SALT_BYTES];
     bool has_hashes;           /* of LOGIN_TERMS */
+    bool proves_again;         /* the gateway has ended this session to check the password with a new salt */
     struct remote_clock clock; /* of the gateway */
     char address[ADDRESS_BYTES_MAX];
     struct session_limits limits;
@@ -96,6 +97,7 @@ void connector_goaway(struct connector *k); /* the gateway sent GOAWAY */
 void connector_note_serving(struct connector *k, char *const *addresses, size_t count);
 void connector_opened(struct connector *k);
 void connector_lost(mr_client *c, bool lasted, usec_t now);
+void connector_repeat(struct connector *k, usec_t now);
 
 /* calls.c */
 void calls_lost(mr_client *c);

@@ -33,6 +33,7 @@ struct login_status session_login_status(const mr_client *c) {
                                  .user_is_stored = k->told_stored,
                                  .user_is_of_node = k->told_of_node,
                                  .expelled = k->expelled,
+                                 .doubted = k->doubted,
                                  .password_turn = k->password ? k->password->turn : 0};
 }
 
