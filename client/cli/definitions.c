@@ -132,6 +132,7 @@ int definitions_apply_and_print(struct cli *cli, struct document *d, const struc
                                                 .keeps = mode->keeps,
                                                 .restoring = mode->restoring,
                                                 .keeps_declared = mode->keeps_declared,
+                                                .keeps_password = mode->keeps_password,
                                                 .agrees = mode->yes ? NULL : agrees,
                                                 .on_change = mode->result || cli->json ? NULL : print_change,
                                                 .arg = cli};
@@ -160,7 +161,10 @@ int definitions_apply_and_print(struct cli *cli, struct document *d, const struc
 static int run_apply(struct cli *cli, char **argv) {
     struct apply_mode mode = {0};
     const struct arg args[] = {
-        CONSENT_ARGS(mode), {"--at-start", ARG_FLAG, &mode.keeps_declared}, {.kind = ARG_END}};
+        CONSENT_ARGS(mode),
+        {"--at-start", ARG_FLAG, &mode.keeps_declared},
+        {"--keep-password", ARG_TEXT, &mode.keeps_password, .expected = "the name of a user"},
+        {.kind = ARG_END}};
     struct positionals p;
     int code = args_parse(cli, args, argv, &p);
     if (code == EXIT_DONE)
@@ -185,11 +189,12 @@ const struct command command_definitions_export = {
     "their public keys, so their credentials and passwords stay valid.\n",
     run_export};
 const struct command command_definitions_apply = {
-    "definitions apply", "FILE" CONSENT_USAGE " [--at-start]",
+    "definitions apply", "FILE" CONSENT_USAGE " [--at-start] [--keep-password USER]",
     "create and update what a definitions file describes\n"
     "Checks the whole file first, and can be repeated. Anything that it does not name stays as it is.\n"
     "FILE is YAML or JSON as 'definitions export' prints it, or the definitions.json of RabbitMQ;\n"
     "- is standard input.\n" CONSENT_HELP
     "  --at-start           for a file that is applied at each start: leave out changes that would remove\n"
-    "                       messages. RabbitMQ's file also leaves existing queues and exchanges alone\n",
+    "                       messages. RabbitMQ's file also leaves existing queues and exchanges alone\n"
+    "  --keep-password USER if this user exists, its password stays as it is\n",
     run_apply};

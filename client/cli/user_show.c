@@ -50,6 +50,23 @@ static void print_rights(const mr_user *u) {
     printf("%s\n", *between || a->permissions_count ? "" : "none");
 }
 
+/* Each creation, change and deletion raises the version of the table by one. An empty list has no version. */
+static int list_json(const struct cli *cli, const mr_user_list *all) {
+    struct users table = {0};
+    mr_error error;
+    bool edited;
+    if (all->count)
+        edited = all->users[0]->version != all->count;
+    else if (internal_users(cli->client, "", MR_TIMEOUT_DEFAULT, &table, &error) == MR_OK)
+        edited = table.version != table.count;
+    else
+        return cli_fail(cli, &error);
+    users_free(&table);
+    json_t *json = json_users(all);
+    json_object_set_new(json, "edited", json_boolean(edited));
+    return json_print(json);
+}
+
 static int list(struct cli *cli, char **argv) {
     struct positionals p;
     const mr_user_list *all;
@@ -60,7 +77,7 @@ static int list(struct cli *cli, char **argv) {
     if (mr_users(cli->client, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
         return cli_fail(cli, &error);
     if (cli->json) {
-        code = json_print(json_users(all));
+        code = list_json(cli, all);
     } else if (all->count) {
         printf("%-*s %4s  %s\n", NAME_COLUMNS, "NAME", "KEYS", "RIGHTS");
         for (size_t i = 0; i < all->count; i++) {
@@ -131,7 +148,8 @@ static int show(struct cli *cli, char **argv) {
 const struct command command_user_list = {
     "user list", "",
     "list the users and their rights\n"
-    "Administrators named in the nodes' own files 'administrators' are not listed.\n",
+    "Administrators named in the nodes' own files 'administrators' are not listed.\n"
+    "With --json, 'edited' tells whether a user of the cluster has ever been changed or deleted.\n",
     list};
 const struct command command_user_show = {"user show", "NAME",
                                           "show the rights, keys and connections of a user\n", show};

@@ -29,8 +29,9 @@ struct definitions_options {
     bool dry_run;
     /* If not NULL, a policy of RabbitMQ gets these fields and settings in place of its earlier own ones. */
     const struct policy *policy_settings;
-    enum price_limit keeps; /* changes with a higher price are left out */
-    bool keeps_declared;    /* a RabbitMQ file leaves existing queues and exchanges alone */
+    enum price_limit keeps;     /* changes with a higher price are left out */
+    bool keeps_declared;        /* a RabbitMQ file leaves existing queues and exchanges alone */
+    const char *keeps_password; /* of the user with this name, if that user exists; may be NULL */
     bool (*agrees)(void *arg, struct price *price); /* before the first change; NULL: always */
     void (*on_change)(void *arg, const char *text); /* after each change of the cluster; may be NULL */
     void *arg;

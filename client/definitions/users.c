@@ -221,15 +221,21 @@ static struct user user_read(struct apply *a, const char *name, json_t *user, co
                      .keys = xcalloc(2 * USER_KEYS_MAX + 2, sizeof *w.keys),
                      .rules = xcalloc(2 * USER_RULES_MAX + 1, sizeof *w.rules),
                      .has_limits = true};
+    const char *kept = a->options->keeps_password;
+    bool sets_password = !kept || !has->name[0] || strcmp(kept, name) != 0;
     name_copy(w.name, name);
     for (size_t i = 0; i < json_array_size(rules) && i <= USER_RULES_MAX; i++)
         w.rules[w.rules_count++] = rule_read(d, json_array_get(rules, i));
-    for (size_t i = 0; i < json_array_size(keys) && i <= USER_KEYS_MAX; i++)
-        w.keys[w.keys_count++] = key_read(d, json_array_get(keys, i));
+    for (size_t i = 0; i < json_array_size(keys) && i <= USER_KEYS_MAX; i++) {
+        struct user_key key = key_read(d, json_array_get(keys, i));
+        if (sets_password || !password_label_parse(key.label, NULL))
+            w.keys[w.keys_count++] = key;
+    }
     for (size_t i = 0; i < w.rules_count && !a->writes; i++)
         if (strncmp(w.rules[i].pattern, ".*", 2) == 0)
             apply_warn(a, "user %s: '.*' is no regular expression; '*' matches all names", name);
-    w.keys_count += passwords_read(a, name, user, has, &w.keys[w.keys_count]);
+    if (sets_password)
+        w.keys_count += passwords_read(a, name, user, has, &w.keys[w.keys_count]);
     for (size_t i = 0; tags[i]; i++)
         w.tags |= (unsigned)document_flag(d, user, tags[i], has->tags >> i & 1) << i;
     for (size_t i = 0; i < has->permissions_count; i++)
@@ -240,7 +246,7 @@ static struct user user_read(struct apply *a, const char *name, json_t *user, co
     for (int i = 0; i < USER_LIMITS; i++)
         w.limits[i] = limit_read(d, user, user_limit_keys[i], has->limits[i]);
     w.tag_names = xstrdup(document_text(d, user, "tag-names", has->tag_names ? has->tag_names : ""));
-    bool without_password = !document_text(d, user, "password-hash", "absent")[0];
+    bool without_password = sets_password && !document_text(d, user, "password-hash", "absent")[0];
     keep_others(&w, has, without_password);
     return w;
 }

@@ -48,10 +48,6 @@ json_text() {
     printf '"%s"' "${text//\"/\\\"}"
 }
 
-json_user() { # PASSWORD TAGS
-    printf '"password": %s, "tags": %s' "$(json_text "$1")" "$(json_text "$2")"
-}
-
 json_permission() { # CONFIGURE WRITE READ
     printf '"configure": %s, "write": %s, "read": %s' "$(json_text "$1")" "$(json_text "$2")" "$(json_text "$3")"
 }

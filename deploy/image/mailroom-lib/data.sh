@@ -95,17 +95,20 @@ make_data_folder() {
     fi
 }
 
+find_data_folder() {
+    data_folder=$MAILROOMD_DATA
+    [[ $data_folder = *[\$~]* ]] || return 0
+    data_folder=$(mailroomd --check-config /dev/null) # only the node can expand the path
+    data_folder=${data_folder#*, data in }
+    (umask 027 && mkdir -p "$data_folder") || fail "cannot create the data folder $data_folder"
+}
+
 # Turns on amqp.rabbitmq_compatible for a data folder that was new when the target rabbitmq first used it.
 # Other folders keep their behaviour, because their programs may rely on it.
 choose_compatibility() {
-    local folder=$MAILROOMD_DATA record
-    if [[ $folder = *[\$~]* ]]; then
-        folder=$(mailroomd --check-config /dev/null) # only the node can expand the path
-        folder=${folder#*, data in }
-    fi
-    record=$folder/container-rabbitmq-compatible
-    if [[ ${MAILROOM_IMAGE_TARGET:-} = rabbitmq && ! -e $folder/shards ]]; then
-        (umask 027 && mkdir -p "$folder" && touch "$record") || fail "cannot write to the data folder $folder"
+    local record=$data_folder/container-rabbitmq-compatible
+    if [[ ${MAILROOM_IMAGE_TARGET:-} = rabbitmq && ! -e $data_folder/shards ]]; then
+        (umask 027 && touch "$record") || fail "cannot write to the data folder $data_folder"
     fi
     [ ! -e "$record" ] || export MAILROOMD_AMQP_RABBITMQ_COMPATIBLE=${MAILROOMD_AMQP_RABBITMQ_COMPATIBLE:-true}
 }

@@ -4,8 +4,9 @@
 
 user="" password="" definitions="" vhost=/ queue_type=""
 export -n user password definitions
+login_yields=""        # set if RabbitMQ's settings name both the login and the definitions
 rights=()              # of the login: its tags, and its permission as JSON. Empty: all rights
-more_users=()          # four items for each: name, JSON of the user and of its permission, pattern of virtual hosts
+more_users=()          # five items for each: name, password, tags, permission as JSON, pattern of virtual hosts
 declare -A port=()     # the address of amqp, amqps, http and https. Empty: closed; unset: not named
 declare -A confined=() # for users: true if they log in only from a loopback address
 
@@ -37,11 +38,14 @@ make_usable() { # VARIABLE
 # ---- access ----
 
 follow_login() {
-    local file
+    local file key
     for file in /etc/rabbitmq/definitions.json /etc/mailroom/definitions.{json,yaml}; do
         [ ! -e "$file" ] || definitions=$file
     done
-    take definitions management.load_definitions load_definitions definitions.local{.,_}path
+    for key in management.load_definitions load_definitions definitions.local{.,_}path; do
+        [[ -z ${conf[$key]:-} || -n $own_login${MAILROOM_DEFINITIONS:-} ]] || login_yields=yes
+        take definitions "$key"
+    done
     definitions=${MAILROOM_DEFINITIONS:-$definitions}
     take user default_user
     take password default_pass
@@ -86,7 +90,7 @@ follow_default_users() {
         take secret "$key.password"
         take hosts "$key.vhost_pattern"
         for name in tags configure write read; do take $name "$key.$name"; done
-        more_users+=("${key#*.}" "$(json_user "$secret" "$tags")" "$(json_permission "$configure" "$write" "$read")" "$hosts")
+        more_users+=("${key#*.}" "$secret" "$tags" "$(json_permission "$configure" "$write" "$read")" "$hosts")
     done
 }
 

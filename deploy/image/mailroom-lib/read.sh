@@ -4,6 +4,7 @@
 
 declare -A conf=()
 plugins=(rabbitmq_management)
+own_login="" # set if a variable MAILROOM_DEFAULT_* has a part of the login
 
 is_readable() { # FILE; false if it is missing
     [ -f "$1" ] || return 1
@@ -124,6 +125,9 @@ read_variables() {
         [[ ! " ${!name}" =~ \ -(config|args_file)\  ]] || refuse "$name" "name the file in RABBITMQ_CONFIG_FILE"
         read_terms "$name" -v arguments=1 <<<"${!name//[\'\\]/}"
         unset "$name"
+    done
+    for name in MAILROOM_DEFAULT_{USER,PASS}{,_FILE}; do
+        [ -z "${!name:-}" ] || own_login=yes
     done
     for name in RABBITMQ MAILROOM; do
         read_variable default_user ${name}_DEFAULT_USER

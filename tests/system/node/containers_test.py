@@ -165,7 +165,7 @@ class Containers(Engine):
         self.expect_message_survives(names, start, 'mailroom')
 
 
-class InPlaceOfRabbitMQ(Engine):
+class OneContainer(Engine):
     PASSWORD = 'q"\\ $(x)\'ü#'
     LOGIN = {'RABBITMQ_DEFAULT_USER': 'admin', 'RABBITMQ_DEFAULT_PASS': PASSWORD}
 
@@ -205,6 +205,8 @@ class InPlaceOfRabbitMQ(Engine):
         self.assertRegex(self.log.read_text(), pattern)
         self.assertNotIn('startup complete', self.log.read_text())
 
+
+class InPlaceOfRabbitMQ(OneContainer):
     def test_login_volume_and_restarts(self):
         volume = self.folder / 'volume'
         (volume / 'mnesia').mkdir(parents=True)
@@ -259,10 +261,10 @@ class InPlaceOfRabbitMQ(Engine):
             'permissions': [{'user': name, 'vhost': 'shop', 'configure': '^$', 'write': '^$', 'read': '.*'}
                             for name in ('reader', 'guest')],
             'queues': [{'name': 'orders', 'vhost': 'shop', 'durable': True, 'auto_delete': False, 'arguments': {}}]}
-        self.launch({}, {
+        self.launch({'MAILROOM_DEFAULT_USER': 'reader'}, {
             'rabbitmq/export.json': json.dumps(definitions),
             'rabbitmq/rabbitmq.conf': 'load_definitions = /etc/rabbitmq/export.json # ours\r\nnet_ticktime = 30',
-            'rabbitmq/conf.d/login.conf': "default_user = reader\ndefault_pass = 'new#1'\n"})
+            'rabbitmq/conf.d/login.conf': "default_user = other\ndefault_pass = 'new#1'\n"})
         with self.connect('reader', 'new#1', 'shop') as connection:
             self.assertIsNone(connection.channel().basic_get('orders')[0])
             with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, '403'):

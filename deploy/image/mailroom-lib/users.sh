@@ -1,0 +1,189 @@
+# SPDX-License-Identifier: Apache-2.0
+# The login and `default_users`. A start applies only the settings that differ from the record (record.sh), so that an
+# operator's changes and deletions last. The file container-login names the login if this node has created that user.
+# shellcheck shell=bash disable=SC2154
+
+ignored_user="" # the name of the login, if the definitions take its place
+latecomer=""    # set if the folder is new, but users of its cluster have been changed or deleted
+guest_known=""  # set if guest is a default user that an earlier start has set up
+
+has_user() { # NAME
+    local reply
+    reply=$(client --json user show -- "$1" 2>&1) && return
+    [[ $reply = *NOT_FOUND* ]] || fail "cannot look up the user $1: $reply"
+    return 1
+}
+
+apply_user() { # NAME JSON [OPTION]...
+    printf '{"users": {%s: {%s}}}\n' "$(json_text "$1")" "$2" | client definitions apply "${@:3}" - ||
+        fail "cannot set up the user $1"
+}
+
+# In RabbitMQ's format. An existing user keeps its password, and with an empty JSON-OF-USER also its tags.
+import_user() { # NAME JSON-OF-USER JSON-OF-PERMISSION [VHOST]...
+    local name host entry="" permissions=""
+    name=$(json_text "$1")
+    [ -z "$2" ] || entry="{\"name\": $name, $2}"
+    for host in "${@:4}"; do permissions+=",{\"user\": $name, $3, \"vhost\": $(json_text "$host")}"; done
+    printf '{"users": [%s], "permissions": [%s]}' "$entry" "${permissions#,}" |
+        client definitions apply --keep-password "$1" - || fail "cannot set up the user $1"
+}
+
+json_password() { printf '"password": %s' "$(json_text "$1")"; }
+
+json_user() { # PASSWORD TAGS
+    printf '%s, "tags": %s' "$(json_password "$1")" "$(json_text "$2")"
+}
+
+# ---- before the definitions ----
+
+login_works() {
+    [ "$(apply_user "$user" "$(json_password "$password")" --dry-run 2>/dev/null)" = "nothing to change" ]
+}
+
+definitions_replace_login() { # FILE...
+    [[ -n $login_yields && $# != 0 ]] || return 1
+    LC_ALL=C grep -qzP '"users"\s*:\s*\[\s*\{' -- "$@" || return 1
+    [ -z "${recorded[login]:-}" ] || return 0
+    [ -n "${recorded[first-start]:-}" ] || return 1
+    [ -z "$latecomer" ] || ! login_works # an older cluster may use the login
+}
+
+choose_login() { # FILE OF DEFINITIONS...
+    local before=${recorded[login]:-}
+    if definitions_replace_login "$@"; then
+        warn "default_user and default_pass (RABBITMQ_DEFAULT_USER and _PASS) are ignored, as in RabbitMQ, because" \
+            "the definitions have users. For a further login, set MAILROOM_DEFAULT_USER and MAILROOM_DEFAULT_PASS"
+        recorded[login]=ignored ignored_user=$user user=""
+    else
+        unset 'recorded[login]'
+    fi
+    [ "${recorded[login]:-}" = "$before" ] || write_record
+}
+
+# A user that the variables have created goes when they no longer name it.
+drop_previous_login() {
+    local key name file=$data_folder/container-login
+    for key in "${!recorded[@]}"; do
+        [[ $key != "local "* || $key = "local $user" ]] || forget_user "${key#* }" # only a login has this kind
+    done
+    [[ -s $file && $(<"$file") != "$user" ]] || return 0
+    name=$(<"$file")
+    # another node may delete the user at this moment
+    ! has_user "$name" || client user delete -- "$name" || ! has_user "$name" || fail "cannot delete the previous login"
+    rm "$file"
+    forget_user "$user" # release 0.6.0 may have deleted this user for the previous one
+}
+
+prepare_users() { # FILE OF DEFINITIONS...
+    local list
+    read_record
+    if [[ -n $members && -n ${recorded[first-start]:-} && -n $user${more_users[*]} ]]; then
+        list=$(client --json user list) || fail "cannot list the users"
+        [[ $list = *'"edited":false'* ]] || latecomer=yes
+    fi
+    [ -z "$user" ] || choose_login "$@"
+    drop_previous_login
+    ! is_remembered guest || guest_known=yes
+}
+
+# ---- after the definitions ----
+
+# Sets `changed` to the kinds of the settings that differ from the record.
+compare() { # NAME PASSWORD TAGS PERMISSION HOSTS
+    changed=""
+    ! differs password "$1" "$2" || changed+=" password"
+    ! differs tags "$1" "$3" || changed+=" tags"
+    ! differs permission "$1" "$4" "$5" || changed+=" permission"
+}
+
+update_rights() { # NAME PASSWORD TAGS PERMISSION VHOST...
+    local entry="" hosts=()
+    [[ $changed != *tags* ]] || entry=$(json_user "$2" "$3")
+    [[ $changed != *permission* ]] || hosts=("${@:5}")
+    [ -z "$entry${hosts[*]}" ] || import_user "$1" "$entry" "$4" "${hosts[@]}"
+}
+
+leave_user() { # NAME
+    warn "the settings for the user $1 are not applied: this folder is new, but the cluster's users have been edited"
+}
+
+report_deleted() { # NAME
+    warn "the user $1 stays deleted; give it another password in the settings to create it again"
+}
+
+apply_login() {
+    local fields=""
+    if ! has_user "$user"; then
+        [[ $changed = *password* ]] || { report_deleted "$user" && return; }
+        changed="password tags permission local"
+        [ ${#rights[@]} != 0 ] || fields=', "admin": true'
+        printf '%s\n' "$user" >"$data_folder/container-login"
+    fi
+    if [[ $changed = *permission* && $vhost != / ]]; then
+        client vhost show -- "$vhost" &>/dev/null || client vhost create -- "$vhost" >/dev/null ||
+            warn "the virtual host $vhost is not listed before its first use"
+    fi
+    [[ ${#rights[@]} = 0 || ! -s $data_folder/container-login ]] || update_rights "$user" "$password" "${rights[@]}" "$vhost"
+    [[ $changed != *password* ]] || fields+=", $(json_password "$password")"
+    [[ $changed != *local* ]] || fields+=", \"local\": ${confined[$user]:-false}"
+    [ -z "$fields" ] || apply_user "$user" "${fields#,}"
+}
+
+set_up_login() {
+    local changed
+    compare "$user" "$password" "${rights[0]-all rights}" "${rights[1]:-}" "$vhost"
+    ! differs local "$user" "${confined[$user]:-false}" || changed+=" local"
+    if [ -n "$latecomer" ]; then
+        login_works || leave_user "$user"
+    else
+        apply_login
+    fi
+    remember "$user"
+}
+
+set_up_default_user() { # NAME PASSWORD TAGS PERMISSION PATTERN
+    local changed hosts
+    compare "$@"
+    mapfile -t hosts < <(vhosts | grep -P -- "$5")
+    if [ -n "$latecomer" ]; then
+        has_user "$1" || leave_user "$1"
+    elif has_user "$1"; then
+        is_remembered "$1" || changed="" # the user is older than its settings
+        update_rights "${@:1:4}" "${hosts[@]}"
+        [[ $changed != *password* ]] || apply_user "$1" "$(json_password "$2")"
+    elif [[ $changed != *password* ]]; then
+        report_deleted "$1"
+    elif [ ${#hosts[@]} != 0 ]; then
+        import_user "$1" "$(json_user "$2" "$3")" "$4" "${hosts[@]}"
+    else
+        return 0 # a later start may find a virtual host
+    fi
+    remember "$1"
+}
+
+confine_users() {
+    local name
+    if [[ $security = own && -n $definitions && ! -v confined[guest] && -z $guest_known ]] && has_user guest; then
+        confined[guest]=false
+        warn "guest may log in from other hosts, as in RabbitMQ's image"
+    fi
+    for name in "${!confined[@]}"; do
+        if has_user "$name"; then
+            client user update "--$([ "${confined[$name]}" = true ] || echo no-)local" -- "$name" >/dev/null
+        elif [[ ${confined[$name]} = true && $name != guest && $name != "$ignored_user" ]] && ! is_remembered "$name"; then
+            refuse "loopback_users.$name" "there is no such user yet, and a later one could log in from anywhere"
+        fi
+    done
+    end_if_refused
+}
+
+set_up_users() {
+    [ -z "$user" ] || set_up_login
+    set -- "${more_users[@]}"
+    while [ $# != 0 ]; do
+        [ "$1" = "$user" ] || set_up_default_user "${@:1:5}"
+        shift 5
+    done
+    confine_users
+}
