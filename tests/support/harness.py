@@ -16,7 +16,7 @@
         harness.main()
 
 MAILROOMD and MAILROOM name the programs; the default is build/. KEEP=1 keeps the folders.
-network.py puts nodes on hosts of their own.
+TEST_FILE_SYSTEM puts them on xfs, ext4 or btrfs. network.py puts nodes on hosts of their own.
 
 A test fails if a process crashes, or a replica is erased or quarantined. mishaps.py names these events, and a test
 that causes one says so: harness.allow('n1 shard/0 SIGSEGV').
@@ -55,10 +55,12 @@ PORTS = range(10000, 19000, 20)  # blocks, below the ports that the kernel hands
 SKIPPED = 77  # exit code
 
 sys.path.append(str(ROOT / 'tests/support'))
+import file_systems  # noqa: E402
 import mishaps  # noqa: E402
 import shown_times  # noqa: E402
 import witnesses  # noqa: E402
 
+_has_own_mounts = file_systems.CHOSEN and file_systems.enter()
 witness = witnesses.Witness()
 
 # A sanitizer's report ends its program with a signal, which is seen wherever the program's output goes.
@@ -392,6 +394,8 @@ class Cluster(Client):
     node_class = Node
 
     def __init__(self, count=1, config=None, tls=False, network=None, program=MAILROOMD, start=True):
+        if file_systems.CHOSEN and not _has_own_mounts:
+            raise unittest.SkipTest('mount namespaces cannot be made here')
         self.cluster, self.tls, self.network, self.program = self, tls, network, program
         self.changes = config if callable(config) else lambda node: config or {}
         self.nodes, self.admin, self.cleanup = [], None, contextlib.ExitStack()
@@ -399,8 +403,11 @@ class Cluster(Client):
         self.secure = self.folder / 'secure'
         self.plain_environment = {k: v for k, v in os.environ.items() if not k.startswith(('MAILROOM_', 'XDG_'))}
         self.plain_environment.update(HOME=str(self.folder), PATH=f'{Path(MAILROOM).parent}:{os.environ["PATH"]}')
+        self.volume = None
         Cluster.current.append(self)
         try:
+            if file_systems.CHOSEN:
+                self.volume = file_systems.Volume(file_systems.CHOSEN, self.folder)
             self._form(count)
             if start:
                 self.start()
@@ -538,7 +545,9 @@ class Cluster(Client):
         try:
             witness.judge()
         finally:
-            if os.environ.get('KEEP'):
+            if self.volume:
+                self.volume.close()
+            if os.environ.get('KEEP') and not self.volume:
                 print(f'kept {self.folder}', file=sys.stderr)
             else:
                 shutil.rmtree(self.folder, ignore_errors=True)

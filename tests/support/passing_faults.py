@@ -89,7 +89,7 @@ class Fault(NamedTuple):
 
 FAULTS = {
     'pause': Fault(pause),
-    'freeze': Fault(small_disks.frozen, small_disks.mount_ext4, keeps_memory=True),
+    'freeze': Fault(small_disks.frozen, small_disks.mount_image, keeps_memory=True),
     'stalled_reads': Fault(storage(reads=STALL), keeps_memory=True),
     'failing_reads': Fault(storage(reads=FAIL), keeps_memory=True),
     'failing_reads_at_a_start': Fault(at_a_start(storage(reads=FAIL))),

@@ -1,42 +1,47 @@
 # SPDX-License-Identifier: Apache-2.0
 """Nodes whose data folders are small file systems. The test's program must start with network.main()."""
 import contextlib
+import os
 import re
 import shutil
 import unittest
 
 import harness
+import file_systems
 import network
 
-MIB = 1 << 20
+MIB, BLOCK = 1 << 20, 4096
 
 
-def _mount(node, folder, script):
+def mount(node, mib, folder=None):
+    """Call this before the node's first start. The default folder is that of its data.
+
+    The disk is a tmpfs, unless TEST_FILE_SYSTEM is set."""
+    if file_systems.CHOSEN:
+        mount_image(node, mib, folder)
+        return
+    folder = folder or node.data
     folder.mkdir()
     try:
-        network.sh(script)
+        network.sh(f'mount -t tmpfs -o size={mib}m,mode=700 none {folder}')
     except harness.Failed as error:
         raise unittest.SkipTest(f'cannot mount a file system: {error}')
     node.cluster.cleanup.callback(network.sh, f'umount -l {folder}')
 
 
-def mount(node, mib, folder=None):
-    """Call this before the node's first start. The default folder is that of its data."""
+def mount_image(node, mib=512, folder=None, kind=file_systems.CHOSEN or 'ext4'):
+    """The same with a real file system, which can be frozen. Returns its Volume."""
+    network.require()
     folder = folder or node.data
-    _mount(node, folder, f'mount -t tmpfs -o size={mib}m,mode=700 none {folder}')
-
-
-def mount_ext4(node, folder=None):
-    """The same with a file system that can be frozen."""
-    folder = folder or node.data
-    image = folder.with_suffix('.image')
-    _mount(node, folder, f'truncate -s 512M {image}; mkfs.ext4 -q {image}; mount -o loop {image} {folder}; '
-                         f'rmdir {folder}/lost+found')
+    folder.mkdir()
+    volume = file_systems.Volume(kind, folder, mib)
+    node.cluster.cleanup.callback(volume.close)
+    return volume
 
 
 @contextlib.contextmanager
 def frozen(node, folder=None):
-    """Writes to a file system of mount_ext4 wait."""
+    """Writes to a file system of mount_image wait."""
     folder = folder or node.data
     assert folder.is_mount(), 'that would freeze a file system of the machine'
     network.sh(f'fsfreeze -f {folder}')
@@ -61,9 +66,13 @@ def free(node):
 
 def fill(node, leave=0):
     """Take the free space, as another program would."""
-    with contextlib.suppress(OSError), open(node.data / 'filler', 'ab', buffering=0) as filler:
+    harness.run(['sync', '-f', node.data])  # XFS and btrfs free deleted files late
+    path = node.data / 'filler'
+    with contextlib.suppress(OSError), open(path, 'r+b' if path.exists() else 'wb', buffering=0) as filler:
         while (excess := free(node) - leave) > 0:
-            filler.write(bytes(min(MIB, excess)))
+            step = MIB if excess > 2 * MIB else BLOCK
+            filler.truncate(filler.seek(0, os.SEEK_END) + step)  # after a write past the end, XFS would take more
+            filler.write(bytes(step))
 
 
 def remove_filler(node):

@@ -24,7 +24,7 @@ class Waits(harness.Case):
         cluster = self.start(3, {'failure': {'watchdog': f'{WATCHDOG}s'}}, start=False)
         node, other = cluster['n1'], cluster['n2']
         storage, logs = Storage(node), node.folder / 'logs'
-        small_disks.mount_ext4(node, logs)
+        small_disks.mount_image(node, folder=logs)
         node.log_file = logs / 'log'
         cluster.start()
         name = next(q for q in 'abcdefghi' if cluster.cli('mailbox create', q) and cluster.leader(q) is node)
