@@ -3,6 +3,7 @@
  * starts it again with --role for each child. */
 #include <errno.h>
 #include <getopt.h>
+#include <jansson.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
@@ -518,6 +519,7 @@ static void enter_sandbox(const struct config *c, const char *role) {
     else
         rights = (struct sandbox_rights){
             .reads = {"/proc"}, .writes = {c->data, c->run}, .looks_up = strcmp(role, "controller") == 0};
+    json_object_seed(0); /* reads /dev/urandom; without that, hash tables would have a seed that can be guessed */
     sandbox_enter(&rights);
 }
 

@@ -7,6 +7,7 @@
 #include <linux/audit.h>
 #include <linux/capability.h>
 #include <linux/filter.h>
+#include <linux/fs.h>
 #include <linux/landlock.h>
 #include <linux/seccomp.h>
 #include <netinet/in.h>
@@ -96,6 +97,7 @@ struct filter {
 };
 
 #define LOAD(field) BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)offsetof(struct seccomp_data, field))
+#define LOAD_UPPER(field) BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)offsetof(struct seccomp_data, field) + 4)
 /* Skip this many instructions if the value is equal, or not equal. */
 #define IF_EQUAL(value, yes, no) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, value, yes, no)
 #define ALLOW                    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
@@ -117,6 +119,17 @@ static void add_calls(struct filter *f, const unsigned *list, size_t count) {
         ADD(f, IF_EQUAL(list[i], 0, 1), ALLOW);
 }
 
+/* Allows a call whose second argument is this command. */
+static void add_command(struct filter *f, unsigned call, uint32_t command) {
+    ADD(f, LOAD(nr), IF_EQUAL(call, 0, 3), LOAD(args[1]), IF_EQUAL(command, 0, 1), ALLOW);
+}
+
+/* getrlimit is prlimit64 with the pid 0, and a null pointer as the new limit. */
+static void add_getrlimit(struct filter *f) {
+    ADD(f, LOAD(nr), IF_EQUAL(__NR_prlimit64, 0, 8), LOAD(args[0]), IF_EQUAL(0, 0, 5), LOAD(args[2]),
+        IF_EQUAL(0, 0, 3), LOAD_UPPER(args[2]), IF_EQUAL(0, 0, 1), ALLOW, REFUSE(EPERM));
+}
+
 static bool filtered;
 
 static bool restrict_calls(const struct sandbox_rights *r) {
@@ -134,6 +147,12 @@ static bool restrict_calls(const struct sandbox_rights *r) {
         {__NR_seccomp, 1, ~(uint32_t)SECCOMP_FILTER_FLAG_TSYNC, {0, 0, 0}},
         {__NR_prctl, 0, ALL_BITS, {PR_SET_NAME, PR_SET_NAME, PR_SET_NAME}}};
     ADD(&f, LOAD(arch), IF_EQUAL(SANDBOX_ARCHITECTURE, 1, 0), REFUSE(ENOSYS));
+    add_getrlimit(&f);
+    add_command(&f, __NR_fcntl, F_DUPFD_CLOEXEC);
+    if (r->writes[0]) {
+        add_command(&f, __NR_ioctl, FS_IOC_GETFLAGS);
+        add_command(&f, __NR_ioctl, FS_IOC_SETFLAGS);
+    }
     /* The value is in the lower half of the argument, because the kernel ignores the rest of an int. */
     for (const struct condition *c = conditions; c < conditions + sizeof conditions / sizeof *conditions; c++)
         ADD(&f, LOAD(nr), IF_EQUAL(c->call, 0, 6), LOAD(args[c->argument]),
