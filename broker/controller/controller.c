@@ -279,7 +279,8 @@ static void on_beat(struct loop_timer *timer) {
 
 static void on_tick(struct loop_timer *timer) {
     struct controller_process *p = PROCESS_OF(timer, tick_timer);
-    journal_scrub(p->controller.logs.journal, (struct scrub_pace){p->config->scrub_rate, p->config->scrub_rest}, now(p));
+    journal_scrub(p->controller.logs.journal, (struct scrub_pace){p->config->scrub_rate, p->config->scrub_rest}, now(p),
+                  wall(p));
     controller_on_timer(&p->controller);
     loop_timer_start(p->loop, timer, next_tick(p));
 }

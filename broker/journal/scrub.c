@@ -14,16 +14,18 @@
 enum {
     STEP_US = 500000, /* a step reads the bytes of this time */
     STEP_BYTES_MAX = 32 << 20,
-    STRIKES = 3 /* failures at one place, while the disk works otherwise */
+    CLOCK_STEP_US = 60000000, /* a smaller step of the wall clock does not renew the stamp */
+    STRIKES = 3               /* failures at one place, while the disk works otherwise */
 };
 
 struct scrub {
     struct scrub_job job;
     struct scrub_thread *thread;
     bool busy; /* the job belongs to its executor */
-    usec_t look_at, step_at, probe_at, count_at;
+    usec_t look_at, step_at, probe_at, count_at, save_at;
     uint64_t failed_probes;
-    usec_t toured_at;   /* the end of the last tour, or the start */
+    usec_t toured_at;   /* the end of the last tour, or when the scrub was turned on; may precede the start */
+    usec_t saved_wall;  /* toured_at as the stamp has it; 0: the stamp is outdated */
     uint32_t tour_last; /* the newest segment of this tour; 0: the scrub rests */
     uint32_t visited;   /* the tour goes on after this segment */
     struct scrub_cursor cursor;
@@ -131,6 +133,7 @@ static void move_on(struct journal *j, struct scrub *s, struct scrub_pace pace, 
         s->statistics.tours++;
         s->tour_last = 0;
         s->toured_at = now;
+        s->saved_wall = 0;
         s->step_at = now + pace.rest;
     }
 }
@@ -217,6 +220,29 @@ static struct scrub_probe next_probe(struct journal *j, struct scrub *s, usec_t 
     return spread_probe(j);
 }
 
+/* ---- the stamp, which only a journal with threads keeps ---- */
+
+/* Only a stamp of the previous run counts. A run without one had no tours, or was of an earlier release. */
+static usec_t inherited_age(struct journal *j, usec_t wall) {
+    struct scrub_stamp stamp;
+    if (!j->thread || !scrub_stamp_read(&j->store, j->writer.identity, &stamp))
+        return 0;
+    return stamp.start + 1 == j->writer.start && stamp.wall < wall ? wall - stamp.wall : 0;
+}
+
+static struct scrub_save next_save(struct journal *j, struct scrub_pace pace, usec_t now, usec_t wall) {
+    const struct scrub *s = j->scrub;
+    if (!j->thread || !pace.rate || now < s->save_at)
+        return (struct scrub_save){0};
+    struct scrub_stamp stamp = {.start = j->writer.start, .wall = wall - (now - s->toured_at)};
+    return (struct scrub_save){.wanted = llabs(stamp.wall - s->saved_wall) > CLOCK_STEP_US, .stamp = stamp};
+}
+
+static void end_save(struct scrub *s, const struct scrub_save *save, usec_t now) {
+    s->saved_wall = save->succeeded ? save->stamp.wall : 0;
+    s->save_at = save->succeeded ? now : now + SCRUB_LOOK_US;
+}
+
 /* ---- metrics ---- */
 
 struct scrub_statistics journal_scrub_statistics(const struct journal *j) {
@@ -255,11 +281,11 @@ static void set_counters(struct journal *j, struct scrub_pace pace, usec_t now) 
 
 /* ---- the job ---- */
 
-static struct scrub *scrub_open(struct journal *j, struct scrub_pace pace, usec_t now) {
+static struct scrub *scrub_open(struct journal *j, struct scrub_pace pace, usec_t now, usec_t wall) {
     struct scrub *s = j->scrub = xcalloc(1, sizeof *s);
     s->job.identity = j->writer.identity;
     s->thread = j->thread ? scrub_thread_start(&s->job.job) : NULL;
-    s->toured_at = now;
+    s->toured_at = now - inherited_age(j, wall);
     s->look_at = now + SCRUB_LOOK_US;
     s->step_at = now + MIN(pace.rest, SCRUB_FIRST_TOUR_US);
     return s;
@@ -281,14 +307,17 @@ static void end_job(struct journal *j, struct scrub_job *job, struct scrub_pace 
         j->scrub->failed_probes = job->probe.failed ? j->scrub->failed_probes + 1 : 0;
     if (job->step.bytes)
         end_step(j, &job->step, pace, now);
+    if (job->save.wanted)
+        end_save(j->scrub, &job->save, now);
     forget_look(&job->look);
 }
 
-static void begin_job(struct journal *j, struct scrub *s, struct scrub_pace pace, usec_t now) {
+static void begin_job(struct journal *j, struct scrub *s, struct scrub_pace pace, usec_t now, usec_t wall) {
     s->job.look = (struct scrub_look){.wanted = now >= s->look_at, .newest = j->writer.proven.segment};
     s->job.step = next_step(j, pace, now);
     s->job.probe = next_probe(j, s, now);
-    s->busy = s->job.look.wanted || s->job.step.bytes || s->job.probe.count;
+    s->job.save = next_save(j, pace, now, wall);
+    s->busy = s->job.look.wanted || s->job.step.bytes || s->job.probe.count || s->job.save.wanted;
     if (!s->busy)
         return;
     if (s->job.look.wanted)
@@ -301,13 +330,13 @@ static void begin_job(struct journal *j, struct scrub *s, struct scrub_pace pace
         j->execute(j->executor, &s->job.job);
 }
 
-void journal_scrub(struct journal *j, struct scrub_pace pace, usec_t now) {
-    struct scrub *s = j->scrub ? j->scrub : scrub_open(j, pace, now);
+void journal_scrub(struct journal *j, struct scrub_pace pace, usec_t now, usec_t wall) {
+    struct scrub *s = j->scrub ? j->scrub : scrub_open(j, pace, now, wall);
     bool has_result = s->busy && s->job.done;
     if (has_result)
         end_job(j, &s->job, pace, now);
     if (has_result || !s->busy)
-        begin_job(j, s, pace, now);
+        begin_job(j, s, pace, now, wall);
     if (now >= s->count_at) {
         s->count_at = now + STEP_US;
         set_counters(j, pace, now);

@@ -24,8 +24,8 @@ struct scrub_pace {
 };
 
 /* Call this at least twice a second, and journal_flush afterwards. One call reads from one segment at most.
- */
-void journal_scrub(struct journal *j, struct scrub_pace pace, usec_t now);
+ * `wall` is the time since 1970, which carries the age of the last tour over a restart. */
+void journal_scrub(struct journal *j, struct scrub_pace pace, usec_t now, usec_t wall);
 /* The folder no longer contains this journal. Until it does again, flushes wait; open files can still be
  * read. */
 bool journal_folder_gone(const struct journal *j);

@@ -253,5 +253,7 @@ void scrub_job_run(struct journal_job *job) {
         step(own);
     if (own->probe.count)
         own->probe.failed = refuses_all_places(own);
+    if (own->save.wanted && check_identity(own, FROM_CACHE) == SCRUB_GOOD)
+        own->save.succeeded = scrub_stamp_write(job->store, own->identity, own->save.stamp);
     own->done = true;
 }

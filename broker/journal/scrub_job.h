@@ -5,6 +5,7 @@
 
 #include "journal/format.h"
 #include "journal/job.h"
+#include "journal/scrub_stamp.h"
 
 enum scrub_verdict { SCRUB_GOOD, SCRUB_WRONG, SCRUB_MISSING, SCRUB_REFUSED };
 
@@ -43,12 +44,18 @@ struct scrub_probe {
     bool failed;  /* at all places */
 };
 
+struct scrub_save {
+    bool wanted, succeeded;
+    struct scrub_stamp stamp;
+};
+
 struct scrub_job {
     struct journal_job job; /* first */
     uint64_t identity;
     struct scrub_look look;
     struct scrub_step step;
     struct scrub_probe probe;
+    struct scrub_save save;
     _Atomic bool done;
 };
 

@@ -183,7 +183,8 @@ static void on_tick(struct loop_timer *timer) {
     usec_t now = loop_now(p->loop);
     turn_doing(p->loop, "periodic checks", NULL);
     leases_tick(s);
-    journal_scrub(s->journal, (struct scrub_pace){p->config->scrub_rate, p->config->scrub_rest}, now);
+    journal_scrub(s->journal, (struct scrub_pace){p->config->scrub_rate, p->config->scrub_rest}, now,
+                  loop_wall(p->loop));
     progress_check(s);
     disk_time_syncs(p);
     crashes_check(s);

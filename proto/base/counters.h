@@ -78,7 +78,7 @@
     X(disk_stalled, GAUGE, "shard", "1 while a write has waited for the disk for two failure timeouts")      \
     X(disk_slow_sync_seconds, GAUGE, "shard", "what a sync takes while the disk is slow; otherwise 0")       \
     X(data_folder_gone, GAUGE, "shard controller", "1 while the data folder is gone or emptied")             \
-    X(scrub_age_seconds, GAUGE, "shard controller", "time since the last whole scrub, or the start")         \
+    X(scrub_age_seconds, GAUGE, "shard controller", "time since the last whole scrub, also across restarts") \
     X(scrub_read_bytes, COUNTER, "shard controller", "bytes that the scrub has read")                        \
     X(damaged_files, GAUGE, "shard controller", "damaged or deleted files that await their repair")          \
     X(damaged_files_found, COUNTER, "shard controller", "files that were found damaged or deleted")          \

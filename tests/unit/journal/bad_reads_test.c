@@ -52,7 +52,7 @@ static void carry(void *journal, uint64_t partition) {
 static void ticks(struct rig *r, int count) {
     while (count--) {
         now += TICK_US;
-        journal_scrub(r->journal, pace, now);
+        journal_scrub(r->journal, pace, now, now);
         if (journal_reclaim(r->journal) == JOURNAL_WAITS)
             journal_needs_checkpoint(r->journal, carry, r->journal);
         rig_sync(r);
