@@ -59,10 +59,16 @@ struct disk {
     bool (*space_is_prompt)(struct disk *d, const char *folder);
     /* Cut the file to `bytes`. EMLINK: it has a second name. May be NULL: files are only removed whole. */
     int (*shrink)(struct disk *d, struct disk_file *f, uint64_t bytes);
+    /* Set the size of a file that is being written. Do this before a write past the end: otherwise XFS reserves
+     * twice the file's size for further growth, and keeps that. May be NULL. */
+    int (*resize)(struct disk *d, struct disk_file *f, uint64_t bytes);
+    /* Free what is reserved past the end of a file that nobody writes. Its size and bytes stay. False: nothing
+     * was freed. May be NULL. */
+    bool (*trim)(struct disk *d, const char *path);
     /* Free the space of a range, which then reads as zeros. The file keeps its size. May be NULL. */
     int (*punch_hole)(struct disk *d, struct disk_file *f, uint64_t offset, uint64_t bytes);
-    /* Whether a part of the file has no reserved space. May be NULL: never. */
-    bool (*has_holes)(struct disk *d, struct disk_file *f);
+    /* Whether writes within the file need space: it has holes, or is copied on write. May be NULL: never. */
+    bool (*writes_need_space)(struct disk *d, struct disk_file *f);
     /* False: a read of this range would wait for the device, which now fetches the range in the background.
      * May be NULL: reads never wait. */
     bool (*prefetch)(struct disk *d, struct disk_file *f, uint64_t offset, size_t size);

@@ -3,11 +3,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/fs.h>
 #include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
@@ -139,11 +141,27 @@ static int posix_write(struct disk *d, struct disk_file *f, uint64_t offset, con
     return 0;
 }
 
+static bool is_copied_on_write(int fd, int *flags) {
+    struct statfs s;
+    bool is_btrfs = fstatfs(fd, &s) == 0 && s.f_type == BTRFS_SUPER_MAGIC;
+    return is_btrfs && ioctl(fd, FS_IOC_GETFLAGS, flags) == 0 && !(*flags & FS_NOCOW_FL);
+}
+
+/* btrfs puts a block that is written again elsewhere, and frees the old one only with its whole extent. Each
+ * flush continues the last block of the previous one, so a file could take twice its size. The flag can be set
+ * only while the file is empty. */
+static void prefer_writes_in_place(int fd) {
+    int flags = 0;
+    if (is_copied_on_write(fd, &flags))
+        ioctl(fd, FS_IOC_SETFLAGS, &(int){flags | FS_NOCOW_FL});
+}
+
 static int posix_create(struct disk *d, const char *path, uint64_t bytes, struct disk_file **out) {
     WAITS_FOR_STORAGE;
     int fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return errno;
+    prefer_writes_in_place(fd);
     int error = posix_fallocate(fd, 0, (off_t)bytes);
     if (!error && fsync(fd) != 0)
         error = errno;
@@ -273,12 +291,32 @@ static int posix_remove(struct disk *d, const char *path) {
     return unlink(path) == 0 ? 0 : errno;
 }
 
+static int posix_resize(struct disk *d, struct disk_file *f, uint64_t bytes) {
+    WAITS_FOR_STORAGE;
+    return ftruncate(f->fd, (off_t)bytes) == 0 ? 0 : errno;
+}
+
 static int posix_shrink(struct disk *d, struct disk_file *f, uint64_t bytes) {
     WAITS_FOR_STORAGE;
     struct stat st;
     if (fstat(f->fd, &st) == 0 && st.st_nlink > 1)
         return EMLINK;
-    return ftruncate(f->fd, (off_t)bytes) == 0 ? 0 : errno;
+    return posix_resize(d, f, bytes);
+}
+
+/* A truncation to the present size needs no free space, and a second name of the file loses nothing by it. */
+static bool posix_trim(struct disk *d, const char *path) {
+    WAITS_FOR_STORAGE;
+    enum { OVERHEAD_BYTES = 16 << 10 }; /* the rest of the last block, and the file's list of extents */
+    struct stat st;
+    struct disk_file *f = NULL;
+    uint64_t bytes = 0;
+    bool has_surplus = stat(path, &st) == 0 && st.st_blocks * S_BLKSIZE > st.st_size + OVERHEAD_BYTES;
+    if (!has_surplus || posix_open(d, path, &f, &bytes) != 0)
+        return false;
+    int error = posix_resize(d, f, bytes);
+    posix_close(d, f);
+    return !error;
 }
 
 static int posix_punch_hole(struct disk *d, struct disk_file *f, uint64_t offset, uint64_t bytes) {
@@ -287,10 +325,11 @@ static int posix_punch_hole(struct disk *d, struct disk_file *f, uint64_t offset
     return fallocate(f->fd, mode, (off_t)offset, (off_t)bytes) == 0 ? 0 : errno;
 }
 
-static bool posix_has_holes(struct disk *d, struct disk_file *f) {
+static bool posix_writes_need_space(struct disk *d, struct disk_file *f) {
     WAITS_FOR_STORAGE;
     struct stat st;
-    return fstat(f->fd, &st) == 0 && st.st_blocks * S_BLKSIZE < st.st_size;
+    bool has_holes = fstat(f->fd, &st) == 0 && st.st_blocks * S_BLKSIZE < st.st_size;
+    return has_holes || is_copied_on_write(f->fd, &(int){0});
 }
 
 static int posix_space(struct disk *d, const char *folder, uint64_t *free_bytes, uint64_t *total) {
@@ -328,8 +367,10 @@ struct disk *disk_posix(void) {
                                .space = posix_space,
                                .space_is_prompt = posix_space_is_prompt,
                                .shrink = posix_shrink,
+                               .resize = posix_resize,
+                               .trim = posix_trim,
                                .punch_hole = posix_punch_hole,
-                               .has_holes = posix_has_holes,
+                               .writes_need_space = posix_writes_need_space,
                                .read_device = posix_read_device,
                                .file_id = posix_file_id,
                                .stat = posix_stat,

@@ -474,6 +474,7 @@ void journal_statistics(const struct journal *j, struct journal_statistics *out)
     *out = j->statistics;
     out->holes_found = j->state.holes_found;
     out->total_bytes = j->store.trash.bytes;
+    out->occupied_bytes = store_occupied(&j->store);
     out->live_bytes = j->state.shared_bytes;
     out->segments = j->state.segments_count;
     for (size_t i = 0; i < j->state.segments_count; i++) {

@@ -353,6 +353,7 @@ size_t journal_cached(const struct journal *j);
 struct journal_statistics {
     uint64_t segments;
     uint64_t total_bytes; /* of all segment files */
+    uint64_t occupied_bytes; /* the same with their seals and the spare */
     uint64_t live_bytes;  /* bodies that are still needed, with every copy of a tail */
     uint64_t flushes;
     uint64_t written_bytes;

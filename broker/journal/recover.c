@@ -416,6 +416,8 @@ static enum err finish(struct recover *r) {
         seal_head(r);
     if (!r->identity_known || r->action != FOLDER_OPEN)
         store_fail(r->store, write_identity(r), "write", "identity");
+    if (!r->short_of_space)
+        store_keep_ballast(r->store);
     if (r->spare_there && !r->store->spare) {
         char path[STORE_PATH_BYTES_MAX];
         struct disk *d = r->store->disk;

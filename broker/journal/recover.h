@@ -65,8 +65,8 @@ bool recover_is_sealed(struct recover *r, const struct recover_file *f, uint32_t
 /* The records of a file: from its seal if possible, else by scanning. */
 enum err recover_load(struct recover *r, struct recover_file *f, struct scan *out, bool *borrowed);
 
-/* recover_space.c: sets r->short_of_space. If so, moves the proven position to the end of the valid records,
- * and removes the files of reclaimed segments. */
+/* recover_space.c: frees the space past the ends of files, and sets r->short_of_space. If so, moves the proven
+ * position to the end of the valid records, and removes the files of reclaimed segments. */
 enum err recover_make_space(struct recover *r);
 /* Reserves the file for the new segment, and returns its size, which is at least `least`. */
 uint32_t recover_claim_space(struct recover *r, uint32_t least);

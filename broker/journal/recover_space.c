@@ -7,6 +7,7 @@
  * finds.
  */
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/minmax.h"
@@ -92,7 +93,26 @@ static void remove_reclaimed(struct recover *r) {
     }
 }
 
+static void trim_file(void *ctx, const char *name, uint64_t bytes) {
+    struct recover *r = ctx;
+    char path[STORE_PATH_BYTES_MAX];
+    struct disk *d = r->store->disk;
+    bool fits = snprintf(path, sizeof path, "%s/%s", r->store->folder, name) < (int)sizeof path;
+    if (fits && d->trim(d, path) && r->options->opening)
+        r->options->opening(r->options->ctx);
+}
+
+/* On XFS, the files that releases up to 0.6.0 have sealed hold space past their ends. */
+static void trim_files(struct recover *r) {
+    struct disk *d = r->store->disk;
+    if (!d->trim)
+        return;
+    d->list(d, r->store->folder, trim_file, r);
+    store_measure(r->store);
+}
+
 enum err recover_make_space(struct recover *r) {
+    trim_files(r);
     r->short_of_space = is_short_of_space(r);
     if (!r->short_of_space || !has_intact_end(r))
         return ERR_OK;

@@ -11,7 +11,7 @@
 #include "base/search.h"
 #include "base/xalloc.h"
 
-static const char spare_name[] = "spare";
+static const char spare_name[] = "spare", ballast_name[] = "ballast";
 
 enum err store_open(struct store *s, struct disk *disk, const char *folder, struct err_detail *detail) {
     s->disk = disk;
@@ -171,7 +171,8 @@ static void file_release(struct store *s, struct store_file *f) {
 
 struct store_file *store_add(struct store *s, uint32_t number, struct disk_file *file, uint64_t bytes) {
     struct store_file *f = xmalloc(sizeof *f);
-    *f = (struct store_file){.number = number, .bytes = bytes, .file = file, .id = file_id(s, file)};
+    *f = (struct store_file){.number = number, .bytes = bytes, .size = bytes, .file = file, .id = file_id(s, file)};
+    s->files_bytes += bytes;
     f->seal = s->running ? STORE_UNSEALED : STORE_SEAL_UNKNOWN;
     pthread_mutex_lock(&s->mutex);
     xgrow(&s->files, &s->capacity, s->count + 1, sizeof *s->files);
@@ -249,7 +250,8 @@ static void spare_is(struct store *s, struct disk_file *file, uint32_t bytes, bo
 
 void store_add_spare(struct store *s, struct disk_file *file, uint64_t size) {
     uint32_t bytes = fitting_bytes(s);
-    if (size >= bytes && size < 2 * (uint64_t)bytes) /* an old segment has its seal at the end */
+    bool fits = size >= bytes && size < 2 * (uint64_t)bytes; /* an old segment has its seal at the end */
+    if (fits && !store_writes_need_space(s, file))
         spare_is(s, file, bytes, true);
     else
         s->disk->close(s->disk, file); /* store_reserve removes it */
@@ -262,8 +264,8 @@ bool store_remove_spare(struct store *s) {
     return s->disk->remove(s->disk, path) == 0;
 }
 
-bool store_has_holes(const struct store *s, struct disk_file *file) {
-    return s->disk->has_holes && s->disk->has_holes(s->disk, file);
+bool store_writes_need_space(const struct store *s, struct disk_file *file) {
+    return s->disk->writes_need_space && s->disk->writes_need_space(s->disk, file);
 }
 
 static bool has_reused_spare(const struct store *s) {
@@ -378,6 +380,24 @@ uint32_t store_claim(struct store *s, uint32_t least, uint32_t most) {
     return bytes;
 }
 
+void store_keep_ballast(struct store *s) {
+    char path[STORE_PATH_BYTES_MAX];
+    struct disk_file *file;
+    store_path(s, ballast_name, path);
+    if (s->disk->punch_hole && s->disk->create(s->disk, path, STORE_BALLAST_BYTES, &file) == 0)
+        s->disk->close(s->disk, file);
+}
+
+static void punch_hole(struct store *s, struct disk_file *file, uint64_t offset, uint64_t bytes) {
+    char path[STORE_PATH_BYTES_MAX];
+    struct disk *d = s->disk;
+    store_path(s, ballast_name, path);
+    if (!lacks_space(d->punch_hole(d, file, offset, bytes)) || d->remove(d, path) != 0)
+        return;
+    d->punch_hole(d, file, offset, bytes);
+    store_keep_ballast(s);
+}
+
 void store_release_unused(struct store *s, uint32_t number, uint64_t end) {
     int error;
     struct store_file *f = s->disk->punch_hole ? file_hold(s, number, &error) : NULL;
@@ -385,7 +405,7 @@ void store_release_unused(struct store *s, uint32_t number, uint64_t end) {
         return;
     uint64_t from = roundup(end, STORE_BLOCK_BYTES), to = f->bytes / STORE_BLOCK_BYTES * STORE_BLOCK_BYTES;
     if (from < to)
-        s->disk->punch_hole(s->disk, f->file, from, to - from);
+        punch_hole(s, f->file, from, to - from);
     file_release(s, f);
     store_measure(s);
 }
@@ -443,6 +463,17 @@ int store_sync(struct store *s, uint32_t number) {
     return store_fail(s, error, "sync", name);
 }
 
+/* The seal can be written even if this fails. */
+static void fit_to_seal(struct store *s, struct store_file *f, const struct iovec *pieces, size_t count) {
+    uint64_t size = f->bytes;
+    for (size_t i = 0; i < count; i++)
+        size += pieces[i].iov_len;
+    if (s->disk->resize)
+        s->disk->resize(s->disk, f->file, size);
+    s->files_bytes += size - f->size;
+    f->size = size;
+}
+
 int store_seal(struct store *s, uint32_t number, const struct iovec *pieces, size_t count) {
     char name[32];
     if (store_failed(s))
@@ -453,9 +484,12 @@ int store_seal(struct store *s, uint32_t number, const struct iovec *pieces, siz
     CHECK(f || error);
     if (!f)
         return 0;
+    fit_to_seal(s, f, pieces, count);
     error = s->disk->write(s->disk, f->file, f->bytes, pieces, count);
     if (!error)
         error = s->disk->sync(s->disk, f->file);
+    if (lacks_space(error)) /* a hole would keep the file from being reused, and half a seal looks like damage */
+        fit_to_seal(s, f, NULL, 0);
     f->seal = error ? STORE_UNSEALED : STORE_SEALED;
     file_release(s, f);
     /* a seal only makes the next start faster */
@@ -470,6 +504,7 @@ static struct store_file *remove_from_table(struct store *s, uint32_t number, bo
         size_t at = place(s, number);
         memmove(s->files + at, s->files + at + 1, (--s->count - at) * sizeof *s->files);
         s->open_count -= f->file != NULL;
+        s->files_bytes -= f->size;
         *idle = f->users == 0;
         f->gone = true;
     }
@@ -500,7 +535,7 @@ static int remove_file(struct store *s, uint32_t number, bool in_steps) {
         return 0;
     }
     bool wanted = is_reusable && f->file && f->bytes == fitting_bytes(s) && !has_reused_spare(s);
-    if (wanted && !store_has_holes(s, f->file) && s->disk->rename(s->disk, path, spare) == 0) {
+    if (wanted && !store_writes_need_space(s, f->file) && s->disk->rename(s->disk, path, spare) == 0) {
         spare_close(s);
         spare_is(s, f->file, (uint32_t)f->bytes, true);
         free(f);
@@ -539,6 +574,10 @@ void store_forget(struct store *s, uint32_t number) {
     struct store_file *f = remove_from_table(s, number, &idle);
     if (f && idle)
         file_close(s, f);
+}
+
+uint64_t store_occupied(const struct store *s) {
+    return s->files_bytes + s->trash.bytes + (s->has_spare ? s->next_bytes : 0);
 }
 
 void store_measure(struct store *s) {

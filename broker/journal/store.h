@@ -28,6 +28,7 @@ enum {
     STORE_PATH_BYTES_MAX = 4096,
     STORE_OPEN_FILES_MAX = 32,
     STORE_BLOCK_BYTES = 4096,
+    STORE_BALLAST_BYTES = 32 << 10,
     STORE_SEGMENT_BYTES_LEAST = 8 << 10, /* on a completely full disk */
     STORE_TIGHT_RESERVES = 4,          /* with less free space, the trash is freed without pauses */
     STORE_SEGMENT_BYTES_MIN = 1 << 20, /* unless segment_bytes is smaller */
@@ -45,6 +46,7 @@ enum store_seal { STORE_SEAL_UNKNOWN, STORE_UNSEALED, STORE_SEALED };
 struct store_file {
     uint32_t number;
     uint64_t bytes; /* position of its seal; the file has at least this size */
+    uint64_t size;  /* with its seal */
     struct disk_file *file; /* NULL: closed until it is needed */
     uint64_t used;          /* under the mutex: store.uses at its last use */
     bool unsynced;          /* it stays open, so that the sync reports errors of the writes */
@@ -81,6 +83,7 @@ struct store {
     pthread_mutex_t mutex;
     struct store_file **files; /* under the mutex; ascending by number */
     size_t count, capacity;
+    _Atomic uint64_t files_bytes; /* the sum of their sizes */
     size_t open_count;
     uint64_t uses;
     struct disk_file *spare; /* the file for the next segment, with reserved space */
@@ -148,10 +151,15 @@ bool store_remove_spare(struct store *s);
 /* Create a spare of `most` bytes, or a smaller one if that does not fit; wait if `least` bytes do not fit.
  * Returns its size. There must be no spare. */
 uint32_t store_claim(struct store *s, uint32_t least, uint32_t most);
+/* XFS needs a few free blocks to punch a hole. This creates a small file, unless it exists, which
+ * store_release_unused can give up for that. */
+void store_keep_ballast(struct store *s);
 /* Free the space between the end of a segment's records and its seal, if the disk can do that. */
 void store_release_unused(struct store *s, uint32_t number, uint64_t end);
-/* Such a file must not become the spare: writes to it would need space. */
-bool store_has_holes(const struct store *s, struct disk_file *file);
+/* Such a file must not become the spare. */
+bool store_writes_need_space(const struct store *s, struct disk_file *file);
+/* The size of all segments with their seals, the spare and the trash. Any thread. */
+uint64_t store_occupied(const struct store *s);
 /* Measure the free space. If the spare is too large for it, replace it by a smaller one. */
 void store_measure(struct store *s);
 

@@ -49,7 +49,7 @@ struct disk_file *trash_reuse(struct store *s, uint64_t bytes, const char *path)
     oldest_path(s, from);
     if (s->disk->open(s->disk, from, &file, &size) != 0)
         return NULL;
-    if (size < bytes || store_has_holes(s, file) || s->disk->rename(s->disk, from, path) != 0) {
+    if (size < bytes || store_writes_need_space(s, file) || s->disk->rename(s->disk, from, path) != 0) {
         s->disk->close(s->disk, file);
         return NULL;
     }

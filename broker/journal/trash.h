@@ -31,8 +31,8 @@ static inline bool trash_empty(const struct trash *t) {
 
 /* The segment's file must be closed. `bytes` as in struct store_file. */
 void trash_add(struct store *s, uint32_t number, uint64_t bytes);
-/* Rename the oldest waiting file to `path` and open it, if it was a segment of this size and has no
- * holes. Otherwise NULL. */
+/* Rename the oldest waiting file to `path` and open it, if it was a segment of this size and writes
+ * to it need no space. Otherwise NULL. */
 struct disk_file *trash_reuse(struct store *s, uint64_t bytes, const char *path);
 /* Free TRASH_STEP_BYTES. */
 void trash_step(struct store *s);

@@ -220,7 +220,7 @@ void disk_statistics(struct shard_process *p) {
     counters_set(COUNTER_backlog_memory_limit_bytes,
                  p->shard.budget.backlog_limit - p->shard.budget.exchanges_bytes);
     counters_set(COUNTER_unwritten_bytes, journal_unwritten(j));
-    counters_set(COUNTER_journal_bytes, stats.total_bytes);
+    counters_set(COUNTER_journal_bytes, stats.occupied_bytes);
     counters_set(COUNTER_journal_written_bytes, stats.written_bytes);
     counters_set(COUNTER_journal_copied_bytes, stats.moved_bytes);
     counters_set(COUNTER_disk_free_bytes, journal_space(j));

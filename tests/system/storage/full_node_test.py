@@ -1,13 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: file-systems
 """A node whose disk has no free byte starts, stops, and recovers when room is made."""
+import unittest
+
 import harness
 import earlier
+import file_systems
 import network
 import small_disks
 from harness import until
-from small_disks import MIB
+from small_disks import BLOCK, MIB
 
-BLOCK = 4096
+punches_holes = unittest.skipIf(file_systems.CHOSEN == 'btrfs', 'btrfs frees no part of an extent')
 
 
 class FullNode(harness.Case):
@@ -31,6 +35,7 @@ class FullNode(harness.Case):
         self.assertEqual([m['body'] for m in node.consume('small', left + 1)], ['x'] * left + ['z'])
         self.assertNotIn('damage', node.log())
 
+    @punches_holes
     def test_restarts_and_then_a_deletion(self):
         node = self.node_with_backlog()
         for _ in range(3):
@@ -42,6 +47,7 @@ class FullNode(harness.Case):
         node.cli('mailbox delete large')
         self.expect_recovery(node, 17)
 
+    @punches_holes
     def test_purge(self):
         node = self.node_with_backlog()
         node.kill()
@@ -56,6 +62,7 @@ class FullNode(harness.Case):
         node.cli('mailbox update large --retain 2MiB')
         self.expect_recovery(node)
 
+    @punches_holes
     def test_a_folder_that_0_4_has_filled_with_a_second_copy(self):
         earlier.V0_4.build()
         cluster = small_disks.start(self, 100, 100, 100, program=earlier.V0_4.mailroomd)
@@ -76,6 +83,7 @@ class FullNode(harness.Case):
         small_disks.await_caught_up(cluster, 'events', node)
         until(lambda: cluster.cli('publish events x'), 'room')
 
+    @punches_holes
     def test_a_start_that_waits_can_be_stopped_and_continued(self):
         node = small_disks.start(self, 64)['n1']
         node.cli('mailbox create small')
