@@ -70,9 +70,10 @@ def fill(node, leave=0):
     path = node.data / 'filler'
     with contextlib.suppress(OSError), open(path, 'r+b' if path.exists() else 'wb', buffering=0) as filler:
         while (excess := free(node) - leave) > 0:
-            step = MIB if excess > 2 * MIB else BLOCK
+            step = MIB if excess > 2 * MIB else max(excess // 4 // BLOCK, 1) * BLOCK
             filler.truncate(filler.seek(0, os.SEEK_END) + step)  # after a write past the end, XFS would take more
             filler.write(bytes(step))
+            os.fdatasync(filler.fileno())  # btrfs counts the space only then
 
 
 def remove_filler(node):
