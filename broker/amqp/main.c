@@ -320,6 +320,7 @@ int amqp_main(struct child *child) {
     struct err_detail detail = {0};
     loop_block_signals();
     proxy_set_token(child_token());
+    proxy_set_node(child_config(child)->node);
     a.child = a.server.child = child;
     a.config = *child_config(child);
     a.server.config = &a.config;

@@ -10,6 +10,7 @@ enum { TYPE_WITH_ID = 0x80 }; /* in the first byte: the id follows it */
 enum { SHARDS_WITH_SITE = 0x80 }; /* in the number of shards: the name of the site follows it */
 enum { PLACING_STANDBY = 0x7f };  /* instead of the size of a set: the copy follows, then the set */
 enum { CREATE_REPLACES = 0xff };  /* instead of the format of the settings: a name follows, then those */
+enum { CREATE_OWNER_RUN = 0xfe }; /* the same for a struct owner_run */
 enum {
     RECORD_ACTIVATING = 1,
     RECORD_WAIT_LEASE = 2,
@@ -188,12 +189,30 @@ static bool decode_node_state(struct decoder *d, struct command *c) {
     return state <= NODE_LEAVING;
 }
 
+void owner_run_encode(struct owner_run owner, struct encoder *e) {
+    encode_varint(e, owner.node);
+    if (owner.node)
+        encode_u64(e, owner.run);
+}
+
+struct owner_run owner_run_decode(struct decoder *d) {
+    struct owner_run owner = {.node = (uint32_t)decode_varint(d)};
+    if (owner.node)
+        owner.run = decode_u64(d);
+    return owner;
+}
+
 static void encode_mailbox_create(const struct command *c, struct encoder *e) {
     encode_string(e, c->mailbox_create.name);
     if (c->mailbox_create.replaces[0]) {
         encoder_needs(e, LEVEL_RESTRAINT);
         encode_u8(e, CREATE_REPLACES);
         encode_string(e, c->mailbox_create.replaces);
+    }
+    if (c->mailbox_create.owner_run.node) {
+        encoder_needs(e, LEVEL_ORDER);
+        encode_u8(e, CREATE_OWNER_RUN);
+        owner_run_encode(c->mailbox_create.owner_run, e);
     }
     settings_encode(&c->mailbox_create.settings, e);
     encode_varint(e, c->mailbox_create.count);
@@ -226,6 +245,13 @@ static bool decode_mailbox_create(struct decoder *d, struct command *c) {
         *d = marked;
         decode_string(d, c->mailbox_create.replaces, sizeof c->mailbox_create.replaces);
         if (!c->mailbox_create.replaces[0])
+            return false;
+    }
+    marked = *d;
+    if (decode_u8(&marked) == CREATE_OWNER_RUN) {
+        *d = marked;
+        c->mailbox_create.owner_run = owner_run_decode(d);
+        if (!c->mailbox_create.owner_run.node)
             return false;
     }
     if (!settings_decode(d, &c->mailbox_create.settings) ||

@@ -89,6 +89,14 @@ struct node_info {
     member_t shards[NODE_SHARDS_MAX]; /* by index */
 };
 
+/* The run of a node with which the owner of a temporary mailbox ends: controller/core/node_runs.h. */
+struct owner_run {
+    uint32_t node; /* its id; 0: the owner can outlive any node */
+    uint64_t run;
+};
+void owner_run_encode(struct owner_run owner, struct encoder *e);
+struct owner_run owner_run_decode(struct decoder *d);
+
 /* One partition's first replicas; the leader is one of them. */
 struct placing {
     struct replica_set set;
@@ -157,6 +165,7 @@ struct command {
             bool typed;
             struct arguments arguments;
             char replaces[NAME_BYTES_MAX + 1]; /* see quota_predecessor */
+            struct owner_run owner_run;
         } mailbox_create;
         struct {
             char name[NAME_BYTES_MAX + 1];

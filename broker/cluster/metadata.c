@@ -281,6 +281,10 @@ bool metadata_drop_remove(struct metadata *m, uint64_t partition, member_t membe
 
 /* ---- questions ---- */
 
+uint64_t metadata_next_mailbox(const struct metadata *m) {
+    return m->next_mailbox;
+}
+
 uint64_t metadata_next_partition(const struct metadata *m) {
     return m->next_partition;
 }

@@ -55,6 +55,7 @@ struct metadata_mailbox {
     struct metadata_subscription *subscriptions; /* by name */
     uint64_t operation; /* index of the command that last changed the number of replicas; 0: none */
     bool used;          /* auto-delete: it has had a consumer */
+    struct owner_run owner_run;
 };
 
 struct metadata_partition {
@@ -132,6 +133,7 @@ bool metadata_request_result(const struct metadata *m, uint64_t id, struct metad
 /* For entries without a command (EPOCH, CONFIG): only set the index. */
 void metadata_skip(struct metadata *m, uint64_t index);
 uint64_t metadata_next_partition(const struct metadata *m); /* the next new partition gets this id */
+uint64_t metadata_next_mailbox(const struct metadata *m);   /* the next new mailbox gets this id */
 uint64_t metadata_index(const struct metadata *m);
 
 /* The whole state. metadata_restore replaces everything. False: malformed, and it is empty. */

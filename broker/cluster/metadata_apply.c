@@ -258,6 +258,8 @@ static void apply_mailbox_create(struct apply *a, const struct command *c) {
     b->id = a->m->next_mailbox++;
     strcpy(b->name, c->mailbox_create.name);
     mailbox_declare(a, b, c);
+    if (metadata_keeps_owner_run(a->m, b))
+        b->owner_run = c->mailbox_create.owner_run;
     b->partitions_count = b->settings.partitions;
     b->partitions = xcalloc(b->partitions_count, sizeof *b->partitions);
     for (uint32_t i = 0; i < b->partitions_count; i++)

@@ -25,7 +25,12 @@ static uint8_t format_of(const struct metadata *m) {
     return m->level >= LEVEL_PARTITIONS ? 6 : m->level >= LEVEL_REMOVAL ? 4 : 2;
 }
 
-static void mailbox_encode(const struct metadata_mailbox *b, uint8_t format, struct encoder *e) {
+bool metadata_keeps_owner_run(const struct metadata *m, const struct metadata_mailbox *b) {
+    return m->level >= LEVEL_ORDER && b->settings.owner[0];
+}
+
+static void mailbox_encode(const struct metadata *m, const struct metadata_mailbox *b, struct encoder *e) {
+    uint8_t format = format_of(m);
     encode_varint(e, b->id);
     encode_string(e, b->name);
     settings_encode(&b->settings, e);
@@ -45,6 +50,8 @@ static void mailbox_encode(const struct metadata_mailbox *b, uint8_t format, str
         encode_varint(e, b->operation);
     if (format > 6)
         encode_u8(e, b->used);
+    if (metadata_keeps_owner_run(m, b))
+        owner_run_encode(b->owner_run, e);
     if (format > 8)
         encode_bytes(e, b->declaration, b->declaration_size);
 }
@@ -80,7 +87,7 @@ void metadata_encode(const struct metadata *m, struct encoder *e) {
     }
     encode_varint(e, m->mailboxes_count);
     for (size_t i = 0; i < m->mailboxes_count; i++)
-        mailbox_encode(&m->mailboxes[i]->mailbox, format, e);
+        mailbox_encode(m, &m->mailboxes[i]->mailbox, e);
     encode_varint(e, m->drops_count);
     for (size_t i = 0; i < m->drops_count; i++) {
         encode_varint(e, m->drops[i].partition);
@@ -190,6 +197,8 @@ static bool restore_mailbox(struct metadata *m, uint8_t format, struct decoder *
     }
     b->operation = restore_operation(format, d);
     b->used = format > 6 && decode_u8(d);
+    if (metadata_keeps_owner_run(m, b))
+        b->owner_run = owner_run_decode(d);
     return (format < 9 || restore_declaration(d, b)) && !d->failed && b->id < m->next_mailbox;
 }
 

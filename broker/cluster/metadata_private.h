@@ -94,6 +94,7 @@ static inline size_t large_declaration_bytes(const struct metadata_mailbox *b) {
 void metadata_clear(struct metadata *m);
 struct mailbox_slot *metadata_slot_named(const struct metadata *m, const char *name);
 struct metadata_partition *metadata_partition_mutable(const struct metadata *m, uint64_t id);
+bool metadata_keeps_owner_run(const struct metadata *m, const struct metadata_mailbox *b);
 /* Append a mailbox, whose id must be the highest; takes ownership. */
 void metadata_insert_mailbox(struct metadata *m, struct mailbox_slot *slot);
 void metadata_insert_partition(struct metadata *m, struct metadata_partition *p);

@@ -361,6 +361,7 @@ struct controller_process *controller_process_open(struct child *child, int *exi
     c->config = p->config;
     c->keys = child_keys(child);
     c->instance = (uint64_t)loop_wall(p->loop);
+    c->run = child_token();
     c->level = mailroom_level;
     node_superseded(p->config, c->superseded, sizeof c->superseded);
     c->checkpoint_entries = PROCESS_CHECKPOINT_ENTRIES;

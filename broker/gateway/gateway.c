@@ -98,6 +98,7 @@ static void on_stopped(struct loop_timer *timer) {
     struct gateway *g = ENCLOSING(timer, struct gateway_timers, stop_timer)->gateway;
     void (*stopped)(void *ctx) = g->timers->stopped;
     g->timers->stopped = NULL;
+    routes_return_lease(g);
     if (stopped)
         stopped(g->timers->ctx);
 }

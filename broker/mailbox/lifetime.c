@@ -11,7 +11,10 @@
 #include "mailbox/dispatcher.h"
 #include "mailbox/readers.h"
 
-enum { NOTICE_AGAIN_US = 1000000 };
+enum {
+    NOTICE_AGAIN_US = 1000000,
+    OWNER_ATTACH_US = 600000 /* a live owner needs less to find a new leader or another gateway */
+};
 
 bool is_owner(const struct mailbox *m, const struct consumer_id *id) {
     const char *owner = m->options.settings.owner;
@@ -153,6 +156,17 @@ void mailbox_used(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
         return;
     d->lifetime.used = d->lifetime.used_recorded = true;
     lifetime_update(d);
+}
+
+/* The cluster finds the owner's node gone. Ends the mailbox, unless the owner is attached or has had no time
+ * to attach. The controller repeats its report. */
+void mailbox_owner_gone(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    if (!d)
+        return;
+    usec_t until = d->lifetime.owner_until;
+    if (until != USEC_NEVER && service_lifetime(d) >= until - MAILBOX_OWNER_GRACE_US + OWNER_ATTACH_US)
+        owner_detach(d, true);
 }
 
 bool mailbox_touch(struct mailbox *m, usec_t now) {

@@ -581,6 +581,7 @@ void mailbox_pause(struct mailbox *m, const char *const *subscriptions, size_t c
                    struct mailbox_effects *fx);
 /* The metadata says that the mailbox has had a consumer. */
 void mailbox_used(struct mailbox *m, usec_t now, struct mailbox_effects *fx);
+void mailbox_owner_gone(struct mailbox *m, usec_t now, struct mailbox_effects *fx);
 /* Restarts the time after which the unused mailbox expires. False: its lifetime has ended, or ends unless its
  * owner returns. */
 bool mailbox_touch(struct mailbox *m, usec_t now);

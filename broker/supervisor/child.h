@@ -196,7 +196,7 @@ const char *child_role(const struct child *child);
 unsigned child_index(const struct child *child);
 int child_supervisor(const struct child *child); /* its pid */
 uint32_t child_instance(const struct child *child);
-/* A random number that only the processes of this node know. It outlasts upgrades, and grants no rights. 0: none. */
+/* A random number for this run of the node, unknown to clients. It outlasts upgrades, and grants no rights. 0: none. */
 uint64_t child_token(void);
 /* Where this instance listens for the other processes of its node. */
 const char *child_own_path(const struct child *child);

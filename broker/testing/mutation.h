@@ -103,6 +103,7 @@
     X(done_after_one_target, "a dead letter ends when all its targets have stored it: the others never get it") \
     X(log_time_from_wall, "a new leader continues the log time: after a step of a clock, messages expire early") \
     X(owner_ignored, "a temporary mailbox stays while its owner is attached: it is deleted while in use") \
+    X(earlier_run_ends_owner, "only a later run of its node ends an owner: its mailbox is deleted while in use") \
     X(memory_ignored, "publishes are refused at the memory limit: a node grows without bound") \
     /* damage */ \
     X(damaged_counts, "a damaged replica promises nothing and counts toward no majority: messages with a receipt are lost") \
@@ -119,6 +120,7 @@
     X(requests_never_expire, "a copy of a request expires: one that arrives late undoes later changes") \
     X(request_ids_forgotten, "a request is applied once: its second copy undoes what others did in between") \
     X(route_leases_not_waited, "a change of exchanges waits for older leases: a cut-off node routes by its old table") \
+    X(lease_returned_while_held, "a controller returns only a lease that nobody holds: its node routes by an old table") \
     /* links */ \
     X(silent_dialler_kept, "the accepting end closes a silent link: the consumers of a dead node keep their messages") \
     X(silent_listener_kept, "the dialling end closes a silent link: a forgotten connection is never replaced") \

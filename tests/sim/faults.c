@@ -40,7 +40,11 @@ static void do_kill_gateway(struct sim *s) {
     process_kill(some_process(s, PROCESS_GATEWAY), "killed");
 }
 static void do_kill_node(struct sim *s) {
-    node_kill(s, (int)rng_below(&s->rng, (uint64_t)s->nodes_count));
+    int node = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
+    if (s->clients->late && sim_chance(&s->rng, 5000))
+        node_stop(s, node);
+    else
+        node_kill(s, node);
 }
 
 static bool most_shards_sync(const struct sim *s) {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The invariant owned: a temporary mailbox lives as long as its owner, which reconnects after faults, and
- * ends when the owner has closed it or vanished.
+ * ends when the owner has closed it or vanished. In half of the seeds, the owner belongs to a run of a node,
+ * like an AMQP connection.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,6 +26,9 @@ struct owner {
     uint64_t connection;
     usec_t leaves_at; /* 0: the mailbox does not exist yet */
     bool left, ended;
+    struct owner_run run;
+    int home; /* the node of that run */
+    usec_t homed_at;
 };
 
 static void on_new_session(struct session *c) {
@@ -39,7 +43,7 @@ static void on_frame(struct session *c, const struct frame *frame) {
 static const struct session_calls calls = {.open = on_new_session, .frame = on_frame, .lost = on_new_session};
 
 static void create(struct process *p, const struct owner *o) {
-    struct command c = {.type = COMMAND_MAILBOX_CREATE};
+    struct command c = {.type = COMMAND_MAILBOX_CREATE, .mailbox_create.owner_run = o->run};
     struct mailbox_settings *settings = &c.mailbox_create.settings;
     name_copy(c.mailbox_create.name, name);
     settings_default(settings);
@@ -72,6 +76,33 @@ static void leave(struct sim *s, struct owner *o) {
         session_break(&o->session, 0);
 }
 
+/* Prefers a run that has just begun, which the controllers do not know yet. False: the owner waits for one.
+ */
+static bool choose_run(struct sim *s, struct owner *o, const struct metadata *m) {
+    if (o->run.node || s->seed % 2 || s->swarm.older_level)
+        return true;
+    for (int i = 0; i < s->nodes_count; i++) {
+        const struct metadata_node *n = metadata_node_named(m, s->nodes[i].name);
+        if (!n || (!s->nodes[i].ended_runs && !s->faults_over))
+            continue;
+        o->run = (struct owner_run){n->id, node_run(s, i)};
+        o->home = i;
+        o->homed_at = s->now;
+        return true;
+    }
+    return false;
+}
+
+/* A node without its controller and shards counts as ended if the owner is away too. */
+static bool run_may_be_over(struct sim *s, const struct owner *o) {
+    if (!o->run.node)
+        return false;
+    bool all_died = sim_controller(s, o->home)->down_at > o->homed_at;
+    for (int i = 0; i < s->shards_per_node; i++)
+        all_died &= sim_shard(s, o->home, i)->down_at > 0;
+    return all_died || node_run(s, o->home) != o->run.run;
+}
+
 static void on_tick(struct sim *s, struct event *e) {
     struct owner *o = s->clients->owner;
     struct process *p = sim_leading_controller(s);
@@ -83,11 +114,12 @@ static void on_tick(struct sim *s, struct event *e) {
     s->clients->metadata_seen = metadata_index(controller_metadata(p));
     if (metadata_mailbox_named(controller_metadata(p), name)) {
         o->leaves_at = o->leaves_at ? o->leaves_at : s->now + LIVES_US;
-    } else if (!o->leaves_at) {
-        create(p, o);
-    } else if (o->left) {
-        o->ended = true;
+    } else if (o->left || run_may_be_over(s, o)) {
+        o->left = o->ended = true;
         sim_count(s, RARE_owned_ended);
+    } else if (!o->leaves_at) {
+        if (choose_run(s, o, controller_metadata(p)))
+            create(p, o);
     } else {
         sim_violation(s, "owned", "the mailbox has ended before its owner");
     }

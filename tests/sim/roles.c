@@ -277,7 +277,7 @@ const struct config *child_config(const struct child *child) {
     return &child->config;
 }
 uint64_t child_token(void) {
-    return 0;
+    return node_run(sim_world(), sim_running()->node);
 }
 const struct key_texts *child_keys(const struct child *child) {
     (void)child;

@@ -161,6 +161,7 @@ struct node {
     bool too_old;            /* a process has stopped because its release is too old */
     int stopping_process;    /* id + 1 of the process that is stopping; 0: none */
     usec_t stop_deadline;
+    uint64_t ended_runs; /* by a kill of the whole node, or a loss of power */
     uint64_t disk_bytes;    /* for all its shards; 0: unlimited */
     uint64_t foreign_bytes; /* the part of the disk that another program has taken */
     usec_t copy_refused_at; /* when a replica last had no room for its copy; 0: never */
@@ -360,6 +361,8 @@ void node_power_off(struct sim *s, int node, usec_t duration);
 void node_lose(struct sim *s, int node);
 void node_return(struct sim *s, int node);
 void node_kill(struct sim *s, int node);
+void node_stop(struct sim *s, int node); /* stops.c */
+uint64_t node_run(const struct sim *s, int node);
 uint64_t process_boot(const struct process *p); /* changes with every power failure or storage failure */
 
 struct process *sim_controller(struct sim *s, int node);

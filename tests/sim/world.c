@@ -510,6 +510,7 @@ void node_power_off(struct sim *s, int node, usec_t duration) {
             power_lost(s, &s->processes[i]);
     s->nodes[node].on = false;
     s->nodes[node].boots++;
+    s->nodes[node].ended_runs++;
     network_unplug(s, node);
     for (int i = 0; i < s->processes_count; i++) {
         struct process *p = &s->processes[i];
@@ -522,6 +523,10 @@ void node_power_off(struct sim *s, int node, usec_t duration) {
     }
     struct event *e = sim_at(s, s->now + duration, on_power_on);
     e->a = (uint64_t)node;
+}
+
+uint64_t node_run(const struct sim *s, int node) {
+    return (uint64_t)(node + 1) << 32 | s->nodes[node].ended_runs;
 }
 
 void node_lose(struct sim *s, int node) {
@@ -539,6 +544,7 @@ void node_return(struct sim *s, int node) {
 
 /* The supervisor crashes, and the node's processes with it. */
 void node_kill(struct sim *s, int node) {
+    s->nodes[node].ended_runs++;
     sim_trace(s, "%s dies", s->nodes[node].name);
     for (int i = 0; i < s->processes_count; i++) {
         struct process *p = &s->processes[i];

@@ -218,6 +218,7 @@ void controllers_up(struct controller_link *l, const Mr__Identity *who) {
         sickness_peer_restarted(p);
     }
     p->instance = who->instance;
+    p->starts = p->member == who->member ? MAX(p->starts, who->starts) : who->starts;
     p->introduced =
         p->introduced && p->member == who->member; /* with a new disk, it sends a new introduction */
     if (replaces) {
@@ -289,9 +290,11 @@ Mr__Heartbeat *heartbeat_new(struct controller *c) {
     m->behind = !c->readiness.counts;
     m->standby = safe_point_progress(c);
     m->no_lease_after = c->no_lease_after;
+    leases_add_return(c, m);
     m->initial = (uint32_t)c->config->initial_count;
     pings_vouch(c, m);
     reach_add_missed(c, m);
+    node_runs_add(c, m);
     sickness_add(c, m);
     fence_add(c, m);
     promotion_add(c, m);

@@ -155,7 +155,7 @@ void controller_link_remove(struct controller_link *l) {
     if (l->next)
         l->next->previous = l->previous;
     if (l->kind == LINK_GATEWAY)
-        l->controller->orphaned_until = l->controller->lease_until;
+        leases_gateway_gone(l);
     controllers_down(l);
     requests_link_gone(l->controller, l->id);
 }
@@ -224,6 +224,7 @@ void controller_on_timer(struct controller *c) {
     warnings_tick(c);
     readiness_tick(c);
     reach_tick(c);
+    node_runs_tick(c);
     rlogs_reclaim(&c->logs);
     detector_plan_tick(c->detector, controller_beat_interval(c));
 }
@@ -294,6 +295,8 @@ void controller_open(struct controller *c, struct journal *journal, member_t sel
 usec_t controller_stop(struct controller *c) {
     c->stopping = true;
     controller_history_stop(c);
+    if (election_leading(c->election))
+        c->return_epoch = election_epoch(c->election) + 1;
     if (!election_leading(c->election) ||
         election_transfer(c->election, 0, controller_now(c), &c->election_effects) != ERR_OK)
         return 0;
@@ -314,6 +317,7 @@ void controller_free(struct controller *c) {
     stored_sums_free(&c->stored);
     controllers_free(c);
     moves_free(&c->moves);
+    node_runs_free(&c->runs);
     encoder_free(&c->news.bytes);
     free(c->seen);
 }

@@ -25,6 +25,7 @@
 #include "config/config.h"
 #include "config/key_texts.h"
 #include "controller/core/moves.h"
+#include "controller/core/node_runs.h"
 #include "controller/core/pings.h"
 #include "controller/core/promotion.h"
 #include "controller/core/reach.h"
@@ -83,6 +84,7 @@ struct controller_link {
     uint64_t exchanges_sent, exchanges_used;
     usec_t confirm_by;
     usec_t serves_until;    /* LINK_GATEWAY: see Applied */
+    bool returned_lease;    /* the same */
     usec_t unreached_until; /* end of a lease that an own shard had when its link ended; 0: it has confirmed */
     uint64_t table_version; /* of the exchanges, as sent to them */
     uint64_t users_version; /* as sent to a gateway */
@@ -123,12 +125,14 @@ struct peer {
     struct remote_clock clock;    /* from its heartbeats */
     usec_t caught_up_at;          /* when it last asked to catch up, which renews its lease (leases.c) */
     uint64_t no_lease_after;      /* the highest of its heartbeats */
+    uint64_t starts;              /* the highest that a link of this member has named */
     bool clock_reported, stall_reported;
     usec_t foreign_until; /* it has just introduced itself with the id of another cluster */
     usec_t refused_at;    /* when its port last refused a connection; 0: never */
     bool reaches_us;      /* it is connected to this node's shards */
     bool behind;          /* see Heartbeat */
     bool refusal_sent;    /* in this node's latest introduction */
+    bool broke_off;       /* its port refuses, and no silence came before that (node_runs.h) */
     bool introduced;
     struct introduction introduction;
     usec_t objects_until; /* it has just declined to promise the generation of this node */
@@ -165,6 +169,7 @@ struct shard_peer {
     uint64_t stored_seen; /* stored.c: the number of its latest report on this link */
     bool has_sums;        /* stored.c: it has got all limits on this link */
     bool refusal_wanted; /* `control` waits for the next one */
+    bool has_ended;      /* own shards: the supervisor has reported the end of the last one that was linked */
     struct dialer *dialer; /* owned by the host */
     struct shard_peer *next;
 };
@@ -260,6 +265,7 @@ struct controller {
     const struct config *config;
     const struct key_texts *keys; /* NULL: without TLS */
     uint64_t instance;            /* start time of this process; differs for a copy of the node */
+    uint64_t run;                 /* of the node (node_runs.h); 0: not known */
     uint32_t level;               /* release level of this binary */
     uint64_t checkpoint_entries;  /* log entries from one checkpoint to the next */
     usec_t cool, settle;          /* for placement; 0: the defaults of cluster/control.h */
@@ -339,12 +345,16 @@ struct controller {
     uint64_t routes_index;              /* of the latest change of exchanges, or deletion of a mailbox */
     uint64_t no_lease_after;            /* see Heartbeat */
     usec_t led_since;
+    unsigned returned_gateways; /* a bit for each index whose gateway has returned its lease */
+    bool lease_returned;        /* this process takes no further lease */
+    uint64_t return_epoch;      /* see LeaseReturn */
 
     struct sites_state sites;
     struct fence fence;
     struct moves moves;
     struct promotion promotion;
     struct readiness readiness;
+    struct node_runs runs;
     struct safe_point safe_point;
     struct sickness sickness;
     struct stored_sums stored;
@@ -389,7 +399,8 @@ void controller_hang_up(struct controller *c);
 void controller_free(struct controller *c);
 /* Transfers leadership before the process stops. Returns how long to wait for this; 0: do not wait. */
 usec_t controller_stop(struct controller *c);
-/* After controller_stop: the other controllers have been sent this node's last mark (rlog/history.h). */
+/* After controller_stop: the other controllers have been sent this node's last mark (rlog/history.h), and the
+ * return of its lease, if there is one (leases.c). */
 bool controller_has_taken_leave(const struct controller *c);
 /* Handles a frame from a link that has completed HELLO. */
 void controller_receive(struct controller_link *from, const struct frame *frame);
@@ -630,6 +641,10 @@ bool exchanges_visible_to_leaders(struct controller *c, const struct request *r)
 
 /* ---- leases.c; for the files of this folder ---- */
 void leases_turn(struct controller *c);
+void leases_gateway_gone(const struct controller_link *l);
+void leases_add_return(struct controller *c, Mr__Heartbeat *m);
+/* The whole node stops, and the last frames of a gateway are still to be read. */
+bool leases_await_gateway(const struct controller *c);
 void leases_renewed(struct controller *c, usec_t asked_at); /* this node has caught up */
 /* The metadata index up to which the tables of all who hold this node's lease have every change. */
 uint64_t leases_index(struct controller *c);

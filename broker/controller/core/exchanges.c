@@ -91,6 +91,7 @@ void exchanges_turn(struct controller *c) {
 void on_applied(struct controller_link *from, const void *message, struct body *body) {
     const Mr__Applied *m = message;
     from->unreached_until = 0;
+    from->returned_lease |= m->returns_lease;
     if (m->serves_until)
         from->serves_until = m->serves_until;
     if (m->confirm > from->exchanges_used)

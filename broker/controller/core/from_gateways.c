@@ -78,6 +78,9 @@ static bool creation_of(const struct controller *c, const Mr__MailboxCreate *m, 
     }
     out->type = COMMAND_MAILBOX_CREATE;
     unsigned level = metadata_level(c->metadata);
+    const struct metadata_node *home = metadata_node_named(c->metadata, m->owner_node);
+    if (level >= LEVEL_ORDER && home && m->owner_run)
+        out->mailbox_create.owner_run = (struct owner_run){home->id, m->owner_run};
     if (level >= LEVEL_RESTRAINT && !name_fits(m->replaces, out->mailbox_create.replaces))
         return false;
     if (level >= LEVEL_SAFETY && arguments_from_text(m->arguments, &out->room)) {

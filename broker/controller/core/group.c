@@ -488,6 +488,7 @@ void group_detected(struct controller *c) {
         if (!d->is_node && d->index != DETECTOR_CONTROLLER && !detector_usable(d->to))
             c->beat_wanted = true; /* or other nodes would send their clients here for that shard (reach.h) */
         node_events_detected(c, d);
+        node_runs_detected(c, d);
         if (d->is_node && d->to == DETECTOR_UP)
             controller_say(c, LOG_DEBUG, "node %s: %s -> %s", n ? n->info.name : "?",
                            detector_node_word(d->from), detector_node_word(d->to));

@@ -13,6 +13,10 @@
  *
  * A node that stands by has no lease, so no change waits for it. After a switch, it keeps its lease until its
  * last client has left, and then says in its heartbeats that it will take none again.
+ *
+ * A node that stops returns its lease if its shards have ended, and each gateway has said that no client has
+ * a lease. The node may start again and get a new lease from a controller that leads later. So a return
+ * counts only in one epoch, and only until the leader of that epoch meets another process of the node.
  */
 #include <string.h>
 
@@ -24,6 +28,73 @@ enum {
     LEASE_RENEWALS = 5, /* in the length of one lease */
     LEASE_MARGIN = 16   /* its holder gives up this part of it, for clocks of different speed */
 };
+
+static unsigned all_gateways(const struct controller *c) {
+    return (1u << (c->config->gateways ? c->config->gateways : 1)) - 1;
+}
+
+static unsigned linked_gateways(const struct controller *c) {
+    unsigned gateways = 0;
+    LINKS_EACH(c, l) {
+        gateways |= l->kind == LINK_GATEWAY ? 1u << l->index : 0;
+    }
+    return gateways;
+}
+
+/* ---- the return of the lease ---- */
+
+void leases_gateway_gone(const struct controller_link *l) {
+    struct controller *c = l->controller;
+    if (l->returned_lease)
+        c->returned_gateways |= 1u << l->index;
+    else
+        c->orphaned_until = c->lease_until;
+}
+
+static bool shards_have_ended(const struct controller *c) {
+    unsigned ended = 0;
+    SHARDS_EACH(c, s) {
+        ended += s->has_ended;
+    }
+    return ended == c->config->shards;
+}
+
+bool leases_await_gateway(const struct controller *c) {
+    return shards_have_ended(c) && linked_gateways(c);
+}
+
+static bool has_holders(const struct controller *c) {
+    if (MUTATED(lease_returned_while_held))
+        return false;
+    if (!shards_have_ended(c) || linked_gateways(c) || controller_now(c) < c->orphaned_until)
+        return true;
+    return (all_gateways(c) & ~c->returned_gateways) != 0;
+}
+
+/* The return is repeated for a controller that is elected meanwhile. */
+static void return_lease(struct controller *c) {
+    if (!c->lease_returned && has_holders(c))
+        return;
+    const struct peer *leader = controllers_member(c, election_leader(c->election));
+    uint64_t epoch = leader && leader->heartbeat ? leader->heartbeat->term : 0;
+    c->beat_wanted |= !c->lease_returned || epoch > c->return_epoch;
+    c->return_epoch = MAX(c->return_epoch, epoch);
+    c->lease_returned = true;
+    c->lease_until = 0;
+}
+
+void leases_add_return(struct controller *c, Mr__Heartbeat *m) {
+    if (c->lease_returned)
+        m->lease_return = PART(c, lease_return, .instance = c->instance, .starts = c->logs.starts,
+                               .epoch = c->return_epoch);
+}
+
+static bool has_returned_lease(const struct controller *c, const struct peer *p) {
+    const Mr__LeaseReturn *m = p->heartbeat->lease_return;
+    if (!m || !c->leads || m->epoch != replica_epoch(c->replica))
+        return false;
+    return m->instance == p->instance && m->starts >= p->starts;
+}
 
 /* ---- the own lease ---- */
 
@@ -47,6 +118,8 @@ static void give_up_lease(struct controller *c, usec_t now) {
 
 void leases_turn(struct controller *c) {
     usec_t now = controller_now(c), length = config_times(c->config).routes_lease;
+    if (c->stopping)
+        return_lease(c);
     if (now < c->lease_renew_at || metadata_level(c->metadata) < LEVEL_SAFETY || c->stopping)
         return;
     if (!is_wanted(c)) {
@@ -61,7 +134,7 @@ void leases_turn(struct controller *c) {
 
 void leases_renewed(struct controller *c, usec_t asked_at) {
     usec_t length = config_times(c->config).routes_lease, until = asked_at + length - length / LEASE_MARGIN;
-    if (until <= c->lease_until || !c->caught_up || !is_wanted(c))
+    if (until <= c->lease_until || !c->caught_up || c->lease_returned || !is_wanted(c))
         return;
     c->lease_until = until;
     LINKS_EACH(c, l) {
@@ -77,15 +150,11 @@ void leases_renewed(struct controller *c, usec_t asked_at) {
 
 /* An earlier controller process may have given leases to processes that have not connected to this one. */
 static bool all_connected(struct controller *c) {
-    unsigned gateways = 0, all = (1u << (c->config->gateways ? c->config->gateways : 1)) - 1;
-    LINKS_EACH(c, l) {
-        gateways |= l->kind == LINK_GATEWAY ? 1u << l->index : 0;
-    }
     SHARDS_EACH(c, s) {
         if (s->own && !s->link.link)
             return false;
     }
-    return (gateways & all) == all;
+    return (all_gateways(c) & ~linked_gateways(c)) == 0;
 }
 
 static bool shard_unreached(struct controller *c) {
@@ -110,6 +179,8 @@ static bool may_have_older(struct controller *c, const struct metadata_node *n, 
     const struct peer *p = controllers_named(c, n->info.name);
     const Mr__Heartbeat *heard = p ? p->heartbeat : NULL;
     if (strcmp(n->info.name, c->config->node) == 0 || (heard && heard->leases_index >= r->leases_index))
+        return false;
+    if (heard && has_returned_lease(c, p))
         return false;
     if (sites_apart(c, n) && (p ? p->no_lease_after : 0) >= metadata_sites(c->metadata)->operation)
         return false;

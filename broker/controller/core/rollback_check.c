@@ -63,7 +63,7 @@ void controller_history_stop(struct controller *c) {
 }
 
 bool controller_has_taken_leave(const struct controller *c) {
-    return !controllers_any_up(c) || history_is_told(&c->logs);
+    return !controllers_any_up(c) || (history_is_told(&c->logs) && !leases_await_gateway(c));
 }
 
 void controller_history_turn(struct controller *c) {

@@ -473,6 +473,7 @@ void shards_own_gone(struct controller *c, unsigned index) {
     struct shard_peer *s = shards_find(c, 0, index, true);
     if (!s)
         return;
+    s->has_ended = true;
     detector_gone(c->detector, shards_node(c, s), (int)index, controller_now(c), &c->detected);
     group_detected(c);
 }
@@ -502,6 +503,7 @@ bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_
     s->pings.awaited_since = s->pings.vouched_at = 0;
     s->stored_seen = 0;
     s->has_sums = false;
+    s->has_ended = false;
     s->refusal_wanted = false;
     s->link.link = s->seals.link = link;
     shards_heard(c, s);

@@ -23,6 +23,8 @@ struct routing {
     struct exchange_news news; /* from the controller, while incomplete */
     struct confirmation oldest_change, newest_change;
     struct loop_timer lease_timer; /* runs while the node's lease lasts */
+    usec_t orphaned_until;         /* a client whose session the gateway has ended may route so long */
+    bool lease_returned;           /* no client gets a lease or a table any more */
 
     struct route_client *older;   /* of release 0.2 */
     struct route_client *behind;  /* these clients have a lease, and lack a change */

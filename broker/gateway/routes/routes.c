@@ -12,6 +12,7 @@
 #include <utlist.h>
 
 #include "base/log.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "gateway/routes/private.h"
 #include "gateway/routes/views.h"
@@ -51,7 +52,7 @@ static void push_table(struct route_client *r, struct encoder *whole) {
     struct session *s = r->view.session;
     struct gateway *g = s->gateway;
     struct encoder own = {0}, *table = s->rights.all ? whole : &own;
-    if (!g->routes->current || !link_is_open(s->link))
+    if (!g->routes->current || g->routes->lease_returned || !link_is_open(s->link))
         return;
     if (!routes_table_fits(s)) { /* the reply to its poll says why */
         if (r->sent)
@@ -161,7 +162,7 @@ static void push_edits(struct route_client *r) {
     struct session *s = r->view.session;
     struct gateway *g = s->gateway;
     Mr__Routes m = MR__ROUTES__INIT;
-    if (!g->routes->current || r->seen != r->sent)
+    if (!g->routes->current || g->routes->lease_returned || r->seen != r->sent)
         return;
     if (!r->updating && lacks_something(r) && (has_lease(r) || r->wants_lease || r->answered != r->question))
         update_begin(r);
@@ -326,6 +327,21 @@ void routes_confirm(struct gateway *g, uint64_t confirm) {
     }
 }
 
+static usec_t may_route_until(const struct route_client *r) {
+    return r->older ? r->view.session->gateway->lease_until : r->lease_until;
+}
+
+void routes_return_lease(struct gateway *g) {
+    usec_t until = g->routes->orphaned_until;
+    for (const struct session *s = sessions_first(g); s; s = s->hh.next)
+        if (s->router)
+            until = MAX(until, may_route_until(s->router));
+    if (until > loop_now(g->loop) || !controller_connected(g))
+        return;
+    g->routes->lease_returned = true;
+    SEND(controller_connected(g), applied, .returns_lease = true);
+}
+
 void routes_controller_down(struct gateway *g) {
     g->routes->oldest_change.confirm = g->routes->newest_change.confirm = 0;
 }
@@ -346,6 +362,8 @@ void routes_forget_session(struct session *s) {
     struct route_client *r = s->router;
     if (!r)
         return;
+    if (!s->closed_by_client) /* a client forgets its table before it closes a session */
+        s->gateway->routes->orphaned_until = MAX(s->gateway->routes->orphaned_until, may_route_until(r));
     if (r->older)
         DL_DELETE(s->gateway->routes->older, r);
     set_behind(r, false);

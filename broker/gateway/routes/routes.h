@@ -32,6 +32,8 @@ void routes_follow_map(struct gateway *g, const Mr__Map *m, bool resumed);
 void routes_confirm(struct gateway *g, uint64_t confirm);
 /* The cluster has just been superseded: ends the sessions that have a table. */
 void routes_supersede(struct gateway *g);
+/* At the end of a stop: tells the controller if no client can route by this gateway's table any more. */
+void routes_return_lease(struct gateway *g);
 void routes_controller_down(struct gateway *g);
 /* Sends the counts of exchanges to the controller now. */
 void routes_send_traffic(struct gateway *g);

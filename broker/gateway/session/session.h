@@ -39,6 +39,7 @@ struct session {
     uint64_t number; /* never reused */
     usec_t opened;
     bool greeted;
+    bool closed_by_client;
     bool internal; /* of the node's own amqp or admin process */
     bool of_admin; /* the admin process has opened the session for one of its users */
     char name[CONSUMER_CLIENT_BYTES + 1];

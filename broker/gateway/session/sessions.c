@@ -142,6 +142,7 @@ static void on_closed(void *ctx, struct link *link, const struct link_end *end) 
     struct gateway *g = s->gateway;
     if (refusal_report(link, end))
         counters_add(COUNTER_sessions_refused, 1);
+    s->closed_by_client = end->cause == LINK_END_PEER;
     session_free(s);
     if (!g->sessions->all)
         g->handlers->last_session_ended(g);

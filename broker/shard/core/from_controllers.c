@@ -418,6 +418,15 @@ static void renew_contact(struct shard *s, usec_t until) {
     s->contact.until = until;
 }
 
+static void on_owner_gone(struct shard *s, uint64_t partition) {
+    struct hosted_partition *h = shard_find(s, partition);
+    if (!h || !h->partition)
+        return;
+    shard_touch(h);
+    mailbox_owner_gone(h->partition->mailbox, shard_now(s), &h->partition->mailbox_effects);
+    partition_run(h->partition, shard_now(s));
+}
+
 /* `complete`: the records of everything that this shard holds have arrived. Other data is set aside. */
 static void on_records(struct shard_link *l, struct hosted_partition *none, const void *message,
                        struct body *body) {
@@ -430,6 +439,8 @@ static void on_records(struct shard_link *l, struct hosted_partition *none, cons
         SEND(shard_out(l), applied, .confirm = m->confirm);
     for (size_t i = 0; i < m->n_records; i++)
         on_record(s, m->records[i], m->term != 0);
+    for (size_t i = 0; i < m->n_owners_gone; i++)
+        on_owner_gone(s, m->owners_gone[i]);
     if (!m->complete)
         return;
     close_outdated(s);

@@ -46,6 +46,10 @@ static int creation_prepare(mr_client *c, const char *name, const struct mailbox
     mr__mailbox_create__init(&out->request);
     out->request.name = out->name;
     out->request.settings = &out->wire;
+    if (session_node) {
+        out->request.owner_node = (char *)session_node;
+        out->request.owner_run = session_token;
+    }
     return MR_OK;
 }
 

@@ -54,6 +54,10 @@ void proxy_keep_to_site(void) {
     sites_keep_to_own = true;
 }
 
+void proxy_set_node(const char *node) {
+    session_node = node;
+}
+
 void proxy_set_token(uint64_t token) {
     session_token = token;
 }

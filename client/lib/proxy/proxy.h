@@ -28,6 +28,9 @@ int proxy_publish(mr_client *client, struct proxy_account *account, const char *
 /* Before the first client is opened: with this token, the node's gateways know the sessions of this process
  * as their node's own (mr_connection.internal). */
 void proxy_set_token(uint64_t token);
+/* After proxy_set_token: the owners in this process end with this node, so their temporary mailboxes need no
+ * grace after its crash. The name must stay valid. */
+void proxy_set_node(const char *node);
 /* Before the first client is opened: clients use only the site of their configured address, also while that
  * site does not serve. */
 void proxy_keep_to_site(void);

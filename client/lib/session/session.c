@@ -343,6 +343,7 @@ static const frame_handler in_session[FRAME_TYPES] = {
 };
 
 uint64_t session_token;
+const char *session_node;
 
 /* --- handlers of the link: they lock the mutex --------------------------------- */
 

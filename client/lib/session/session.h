@@ -86,8 +86,9 @@ bool session_sign_change(const mr_client *c, const struct encoder *change, uint8
 /* ---- for the broker's own processes ---- */
 
 /* Set these two before the first client is opened. */
-extern uint64_t session_token; /* tells the node's gateways that a session is the node's own */
-extern bool sites_keep_to_own; /* clients use only the site of their configured address */
+extern uint64_t session_token;   /* tells the node's gateways that a session is the node's own */
+extern const char *session_node; /* the node of an amqp process; NULL in other programs */
+extern bool sites_keep_to_own;   /* clients use only the site of their configured address */
 
 void session_stay_home(mr_client *c); /* the client dials only configured addresses */
 void session_prefer_gateway(mr_client *c, unsigned number);

@@ -266,6 +266,7 @@ void world_start(struct world *w, int host) {
                                   .host = h,
                                   .config = &h->config,
                                   .level = h->level ? h->level : RELEASE_LEVEL,
+                                  .instance = 1,
                                   .checkpoint_entries = 1000,
                                   .rng = {7 + (uint64_t)host},
                                   .control_seed = 70 + (uint64_t)host};

@@ -233,6 +233,23 @@ STORY(lifetime, a_lost_owner_has_ten_seconds_with_each_leader, JOBS(.settings = 
     EXPECT(w, "ended\nended\n");
 }
 
+static void report_gone_after(struct world *w, usec_t time) {
+    world_wait(w, time);
+    mailbox_owner_gone(w->leader, w->now, &w->fx);
+    world_wait(w, 1);
+}
+
+STORY(lifetime, an_owner_whose_node_is_gone_has_only_time_to_attach, JOBS(.settings = {.owner = OWNER_O})) {
+    report_gone_after(w, 500 * USEC_MS);
+    ATTACH('O', 0);
+    report_gone_after(w, 20 * USEC_S);
+    world_detach(w, 'O', 0);
+    report_gone_after(w, 500 * USEC_MS);
+    EXPECT(w, "");
+    report_gone_after(w, 100 * USEC_MS);
+    EXPECT(w, "ended\n");
+}
+
 static struct cluster_contact contact = {.until = 1};
 
 STORY(lifetime, an_owner_has_ten_seconds_after_an_outage, JOBS(.settings = {.owner = OWNER_O})) {
