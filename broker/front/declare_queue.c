@@ -4,6 +4,7 @@
 
 #include <poll.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +27,8 @@ enum {
     COMPLETE_MS = 3000,
     COUNT_MS = 3000,
     COUNT_PAUSE_MS = 20,
+    SECOND_LOOK_MS = 250,  /* a leader notices a broken link within this time */
+    SECOND_LOOKS_MAX = 32, /* at once, so that programs which compete for a queue leave threads to others */
     NOTE_MS = 1000
 };
 
@@ -94,8 +97,25 @@ bool queue_resolve(struct declarer *d, struct queue_mailbox *q) {
     return true;
 }
 
+static bool is_locked(const struct queue_mailbox *q) {
+    return q->exists && q->settings.owner[0] && !q->owned;
+}
+
+/* After a crash, a program can be back before the queue's leader has noticed that the old owner is lost. */
+static const mr_resolved *resolve_to_own(struct declarer *d, struct queue_mailbox *q) {
+    static atomic_int pausing;
+    const mr_resolved *found = resolve(d, q);
+    if (!found || !is_locked(q))
+        return found;
+    mr_info_free(found);
+    if (atomic_fetch_add(&pausing, 1) < SECOND_LOOKS_MAX)
+        poll(NULL, 0, SECOND_LOOK_MS);
+    atomic_fetch_sub(&pausing, 1);
+    return resolve(d, q);
+}
+
 bool queue_unlocked(struct declarer *d, const struct queue_mailbox *q) {
-    if (!q->exists || !q->settings.owner[0] || q->owned)
+    if (!is_locked(q))
         return true;
     log_event(LOG_WARN, EVENT_DENIED, d->user,
               "user '%s' may not %s '%s', which is another connection's, from %s", d->user,
@@ -455,7 +475,7 @@ static bool is_reply_address(const struct queue_request *r) {
 static void declare_once(struct declarer *d, struct queue_request *r) {
     struct queue_mailbox *q = &r->queue;
     bool replies = is_reply_address(r); /* a responder may ask whether its caller still waits */
-    const mr_resolved *found = resolve(d, q);
+    const mr_resolved *found = r->exclusive && !r->passive ? resolve_to_own(d, q) : resolve(d, q);
     if (!found)
         return;
     /* a queue that is older than its host's default type keeps its own */

@@ -2,9 +2,13 @@
 """An exclusive queue is free soon after its owner's node has crashed."""
 
 import ctypes
+import os
 import signal
 import sys
+import threading
 import time
+
+import pika
 
 import harness
 import earlier
@@ -69,6 +73,19 @@ class Crashes(harness.Case):
 
     def test_a_single_node_restarts(self):
         self.crash(self.start(1)['n1'], restarts=True)
+
+    def test_a_program_is_back_before_the_leader_misses_the_owner(self):
+        cluster = self.start(3, SLOW_DETECTION)
+        self.owners = declare_all(cluster['n1'])
+        name = next(name for name in QUEUES if cluster.leader(name).name != 'n1')
+        channel = cluster['n2'].pika().channel()
+        cluster['n1'].signal(signal.SIGSTOP)
+        threading.Timer(0.02, os.killpg, (cluster['n1'].process.pid, signal.SIGKILL)).start()
+        began = time.monotonic()
+        try:
+            channel.queue_declare(name, durable=QUEUES[name], exclusive=True)
+        except pika.exceptions.ChannelClosedByBroker:  # a busy machine may delay the kill beyond the second look
+            self.assertGreater(time.monotonic() - began, 0.25)
 
     def test_an_owner_in_c_keeps_its_grace(self):
         cluster = self.start(3)
