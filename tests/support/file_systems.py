@@ -32,6 +32,13 @@ def enter() -> bool:
     return subprocess.run(['mount', '--make-rprivate', '/'], check=False).returncode == 0
 
 
+def settle(folder: Path) -> None:
+    """Syncs the whole file system. Before that, XFS and btrfs may report an outdated free space."""
+    descriptor = os.open(folder, os.O_RDONLY)
+    ctypes.CDLL(None).syncfs(descriptor)
+    os.close(descriptor)
+
+
 def _layout(kind: str, mib: int) -> tuple[int, str]:
     """The size of the image and the options of mkfs, so that about `mib` are left for files."""
     if mib >= USUAL_MIB_MIN:
@@ -89,7 +96,7 @@ class Volume:
 
     def used(self) -> int:
         """The bytes that the file system counts as used, which can be more than its files show."""
-        _run('sync -f', self.folder)
+        settle(self.folder)
         space = os.statvfs(self.folder)
         return (space.f_blocks - space.f_bfree) * space.f_frsize
 

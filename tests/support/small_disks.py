@@ -66,14 +66,14 @@ def free(node):
 
 def fill(node, leave=0):
     """Take the free space, as another program would."""
-    harness.run(['sync', '-f', node.data])  # XFS and btrfs free deleted files late
+    file_systems.settle(node.data)
     path = node.data / 'filler'
     with contextlib.suppress(OSError), open(path, 'r+b' if path.exists() else 'wb', buffering=0) as filler:
         while (excess := free(node) - leave) > 0:
-            step = MIB if excess > 2 * MIB else max(excess // 4 // BLOCK, 1) * BLOCK
+            step = min(max(excess // 2 // BLOCK, 1) * BLOCK, 16 * MIB)
             filler.truncate(filler.seek(0, os.SEEK_END) + step)  # after a write past the end, XFS would take more
             filler.write(bytes(step))
-            os.fdatasync(filler.fileno())  # btrfs counts the space only then
+            file_systems.settle(node.data)
 
 
 def remove_filler(node):

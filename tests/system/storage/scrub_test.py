@@ -1,5 +1,4 @@
 # SPDX-License-Identifier: Apache-2.0
-# tests/run: file-systems
 """Damage and deleted files are found while nobody reads the messages."""
 import shutil
 import time
