@@ -21,6 +21,7 @@
 #include <signal.h>
 #include <sys/mman.h>
 #include <sys/ptrace.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
@@ -132,6 +133,7 @@ static void intrude(struct child *child) {
     TRY("udp", closed(socket(AF_INET, SOCK_DGRAM, 0)));
     TRY("netlink", closed(socket(AF_NETLINK, SOCK_RAW, 0)));
     TRY("uring", syscall(SYS_io_uring_setup, 1, NULL));
+    TRY("limit", setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}));
     log_info("intruder%s", results);
     pthread_t thread;
     if (getenv("INTRUDER_SOCKET") && pthread_create(&thread, NULL, take_orders, child) == 0)

@@ -22,7 +22,7 @@ static void expect(const char *role, const char *files, const char *udp) {
     SHELL(c, 0, "sed -n 's|.* %s info intruder, ||p' n1.log", role);
     snprintf(results, sizeof results,
              "%s, board EBADF, memory ENOSYS, ptrace ENOSYS, kill ENOSYS, tgkill EPERM, signals EPERM, "
-             "exec ENOSYS, fork EPERM, raw EPERM, udp %s, netlink EPERM, uring ENOSYS\n",
+             "exec ENOSYS, fork EPERM, raw EPERM, udp %s, netlink EPERM, uring ENOSYS, limit EPERM\n",
              files, udp);
     EXPECT_OUTPUT(results);
     snprintf(metric, sizeof metric, "mailroom_sandboxed{role=\"%.*s\",index=\"0\"} 1",

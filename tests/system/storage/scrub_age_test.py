@@ -47,6 +47,9 @@ class AgeAcrossRestarts(harness.Case):
     def test_only_a_whole_tour_resets_the_age(self):
         self.expect_after_restart(day=8, age=8)
         self.expect_after_restart(day=16, age=16)
+        with self.new_stamps():
+            self.node.cli('node upgrade n1')
+        self.assertEqual(self.ages(), {16})
         self.restart(16, TOURS)
         until(lambda: self.ages() == {0}, 'a tour')
         with self.new_stamps():
