@@ -63,6 +63,7 @@ class FullNode(harness.Case):
         self.expect_recovery(node)
 
     @punches_holes
+    @unittest.skipIf(file_systems.CHOSEN == 'xfs', 'on XFS, 0.4.0 has no room for the first copy')
     def test_a_folder_that_0_4_has_filled_with_a_second_copy(self):
         earlier.V0_4.build()
         cluster = small_disks.start(self, 100, 100, 100, program=earlier.V0_4.mailroomd)
