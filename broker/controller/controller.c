@@ -200,6 +200,7 @@ static const struct controller_calls calls = {.now = now,
                                               .superseded = superseded,
                                               .dial = links_dial,
                                               .dial_shard = links_dial_shard,
+                                              .dial_once = links_dial_once,
                                               .processes = processes,
                                               .changed = on_metadata_changed,
     .serve = node_requests_serve};

@@ -16,6 +16,7 @@
 #include "base/xalloc.h"
 #include "controller/process.h"
 #include "peering/replication.h"
+#include "testing/mutation.h"
 #include "wire/hello.h"
 #include "wire/refusal.h"
 
@@ -23,6 +24,7 @@ enum { IPC_MODE = 0600, PROMISE_AGAIN_US = 100000 };
 
 #define SCHEME         "tcp://"
 #define TEXT_SAME_NAME "node %.64s belongs to another cluster with the same name"
+#define TEXT_OWN_ADDRESS "this address belongs to this node itself"
 
 /* A link to or from a controller, or from this node's gateway. */
 struct process_link {
@@ -32,6 +34,7 @@ struct process_link {
     bool fenced;                 /* the peer has another generation */
     struct peer *dialled;        /* the controller that this side has dialled; NULL: an accepted link */
     bool only_asks;              /* the side that has dialled wants a mark, and no link (core/moves.h) */
+    bool only_looks;             /* this side asks, but only wants to see who answers */
     bool awaits_mark;            /* this side has asked, and got WELCOME */
     struct loop_timer hello_timer;
 };
@@ -65,15 +68,10 @@ static Mr__Identity identity_of(const struct controller *c) {
                 .starts = c->logs.starts, .nodes = (uint32_t)metadata_nodes_in(c->metadata));
 }
 
-/* peer: NULL for a shard. */
-static void send_hello(struct controller *c, struct link *link, struct peer *peer, bool only_asks) {
+static void send_hello(struct controller *c, struct link *link, Mr__Identity identity) {
     struct hello offer = hello_of_nodes();
-    Mr__Identity identity = identity_of(c);
-    if (peer && metadata_node_named(c->metadata, peer->name))
-        identity.dials = peer->name;
     fence_identity(c, NULL, &identity);
-    identity.only_asks = only_asks;
-    if (only_asks) /* the promotion of a copy must not supersede the original */
+    if (identity.only_asks) /* the promotion of a copy must not supersede the original */
         identity.announced = NULL;
     hello_send(link, &offer, NEW(hello, .identity = &identity, .name = (char *)c->config->node));
     controller_sent(c);
@@ -158,6 +156,10 @@ static bool generation_fits(struct process_link *l, const Mr__Identity *who) {
     return !l->fenced;
 }
 
+static bool is_own_process(const struct controller *c, const Mr__Identity *who) {
+    return who->member == c->self && who->instance == c->instance;
+}
+
 static void on_hello(struct process_link *l, const struct frame *frame) {
     struct controller *c = l->link.controller;
     struct link *link = l->link.link;
@@ -165,8 +167,14 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
     Mr__Identity identity = identity_of(c);
     struct hello_agreed agreed;
     struct hello offer = hello_of_nodes();
-    if (!m || !cluster_fits(l, m->identity) || !security_vouches(link, m->identity) ||
-        !role_fits(l, m->identity))
+    if (!m || !cluster_fits(l, m->identity) || !security_vouches(link, m->identity))
+        return;
+    if (is_own_process(c, m->identity)) {
+        hello_answer(link, &offer, m, NEW(welcome, .identity = &identity), &agreed);
+        link_close(link, ERR_STALE, TEXT_OWN_ADDRESS);
+        return;
+    }
+    if (!role_fits(l, m->identity))
         return;
     bool controller = strcmp(m->identity->role, "controller") == 0;
     if (controller && m->version_max < LEVEL_OLDEST)
@@ -203,14 +211,21 @@ static void dialled_address(const struct peer *peer, char out[NODE_ADDRESS_BYTES
     snprintf(out, NODE_ADDRESS_BYTES_MAX + 1, "%s", dialer_attempt_url(peer->dialer) + strlen(SCHEME));
 }
 
-/* Ends a link that only asks, which may free it. If the address is proven, the next attempt makes a real link. */
+/* Ends a link that only asks. The next attempt follows at once. */
+static void end_question(struct process_link *l) {
+    dialer_settled(l->dialled->dialer);
+    link_close(l->link.link, ERR_CLOSED, "the question is answered");
+}
+
+/* This may free the link. If the address is proven, the next attempt makes a real link. */
 static void on_answer(struct process_link *l, const Mr__History *m) {
     struct peer *peer = l->dialled;
     char address[NODE_ADDRESS_BYTES_MAX + 1];
     dialled_address(peer, address);
-    dialer_settled(peer->dialer);
-    link_close(l->link.link, ERR_CLOSED, "the question is answered");
+    end_question(l);
     moves_answered(peer, address, m);
+    if (peer->dialer && !moves_must_ask(peer->controller, address))
+        dialer_repeat(peer->dialer);
 }
 
 /* An earlier release takes the question for a real link. It also sends the mark first, but not to another
@@ -219,6 +234,30 @@ static void await_answer(struct process_link *l, const Mr__Identity *who) {
     l->awaits_mark = true;
     if (link_level(l->link.link) < LEVEL_RESTRAINT && !fence_admits(l->link.controller, who))
         on_answer(l, NULL);
+}
+
+/* An address of `join`, which stands for no particular node. */
+static bool is_seed(const struct peer *peer) {
+    return strcmp(peer->name, peer->address) == 0;
+}
+
+/* A seed leaves a known node to that node's own dialer, because the seed's name may yet lead to another one. */
+static bool is_meant(const struct peer *peer, const Mr__Identity *who) {
+    const struct peer *found = controllers_named(peer->controller, who->node);
+    if (MUTATED(any_controller_accepted))
+        return true;
+    return is_seed(peer) ? !found || !found->dialer : found == peer;
+}
+
+/* This may be the only address at which this node can find the one that has answered. */
+static void on_other_node(struct peer *peer, const Mr__Identity *who) {
+    struct peer *found = controllers_named(peer->controller, who->node);
+    char text[ERR_DETAIL_BYTES];
+    if (found && links_dial_once(process_of(peer->controller), found, dialer_attempt_address(peer->dialer)))
+        found->is_expected = true;
+    peer->is_displaced = true;
+    snprintf(text, sizeof text, "node %.64s has this address now", who->node);
+    dialer_reject(peer->dialer, text);
 }
 
 static void on_welcome(struct process_link *l, const struct frame *frame) {
@@ -230,17 +269,28 @@ static void on_welcome(struct process_link *l, const struct frame *frame) {
     if (!m || !cluster_fits(l, m->identity) || !security_vouches(link, m->identity) ||
         hello_welcomed(link, &offer, m, &agreed) != ERR_OK)
         return;
-    if (l->only_asks) {
+    struct peer *peer = l->dialled;
+    if (m->identity->member == c->self) {
+        peer->is_displaced = true;
+        dialer_reject(peer->dialer, TEXT_OWN_ADDRESS);
+        return;
+    }
+    if (l->only_asks && !l->only_looks) {
         await_answer(l, m->identity);
         return;
     }
-    if (!generation_fits(l, m->identity))
+    if (!l->only_looks && !generation_fits(l, m->identity))
         return;
     loop_timer_stop(process_of(c)->loop, &l->hello_timer);
-    if (m->identity->member == c->self) {
-        link_close(link, ERR_INVALID, "this address belongs to this node itself");
+    if (!is_meant(peer, m->identity)) {
+        on_other_node(peer, m->identity);
+    } else if (l->only_looks) {
+        peer->is_displaced = false;
+        end_question(l);
+        dialer_repeat(peer->dialer);
     } else if (name_fits(l, m->identity)) {
-        dialer_settled(l->dialled->dialer);
+        dialer_settled(peer->dialer);
+        whereabouts_met(peer, dialer_attempt_address(peer->dialer), m->identity->instance);
         controllers_up(&l->link, m->identity);
     }
 }
@@ -296,7 +346,9 @@ static void on_fail(struct process_link *l, const Mr__Fail *m) {
     if (m->code == ERR_VERSION && l->link.kind == LINK_NEW)
         forming_met_oldest(c, peer->name);
     link_close(l->link.link, ERR_CLOSED, m->text); /* on_outage reports it */
-    if (is_name_taken && only_asks)
+    if (l->only_looks) /* only the refusal of a real HELLO counts */
+        peer->is_displaced = false;
+    else if (is_name_taken && only_asks)
         moves_name_taken(peer, address, m->text);
     else if (is_name_taken)
         controllers_name_taken(c, m->text);
@@ -392,8 +444,14 @@ static void on_dialer_up(void *ctx, struct dialer *dialer, struct link *link) {
     l->link.remote = true;
     peer->dialled = &l->link;
     dialled_address(peer, address);
-    l->only_asks = moves_must_ask(peer->controller, address);
-    send_hello(peer->controller, link, peer, l->only_asks);
+    bool needs_proof = !peer->is_expected && moves_must_ask(peer->controller, address);
+    l->only_looks = peer->is_displaced && !needs_proof;
+    l->only_asks = peer->is_displaced || needs_proof;
+    Mr__Identity identity = identity_of(peer->controller);
+    identity.only_asks = l->only_asks;
+    if (metadata_node_named(peer->controller->metadata, peer->name))
+        identity.dials = peer->name;
+    send_hello(peer->controller, link, identity);
 }
 
 static void on_dialer_frame(void *ctx, struct link *link, const struct frame *frame) {
@@ -408,11 +466,13 @@ static void remove_dialled_link(struct peer *peer) {
 }
 
 static void on_dialer_down(void *ctx, struct dialer *dialer, const struct link_end *end, bool was_up) {
+    struct peer *peer = ctx;
     refusal_report_dial(dialer_url(dialer), end, was_up);
+    peer->is_expected = false;
     if (was_up)
-        remove_dialled_link(ctx);
+        remove_dialled_link(peer);
     else if (end->cause == LINK_END_REFUSED)
-        controllers_refused(ctx);
+        controllers_refused(peer, dialer_attempt_address(dialer));
 }
 
 static void on_outage(void *ctx, const char *url, const char *why) {
@@ -420,28 +480,54 @@ static void on_outage(void *ctx, const char *url, const char *why) {
     const struct metadata_node *n = metadata_node_named(peer->controller->metadata, peer->name);
     if (n && rescue_left_behind(n))
         return;
+    if (is_seed(peer) && peer->is_displaced)
+        return;
     log_event(LOG_WARN, EVENT_CONNECTION_FAILED, peer->address, "cannot connect to the node at %s: %s",
               peer->address, why);
 }
 
-void links_dial(void *host, struct peer *peer) {
+static void dial_controller(struct controller_process *p, struct peer *peer, const char *address) {
     static const struct dialer_handlers handlers = {
         .up = on_dialer_up, .frame = on_dialer_frame, .down = on_dialer_down, .outage = on_outage};
-    struct controller_process *p = host;
     char url[NODE_ADDRESS_BYTES_MAX + 8] = "";
-    if (peer->address[0])
-        snprintf(url, sizeof url, SCHEME "%s", peer->address);
-    else
+    if (address[0]) {
+        snprintf(url, sizeof url, SCHEME "%s", address);
+    } else {
         remove_dialled_link(peer);
+        peer->is_displaced = peer->is_expected = false;
+    }
     struct link_options link = link_options_to(p, metadata_node_named(p->controller.metadata, peer->name));
     dial(p, &peer->dialer, url,
          &(struct dialer_options){.handlers = &handlers, .ctx = peer, .link = link, .retry_max = 200 * USEC_MS});
 }
 
+void links_dial(void *host, struct peer *peer) {
+    dial_controller(host, peer, peer->address);
+    if (peer->dialer && peer->is_displaced)
+        dialer_hurry(peer->dialer);
+}
+
+bool links_dial_once(void *host, struct peer *peer, const char *address) {
+    if (!peer->dialer || peer->dialled || peer->is_expected)
+        return false;
+    dial_controller(host, peer, "");
+    dial_controller(host, peer, address);
+    dial_controller(host, peer, peer->address);
+    return true;
+}
+
 /* ---- shards ---- */
 
 static void on_shard_up(void *ctx, struct dialer *dialer, struct link *link) {
-    send_hello(((struct shard_peer *)ctx)->link.controller, link, NULL, false);
+    const struct shard_peer *s = ctx;
+    Mr__Identity identity = identity_of(s->link.controller);
+    identity.dials_shard = s->own ? 0 : s->member;
+    send_hello(s->link.controller, link, identity);
+}
+
+static bool is_other_node(const struct shard_peer *s, const Mr__Identity *who) {
+    const struct metadata_node *n = metadata_node(s->link.controller->metadata, s->node);
+    return n && strcmp(n->info.name, who->node) != 0;
 }
 
 static void on_shard_frame(void *ctx, struct link *link, const struct frame *frame) {
@@ -463,7 +549,9 @@ static void on_shard_frame(void *ctx, struct link *link, const struct frame *fra
         link_close(link, ERR_STALE, TEXT_OTHER_GENERATION);
     else if (shards_up(s, link, m->identity->member, agreed.version))
         dialer_settled(s->dialer);
-    else
+    else if (is_other_node(s, m->identity))
+        dialer_reject(s->dialer, TEXT_OTHER_SHARD);
+    else /* the metadata will name the new disk soon */
         link_close(link, ERR_STALE, TEXT_OTHER_SHARD);
 }
 
@@ -471,7 +559,7 @@ static void on_shard_down(void *ctx, struct dialer *dialer, const struct link_en
     refusal_report_dial(dialer_url(dialer), end, was_up);
     if (was_up)
         shards_down(ctx);
-    else if (end->cause == LINK_END_REFUSED)
+    else if (end->cause == LINK_END_REFUSED && whereabouts_has_shard(ctx, dialer_attempt_address(dialer)))
         shards_refused(ctx);
 }
 

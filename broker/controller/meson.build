@@ -2,7 +2,7 @@
 controller_core_sources = files(
   'core/fence.c', 'core/fence_record.c', 'core/group_journal.c', 'core/promotion.c', 'core/promotion_plan.c',
   'core/promotion_request.c',
-  'core/safe_point.c', 'core/pings.c', 'core/reach.c', 'core/sickness.c', 'core/moves.c',
+  'core/safe_point.c', 'core/pings.c', 'core/reach.c', 'core/sickness.c', 'core/moves.c', 'core/whereabouts.c',
   'core/comparison.c', 'core/recovery.c', 'core/damage.c', 'core/node_runs.c',
   'core/core.c', 'core/group.c', 'core/group_messages.c', 'core/controllers.c', 'core/shards.c', 'core/forming.c',
   'core/node_events.c', 'core/requests.c', 'core/from_gateways.c', 'core/status.c', 'core/audit.c', 'core/sites.c',
@@ -13,8 +13,9 @@ controller_core = declare_dependency(
     include_directories: root, dependencies: [cluster, rlog, wire, replication, config, login, client_json]),
   dependencies: [cluster, rlog, wire, replication, config, login, client_json])
 
+controller_link_sources = files('links.c')
 controller = declare_dependency(
-  link_with: static_library('controller', 'controller.c', 'disk.c', 'links.c', 'node_requests.c', 'rescue.c',
+  link_with: static_library('controller', 'controller.c', 'disk.c', controller_link_sources, 'node_requests.c', 'rescue.c',
     'spare.c', 'connection_counts.c', 'traffic.c',
     include_directories: root, dependencies: [controller_core, security, supervisor]),
   dependencies: [controller_core, security, supervisor])

@@ -67,6 +67,7 @@ void controller_disk_close(struct controller_process *p);
 bool links_listen(struct controller_process *p, struct err_detail *detail);
 void links_hang_up(struct controller_process *p);
 void links_dial(void *host, struct peer *p); /* part of controller_calls, as the next */
+bool links_dial_once(void *host, struct peer *peer, const char *address);
 void links_dial_shard(void *host, struct shard_peer *s);
 
 /* ---- node_requests.c: requests to this node ---- */

@@ -14,6 +14,7 @@
 #include "base/storage_wait.h"
 #include "base/xalloc.h"
 #include "shard/process.h"
+#include "testing/mutation.h"
 #include "wire/hello.h"
 #include "wire/local.h"
 #include "wire/refusal.h"
@@ -143,6 +144,11 @@ static bool is_foreign(const struct process_link *l) {
     return !l->local && own && l->cluster_id && l->cluster_id != own;
 }
 
+/* Such a caller only learns who has this address now. Its link must not replace one that works. */
+static bool means_other_shard(const struct shard_process *p, const Mr__Identity *who) {
+    return who->dials_shard && who->dials_shard != p->shard.self && !MUTATED(stray_shard_accepted);
+}
+
 static void on_hello(struct process_link *l, const struct frame *frame) {
     struct shard_process *p = l->process;
     Mr__Hello *m = frame_read_hello(l->shard.link, frame);
@@ -153,8 +159,12 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
                     p->config->cluster);
         return;
     }
-    if (!security_vouches(l->shard.link, m->identity) || !role_fits(l, m->identity) ||
-        !cluster_fits(l, m->identity))
+    if (!security_vouches(l->shard.link, m->identity))
+        return;
+    bool is_stray = means_other_shard(p, m->identity);
+    if (!is_stray && !role_fits(l, m->identity))
+        return;
+    if (!cluster_fits(l, m->identity))
         return;
     l->cluster_id = m->identity->cluster_id;
     if (is_foreign(l)) {
@@ -171,6 +181,10 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
     welcome.identity = &identity;
     if (hello_answer(l->shard.link, &offer, m, &welcome, &agreed) != ERR_OK)
         return;
+    if (is_stray) {
+        link_close(l->shard.link, ERR_STALE, TEXT_OTHER_SHARD);
+        return;
+    }
     loop_timer_stop(p->loop, &l->hello_timer);
     l->shard.own_node = strcmp(m->identity->node, p->config->node) == 0;
     if (strcmp(m->identity->role, "gateway") == 0)

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Connections to the other shards. Their addresses come from the controller (MEMBERS). Of two shards, the one
- * with the lower identity dials.
+ * with the lower identity dials. Several members may be listed at one address, and only WELCOME shows who is there.
  */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "shard/process.h"
@@ -32,14 +33,44 @@ void peer_link_up(struct process_link *l, member_t member) {
     peers_up(&l->shard, p);
 }
 
+static void stop_dialling(struct process_peer *p) {
+    if (p->dialled) /* a freed dialer does not report the end of its link */
+        links_remove(p->dialled);
+    dialer_free(p->dialer);
+    p->dialled = NULL;
+    p->dialer = NULL;
+}
+
+/* A listed member may get its address back. A replaced disk does not. */
+static void on_address_taken(struct process_peer *p) {
+    if (p->is_listed)
+        dialer_reject(p->dialer, TEXT_OTHER_SHARD);
+    else
+        stop_dialling(p);
+}
+
+/* Releases before 0.7.0 ignore whom a HELLO means, and would give up their working link for the new one. */
+static bool has_earlier_release_at(const struct shard *s, const char *url) {
+    for (struct peer *peer = s->peers; peer; peer = peer->hh.next) {
+        bool is_earlier = peer->link && link_level(peer->link->link) < LEVEL_ORDER;
+        if (is_earlier && strcmp(process_peer_of(peer)->url, url) == 0)
+            return true;
+    }
+    return false;
+}
+
 static void on_dialer_up(void *ctx, struct dialer *dialer, struct link *link) {
     struct process_peer *peer = ctx;
     struct shard_process *p = peer->process;
     struct hello offer = links_hello();
     Mr__Hello m = MR__HELLO__INIT;
     Mr__Identity identity;
-    (void)dialer;
+    if (has_earlier_release_at(&p->shard, dialer_attempt_url(dialer))) {
+        on_address_taken(peer);
+        return;
+    }
     links_identity(p, &identity);
+    identity.dials_shard = peer->peer.member;
     m.identity = &identity;
     m.name = (char *)(uintptr_t)p->config->node;
     peer->dialled = links_add(p, link);
@@ -56,8 +87,7 @@ static void on_welcome(struct process_peer *peer, const struct frame *frame) {
         return;
     loop_timer_stop(l->process->loop, &l->hello_timer);
     if (!m->identity || m->identity->member != peer->peer.member) {
-        /* the shard at that address has another disk: new MEMBERS will arrive */
-        link_close(l->shard.link, ERR_STALE, TEXT_OTHER_SHARD);
+        on_address_taken(peer);
         return;
     }
     if (!links_admit(l, m->identity))
@@ -98,34 +128,8 @@ static bool is_unused(void *ctx) {
 static const struct dialer_handlers dialer_calls = {
     .up = on_dialer_up, .frame = on_dialer_frame, .down = on_dialer_down, .unused = is_unused};
 
-static void stop_dialling(struct process_peer *p) {
-    if (p->dialled) /* a freed dialer does not report the end of its link */
-        links_remove(p->dialled);
-    dialer_free(p->dialer);
-    p->dialled = NULL;
-    p->dialer = NULL;
-}
-
-/* Another disk answers at this address now. Each HELLO that is meant for an earlier one would replace its
- * link. */
-static void stop_dialling_others(struct shard *s, member_t current, const char *url) {
-    for (struct peer *peer = s->peers; peer; peer = peer->hh.next) {
-        struct process_peer *p = process_peer_of(peer);
-        if (peer->member == current || strcmp(p->url, url) != 0)
-            continue;
-        stop_dialling(p);
-        p->url[0] = 0;
-    }
-}
-
 static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) {
     struct shard *s = &process->shard;
-    char url[sizeof((struct process_peer *)0)->url];
-    snprintf(url, sizeof url, "tcp://%s", m->address);
-    if (m->member == s->self) { /* while the metadata caught up, they may have named its earlier disk */
-        stop_dialling_others(s, s->self, url);
-        return;
-    }
     struct process_peer *p = process_peer_of(peers_find(s, m->member));
     if (!p) {
         p = xcalloc(1, sizeof *p);
@@ -136,10 +140,9 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
     snprintf(p->node, sizeof p->node, "%s", m->node);
     p->listed_at = loop_now(process->loop);
     p->peer.sibling = strcmp(m->node, process->config->node) == 0;
-    bool moved = strcmp(p->url, url) != 0;
-    memcpy(p->url, url, sizeof url);
-    if (moved && m->address[0])
-        stop_dialling_others(s, m->member, url);
+    p->is_listed = true;
+    if (m->address[0])
+        snprintf(p->url, sizeof p->url, "tcp://%s", m->address);
     if (s->self > p->peer.member || !m->address[0])
         return; /* the peer dials, or its address is not known yet */
     if (!p->dialer) {
@@ -152,7 +155,7 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
         p->dialer = dialer_new(process->loop, p->url, &options, &detail);
         if (!p->dialer)
             log_error("shard at %s: %s", p->url, detail.text);
-    } else if (moved) {
+    } else {
         dialer_redirect(p->dialer, p->url, NULL);
     }
     if (m->alive && p->dialer && !p->peer.link)
@@ -160,8 +163,10 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
 }
 
 void peer_links_members(struct shard_process *p, const Mr__Members *m) {
+    for (struct peer *peer = p->shard.peers; peer; peer = peer->hh.next)
+        process_peer_of(peer)->is_listed = false;
     for (size_t i = 0; i < m->n_members; i++)
-        if (m->members[i]->member)
+        if (m->members[i]->member && m->members[i]->member != p->shard.self)
             add_peer(p, m->members[i]);
 }
 

@@ -36,6 +36,7 @@ struct process_peer {
     char node[CONFIG_NAME_BYTES_MAX + 1]; /* the node of the shard, from the metadata */
     char url[300];
     usec_t listed_at;             /* the time of the last MEMBERS that named it */
+    bool is_listed;               /* in the latest MEMBERS */
     struct dialer *dialer;        /* this side dials */
     struct process_link *dialled; /* the link that this side has dialled, also before its WELCOME */
 };

@@ -55,6 +55,10 @@
     X(voters_without_majority, "new voters are chosen so that a majority is alive: the metadata can never be changed again") \
     /* delivery */ \
     X(remembered_controllers_joined, "a node that has moved joins whoever answers at a remembered address") \
+    X(any_controller_accepted, "a controller keeps a link to another node than the one that it has dialled") \
+    X(stray_shard_accepted, "a shard takes a link that was meant for an earlier owner of its address")       \
+    X(any_refusal_counts, "a refusal at a stale address counts as the end of a process")                     \
+    X(addresses_not_passed_on, "nodes that have moved and have no leader know only their seeds")             \
     X(remembered_shards_dialled, "a node that has moved dials the shards at remembered addresses")           \
     X(generation_ignored, "processes of different generations talk to each other")                           \
     X(set_back_ignored, "a disk that was set back counts")                                                   \

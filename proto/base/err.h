@@ -93,7 +93,7 @@ enum err err_set(struct err_detail *detail, enum err code, const char *format, .
 #define TEXT_OTHER_FOLDER                                                                                    \
     "data folder %.60s belongs to node %.40s of cluster %.40s, but the configuration says node %.40s of "    \
     "cluster %.40s. Use those names, or an empty data folder"
-#define TEXT_OTHER_SHARD     "the shard has another identity than the metadata names: its disk was replaced"
+#define TEXT_OTHER_SHARD     "another shard answers there: the address has passed to another node, or the disk was replaced"
 #define TEXT_NODE_STOPS      "this node is stopping"
 #define TEXT_MAILBOX_DELETED "the mailbox was deleted"
 #define TEXT_CATCHING_UP     "this node is still catching up, or has no majority; see 'mailroom cluster status'"

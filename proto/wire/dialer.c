@@ -16,6 +16,7 @@ struct dialer {
     char *url;
     struct resolver *resolver;
     bool redirected;           /* the resolver has an earlier url */
+    bool repeats;              /* and keeps that url for one more attempt */
     bool resumes;              /* the last attempt ended early: the next one tries the other addresses */
     char *attempt_url;         /* `url` when the latest attempt began */
     bool settled;              /* dialer_settled was called for this link */
@@ -54,15 +55,17 @@ static void dial_next(void *ctx) {
 }
 
 static void begin_attempt(struct dialer *dialer) {
-    if (dialer->redirected) {
+    bool changes_url = dialer->redirected && !dialer->repeats;
+    if (changes_url) {
+        dialer->redirected = false;
         resolver_free(dialer->resolver);
         dialer->resolver = resolver_new(dialer->loop, dialer->url, dial_next, dialer);
         free(dialer->attempt_url);
         dialer->attempt_url = xstrdup(dialer->url);
     }
-    if (dialer->redirected || !dialer->resumes)
+    if (changes_url || !dialer->resumes)
         resolver_rewind(dialer->resolver);
-    dialer->redirected = false;
+    dialer->repeats = false;
     dialer->cause = 0;
     dialer->failure.text[0] = 0;
     if (!resolver_waits(dialer->resolver))
@@ -183,6 +186,11 @@ const char *dialer_attempt_url(const struct dialer *dialer) {
     return dialer->attempt_url;
 }
 
+const char *dialer_attempt_address(const struct dialer *dialer) {
+    const char *separator = strstr(resolver_current(dialer->resolver), "://");
+    return separator ? separator + strlen("://") : "";
+}
+
 unsigned dialer_failures(const struct dialer *dialer) {
     return dialer->failures;
 }
@@ -191,6 +199,16 @@ void dialer_settled(struct dialer *dialer) {
     dialer->backoff = 0;
     dialer->settled = true;
     resolver_prefer(dialer->resolver);
+}
+
+void dialer_reject(struct dialer *dialer, const char *why) {
+    if (!dialer->redirected && !resolver_has_next(dialer->resolver))
+        dialer->backoff = DIALER_RETRY_MAX_USEC_DEFAULT;
+    link_close(dialer->link, ERR_STALE, why);
+}
+
+void dialer_repeat(struct dialer *dialer) {
+    dialer->repeats = true;
 }
 
 void dialer_hurry(struct dialer *dialer) {

@@ -51,10 +51,17 @@ struct link *dialer_link(const struct dialer *dialer);
 const char *dialer_url(const struct dialer *dialer);
 /* The url of the link or attempt in progress, which dialer_redirect does not change. */
 const char *dialer_attempt_url(const struct dialer *dialer);
+/* The same without its scheme, and with the numeric address in place of a name. */
+const char *dialer_attempt_address(const struct dialer *dialer);
 /* Failed attempts since the last link was up. */
 unsigned dialer_failures(const struct dialer *dialer);
 /* Call this when the protocol works (HELLO was answered): it resets the back-off. */
 void dialer_settled(struct dialer *dialer);
+/* Close the open link, because somebody else has answered. That may last, and handshakes are costly. So a long
+ * pause follows, unless the name has another address or the url has changed. */
+void dialer_reject(struct dialer *dialer, const char *why);
+/* The next attempt uses the url of this one, even after dialer_redirect. */
+void dialer_repeat(struct dialer *dialer);
 /* Dial now instead of after the pause. */
 void dialer_hurry(struct dialer *dialer);
 /* Use another address from the next attempt on. An open link stays. ERR_INVALID: url is malformed,

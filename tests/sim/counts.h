@@ -71,6 +71,7 @@
 #define SIM_RARE(X)                                                                                          \
     X(leader_changes)                                                                                        \
     X(all_moved) \
+    X(address_taken) /* from a node that is down */ \
     X(twin_answered) /* by the original's cluster, while the original was down */ \
     X(twin_leads) \
     X(elections)                                                                                             \

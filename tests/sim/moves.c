@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-/* One node, or all, lose power and return at other addresses. Each start reads a corrected configuration. */
+/* One node, or all, lose power and return with addresses from a pool, which has one more than there are
+ * nodes. Each start reads a corrected configuration. */
 #include "moves.h"
 
-enum { HOSTS_PER_MOVE = 10, HOSTS_PER_NODE = 19 }; /* within the last byte of an address */
+enum { SPARE_HOST = 190 };
 enum { SEEDS_OF_10000 = 800, ALL_OF_10000 = 3000 };
 
 void moves_draw(struct sim *s) {
@@ -15,7 +16,7 @@ void moves_draw(struct sim *s) {
 }
 
 unsigned node_host(const struct sim *s, int node) {
-    return s->nodes[node].moves % HOSTS_PER_NODE * HOSTS_PER_MOVE + (unsigned)node + 1;
+    return s->nodes[node].host ? s->nodes[node].host : (unsigned)node + 1;
 }
 
 int node_at_host(const struct sim *s, unsigned host) {
@@ -25,10 +26,27 @@ int node_at_host(const struct sim *s, unsigned host) {
     return -1;
 }
 
+void moves_draw_host(struct sim *s, int node) {
+    struct rng dice = {s->seed ^ ((uint64_t)s->now * SIM_NODES_MAX + (uint64_t)node)};
+    unsigned host;
+    int owner;
+    do {
+        unsigned place = (unsigned)rng_below(&dice, (uint64_t)s->nodes_count + 1);
+        host = place ? place : SPARE_HOST;
+        owner = node_at_host(s, host);
+    } while (owner >= 0 && s->nodes[owner].on);
+    if (owner >= 0 && owner != node) {
+        sim_count(s, RARE_address_taken);
+        s->nodes[owner].host = node_host(s, node);
+        sim_trace(s, "%s is left with " SIM_HOST, s->nodes[owner].name, node_host(s, owner));
+    }
+    s->nodes[node].host = host;
+    sim_trace(s, "%s moves to " SIM_HOST, s->nodes[node].name, host);
+}
+
 static void move_node(struct sim *s, int node) {
     node_power_off(s, node, sim_between(&s->rng, 100 * USEC_MS, s->swarm.outage_max));
-    s->nodes[node].moves++;
-    sim_trace(s, "%s moves to " SIM_HOST, s->nodes[node].name, node_host(s, node));
+    moves_draw_host(s, node);
 }
 
 void moves_inject(struct sim *s) {

@@ -54,6 +54,14 @@ static void set_address(struct config_address *a, int node, unsigned port) {
     snprintf(a->text, sizeof a->text, SIM_HOST ":%u", host, port);
 }
 
+static void set_cluster_address(struct config_address *a, int node, bool by_name) {
+    set_address(a, node, SIM_PORT_CLUSTER);
+    if (!by_name)
+        return;
+    snprintf(a->host, sizeof a->host, SIM_NAME, node + 1);
+    snprintf(a->text, sizeof a->text, SIM_NAME ":%u", node + 1, a->port);
+}
+
 static void configure(struct config *c, const struct process *p) {
     const struct sim *s = p->sim;
     *c = (struct config){.shards = (unsigned)s->shards_per_node,
@@ -76,11 +84,17 @@ static void configure(struct config *c, const struct process *p) {
     set_address(&c->listen_cluster, p->node, SIM_PORT_CLUSTER);
     set_address(&c->listen_admin, p->node, SIM_PORT_CLIENT + 80);
     c->advertise_client = c->listen_client;
-    c->advertise_cluster = c->listen_cluster;
+    set_cluster_address(&c->advertise_cluster, p->node, s->swarm.advertises_names);
     c->advertise_admin = c->listen_admin;
     if (s->nodes[p->node].joins) { /* later, through one of the nodes that form the cluster */
         c->join = xcalloc(1, sizeof *c->join);
         set_address(&c->join[c->join_count++], s->nodes[p->node].joins_at, SIM_PORT_CLUSTER);
+        return;
+    }
+    if (s->swarm.seeds_in_join) {
+        c->join = xcalloc((size_t)s->swarm.seeds_in_join, sizeof *c->join);
+        for (int i = 0; i < s->swarm.seeds_in_join; i++)
+            set_cluster_address(&c->join[c->join_count++], i, s->swarm.seeds_are_names);
         return;
     }
     c->initial = xcalloc((size_t)s->nodes_count, sizeof *c->initial);
@@ -89,7 +103,7 @@ static void configure(struct config *c, const struct process *p) {
         if (s->nodes[i].joins)
             continue;
         snprintf(n->name, sizeof n->name, "%s", s->nodes[i].name);
-        set_address(&n->address, is_twin(p) ? s->nodes_count + i : i, SIM_PORT_CLUSTER);
+        set_cluster_address(&n->address, is_twin(p) ? s->nodes_count + i : i, s->swarm.seeds_are_names);
         c->initial_count++;
     }
 }

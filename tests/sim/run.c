@@ -185,6 +185,8 @@ static void run_faults(struct sim *s) {
         twins_start(s);
     if (s->swarm.theme == THEME_returns)
         returns_run(s);
+    else if (s->swarm.theme == THEME_addresses)
+        addresses_run(s);
     else
         sim_until(s, s->now + s->swarm.faults_duration);
     faults_stop(s);

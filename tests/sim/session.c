@@ -5,6 +5,7 @@
  * run.
  */
 #include <stdio.h>
+#include <string.h>
 
 #include "base/err.h"
 #include "clients.h"
@@ -64,6 +65,9 @@ static void on_welcome(struct session *c, const struct frame *frame) {
     Mr__Welcome *m = frame_read_welcome(c->link, frame);
     if (!m || hello_welcomed(c->link, &ours, m, &agreed) != ERR_OK)
         return;
+    for (int node = 0; node < c->sim->gateways_count; node++) /* another node may have got the address meanwhile */
+        if (strcmp(c->sim->nodes[node].name, m->identity->node) == 0)
+            c->gateway = sim_gateway(c->sim, node)->id;
     if (m->identity->generation < c->generation) {
         session_close(c);
         session_advance(c);

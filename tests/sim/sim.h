@@ -167,7 +167,9 @@ struct node {
     usec_t copy_refused_at; /* when a replica last had no room for its copy; 0: never */
     uint64_t relayed_bytes;  /* sent to other nodes, on the links between gateways and shards */
     uint64_t received_bytes; /* in the bodies of appends and chunks, by its shards */
-    unsigned moves;          /* to another address */
+    unsigned host;           /* for SIM_HOST; 0: it has never moved */
+    unsigned stale_host;     /* where its name leads until name_follows_at */
+    usec_t name_follows_at;
     uint64_t boots;
     usec_t boot_offset; /* CLOCK_BOOTTIME = simulated time + this */
     usec_t wall_offset; /* wall clock = simulated time + SIM_WALL_START + this */
@@ -212,6 +214,7 @@ enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUT_SITES, CUTS };
     X(crashes)      /* a machine or a partition crashes shards again and again (crashes.c) */                \
     X(detours)      /* dead letters meet a broken path (detours.c) */                                        \
     X(twins)        /* copies of nodes run beside their originals (twins.c) */ \
+    X(addresses)    /* nodes get each other's addresses, and names follow late (addresses.c) */              \
     X(sites)        /* a standby site (sites.h); this theme and the next only with --theme */                \
     X(late_attach)  /* an Attach reaches a leader of a later epoch, after its consumer has ended */
 
@@ -224,6 +227,8 @@ enum theme {
 
 /* The parameters of a seed. A fault rate is the mean time between two faults; 0: off. */
 struct swarm {
+    bool seeds_are_names, advertises_names;
+    int seeds_in_join; /* so many of the first nodes are in each node's `join`, in place of `initial` */
     enum theme theme;
     int boxes_max, partitions_max, publishers_more; /* see clients_draw.c */
     usec_t publish_min, publish_max;                /* between two batches of a publisher */

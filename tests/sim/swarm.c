@@ -275,6 +275,8 @@ void swarm_draw(struct sim *s) {
         w->theme = sim_chance(&own, 5000) ? THEME_crashes : THEME_detours;
     else if (sim_chance(&own, SICK_OF_10000))
         w->theme = THEME_twins;
+    else if (sim_chance(&own, SICK_OF_10000))
+        w->theme = THEME_addresses;
     if (forced >= 0)
         w->theme = (enum theme)forced;
     if (w->theme == THEME_big)
@@ -306,6 +308,8 @@ void swarm_draw(struct sim *s) {
         detours_draw(s);
     else if (w->theme == THEME_twins)
         twins_draw(s);
+    else if (w->theme == THEME_addresses)
+        addresses_draw(s);
     else if (w->theme == THEME_leases || w->theme == THEME_late_fence || w->theme == THEME_partial)
         w->timeouts_differ = sim_chance(&s->rng, 4000);
 }

@@ -129,9 +129,19 @@ void controllers_try_addresses(struct controller *c) {
             controllers_set_address(c, c->config->join[i].text, c->config->join[i].text);
 }
 
+static bool reaches_majority(const struct controller *c) {
+    const struct replica_set *voters = replica_voters(c->replica);
+    uint32_t reached = 0;
+    for (uint32_t i = 0; i < voters->count; i++) {
+        const struct peer *p = controllers_member(c, voters->members[i]);
+        reached += voters->members[i] == c->self || (p && p->link);
+    }
+    return reached * 2 > voters->count;
+}
+
 /* Nodes that have moved together may all have to find each other before they can elect a leader. */
 bool controllers_needs_join(const struct controller *c) {
-    return !controllers_any_up(c) || moves_seeks(c);
+    return !controllers_any_up(c) || !reaches_majority(c) || moves_seeks(c);
 }
 
 bool controllers_any_up(const struct controller *c) {
@@ -254,10 +264,12 @@ void controllers_down(struct controller_link *closed) {
     }
 }
 
-void controllers_refused(struct peer *p) {
+void controllers_refused(struct peer *p, const char *address) {
     struct controller *c = p->controller;
     const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
     p->refused_at = controller_now(c);
+    if (!whereabouts_has_controller(p, address))
+        return;
     if (p->link && (!n || n->info.controller == p->member))
         return;
     if (n) {
@@ -296,6 +308,7 @@ Mr__Heartbeat *heartbeat_new(struct controller *c) {
     reach_add_missed(c, m);
     node_runs_add(c, m);
     sickness_add(c, m);
+    whereabouts_add_hints(c, m);
     fence_add(c, m);
     promotion_add(c, m);
     c->calls->processes(c->host, m);
@@ -357,6 +370,7 @@ void on_heartbeat(struct controller_link *l, const void *message, struct body *b
     if (m->term)
         election_heard(c->election, p->member, m->term, controller_now(c));
     pings_take_vouchers(c, p, m);
+    whereabouts_take_hints(c, m);
     sickness_on_heartbeat(c, p, m);
     fence_heartbeat(l, m);
     requests_go(c);

@@ -34,6 +34,7 @@
 #include "controller/core/sickness.h"
 #include "controller/core/sites.h"
 #include "controller/core/stored.h"
+#include "controller/core/whereabouts.h"
 #include "model/exchange_news.h"
 #include "rlog/rlog.h"
 #include "wire/frames.h"
@@ -139,10 +140,13 @@ struct peer {
     struct proposal_transfer proposal;
     struct marks_seen marks_seen;
     struct peer_sickness sickness;
+    struct whereabouts whereabouts;
     uint64_t applied;         /* index of the metadata that it has applied */
     Mr__Heartbeat *heartbeat; /* the last one received */
-    struct dialer *dialer;    /* owned by the host, as the next */
+    struct dialer *dialer;    /* owned by the host, as the next three */
     struct controller_link *dialled;
+    bool is_displaced; /* another node has answered in its place, so HELLO only asks who is there */
+    bool is_expected;  /* it has just answered at the address of this attempt, which needs no proof (moves.h) */
     struct peer *next;
 };
 
@@ -240,6 +244,8 @@ struct controller_calls {
     /* Dial p->address or s->url from now on, but keep an open link. "": close the link and stop dialling. */
     void (*dial)(void *host, struct peer *p);
     void (*dial_shard)(void *host, struct shard_peer *s);
+    /* Make one attempt at this address now. False: the peer is not dialled, or a dialled link is open. */
+    bool (*dial_once)(void *host, struct peer *p, const char *address);
     /* Add the states of this node's processes as message parts. Their texts are valid until the next call. */
     void (*processes)(void *host, Mr__Heartbeat *m);
     /* Handle a request to this node. Reply with controller_respond, now or later. */
@@ -492,8 +498,8 @@ void controllers_name_taken(struct controller *c, const char *text);
 bool controllers_name_stays_taken(struct controller *c);
 /* A link to or from another controller has completed HELLO. Older links may still be open. */
 void controllers_up(struct controller_link *l, const Mr__Identity *who);
-/* Its port refuses connections. If it has no link either, the process is gone. */
-void controllers_refused(struct peer *p);
+/* This numeric address refuses connections. If the peer was there, and has no link either, its process is gone. */
+void controllers_refused(struct peer *p, const char *address);
 /* for the files of this folder */
 void controllers_down(struct controller_link *l);
 void controllers_heard(struct controller *c, struct peer *p); /* a frame has arrived */

@@ -175,13 +175,6 @@ static bool is_proven(const struct controller *c, const char *address) {
     return !m->doubts || strcmp(address, c->config->advertise_cluster.text) == 0;
 }
 
-static bool is_in_metadata(const struct controller *c, const char *address) {
-    for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++)
-        if (strcmp(metadata_node_at(c->metadata, i)->info.cluster_address, address) == 0)
-            return true;
-    return false;
-}
-
 void moves_prove(struct controller *c, const char *address) {
     if (!address[0] || is_proven(c, address))
         return;
@@ -203,7 +196,9 @@ bool moves_trusts(const struct controller *c, const struct metadata_node *n) {
 /* ---- dialling controllers ---- */
 
 bool moves_seeks(const struct controller *c) {
-    return c->moves.has_new_address && !is_in_metadata(c, c->config->advertise_cluster.text);
+    const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
+    bool is_recorded = own && strcmp(own->info.cluster_address, c->config->advertise_cluster.text) == 0;
+    return c->moves.has_new_address && !is_recorded;
 }
 
 /* Whoever gives a node a new address also checks its seeds. Otherwise they may be outdated. */

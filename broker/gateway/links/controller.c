@@ -37,7 +37,7 @@ static const frame_handler before_welcome[FRAME_TYPES] = {
 static void on_up(void *ctx, struct dialer *dialer, struct link *link) {
     struct gateway *g = ctx;
     g->links->controller_hello_at = loop_now(g->loop);
-    links_send_hello(g, link);
+    links_send_hello(g, link, 0);
 }
 
 static void on_frame(void *ctx, struct link *link, const struct frame *frame) {

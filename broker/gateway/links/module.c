@@ -24,11 +24,12 @@ size_t links_memory(const struct gateway *g) {
     return g->links->shard_shares.bytes;
 }
 
-void links_send_hello(const struct gateway *g, struct link *link) {
+void links_send_hello(const struct gateway *g, struct link *link, uint64_t shard) {
     struct hello ours = hello_of_nodes();
     Mr__Hello m = MR__HELLO__INIT;
     Mr__Identity identity;
     gateway_identity(g, &identity);
+    identity.dials_shard = shard;
     m.identity = &identity;
     m.name = identity.node;
     hello_send(link, &ours, &m);

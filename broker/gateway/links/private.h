@@ -13,6 +13,7 @@
 
 struct shard_link_private {
     struct dialer *dialer;
+    uint64_t meant;    /* the member in the map; 0: a shard of this node */
     usec_t down_since; /* since when the shard has no link */
     usec_t up_since;   /* of the latest WELCOME */
     uint64_t instance; /* of the process that sent that WELCOME */
@@ -33,7 +34,8 @@ struct gateway_links {
     usec_t controller_hello_at;
 };
 
-void links_send_hello(const struct gateway *g, struct link *link);
+/* shard: the member that is meant; 0: a process of this node. */
+void links_send_hello(const struct gateway *g, struct link *link, uint64_t shard);
 void shards_close(struct gateway *g);
 void controller_close(struct gateway *g);
 

@@ -104,9 +104,9 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
         link_close(link, ERR_PROTOCOL, "the peer is not a shard");
         return;
     }
-    /* It has a new disk, which may belong to another cluster: the ids of its partitions would mean others. */
-    if (strcmp(l->node, g->config->node) != 0 && !map_find_shard(&g->map, m->identity->member)) {
-        link_close(link, ERR_STALE, TEXT_OTHER_SHARD);
+    /* Another node has the address, or a new disk, which may belong to another cluster. */
+    if (l->own->meant && l->own->meant != m->identity->member) {
+        dialer_reject(l->own->dialer, TEXT_OTHER_SHARD);
         return;
     }
     l->own->generation = m->identity->generation;
@@ -155,7 +155,7 @@ static const frame_handler before_welcome[FRAME_TYPES] = {
 
 static void on_up(void *ctx, struct dialer *dialer, struct link *link) {
     struct shard_link *l = ctx;
-    links_send_hello(l->gateway, link);
+    links_send_hello(l->gateway, link, l->own->meant);
 }
 
 static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
@@ -294,6 +294,7 @@ void shards_follow_map(struct gateway *g) {
         if (strcmp(s->node, g->config->node) == 0 || s->address[0] == 0 || !site_uses_node(g, s->node))
             continue;
         l = find_or_add_shard(g, s->node, s->index);
+        l->own->meant = s->member;
         snprintf(url, sizeof url, "tcp://%s", s->address);
         connect_to(l, url);
         l->own->runs_since = runs(s) ? MIN(l->own->runs_since, loop_now(g->loop)) : USEC_NEVER;

@@ -8,10 +8,12 @@ import harness
 import earlier
 import two_sites
 from harness import bodies
-from moving import copy_data, readdress
+from moving import copy_data, ports_of, readdress
 
 
 class Case(harness.Case):
+    spare = None
+
     def grown(self, **options):
         """Three nodes, of which the first names no other one."""
         cluster = self.start(1, **options)
@@ -24,9 +26,12 @@ class Case(harness.Case):
         cluster.cli('publish q a b c')
 
     def move(self, *nodes):
+        """Each node gets the address that the one before has left, so there is only one more than there are nodes."""
+        ports = {}
         for node in nodes:
             node.stop()
-        readdress(*nodes)
+            ports[node.name], self.spare = self.spare, ports_of(node)
+        readdress(*nodes, ports=ports)
 
     def expect_whole(self, cluster, more=()):
         cluster.start()

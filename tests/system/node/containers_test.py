@@ -90,27 +90,28 @@ class Engine(harness.Case):
 
 class Containers(Engine):
     def expect_message_survives(self, names, start, server):
-        """All containers are replaced."""
+        """All containers are replaced, and each gets the address of the next. In a cluster, the last one stays down."""
         self.place.cli(f'--server {server} mailbox create q')
         self.place.cli(f'--server {server} publish q hello')
         for name in names:
             self.stop_container(name)
-        for name in names:
-            start(name)
+        for name, host in zip(names, self.net.hosts[1:] or [self.net.host()]):
+            start(name, host)
         self.assertEqual(self.place.consume('q', 1, '--server', server)[0]['body'], 'hello')
 
     def test_single_container_with_a_new_host_name(self):
         environment = {'MAILROOMD_INSECURE': 'true', 'MAILROOMD_SHARDS': 1}
         self.run_container('first', environment, 'mq')
         harness.until(lambda: harness.run(['curl', '-sSf', '--noproxy', '*', 'mq:15672/api/overview']), 'port 15672')
+        renamed = {**environment, 'HOSTNAME': 'second'}
         self.expect_message_survives(
-            ['first'], lambda name: self.run_container(name, {**environment, 'HOSTNAME': 'second'}, 'second mq'), 'mq')
+            ['first'], lambda name, host: self.run_container(name, renamed, 'second mq', host=host), 'mq')
 
     def test_compose(self):
         services = yaml.safe_load((DEPLOY / 'compose.yaml').read_text().replace('$$', '$'))['services']
 
-        def start(name):
-            return self.run_container(services[name]['hostname'], services[name]['environment'])
+        def start(name, host=None):
+            return self.run_container(services[name]['hostname'], services[name]['environment'], host=host)
         hosts = {name: start(name) for name in services}
         self.place.cli('--server n1 cluster status --wait')
         for name, host in hosts.items():
@@ -146,8 +147,8 @@ class Containers(Engine):
                        'ln -s ..data/* .')
             mounts.append((folder, paths[volume['name']]))
 
-        def start(name):
-            host, environment = self.net.host(), {}
+        def start(name, host=None):
+            host, environment = host or self.net.host(), {}
             fields = {'metadata.name': name, 'metadata.namespace': 'shop', 'status.podIP': host.address}
             for item in container['env']:
                 text = item.get('value') or fields[item['valueFrom']['fieldRef']['fieldPath']]

@@ -317,7 +317,7 @@ void world_kill(struct world *w, int host) {
         if (!p || !p->link)
             continue;
         controller_link_remove(p->link);
-        controllers_refused(p);
+        controllers_refused(p, p->address);
         const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
         struct shard_peer *s = n ? shards_find(c, n->id, 0, false) : NULL;
         if (s) {

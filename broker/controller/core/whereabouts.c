@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/core/whereabouts.h"
+
+#include <stdio.h>
+
+#include "config/address.h"
+#include "controller/core/core.h"
+#include "testing/mutation.h"
+
+/* Longer than an attempt to connect, so that the peer's own address also gets its turn. */
+#define HINT_PAUSE_US (2 * LINK_DIAL_USEC_DEFAULT)
+
+/* ---- refusals ---- */
+
+void whereabouts_met(struct peer *p, const char *address, uint64_t instance) {
+    snprintf(p->whereabouts.met_at, sizeof p->whereabouts.met_at, "%s", address);
+    p->whereabouts.met_instance = instance;
+}
+
+/* By the metadata or the introduction, whichever is newer; "": unknown. */
+static const char *advertised_address(const struct peer *p) {
+    const struct metadata_node *n = metadata_node_named(p->controller->metadata, p->name);
+    const struct node_info *introduced = &p->introduction.node;
+    if (!n)
+        return introduced->cluster_address;
+    bool is_newer = introduced->controller == n->info.controller && introduced->starts >= n->info.starts;
+    return is_newer ? introduced->cluster_address : n->info.cluster_address;
+}
+
+static bool is_above(const char *address, const char *controller_address, unsigned ports) {
+    struct config_address at, base;
+    if (!address_parse(address, &at) || !address_parse(controller_address, &base))
+        return false;
+    return strcmp(at.host, base.host) == 0 && at.port == base.port + ports;
+}
+
+/* ports: how far the port of the process is above that of its controller. */
+static bool has_process(const struct peer *p, const char *address, unsigned ports) {
+    if (is_above(address, advertised_address(p), ports) || MUTATED(any_refusal_counts))
+        return true;
+    return p->whereabouts.met_instance == p->instance && is_above(address, p->whereabouts.met_at, ports);
+}
+
+bool whereabouts_has_controller(const struct peer *p, const char *address) {
+    return has_process(p, address, 0);
+}
+
+bool whereabouts_has_shard(const struct shard_peer *s, const char *address) {
+    struct controller *c = s->link.controller;
+    if (s->own)
+        return true;
+    const struct metadata_node *n = metadata_node(c->metadata, s->node);
+    const struct peer *p = n ? controllers_named(c, n->info.name) : NULL;
+    return p && has_process(p, address, 1 + s->index);
+}
+
+/* ---- hints ---- */
+
+static bool has_unrecorded_address(const struct peer *p) {
+    const struct metadata_node *n = metadata_node_named(p->controller->metadata, p->name);
+    return !n || strcmp(n->info.cluster_address, advertised_address(p)) != 0;
+}
+
+void whereabouts_add_hints(struct controller *c, Mr__Heartbeat *m) {
+    if (election_leader(c->election) || MUTATED(addresses_not_passed_on))
+        return;
+    m->hints = controller_part(c, CLUSTER_NODES_MAX * sizeof *m->hints);
+    for (struct peer *p = c->peers; p && m->n_hints < CLUSTER_NODES_MAX; p = p->next)
+        if (p->link && p->introduced && has_unrecorded_address(p))
+            m->hints[m->n_hints++] =
+                PART(c, address_hint, .node = p->name, .address = (char *)advertised_address(p));
+}
+
+static void take_hint(struct controller *c, const Mr__AddressHint *hint) {
+    struct peer *p = controllers_named(c, hint->node);
+    struct config_address parsed;
+    if (!p || p->link || controller_now(c) < p->whereabouts.next_hint_at)
+        return;
+    if (strcmp(p->address, hint->address) == 0)
+        return;
+    if (!address_parse(hint->address, &parsed) || !moves_may_dial(p, hint->address))
+        return;
+    if (c->calls->dial_once(c->host, p, hint->address))
+        p->whereabouts.next_hint_at = controller_now(c) + HINT_PAUSE_US;
+}
+
+void whereabouts_take_hints(struct controller *c, const Mr__Heartbeat *m) {
+    for (size_t i = 0; i < m->n_hints; i++)
+        take_hint(c, m->hints[i]);
+}
