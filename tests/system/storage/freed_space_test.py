@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The space of deleted and settled messages comes back, or `explain` says why not."""
 import harness
+import file_systems
 import network
 import small_disks
 from harness import until
@@ -45,7 +46,8 @@ class FreedSpace(harness.Case):
         for queue in QUEUES[:3]:
             node.cli('mailbox purge', queue)
         until(lambda: small_disks.free(node) > 35 * MIB, 'room')
-        self.assertNotIn('nearly full', node.log())
+        if file_systems.CHOSEN != 'btrfs':  # which shows freed space only after its next commit
+            self.assertNotIn('nearly full', node.log())
 
 
 class KeptBatches(harness.Case):
