@@ -13,6 +13,7 @@ KINDS = 'xfs', 'ext4', 'btrfs'
 CHOSEN = os.environ.get('TEST_FILE_SYSTEM', '')
 LARGE_MIB, USUAL_MIB_MIN = 32 << 10, 1 << 10
 XFS_MIB_MIN, XFS_LOG_MIB_MIN, XFS_GROUP_MIB_MIN = 300, 64, 16
+BTRFS_MIXED_MIB_MIN = 100  # on a smaller disk, metadata must not compete for the last MiB
 CLONE_NEWNS = 0x20000
 SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, 2
 
@@ -45,8 +46,10 @@ def _layout(kind: str, mib: int) -> tuple[int, str]:
         return mib, '-m 0 -E lazy_journal_init' if kind == 'ext4' else ''
     if kind == 'ext4':
         return mib + 4, '-m 0 -b 4096 -N 1024 -J size=4'
-    if kind == 'btrfs':
+    if kind == 'btrfs' and mib < BTRFS_MIXED_MIB_MIN:
         return mib + 14, '-m single -d single -n 4096'
+    if kind == 'btrfs':
+        return mib + 5, '--mixed -m single -d single'  # a further chunk of metadata would take 16 MiB
     # XFS keeps a twentieth for itself. The log does not count as space, so it takes what the image has too much.
     whole = max((mib + XFS_LOG_MIB_MIN) * 20 // 19 + 1, XFS_MIB_MIN)
     log = whole - whole // 20 - mib
