@@ -173,9 +173,9 @@ class Sites(Case):
 
 
 class Releases(Case):
-    def test_a_node_moves_beside_the_last_release_and_goes_back_to_it(self):
-        earlier.V0_5.build()
-        cluster = self.grown(program=earlier.V0_5.mailroomd)
+    def move_beside(self, release):
+        release.build()
+        cluster = self.grown(program=release.mailroomd)
         self.fill(cluster)
         node = cluster['n1']
         self.move(node)
@@ -184,8 +184,14 @@ class Releases(Case):
         node.cli('publish q d')
         self.assertNotIn('stays apart from node', node.log())
         node.stop()
-        node.program = earlier.V0_5.mailroomd
+        node.program = release.mailroomd
         self.expect_whole(cluster, 'd')
+
+    def test_a_node_moves_beside_0_5_and_goes_back_to_it(self):
+        self.move_beside(earlier.V0_5)
+
+    def test_a_node_moves_beside_0_6_and_goes_back_to_it(self):
+        self.move_beside(earlier.V0_6)
 
 
 if __name__ == '__main__':
