@@ -177,6 +177,8 @@ static void collect_errors(const struct apply *a) {
 int definitions_apply(mr_client *client, struct document *d, const struct definitions_options *options,
                       struct definitions_result *result) {
     struct apply a = begin(client, options, result);
+    const json_t *users = document_get(d->root, "users");
+    result->users_in_file = json_is_array(users) ? json_array_size(users) : json_object_size(users);
     a.document = d;
     if (is_good(&a))
         existing_begin(&a);

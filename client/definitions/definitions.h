@@ -49,6 +49,7 @@ struct definitions_result {
     const mr_mailbox_list *exported; /* the list from which an export was made */
     mr_error error;                  /* of the request that failed, or else the first error in the document */
     bool began;                      /* false: the cluster is unchanged, also after an error */
+    size_t users_in_file;
 };
 
 /* Both calls fill *result; free it in any case. After an error, the export is partial or NULL. */
