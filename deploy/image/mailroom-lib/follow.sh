@@ -4,7 +4,7 @@
 
 user="" password="" definitions="" vhost=/ queue_type=""
 export -n user password definitions
-login_yields=""        # set if RabbitMQ's settings name both the login and the definitions
+rabbitmq_loads=""      # set if RabbitMQ's settings name the definitions
 rights=()              # of the login: its tags, and its permission as JSON. Empty: all rights
 more_users=()          # five items for each: name, password, tags, permission as JSON, pattern of virtual hosts
 declare -A port=()     # the address of amqp, amqps, http and https. Empty: closed; unset: not named
@@ -43,7 +43,7 @@ follow_login() {
         [ ! -e "$file" ] || definitions=$file
     done
     for key in management.load_definitions load_definitions definitions.local{.,_}path; do
-        [[ -z ${conf[$key]:-} || -n $own_login${MAILROOM_DEFINITIONS:-} ]] || login_yields=yes
+        [[ -z ${conf[$key]:-} || -n ${MAILROOM_DEFINITIONS:-} ]] || rabbitmq_loads=yes
         take definitions "$key"
     done
     definitions=${MAILROOM_DEFINITIONS:-$definitions}

@@ -2,7 +2,9 @@
 # What the data folder remembers of the settings for default users. Each line of the file has a value and its key:
 #
 #   new first-start     no start with this folder has got as far as serving clients
+#   founder first-start the same, and this node has seen its cluster before there was any user
 #   ignored login       the definitions have taken the place of RabbitMQ's default login
+#   untouched login     the same, but other nodes were there first and may use that login, so its password stays
 #   DIGEST KIND NAME    the setting of this kind for this user, as it was followed last
 #
 # A folder of release 0.6.0 has no such file.

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # The login and `default_users`. A start applies only the settings that differ from the record (record.sh), so that an
 # operator's changes and deletions last. The file container-login names the login if this node has created that user.
-# shellcheck shell=bash disable=SC2154
+# shellcheck shell=bash disable=SC2034,SC2154
 
 ignored_user="" # the name of the login, if the definitions take its place
+kept_user=""    # the user whose password the definitions do not replace
 latecomer=""    # set if the folder is new, but users of its cluster have been changed or deleted
 guest_known=""  # set if guest is a default user that an earlier start has set up
 
@@ -41,24 +42,53 @@ login_works() {
     [ "$(apply_user "$user" "$(json_password "$password")" --dry-run 2>/dev/null)" = "nothing to change" ]
 }
 
-definitions_replace_login() { # FILE...
-    [[ -n $login_yields && $# != 0 ]] || return 1
-    LC_ALL=C grep -qzP '"users"\s*:\s*\[\s*\{' -- "$@" || return 1
-    [ -z "${recorded[login]:-}" ] || return 0
-    [ -n "${recorded[first-start]:-}" ] || return 1
-    [ -z "$latecomer" ] || ! login_works # an older cluster may use the login
+# A founder stays one if its first start is interrupted, because its own definitions may have edited users by then.
+meet_cluster() {
+    local list
+    [[ -n $members && ${recorded[first-start]:-} = new ]] || return 0
+    list=$(client --json user list) || fail "cannot list the users"
+    if [[ $list != *'"edited":false'* ]]; then
+        latecomer=yes
+    elif [[ $list != *'"name"'* ]]; then
+        recorded[first-start]=founder
+        write_record
+    fi
 }
 
-choose_login() { # FILE OF DEFINITIONS...
-    local before=${recorded[login]:-}
-    if definitions_replace_login "$@"; then
-        warn "default_user and default_pass (RABBITMQ_DEFAULT_USER and _PASS) are ignored, as in RabbitMQ, because" \
-            "the definitions have users. For a further login, set MAILROOM_DEFAULT_USER and MAILROOM_DEFAULT_PASS"
-        recorded[login]=ignored ignored_user=$user user=""
+# A dry run counts the users even if it fails, as it may for a file that builds on another one.
+definitions_have_users() { # FILE...
+    local file reply count='"users_in_file":([0-9]+)'
+    for file; do
+        reply=$(client --json definitions apply --at-start --dry-run "$file" 2>&1) || true
+        [[ $reply =~ $count ]] || fail "cannot load the definitions $file: $reply"
+        [ "${BASH_REMATCH[1]}" = 0 ] || return 0
+    done
+    return 1
+}
+
+# The first start decides for the life of the folder whether RabbitMQ's default login is ignored.
+decide_on_login() { # FILE OF DEFINITIONS...
+    [[ -n ${recorded[first-start]:-} && -z ${recorded[login]:-} && -n $rabbitmq_loads ]] || return 0
+    definitions_have_users "$@" || return 0
+    if [[ -z $members || ${recorded[first-start]} = founder ]]; then
+        recorded[login]=ignored
     else
-        unset 'recorded[login]'
+        recorded[login]=untouched
     fi
-    [ "${recorded[login]:-}" = "$before" ] || write_record
+    write_record
+}
+
+choose_login() {
+    kept_user=$user
+    [[ -n ${recorded[login]:-} && -z $own_login ]] || return 0
+    warn "default_user and default_pass (RABBITMQ_DEFAULT_USER and _PASS) are ignored, as in RabbitMQ, because this" \
+        "data folder began with users from definitions. For a login, set MAILROOM_DEFAULT_USER and MAILROOM_DEFAULT_PASS"
+    if [ "${recorded[login]}" = ignored ]; then
+        kept_user=""
+    else
+        warn "this node changes no password of $user while these settings name that user: other nodes may follow them"
+    fi
+    ignored_user=$user user=""
 }
 
 # A user that the variables have created goes when they no longer name it.
@@ -69,20 +99,22 @@ drop_previous_login() {
     done
     [[ -s $file && $(<"$file") != "$user" ]] || return 0
     name=$(<"$file")
-    # another node may delete the user at this moment
-    ! has_user "$name" || client user delete -- "$name" || ! has_user "$name" || fail "cannot delete the previous login"
+    if has_user "$name"; then
+        warn "deleting the user $name: the settings have created this login, and no longer name it"
+        # another node may delete the user at this moment
+        client user delete -- "$name" || ! has_user "$name" || fail "cannot delete the previous login"
+    fi
     rm "$file"
     forget_user "$user" # release 0.6.0 may have deleted this user for the previous one
 }
 
 prepare_users() { # FILE OF DEFINITIONS...
-    local list
     read_record
-    if [[ -n $members && -n ${recorded[first-start]:-} && -n $user${more_users[*]} ]]; then
-        list=$(client --json user list) || fail "cannot list the users"
-        [[ $list = *'"edited":false'* ]] || latecomer=yes
+    [ -z "$user${more_users[*]}" ] || meet_cluster
+    if [ -n "$user" ]; then
+        decide_on_login "$@"
+        choose_login
     fi
-    [ -z "$user" ] || choose_login "$@"
     drop_previous_login
     ! is_remembered guest || guest_known=yes
 }
@@ -112,13 +144,24 @@ report_deleted() { # NAME
     warn "the user $1 stays deleted; give it another password in the settings to create it again"
 }
 
+restore_all_rights() {
+    import_user "$user" "$(json_user "$password" administrator)" "$(json_permission '.*' '.*' '.*')" "$vhost"
+    apply_user "$user" '"imported": false'
+}
+
 apply_login() {
     local fields=""
     if ! has_user "$user"; then
-        [[ $changed = *password* ]] || { report_deleted "$user" && return; }
+        if [[ $changed != *password* ]]; then
+            rm -f "$data_folder/container-login" # a later user of this name is the operator's
+            report_deleted "$user"
+            return
+        fi
         changed="password tags permission local"
         [ ${#rights[@]} != 0 ] || fields=', "admin": true'
         printf '%s\n' "$user" >"$data_folder/container-login"
+    elif [[ ${#rights[@]} = 0 && $changed = *tags* && -s $data_folder/container-login ]] && is_remembered "$user"; then
+        restore_all_rights
     fi
     if [[ $changed = *permission* && $vhost != / ]]; then
         client vhost show -- "$vhost" &>/dev/null || client vhost create -- "$vhost" >/dev/null ||

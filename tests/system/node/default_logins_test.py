@@ -108,6 +108,51 @@ class Alone(OneContainer):
             self.restart(variables('second', 'shop', 'MAILROOM'), LOADS, export('shop'))
             self.connect('shop', 'second').close()
 
+    def test_an_ignored_login_stays_ignored(self):
+        (self.folder / 'unmounted').mkdir()
+        for number, name in enumerate(('shop', 'boss')):
+            login = {**variables(), 'MAILROOMD_DATA': f'/var/lib/mailroom/{number}'}
+            self.restart(login, LOADS, export(name))
+            loaded = self.users()
+            self.restart(login, f'load_definitions = {self.folder}/unmounted')
+            self.assertEqual(self.users(), loaded)
+            self.restart({**login, **variables('second', 'rescue', 'MAILROOM')}, root=True)
+            self.connect('rescue', 'second').close()
+            self.restart(login)
+            self.assertEqual(self.users(), loaded)
+            self.assertIn('deleting the user rescue', self.log.read_text())
+
+    def test_users_count_in_each_form_of_definitions(self):
+        for number, files in enumerate((
+                {'1.json': export('shop').encode('utf-16')},
+                {'1.yaml': b'mailboxes: {jobs: {}}', '2.yaml': b'users:\n  shop: {password: exported}'})):
+            folder = self.folder / f'definitions{number}'
+            folder.mkdir()
+            for name, content in files.items():
+                (folder / name).write_bytes(content)
+            self.restart({**variables(), 'MAILROOMD_DATA': f'/dev/shm/data{number}'}, f'load_definitions = {folder}')
+            self.assertEqual(list(self.users()), ['shop'])
+
+    def test_all_rights_return_once_when_the_narrow_settings_go(self):
+        self.restart(variables())
+        full = self.users()['boss']
+        self.restart(variables(), 'default_user_tags.management = true\ndefault_permissions.configure = ^a\n')
+        self.assertFalse(self.users()['boss']['admin'])
+        self.restart(variables())
+        self.assertEqual(self.users()['boss']['permissions'][0]['configure'], '.*')
+        self.assertEqual(self.edit('revoke boss')['boss'], full)
+        edited = self.edit('update boss --no-admin')
+        self.restart(variables())
+        self.assertEqual(self.users(), edited)
+
+    def test_the_operators_user_outlasts_a_deleted_login_of_its_name(self):
+        self.restart(variables())
+        self.edit('delete boss')
+        self.restart(variables())
+        edited = self.edit('create boss --password')
+        self.restart(variables(user='other'))
+        self.assertEqual(self.users()['boss'], edited['boss'])
+
     def test_other_definitions_leave_the_login_in_a_new_folder(self):
         for number, (login, settings, exported) in enumerate((
                 (variables(), LOADS, export()),
@@ -160,7 +205,7 @@ class InACluster(Engine):
         self.settings = self.folder / 'rabbitmq.conf'
         self.settings.write_text('default_users.app.password = first\n')
 
-    def restart(self, names, login, empty=False):
+    def launch(self, names, login, empty=False):
         members, logs = ','.join(f'{n}={self.places[n].address}:7410' for n in self.NAMES), {}
         for name in names:
             if name in self.running:
@@ -176,7 +221,10 @@ class InACluster(Engine):
                 'MAILROOMD_TLS_FOLDER': self.place.secure / name, 'MAILROOM_CREDENTIALS': self.place.admin.credentials,
                 'RABBITMQ_CONFIG_FILE': self.settings}, host=self.places[name])
             logs[name] = self.log
-        for name, log in logs.items():
+        return logs
+
+    def restart(self, names, login, empty=False):
+        for name, log in self.launch(names, login, empty).items():
             await_startup(self.running[name], log)
 
     def cli(self, line, server='n1'):
@@ -211,6 +259,49 @@ class InACluster(Engine):
         for name in 'n2', 'n4':
             self.restart([name], variables())
             self.assertEqual(self.keys(name), first)
+
+    def load(self, *texts):
+        folder = self.folder / 'definitions'
+        folder.mkdir(exist_ok=True)
+        for number, text in enumerate(texts):
+            (folder / f'{number}.json').write_text(text)
+        self.settings.write_text(f'load_definitions = {folder}')
+
+    def test_empty_folders_leave_the_password_to_the_older_nodes(self):
+        self.restart(self.NAMES, variables())
+        first = self.keys('n1')
+        self.load(export('boss'))
+        self.restart(['n2'], variables(), empty=True)
+        self.assertEqual(self.keys('n2'), first)
+        self.restart(['n1'], variables('second'))
+        second = self.keys('n1')
+        self.assertNotEqual(second, first)
+        for password, empty in ('first', True), ('first', False), ('second', False):
+            self.restart(['n3'], variables(password), empty)
+            self.assertEqual(self.keys('n3'), second)
+
+    def test_a_new_cluster_follows_the_password_in_the_definitions(self):
+        self.load(export('boss'))
+        self.restart(self.NAMES, variables())
+        first = self.keys('n1')
+        self.load(definitions([hashed('boss', 'rotated')], []))
+        for name in self.NAMES:
+            self.restart([name], variables())
+        self.assertNotEqual(self.keys('n3'), first)
+
+    def test_a_first_start_that_has_edited_a_user_is_completed(self):
+        login = variables(prefix='MAILROOM')
+        files = export('shop'), '{"users": {"shop": {"observe": true}}}'
+        self.load(*files, '{"queues": [')
+        logs = self.launch(self.NAMES, login).values()
+        harness.until(lambda: any('cannot load the definitions' in log.read_text() for log in logs), 'the failure')
+        for name in self.NAMES:
+            process = self.running.pop(name)
+            process.kill()
+            process.wait()
+        self.load(*files, '{}')
+        self.restart(self.NAMES, login)
+        self.assertEqual(list(self.keys('n1')), ['boss', 'shop'])
 
 
 if __name__ == '__main__':
