@@ -34,6 +34,7 @@ enum { SUBSCRIBE_AUTOMATIC = 1 << 20 };  /* the same, for a proxy */
 /* Frames that gateways receive from clients and from shards. broker/gateway has a handler on_<name>() for
  * each. */
 #define FRAMES_FROM_CLIENT(X)                                                                                \
+    X(LOGIN_PROOF, 32, LoginProof, login_proof)                                                              \
     X(LOOKUP, 10, Lookup, lookup)                                                                            \
     X(PUBLISH, 13, Publish, publish)                                                                         \
     X(SUBSCRIBE, 15, Subscribe, subscribe)                                                                   \

@@ -53,7 +53,10 @@ static void on_session_ended(struct session *s) {
 #define X(name, number, message, lower) [FRAME_##name] = on_##lower,
 const struct gateway_handlers gateway_handlers = {
     .from_client = {[FRAME_PING] = on_client_ping, [FRAME_PONG] = on_client_pong, FRAMES_FROM_CLIENT(X)},
-    .from_visitor = {[FRAME_PING] = on_ping, [FRAME_PONG] = on_client_pong, [FRAME_REQUEST] = on_request},
+    .from_visitor = {[FRAME_PING] = on_ping,
+                     [FRAME_PONG] = on_client_pong,
+                     [FRAME_LOGIN_PROOF] = on_login_proof,
+                     [FRAME_REQUEST] = on_request},
     .from_shard = {[FRAME_FAIL] = on_shard_fail,
                    [FRAME_PING] = on_ping,
                    [FRAME_GOAWAY] = on_shard_goaway,

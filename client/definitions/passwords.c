@@ -33,9 +33,12 @@ static bool salt_suffices(struct apply *a, const struct user_key *key) {
 static void key_of_hash(struct apply *a, const struct password_hash *hash, const struct user *has,
                         struct user_key *key) {
     uint8_t salt[PASSWORD_SALT_BYTES];
-    if (!find_password(has, key, salt) || memcmp(salt, hash->salt, sizeof hash->salt) != 0)
+    bool has_password = find_password(has, key, salt);
+    if (has_password && password_hash_is_known(hash, key, has->hash_check))
+        return;
+    if (!has_password || memcmp(salt, hash->salt, sizeof hash->salt) != 0)
         randombytes_buf(salt, sizeof salt);
-    else if (password_hash_is_known(hash, key, has->hash_check) || salt_suffices(a, key))
+    else if (salt_suffices(a, key))
         return;
     password_hash_store(hash, salt, key);
 }

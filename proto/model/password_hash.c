@@ -83,6 +83,18 @@ bool password_hash_fits(const struct user_key *digest, const uint8_t *hash, size
     return sodium_memcmp(computed, digest->key, sizeof computed) == 0;
 }
 
+void password_hash_move(struct user_key *digest, const uint8_t *hash, size_t size,
+                        const uint8_t salt[PASSWORD_SALT_BYTES]) {
+    enum { KEPT = PASSWORD_HASH_SALT_BYTES };
+    uint8_t mixed[PASSWORD_SALT_BYTES];
+    char hex[2 * PASSWORD_SALT_BYTES + 1];
+    CHECK(password_label_parse(digest->label, mixed));
+    memcpy(mixed + KEPT, salt + KEPT, sizeof mixed - KEPT);
+    digest_of(mixed, hash, size, digest->key);
+    sodium_bin2hex(hex, sizeof hex, salt, PASSWORD_SALT_BYTES);
+    memcpy(digest->label + sizeof PASSWORD_LABEL, hex, sizeof hex - 1);
+}
+
 void password_hash_replace(struct user_key *digest, const uint8_t key[USER_KEY_BYTES]) {
     memcpy(digest->key, key, USER_KEY_BYTES);
     digest->label[PASSWORD_LABEL_BYTES - 1] = 0;

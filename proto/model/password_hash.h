@@ -5,7 +5,8 @@
  * Until its first login, such a user has a digest of that hash in place of a key, with the label
  * "password.SALT.METHOD". SALT begins with RabbitMQ's salt. Neither hash nor digest is enough to log in: the
  * amqp or admin process sends the password itself, beside the key that it has stretched from it (password.h).
- * That key then replaces the digest, and the label loses its METHOD.
+ * That key then replaces the digest, and the label loses its METHOD. A session from before the import
+ * brings its key back in the same way, with the former SALT.
  */
 #ifndef MAILROOM_MODEL_PASSWORD_HASH_H
 #define MAILROOM_MODEL_PASSWORD_HASH_H
@@ -33,6 +34,10 @@ struct user_key *password_hash_of(const struct user *u);
 void password_hash_compute(const struct user_key *digest, const void *password, size_t size,
                            struct password_hash *out);
 bool password_hash_fits(const struct user_key *digest, const uint8_t *hash, size_t size);
+/* Prepares the digest of `hash` for its replacement by a key with this salt. The label gets the salt, and the
+ * digest becomes the one that password_hash_is_known computes from that label. */
+void password_hash_move(struct user_key *digest, const uint8_t *hash, size_t size,
+                        const uint8_t salt[PASSWORD_SALT_BYTES]);
 void password_hash_replace(struct user_key *digest, const uint8_t key[USER_KEY_BYTES]);
 /* For user.hash_check: it shows later that `key` has replaced this digest, so that importing the same hash
  * again changes nothing. It is slow too (8 MiB, some milliseconds), to hinder guessing. 0: out of memory. */

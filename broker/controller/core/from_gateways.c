@@ -302,9 +302,12 @@ static bool password_of(const struct controller *c, const Mr__PasswordReplace *m
     }
     out->type = COMMAND_USER;
     out->user = (struct user_change){.version = users->version, .user = user_copy(u)};
+    struct user_key *key = password_hash_of(&out->user.user);
+    if (m->salt.len == PASSWORD_SALT_BYTES)
+        password_hash_move(key, m->hash.data, m->hash.len, m->salt.data);
     if (metadata_level(c->metadata) >= LEVEL_TENANTS)
-        out->user.user.hash_check = password_hash_check(digest, m->key.data);
-    password_hash_replace(password_hash_of(&out->user.user), m->key.data);
+        out->user.user.hash_check = password_hash_check(key, m->key.data);
+    password_hash_replace(key, m->key.data);
     return true;
 }
 

@@ -129,7 +129,6 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
         silence_watch_session(s->link, SILENCE_ACCEPTING, hello->silent_us);
     utf8_copy(s->name, sizeof s->name, hello->name);
     s->greeted = true;
-    s->own->of_node = hello->token != 0;
     s->own->without_tls = g->config->tls_folder[0] && !s->own->has_binding;
     counters_add(COUNTER_sessions_plain, s->own->without_tls);
     stranger_remove(s);
@@ -178,12 +177,12 @@ void greeting_end(struct session *s) {
 
 /* The amqp and admin processes count their clients themselves. Those of other nodes come while their own
  * gateway is away. */
-static bool is_of_a_node(const struct session *s) {
-    for (const struct map_shard *shard = s->gateway->map.shards; shard && s->own->hello->token;
+bool greeting_is_of_a_node(const struct session *s) {
+    for (const struct map_shard *shard = s->gateway->map.shards; shard && s->own->of_node;
          shard = shard->hh.next)
         if (address_network(shard->address) == s->own->network)
             return true;
-    return s->internal || (s->own->hello->token && address_is_local(link_peer(s->link)));
+    return s->internal || (s->own->of_node && address_is_local(link_peer(s->link)));
 }
 
 static void on_slot(struct claim *slot, const Mr__CensusItem *reached) {
@@ -206,7 +205,8 @@ static void on_slot(struct claim *slot, const Mr__CensusItem *reached) {
 
 /* After a valid login. */
 static void admit(struct session *s) {
-    if (s->rights.of_cluster && !is_of_a_node(s) && !s->gateway->site.refusal[0])
+    s->own->of_node = s->own->hello->token != 0;
+    if (s->rights.of_cluster && !greeting_is_of_a_node(s) && !s->gateway->site.refusal[0])
         claim_under(&s->gateway->sessions->connection_limits, &s->own->slot, COUNT_OF_USER, s->user);
     if (s->user[0]) /* only greeted sessions follow the table of users */
         s->rights = (struct rights){0};
@@ -272,7 +272,7 @@ void on_login_ask(void *ctx, struct link *link, const void *header, struct body 
     } else {
         s->own->has_salt = true;
         s->own->salt_unsure = map_lacks(&g->map) != ERR_NOT_FOUND;
-        password_salt(&g->sessions->users, m->user, g->cluster_id, s->own->salt);
+        passwords_salt(g, m->user, s->own->salt);
         SEND(link, login_terms, .salt = {sizeof s->own->salt, s->own->salt},
              .has_hashes = g->sessions->passwords.wanted);
     }

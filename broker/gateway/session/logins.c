@@ -59,7 +59,7 @@ bool rights_update(struct session *s) {
         s->rights.user = user_unrestricted;
     else if (s->own->has_key && is_own_node(g, s))
         s->rights.user = user_observer;
-    else if (!u || !key_valid(s, u) || !address_fits(s, u))
+    else if (!u || !(key_valid(s, u) || s->own->proof_due) || !address_fits(s, u))
         return false;
     else if (g->sessions->users_current || s->own->visit == VISIT_OUTDATED || s->own->visit == VISIT_ENDING ||
              g->site.role == MR__SITE_ROLE__SITE_STANDS_BY ||
@@ -79,12 +79,12 @@ static bool signature_valid(const struct session *s, const Mr__Login *l) {
            login_verify(l->key.data, s->own->binding, l->user, l->signature.data, l->signature.len);
 }
 
-/* A key from an earlier salt must not replace an imported hash: no later login would arrive at that key. */
+/* With an earlier salt, even the right password leads to a wrong key. */
 static bool salt_outdated(const struct session *s, const char *user) {
     uint8_t salt[PASSWORD_SALT_BYTES];
     if (!s->own->has_salt)
         return false;
-    password_salt(&s->gateway->sessions->users, user, s->gateway->cluster_id, salt);
+    passwords_salt(s->gateway, user, salt);
     return memcmp(salt, s->own->salt, sizeof salt) != 0;
 }
 
@@ -106,12 +106,10 @@ enum err rights_login(struct session *s, const Mr__Login *login) {
     if (login && salt_outdated(s, login->user))
         return ERR_STALE;
     snprintf(s->user, sizeof s->user, "%s", login ? login->user : USER_ANONYMOUS);
-    if (login)
+    if (login) {
         memcpy(s->own->key, login->key.data, USER_KEY_BYTES);
-    const struct user_key *digest = login ? passwords_check(s->gateway, login) : NULL;
-    s->own->has_digest = digest != NULL;
-    if (digest)
-        memcpy(s->own->digest, digest->key, USER_KEY_BYTES);
+        passwords_check(s, login->password);
+    }
     if (rights_update(s))
         return ERR_OK;
     /* This node may not know a new user yet. The admin port serves through an outage, so it cannot wait. */
@@ -126,6 +124,8 @@ void rights_tell(struct session *s) {
     struct user_change told = {.user = *u};
     uint64_t digest = r->of_cluster ? u->digest + (r->stored != NULL) : 1u + r->all;
     struct encoder e = {0};
+    if (s->own->proof_due) /* the client would take RIGHTS for the verdict */
+        return;
     if (!s->user[0] || link_level(s->link) < LEVEL_SAFETY || digest == s->own->rights_told)
         return;
     s->own->rights_told = digest;
@@ -143,14 +143,17 @@ void rights_tell(struct session *s) {
 
 /* ---- changes of users ---- */
 
-/* True if an imported hash has replaced the password of an amqp or admin process. Only a new login shows
- * whether the password is the same. A node that was behind may see only the key after the hash. */
+/* True if an amqp or admin process may still have the right password, and only a new login can show that:
+ * the key of another login has replaced an imported hash, or a hash has the salt of the session's key. */
 static bool may_prove_again(const struct session *s) {
     const struct user *u = users_find(&s->gateway->sessions->users, s->user);
-    if (!u || !s->own->has_salt || !address_fits(s, u))
+    uint8_t salt[PASSWORD_SALT_BYTES];
+    if (!u || !s->own->has_salt || !address_fits(s, u) || !(s->internal || s->own->of_node))
         return false;
-    bool imported = password_hash_of(u) || u->hash_check != s->own->hash_check;
-    return imported && (s->internal || s->own->of_node);
+    password_salt(&s->gateway->sessions->users, s->user, s->gateway->cluster_id, salt);
+    if (password_hash_of(u))
+        return memcmp(salt, s->own->salt, sizeof salt) == 0;
+    return u->hash_check != s->own->hash_check || memcmp(salt, s->own->hash_salt, sizeof salt) == 0;
 }
 
 static void end_invalid_login(struct session *s) {
@@ -169,6 +172,51 @@ static void end_invalid_login(struct session *s) {
     session_end(s, ERR_LOGIN, "the user or the key was removed, or has expired");
 }
 
+/* A node of an earlier release would refuse a right password if the user's former salt came back. */
+static bool can_send_proof(const struct session *s) {
+    if (s->gateway->map.level < LEVEL_ORDER || link_level(s->link) < LEVEL_ORDER)
+        return false;
+    return s->rights.of_cluster && s->own->has_salt && greeting_is_of_a_node(s);
+}
+
+/* Asks for the password if an imported hash has replaced the session's key. Further hashes do not move the
+ * deadline. */
+static void follow_hash(struct session *s) {
+    const struct user *u = users_find(&s->gateway->sessions->users, s->user);
+    const struct user_key *digest = password_hash_of(u);
+    if (!digest || key_valid(s, u) || !can_send_proof(s)) {
+        s->own->proof_due = 0;
+        return;
+    }
+    password_label_parse(digest->label, s->own->hash_salt);
+    if (s->own->proof_due)
+        return;
+    s->own->proof_due = loop_now(s->gateway->loop) + SESSION_PROOF_US;
+    s->own->rights_told = 0;
+    SEND(s->link, login_terms, .has_hashes = true);
+}
+
+static void recheck_session(struct session *s) {
+    if (rights_update(s)) {
+        rights_tell(s);
+        s->gateway->handlers->rights_changed(s);
+    } else {
+        end_invalid_login(s);
+    }
+}
+
+void on_login_proof(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    const Mr__LoginProof *m = header;
+    if (s->own->proof_due) { /* otherwise, the proof of another session has brought the key back */
+        s->own->proof_due = 0;
+        passwords_check(s, m->password);
+        recheck_session(s);
+    }
+    if (m->password.len)
+        explicit_bzero(m->password.data, m->password.len);
+}
+
 /* changed: the only user that has changed; NULL: any. */
 static void recheck_sessions(struct gateway *g, const char *changed) {
     struct session *s, *tmp;
@@ -178,11 +226,9 @@ static void recheck_sessions(struct gateway *g, const char *changed) {
         if (changed && strcmp(s->user, changed) != 0 && !s->rights.stored) {
             if (s->rights.of_cluster) /* its place in the table may be another */
                 s->rights.user = users_find(&g->sessions->users, s->user);
-        } else if (rights_update(s)) {
-            rights_tell(s);
-            g->handlers->rights_changed(s);
         } else {
-            end_invalid_login(s);
+            follow_hash(s);
+            recheck_session(s);
         }
     }
 }
@@ -207,6 +253,9 @@ void rights_check_later(struct session *s) {
 
 void rights_scan(struct session *s) {
     const struct user *u = s->rights.stored ? s->rights.stored : s->rights.user;
+    struct loop *loop = s->gateway->loop;
+    if (s->own->proof_due && loop_now(loop) - loop_late(loop) < s->own->proof_due)
+        return;
     if (s->rights.of_cluster && !key_valid(s, u))
         end_invalid_login(s);
 }

@@ -16,6 +16,7 @@
 struct replacement {
     char user[NAME_BYTES_MAX + 1];
     uint8_t key[USER_KEY_BYTES];
+    uint8_t salt[PASSWORD_SALT_BYTES]; /* of the key */
     struct password_hash hash;
     UT_hash_handle hh;
 };
@@ -47,7 +48,7 @@ static void on_timer(struct loop_timer *timer) {
         SEND(controller_connected(g), request, .request = all->request, .deadline_us = REQUEST_COPY_US,
              .expires = until, .by = r->user, .what_case = MR__REQUEST__WHAT_PASSWORD_REPLACE,
              .password_replace = NEW(password_replace, .user = r->user, .hash = {r->hash.size, r->hash.bytes},
-                                     .key = {sizeof r->key, r->key}));
+                                     .key = {sizeof r->key, r->key}, .salt = {sizeof r->salt, r->salt}));
     loop_timer_start(g->loop, timer, until);
 }
 
@@ -61,32 +62,47 @@ bool passwords_answered(struct gateway *g, const Mr__Response *m) {
     return true;
 }
 
-const struct user_key *passwords_check(struct gateway *g, const Mr__Login *login) {
-    const struct user_key *digest = password_hash_of(users_find(&g->sessions->users, login->user));
+void passwords_salt(const struct gateway *g, const char *user, uint8_t salt[PASSWORD_SALT_BYTES]) {
+    struct replacement *r;
+    HASH_FIND_STR(g->sessions->passwords.due, user, r);
+    if (r && is_due(g, r))
+        memcpy(salt, r->salt, sizeof r->salt);
+    else
+        password_salt(&g->sessions->users, user, g->cluster_id, salt);
+}
+
+void passwords_check(struct session *s, ProtobufCBinaryData password) {
+    struct gateway *g = s->gateway;
+    const struct user_key *digest = password_hash_of(users_find(&g->sessions->users, s->user));
     struct passwords *all = &g->sessions->passwords;
     struct replacement *known;
-    if (!digest || !login->password.len || login->password.len > PASSWORD_BYTES_MAX)
-        return NULL;
+    s->own->has_digest = false;
+    if (!digest || !password.len || password.len > PASSWORD_BYTES_MAX)
+        return;
     struct replacement *r = xcalloc(1, sizeof *r);
-    name_copy(r->user, login->user);
-    memcpy(r->key, login->key.data, sizeof r->key);
-    password_hash_compute(digest, login->password.data, login->password.len, &r->hash);
-    bool right = is_due(g, r);
+    name_copy(r->user, s->user);
+    memcpy(r->key, s->own->key, sizeof r->key);
+    if (s->own->has_salt)
+        memcpy(r->salt, s->own->salt, sizeof r->salt);
+    else
+        password_label_parse(digest->label, r->salt);
+    password_hash_compute(digest, password.data, password.len, &r->hash);
+    s->own->has_digest = is_due(g, r);
+    memcpy(s->own->digest, digest->key, USER_KEY_BYTES);
     HASH_FIND_STR(all->due, r->user, known);
-    if (right && known && memcmp(known->key, r->key, sizeof r->key) != 0) { /* from an earlier hash */
+    if (s->own->has_digest && known && !is_due(g, known)) { /* from an earlier hash */
         forget(all, known);
         known = NULL;
     }
-    if (!right || known) {
+    if (!s->own->has_digest || known) {
         explicit_bzero(r, sizeof *r);
         free(r);
-        return right ? digest : NULL;
+        return;
     }
     HASH_ADD_STR(all->due, user, r);
     all->timer.fire = on_timer;
     if (all->due == r || !loop_timer_started(&all->timer))
         loop_timer_start(g->loop, &all->timer, loop_now(g->loop));
-    return digest;
 }
 
 void passwords_users_changed(struct gateway *g) {

@@ -26,6 +26,8 @@ enum {
 
 #define TEXT_PROVE_AGAIN "the password has to be checked again"
 
+#define SESSION_PROOF_US (5 * USEC_S) /* how long a session lasts without the LOGIN_PROOF that it owes */
+
 #define SESSION_MAP_WAIT_US (2 * USEC_S) /* how long a HELLO waits for the first map */
 
 /* For a client that has announced no deadline (wire/silence.h), and for a frame that is held. */
@@ -65,6 +67,8 @@ struct session_private {
     uint8_t key[USER_KEY_BYTES];
     bool has_digest; /* the login had the password of the imported hash `digest` */
     uint8_t digest[USER_KEY_BYTES];
+    uint8_t hash_salt[PASSWORD_SALT_BYTES]; /* of the last hash that was imported during the session */
+    usec_t proof_due;     /* the deadline for LOGIN_PROOF; 0: the session owes none */
     uint64_t hash_check;  /* of the user, when the login was last found valid */
     bool rights_due;      /* set by rights_check_later */
     uint64_t rights_told; /* the digest of the user that the client knows */
@@ -159,6 +163,8 @@ void on_login_ask(void *ctx, struct link *link, const void *header, struct body 
 void on_hello(void *ctx, struct link *link, const void *header, struct body *body);
 /* Checks the login of the session's HELLO, and replies. */
 void greeting_reply(struct session *s);
+/* True if the client is an amqp or admin process, at the address of a node. */
+bool greeting_is_of_a_node(const struct session *s);
 /* The session has ended. */
 void greeting_end(struct session *s);
 
@@ -171,12 +177,14 @@ enum err rights_login(struct session *s, const Mr__Login *login);
 bool rights_update(struct session *s);
 /* Sends the client its user, if that has changed. */
 void rights_tell(struct session *s);
-/* Closes the session if its key has expired. */
+/* Closes the session if its key has expired, or if its LOGIN_PROOF is overdue. */
 void rights_scan(struct session *s);
 
 /* ---- passwords.c ---- */
-/* The user's imported hash, if the login has its password; otherwise NULL. */
-const struct user_key *passwords_check(struct gateway *g, const Mr__Login *login);
+/* Sets the session's `digest` if the password fits the user's imported hash. */
+void passwords_check(struct session *s, ProtobufCBinaryData password);
+/* The salt with which a new login of this user has to stretch its password. */
+void passwords_salt(const struct gateway *g, const char *user, uint8_t salt[PASSWORD_SALT_BYTES]);
 /* False: the response is to another request. */
 bool passwords_answered(struct gateway *g, const Mr__Response *m);
 void passwords_users_changed(struct gateway *g);

@@ -284,7 +284,20 @@ static void on_rights(void *ctx, struct link *link, const void *header, struct b
     s->client->sessions->credentials.told = told.user;
     s->client->sessions->credentials.told_stored = m->stored;
     s->client->sessions->credentials.told_of_node = m->of_node;
+    s->client->sessions->credentials.doubted = false;
     pthread_cond_broadcast(&s->client->changed);
+}
+
+/* The gateway compares the password with a newly imported hash, and replies with RIGHTS or FAIL. */
+static void on_new_hash(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    struct credentials *k = &s->client->sessions->credentials;
+    if (!k->password || !k->forwards) {
+        link_refuse(link, ERR_PROTOCOL, "unexpected LOGIN_TERMS");
+        return;
+    }
+    k->doubted = true;
+    SEND(link, login_proof, .password = {strlen(k->password->text), (uint8_t *)k->password->text});
 }
 
 static void send_hello(struct session *s, struct link *link);
@@ -339,7 +352,7 @@ static const frame_handler before_welcome[FRAME_TYPES] = {
 static const frame_handler in_session[FRAME_TYPES] = {
     [FRAME_FAIL] = on_fail, [FRAME_GOAWAY] = on_goaway, [FRAME_PING] = on_ping,
     [FRAME_PONG] = on_pong, [FRAME_RIGHTS] = on_rights, [FRAME_RESPONSE] = calls_on_response,
-    [FRAME_ADDRESSES] = on_addresses,
+    [FRAME_ADDRESSES] = on_addresses, [FRAME_LOGIN_TERMS] = on_new_hash,
 };
 
 uint64_t session_token;

@@ -121,6 +121,46 @@ class SamePassword(harness.Case):
         self.expect_closed()
         self.expect_ended(worker)
 
+    def test_the_key_comes_back_and_the_hash_is_remembered(self):
+        self.connect(self.nodes)
+        keys, entry = self.keys(), self.hash()
+        self.by_import(entry)
+        self.await_key(self.nodes[0])
+        self.assertEqual(self.keys(), keys)
+        self.assertEqual(self.nodes[0].json('definitions apply -', input=definitions([entry], []))['changes'], [])
+
+    def start_job(self, node, name):
+        channel = node.pika(login(name, PASSWORD)).channel()
+        channel.confirm_delivery()
+        channel.queue_declare(name, exclusive=True)
+        channel.basic_qos(prefetch_count=1)
+        for body in 'job', 'kept':
+            channel.basic_publish('', name, body)
+        return channel, channel.consume(name, inactivity_timeout=harness.PATIENCE)
+
+    def test_one_change_among_many_repetitions(self):
+        names = [f'{self.name}.{i}' for i in range(24)]
+        self.nodes[0].cli('definitions apply -', input=definitions([hashed(name, PASSWORD) for name in names],
+                                                                   [(name, '/', *ALL) for name in names]))
+        workers = [self.start_job(self.nodes[0], name) for name in names]
+        tags = [next(jobs)[0].delivery_tag for _, jobs in workers]
+        self.connect(self.nodes)
+        entries = [hashed(name, PASSWORD) for name in names]
+        entries.insert(20, self.hash(OTHER))
+        self.request('POST', '/api/definitions', definitions(entries, []))
+        self.expect_closed()
+        for (channel, jobs), tag in zip(workers, tags):
+            channel.basic_ack(tag)
+            method, _, body = next(jobs)
+            self.assertEqual((body, method.redelivered), (b'kept', False))
+
+    def test_the_gateway_ends_a_session_that_sends_no_proof(self):
+        self.connect(self.nodes[:1])
+        self.nodes[0].signal(signal.SIGSTOP, 'amqp')
+        self.addCleanup(self.nodes[0].signal, signal.SIGCONT, 'amqp')
+        self.by_import(self.hash(OTHER))
+        harness.until(lambda: f"connection of user '{self.name}'" in self.nodes[0].log(), 'the end of the session')
+
     def test_salts_that_change_during_the_check(self):
         self.connect(self.nodes[:1])
         for _ in range(20):
