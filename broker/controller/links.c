@@ -555,8 +555,20 @@ static void on_shard_frame(void *ctx, struct link *link, const struct frame *fra
         link_close(link, ERR_STALE, TEXT_OTHER_SHARD);
 }
 
+/* Failed attempts alternate between the node's name, which may be stale, and the host of its controller. */
+static void choose_next_attempt(struct shard_peer *s) {
+    char url[sizeof SCHEME + LINK_PEER_BYTES] = SCHEME;
+    char *address = url + strlen(SCHEME);
+    bool has_other =
+        whereabouts_beside_controller(s, address) && strcmp(address, dialer_attempt_address(s->dialer)) != 0;
+    dialer_redirect(s->dialer, has_other ? url : s->url, NULL);
+}
+
 static void on_shard_down(void *ctx, struct dialer *dialer, const struct link_end *end, bool was_up) {
+    struct shard_peer *s = ctx;
     refusal_report_dial(dialer_url(dialer), end, was_up);
+    if (!s->link.link)
+        choose_next_attempt(s);
     if (was_up)
         shards_down(ctx);
     else if (end->cause == LINK_END_REFUSED && whereabouts_has_shard(ctx, dialer_attempt_address(dialer)))

@@ -54,6 +54,26 @@ bool whereabouts_has_shard(const struct shard_peer *s, const char *address) {
     return p && has_process(p, address, 1 + s->index);
 }
 
+/* ---- stale names ---- */
+
+bool whereabouts_beside_controller(const struct shard_peer *s, char address[LINK_PEER_BYTES]) {
+    const struct controller *c = s->link.controller;
+    const struct metadata_node *n = s->own ? NULL : metadata_node(c->metadata, s->node);
+    const struct peer *p = n ? controllers_member(c, n->info.controller) : NULL;
+    struct config_address advertised, seen;
+    if (!p || !p->link)
+        return false;
+    if (!address_parse(n->info.cluster_address, &advertised) || address_is_numeric(advertised.host))
+        return false;
+    /* The source of an accepted link is only the second choice, because a router may have replaced it. */
+    bool has_answered = p->whereabouts.met_instance == p->instance;
+    if (!address_parse(has_answered ? p->whereabouts.met_at : link_peer(p->link->link), &seen))
+        return false;
+    seen.port = advertised.port;
+    address_local(&seen, 1 + s->index, address, LINK_PEER_BYTES);
+    return true;
+}
+
 /* ---- hints ---- */
 
 static bool has_unrecorded_address(const struct peer *p) {

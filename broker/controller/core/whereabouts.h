@@ -7,6 +7,7 @@
  *   there, and the search for the first goes on (controller/links.c).
  * - A port that refuses shows the end of a process only at a numeric address that its node advertises, or at
  *   which the node's latest controller has answered. Elsewhere, the node is only silent.
+ * - If a name does not lead to a node's shards, they are also dialled at the host of its linked controller.
  * - Without a leader, the metadata learn no new address. Heartbeats then carry the addresses of the sender's
  *   peers, so nodes that have found the same seed find each other.
  */
@@ -32,6 +33,8 @@ void whereabouts_met(struct peer *p, const char *address, uint64_t instance);
 /* Whether a refusal at this address concerns that process. */
 bool whereabouts_has_controller(const struct peer *p, const char *address);
 bool whereabouts_has_shard(const struct shard_peer *s, const char *address);
+/* Where to try a shard whose node advertises a name. False: there is no name, or no link to that node. */
+bool whereabouts_beside_controller(const struct shard_peer *s, char address[LINK_PEER_BYTES]);
 
 /* ---- for the files of this folder ---- */
 

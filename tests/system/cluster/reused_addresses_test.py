@@ -129,6 +129,28 @@ class AbsentNode(Case):
             self.expect_steady_links()
 
 
+class StaleNames(Case):
+    def test_two_nodes_swap_their_addresses(self):
+        _, one, other = self.form(3, advertises_names=True)
+        for node, address in (one, other.address), (other, one.address):
+            node.kill()
+            self.place(node, address)
+        one.start()
+        other.start()
+        self.expect_service()
+        self.expect_steady_links()
+        self.expect_whole()
+
+    def test_a_node_that_no_name_leads_to_completes_the_majority(self):
+        absent, mover, _ = self.form(3, advertises_names=True)
+        mover.kill()
+        absent.kill()
+        self.place(mover, '127.0.0.1')  # as in a container, its connections come from its own address
+        mover.start()
+        self.expect_service()
+        self.expect_whole()
+
+
 class AllRestart(Case):
     def restart_with_join(self, addresses):
         """As the manual configures added pods."""
