@@ -165,6 +165,10 @@ const struct config *child_config(const struct child *c) {
     return &c->config;
 }
 
+uint64_t child_token(void) {
+    return 1;
+}
+
 const struct key_texts *child_keys(const struct child *c) {
     return NULL; /* no TLS */
 }
