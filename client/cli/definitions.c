@@ -83,11 +83,10 @@ static void print_errors(const struct cli *cli, const struct definitions_result 
 
 static void print_result(const struct cli *cli, const struct definitions_result *r, bool dry_run) {
     if (cli->json) {
-        json_print(json_pack("{s:O, s:O, s:O, s:o, s:b, s:I, s:o*}", "changes", r->changes,
-                             "not_carried_over", r->skipped, "left_out", r->left_out, "price",
-                             price_json(r->price), "dry_run", dry_run, "users_in_file",
-                             (json_int_t)r->users_in_file, "error",
-                             r->error.code ? json_error(&r->error) : NULL));
+        json_print(json_pack(
+            "{s:O, s:O, s:O, s:o, s:b, s:I, s:o*}", "changes", r->changes, "not_carried_over", r->skipped,
+            "left_out", r->left_out, "price", price_json(r->price), "dry_run", dry_run, "users_in_file",
+            (json_int_t)r->users_in_file, "error", r->error.code ? json_error(&r->error) : NULL));
     } else if (!r->error.code) {
         print_all(stdout, "would ", dry_run ? r->changes : NULL);
         if (dry_run)

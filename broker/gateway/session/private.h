@@ -68,11 +68,11 @@ struct session_private {
     bool has_digest; /* the login had the password of the imported hash `digest` */
     uint8_t digest[USER_KEY_BYTES];
     uint8_t hash_salt[PASSWORD_SALT_BYTES]; /* of the last hash that was imported during the session */
-    usec_t proof_due;     /* the deadline for LOGIN_PROOF; 0: the session owes none */
-    uint64_t hash_check;  /* of the user, when the login was last found valid */
-    bool rights_due;      /* set by rights_check_later */
-    uint64_t rights_told; /* the digest of the user that the client knows */
-    const char *action;   /* the request that is being denied; NULL: none */
+    usec_t proof_due;                       /* the deadline for LOGIN_PROOF; 0: the session owes none */
+    uint64_t hash_check;                    /* of the user, when the login was last found valid */
+    bool rights_due;                        /* set by rights_check_later */
+    uint64_t rights_told;                   /* the digest of the user that the client knows */
+    const char *action;                     /* the request that is being denied; NULL: none */
 
     /* parked.c */
     struct parked *parked;
