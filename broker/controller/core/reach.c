@@ -35,6 +35,14 @@ static enum report report_in_list(const Mr__Heartbeat *m, member_t shard) {
     return REPORT_REACHED;
 }
 
+bool reach_is_missed(const struct controller *c, uint64_t shard) {
+    PEERS_EACH(c, p) {
+        if (p->link && p->heartbeat && report_in_list(p->heartbeat, shard) == REPORT_MISSED)
+            return true;
+    }
+    return false;
+}
+
 static enum report report_in_vouchers(const Mr__Heartbeat *m, uint32_t node) {
     for (size_t i = 0; i < m->n_vouchers; i++)
         if (m->vouchers[i]->node == node)

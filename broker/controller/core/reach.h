@@ -18,5 +18,7 @@ struct controller;
 void reach_add_missed(struct controller *c, Mr__Heartbeat *m);
 /* Updates `reached_elsewhere` of all shards, and has the map sent after a change. */
 void reach_tick(struct controller *c);
+/* True if the heartbeat of any linked peer lists this member as missed. */
+bool reach_is_missed(const struct controller *c, uint64_t shard);
 
 #endif

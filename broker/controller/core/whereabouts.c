@@ -56,39 +56,67 @@ bool whereabouts_has_shard(const struct shard_peer *s, const char *address) {
 
 /* ---- stale names ---- */
 
+/* Only a node that advertises a name has to tell where it listens. */
+static bool tells_own_address(const struct config *config) {
+    const char *host = config->listen_cluster.host;
+    if (address_is_numeric(config->advertise_cluster.host))
+        return false;
+    return address_is_numeric(host) && !address_is_wildcard(host);
+}
+
+/* The source of an accepted link is the last choice, because a router may have replaced it. */
+static const char *seen_at(const struct peer *p) {
+    if (p->whereabouts.met_instance == p->instance)
+        return p->whereabouts.met_at;
+    if (p->heartbeat && p->heartbeat->listens_at[0])
+        return p->heartbeat->listens_at;
+    return link_peer(p->link->link);
+}
+
+/* The numeric address of a process, if its node is linked and advertises a name. ports: as above. */
+static bool bypass_name(const struct peer *p, unsigned ports, char address[LINK_PEER_BYTES]) {
+    struct config_address advertised, seen;
+    if (!p->link || !address_parse(advertised_address(p), &advertised))
+        return false;
+    if (address_is_numeric(advertised.host) || !address_parse(seen_at(p), &seen))
+        return false;
+    seen.port = advertised.port;
+    address_local(&seen, ports, address, LINK_PEER_BYTES);
+    return true;
+}
+
 bool whereabouts_beside_controller(const struct shard_peer *s, char address[LINK_PEER_BYTES]) {
     const struct controller *c = s->link.controller;
     const struct metadata_node *n = s->own ? NULL : metadata_node(c->metadata, s->node);
     const struct peer *p = n ? controllers_member(c, n->info.controller) : NULL;
-    struct config_address advertised, seen;
-    if (!p || !p->link)
-        return false;
-    if (!address_parse(n->info.cluster_address, &advertised) || address_is_numeric(advertised.host))
-        return false;
-    /* The source of an accepted link is only the second choice, because a router may have replaced it. */
-    bool has_answered = p->whereabouts.met_instance == p->instance;
-    if (!address_parse(has_answered ? p->whereabouts.met_at : link_peer(p->link->link), &seen))
-        return false;
-    seen.port = advertised.port;
-    address_local(&seen, 1 + s->index, address, LINK_PEER_BYTES);
-    return true;
+    return p && bypass_name(p, 1 + s->index, address);
 }
 
 /* ---- hints ---- */
 
-static bool has_unrecorded_address(const struct peer *p) {
-    const struct metadata_node *n = metadata_node_named(p->controller->metadata, p->name);
-    return !n || strcmp(n->info.cluster_address, advertised_address(p)) != 0;
+/* Returns the address of this linked peer that other nodes may lack, or NULL. */
+static const char *hint_for(struct controller *c, const struct peer *p) {
+    const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
+    bool is_recorded = n && strcmp(n->info.cluster_address, advertised_address(p)) == 0;
+    if (!is_recorded)
+        return election_leader(c->election) ? NULL : advertised_address(p);
+    if (!reach_is_missed(c, n->info.shards[0]))
+        return NULL;
+    char *address = controller_part(c, LINK_PEER_BYTES);
+    return bypass_name(p, 0, address) ? address : NULL;
 }
 
 void whereabouts_add_hints(struct controller *c, Mr__Heartbeat *m) {
-    if (election_leader(c->election) || MUTATED(addresses_not_passed_on))
+    if (MUTATED(addresses_not_passed_on))
         return;
+    if (tells_own_address(c->config))
+        m->listens_at = (char *)c->config->listen_cluster.text;
     m->hints = controller_part(c, CLUSTER_NODES_MAX * sizeof *m->hints);
-    for (struct peer *p = c->peers; p && m->n_hints < CLUSTER_NODES_MAX; p = p->next)
-        if (p->link && p->introduced && has_unrecorded_address(p))
-            m->hints[m->n_hints++] =
-                PART(c, address_hint, .node = p->name, .address = (char *)advertised_address(p));
+    for (struct peer *p = c->peers; p && m->n_hints < CLUSTER_NODES_MAX; p = p->next) {
+        const char *address = p->link && p->introduced ? hint_for(c, p) : NULL;
+        if (address)
+            m->hints[m->n_hints++] = PART(c, address_hint, .node = p->name, .address = (char *)address);
+    }
 }
 
 static void take_hint(struct controller *c, const Mr__AddressHint *hint) {

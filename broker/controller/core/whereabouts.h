@@ -8,6 +8,7 @@
  * - A port that refuses shows the end of a process only at a numeric address that its node advertises, or at
  *   which the node's latest controller has answered. Elsewhere, the node is only silent.
  * - If a name does not lead to a node's shards, they are also dialled at the host of its linked controller.
+ *   Heartbeats pass that host on while a third node misses the named one.
  * - Without a leader, the metadata learn no new address. Heartbeats then carry the addresses of the sender's
  *   peers, so nodes that have found the same seed find each other.
  */

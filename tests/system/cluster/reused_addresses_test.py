@@ -138,17 +138,27 @@ class StaleNames(Case):
         one.start()
         other.start()
         self.expect_service()
-        self.expect_steady_links()
         self.expect_whole()
+        self.expect_steady_links()
 
     def test_a_node_that_no_name_leads_to_completes_the_majority(self):
         absent, mover, _ = self.form(3, advertises_names=True)
         mover.kill()
         absent.kill()
-        self.place(mover, '127.0.0.1')  # as in a container, its connections come from its own address
+        self.place(mover, POOL[-1])
         mover.start()
         self.expect_service()
         self.expect_whole()
+
+    def test_a_node_that_listens_on_all_addresses_is_found_by_its_connections(self):
+        absent, mover, _ = self.form(3, advertises_names=True)
+        mover.kill()
+        absent.kill()
+        mover.configure({'listen': {'cluster': '0.0.0.0:7510'}, 'advertise': {'cluster': 'n2.test:7510'}})
+        self.names[mover.name] = '::1'
+        self.update_names()
+        mover.start()
+        self.expect_service()
 
 
 class AllRestart(Case):
