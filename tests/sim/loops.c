@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
+#include "contracts.h"
 #include "wire/timers.h"
 
 enum { TURN_US_MAX = 150 }; /* from an event to the turn that handles it */
@@ -69,8 +70,10 @@ static void on_turn(struct sim *s, struct event *e) {
         loop->options.turn(loop->options.ctx, loop);
     deferred_fire(loop);
     turning = NULL;
-    if (l->process && l->process->kind == PROCESS_CONTROLLER && l->process->up)
+    if (l->process && l->process->kind == PROCESS_CONTROLLER && l->process->up) {
+        contracts_check_controller(l->process);
         controller_check_deposed(l->process);
+    }
     if (timers_next(loop) != USEC_NEVER)
         turn_at(l, s->now + timers_next(loop) - loop->now);
 }

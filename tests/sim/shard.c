@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "base/check.h"
+#include "contracts.h"
 #include "copies.h"
 #include "damage.h"
 #include "kept.h"
@@ -127,6 +128,8 @@ static void on_timer(void *host, struct hosted_partition *h, usec_t at) {
         at += STEP_US;
     if (at != USEC_NEVER && !h && journal_unfinished(((struct shard_process *)host)->shard.journal))
         at += STEP_US;
+    if (h && h->partition)
+        contracts_check_partition(process_at(h->shard), h->partition);
     if (h)
         checker_turn(process_at(h->shard), h->partition);
     sim_world()->pumps += h != NULL;
