@@ -9,10 +9,7 @@ static void apply(struct replica *r, const struct entry *entry, struct replica_e
     e->entry = *entry;
     body_keep(entry->body);
     r->applied++;
-    if (r->leading && !r->active && r->applied >= r->epoch_index) {
-        r->active = true;
-        fx_epoch(fx, REPLICA_ACTIVE, r->epoch);
-    }
+    lead_applied(r, fx);
 }
 
 static uint64_t applicable(const struct replica *r) {

@@ -8,7 +8,7 @@
 #include "replica/core.h"
 
 void replica_confirm(struct replica *r, member_t peer, usec_t sent_at, usec_t extension) {
-    struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    struct peer *p = leads(r) ? lead_peer(r, peer) : NULL;
     if (p && sent_at + extension > p->confirmed)
         p->confirmed = sent_at + extension;
     if (p && sent_at > p->answered)
@@ -21,7 +21,7 @@ static uint64_t answered_of(const struct peer *p) {
 }
 
 bool replica_led_at(const struct replica *r, usec_t at) {
-    return r->leading && sets_majority(r, answered_of, (uint64_t)USEC_NEVER) >= (uint64_t)at;
+    return leads(r) && sets_majority(r, answered_of, (uint64_t)USEC_NEVER) >= (uint64_t)at;
 }
 
 static uint64_t confirmed_of(const struct peer *p) {
@@ -29,7 +29,7 @@ static uint64_t confirmed_of(const struct peer *p) {
 }
 
 usec_t replica_lease_until(const struct replica *r, usec_t now) {
-    if (!r->leading ||
+    if (!leads(r) ||
         (r->record.wait_lease && !MUTATED(lease_not_waited) && now < r->led_since + REPLICA_LEASE_US))
         return 0;
     uint64_t confirmed = sets_majority(r, confirmed_of, (uint64_t)USEC_NEVER);

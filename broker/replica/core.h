@@ -6,11 +6,12 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/codec.h"
-#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "replica/batch_list.h"
 #include "replica/replica.h"
+#include "replica/states.h"
 #include "replica/window.h"
+#include "testing/mutation.h"
 
 /* ---- log.c: the epochs' starts, and recent entries ---- */
 
@@ -200,7 +201,7 @@ struct pending_seal {
 
 struct replica {
     member_t self;
-    bool synced, config_in_log, trailing;
+    bool synced, config_in_log, trailing; /* options, which never change */
     size_t cache_limit;
     size_t append_entries;
     struct log log;
@@ -219,15 +220,15 @@ struct replica {
     uint64_t commit, applied;
     uint64_t apply_until;
     uint64_t standby_match; /* the standby copy has stored the log up to here; 0: unknown */
-    bool current;        /* see replica_current */
+    bool current;        /* see replica_current; independent of role and health, since it tells of the past */
     uint64_t fetch_from; /* to apply: start of the FETCH in progress; 0: none */
-    bool fetch_void;     /* the log was truncated below it */
+    bool fetch_void;     /* the log was cut since that FETCH began; independent of role and health */
 
     /* Following. */
     uint64_t follow_epoch;
     member_t follow_leader;
     uint64_t verified;  /* last index that was verified in follow_epoch */
-    bool reply_pending; /* a reply waits for its mark */
+    bool reply_pending; /* a follower's reply waits for its mark; independent of the health */
     uint64_t reported;
     struct parts parts;
     struct replica_relay relay;
@@ -236,35 +237,31 @@ struct replica {
     struct resend resend;
 
     /* Damage. */
-    bool damaged;
-    bool promise_lost;      /* damaged, and a promise may be lost */
-    usec_t promise_lost_at; /* reported to the leader `promise_lost_to`; not again before this time */
-    member_t promise_lost_to;
-    uint64_t restored; /* the epoch of the restored promise: it may have led this one already */
-    bool tail_suspect;  /* damaged only in the sense that its end may be missing */
-    bool cut_due;       /* the journal still has what the log in memory has given up */
-    bool whole_written; /* MARK_WHOLE was emitted */
-    uint64_t damage;
-    uint64_t accepted_to; /* see replica_accepts_loss */
-    bool damage_marked;   /* false: MARK_DAMAGED has to be written */
-    uint64_t damage_mark; /* a leader may be informed when this is synced */
-    uint64_t whole_mark;
-    uint64_t mend_to;
+    enum log_health health;
+    enum repair_stage repair;
+    uint64_t damage;      /* the number of the last damage */
+    uint64_t damage_mark; /* a leader may learn of the damage when this mark is synced */
+    uint64_t mend_to;     /* the last index that the repair needs; 0: the present leader has named none */
+    uint64_t whole_mark;  /* of MARK_WHOLE */
+    /* The journal still has entries that the damaged log in memory has given up. Independent of `repair`: a
+     * log can be emptied before or while it copies. */
+    bool cut_due;
+    member_t promise_lost_to; /* the leader that was last told of a lost promise */
+    usec_t promise_lost_at;   /* the earliest time to tell that leader again */
+    uint64_t restored;        /* the epoch of the restored promise, which the replica may have led already */
+    uint64_t accepted_to;     /* see replica_accepts_loss */
 
     /* The record, and leading. */
     struct replica_record record;
-    bool leading;
+    enum replica_role role;
     uint64_t epoch;       /* the led epoch, or the latest known one */
     uint64_t epoch_index; /* of our own EPOCH entry */
-    bool active;          /* that entry is applied */
-    bool activated;       /* both majorities have stored it */
-    bool cannot;          /* it should lead the record's epoch but cannot */
     usec_t led_since;
     usec_t lease_at; /* when the old leader's lease ends, in case no other event follows; USEC_NEVER: none */
     usec_t report_at;
     uint64_t offers; /* listed snapshots and requests for a relay so far */
     struct relayed relayed;
-    bool dirty;
+    bool dirty; /* see replica_dirty; independent of the role, since a relay has peers too */
     struct peer *peers;
     size_t peers_count, peers_capacity;
     member_t *learners; /* replica_set_learners */
@@ -275,9 +272,17 @@ struct replica {
 
 #define STANDBY_WAITS UINT64_MAX /* as standby_match: the copy waits for room, so nobody keeps the log for it */
 
-/* It can neither promise nor lead. */
+static inline bool leads(const struct replica *r) {
+    return r->role != ROLE_FOLLOWER && r->role != ROLE_UNABLE;
+}
+
+static inline bool is_whole(const struct replica *r) {
+    return r->health == LOG_WHOLE;
+}
+
+/* The replica can neither promise nor lead. */
 static inline bool broken(const struct replica *r) {
-    return r->damaged && (!r->tail_suspect || r->promise_lost);
+    return r->health != LOG_WHOLE && r->health != LOG_TAIL_SUSPECT;
 }
 
 /* ---- effects.c ---- */
@@ -327,6 +332,10 @@ void apply_committed(struct replica *r, struct replica_effects *fx);
 /* ---- lead.c ---- */
 
 void lead_stop(struct replica *r, struct replica_effects *fx);
+/* Stops leading although the record still names this replica. */
+void lead_give_up(struct replica *r, struct replica_effects *fx);
+/* Call this after each applied entry. */
+void lead_applied(struct replica *r, struct replica_effects *fx);
 /* The peer has stored more data. */
 void lead_copying(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
 void lead_caught_up(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
@@ -460,6 +469,12 @@ void damage_before_append(struct replica *r, struct replica_effects *fx);
 void damage_overruled(struct replica *r, struct replica_effects *fx);
 /* A seal has chosen this replica's log, or an operator has accepted it. */
 void damage_accepted(struct replica *r, struct replica_effects *fx);
+/* No leader may learn of the damage yet, because a crash could still undo its mark. */
+bool damage_is_unsynced(const struct replica *r);
+/* The append is accepted. It may say how far the repair has to copy. */
+void damage_on_append(struct replica *r, const struct replica_append *m);
+/* The next leader has to name `mend_to` again. */
+void damage_forget_leader(struct replica *r);
 void damage_outbid(struct replica *r, uint64_t heard, struct replica_effects *fx);
 void damage_stored(struct replica *r, usec_t now, struct replica_effects *fx);
 

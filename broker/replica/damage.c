@@ -10,6 +10,44 @@
  */
 #include "replica/core.h"
 
+/* ---- changes of state (states.h) ---- */
+
+static void set_health(struct replica *r, enum log_health health) {
+    CHECK(health_may_change(r->health, health));
+    r->health = health;
+}
+
+static void set_repair(struct replica *r, enum repair_stage stage) {
+    CHECK(repair_may_change(r->repair, stage));
+    r->repair = stage;
+}
+
+/* An earlier repair starts again. */
+static void begin_repair(struct replica *r, enum log_health health) {
+    set_health(r, health);
+    set_repair(r, REPAIR_ASKING);
+    r->mend_to = 0;
+    r->reply_pending = false;
+    r->resend.index = 0;
+    r->report_at = 0; /* at the next tick, which is due at once */
+    relay_stop(r);
+}
+
+static void end_repair(struct replica *r) {
+    set_health(r, LOG_WHOLE);
+    set_repair(r, REPAIR_NONE);
+    r->mend_to = 0;
+}
+
+static void regain_promise(struct replica *r) {
+    if (r->health == LOG_SET_BACK)
+        set_health(r, LOG_TAIL_SUSPECT);
+    else if (r->health == LOG_DAMAGED_FORGETFUL)
+        set_health(r, LOG_DAMAGED);
+}
+
+/* ---- what a damaged replica keeps ---- */
+
 bool replica_only_copy(const struct replica_record *record, member_t self) {
     return !record->activating && record->current.count == 1 && record->current.members[0] == self;
 }
@@ -50,16 +88,15 @@ static void damage_cut(struct replica *r, struct replica_effects *fx) {
         begin_empty(r, false, fx);
 }
 
+/* ---- finding damage ---- */
+
 static void mark(struct replica *r, uint64_t from, struct replica_effects *fx) {
-    bool everything =
-        !only_copy(r) && (from <= r->log.base_index || from <= r->log.written_base || r->log.last_index == 0);
+    bool hits_checkpoint = from <= r->log.base_index || from <= r->log.written_base;
+    bool everything = !only_copy(r) && (hits_checkpoint || r->log.last_index == 0);
     if (r->snapshot_receive.open) /* it may rely on the damaged batch */
         snapshot_receive_abandon(r, fx);
-    relay_stop(r);
+    begin_repair(r, replica_promise_lost(r) ? LOG_DAMAGED_FORGETFUL : LOG_DAMAGED);
     r->damage++;
-    r->tail_suspect = r->whole_written = false;
-    r->mend_to = 0;
-    r->damage_marked = true;
     r->damage_mark = r->mark;
     if (!MUTATED(damage_unmarked)) {
         struct replica_effect *e = fx_journal(r, fx, REPLICA_MARK_DAMAGED);
@@ -70,8 +107,6 @@ static void mark(struct replica *r, uint64_t from, struct replica_effects *fx) {
     }
     if (r->promise)
         promise_record(r, fx);
-    r->report_at = 0; /* at the next tick, which is due at once */
-    r->resend.index = 0;
     r->cut_due = true;
     if (everything) /* only the promise is left */
         log_reset(r, &(struct replica_state){.config = *log_voters(r)});
@@ -82,31 +117,39 @@ static void mark(struct replica *r, uint64_t from, struct replica_effects *fx) {
 }
 
 void damage_mark_due(struct replica *r, struct replica_effects *fx) {
-    if (!r->damaged || r->damage_marked)
+    if (r->repair != REPAIR_UNMARKED)
         return;
-    if (r->tail_suspect) { /* nothing to write: until MARK_WHOLE, the journal has the earlier boot id */
-        r->damage++;
-        r->damage_marked = true;
-        r->report_at = r->promise_lost ? 0 : r->report_at;
+    if (!replica_tail_suspect(r)) {
+        mark(r, r->log.last_index + 1, fx);
         return;
     }
-    mark(r, r->log.last_index + 1, fx);
+    /* Nothing to write: until MARK_WHOLE, the journal has the earlier boot id. */
+    set_repair(r, REPAIR_ASKING);
+    r->damage++;
+    if (r->health == LOG_SET_BACK)
+        r->report_at = 0;
+}
+
+bool damage_is_unsynced(const struct replica *r) {
+    return !is_whole(r) && r->synced_mark < r->damage_mark;
 }
 
 void damage_found(struct replica *r, uint64_t index, struct replica_effects *fx) {
     if (r->snapshot_receive.installing)
         return; /* a snapshot is replacing everything anyway */
-    if (r->leading)
+    if (leads(r))
         lead_stop(r, fx);
-    r->damaged = true;
-    r->reply_pending = false;
     mark(r, index, fx);
     r->verified = r->verified < r->log.last_index ? r->verified : r->log.last_index;
 }
 
+void replica_unreadable(struct replica *r, uint64_t index, usec_t now, struct replica_effects *fx) {
+    damage_mark_due(r, fx);
+    if (index <= r->log.last_index)
+        damage_found(r, index, fx);
+}
+
 void damage_overruled(struct replica *r, struct replica_effects *fx) {
-    r->damaged = true;
-    r->reply_pending = false;
     mark(r, 0, fx);
     damage_cut(r, fx);
     log_forget_applied(r, fx);
@@ -117,28 +160,20 @@ void replica_set_back(struct replica *r, uint64_t damage, struct replica_effects
     if (only_copy(r))
         return;
     damage_mark_due(r, fx);
-    if (r->leading) {
-        lead_stop(r, fx);
-        r->cannot = !r->config_in_log;
-    }
-    relay_stop(r);
-    r->tail_suspect = r->tail_suspect || !r->damaged;
-    r->damaged = r->damage_marked = r->promise_lost = true;
-    r->whole_written = r->reply_pending = r->current = false;
-    r->mend_to = r->resend.index = 0;
-    r->report_at = 0;
+    if (leads(r))
+        lead_give_up(r, fx);
+    bool trusts_entries = is_whole(r) || replica_tail_suspect(r);
+    begin_repair(r, trusts_entries ? LOG_SET_BACK : LOG_DAMAGED_FORGETFUL);
+    r->current = false;
 }
 
-void replica_accept_tail(struct replica *r, struct replica_effects *fx) {
-    if (r->tail_suspect)
-        damage_accepted(r, fx);
-}
+/* ---- lost promises ---- */
 
 void replica_on_restore_promise(struct replica *r, uint64_t epoch, uint64_t damage,
                                 struct replica_effects *fx) {
-    if (!r->promise_lost || damage != r->damage)
+    if (!replica_promise_lost(r) || damage != r->damage)
         return;
-    r->promise_lost = false;
+    regain_promise(r);
     r->restored = epoch;
     if (epoch <= r->promise)
         return; /* the journal already has this promise */
@@ -150,41 +185,60 @@ void replica_on_restore_promise(struct replica *r, uint64_t epoch, uint64_t dama
  * higher epoch than it can have promised before. The others then have to elect a leader above that,
  * and a candidate that it had voted for earlier cannot win. */
 void damage_outbid(struct replica *r, uint64_t heard, struct replica_effects *fx) {
-    r->promise_lost = false;
+    regain_promise(r);
     r->promise = (heard > r->promise ? heard : r->promise) + REPLICA_OUTBID_EPOCHS;
     r->candidate = 0;
     promise_write(r, fx);
 }
 
-void damage_accepted(struct replica *r, struct replica_effects *fx) {
+/* ---- the repair ---- */
+
+static void mark_whole(struct replica *r, struct replica_effects *fx) {
     damage_cut(r, fx);
     fx_journal(r, fx, REPLICA_MARK_WHOLE);
-    r->damaged = r->promise_lost = r->tail_suspect = r->whole_written = false;
-    r->mend_to = 0;
+    r->whole_mark = r->mark;
 }
 
-void replica_unreadable(struct replica *r, uint64_t index, usec_t now, struct replica_effects *fx) {
-    damage_mark_due(r, fx);
-    if (index <= r->log.last_index)
-        damage_found(r, index, fx);
+void damage_accepted(struct replica *r, struct replica_effects *fx) {
+    mark_whole(r, fx);
+    end_repair(r);
+}
+
+void replica_accept_tail(struct replica *r, struct replica_effects *fx) {
+    if (replica_tail_suspect(r))
+        damage_accepted(r, fx);
+}
+
+void damage_on_append(struct replica *r, const struct replica_append *m) {
+    bool answers_report = m->damage == r->damage && m->mend_to;
+    if (is_whole(r) || !answers_report)
+        return;
+    r->mend_to = m->mend_to;
+    if (r->repair == REPAIR_ASKING)
+        set_repair(r, REPAIR_COPYING);
+}
+
+void damage_forget_leader(struct replica *r) {
+    r->mend_to = 0;
+    if (r->repair == REPAIR_COPYING)
+        set_repair(r, REPAIR_ASKING);
+}
+
+static bool copy_is_complete(const struct replica *r) {
+    if (r->snapshot_receive.installing)
+        return false;
+    return (r->verified >= r->mend_to && r->log.stored >= r->mend_to) || MUTATED(mended_early);
 }
 
 void damage_stored(struct replica *r, usec_t now, struct replica_effects *fx) {
-    if (!r->damaged)
-        return;
-    bool there =
-        r->mend_to && ((r->verified >= r->mend_to && r->log.stored >= r->mend_to) || MUTATED(mended_early));
-    if (there && !r->whole_written && !r->snapshot_receive.installing) {
-        damage_cut(r, fx);
-        fx_journal(r, fx, REPLICA_MARK_WHOLE);
-        r->whole_written = true;
-        r->whole_mark = r->mark;
+    if (r->repair == REPAIR_COPYING && copy_is_complete(r)) {
+        mark_whole(r, fx);
+        set_repair(r, REPAIR_SYNCING);
     }
-    if (!r->whole_written || r->synced_mark < r->whole_mark)
+    if (r->repair != REPAIR_SYNCING || r->synced_mark < r->whole_mark)
         return;
-    if (!r->tail_suspect)
+    if (r->health == LOG_DAMAGED)
         fx_push(fx, REPLICA_REPORT_MENDED);
-    r->damaged = r->tail_suspect = r->whole_written = false;
-    r->mend_to = 0;
+    end_repair(r);
     r->reply_pending = r->follow_epoch == r->promise; /* inform the leader */
 }

@@ -20,14 +20,14 @@ void follow_reset(struct replica *r) {
     r->verified = r->reported = 0;
     r->reply_pending = false;
     r->last_sent_at = 0;
-    r->mend_to = 0;
+    damage_forget_leader(r);
     r->resend = (struct resend){0};
     relay_asked(r, 0);
 }
 
 bool follow(struct replica *r, uint64_t epoch, member_t leader, struct replica_effects *fx) {
     CHECK(epoch >= r->promise || MUTATED(promise_ignored));
-    if (r->leading)
+    if (leads(r))
         lead_stop(r, fx);
     if (epoch > r->follow_epoch) {
         if (r->snapshot_receive.open && !r->snapshot_receive.installing)
@@ -61,7 +61,7 @@ struct replica_append_reply *follow_reply(struct replica *r, member_t to, uint64
                                        .epoch = epoch,
                                        .status = status,
                                        .promise = r->promise,
-                                       .damaged = r->damaged,
+                                       .damaged = !is_whole(r),
                                        .damage = r->damage};
     return a;
 }
@@ -70,8 +70,11 @@ struct replica_append_reply *follow_reply(struct replica *r, member_t to, uint64
  * continue to count this replica, so inform it. sent_at 0 marks the reply as old in everything except
  * the damage. Repeated until the leader names mend_to. */
 void follow_damaged(struct replica *r, struct replica_effects *fx) {
-    if (!r->damage_marked || r->synced_mark < r->damage_mark || r->mend_to || r->snapshot_receive.open ||
-        r->follow_leader == 0 || r->follow_epoch != r->promise)
+    if (r->repair == REPAIR_UNMARKED || damage_is_unsynced(r))
+        return;
+    if (r->mend_to || r->snapshot_receive.open)
+        return;
+    if (r->follow_leader == 0 || r->follow_epoch != r->promise)
         return;
     follow_reply(r, r->follow_leader, r->follow_epoch, REPLICA_APPEND_MISMATCH, fx)->verified =
         r->log.last_index;
@@ -183,8 +186,7 @@ static void accept(struct replica *r, const struct replica_append *m, bool due, 
     r->reply_pending = true;
     if (m->prev_index > r->reported) /* the leader knows this much already */
         r->reported = m->prev_index;
-    if (r->damaged && m->damage == r->damage && m->mend_to) /* it answers the report of this damage */
-        r->mend_to = m->mend_to;
+    damage_on_append(r, m);
     uint64_t known = MUTATED(commit_unverified) ? r->log.last_index : r->verified;
     uint64_t commit = m->commit < known ? m->commit : known;
     commit_to(r, commit, fx);
@@ -208,18 +210,18 @@ static void report_promise_lost(struct replica *r, const struct replica_append *
 void replica_on_append(struct replica *r, const struct replica_append *m, usec_t now,
                        struct replica_effects *fx) {
     damage_mark_due(r, fx);
-    bool ours = m->to == r->self && m->from != r->self && !(r->leading && m->epoch == r->epoch);
+    bool ours = m->to == r->self && m->from != r->self && !(leads(r) && m->epoch == r->epoch);
     if (!ours || r->snapshot_receive.installing || !well_formed(m))
         return;
-    if (r->damaged && r->synced_mark < r->damage_mark)
+    if (damage_is_unsynced(r))
         return; /* do not report damage before it is durably marked; the leader will ask again */
-    if (r->promise_lost && r->config_in_log)
+    if (replica_promise_lost(r) && r->config_in_log)
         damage_outbid(r, m->epoch, fx);
     if (m->epoch < r->promise && !MUTATED(promise_ignored)) {
         follow_reply(r, m->from, m->epoch, REPLICA_APPEND_REFUSED, fx)->sent_at = m->sent_at;
         return;
     }
-    if (r->promise_lost) {
+    if (replica_promise_lost(r)) {
         report_promise_lost(r, m, now, fx);
         return;
     }

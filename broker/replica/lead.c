@@ -12,18 +12,25 @@
 
 enum { SHORT_ROUND_US = 500000, LEAVING_BYTES_MAX = 65536 };
 
+static void set_role(struct replica *r, enum replica_role role) {
+    CHECK(role_may_change(r->role, role));
+    r->role = role;
+}
+
 /* ---- reports ---- */
 
 void report_again(struct replica *r, usec_t now, struct replica_effects *fx) {
     r->report_at = USEC_NEVER;
-    if (r->leading && r->record.activating && r->activated) {
+    /* A change of sets always begins a new epoch, so both sets have counted for the EPOCH entry. */
+    bool epoch_is_committed = r->role == ROLE_LEADER_COMMITTED || r->role == ROLE_LEADER_ACTIVE;
+    if (epoch_is_committed && r->record.activating) {
         fx_epoch(fx, REPLICA_REPORT_ACTIVATED, r->epoch);
     } else if (broken(r)) {
         fx_push(fx, REPLICA_REPORT_DAMAGED);
         follow_damaged(r, fx);
-    } else if (r->cannot && r->promise > r->record.epoch) {
+    } else if (r->role == ROLE_UNABLE && r->promise > r->record.epoch) {
         fx_push(fx, REPLICA_REPORT_SUPERSEDED)->promise.epoch = r->promise;
-    } else if (r->cannot) {
+    } else if (r->role == ROLE_UNABLE) {
         fx_epoch(fx, REPLICA_REPORT_CANNOT, r->record.epoch);
     } else {
         return;
@@ -105,7 +112,7 @@ void replica_set_learners(struct replica *r, const member_t *members, size_t cou
         r->learners[i] = members[i];
     r->learners_count = count;
     r->standbys_count = standbys;
-    if (r->leading)
+    if (leads(r))
         lead_peers(r);
 }
 
@@ -152,13 +159,21 @@ void lead_commit(struct replica *r, usec_t now, struct replica_effects *fx) {
     uint64_t stored = sets_majority(r, match_of, r->log.stored);
     uint64_t previous =
         MUTATED(activated_by_one) ? set_majority(r, &r->record.previous, match_of, r->log.stored) : 0;
-    /* Majorities of both sets have stored the EPOCH entry, so the controller can remove the old set. */
-    if ((stored >= r->epoch_index || previous >= r->epoch_index) && r->record.activating && !r->activated) {
-        r->activated = true;
-        report_again(r, now, fx);
+    bool epoch_is_stored = stored >= r->epoch_index || previous >= r->epoch_index;
+    if (r->role == ROLE_LEADER_NEW && epoch_is_stored) {
+        set_role(r, ROLE_LEADER_COMMITTED);
+        if (r->record.activating) /* the controller can remove the old set */
+            report_again(r, now, fx);
     }
     if (stored >= r->epoch_index || MUTATED(older_by_majority))
         commit_to(r, stored, fx);
+}
+
+void lead_applied(struct replica *r, struct replica_effects *fx) {
+    if (r->role != ROLE_LEADER_COMMITTED || r->applied < r->epoch_index)
+        return;
+    set_role(r, ROLE_LEADER_ACTIVE);
+    fx_epoch(fx, REPLICA_ACTIVE, r->epoch);
 }
 
 /* ---- start and stop ---- */
@@ -167,8 +182,7 @@ static void lead(struct replica *r, usec_t now, struct replica_effects *fx) {
     if (r->snapshot_receive.open)
         snapshot_receive_abandon(r, fx);
     follow_reset(r);
-    r->leading = true;
-    r->active = r->activated = false;
+    set_role(r, ROLE_LEADER_NEW);
     r->led_since = now;
     r->lease_at = r->record.wait_lease ? now + REPLICA_LEASE_US : USEC_NEVER;
     r->epoch = r->promise = r->record.epoch;
@@ -177,18 +191,25 @@ static void lead(struct replica *r, usec_t now, struct replica_effects *fx) {
     struct entry entry = {.index = r->epoch_index, .epoch = r->epoch, .type = ENTRY_EPOCH};
     log_append(r, &entry, fx);
     r->promise_mark = r->mark;
-    if (r->tail_suspect) /* a seal has chosen this log */
+    if (r->health == LOG_TAIL_SUSPECT) /* a seal has chosen this log */
         damage_accepted(r, fx);
     lead_peers(r);
     fx_epoch(fx, REPLICA_LEADING, r->epoch);
 }
 
 void lead_stop(struct replica *r, struct replica_effects *fx) {
-    CHECK(r->leading);
-    r->leading = r->active = r->activated = false;
+    CHECK(leads(r));
+    set_role(r, ROLE_FOLLOWER);
     r->relayed = (struct relayed){0};
     lead_free_peers(r);
     fx_epoch(fx, REPLICA_STOPPED, r->epoch);
+}
+
+/* The metadata group elects its next leader by itself. */
+void lead_give_up(struct replica *r, struct replica_effects *fx) {
+    lead_stop(r, fx);
+    if (!r->config_in_log)
+        set_role(r, ROLE_UNABLE);
 }
 
 static bool can_lead(const struct replica *r) {
@@ -211,16 +232,17 @@ void replica_on_record(struct replica *r, const struct replica_record *record, u
         relay_stop(r);
     r->record = *record;
     damage_mark_due(r, fx); /* depends on the record */
-    r->cannot = false;
-    if (r->leading && record->epoch > r->epoch)
+    if (r->role == ROLE_UNABLE)
+        set_role(r, ROLE_FOLLOWER);
+    if (leads(r) && record->epoch > r->epoch)
         lead_stop(r, fx);
-    if (r->leading) {
+    if (leads(r)) {
         lead_peers(r);
         lead_commit(r, now, fx);
     } else if (record->leader == r->self && can_lead(r)) {
         lead(r, now, fx);
     } else if (record->leader == r->self) {
-        r->cannot = true;
+        set_role(r, ROLE_UNABLE);
         report_again(r, now, fx);
     } else {
         relay_asked(r, r->relay.ask);
@@ -234,13 +256,13 @@ void replica_on_record(struct replica *r, const struct replica_record *record, u
 bool replica_room(const struct replica *r) {
     bool leaves_site = r->record.standby && !replica_set_has(&r->record.current, r->self);
     size_t most = leaves_site ? LEAVING_BYTES_MAX : REPLICA_UNCOMMITTED_BYTES_MAX;
-    return r->leading && r->log.uncommitted_bytes < most;
+    return leads(r) && r->log.uncommitted_bytes < most;
 }
 
 enum err replica_propose(struct replica *r, uint8_t type, struct body *body, usec_t now, uint64_t *index,
                          struct replica_effects *fx) {
     CHECK(body && type != ENTRY_EPOCH);
-    if (!r->leading)
+    if (!leads(r))
         return ERR_NOT_LEADER;
     if (type == ENTRY_COMMAND && !replica_room(r))
         return ERR_BUSY;
@@ -257,7 +279,7 @@ enum err replica_propose(struct replica *r, uint8_t type, struct body *body, use
 
 void lead_caught_up(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     p->caught_up = true;
-    if (!r->leading) {
+    if (!leads(r)) {
         relay_caught_up(r, fx);
         return;
     }
@@ -266,7 +288,7 @@ void lead_caught_up(struct replica *r, struct peer *p, usec_t now, struct replic
 }
 
 void lead_copying(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
-    if (!r->leading) {
+    if (!leads(r)) {
         r->relay.progress += !p->caught_up;
         return;
     }
@@ -310,7 +332,7 @@ static void on_stored(struct replica *r, struct peer *p, const struct replica_ap
     }
     if (m->sent_at >= p->commit_sent_at && m->verified >= p->commit_sent)
         p->commit_confirmed = p->commit_sent;
-    if (r->leading)
+    if (leads(r))
         lead_commit(r, now, fx);
     relay_reported(r, &m->relay, now, fx);
     bool voter = replica_set_has(replica_voters(r), p->id) ||
@@ -354,7 +376,7 @@ void replica_on_append_reply(struct replica *r, const struct replica_append_repl
     struct peer *p = m->to == r->self && m->epoch == r->epoch ? lead_peer(r, m->from) : NULL;
     if (!p || relay_feeds(r, p) || (m->status == REPLICA_APPEND_STORED && m->verified > r->log.last_index))
         return;
-    if (!r->leading && (m->damaged || m->status == REPLICA_APPEND_REFUSED)) { /* matters for the leader */
+    if (!leads(r) && (m->damaged || m->status == REPLICA_APPEND_REFUSED)) { /* matters for the leader */
         relay_stop(r);
         return;
     }

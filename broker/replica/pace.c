@@ -20,7 +20,7 @@ void replica_window_opened(struct replica *r) {
 }
 
 bool replica_peer_paced(const struct replica *r, member_t peer) {
-    const struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    const struct peer *p = leads(r) ? lead_peer(r, peer) : NULL;
     return p && p->pace.claim;
 }
 

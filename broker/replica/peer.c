@@ -431,7 +431,7 @@ void peer_retry(struct replica *r, struct peer *p, usec_t now, struct replica_ef
 }
 
 void replica_peer_busy(struct replica *r, member_t peer, usec_t answered, usec_t now) {
-    struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    struct peer *p = leads(r) ? lead_peer(r, peer) : NULL;
     if (p && p->retry_at <= now && p->sent_at >= answered)
         p->retry_at = now + REPLICA_RETRY_US;
 }

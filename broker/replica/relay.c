@@ -97,12 +97,12 @@ void relay_reported(struct replica *r, const struct replica_relay *report, usec_
 /* ---- the standby copy ---- */
 
 bool replica_sends(const struct replica *r) {
-    return r->leading || r->peers_count;
+    return leads(r) || r->peers_count;
 }
 
 void relay_stop(struct replica *r) {
     r->relay.failed = r->relay.ask != 0;
-    if (!r->leading)
+    if (!leads(r))
         lead_free_peers(r);
 }
 

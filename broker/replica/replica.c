@@ -22,6 +22,15 @@ bool replica_set_equal(const struct replica_set *a, const struct replica_set *b)
     return true;
 }
 
+static enum log_health health_at_start(const struct replica_state *state) {
+    bool promise_lost = state->promise_lost && !MUTATED(forgotten_promise);
+    if (state->damaged)
+        return promise_lost || state->set_back ? LOG_DAMAGED_FORGETFUL : LOG_DAMAGED;
+    if (state->set_back)
+        return LOG_SET_BACK;
+    return state->tail_suspect ? LOG_TAIL_SUSPECT : LOG_WHOLE;
+}
+
 struct replica *replica_new(const struct replica_options *options, const struct replica_state *state) {
     struct replica *r = xcalloc(1, sizeof *r);
     r->self = options->self;
@@ -41,10 +50,8 @@ struct replica *replica_new(const struct replica_options *options, const struct 
     r->commit = r->applied = state->base_index;
     r->apply_until = UINT64_MAX;
     r->epoch = r->log.last_epoch;
-    r->tail_suspect = (state->tail_suspect || state->set_back) && !state->damaged;
-    r->damaged = state->damaged || r->tail_suspect;
-    r->promise_lost =
-        state->set_back || (state->damaged && state->promise_lost && !MUTATED(forgotten_promise));
+    r->health = health_at_start(state);
+    r->repair = is_whole(r) ? REPAIR_NONE : REPAIR_UNMARKED;
     r->damage = state->damage;
     r->report_at = USEC_NEVER;
     return r;
@@ -81,7 +88,7 @@ void replica_stored(struct replica *r, uint64_t mark, bool synced, usec_t now, s
     damage_stored(r, now, fx);
     follow_stored(r, fx);
     seal_stored(r, fx);
-    if (!r->leading || r->log.stored == stored)
+    if (!leads(r) || r->log.stored == stored)
         return;
     r->dirty = r->dirty || stored < r->epoch_index; /* now entries of this epoch may be sent */
     lead_commit(r, now, fx);
@@ -91,7 +98,7 @@ void replica_checkpointed(struct replica *r, uint64_t base_index) {
     struct log *log = &r->log;
     /* Meanwhile, the replica was damaged or its log was replaced, so the checkpoint does not describe
      * this log. */
-    if (r->snapshot_receive.installing || r->damaged || base_index <= log->base_index ||
+    if (r->snapshot_receive.installing || !is_whole(r) || base_index <= log->base_index ||
         base_index > r->applied)
         return;
     log->base_epoch = log_epoch_at(log, base_index);
@@ -105,9 +112,9 @@ bool replica_dirty(const struct replica *r) {
 }
 
 void replica_pump(struct replica *r, usec_t now, struct replica_effects *fx) {
-    if (r->leading && r->log.stored < r->epoch_index && !MUTATED(epoch_unsynced))
+    if (leads(r) && r->log.stored < r->epoch_index && !MUTATED(epoch_unsynced))
         return;
-    if (r->leading)
+    if (leads(r))
         relay_review(r, now, fx);
     else
         relay_check_peers(r);
@@ -117,16 +124,16 @@ void replica_pump(struct replica *r, usec_t now, struct replica_effects *fx) {
 }
 
 usec_t replica_deadline(const struct replica *r) {
-    if (r->damaged && !r->damage_marked)
+    if (r->repair == REPAIR_UNMARKED)
         return 0;
     usec_t at = r->report_at;
-    if (r->leading && r->lease_at < at)
+    if (leads(r) && r->lease_at < at)
         at = r->lease_at;
     if (r->resend.index && r->resend.until < at)
         at = r->resend.until;
     if (r->relayed.ask && r->relayed.poll_at < at)
         at = r->relayed.poll_at;
-    bool sending = !r->leading || r->log.stored >= r->epoch_index;
+    bool sending = !leads(r) || r->log.stored >= r->epoch_index;
     for (size_t i = 0; sending && i < r->peers_count; i++) {
         usec_t peer_at = peer_deadline(&r->peers[i]);
         if (peer_at < at)
@@ -159,7 +166,7 @@ void replica_tick(struct replica *r, usec_t now, struct replica_effects *fx) {
 /* ---- questions ---- */
 
 bool replica_leading(const struct replica *r) {
-    return r->leading;
+    return leads(r);
 }
 
 uint64_t replica_epoch(const struct replica *r) {
@@ -195,15 +202,15 @@ uint64_t replica_epoch_at(const struct replica *r, uint64_t index) {
 }
 
 bool replica_damaged(const struct replica *r) {
-    return r->damaged;
+    return !is_whole(r);
 }
 
 bool replica_tail_suspect(const struct replica *r) {
-    return r->tail_suspect;
+    return r->health == LOG_TAIL_SUSPECT || r->health == LOG_SET_BACK;
 }
 
 bool replica_promise_lost(const struct replica *r) {
-    return r->promise_lost;
+    return r->health == LOG_SET_BACK || r->health == LOG_DAMAGED_FORGETFUL;
 }
 
 uint64_t replica_damage(const struct replica *r) {
@@ -217,11 +224,11 @@ bool replica_suspect_tail(bool written, uint64_t boot_then, uint64_t boot_now, u
 
 bool replica_current(const struct replica *r) {
     bool applying_waits = r->config_in_log && r->applied < r->commit;
-    return r->active || (r->current && !applying_waits);
+    return r->role == ROLE_LEADER_ACTIVE || (r->current && !applying_waits);
 }
 
 bool replica_counts(const struct replica *r) {
-    return !r->damaged && !r->snapshot_receive.open;
+    return is_whole(r) && !r->snapshot_receive.open;
 }
 
 bool replica_receives_snapshot(const struct replica *r) {
@@ -297,12 +304,12 @@ member_t replica_followed(const struct replica *r) {
 }
 
 uint64_t replica_match(const struct replica *r, member_t peer) {
-    const struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    const struct peer *p = leads(r) ? lead_peer(r, peer) : NULL;
     return p ? p->match : 0;
 }
 
 bool replica_peer_status(const struct replica *r, member_t peer, struct replica_peer_status *out) {
-    const struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    const struct peer *p = leads(r) ? lead_peer(r, peer) : NULL;
     if (p)
         *out = (struct replica_peer_status){.match = p->match,
                                             .up = p->up,

@@ -19,7 +19,7 @@ static struct replica_append_reply *reply(struct replica *r, enum replica_append
 }
 
 void replica_resend(struct replica *r, uint64_t index, usec_t now, struct replica_effects *fx) {
-    if (r->leading || r->damaged || r->follow_epoch != r->promise)
+    if (leads(r) || !is_whole(r) || r->follow_epoch != r->promise)
         return;
     if (r->resend.index || now < r->resend.again_at || r->snapshot_receive.open)
         return;

@@ -33,7 +33,7 @@ static struct replica_seal_reply *new_seal_reply(struct replica *r, uint64_t tok
                                      .last_epoch = r->log.last_epoch,
                                      .last_index = r->log.last_index,
                                      .damaged = broken(r),
-                                     .tail_suspect = r->tail_suspect};
+                                     .tail_suspect = replica_tail_suspect(r)};
     return a;
 }
 
@@ -47,14 +47,12 @@ static bool refuses(const struct replica *r, uint64_t epoch, member_t candidate)
 
 static void promise(struct replica *r, uint64_t epoch, member_t candidate, usec_t now,
                     struct replica_effects *fx) {
-    if (r->leading) {
-        lead_stop(r, fx);
+    if (leads(r)) {
+        lead_give_up(r, fx);
         /* Usually, the record with the new leader follows soon. If not, the sender of the seal has failed
          * or was replaced, so report that this partition has no leader. */
-        if (!r->config_in_log) {
-            r->cannot = true;
+        if (r->role == ROLE_UNABLE)
             r->report_at = now + REPLICA_RETRY_US;
-        }
     }
     if (r->snapshot_receive.open && !r->snapshot_receive.installing)
         snapshot_receive_abandon(r, fx);

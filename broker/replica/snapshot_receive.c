@@ -205,8 +205,8 @@ void replica_on_chunk(struct replica *r, const struct replica_chunk *m, usec_t n
                       struct replica_effects *fx) {
     struct snapshot_receive *t = &r->snapshot_receive;
     damage_mark_due(r, fx);
-    bool ours = m->to == r->self && m->from != r->self && !(r->leading && m->epoch == r->epoch);
-    if (!ours || t->installing || r->promise_lost || (r->damaged && r->synced_mark < r->damage_mark))
+    bool ours = m->to == r->self && m->from != r->self && !(leads(r) && m->epoch == r->epoch);
+    if (!ours || t->installing || replica_promise_lost(r) || damage_is_unsynced(r))
         return;
     if (m->epoch < r->promise) {
         new_chunk_reply(r, m, fx)->refused = true;
@@ -293,7 +293,7 @@ bool replica_empty(struct replica *r, struct replica_effects *fx) {
     const struct snapshot_receive *t = &r->snapshot_receive;
     bool has_base = log_has(r, t->base_index, t->base_epoch);
     bool is_empty = !r->log.last_index && !r->cut_due;
-    if (!t->may_empty || has_base || r->config_in_log || r->promise_lost || is_empty)
+    if (!t->may_empty || has_base || r->config_in_log || replica_promise_lost(r) || is_empty)
         return false;
     r->reply_pending = false;
     promise_record(r, fx);

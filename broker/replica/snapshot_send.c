@@ -202,7 +202,7 @@ void replica_on_chunk_reply(struct replica *r, const struct replica_chunk_reply 
         on_progress(r, p, m, now, fx);
         return;
     }
-    if (m->promise > r->epoch && r->leading)
+    if (m->promise > r->epoch && leads(r))
         fx_push(fx, REPLICA_REPORT_SUPERSEDED)->promise.epoch = m->promise;
     if (m->no_room || p->wait.waits) {
         peer_wait(r, p, m->lacks_bytes, now);

@@ -29,7 +29,7 @@ bool replica_standby_lacks(const struct replica *r, uint64_t base, uint64_t inde
 }
 
 uint64_t replica_standby_lag(const struct replica *r, uint64_t stored_bytes) {
-    const struct peer *p = r->leading ? lead_peer(r, r->record.standby) : NULL;
+    const struct peer *p = leads(r) ? lead_peer(r, r->record.standby) : NULL;
     if (!p)
         return 0;
     const struct snapshot_send *g = &p->snapshot_send;

@@ -36,7 +36,7 @@ bool peer_needed(const struct replica *r, const struct peer *p) {
 }
 
 bool replica_peer_needed(const struct replica *r, member_t peer) {
-    const struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    const struct peer *p = leads(r) ? lead_peer(r, peer) : NULL;
     return p && peer_needed(r, p);
 }
 
@@ -45,7 +45,7 @@ bool peer_may_empty(const struct replica *r, const struct peer *p) {
     uint64_t index = MAX(r->commit, p->match);
     if (MUTATED(emptied_with_base))
         return true;
-    if (!r->active || !others_have(r, replica_voters(r), p, index))
+    if (r->role != ROLE_LEADER_ACTIVE || !others_have(r, replica_voters(r), p, index))
         return false;
     return !r->record.activating || others_have(r, &r->record.previous, p, index);
 }
@@ -80,13 +80,13 @@ bool peer_offer_due(const struct replica *r, const struct peer *p, usec_t now) {
 }
 
 void replica_peer_pass(struct replica *r, member_t peer, usec_t now) {
-    struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    struct peer *p = leads(r) ? lead_peer(r, peer) : NULL;
     if (p && !p->wait.waits && p->mode != PEER_SNAPSHOT)
         peer_wait(r, p, 0, now);
 }
 
 void replica_peer_wake(struct replica *r, member_t peer) {
-    struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    struct peer *p = leads(r) ? lead_peer(r, peer) : NULL;
     if (!p || !p->wait.waits)
         return;
     p->wait.offer_at = 0;
