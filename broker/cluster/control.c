@@ -79,7 +79,7 @@ void control_free(struct control *c) {
 
 /* ---- questions ---- */
 
-struct watch *watch_of(struct control *c, uint64_t partition) {
+struct watch *watch_of(const struct control *c, uint64_t partition) {
     struct watch *w;
     HASH_FIND(hh, c->watches, &partition, sizeof partition, w);
     return w;
@@ -161,7 +161,7 @@ void control_review(struct control *c, struct watch *w, usec_t now, struct contr
         return;
     if (!replica_set_has(&r->current, r->leader)) {
         if (now >= w->cool_until &&
-            !move_start(c, w, change_best(c, r, 0), "the leader is no longer a replica", now, fx))
+            !move_start(c, w, change_best(c, p, 0), "the leader is no longer a replica", now, fx))
             w->cool_until = now + CONTROL_SWEEP_US;
     } else if (r->learners.count && learners_stay(c, w, now)) {
         c->plan_wanted = true;

@@ -24,6 +24,7 @@
 #include "base/err.h"
 #include "base/events.h"
 #include "cluster/detector.h"
+#include "cluster/fitness.h"
 #include "cluster/metadata.h"
 #include "cluster/placement.h"
 
@@ -256,6 +257,13 @@ enum partition_state {
 const char *partition_state_name(enum partition_state s);
 /* Works on any controller, because followers also have the records and a failure detector. */
 enum partition_state partition_state(const struct metadata_partition *p, const struct detector *d);
+
+/* The conditions of a shard, of its node, and of its copy of the partition, unless that is 0. Only the
+ * leading controller knows LEAVING, COPY_IN_REPAIR and COPY_CRASHED. */
+conditions_t control_conditions(const struct control *c, member_t member, uint64_t partition, usec_t now);
+/* The conditions of a node and of all its shards. Only this call looks for NODE_WAITS, which takes a search.
+ * The owner adds NODE_BEHIND, because it has the links. */
+conditions_t control_node_conditions(const struct control *c, const struct metadata_node *node, usec_t now);
 
 /* A switch of sites is in progress, and all partitions have reached its target. */
 bool control_all_at_home(const struct control *c);

@@ -118,19 +118,19 @@ bool move_to_heir(struct control *c, struct watch *w, usec_t now, struct control
            move_for_step(c, w, step.to, &step, now, fx);
 }
 
-/* The replica whose node leads the fewest partitions. */
-member_t change_best(struct control *c, const struct replica_record *r, member_t not ) {
+/* Among the fittest replicas, the one whose node leads the fewest partitions; 0: none may lead. */
+member_t change_best(const struct control *c, const struct metadata_partition *p, member_t except) {
     member_t best = 0;
-    uint32_t least = UINT32_MAX;
-    for (uint32_t i = 0; i < r->current.count; i++) {
-        member_t m = r->current.members[i];
+    uint64_t least = UINT64_MAX;
+    for (uint32_t i = 0; i < p->record.current.count; i++) {
+        member_t m = p->record.current.members[i];
         const struct metadata_node *n = metadata_node_of(c->m, m, NULL);
-        if (m == not || !n || detector_member(c->d, m) != DETECTOR_UP || control_leaving(c, m) ||
-            n->id >= 1025)
+        struct fitness fitness = control_fitness(c, FIT_TO_LEAD, m, p->id);
+        if (m == except || !fitness.allowed || !n || n->id >= 1025)
             continue;
-        uint32_t leads = c->leaders[n->id] + (control_shunned(c, m) ? UINT32_MAX / 2 : 0);
-        if (leads < least) {
-            least = leads;
+        uint64_t rank = (uint64_t)fitness.choice << 32 | c->leaders[n->id];
+        if (rank < least) {
+            least = rank;
             best = m;
         }
     }
@@ -203,7 +203,8 @@ static bool change_start(struct control *c, struct watch *w, const struct placem
      * have to move a second time. The change follows at the next plan. */
     for (uint32_t i = 0; i < set->count && !leads && !replica_set_has(set, r->leader); i++) {
         member_t heir = set->members[i];
-        if (!replica_set_has(&r->current, heir) || !control_usable(c, heir) || control_shunned(c, heir))
+        if (!replica_set_has(&r->current, heir) ||
+            !control_fitness(c, FIT_TO_INHERIT, heir, w->partition).allowed)
             continue;
         bool started = move_for_step(c, w, heir, step, now, fx);
         if (started)
@@ -368,8 +369,11 @@ void control_send_drops(struct control *c, usec_t now, struct control_effects *f
 static void fill_view_node(const struct control *c, const struct metadata_node *n, usec_t now,
                            struct placement_node *out) {
     usec_t dead_since = detector_dead_since(c->d, n->id);
+    struct fitness fitness = fitness_for(FIT_TO_RECEIVE, control_node_conditions(c, n, c->now));
     out->id = n->id;
-    out->usable = n->state == NODE_ALIVE && detector_node(c->d, n->id) == DETECTOR_UP;
+    out->usable = fitness.allowed;
+    out->shunned = fitness.choice != CHOICE_FIRST;
+    out->full = fitness.choice == CHOICE_LAST;
     out->lost =
         n->state != NODE_ALIVE || (dead_since != USEC_NEVER && now - dead_since >= c->options.rebuild_grace);
     out->dead = dead_since != USEC_NEVER;
@@ -378,10 +382,7 @@ static void fill_view_node(const struct control *c, const struct metadata_node *
     strcpy(out->zone, n->info.zone);
     for (uint32_t s = 0; s < n->info.shards_count; s++) {
         out->shards[s] = n->info.shards[s];
-        out->shard_up[s] =
-            detector_member(c->d, n->info.shards[s]) == DETECTOR_UP && !control_leaving(c, n->info.shards[s]);
-        out->full |= usage_of_shard(&c->usage, n->info.shards[s])->disk_full;
-        out->shunned |= control_shunned(c, n->info.shards[s]);
+        out->shard_up[s] = control_fitness(c, FIT_TO_LEAD, n->info.shards[s], 0).allowed;
     }
     out->load = c->loads[n->id];
     out->disk = usage_node_disk(&c->usage, &n->info);
@@ -493,9 +494,8 @@ static bool plan_pending(const struct control *c, usec_t now) {
         usec_t dead = detector_dead_since(c->d, n->id);
         if (n->state == NODE_ALIVE && dead == USEC_NEVER && detector_node(c->d, n->id) != DETECTOR_UP)
             return true;
-        for (uint32_t s = 0; s < n->info.shards_count; s++)
-            if (control_shunned(c, n->info.shards[s]))
-                return true;
+        if (fitness_for(FIT_TO_RECEIVE, control_node_conditions(c, n, c->now)).choice != CHOICE_FIRST)
+            return true;
         if (dead != USEC_NEVER && now - dead <= c->options.rebuild_grace + CONTROL_PLAN_US)
             return true;
     }

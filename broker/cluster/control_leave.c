@@ -23,10 +23,10 @@ size_t control_vacate(struct control *c, member_t member, usec_t now, struct con
         if (!c->running || p->record.leader != member)
             continue;
         leads++;
-        if (w->op && w->op->stage == STAGE_LEARN && change_best(c, &p->record, member))
+        if (w->op && w->op->stage == STAGE_LEARN && change_best(c, p, member))
             change_suspend(c, w->op, "the leader is about to restart", now, fx);
         if (!w->op && control_led(w, p) && !p->record.activating)
-            move_start(c, w, change_best(c, &p->record, member), "the leader is about to restart", now, fx);
+            move_start(c, w, change_best(c, p, member), "the leader is about to restart", now, fx);
     }
     return leads;
 }

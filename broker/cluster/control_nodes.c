@@ -7,7 +7,6 @@
 #include <stdio.h>
 
 #include "cluster/control_private.h"
-#include "cluster/faults.h"
 #include "cluster/operation.h"
 #include "cluster/rescue.h"
 
@@ -18,13 +17,6 @@ struct obstacles {
     const struct metadata_partition *first;
     member_t idle; /* a replica of `first` that runs, but stores nothing; 0: none */
 };
-
-/* A replica that waits for disk space may still catch up: once its majority needs it, it gets more room. */
-static bool stores_nothing(const struct control *c, member_t member, const struct metadata_partition *p) {
-    const struct copy_wait *wait = usage_waits(&c->usage, member, p->id);
-    bool lacks_memory = wait && !wait->lacks_bytes;
-    return lacks_memory || fault_of(&c->usage, member, p->id)->stopped;
-}
 
 static void count_obstacles(const struct control *c, const struct metadata_node *leaving,
                             const struct metadata_partition *p, struct obstacles *out) {
@@ -38,7 +30,7 @@ static void count_obstacles(const struct control *c, const struct metadata_node 
         stay++;
         if (!control_usable(c, set->members[i]))
             continue;
-        if (leaving_helps && stores_nothing(c, set->members[i], p))
+        if (leaving_helps && !control_fitness(c, FIT_TO_REMAIN, set->members[i], p->id).allowed)
             idle = set->members[i];
         else
             usable++;
@@ -48,8 +40,7 @@ static void count_obstacles(const struct control *c, const struct metadata_node 
     uint32_t fresh = 0, room = set->count - stay; /* other nodes that could hold its replica */
     for (size_t i = 0; i < metadata_nodes_count(c->m) && fresh < room; i++) {
         const struct metadata_node *n = metadata_node_at(c->m, i);
-        bool has = n == leaving || metadata_is_away(c->m, n) || n->state != NODE_ALIVE ||
-                   detector_node(c->d, n->id) != DETECTOR_UP;
+        bool has = n == leaving || metadata_is_away(c->m, n) || !control_may_receive(c, n);
         for (uint32_t k = 0; k < set->count && !has; k++)
             has = metadata_node_of(c->m, set->members[k], NULL) == n;
         fresh += !has;

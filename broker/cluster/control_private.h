@@ -247,7 +247,7 @@ void control_report_blocked(struct control *c, struct watch *w, bool blocked, us
 void control_report_turn(struct control *c, usec_t now, struct control_effects *fx);
 
 /* ---- control.c ---- */
-struct watch *watch_of(struct control *c, uint64_t partition); /* NULL: no such partition */
+struct watch *watch_of(const struct control *c, uint64_t partition); /* NULL: no such partition */
 const struct metadata_partition *control_partition(const struct control *c, const struct watch *w);
 bool control_usable(const struct control *c, member_t member);  /* up, or only suspected */
 bool control_leaving(const struct control *c, member_t member); /* about to stop */
@@ -262,6 +262,10 @@ void control_send_record(const struct metadata_partition *p, struct control_effe
 void watch_activate(struct control *c, struct watch *w);
 struct op *op_begin(struct control *c, struct watch *w, enum op_kind kind, const char *why, usec_t now);
 void op_end(struct control *c, struct op *op);
+
+/* ---- control_conditions.c ---- */
+struct fitness control_fitness(const struct control *c, enum duty duty, member_t member, uint64_t partition);
+bool control_may_receive(const struct control *c, const struct metadata_node *node); /* ignores its shards */
 
 /* ---- control_crashes.c ---- */
 void control_on_crashed(struct control *c, struct watch *w, const struct control_report *r, usec_t now,
@@ -317,7 +321,6 @@ usec_t pace_hurried_plan_at(const struct control *c); /* USEC_NEVER: the usual i
 void stall_of_disk(struct control *c, member_t member, usec_t now, struct control_effects *fx);
 void stall_of_leader(struct control *c, struct watch *w, const struct control_report *report, usec_t now,
                      struct control_effects *fx);
-bool control_shunned(const struct control *c, member_t member);
 
 /* ---- control_waits.c ---- */
 void control_review_waits(struct control *c, usec_t now, struct control_effects *fx); /* before each plan */
@@ -348,7 +351,7 @@ void change_suspend(struct control *c, struct op *op, const char *why, usec_t no
 void change_cancel(struct control *c, struct op *op, const char *why, usec_t now, struct control_effects *fx);
 void change_propose_learners(struct control *c, struct watch *w, const struct replica_set *learners,
                              usec_t now, struct control_effects *fx);
-member_t change_best(struct control *c, const struct replica_record *r, member_t not );
+member_t change_best(const struct control *c, const struct metadata_partition *p, member_t except);
 void control_plan(struct control *c, usec_t now, struct control_effects *fx);
 void control_send_drops(struct control *c, usec_t now, struct control_effects *fx);
 void control_view(struct control *c, struct placement_view *v, usec_t now); /* free v->nodes */

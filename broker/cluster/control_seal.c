@@ -190,16 +190,19 @@ static uint64_t preference(const struct control *c, const struct op *op, const s
     bool stays = op->kind != OP_CHANGE || replica_set_has(&op->set, m);
     if (m == op->target)
         return 0;
-    if (control_crashed_on(c, op->watch, m)) /* another leader shows whether the machine or the data is to blame */
-        return UINT64_MAX - 1;
-    if (m == r->leader && stays && op->kind != OP_MOVE && !op->hand_over && !control_leaving(c, m))
+    conditions_t conditions = control_conditions(c, m, op->watch->partition, c->now);
+    struct fitness fitness = fitness_for(FIT_TO_WIN, conditions);
+    bool keeps_leader = stays && op->kind != OP_MOVE && !op->hand_over;
+    if (m == r->leader && keeps_leader && fitness_for(FIT_TO_STAY, conditions).allowed)
         return 1;
+    if (fitness.choice == CHOICE_LAST)
+        return UINT64_MAX - 1;
     if (!n || n->id >= 1025)
         return UINT64_MAX;
     uint64_t leads = c->leaders[n->id] + (op->watch->load >= USAGE_BUSY ? c->loads[n->id] : 0);
-    if (detector_member(c->d, m) != DETECTOR_UP || !stays || control_leaving(c, m))
+    if (!fitness.allowed || !stays)
         return leads + UINT64_MAX / 2;
-    return leads + (control_shunned(c, m) ? UINT64_MAX / 4 : 2);
+    return leads + (fitness.choice == CHOICE_AVOIDED ? UINT64_MAX / 4 : 2);
 }
 
 /* A leader that cannot commit has the longest log. It can be passed over only if the promises of the others

@@ -5,12 +5,9 @@
  * read an entry names its successor, and stays part of the majority.
  *
  * Two rules prevent flapping. The shard is shunned: it gets no leaders for a time that doubles if it fails
- * again. And a partition whose next leader does no better waits twice as long before each hand-over. A shard
- * is also shunned while its disk is full, or one of its copies waits for room or is stopped after crashes, or
- * its node is sick.
+ * again. And a partition whose next leader does no better waits twice as long before each hand-over.
  */
 #include "cluster/control_private.h"
-#include "cluster/faults.h"
 
 enum {
     SHUN_COOLS = 12, /* the first time, in units of options.cool */
@@ -21,12 +18,6 @@ enum {
 static bool is_sick(const struct control *c, member_t member) {
     const struct metadata_node *n = c->sick ? metadata_node_of(c->m, member, NULL) : NULL;
     return n && n->id == c->sick;
-}
-
-bool control_shunned(const struct control *c, member_t member) {
-    const struct shard_usage *s = usage_of_shard(&c->usage, member);
-    bool lacks_room = s->disk_full || s->waits_count > s->optional_waits;
-    return c->now < s->shunned_until || lacks_room || s->stopped_count || is_sick(c, member);
 }
 
 /* Counts a failure. The count starts again if the last pause ended long ago. */
@@ -49,10 +40,8 @@ static bool others_can(const struct control *c, const struct watch *w, const str
     uint32_t able = 0;
     for (uint32_t i = 0; i < set->count; i++) {
         member_t m = set->members[i];
-        able += m != leader && detector_member(c->d, m) == DETECTOR_UP && !replica_set_has(&w->damaged, m) &&
-                now >= usage_of_shard(&c->usage, m)->stalled_until &&
-                !usage_of_shard(&c->usage, m)->folder_gone && !usage_waits(&c->usage, m, w->partition) &&
-                !fault_of(&c->usage, m, w->partition)->stopped;
+        if (m != leader)
+            able += fitness_for(FIT_TO_COMMIT, control_conditions(c, m, w->partition, now)).allowed;
     }
     return able * 2 > set->count;
 }
@@ -123,8 +112,8 @@ void control_relieve_sick(struct control *c, usec_t now, struct control_effects 
         bool is_drained = metadata_node(c->m, c->sick)->state != NODE_ALIVE;
         if (control_volatile(c, p) && (w->op || is_drained))
             continue; /* a planned move can save the messages, and a refusal would postpone that move */
-        member_t heir = change_best(c, &p->record, w->leader);
-        if (heir && !control_shunned(c, heir))
+        member_t heir = change_best(c, p, w->leader);
+        if (heir && control_fitness(c, FIT_TO_LEAD, heir, 0).choice == CHOICE_FIRST)
             hand_over(c, w, "the old leader's node is sick", 0, now, fx);
     }
 }

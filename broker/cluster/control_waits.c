@@ -24,7 +24,7 @@ static bool has_all_replicas(const struct control *c, const struct op *op) {
     const struct replica_set *set = &p->record.current;
     for (uint32_t i = 0; i < set->count; i++) {
         const struct metadata_node *n = metadata_node_of(c->m, set->members[i], NULL);
-        if (!n || n->state != NODE_ALIVE || detector_node(c->d, n->id) != DETECTOR_UP)
+        if (!n || !control_may_receive(c, n))
             return false;
     }
     return set->count >= metadata_replicas(c->m, &metadata_mailbox(c->m, p->mailbox)->settings);
@@ -48,7 +48,7 @@ static bool holds(const struct control *c, const struct op *op, const struct nod
 static bool fits_elsewhere(const struct control *c, const struct op *op) {
     for (size_t i = 0; i < metadata_nodes_count(c->m); i++) {
         const struct metadata_node *n = metadata_node_at(c->m, i);
-        if (n->state != NODE_ALIVE || metadata_is_away(c->m, n) || detector_node(c->d, n->id) != DETECTOR_UP)
+        if (metadata_is_away(c->m, n) || !control_may_receive(c, n))
             continue;
         bool is_measured = usage_node_disk(&c->usage, &n->info).reserve;
         if (!is_on_node(c, &op->set, n) && is_measured && holds(c, op, &n->info))

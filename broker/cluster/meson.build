@@ -3,6 +3,7 @@ cluster_sources = files(
   'command.c',
   'control.c',
   'control_change.c', 'control_learners.c', 'control_leave.c', 'control_ops.c',
+  'control_conditions.c', 'fitness.c',
   'control_crashes.c',
   'control_effects.c',
   'control_nodes.c',

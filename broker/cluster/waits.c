@@ -26,6 +26,15 @@ struct node_waits waits_of_node(const struct usage *u, const struct metadata *m,
     return all;
 }
 
+static bool is_voting_copy(const void *ctx, const struct metadata_partition *p, member_t member) {
+    return replica_set_has(&p->record.current, member);
+}
+
+struct node_waits waits_of_voters(const struct usage *u, const struct metadata *m,
+                                  const struct node_info *n) {
+    return waits_of_node(u, m, n, is_voting_copy, NULL);
+}
+
 const char *waits_describe(const struct node_waits *w, const struct metadata *m, const struct node_info *n,
                            char out[WAITS_TEXT_BYTES]) {
     char lacks[48] = "memory", others[48] = "";

@@ -20,6 +20,8 @@ typedef bool waits_filter(const void *ctx, const struct metadata_partition *p, m
 /* `u` and `filter` may be NULL. */
 struct node_waits waits_of_node(const struct usage *u, const struct metadata *m, const struct node_info *n,
                                 waits_filter *filter, const void *ctx);
+/* Leaves out learners and standby copies. */
+struct node_waits waits_of_voters(const struct usage *u, const struct metadata *m, const struct node_info *n);
 /* Names the node, what it lacks, and the remedy. Returns `out`. */
 const char *waits_describe(const struct node_waits *w, const struct metadata *m, const struct node_info *n,
                            char out[WAITS_TEXT_BYTES]);

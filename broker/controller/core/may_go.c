@@ -6,7 +6,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "cluster/faults.h"
 #include "cluster/waits.h"
 #include "controller/core/core.h"
 #include "model/status/states.h"
@@ -22,35 +21,31 @@ struct need {
     const struct replica_set *first_set;
 };
 
-static bool is_voting_copy(const void *ctx, const struct metadata_partition *p, member_t member) {
-    return replica_set_has(&p->record.current, member);
-}
-
-static struct node_waits waits_for_room(struct controller *c, const struct metadata_node *n) {
-    return waits_of_node(control_usage(c->control), c->metadata, &n->info, is_voting_copy, NULL);
-}
-
-static bool node_counts(struct controller *c, const struct metadata_node *n) {
+static bool has_caught_up(struct controller *c, const struct metadata_node *n) {
     const struct peer *p = controllers_member(c, n->info.controller);
-    if (waits_for_room(c, n).count || usage_folder_gone(control_usage(c->control), &n->info))
-        return false;
-    if (usage_stalled(control_usage(c->control), &n->info, controller_now(c)))
-        return false;
     if (n->info.controller == c->self)
         return c->readiness.counts;
     return p && p->link && !p->behind && readiness_reaches(c, p) &&
            detector_member(c->detector, p->member) == DETECTOR_UP;
 }
 
-/* p NULL: the voters. */
-static bool is_damaged(const struct controller *c, member_t member, const struct metadata_partition *p) {
-    return p && fault_lasts(control_usage(c->control), member, p->id);
+static bool node_counts(struct controller *c, const struct metadata_node *n) {
+    conditions_t conditions = control_node_conditions(c->control, n, controller_now(c));
+    if (!has_caught_up(c, n))
+        conditions |= CONDITION_NODE_BEHIND;
+    return fitness_for(FIT_TO_COVER, conditions).allowed;
+}
+
+/* p NULL: the voters, which have only their nodes' conditions. */
+static conditions_t copy_conditions(const struct controller *c, member_t member,
+                                    const struct metadata_partition *p) {
+    return p ? control_conditions(c->control, member, p->id, controller_now(c)) : 0;
 }
 
 static bool member_counts(const struct controller *c, const struct need *needs, member_t member,
                           const struct metadata_partition *p) {
     const struct metadata_node *n = metadata_node_of(c->metadata, member, NULL);
-    return n && needs[n->id - 1].counts && !is_damaged(c, member, p);
+    return n && needs[n->id - 1].counts && fitness_for(FIT_TO_COVER, copy_conditions(c, member, p)).allowed;
 }
 
 /* Marks the nodes without which the set has no majority. p NULL: the voters. */
@@ -59,6 +54,8 @@ static void mark_needed(const struct controller *c, struct need *needs, const st
     uint32_t counting = 0;
     for (uint32_t i = 0; i < set->count; i++)
         counting += member_counts(c, needs, set->members[i], p);
+    if (counting > set->count / 2 + 1)
+        return; /* any one member may go */
     for (uint32_t i = 0; i < set->count; i++) {
         const struct metadata_node *n = metadata_node_of(c->metadata, set->members[i], NULL);
         struct need *need = n ? &needs[n->id - 1] : NULL;
@@ -86,17 +83,19 @@ static const char *cause(struct controller *c, const struct need *needs, const s
         if (n == leaving || member_counts(c, needs, set->members[i], p))
             continue;
         bool up = detector_node(c->detector, n->id) == DETECTOR_UP;
-        struct node_waits waits = waits_for_room(c, n);
+        struct node_waits waits = waits_of_voters(control_usage(c->control), c->metadata, &n->info);
+        conditions_t conditions = control_node_conditions(c->control, n, controller_now(c));
+        conditions |= copy_conditions(c, set->members[i], p);
         const char *lag = "has not caught up";
         if (waits.count)
             lag = waits.lacks_bytes ? "waits for disk space" : "waits for memory";
-        if (usage_stalled(control_usage(c->control), &n->info, controller_now(c)))
+        if (conditions & CONDITION_STALLED)
             lag = "has a stalled disk";
-        if (usage_folder_gone(control_usage(c->control), &n->info))
+        if (conditions & CONDITION_FOLDER_GONE)
             lag = "has lost its data folder";
-        if (is_damaged(c, set->members[i], p))
+        if (conditions & CONDITION_COPY_FLAWED)
             lag = "has a damaged copy";
-        if (p && fault_of(control_usage(c->control), set->members[i], p->id)->stopped)
+        if (conditions & CONDITION_COPY_STOPPED)
             lag = "has stopped its replica after crashes";
         snprintf(text, TEXT_BYTES, "node %s %s", n->info.name, up ? lag : "is down");
         return text;

@@ -174,12 +174,7 @@ static void update_suspect(struct controller *c) {
 }
 
 static bool can_take_work(const struct controller *c, const struct metadata_node *n) {
-    const struct usage *usage = control_usage(c->control);
-    for (uint32_t i = 0; i < n->info.shards_count; i++)
-        if (!detector_usable(detector_member(c->detector, n->info.shards[i])))
-            return false;
-    return n->state == NODE_ALIVE && detector_usable(detector_node(c->detector, n->id)) &&
-           !usage_stalled(usage, &n->info, controller_now(c)) && !usage_folder_gone(usage, &n->info);
+    return fitness_for(FIT_TO_RELIEVE, control_node_conditions(c->control, n, controller_now(c))).allowed;
 }
 
 static bool is_needed(const struct controller *c, uint32_t suspect) {
