@@ -4,7 +4,7 @@
 
 #include "base/level.h"
 #include "base/xalloc.h"
-#include "controller/core/recovery.h"
+#include "controller/core/pending_request.h"
 
 enum { ANSWER_US = 1500000 };
 
@@ -51,7 +51,8 @@ static void ask(struct shard_peer *s, struct comparison *all, bool lists_holes) 
              .lists_holes = lists_holes);
 }
 
-static void begin(struct controller *c, struct request *r, const struct metadata_mailbox *b) {
+static void begin(struct controller *c, struct recovery_order *r, const struct metadata_mailbox *b,
+                  bool lists_holes) {
     struct comparison *all = xcalloc(1, sizeof *all + b->partitions_count * sizeof *all->partitions);
     r->comparison = all;
     all->number = ++c->promotion.inventory;
@@ -64,11 +65,11 @@ static void begin(struct controller *c, struct request *r, const struct metadata
     }
     SHARDS_EACH(c, s) {
         if (s->link.link)
-            ask(s, all, !r->previews);
+            ask(s, all, lists_holes);
     }
 }
 
-void comparison_end(struct request *r) {
+void comparison_end(struct recovery_order *r) {
     for (size_t i = 0; r->comparison && i < r->comparison->count; i++) {
         struct copies *copies = &r->comparison->partitions[i].copies;
         for (size_t k = 0; k < copies->count; k++)
@@ -91,11 +92,12 @@ static bool is_current(const struct controller *c, const struct comparison *all,
     return true;
 }
 
-bool comparison_take(struct controller *c, struct request *r, const struct metadata_mailbox *b) {
+bool comparison_take(struct controller *c, struct recovery_order *r, const struct metadata_mailbox *b,
+                     bool lists_holes) {
     if (r->comparison && !is_current(c, r->comparison, b))
         comparison_end(r);
     if (!r->comparison)
-        begin(c, r, b);
+        begin(c, r, b, lists_holes);
     bool complete = true;
     for (size_t i = 0; i < r->comparison->count; i++) {
         struct copies *copies = &r->comparison->partitions[i].copies;
@@ -138,15 +140,20 @@ static void note_frame(struct compared_partition *p, struct copy_facts *copy, co
         copy->answer = COPY_KNOWN;
 }
 
+static struct comparison *find_comparison(const struct controller *c, uint64_t number) {
+    for (const struct pending_request *r = c->requests; r; r = r->next)
+        if (pending_compares(r) && r->recovery.comparison && r->recovery.comparison->number == number)
+            return r->recovery.comparison;
+    return NULL;
+}
+
 void comparison_on_inventory(struct shard_peer *s, const Mr__Inventory *m) {
     struct controller *c = s->link.controller;
-    struct request *r = c->requests;
-    while (r && !(r->comparison && r->comparison->number == m->request))
-        r = r->next;
-    if (!r)
+    struct comparison *all = find_comparison(c, m->request);
+    if (!all)
         return;
-    for (size_t i = 0; i < r->comparison->count; i++) {
-        struct compared_partition *p = &r->comparison->partitions[i];
+    for (size_t i = 0; i < all->count; i++) {
+        struct compared_partition *p = &all->partitions[i];
         struct copy_facts *copy = awaited_copy(p, s);
         if (copy)
             note_frame(p, copy, m);

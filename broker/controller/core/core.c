@@ -3,6 +3,7 @@
  * Start, stop and clock of the controller, and the table of all messages that it receives.
  */
 #include "controller/core/core.h"
+#include "controller/core/pending_request.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -185,7 +186,7 @@ bool controller_settled(const struct controller *c) {
 bool controller_rests(const struct controller *c) {
     if (c->peers || !c->leads || c->readiness.state != READINESS_READY)
         return false;
-    for (const struct request *r = c->requests; r; r = r->next)
+    for (const struct pending_request *r = c->requests; r; r = r->next)
         if (!r->terms.renews)
             return false;
     return controller_now(c) - c->worked_at >= REST_AFTER_US && control_idle(c->control);

@@ -195,39 +195,6 @@ struct request_terms {
     bool is_step;    /* it removes one thing of a virtual host, and the client asks again (vhosts.c) */
 };
 
-/* A request without a reply yet. */
-struct request {
-    struct request_terms terms;
-    struct body *command; /* encoded; NULL: a recovery, a request to a node, or one to catch up */
-    bool catch_up;        /* reply when this node has all that was committed at started_at */
-    usec_t started_at;
-    struct policy_search search; /* of a new mailbox */
-    bool matching;               /* that search has paused */
-    bool serial;                 /* such changes enter the log one at a time */
-    char recover_mailbox[NAME_BYTES_MAX + 1];
-    char recover_node[NODE_NAME_BYTES_MAX + 1];
-    bool recover_worse;            /* also if another node has a better copy */
-    bool previews;                 /* it only compares the copies of recover_mailbox */
-    struct comparison *comparison; /* recovery.h; NULL: none is being made */
-    bool to_node;          /* forwarded to the controller of the node that it names */
-    uint64_t own_number;   /* number of the forwarded request */
-    uint64_t forwarded_to; /* id of the link; 0: not forwarded */
-    member_t leader;       /* to which it was forwarded */
-    uint64_t index;        /* its log index, if it was proposed here */
-    bool proposed;
-    bool passed_on; /* it was proposed or forwarded at some time, so it may have been applied */
-    bool applied;   /* reply when all live nodes have applied it */
-    usec_t applied_at;
-    uint64_t mailbox;      /* also wait until the leaders of this mailbox have it; 0: none */
-    bool walks; /* it waits until all mailboxes have their policies, or its virtual host is gone */
-    uint64_t leases_index; /* also wait until no lease is older than this (leases.c); 0: do not */
-    uint64_t visible_index;
-    usec_t visible_by;
-    struct metadata_result result;
-    usec_t deadline;
-    struct request *next;
-};
-
 /* ---- the host ---- */
 
 /* Calls that the host provides. */
@@ -332,7 +299,7 @@ struct controller {
     usec_t worked_at; /* the latest change of the metadata, or report of a shard's work */
     struct peer *peers;
     struct shard_peer *shards;
-    struct request *requests;
+    struct pending_request *requests;
     uint64_t next_request;
 
     /* the gateway's map */
@@ -602,7 +569,7 @@ void node_events_tick(struct controller *c);
 /* When this process learned that the node has left. */
 usec_t node_events_left_at(struct controller *c, const struct metadata_node *n);
 
-/* ---- requests.c ---- */
+/* ---- requests.c, request_proposal.c, request_results.c ---- */
 controller_handler on_propose, on_propose_reply;
 /* Sends a response to a gateway, or to a controller inside PROPOSE_REPLY. Frees the message's parts. */
 void controller_respond(struct controller_link *l, uint64_t number, Mr__Response *m);
@@ -643,7 +610,7 @@ void exchanges_turn(struct controller *c);
 /* The metadata index up to which all changes have taken effect on this node. */
 uint64_t exchanges_visible_index(struct controller *c);
 /* Each leader of the request's mailbox that can confirm messages has the change. */
-bool exchanges_visible_to_leaders(struct controller *c, const struct request *r);
+bool exchanges_visible_to_leaders(struct controller *c, const struct pending_request *r);
 
 /* ---- leases.c; for the files of this folder ---- */
 void leases_turn(struct controller *c);
@@ -655,7 +622,7 @@ void leases_renewed(struct controller *c, usec_t asked_at); /* this node has cau
 /* The metadata index up to which the tables of all who hold this node's lease have every change. */
 uint64_t leases_index(struct controller *c);
 /* No node can route by a table that lacks this applied request. */
-bool leases_follow(struct controller *c, const struct request *r);
+bool leases_follow(struct controller *c, const struct pending_request *r);
 
 /* ---- warnings.c ---- */
 void warnings_foreign(struct controller *c, const char *node); /* it has the id of another cluster */

@@ -3,13 +3,14 @@
  * Sends changes of the exchanges to this node's gateway and shards, at most once a turn, and waits until they
  * confirm them. They get the whole table only when they connect, or have missed changes. Until they confirm,
  * this node's heartbeats do not report the change as applied, so the request that made it gets no reply
- * (requests.c). A publish after that reply is therefore routed by the new table on all nodes.
+ * (request_results.c). A publish after that reply is therefore routed by the new table on all nodes.
  *
  * The gateway also confirms the deletion of a mailbox, so that no later publish goes into the deleted one.
  * Shards also confirm changed settings and subscriptions, whose records were sent earlier in the turn, so
  * that no later publish misses a new subscription.
  */
 #include "controller/core/core.h"
+#include "controller/core/pending_request.h"
 
 static void send_news(struct controller_link *l, const struct exchange_news *news) {
     const struct metadata *m = l->controller->metadata;
@@ -113,7 +114,7 @@ uint64_t exchanges_visible_index(struct controller *c) {
 
 /* A shard gets its records from its own controller, and from the leading one. */
 static bool shard_has(struct controller *c, const struct metadata_node *n, member_t member,
-                      const struct request *r) {
+                      const struct pending_request *r) {
     const struct peer *peer = controllers_member(c, n->info.controller);
     uint64_t applied = n->info.controller == c->self ? exchanges_visible_index(c) : peer ? peer->applied : 0;
     if (applied >= r->visible_index)
@@ -125,7 +126,7 @@ static bool shard_has(struct controller *c, const struct metadata_node *n, membe
     return false;
 }
 
-bool exchanges_visible_to_leaders(struct controller *c, const struct request *r) {
+bool exchanges_visible_to_leaders(struct controller *c, const struct pending_request *r) {
     const struct metadata_mailbox *b = metadata_mailbox(c->metadata, r->mailbox);
     for (uint32_t i = 0; b && i < b->partitions_count; i++) {
         const struct metadata_partition *p = metadata_partition(c->metadata, b->partitions[i]);

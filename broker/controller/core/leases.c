@@ -22,6 +22,7 @@
 
 #include "base/minmax.h"
 #include "controller/core/core.h"
+#include "controller/core/pending_request.h"
 #include "testing/mutation.h"
 
 enum {
@@ -175,7 +176,8 @@ uint64_t leases_index(struct controller *c) {
 /* ---- the leases of all nodes, at the leading controller ---- */
 
 /* A node that has left gets no further lease (on_propose). */
-static bool may_have_older(struct controller *c, const struct metadata_node *n, const struct request *r) {
+static bool may_have_older(struct controller *c, const struct metadata_node *n,
+                           const struct pending_request *r) {
     const struct peer *p = controllers_named(c, n->info.name);
     const Mr__Heartbeat *heard = p ? p->heartbeat : NULL;
     if (strcmp(n->info.name, c->config->node) == 0 || (heard && heard->leases_index >= r->leases_index))
@@ -193,7 +195,7 @@ static bool may_have_older(struct controller *c, const struct metadata_node *n, 
     return controller_now(c) - MIN(renewed, r->applied_at) < length;
 }
 
-bool leases_follow(struct controller *c, const struct request *r) {
+bool leases_follow(struct controller *c, const struct pending_request *r) {
     if (MUTATED(route_leases_not_waited))
         return true;
     if (leases_index(c) < r->leases_index &&

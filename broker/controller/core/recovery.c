@@ -66,12 +66,12 @@ static Mr__PartitionCopies *describe(struct controller *c, struct compared_parti
     return m;
 }
 
-enum err recovery_preview(struct controller *c, struct request *r, Mr__Response *m,
+enum err recovery_preview(struct controller *c, struct recovery_order *r, Mr__Response *m,
                           struct err_detail *detail) {
-    const struct metadata_mailbox *b = metadata_mailbox_named(c->metadata, r->recover_mailbox);
+    const struct metadata_mailbox *b = metadata_mailbox_named(c->metadata, r->mailbox);
     if (!b)
-        return err_set(detail, ERR_NOT_FOUND, TEXT_NO_MAILBOX, r->recover_mailbox);
-    if (!comparison_take(c, r, b))
+        return err_set(detail, ERR_NOT_FOUND, TEXT_NO_MAILBOX, r->mailbox);
+    if (!comparison_take(c, r, b, false))
         return ERR_BUSY;
     m->compared = controller_part(c, b->partitions_count * sizeof(Mr__PartitionCopies *));
     for (uint32_t i = 0; i < b->partitions_count; i++) {
@@ -160,16 +160,16 @@ static bool refuse_worse(const struct controller *c, const struct copies *all, c
     return true;
 }
 
-static void recover_partition(struct controller *c, const struct request *r, uint32_t number,
+static void recover_partition(struct controller *c, const struct recovery_order *r, uint32_t number,
                               struct outcome *out) {
     const struct compared_partition *p = &r->comparison->partitions[number];
-    const struct copy_facts *copy = running_on(c, &p->copies, r->recover_node);
+    const struct copy_facts *copy = running_on(c, &p->copies, r->node);
     bool stopped = needs_one_replica(c, p);
     if (!copy) {
         out->elsewhere += stopped || has_unreadable(p);
         return;
     }
-    if (stopped && !r->recover_worse && refuse_worse(c, &p->copies, copy, number, out))
+    if (stopped && !r->allows_worse && refuse_worse(c, &p->copies, copy, number, out))
         return;
     if (c->leads && stopped) {
         control_recover(c->control, metadata_partition(c->metadata, p->id), copy->member, controller_now(c),
@@ -180,14 +180,14 @@ static void recover_partition(struct controller *c, const struct request *r, uin
     }
 }
 
-enum err recovery_run(struct controller *c, struct request *r, struct err_detail *detail) {
-    const struct metadata_mailbox *b = metadata_mailbox_named(c->metadata, r->recover_mailbox);
+enum err recovery_run(struct controller *c, struct recovery_order *r, struct err_detail *detail) {
+    const struct metadata_mailbox *b = metadata_mailbox_named(c->metadata, r->mailbox);
     struct outcome out = {0};
     if (!b)
-        return err_set(detail, ERR_NOT_FOUND, TEXT_NO_MAILBOX, r->recover_mailbox);
-    if (!metadata_node_named(c->metadata, r->recover_node))
-        return err_set(detail, ERR_NOT_FOUND, TEXT_NO_NODE, r->recover_node);
-    if (!comparison_take(c, r, b))
+        return err_set(detail, ERR_NOT_FOUND, TEXT_NO_MAILBOX, r->mailbox);
+    if (!metadata_node_named(c->metadata, r->node))
+        return err_set(detail, ERR_NOT_FOUND, TEXT_NO_NODE, r->node);
+    if (!comparison_take(c, r, b, true))
         return ERR_BUSY;
     for (uint32_t i = 0; i < b->partitions_count; i++)
         recover_partition(c, r, i, &out);
@@ -199,8 +199,7 @@ enum err recovery_run(struct controller *c, struct request *r, struct err_detail
         return ERR_OK;
     if (out.elsewhere)
         return err_set(detail, out.elsewhere == b->partitions_count ? ERR_NOT_FOUND : ERR_UNSAFE,
-                       "node %s has no usable replica of mailbox %s that needs a recovery", r->recover_node,
-                       b->name);
+                       "node %s has no usable replica of mailbox %s that needs a recovery", r->node, b->name);
     return err_set(detail, ERR_UNSAFE,
                    "mailbox %s still has a majority of its replicas; recover would only lose data", b->name);
 }

@@ -22,20 +22,29 @@ struct comparison {
     struct compared_partition partitions[]; /* by their numbers */
 };
 
+/* What an operator has asked for. A preview names only the mailbox. */
+struct recovery_order {
+    char mailbox[NAME_BYTES_MAX + 1];
+    char node[NODE_NAME_BYTES_MAX + 1];
+    bool allows_worse;             /* Recover even if another node has a better copy. */
+    struct comparison *comparison; /* NULL: none is being made */
+};
+
 /* ---- comparison.c ---- */
 
 /* Begins or continues r->comparison. True: it is complete, and has the replicas of the present records. */
-bool comparison_take(struct controller *c, struct request *r, const struct metadata_mailbox *b);
+bool comparison_take(struct controller *c, struct recovery_order *r, const struct metadata_mailbox *b,
+                     bool lists_holes);
 void comparison_on_inventory(struct shard_peer *s, const Mr__Inventory *m);
-void comparison_end(struct request *r);
+void comparison_end(struct recovery_order *r);
 
 /* ---- recovery.c ---- */
 
 /* Compares, and recovers if this controller leads. ERR_BUSY: call again. ERR_UNSAFE: no partition needs a
  * recovery, or one has a better copy; the others are recovered all the same. ERR_NOT_FOUND. */
-enum err recovery_run(struct controller *c, struct request *r, struct err_detail *detail);
+enum err recovery_run(struct controller *c, struct recovery_order *r, struct err_detail *detail);
 /* Only compares, and fills m->compared with message parts. ERR_BUSY: call again. ERR_NOT_FOUND. */
-enum err recovery_preview(struct controller *c, struct request *r, Mr__Response *m,
+enum err recovery_preview(struct controller *c, struct recovery_order *r, Mr__Response *m,
                           struct err_detail *detail);
 
 #endif
