@@ -6,10 +6,11 @@
 
 #include "base/check.h"
 #include "base/crc.h"
-#include "journal/bad_blocks.h"
-#include "testing/mutation.h"
 #include "base/xalloc.h"
+#include "journal/bad_blocks.h"
+#include "journal/internal.h"
 #include "journal/recover_table.h"
+#include "testing/mutation.h"
 
 /* ---- first pass ---- */
 
@@ -107,11 +108,47 @@ bool replay_checkpoints(struct replay *r, enum err *error) {
 
 /* ---- second pass ---- */
 
-/* Note where the bytes of a listed entry are. The newest copy wins. */
-static void found(struct partition *p, const struct record *record, struct slot now) {
+static enum err check_record(struct replay *r, struct position at, uint32_t bytes) {
+    struct record header;
+    struct body *body = NULL;
+    enum err e = journal_read_at(r->store, r->identity, at, bytes, &header, &body);
+    body_drop(body);
+    return e;
+}
+
+/* ERR_STALE: the record is a copy that this recovery has yet to write. */
+static enum err check_slot(struct replay *r, const struct slot *slot) {
+    const struct tail *tail = slot_tail(r->state, slot);
+    struct position own = {slot->segment, slot->offset};
+    if (!tail)
+        return check_record(r, own, slot->bytes);
+    struct position shared = {slot->segment, tail->offset};
+    if (position_value(shared) != position_value(r->good_tail)) {
+        enum err e = check_record(r, shared, tail->bytes);
+        if (e != ERR_OK)
+            return e;
+        r->good_tail = shared;
+    }
+    return check_record(r, own, JOINED_BYTES);
+}
+
+/* A seal lists records whose bodies nobody has read. Few entries have two records, so these are read now. */
+static bool is_older_copy_better(struct replay *r, const struct slot *older, const struct slot *newer) {
+    if (!older->segment || older->type != newer->type)
+        return false;
+    enum err e = check_slot(r, newer);
+    if (e == ERR_OK || e == ERR_STALE)
+        return false;
+    return check_slot(r, older) == ERR_OK;
+}
+
+/* Note where the bytes of a listed entry are. The newest good copy wins. */
+static void found(struct replay *r, struct partition *p, const struct record *record, struct slot now) {
     uint64_t epoch = 0;
     struct slot *slot = partition_slot(p, record->index, &epoch);
     if (!slot || (epoch && epoch != record->epoch)) /* epoch 0: its own record is missing */
+        return;
+    if (is_older_copy_better(r, slot, &now))
         return;
     if (record->index > p->base_index) {
         p->entries[record->index - p->base_index - 1].epoch = record->epoch;
@@ -128,7 +165,7 @@ static void append_slot(struct partition *p, uint64_t epoch) {
     p->entries[p->count++] = (struct entry_slot){.epoch = epoch};
 }
 
-static void on_entry(struct partition *p, const struct record *record, struct slot now) {
+static void on_entry(struct replay *r, struct partition *p, const struct record *record, struct slot now) {
     uint64_t last = partition_last(p);
     if (record->index <= p->base_index) { /* the checkpoint before it was lost */
         partition_damage(p, 0, true);
@@ -151,15 +188,15 @@ static void on_entry(struct partition *p, const struct record *record, struct sl
         p->count = (size_t)(record->index - p->base_index - 1);
     }
     append_slot(p, record->epoch);
-    found(p, record, now);
+    found(r, p, record, now);
     p->dropped = false;
 }
 
 /* After the latest checkpoint. */
-static void apply(struct partition *p, const struct record *record, struct slot now) {
+static void apply(struct replay *r, struct partition *p, const struct record *record, struct slot now) {
     switch (record->kind) {
     case RECORD_ENTRY:
-        on_entry(p, record, now);
+        on_entry(r, p, record, now);
         break;
     case RECORD_TRUNCATE:
         if (record->index < p->base_index)
@@ -168,7 +205,7 @@ static void apply(struct partition *p, const struct record *record, struct slot 
             p->count = (size_t)(record->index - p->base_index);
         break;
     case RECORD_MOVED:
-        found(p, record, now);
+        found(r, p, record, now);
         break;
     case RECORD_DAMAGE:
         partition_damage(p, record->index, record->flags & DAMAGE_FLAG_PROMISE_LOST);
@@ -214,10 +251,10 @@ static void on_bad_body(struct replay *r, struct partition *p, const struct reco
     if (action == BYTES_DAMAGE_CHECKPOINT && p->reached)
         partition_damage(p, 0, true);
     if (action == BYTES_DAMAGE_ENTRY && p->reached && !MUTATED(damaged_middle_cut))
-        on_entry(p, record, now);
+        on_entry(r, p, record, now);
     const struct slot *known = record_has_entry(record->kind) ? partition_slot(p, record->index, NULL) : NULL;
     if (known && !known->segment) /* the disk may read the record later */
-        found(p, record, now);
+        found(r, p, record, now);
 }
 
 /* No record lists the staged batches. They are those above the base that a snapshot has brought, and those of
@@ -274,9 +311,9 @@ void replay_record(struct replay *r, const struct record *record, uint8_t what, 
     if (what == SCAN_BAD_BODY || (p->reached && kind == RECORD_CHECKPOINT))
         on_bad_body(r, p, record, slot);
     else if (p->reached)
-        apply(p, record, slot);
+        apply(r, p, record, slot);
     else if (record_has_entry(kind))
-        found(p, record, slot);
+        found(r, p, record, slot);
 }
 
 void replay_lost(struct replay *r, uint64_t summary) {

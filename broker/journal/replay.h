@@ -27,6 +27,7 @@ struct replay {
     uint64_t identity;
     uint64_t suspect; /* summary bits of all flushes with an unreadable header */
     bool damaged;     /* there were bad bytes */
+    struct position good_tail; /* the SHARED record that was last read without an error */
 };
 
 /* Items in [from, end) of the segment. */

@@ -167,6 +167,63 @@ static void expect_hole(struct rig *r, struct journal_location at) {
     cr_assert(!r->recovered.damaged && rig_has(r, 1, 1, at.index, BYTES));
 }
 
+/* ---- two records of one entry ---- */
+
+static struct journal_location older, newer;
+
+/* Both records are in sealed segments, as after a crash in the middle of reclaiming. */
+static struct rig *written_twice(size_t bytes) {
+    struct rig *r = empty();
+    r->shares = true;
+    rig_join_bodies(true);
+    rig_reopen(r);
+    rig_entry(r, 1, 1, 1, bytes);
+    move_on(r);
+    older = place(r, 1);
+    struct body *copy = rig_body(1, 1, 1, bytes);
+    cr_assert(journal_write_again(r->journal, &older, copy));
+    body_drop(copy);
+    move_on(r);
+    newer = place(r, 1);
+    return r;
+}
+
+static void expect_after_start(struct rig *r, struct journal_location chosen) {
+    rig_reopen(r);
+    cr_assert_eq(place(r, 1).segment, chosen.segment);
+    ticks(r, TEN_SECONDS);
+    rig_reopen(r);
+    cr_assert(rig_has(r, 1, 1, 1, chosen.bytes));
+}
+
+STORY(two_records, the_newer_counts, written_twice(BYTES)) {
+    expect_after_start(r, newer);
+}
+
+STORY(two_records, the_older_counts_if_the_newer_is_wrong, written_twice(BYTES)) {
+    file_of(r, newer.segment)[newer.offset + 100] ^= 1;
+    expect_after_start(r, older);
+}
+
+STORY(two_records, the_older_counts_if_the_newer_is_unreadable, written_twice(BYTES)) {
+    mem_disk_spoil_sector(r->disk, name_of(newer.segment), newer.offset + 100, newer.offset + 101);
+    expect_after_start(r, older);
+}
+
+STORY(two_records, the_older_counts_if_the_newer_shared_body_is_wrong, written_twice(RIG_JOINED_BYTES)) {
+    cr_assert_neq(newer.tail_offset, 0);
+    file_of(r, newer.segment)[newer.tail_offset + 100] ^= 1;
+    expect_after_start(r, older);
+}
+
+STORY(two_records, a_passing_read_error_does_not_undo_a_repair, written_twice(BYTES)) {
+    file_of(r, older.segment)[older.offset + 100] ^= 1;
+    mem_disk_spoil_sector(r->disk, name_of(newer.segment), newer.offset + 100, newer.offset + 101);
+    rig_reopen(r);
+    mem_disk_mend_sectors(r->disk);
+    cr_assert(rig_has(r, 1, 1, 1, BYTES));
+}
+
 /* ---- reclaiming ---- */
 
 STORY(reclaiming, wrong_bytes_are_a_hole_and_other_segments_go, two_live()) {
