@@ -82,6 +82,22 @@ static void posix_unlock(struct disk *d, struct disk_lock *lock) {
     free(lock);
 }
 
+/* The cache mark is the folder's write hint. Linux keeps a hint in the cached inode, on any file system, and
+ * never stores it. Files do not inherit it, and the value NONE asks the device for nothing. */
+static int posix_get_cache_mark(struct disk *d, struct disk_lock *lock, bool *is_set) {
+    uint64_t hint = 0;
+    if (fcntl(lock->fd, F_GET_RW_HINT, &hint) != 0)
+        return errno;
+    *is_set = hint == RWH_WRITE_LIFE_NONE;
+    return 0;
+}
+
+static int posix_set_cache_mark(struct disk *d, struct disk_lock *lock, bool is_set) {
+    WAITS_FOR_STORAGE; /* older kernels take the folder's lock */
+    uint64_t hint = is_set ? RWH_WRITE_LIFE_NONE : 0;
+    return fcntl(lock->fd, F_SET_RW_HINT, &hint) == 0 ? 0 : errno;
+}
+
 static int posix_list(struct disk *d, const char *folder, disk_each each, void *ctx) {
     WAITS_FOR_STORAGE;
     DIR *dir = opendir(folder);
@@ -354,6 +370,8 @@ struct disk *disk_posix(void) {
     static struct disk disk = {.make_folder = posix_make_folder,
                                .lock = posix_lock,
                                .unlock = posix_unlock,
+                               .get_cache_mark = posix_get_cache_mark,
+                               .set_cache_mark = posix_set_cache_mark,
                                .list = posix_list,
                                .create = posix_create,
                                .open = posix_open,

@@ -208,8 +208,8 @@ void journal_write_entry_late(struct journal *j, uint64_t partition, uint64_t ep
 /* Each entry also implies a promise for its epoch. A lower one than before has no effect. candidate: who
  * got the vote in this epoch, or 0. */
 void journal_write_promise(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t candidate);
-/* The log is complete under this boot of the machine (a number that identifies it, not 0). So only a
- * power failure, which ends the boot, can lose later entries. If one of them is found again, so is
+/* The log is complete under this boot of the machine (a number that identifies it, not 0). Later entries can
+ * be lost only with the boot or the cache mark (cache_mark.h). If one of them is found again, so is
  * this record. A drop deletes it. Repeating the same boot has no effect. */
 void journal_write_boot(struct journal *j, uint64_t partition, uint64_t boot);
 /* For a suspect partition that the metadata place here: mark it as completely damaged, with its

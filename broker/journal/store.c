@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/search.h"
 #include "base/xalloc.h"
+#include "testing/mutation.h"
 
 static const char spare_name[] = "spare", ballast_name[] = "ballast";
 
@@ -126,6 +127,24 @@ static bool lacks_space(int error) {
 
 bool store_lacks_name(int error) {
     return error == ENOENT || error == ENOTDIR;
+}
+
+/* Tells the next start that the kernel may have dropped unsynced writes. */
+static void remove_cache_mark(struct store *s) {
+    if (MUTATED(failed_write_trusted))
+        return;
+    pthread_mutex_lock(&s->mutex);
+    s->has_lost_writes = true;
+    s->disk->set_cache_mark(s->disk, s->lock, false);
+    pthread_mutex_unlock(&s->mutex);
+}
+
+/* Like store_fail. A write that is only refused says nothing about earlier ones. */
+static int fail_write(struct store *s, int error, const char *what, const char *name) {
+    bool is_refusal = lacks_space(error) || lacks_descriptors(error) || store_lacks_name(error);
+    if (error && !is_refusal)
+        remove_cache_mark(s);
+    return store_fail(s, error, what, name);
 }
 
 static uint64_t file_id(const struct store *s, struct disk_file *file) {
@@ -375,7 +394,7 @@ uint32_t store_claim(struct store *s, uint32_t least, uint32_t most) {
         if (!try_smaller && !may_retry(s, error))
             break;
     }
-    if (store_fail(s, error, "create", spare_name) == 0)
+    if (fail_write(s, error, "create", spare_name) == 0)
         spare_is(s, file, bytes, false);
     return bytes;
 }
@@ -428,7 +447,7 @@ int store_begin(struct store *s, uint32_t number, uint32_t bytes) {
     }
     if (file)
         store_add(s, number, file, bytes);
-    return store_fail(s, error, "create", name);
+    return fail_write(s, error, "create", name);
 }
 
 /* ---- bytes ---- */
@@ -446,7 +465,7 @@ int store_write(struct store *s, uint32_t number, uint64_t offset, const struct 
         error = s->disk->write(s->disk, f->file, offset, pieces, count);
     while (may_retry(s, error));
     file_release(s, f);
-    return store_fail(s, error, "write", name);
+    return fail_write(s, error, "write", name);
 }
 
 int store_sync(struct store *s, uint32_t number) {
@@ -460,6 +479,8 @@ int store_sync(struct store *s, uint32_t number) {
     error = s->disk->sync(s->disk, f->file);
     f->unsynced = false;
     file_release(s, f);
+    if (error)
+        remove_cache_mark(s);
     return store_fail(s, error, "sync", name);
 }
 
@@ -493,7 +514,7 @@ int store_seal(struct store *s, uint32_t number, const struct iovec *pieces, siz
     f->seal = error ? STORE_UNSEALED : STORE_SEALED;
     file_release(s, f);
     /* a seal only makes the next start faster */
-    return lacks_space(error) ? 0 : store_fail(s, error, "seal", name);
+    return lacks_space(error) ? 0 : fail_write(s, error, "seal", name);
 }
 
 /* Remove it from the table; NULL if the file was missing when the journal was opened. */

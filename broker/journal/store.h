@@ -110,6 +110,7 @@ struct store {
     _Atomic bool fetching;  /* a job for store_fetch is queued, and `missed` belongs to that job */
     struct store_range missed; /* by store_prefetch */
     _Atomic bool read_refused; /* since the scrub began its last probe */
+    bool has_lost_writes;      /* under the mutex; the cache mark must stay removed */
     _Atomic bool failed;
 };
 

@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
+#include "journal/cache_mark.h"
 #include "rlog/rlog.h"
 #include "testing/mutation.h"
 
@@ -100,10 +101,9 @@ static void store(struct rlogs *s, usec_t now) {
         encode_mark(&e, &p->mark);
     }
     encode_varint(&e, (uint64_t)h->wall_steps);
-    if (h->stop.boot) {
-        encode_varint(&e, h->stop.journal_start);
-        encode_varint(&e, h->stop.boot);
-    }
+    encode_varint(&e, h->stop.journal_start);
+    encode_varint(&e, h->stop.boot);
+    encode_varint(&e, h->keeps_cache_mark);
     struct journal_checkpoint c = {.body = encoder_body(&e), .install = true};
     CHECK(journal_write_checkpoint(s->journal, HISTORY_ID, &c) == ERR_OK);
     body_drop(c.body);
@@ -113,7 +113,13 @@ static void store(struct rlogs *s, usec_t now) {
     h->write_at = now + HISTORY_STEP_US + (usec_t)HASH_COUNT(h->peers) * HISTORY_STEP_US_PER_PEER;
 }
 
-static bool load(struct rlogs *s, usec_t now, struct clean_stop *stop) {
+/* What the history says about the process that wrote it last. */
+struct last_writer {
+    struct clean_stop stop;
+    bool kept_cache_mark;
+};
+
+static bool load(struct rlogs *s, usec_t now, struct last_writer *last) {
     struct disk_history *h = &s->history;
     struct body *body;
     if (journal_load_checkpoint(s->journal, HISTORY_ID, &body) != ERR_OK)
@@ -133,9 +139,11 @@ static bool load(struct rlogs *s, usec_t now, struct clean_stop *stop) {
     if (!d.failed && decoder_left(&d))
         h->wall_steps = (usec_t)decode_varint(&d);
     if (!d.failed && decoder_left(&d)) {
-        stop->journal_start = decode_varint(&d);
-        stop->boot = decode_varint(&d);
+        last->stop.journal_start = decode_varint(&d);
+        last->stop.boot = decode_varint(&d);
     }
+    if (!d.failed && decoder_left(&d))
+        last->kept_cache_mark = decode_varint(&d);
     body_drop(body);
     return !d.failed;
 }
@@ -162,35 +170,55 @@ static void add_if_complete(void *ctx, const struct journal_partition *p) {
     logs->ids[logs->count++] = p->id;
 }
 
-/* Marks the logs that were complete at a clean stop as complete under this boot, including those that this
- * process will never open. A log that was suspect at the stop has an older boot, and stays suspect. */
-static void continue_after_stop(struct rlogs *s, struct clean_stop stop) {
-    if (!stop.boot || !s->boot)
-        return;
-    if (stop.journal_start + 1 != s->history.journal_start)
-        return;
-    struct complete_logs logs = {.boot = stop.boot};
+/* Gives the logs that are complete under one boot another one, also those that this process will never open.
+ * Returns their number. */
+static size_t change_boots(struct rlogs *s, uint64_t from, uint64_t to) {
+    struct complete_logs logs = {.boot = from};
     journal_each(s->journal, add_if_complete, &logs);
     for (size_t i = 0; i < logs.count; i++)
-        journal_write_boot(s->journal, logs.ids[i], history_boot(s, true));
+        journal_write_boot(s->journal, logs.ids[i], to);
     free(logs.ids);
+    return logs.count;
+}
+
+/* A log is trusted if its boot is the machine's. Two cases need a correction:
+ * - After a clean stop, the logs that were complete are trusted under any boot.
+ * - Without a clean stop, the loss of the kernel's cache counts as a reboot. */
+static void judge_last_end(struct rlogs *s, struct last_writer last) {
+    struct disk_history *h = &s->history;
+    uint64_t boot = history_boot(s, true);
+    uint64_t another_boot = boot ^ UINT64_C(1) << 63; /* the lower half has a meaning: see history_boot */
+    enum cache_mark mark = journal_cache_mark(s->journal);
+    bool was_clean = last.stop.boot && last.stop.journal_start + 1 == h->journal_start;
+    bool has_lost_cache = last.kept_cache_mark && mark == CACHE_MARK_MISSING;
+    size_t distrusted = 0;
+    if (was_clean)
+        change_boots(s, last.stop.boot, boot);
+    else if (has_lost_cache && !MUTATED(lost_cache_trusted))
+        distrusted = change_boots(s, boot, another_boot);
+    h->keeps_cache_mark = mark != CACHE_MARK_UNSUPPORTED;
+    if (distrusted)
+        h->is_cache_mark_due = true;
+    else if (mark == CACHE_MARK_MISSING)
+        journal_set_cache_mark(s->journal);
 }
 
 void history_open(struct rlogs *s, usec_t extension, usec_t now) {
     struct disk_history *h = &s->history;
     struct journal_partition jp = {0};
-    struct clean_stop stop = {0};
+    struct last_writer last = {0};
     h->journal_start = s->starts;
-    bool lost = journal_get(s->journal, HISTORY_ID, &jp) ? !load(s, now, &stop) || jp.damaged
+    bool lost = journal_get(s->journal, HISTORY_ID, &jp) ? !load(s, now, &last) || jp.damaged
                                                          : journal_suspect(s->journal, HISTORY_ID);
     if (h->starts_count && s->starts <= current(h)->start)
         s->starts = current(h)->start + 1;
     if (lost) { /* the journal has found that damage itself */
         h->forgotten_below = s->starts;
         h->extended_until = now + extension;
-    } else {
-        continue_after_stop(s, stop);
+        last = (struct last_writer){.kept_cache_mark = true};
     }
+    if (s->boot)
+        judge_last_end(s, last);
     h->extension = extension;
     add_start(h, (struct history_mark){.start = s->starts, .random = journal_random(s->journal)});
     store(s, now);
@@ -205,6 +233,9 @@ bool history_turn(struct rlogs *s, usec_t now) {
     if (h->ticket) {
         h->ticket = 0;
         h->extension_synced = h->extension_written;
+        if (h->is_cache_mark_due)
+            journal_set_cache_mark(s->journal);
+        h->is_cache_mark_due = false;
         return true;
     }
     if (h->new_from > journal_trusted(s->journal) && h->new_from == UINT64_MAX) {

@@ -16,7 +16,8 @@
  *   version, set_back, new_from, forgotten_below, lease extension,
  *   count of starts, each a mark; count of peers, each its member and a mark     mark: start, random, step
  *   sum of the wall clock's steps (missing before LEVEL_SAFETY)
- *   only from a clean stop: the journal's start, and the boot of its complete logs (see history_stop)
+ *   of a clean stop: the journal's start, and the boot of its complete logs (see history_stop); else 0, 0
+ *   1 if the writer keeps a cache mark (missing before LEVEL_ORDER, as are those two zeros)
  */
 #ifndef MAILROOM_RLOG_HISTORY_H
 #define MAILROOM_RLOG_HISTORY_H
@@ -60,8 +61,10 @@ struct disk_history {
     usec_t extension_written, extension_synced; /* once the next start would know of it */
     usec_t extended_until;                      /* those of earlier processes have ended then */
     usec_t wall_steps; /* by how much the wall clock was set forward while the owner ran, in all its starts */
-    bool worked, heard; /* since the last write: a log has written; a peer's mark has changed */
-    bool ages;          /* with the next write */
+    bool worked, heard;     /* since the last write: a log has written; a peer's mark has changed */
+    bool ages;              /* with the next write */
+    bool keeps_cache_mark;  /* see journal/cache_mark.h */
+    bool is_cache_mark_due; /* with the next sync */
     bool unflushed;
     uint64_t ticket; /* of the last write, until it is synced */
     usec_t write_at;

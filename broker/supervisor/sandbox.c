@@ -152,6 +152,8 @@ static bool restrict_calls(const struct sandbox_rights *r) {
     if (r->writes[0]) {
         add_command(&f, __NR_ioctl, FS_IOC_GETFLAGS);
         add_command(&f, __NR_ioctl, FS_IOC_SETFLAGS);
+        add_command(&f, __NR_fcntl, F_GET_RW_HINT);
+        add_command(&f, __NR_fcntl, F_SET_RW_HINT);
     }
     /* The value is in the lower half of the argument, because the kernel ignores the rest of an int. */
     for (const struct condition *c = conditions; c < conditions + sizeof conditions / sizeof *conditions; c++)

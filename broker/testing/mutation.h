@@ -62,6 +62,8 @@
     X(remembered_shards_dialled, "a node that has moved dials the shards at remembered addresses")           \
     X(generation_ignored, "processes of different generations talk to each other")                           \
     X(set_back_ignored, "a disk that was set back counts")                                                   \
+    X(lost_cache_trusted, "a volume that was mounted again counts as after a power failure: a short log counts as complete") \
+    X(failed_write_trusted, "a failed write counts as a power failure: a short log counts as complete") \
     X(long_lease_not_waited, "a seal does not wait for an extended lease")                                   \
     X(stuck_not_reported, "a leader without progress does not report it")                                    \
     X(own_view_trusted, "a gateway takes a leader for dead that other nodes reach: its clients stand still")  \

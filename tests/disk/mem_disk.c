@@ -59,6 +59,7 @@ struct mem_disk {
     _Atomic bool failing;
     bool reads_fail;
     bool locked;
+    bool has_cache_mark;
     bool deferring;
 };
 
@@ -411,12 +412,28 @@ static int disk_space(struct disk *d, const char *folder, uint64_t *free_bytes, 
 
 /* ---- for the tests ---- */
 
+static int disk_get_cache_mark(struct disk *d, struct disk_lock *lock, bool *is_set) {
+    *is_set = of(d)->has_cache_mark;
+    return 0;
+}
+
+static int disk_set_cache_mark(struct disk *d, struct disk_lock *lock, bool is_set) {
+    of(d)->has_cache_mark = is_set;
+    return 0;
+}
+
+bool *mem_disk_cache_mark(struct mem_disk *m) {
+    return &m->has_cache_mark;
+}
+
 struct mem_disk *mem_disk_new(void) {
     struct mem_disk *m = xcalloc(1, sizeof *m);
     m->limit = UINT64_MAX / 2;
     m->disk = (struct disk){.make_folder = disk_make_folder,
                             .lock = disk_lock,
                             .unlock = disk_unlock,
+                            .get_cache_mark = disk_get_cache_mark,
+                            .set_cache_mark = disk_set_cache_mark,
                             .list = disk_list,
                             .create = disk_create,
                             .open = disk_open,
@@ -436,6 +453,11 @@ struct disk *mem_disk_disk(struct mem_disk *m) {
 }
 
 void mem_disk_crash(struct mem_disk *m, struct rng *rng) {
+    mem_disk_lose_writes(m, rng);
+    m->has_cache_mark = false;
+}
+
+void mem_disk_lose_writes(struct mem_disk *m, struct rng *rng) {
     size_t kept = (size_t)rng_below(rng, m->changes_count + 1);
     names_copy(&m->now, &m->synced);
     for (size_t i = 0; i < kept; i++)

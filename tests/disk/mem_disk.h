@@ -20,6 +20,9 @@ void mem_disk_free(struct mem_disk *m);
 struct disk *mem_disk_disk(struct mem_disk *m);
 /* Lose power. Open handles refer to the remaining data. */
 void mem_disk_crash(struct mem_disk *m, struct rng *rng);
+/* The same for the data, but the cache mark stays, as it does when a write fails on a mounted volume. */
+void mem_disk_lose_writes(struct mem_disk *m, struct rng *rng);
+bool *mem_disk_cache_mark(struct mem_disk *m);
 /* on: from now on, a sync of a file succeeds, but its data reaches the disk only with mem_disk_sync_deferred.
  * A power failure before that loses the data. */
 void mem_disk_defer(struct mem_disk *m, bool on);

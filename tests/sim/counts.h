@@ -70,10 +70,10 @@
 
 #define SIM_RARE(X)                                                                                          \
     X(leader_changes)                                                                                        \
-    X(all_moved) \
-    X(address_taken) /* from a node that is down */ \
-    X(twin_answered) /* by the original's cluster, while the original was down */ \
-    X(twin_leads) \
+    X(all_moved)                                                                                             \
+    X(address_taken) /* from a node that is down */                                                          \
+    X(twin_answered) /* by the original's cluster, while the original was down */                            \
+    X(twin_leads)                                                                                            \
     X(elections)                                                                                             \
     X(quarantined)                                                                                           \
     X(crashed_at_retry)                                                                                      \
@@ -120,7 +120,7 @@
     X(recovered_by_operator)                                                                                 \
     X(batches_given_up)                                                                                      \
     X(beyond_repair) /* the faults have destroyed more than batches, which ends the seed */                  \
-    X(scrubbed) /* damage was left for the scrub */                                                          \
+    X(scrubbed)      /* damage was left for the scrub */                                                     \
     X(mended)                                                                                                \
     X(reminded) /* a replica got a lost promise back */                                                      \
     X(caught_up)                                                                                             \
@@ -128,14 +128,18 @@
     X(silent_diallers)  /* the accepting end of a link has reached its deadline */                           \
     X(silent_listeners) /* the dialling end has */                                                           \
     X(reset_after_boot)                                                                                      \
+    X(volume_dropped)                                                                                        \
+    X(clean_stop)                                                                                            \
+    X(clean_reboot)                                                                                          \
+    X(confirmed_tail_lost)                                                                                   \
     X(hung_reads)                                                                                            \
     X(cold_reads)                                                                                            \
     X(reclaimed_segments)                                                                                    \
-    X(shared_written) /* a copy whose tail was in the segment already */                                     \
-    X(shared_moved)   /* the same, by reclaiming */                                                          \
-    X(shared_damaged) /* a bit has flipped in a tail */                                                      \
+    X(shared_written)      /* a copy whose tail was in the segment already */                                \
+    X(shared_moved)        /* the same, by reclaiming */                                                     \
+    X(shared_damaged)      /* a bit has flipped in a tail */                                                 \
     X(shared_kept_by_copy) /* a replica has a joined record after a snapshot */                              \
-    X(shared_caught_up) /* a follower has written a joined batch that it had missed */                       \
+    X(shared_caught_up)    /* a follower has written a joined batch that it had missed */                    \
     X(duplicates)                                                                                            \
     X(duplicates_after_move) /* the message was stored by an earlier leader */                               \
     X(out_of_order)                                                                                          \

@@ -41,7 +41,7 @@ static void do_kill_gateway(struct sim *s) {
 }
 static void do_kill_node(struct sim *s) {
     int node = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
-    if (s->clients->late && sim_chance(&s->rng, 5000))
+    if (sim_chance(&s->rng, 5000))
         node_stop(s, node);
     else
         node_kill(s, node);
@@ -76,8 +76,13 @@ static void do_power_off(struct sim *s) {
         sim_at(s, s->now, on_blackout)->a = more ? BLACKOUT_TRIES : 0;
         return;
     }
-    usec_t duration = sim_between(&s->rng, 100 * USEC_MS, s->swarm.outage_max);
-    node_power_off(s, (int)rng_below(&s->rng, (uint64_t)s->nodes_count), duration);
+    int node = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
+    if (more && sim_chance(&s->rng, 5000)) {
+        sim_count(s, RARE_volume_dropped);
+        node_drop_volume(s, node);
+        return;
+    }
+    node_power_off(s, node, sim_between(&s->rng, 100 * USEC_MS, s->swarm.outage_max));
 }
 
 static void do_freeze(struct sim *s) {

@@ -18,6 +18,7 @@ struct confirmed { /* by one process for one partition */
     uint64_t promise, last;
     uint64_t needed, needed_epoch; /* what was committed when it was marked as damaged */
     bool whole;                    /* marked so since then */
+    uint64_t last_written;         /* like `last`, with durability written, and only since the start */
     uint64_t installed; /* number of the first sync that includes the last installed snapshot */
 };
 
@@ -60,6 +61,8 @@ void kept_stored(struct process *p, uint64_t partition, uint64_t last) {
     const struct box *b = clients_box_of(p->sim, partition);
     if (last > a->last && b && b->settings.durability == DURABILITY_SYNCED)
         a->last = last;
+    if (last > a->last_written && b && b->settings.durability == DURABILITY_WRITTEN)
+        a->last_written = last;
 }
 
 void kept_promised(struct process *p, uint64_t partition, uint64_t epoch) {
@@ -84,12 +87,28 @@ static bool may_be_damaged(struct process *p, uint64_t partition) {
     return l->losses_count || l->recovered || power_may_lose(p->sim, partition);
 }
 
+/* With durability written, a replica that has lost confirmed entries must suspect that. One that was only
+ * killed or stopped must not. */
+static void check_tail(struct process *p, const struct journal_partition *jp, uint64_t last_confirmed) {
+    bool suspects = replica_suspect_tail(true, jp->boot, history_boot(shard_logs(p), true), jp->last_index);
+    bool has_lost = jp->last_index < last_confirmed;
+    if (has_lost)
+        sim_count(p->sim, RARE_confirmed_tail_lost);
+    if (has_lost && !suspects)
+        sim_violation(p->sim, "durable", "p%d: %s has lost confirmed entries, but counts as complete",
+                      (int)jp->id, p->name);
+    if (suspects && !p->had_lost_writes && !may_be_damaged(p, jp->id))
+        sim_violation(p->sim, "live", "p%d: %s suspects its log without a reason", (int)jp->id, p->name);
+}
+
 static void check_partition(struct process *p, uint64_t partition) {
     struct journal_partition jp = {0};
     struct confirmed *a = confirmed(p, partition);
     bool known = journal_get(p->journal, partition, &jp);
     bool deleted = check_log(p->sim, partition)->deleted; /* and its promises with it */
     bool damaged = jp.damaged || (!known && journal_suspect(p->journal, partition));
+    uint64_t last_written = a->last_written;
+    a->last_written = 0;
     if (deleted)
         return;
     if (damaged && !may_be_damaged(p, partition))
@@ -102,6 +121,8 @@ static void check_partition(struct process *p, uint64_t partition) {
                       (int)partition, p->name, (unsigned long long)a->promise,
                       (unsigned long long)jp.promise);
     a->installed = 0;
+    if (last_written && !jp.dropped)
+        check_tail(p, &jp, last_written);
     if (jp.dropped)
         a->last = 0;
     else if (jp.last_index < a->last)
@@ -140,6 +161,7 @@ static const char *broken_rule(struct process *p, const struct partition *at, co
         a->needed = l->applied;
         a->needed_epoch = l->active_epoch;
         a->whole = false;
+        a->last_written = 0;
         return may_be_damaged(p, at->id) ? NULL : "stops counting, but has its identifiers and promises";
     case REPLICA_REPORT_DAMAGED:
         return jp.damaged || a->whole || replica_tail_suspect(at->replica) ? NULL : "would forget its damage";
@@ -170,6 +192,7 @@ void kept_dropped(struct process *p, uint64_t partition) {
     if (!is_checked(p, partition))
         return;
     confirmed(p, partition)->last = 0;
+    confirmed(p, partition)->last_written = 0;
     confirmed(p, partition)->installed = 0;
 }
 
@@ -178,6 +201,8 @@ void kept_truncated(struct process *p, uint64_t partition, uint64_t index) {
         return;
     struct confirmed *a = confirmed(p, partition);
     const struct partition *at = shard_partition(p, partition);
+    if (a->last_written > index)
+        a->last_written = index;
     if (at && replica_damaged(at->replica))
         return; /* a leader replaces what it cannot trust; see inventory.c */
     if (a->last > index)
@@ -194,6 +219,8 @@ void kept_repaired(struct process *p, uint64_t partition) {
         return;
     struct confirmed *a = confirmed(p, partition);
     uint64_t last = replica_last_index(shard_partition(p, partition)->replica);
+    if (a->last_written > last)
+        a->last_written = last;
     if (a->last > last)
         a->last = last;
 }
@@ -208,6 +235,7 @@ void kept_install_started(struct process *p, uint64_t partition) {
     if (!is_checked(p, partition))
         return;
     confirmed(p, partition)->last = 0;
+    confirmed(p, partition)->last_written = 0;
     confirmed(p, partition)->installed = p->syncs_begun + 1;
 }
 

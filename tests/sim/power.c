@@ -68,6 +68,7 @@ static bool written(struct sim *s, uint64_t partition) {
 
 /* Called before the processes end, because they know the newest records. */
 void power_lost(struct sim *s, struct process *p) {
+    p->had_lost_writes = true;
     for (uint64_t k = 1; p->kind == PROCESS_SHARD && k <= s->partitions_max; k++) {
         if (s->sites || !written(s, k))
             continue;

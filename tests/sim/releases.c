@@ -101,7 +101,7 @@ static void on_replace(struct sim *s, struct event *e) {
     }
     if (s->now < n->stop_deadline && !p->finished)
         return; /* it hands over its partitions, as before any stop */
-    process_kill(p, "replaced by another release");
+    process_exit(p, "replaced by another release", 0);
     if (p->kind == PROCESS_CONTROLLER && s->swarm.interval[FAULT_go_back] && !s->faults_over &&
         some_older_node(s) < 0)
         releases_downgrade(s); /* the last possible time: the cluster is about to commit the new level */

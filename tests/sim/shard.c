@@ -186,6 +186,11 @@ void disk_close(struct shard_process *shard) {
     (void)shard; /* world.c frees the journal when the process ends */
 }
 
+void shard_record_stop(struct process *p) {
+    history_stop(&p->shard->shard.logs, process_now(p));
+    journal_flush(p->journal);
+}
+
 void disk_time_syncs(struct shard_process *shard) {
 }
 

@@ -124,9 +124,12 @@ struct process {
     usec_t copied_at;       /* when it last wrote a batch that it had missed */
     usec_t damaged_at;      /* when a fault last damaged bytes of its disk; 0: never */
     bool has_hidden_damage; /* its next start may miss identifiers or promises */
+    bool had_lost_writes;   /* at any time: a power failure, a dropped volume or a failed write */
+    bool runs_jobs;         /* of its journal, at this moment */
+    bool job_failed;        /* its unsynced writes are lost when it ends */
     bool had_hidden_damage; /* at any time, on this disk */
-    usec_t deposed_since;   /* a controller leads although a newer epoch is active, by its clock; 0: it does not */
-    uint64_t disk_failures; /* storage failures; each may have lost unsynced writes */
+    usec_t
+        deposed_since; /* a controller leads although a newer epoch is active, by its clock; 0: it does not */
 
     union { /* depends on `kind` */
         struct shard_process *shard;
@@ -359,6 +362,8 @@ usec_t process_now(const struct process *p);
 usec_t process_wall(const struct process *p);
 void process_schedule_turn(struct process *p);
 void process_start(struct process *p);
+/* Ends a process that was asked to stop: cleanly if it has finished. duration 0: it restarts soon. */
+void process_exit(struct process *p, const char *reason, usec_t duration);
 void process_kill(struct process *p, const char *reason); /* it restarts automatically while its node is on */
 void process_free(struct process *p);
 void process_freeze(struct process *p, usec_t duration);
@@ -368,7 +373,10 @@ void node_return(struct sim *s, int node);
 void node_kill(struct sim *s, int node);
 void node_stop(struct sim *s, int node); /* stops.c */
 uint64_t node_run(const struct sim *s, int node);
-uint64_t process_boot(const struct process *p); /* changes with every power failure or storage failure */
+uint64_t process_boot(const struct process *p); /* changes with every power failure */
+/* The node's processes end, and its volume is mounted again without the unsynced writes. There is no reboot.
+ */
+void node_drop_volume(struct sim *s, int node);
 
 struct process *sim_controller(struct sim *s, int node);
 struct process *sim_shard(struct sim *s, int node, int index);
@@ -408,6 +416,7 @@ bool process_has_events(const struct process *p); /* from the supervisor */
 struct process *child_process(const struct child *child);
 
 /* ---- shard.c ---- */
+void shard_record_stop(struct process *p);
 void shard_synced(struct process *p, uint64_t ticket);
 void shard_written(struct process *p, uint64_t ticket);
 void shard_configure(struct process *p); /* sets the parameters of the seed and the hooks of the checker */

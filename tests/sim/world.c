@@ -233,7 +233,10 @@ static void start_jobs(struct process *p);
 
 static void on_disk_synced(struct sim *s, struct event *e) {
     struct process *p = e->process;
-    (void)s;
+    if (p->storage_failed) {
+        process_kill(p, "a sync failed");
+        return;
+    }
     mem_disk_sync_deferred(p->disk);
     p->syncing = false;
     p->syncs_done = p->syncs_begun;
@@ -255,18 +258,20 @@ static void on_disk_written(struct sim *s, struct event *e) {
     struct process *p = e->process;
     struct journal_job *jobs = p->running;
     p->running = NULL;
+    p->syncing = true;
     mem_disk_defer(p->disk, true);
+    p->runs_jobs = true;
     journal_run(jobs);
+    p->runs_jobs = false;
     mem_disk_defer(p->disk, false);
-    if (p->storage_failed) {
+    p->job_failed = p->storage_failed;
+    if (p->job_failed)
         sim_count(s, FAULT_disk_error);
-        power_lost(s, p);
+    bool waits_for_sync = p->written_posted && !p->synced_posted;
+    if (p->storage_failed && !waits_for_sync) {
         process_kill(p, "storage failed");
-        p->disk_failures++;
-        mem_disk_crash(p->disk, &s->rng); /* after a failed sync, the page cache cannot be trusted */
         return;
     }
-    p->syncing = true;
     sim_at_process(p, (usec_t)e->a, on_disk_synced);
     if (p->written_posted && p->kind == PROCESS_SHARD) {
         shard_written(p, p->written_ticket);
@@ -311,7 +316,7 @@ static void process_written(void *ctx, uint64_t ticket) {
 }
 
 uint64_t process_boot(const struct process *p) {
-    return (p->sim->nodes[p->node].boots + 1) << 32 | (p->disk_failures + 1);
+    return (p->sim->nodes[p->node].boots + 1) << 32 | 1;
 }
 
 static void on_exit_for_storage(struct sim *s, struct event *e) {
@@ -324,7 +329,11 @@ static void on_exit_for_storage(struct sim *s, struct event *e) {
 static void process_fatal(void *ctx, const char *text) {
     struct process *p = ctx;
     sim_trace(p->sim, "%s storage: %s", p->name, text);
-    p->storage_failed = p->finished = true;
+    p->storage_failed = true;
+    if (p->runs_jobs) /* the process may confirm written entries before it learns that their sync has failed
+                       */
+        return;
+    p->finished = true;
     struct event *e = sim_at(p->sim, p->sim->now, on_exit_for_storage);
     e->ptr = p;
     e->a = p->incarnation;
@@ -378,8 +387,10 @@ static void stop_jobs(struct process *p, bool power) {
     p->running = p->queued = NULL;
     if (jobs && sim_chance(&p->sim->rng, 6000)) {
         struct journal_job *rest = journal_job_unlink(jobs);
+        bool had_cache_mark = *mem_disk_cache_mark(p->disk);
         mem_disk_fail_after(p->disk, (int)sim_between(&p->sim->rng, 1, 4));
         journal_run(jobs);
+        *mem_disk_cache_mark(p->disk) = had_cache_mark; /* that failure only stands for the process's end */
         mem_disk_fail_after(p->disk, 0);
         if (power)
             sim_count(p->sim, FAULT_torn_write);
@@ -444,6 +455,10 @@ void process_start(struct process *p) {
 }
 
 static void process_end(struct process *p, bool power) {
+    bool loses_writes = p->job_failed; /* after a failed sync, the page cache cannot be trusted */
+    p->job_failed = false;
+    if (loses_writes)
+        power_lost(p->sim, p);
     if (!is_twin(p))
         inventory_update_shard(p);
     if (p->journal)
@@ -451,6 +466,8 @@ static void process_end(struct process *p, bool power) {
     role_end(p, power);
     if (p->journal)
         journal_abandon(p->journal);
+    if (loses_writes)
+        mem_disk_lose_writes(p->disk, &p->sim->rng);
     p->journal = NULL;
     p->up = false;
     p->down_at = p->sim->now;
@@ -470,6 +487,28 @@ static void kill_for(struct process *p, const char *reason, usec_t duration) {
 
 void process_kill(struct process *p, const char *reason) {
     kill_for(p, reason, 0);
+}
+
+/* Writes and syncs all that the journal has submitted, as its thread does before it ends. */
+static void finish_jobs(struct process *p) {
+    struct journal_job *jobs = p->running ? journal_job_link(p->running, p->queued) : p->queued;
+    p->running = p->queued = NULL;
+    mem_disk_sync_deferred(p->disk);
+    p->runs_jobs = true;
+    if (jobs)
+        journal_run(jobs);
+    p->runs_jobs = false;
+    p->job_failed = p->storage_failed;
+}
+
+void process_exit(struct process *p, const char *reason, usec_t duration) {
+    bool disk_works = !p->storage_failed && p->stalled_until <= p->sim->now;
+    if (p->up && p->finished && p->kind == PROCESS_SHARD && disk_works) {
+        sim_count(p->sim, RARE_clean_stop);
+        shard_record_stop(p);
+        finish_jobs(p);
+    }
+    kill_for(p, reason, duration);
 }
 
 void process_kill_for(struct process *p, const char *reason, usec_t duration) {
@@ -555,8 +594,19 @@ void node_kill(struct sim *s, int node) {
     }
 }
 
+void node_drop_volume(struct sim *s, int node) {
+    sim_trace(s, "%s loses its volume", s->nodes[node].name);
+    for (int i = 0; i < s->shards_per_node; i++)
+        power_lost(s, sim_shard(s, node, i));
+    node_kill(s, node);
+    for (int i = 0; i < s->processes_count; i++)
+        if (s->processes[i].node == node && s->processes[i].disk)
+            mem_disk_crash(s->processes[i].disk, &s->rng);
+}
+
 void process_free(struct process *p) {
     inventory_forget(p); /* the other disks may be freed already, so nothing can be compared */
+    p->job_failed = false;
     if (p->up)
         process_end(p, false);
     if (p->disk)

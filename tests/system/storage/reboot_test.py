@@ -7,6 +7,8 @@ import uuid
 
 import harness
 import earlier
+import faulty_storage
+import file_systems
 import network
 import small_disks
 
@@ -98,6 +100,54 @@ class Single(Machines):
         self.expect_messages()
         self.expect_no_alarm(node)
 
+    def test_only_a_dropped_volume_counts_as_a_power_cut(self):
+        harness.allow(r'n1 \S+ exit \d+')
+        for kind in file_systems.KINDS:
+            with self.subTest(kind):
+                node, = self.form(1)
+                volume = small_disks.mount_image(node, kind=kind)
+                node.prefix = ['unshare', '--mount']  # as in a container, each start has new mounts
+                self.fill()
+                node.stop()
+                volume.remount()
+                node.start()
+                node.kill()
+                node.start()
+                self.expect_messages()
+                self.expect_no_alarm(node)
+                volume.lose_power()
+                node.kill()
+                volume.remount()
+                node.start()
+                self.expect_suspect(node)
+                node.cli('publish q three')
+                node.stop()
+
+    def test_failed_sync_counts_as_a_power_cut_also_for_the_next_supervisor(self):
+        harness.allow(r'n1 shard/0 exit \d+')
+        node, = self.form(1)
+        storage = faulty_storage.Storage(node, 'shard-0')
+        self.fill()
+        storage.set(syncs=faulty_storage.FAIL)
+        node.cli('publish q three --timeout 1s', check=False)
+        harness.until(lambda: 'cannot sync' in node.log(), 'the failure')
+        node.kill()
+        storage.set()
+        node.start()
+        self.expect_suspect(node)
+
+    def test_kills_between_releases_are_no_power_cuts(self):
+        earlier.V0_6.build()
+        node, = self.form(1, program=earlier.V0_6.mailroomd)
+        self.fill()
+        for program, body in (harness.MAILROOMD, 'three'), (earlier.V0_6.mailroomd, 'four'):
+            node.kill()
+            node.program = program
+            node.start()
+            node.cli('publish q', body)
+        self.expect_messages('three', 'four')
+        self.expect_no_alarm(node)
+
     def power_cut_under(self, release):
         release.build()
         node, = self.form(1, program=release.mailroomd)
@@ -148,6 +198,18 @@ class Three(Machines):
         boot(n2)
         harness.until(lambda: 'caught up with the cluster' in n2.log(), 'the readiness of n2')
         self.expect_messages()
+        self.expect_no_alarm(n2)
+
+    def test_majority_serves_after_all_were_killed(self):
+        n1, n2, _ = self.cluster.nodes
+        self.cluster.kill()
+        n1.start()
+        n2.start()
+        self.expect_messages()
+        n2.kill()
+        n2.start()
+        n1.cli('publish q three')
+        self.expect_no_alarm(n1)
         self.expect_no_alarm(n2)
 
     def test_wait_after_a_power_cut_is_explained_and_outlasts_a_clean_reboot(self):

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-/* When the record of a clean stop makes a log complete under the next boot. */
+/* Whether a log counts as complete after a clean stop, a crash, or the loss of the kernel's cache. */
 #include <criterion/criterion.h>
+#include <errno.h>
 
 #include "rlog/rlog.h"
 #include "tests/unit/journal/rig.h"
@@ -83,5 +84,78 @@ Test(clean_stop, covers_a_log_that_has_caught_up_after_it_was_set_back) {
     journal_write_boot(rig->journal, LOG, history_boot(&logs, true));
     stop();
     start(2);
+    cr_assert(is_complete());
+}
+
+TestSuite(cache_mark, .init = begin, .fini = end);
+
+static void unmount(void) {
+    *mem_disk_cache_mark(rig->disk) = false;
+}
+
+static void sync_history(void) {
+    rlogs_flush(&logs);
+    rig_run(rig);
+    history_turn(&logs, 0);
+}
+
+Test(cache_mark, outlasts_a_crash) {
+    rig_abandon(rig);
+    start(1);
+    cr_assert(is_complete());
+}
+
+Test(cache_mark, is_not_needed_after_a_clean_stop) {
+    stop();
+    unmount();
+    start(1);
+    rig_abandon(rig);
+    start(1);
+    cr_assert(is_complete());
+}
+
+Test(cache_mark, returns_only_when_the_suspicion_is_synced) {
+    rig_abandon(rig);
+    unmount();
+    start(1);
+    cr_assert_not(is_complete());
+    rig_abandon(rig);
+    start(1);
+    cr_assert_not(is_complete());
+    sync_history();
+    cr_assert(*mem_disk_cache_mark(rig->disk));
+    stop();
+    start(1);
+    cr_assert_not(is_complete());
+}
+
+Test(cache_mark, ends_with_a_failed_sync) {
+    rig_entry(rig, LOG, 1, 2, 50);
+    mem_disk_fail_after(rig->disk, 2);
+    rig_sync(rig);
+    cr_assert_eq(rig->failures, 1);
+    rig_abandon(rig);
+    mem_disk_fail_after(rig->disk, 0);
+    start(1);
+    cr_assert_not(is_complete());
+}
+
+static int refuse(struct disk *disk, struct disk_lock *lock, bool is_set) {
+    return EPERM;
+}
+
+Test(cache_mark, is_not_missed_where_it_could_not_be_set) {
+    struct disk *disk = mem_disk_disk(rig->disk), usual = *disk;
+    stop();
+    unmount();
+    disk->set_cache_mark = refuse;
+    start(1);
+    sync_history();
+    rig_abandon(rig);
+    start(1);
+    cr_assert(is_complete());
+    rig_abandon(rig);
+    *disk = usual;
+    start(1);
     cr_assert(is_complete());
 }
