@@ -203,8 +203,8 @@ static bool change_start(struct control *c, struct watch *w, const struct placem
      * have to move a second time. The change follows at the next plan. */
     for (uint32_t i = 0; i < set->count && !leads && !replica_set_has(set, r->leader); i++) {
         member_t heir = set->members[i];
-        if (!replica_set_has(&r->current, heir) ||
-            !control_fitness(c, FIT_TO_INHERIT, heir, w->partition).allowed)
+        struct fitness fitness = control_fitness(c, FIT_TO_LEAD, heir, w->partition);
+        if (!replica_set_has(&r->current, heir) || !fitness.allowed || fitness.choice != CHOICE_FIRST)
             continue;
         bool started = move_for_step(c, w, heir, step, now, fx);
         if (started)
