@@ -191,7 +191,7 @@ static uint64_t preference(const struct control *c, const struct op *op, const s
     if (m == op->target)
         return 0;
     conditions_t conditions = control_conditions(c, m, op->watch->partition, c->now);
-    struct fitness fitness = fitness_for(FIT_TO_WIN, conditions);
+    struct fitness fitness = fitness_for(FIT_TO_LEAD, conditions);
     bool keeps_leader = stays && op->kind != OP_MOVE && !op->hand_over;
     if (m == r->leader && keeps_leader && fitness_for(FIT_TO_STAY, conditions).allowed)
         return 1;

@@ -11,8 +11,7 @@
 #include <stdint.h>
 
 enum duty {
-    FIT_TO_LEAD,    /* The shard may become a leader. */
-    FIT_TO_WIN,     /* The replica may win a seal among equal logs. */
+    FIT_TO_LEAD,    /* The shard may become a leader. A seal takes even a barred one if it must. */
     FIT_TO_STAY,    /* The leader keeps its role in a seal, if no log is longer. */
     FIT_TO_RECEIVE, /* Placement may give the node replicas and leaders, on shards that are fit to lead. */
     FIT_TO_COMMIT,  /* The replica counts for the majority that a stuck leader hands over to. */
@@ -23,29 +22,29 @@ enum duty {
 };
 
 /* clang-format off */
-/*                    LEAD    WIN     STAY    RECEIVE COMMIT  COVER   RELIEVE REMAIN */
+/*                    LEAD    STAY    RECEIVE COMMIT  COVER   RELIEVE REMAIN */
 #define MEMBER_CONDITIONS(X) \
-    X(DOWN,           NO,     NO,     YES,    YES,    NO,     YES,    NO,     NO)  /* dead, gone or unknown */ \
-    X(SUSPECT,        NO,     NO,     YES,    YES,    NO,     YES,    YES,    YES) /* silent for a timeout */ \
-    X(LEAVING,        NO,     NO,     NO,     YES,    YES,    YES,    YES,    YES) /* about to stop */ \
-    X(FAILED,         AVOID,  AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* as a leader, recently */ \
-    X(FULL,           AVOID,  AVOID,  YES,    LAST,   YES,    YES,    YES,    YES) /* the shard's disk */ \
-    X(STALLED,        YES,    YES,    YES,    YES,    NO,     NO,     NO,     YES) /* the shard's disk */ \
-    X(FOLDER_GONE,    YES,    YES,    YES,    YES,    NO,     NO,     NO,     YES) /* the shard's data folder */ \
-    X(ANY_WAITS,      AVOID,  AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* a needed copy lacks room */ \
-    X(ANY_STOPPED,    AVOID,  AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* a copy, after crashes */ \
-    X(NODE_DOWN,      YES,    YES,    YES,    NO,     YES,    YES,    NO,     YES) /* dead or unknown */ \
-    X(NODE_SUSPECT,   YES,    YES,    YES,    NO,     YES,    YES,    YES,    YES) /* see detector.h */ \
-    X(NODE_DRAINED,   YES,    YES,    YES,    NO,     YES,    YES,    NO,     YES) /* or removed */ \
-    X(NODE_SICK,      AVOID,  AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* its heartbeats are late */ \
-    X(NODE_WAITS,     YES,    YES,    YES,    YES,    YES,    NO,     YES,    YES) /* a voting copy lacks room */ \
-    X(NODE_BEHIND,    YES,    YES,    YES,    YES,    YES,    NO,     YES,    YES) /* or not fully linked */ \
-    X(COPY_IN_REPAIR, YES,    YES,    YES,    YES,    NO,     YES,    YES,    YES) /* from DAMAGED to MENDED */ \
-    X(COPY_FLAWED,    YES,    YES,    YES,    YES,    YES,    NO,     YES,    YES) /* damage or lasting holes */ \
-    X(COPY_NO_DISK,   YES,    YES,    YES,    YES,    NO,     YES,    YES,    YES) /* waits for disk space */ \
-    X(COPY_NO_MEMORY, YES,    YES,    YES,    YES,    NO,     YES,    YES,    NO)  /* waits for memory */ \
-    X(COPY_STOPPED,   YES,    YES,    YES,    YES,    NO,     NO,     YES,    NO)  /* after crashes */ \
-    X(COPY_CRASHED,   YES,    LAST,   NO,     YES,    YES,    YES,    YES,    YES) /* only this node, recently */
+    X(DOWN,           NO,     YES,    YES,    NO,     YES,    NO,     NO)  /* dead, gone or unknown */ \
+    X(SUSPECT,        NO,     YES,    YES,    NO,     YES,    YES,    YES) /* silent for a timeout */ \
+    X(LEAVING,        NO,     NO,     YES,    YES,    YES,    YES,    YES) /* about to stop */ \
+    X(FAILED,         AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* as a leader, recently */ \
+    X(FULL,           AVOID,  YES,    LAST,   YES,    YES,    YES,    YES) /* the shard's disk */ \
+    X(STALLED,        YES,    YES,    YES,    NO,     NO,     NO,     YES) /* the shard's disk */ \
+    X(FOLDER_GONE,    YES,    YES,    YES,    NO,     NO,     NO,     YES) /* the shard's data folder */ \
+    X(ANY_WAITS,      AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* a needed copy lacks room */ \
+    X(ANY_STOPPED,    AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* a copy, after crashes */ \
+    X(NODE_DOWN,      YES,    YES,    NO,     YES,    YES,    NO,     YES) /* dead or unknown */ \
+    X(NODE_SUSPECT,   YES,    YES,    NO,     YES,    YES,    YES,    YES) /* see detector.h */ \
+    X(NODE_DRAINED,   YES,    YES,    NO,     YES,    YES,    NO,     YES) /* or removed */ \
+    X(NODE_SICK,      AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* its heartbeats are late */ \
+    X(NODE_WAITS,     YES,    YES,    YES,    YES,    NO,     YES,    YES) /* a voting copy lacks room */ \
+    X(NODE_BEHIND,    YES,    YES,    YES,    YES,    NO,     YES,    YES) /* or not fully linked */ \
+    X(COPY_IN_REPAIR, YES,    YES,    YES,    NO,     YES,    YES,    YES) /* from DAMAGED to MENDED */ \
+    X(COPY_FLAWED,    YES,    YES,    YES,    YES,    NO,     YES,    YES) /* damage or lasting holes */ \
+    X(COPY_NO_DISK,   YES,    YES,    YES,    NO,     YES,    YES,    YES) /* waits for disk space */ \
+    X(COPY_NO_MEMORY, YES,    YES,    YES,    NO,     YES,    YES,    NO)  /* waits for memory */ \
+    X(COPY_STOPPED,   YES,    YES,    YES,    NO,     NO,     YES,    NO)  /* after crashes */ \
+    X(COPY_CRASHED,   LAST,   NO,     YES,    YES,    YES,    YES,    YES) /* only this node, recently */
 /* clang-format on */
 
 enum condition_row {
