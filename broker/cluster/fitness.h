@@ -29,8 +29,8 @@ enum duty {
     X(LEAVING,        NO,     NO,     YES,    YES,    YES,    YES,    YES) /* about to stop */ \
     X(FAILED,         AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* as a leader, recently */ \
     X(FULL,           AVOID,  YES,    LAST,   YES,    YES,    YES,    YES) /* the shard's disk */ \
-    X(STALLED,        YES,    YES,    YES,    NO,     NO,     NO,     YES) /* the shard's disk */ \
-    X(FOLDER_GONE,    YES,    YES,    YES,    NO,     NO,     NO,     YES) /* the shard's data folder */ \
+    X(STALLED,        AVOID,  YES,    AVOID,  NO,     NO,     NO,     YES) /* the shard's disk */ \
+    X(FOLDER_GONE,    AVOID,  YES,    AVOID,  NO,     NO,     NO,     YES) /* the shard's data folder */ \
     X(ANY_WAITS,      AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* a needed copy lacks room */ \
     X(ANY_STOPPED,    AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* a copy, after crashes */ \
     X(NODE_DOWN,      YES,    YES,    NO,     YES,    YES,    NO,     YES) /* dead or unknown */ \
