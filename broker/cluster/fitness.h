@@ -39,11 +39,11 @@ enum duty {
     X(NODE_SICK,      AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* its heartbeats are late */ \
     X(NODE_WAITS,     YES,    YES,    YES,    YES,    NO,     YES,    YES) /* a voting copy lacks room */ \
     X(NODE_BEHIND,    YES,    YES,    YES,    YES,    NO,     YES,    YES) /* or not fully linked */ \
-    X(COPY_IN_REPAIR, YES,    YES,    YES,    NO,     YES,    YES,    YES) /* from DAMAGED to MENDED */ \
-    X(COPY_FLAWED,    YES,    YES,    YES,    YES,    NO,     YES,    YES) /* damage or lasting holes */ \
-    X(COPY_NO_DISK,   YES,    YES,    YES,    NO,     YES,    YES,    YES) /* waits for disk space */ \
-    X(COPY_NO_MEMORY, YES,    YES,    YES,    NO,     YES,    YES,    NO)  /* waits for memory */ \
-    X(COPY_STOPPED,   YES,    YES,    YES,    NO,     NO,     YES,    NO)  /* after crashes */ \
+    X(COPY_IN_REPAIR, AVOID,  YES,    YES,    NO,     YES,    YES,    YES) /* from DAMAGED to MENDED */ \
+    X(COPY_FLAWED,    AVOID,  YES,    YES,    YES,    NO,     YES,    YES) /* damage or lasting holes */ \
+    X(COPY_NO_DISK,   AVOID,  YES,    YES,    NO,     YES,    YES,    YES) /* waits for disk space */ \
+    X(COPY_NO_MEMORY, AVOID,  YES,    YES,    NO,     YES,    YES,    NO)  /* waits for memory */ \
+    X(COPY_STOPPED,   AVOID,  YES,    YES,    NO,     NO,     YES,    NO)  /* after crashes */ \
     X(COPY_CRASHED,   LAST,   NO,     YES,    YES,    YES,    YES,    YES) /* only this node, recently */
 /* clang-format on */
 
