@@ -24,8 +24,8 @@ enum duty {
 /* clang-format off */
 /*                    LEAD    STAY    RECEIVE COMMIT  COVER   RELIEVE REMAIN */
 #define MEMBER_CONDITIONS(X) \
-    X(DOWN,           NO,     YES,    YES,    NO,     YES,    NO,     NO)  /* dead, gone or unknown */ \
-    X(SUSPECT,        NO,     YES,    YES,    NO,     YES,    YES,    YES) /* silent for a timeout */ \
+    X(DOWN,           NO,     YES,    YES,    NO,     NO,     NO,     NO)  /* dead, gone or unknown */ \
+    X(SUSPECT,        NO,     YES,    YES,    NO,     NO,     YES,    YES) /* silent for a timeout */ \
     X(LEAVING,        NO,     NO,     YES,    YES,    YES,    YES,    YES) /* about to stop */ \
     X(FAILED,         AVOID,  YES,    AVOID,  YES,    YES,    YES,    YES) /* as a leader, recently */ \
     X(FULL,           AVOID,  YES,    LAST,   YES,    YES,    YES,    YES) /* the shard's disk */ \
