@@ -47,6 +47,26 @@ enum duty {
     X(COPY_CRASHED,   LAST,   NO,     YES,    YES,    YES,    YES,    YES) /* only this node, recently */
 /* clang-format on */
 
+/*
+ * Why the columns differ:
+ *
+ * LEAD     Trouble only lowers the rank, because a poor leader is better than none. After a crash, any other
+ *          leader shows whether the machine or the data is to blame. A drained node is healthy, and a shard
+ *          leads without its node's controller.
+ * STAY     A new leader disturbs clients. A hand-over replaces a leader in trouble, at a limited pace.
+ * RECEIVE  The choice is for long, so the node must be up and staying. One shard that is down leaves the
+ *          others. A full disk comes last, because a new mailbox could take no message there.
+ * COMMIT   Only storing the next entry matters. A copy with holes can do that, and so can a full disk until
+ *          the copy waits. Other damage shows as COPY_IN_REPAIR.
+ * COVER    A wrong yes stops partitions, so old entries must be readable too, and the whole node current.
+ *          Every controller answers, so nothing counts that only the leading one knows. The rows NODE_WAITS
+ *          and NODE_BEHIND include waiting copies and absent nodes.
+ * RELIEVE  A suspect counts, or one late heartbeat would end the verdict on the sick node. A drained node
+ *          takes no work. Single partitions are left to COMMIT.
+ * REMAIN   A no refuses an operator's command, and the old replica stays until the new set is active. So
+ *          trouble that may pass is no obstacle. A copy gets more disk space once its majority needs it.
+ */
+
 enum condition_row {
 #define X(name, ...) CONDITION_ROW_##name,
     MEMBER_CONDITIONS(X)
