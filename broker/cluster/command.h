@@ -116,7 +116,7 @@ struct record_change {
     uint64_t partition;
     uint64_t base_version;
     struct replica_record record;
-    bool lossy; /* mailbox recover --accept-loss: any set is allowed */
+    bool lossy; /* any sets are allowed: to accept a loss, or to activate survivors (control_seal.c) */
 };
 
 struct drop_done {

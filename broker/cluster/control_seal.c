@@ -14,9 +14,10 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "testing/mutation.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
+#include "testing/mutation.h"
 
 /* ---- requests ---- */
 
@@ -242,6 +243,29 @@ static bool may_deliver(const struct control *c, const struct op *op, const stru
     return op->watch->led_epoch != r->epoch && !detector_refused_since(c->d, r->leader, op->majority_at);
 }
 
+/* Whether each commit of the even set is known to be on a majority of its survivors, as set_grant assumes. A
+ * log that is not behind the best one has all commits, and less than half of the set can lack any one. */
+static bool survivors_suffice(const struct op *op, const struct replica_set *set,
+                              const struct replica_set *left, const struct vote *best) {
+    uint32_t may_lack = 0;
+    for (uint32_t i = 0; i < left->count; i++) {
+        const struct vote *vote = granted_by(op, left->members[i]);
+        may_lack += !vote || log_compare(vote, best) < 0;
+    }
+    return MIN(may_lack, set->count / 2 - 1) * 2 < left->count;
+}
+
+/* The old set for the survivors' activation. Without one replaced member, the even set still has each commit
+ * on a majority, and its running half is a majority too. */
+static struct replica_set without_one_replaced(struct replica_set set, const struct replica_set *left) {
+    uint32_t at = 0;
+    while (replica_set_has(left, set.members[at]))
+        at++;
+    set.members[at] = set.members[--set.count];
+    set.members[set.count] = 0;
+    return set;
+}
+
 static void decide(struct control *c, struct op *op, enum verdict v, usec_t now) {
     const struct replica_record *r = &control_partition(c, op->watch)->record;
     struct replica_record next = {.epoch = op->epoch, .current = r->current, .learners = {0}};
@@ -263,6 +287,11 @@ static void decide(struct control *c, struct op *op, enum verdict v, usec_t now)
     }
     const struct vote *best = pick(c, op, r, &next.current, &next.previous);
     CHECK(best);
+    bool survivors_lag = v == VERDICT_SURVIVORS && !survivors_suffice(op, &r->current, &next.current, best);
+    if (survivors_lag) {
+        next.activating = true;
+        next.previous = without_one_replaced(r->current, &next.current);
+    }
     next.leader = best->member;
     next.last_epoch = best->last_epoch;
     next.last_index = best->last_index;
@@ -273,7 +302,7 @@ static void decide(struct control *c, struct op *op, enum verdict v, usec_t now)
     c->ready[c->ready_count++] = (struct record_change){.partition = op->watch->partition,
                                                         .base_version = op->base_version,
                                                         .record = next,
-                                                        .lossy = op->kind == OP_RECOVER};
+                                                        .lossy = op->kind == OP_RECOVER || survivors_lag};
     op->stage = STAGE_COMMIT;
     op->tag = 0;
     op->deadline = now + control_wait(c, CONTROL_PROPOSE_US);

@@ -425,8 +425,8 @@ static void apply_subscription_change(struct apply *a, const struct command *c) 
 
 /* ---- partitions ---- */
 
-/* Whether `next` is the half of an even set whose other members are lost for good. It has everything
- * that was committed, because a commit needs more than half. */
+/* Whether `next` is the half of an even set whose other members are lost for good. Each commit is on one
+ * of them. The seal has checked that it is on enough of them (control_seal.c). */
 static bool survivors(const struct metadata *m, const struct replica_set *was,
                       const struct replica_set *next) {
     for (uint32_t i = 0; i < next->count; i++)
