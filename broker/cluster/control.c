@@ -346,7 +346,8 @@ void control_member(struct control *c, member_t member, enum detector_health hea
         if (w->op)
             continue;
         const struct metadata_partition *p = control_partition(c, w);
-        if (w->blocked || p->record.leader == member || (p->record.activating && !usable))
+        bool half_runs = replica_set_has(&p->record.current, member) && seal_by_half(c, &p->record);
+        if (w->blocked || half_runs || p->record.leader == member || (p->record.activating && !usable))
             control_review(c, w, now, fx);
     }
     c->plan_wanted = true;
