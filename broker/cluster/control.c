@@ -357,15 +357,6 @@ void control_member(struct control *c, member_t member, enum detector_health hea
 
 /* ---- replies and reports ---- */
 
-void control_on_seal_reply(struct control *c, uint64_t partition, const struct replica_seal_reply *m,
-                           bool unknown, usec_t now, struct control_effects *fx) {
-    struct watch *w = c->running ? watch_of(c, partition) : NULL;
-    if (w && w->op)
-        seal_on_reply(c, w->op, m, unknown, now, fx);
-    else if (w && m->promise > w->promise_seen)
-        w->promise_seen = m->promise;
-}
-
 static void on_lifetime(struct control *c, const struct metadata_partition *p, bool over,
                         struct control_effects *fx) {
     const struct metadata_mailbox *b = metadata_mailbox(c->m, p->mailbox);
@@ -417,6 +408,15 @@ static void on_superseded(struct control *c, struct watch *w, uint64_t promise, 
     else if (op && (op->stage == STAGE_HOLD || op->stage == STAGE_LEARN))
         change_suspend(c, op, "a replica has promised a newer epoch", now, fx);
     control_review(c, w, now, fx);
+}
+
+void control_on_seal_reply(struct control *c, uint64_t partition, const struct replica_seal_reply *m,
+                           bool unknown, usec_t now, struct control_effects *fx) {
+    struct watch *w = watch_of(c, partition);
+    if (w && w->op && w->op->stage == STAGE_SEAL)
+        seal_on_reply(c, w->op, m, unknown, now, fx);
+    else if (w && m->promise > w->epoch) /* the reply has outlasted its seal */
+        on_superseded(c, w, m->promise, now, fx);
 }
 
 static void on_activated(struct control *c, struct watch *w, const struct metadata_partition *p, usec_t now,

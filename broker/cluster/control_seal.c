@@ -351,7 +351,7 @@ void seal_on_reply(struct control *c, struct op *op, const struct replica_seal_r
     struct watch *w = op->watch;
     if (m->promise > w->promise_seen)
         w->promise_seen = m->promise;
-    if (op->stage != STAGE_SEAL || m->token != op->token || m->epoch != op->epoch)
+    if (m->token != op->token || m->epoch != op->epoch)
         return;
     for (uint32_t i = 0; i < op->votes_count; i++) {
         struct vote *a = &op->votes[i];
