@@ -581,6 +581,8 @@ static bool watch_idle(const struct control *c, const struct watch *w, const str
         return false;
     if (metadata_quarantined(p) || w->blocked)
         return true;
+    if (w->heir)
+        return false;
     return control_led(w, p) && !r->activating && r->learners.count == 0 && p->crashes == 0 &&
            replica_set_has(&r->current, r->leader) && !seal_reason(c, w, p);
 }
