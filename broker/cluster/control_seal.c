@@ -394,7 +394,7 @@ static bool end_if_impossible(struct control *c, struct op *op, usec_t now) {
     const struct replica_record *r = &control_partition(c, op->watch)->record;
     if (op->kind == OP_RECOVER ? control_usable(c, op->target) : seal_possible(c, r))
         return false;
-    control_report_blocked(c, op->watch, true, now);
+    control_report_blocked(c, op->watch, !seal_possible(c, r), now);
     op_end(c, op);
     return true;
 }
