@@ -13,6 +13,7 @@
 #include "base/minmax.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
+#include "testing/mutation.h"
 
 struct control *control_new(const struct control_options *o, const struct metadata *m,
                             const struct detector *d) {
@@ -343,7 +344,7 @@ void control_member(struct control *c, member_t member, enum detector_health hea
     HASH_ITER(hh, c->watches, w, next) {
         if (health == DETECTOR_UP)
             damaged_set(w, member, false); /* it repeats its reports of damaged replicas */
-        if (w->op)
+        if (w->op || (w->blocked && MUTATED(blocked_not_woken)))
             continue;
         const struct metadata_partition *p = control_partition(c, w);
         bool half_runs = replica_set_has(&p->record.current, member) && seal_by_half(c, &p->record);

@@ -274,4 +274,7 @@ struct control_counts {
 };
 struct control_counts control_counts(const struct control *c);
 
+/* Aborts if the state breaks an invariant. Only the simulator and tests call it, between events. */
+void control_verify(const struct control *c);
+
 #endif

@@ -17,6 +17,7 @@ cluster_sources = files(
   'control_stall.c',
   'control_waits.c',
   'waits.c',
+  'control_verify.c',
   'control_vhosts.c',
   'control_volatile.c',
   'detector.c',

@@ -47,6 +47,7 @@
     X(index_before_epoch, "the last epoch counts before the length of a log: messages with a receipt are lost") \
     X(half_seals, "a seal needs promises of a majority: the old and the new leader commit at the same time") \
     X(seal_of_one_set, "while activating, a seal needs majorities of both sets: messages with a receipt are lost") \
+    X(blocked_not_woken, "a member that returns wakes the partitions without a majority: they stay without a leader") \
     X(leads_again, "a replica leads an epoch only once, also after a restart: one index has two contents") \
     X(record_swap_unchecked, "a partition record replaces only the version it was computed from: a decision is undone, messages are lost") \
     /* changes of the replica set */ \

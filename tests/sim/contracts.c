@@ -9,4 +9,7 @@ void contracts_check_partition(const struct process *shard, const struct partiti
 }
 
 void contracts_check_controller(const struct process *controller) {
+    enum { PARTITIONS_MAX = 1000 }; /* control_verify visits them all, which is too slow for --large */
+    if (metadata_partitions_count(controller_metadata(controller)) <= PARTITIONS_MAX)
+        control_verify(controller->controller->controller.control);
 }

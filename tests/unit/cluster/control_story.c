@@ -20,14 +20,23 @@ static void turn(void *ctx, void *argument) {
     struct control_effects fx = {0};
     s->turn_due = false;
     control_pump(s->control, world_now(s->world), &fx);
+    if (s->turn_has_event || fx.count)
+        control_verify(s->control);
+    s->turn_has_event = false;
     handle_effects(s, &fx);
 }
 
-void control_call_end(struct story *s, struct control_effects *fx) {
-    handle_effects(s, fx);
+static void plan_turn(struct story *s) {
     if (!s->turn_due)
         world_later(s->world, 0, 0, turn, "", 0);
     s->turn_due = true;
+}
+
+void control_call_end(struct story *s, struct control_effects *fx) {
+    control_verify(s->control);
+    s->turn_has_event = true;
+    handle_effects(s, fx);
+    plan_turn(s);
 }
 
 struct order { /* from the controller to a shard */
@@ -328,9 +337,11 @@ static void on_tick(void *ctx) {
     if (now / WORLD_GRAIN_US % 50 == 0)
         send_heartbeats(s);
     control_measure(s->control, now);
-    if (control_deadline(s->control) <= now)
+    if (control_deadline(s->control) <= now) {
         control_tick(s->control, now, &fx);
-    control_call_end(s, &fx);
+        control_call_end(s, &fx);
+    }
+    plan_turn(s);
 }
 
 /* ---- functions for the stories ---- */
@@ -520,4 +531,21 @@ void create_many(struct story *s, unsigned count) {
         snprintf(name, sizeof name, "m%u", i);
         create(s, name, 1, 3);
     }
+}
+
+void create_on_first_nodes(struct story *s, unsigned replicas) {
+    struct placing placing = fixture_placing(replicas, (unsigned[]){1, 2, 3, 4, 5, 6});
+    struct command command = {.type = COMMAND_MAILBOX_CREATE,
+                              .mailbox_create = {.name = "orders", .count = 1, .placing = &placing}};
+    settings_default(&command.mailbox_create.settings);
+    command.mailbox_create.settings.replicas = replicas;
+    propose_command(s, &command);
+    world_run(s->world, MS(30));
+}
+
+void expect_commit(struct story *s) {
+    uint64_t before = s->oracle[1].furthest;
+    publish_all(s);
+    world_run(s->world, MS(30));
+    cr_assert_gt(s->oracle[1].furthest, before);
 }

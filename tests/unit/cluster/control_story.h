@@ -34,7 +34,7 @@ struct story {
     unsigned disk[NODES_MAX + 1]; /* how often the node's disk was replaced */
     bool isolated;                /* all messages of the controller are lost */
     struct oracle oracle[PARTITIONS_MAX];
-    bool turn_due;
+    bool turn_due, turn_has_event;
     uint64_t in_memory[PARTITIONS_MAX]; /* messages with durability none */
     bool can_save;                      /* them in the log */
     char events[4096];                  /* their texts, as far as they fit */
@@ -73,6 +73,8 @@ void power_off(struct story *s, unsigned n, uint64_t entries);
 unsigned leaders_on(const struct story *s, unsigned n);
 unsigned replicas_on(const struct story *s, unsigned n);
 void create_many(struct story *s, unsigned count);
+void create_on_first_nodes(struct story *s, unsigned replicas);     /* one partition, which n1 leads */
+void expect_commit(struct story *s);                                /* of a new message in partition 1 */
 void control_call_end(struct story *s, struct control_effects *fx); /* handles the effects of a call */
 
 #endif

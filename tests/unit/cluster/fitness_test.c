@@ -74,12 +74,7 @@ Test(fitness, each_row_has_a_cell_for_each_duty) {
 /* Partition 1 is on n1, n2 and n3, and n1 leads. The tests afflict n2, which would be the next leader. */
 static struct story *three_replicas(void) {
     struct story *s = story_new(4, 1);
-    struct placing placing = fixture_placing(3, (unsigned[]){1, 2, 3});
-    struct command command = {.type = COMMAND_MAILBOX_CREATE,
-                              .mailbox_create = {.name = "orders", .count = 1, .placing = &placing}};
-    settings_default(&command.mailbox_create.settings);
-    propose_command(s, &command);
-    world_run(s->world, MS(30));
+    create_on_first_nodes(s, 3);
     return s;
 }
 

@@ -240,6 +240,7 @@ STORY(policies, an_update_between_two_policies_keeps_the_history, story_new(3, 1
     stream.stream = stream.no_default = true;
     stream.retain_bytes = 10;
     cr_assert_eq(fixture_create(s->m, "log", &stream, &p, 1).code, ERR_OK);
+    lead_metadata(s); /* so that the control knows the partition */
     arguments_add_integer(&keys, POLICY_KEY_SIZE, 1000);
     for (int priority = 0; priority < 2; priority++) {
         change = change_of(priority ? "first" : "second", "", priority, 0);

@@ -211,6 +211,18 @@ Test(sites, a_switch_outlasts_a_cancellation_a_new_controller_or_a_failure_at_an
     }
 }
 
+/* control_verify fails if a partition falls asleep with its heir. */
+STORY(sites, an_interrupted_switch_forgets_its_heir, two_sites(1, 1)) {
+    control_round_trip(s->control, 3 * USEC_S);
+    s->copy_lasts[1] = true;
+    switch_to(s, "west");
+    world_run(s->world, USEC_S);
+    cr_assert_eq(record(s, 1)->learners.count, 1);
+    kill_node(s, 2, true);
+    world_run(s->world, 15 * USEC_S);
+    cr_expect(has_leader(s, 1));
+}
+
 STORY(sites, a_switch_is_cancelled_before_the_leaders_have_moved, two_sites(1, 1)) {
     control_round_trip(s->control, MS(200));
     switch_to(s, "west");

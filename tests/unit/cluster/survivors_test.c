@@ -16,22 +16,9 @@ static const struct loss losses[] = {{2, 1}, {4, 1}, {4, 2}, {6, 1}, {6, 2}, {6,
 /* n1 leads. No rebuild ends, so the survivors stay alone. */
 static struct story *even_set(unsigned replicas) {
     struct story *s = story_new(replicas, 1);
-    struct placing placing = fixture_placing(replicas, (unsigned[]){1, 2, 3, 4, 5, 6});
-    struct command command = {.type = COMMAND_MAILBOX_CREATE,
-                              .mailbox_create = {.name = "orders", .count = 1, .placing = &placing}};
-    settings_default(&command.mailbox_create.settings);
-    command.mailbox_create.settings.replicas = replicas;
-    propose_command(s, &command);
+    create_on_first_nodes(s, replicas);
     s->copy_lasts[1] = true;
-    world_run(s->world, MS(30));
     return s;
-}
-
-static void expect_commit(struct story *s) {
-    uint64_t before = s->oracle[1].furthest;
-    publish_all(s);
-    world_run(s->world, MS(30));
-    cr_assert_gt(s->oracle[1].furthest, before);
 }
 
 /* Cuts the paths from n1 to the rest of the first half. */
