@@ -275,7 +275,7 @@ struct queue {
 struct weighing {
     uint64_t counted;      /* the queues' sums of bytes cover the offsets below this; UINT64_MAX: all */
     uint64_t next;         /* the offset at which to go on */
-    struct ranges reading; /* log indexes; a: the first offset; b: bytes */
+    struct ranges reading; /* log indexes; b: bytes */
     size_t bytes;          /* of those */
     bool done;
     struct heap_node timer;

@@ -51,8 +51,7 @@ void weighing_recount(struct dispatcher *d) {
 }
 
 static void ask(struct dispatcher *d, const struct stored_batch *b) {
-    ranges_set(&d->weighing.reading, b->index, b->index + 1,
-               (struct range_value){.a = b->base, .b = b->bytes});
+    ranges_set(&d->weighing.reading, b->index, b->index + 1, (struct range_value){.b = b->bytes});
     d->weighing.bytes += b->bytes;
     effect_add(d->fx, MAILBOX_READ)->index = b->index;
 }
@@ -95,7 +94,7 @@ void weighing_read(struct dispatcher *d, uint64_t index, const struct body *body
     if (!ranges_has(&w->reading, index))
         return;
     struct range_value asked = ranges_from(&w->reading, index)->value;
-    const struct stored_batch *b = batches_at(&d->ledger->batches, asked.a);
+    const struct stored_batch *b = batches_by_index(&d->ledger->batches, index); /* NULL: dead or merged */
     ranges_clear(&w->reading, index, index + 1);
     w->bytes -= asked.b;
     if (b && body && ledger_counts_bodies(&d->ledger->settings)) {

@@ -212,3 +212,25 @@ STORY(merging, a_checkpoint_in_steps_has_the_batches_of_its_beginning,
     }
     cr_expect(gt(u64, w->leader->ledger.batches.merged.total, 10));
 }
+
+STORY(merging, a_read_for_a_byte_cap_may_end_after_the_merge,
+      JOBS(.payload = 10, .settings = {.limit_ready = true, .no_default = true, .retain_time = DAY})) {
+    publish_singly(w, HISTORY, 0);
+    world_restart(w); /* The checkpoint has no sizes. */
+    w->settings.max_bytes = 1 << 30;
+    mailbox_settings(w->leader, &w->settings, &w->fx);
+    world_run(w);
+    w->manual_commit = true;
+    mailbox_use_level(w->leader, w->level = LEVEL_TENANTS);
+    world_turn(w); /* proposes the merges */
+
+    struct mailbox_effects reads = {0};
+    mailbox_tick(w->leader, ++w->now, &reads);
+    w->manual_commit = false;
+    world_run(w);
+    cr_assert(reads.count && reads.items[0].type == MAILBOX_READ);
+    cr_assert(not(mailbox_batch_live(w->leader, reads.items[0].index)));
+    w->fx = reads;
+    finish(w);
+    cr_expect(not(weighing_is_due(w->leader->dispatcher)));
+}
