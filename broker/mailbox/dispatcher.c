@@ -273,6 +273,8 @@ void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx) {
     while (d->queues_count)
         queue_free(d->queues[--d->queues_count]);
     waiters_answer(d, d->dying.waiters, false, NULL);
+    waiters_answer(d, d->expired.waiters, false, NULL);
+    waiters_answer(d, d->overflowed.waiters, false, NULL);
     waiters_answer(d, d->settles.waiters, false, NULL);
     waiters_answer(d, d->returns.waiters, false, NULL);
     proposals_abandon(d);

@@ -306,3 +306,20 @@ STORY(memory, closed_producers_make_room_for_new_ones, JOBS()) {
     world_wait(w, 62 * USEC_S);
     cr_expect(lt(sz, mailbox_memory(w->leader), 3 * MIB));
 }
+
+STORY(ready, an_ack_that_waits_for_a_drop_is_answered_when_the_lead_ends,
+      JOBS(.settings = {.max_messages = 2,
+                        .overflow = OVERFLOW_DROP_OLDEST,
+                        .dead_letter = "dead",
+                        .dead_letter_on = DEAD_LETTER_ON_EXPIRED})) {
+    struct consumer_id id = world_consumer('A');
+    struct mailbox_settlement ack = {.kind = SETTLE_ACK, .count = 1, .epoch = w->epoch};
+    world_attach(w, 'A', 2);
+    PUBLISH(w, {0}, {0});
+    world_publish_next(w, 1); /* No turn follows, so the drop is not proposed. */
+    world_clear_trace(w);
+    mailbox_settle(w->leader, (struct mailbox_origin){2, 1}, &id, "default", &ack, 1, w->now, &w->fx);
+    mailbox_unlead(w->leader, &w->fx);
+    world_run(w);
+    EXPECT(w, "settled unknown\n");
+}
