@@ -80,7 +80,7 @@ void hung_attached(struct consumer *c, bool known) {
 }
 
 void hung_credit_offered(struct consumer *c) {
-    c->health.offered_credit = true;
+    c->health.offered_credit = !c->role.passive;
     count_healthy(c);
 }
 

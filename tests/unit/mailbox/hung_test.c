@@ -209,3 +209,13 @@ STORY(hung, a_settlement_in_another_partition_ends_the_state, WITH(.max_deliveri
     tell(w, 'A', HEALTH_SETTLED);
     HOLDS('A', 3);
 }
+
+STORY(hung, a_fetch_is_no_offer_of_credit, JOBS()) {
+    world_attach_as(w, 'A', (struct consumer_role){.passive = true});
+    world_credit(w, 'A', 1);
+    world_attach_as(w, 'A', (struct consumer_role){0});
+    const struct queue *q = w->leader->dispatcher->queues[0];
+    cr_expect(q->health.healthy_count == 0);
+    world_credit(w, 'A', 1);
+    cr_expect(q->health.healthy_count == 1);
+}
