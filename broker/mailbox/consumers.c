@@ -303,7 +303,8 @@ void consumer_free(struct consumer *c) {
 static void remove_at(struct consumer *c, usec_t at) {
     heap_put(&c->queue->dispatcher->timers, &c->timer, at);
     forget_terms(c);
-    c->credit = 0;
+    if (!MUTATED(lost_credit_kept))
+        c->credit = 0;
     consumer_reorder(c);
 }
 

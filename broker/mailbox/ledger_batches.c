@@ -14,6 +14,7 @@
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 #include "proto/batch_body.h"
+#include "testing/mutation.h"
 
 enum {
     BATCHES_SWEEP_MIN = 64,
@@ -227,7 +228,8 @@ void batch_remove(struct ledger *l, struct stored_batch *r, struct ledger_change
         r->merged = false;
         ranges_clear(&l->batches.merged, index, index + 1);
     }
-    l->stored_messages -= r->count;
+    if (!MUTATED(dead_batch_counted))
+        l->stored_messages -= r->count;
     l->stored_bytes -= r->bytes;
     r->dead = true;
     l->batches.dead++;

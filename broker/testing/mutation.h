@@ -103,6 +103,8 @@
     X(promoted_early, "a scheduled message gets its offset when it is due: it is delivered early") \
     X(taken_not_in_checkpoint, "checkpoints say which scheduled messages were moved: they are stored twice") \
     X(expired_delivered, "no delivery starts after a message has expired: consumers get outdated messages") \
+    X(dead_batch_counted, "the ledger's sums leave out dead batches: stored messages only grow") \
+    X(lost_credit_kept, "credit ends with its connection: a lost consumer keeps it") \
     X(pause_never_ends, "a consumer that isolate-retries has paused gets messages again: they wait forever") \
     X(priority_ignored, "the highest priority is delivered first: urgent messages wait") \
     X(ids_in_flight_ignored, "an id counts from its proposal on: a repeated publish is stored twice") \

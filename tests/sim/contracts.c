@@ -4,8 +4,10 @@
 
 #include "controller/process.h"
 #include "shard/core/partition.h"
+#include "tests/world/mailbox_contract.h"
 
 void contracts_check_partition(const struct process *shard, const struct partition *partition) {
+    mailbox_contract_check(partition->mailbox, sim_world()->pumps);
 }
 
 void contracts_check_controller(const struct process *controller) {

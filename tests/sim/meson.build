@@ -8,7 +8,7 @@ sim_sources = files(
   'sites.c', 'sites_check.c', 'sites_clients.c', 'sites_copies.c', 'sites_damage.c', 'sites_failures.c', 'sites_operator.c', 'sites_promotion.c')
 sim = executable('sim', sim_sources,
   include_directories: root,
-  dependencies: [mem_disk, shard, controller, gateway])
+  dependencies: [mem_disk, mailbox_contract, shard, controller, gateway])
 # With sanitizers it is several times slower. The fixed seeds 1 .. 2400 reach every branch.
 if get_option('b_sanitize') == 'none'
   sim_args = ['--seeds', '2400', '--must-reach']
@@ -27,7 +27,7 @@ if get_option('mutations') and get_option('buildtype') != 'release'
     shard_core_sources, controller_core_sources, cluster_sources, gateway_core_sources, gateway_sources, journal_sources,
     shard_link_sources, controller_link_sources, mailbox_sources, replica_sources, rlog_sources,
     include_directories: root, c_args: '-DMAILROOM_MUTATIONS',
-    dependencies: [mem_disk, shard, controller, gateway, dep_sodium])
+    dependencies: [mem_disk, mailbox_contract, shard, controller, gateway, dep_sodium])
   if get_option('b_sanitize') == 'none'
     test('mutate', find_program('mutate'), suite: 'sim', timeout: 900,
       args: ['--jobs', '1', '--sim', sim, '--mutated', sim_mutated])

@@ -9,6 +9,7 @@
 #include "base/xalloc.h"
 #include "events.h"
 #include "gateway/core/favourites.h"
+#include "tests/world/mailbox_contract.h"
 
 #define SUBSCRIPTION "default"
 #define WALL_OFFSET  (1700000000 * USEC_S)
@@ -46,7 +47,7 @@ struct frame {
 struct leader {
     struct mailbox *box;
     struct mailbox_effects fx;
-    uint64_t epoch;
+    uint64_t epoch, turns;
     usec_t turn_at;
     struct entry *log;
     size_t proposed, applied, log_capacity;
@@ -391,6 +392,7 @@ static void leader_turn(void *data) {
         mailbox_pump(l->box, now(), &l->fx);
     run_effects(partition);
     mailbox_tidy(l->box);
+    mailbox_contract_check(l->box, ++l->turns);
     wake_leader(partition, mailbox_dirty(l->box) ? now() : mailbox_deadline(l->box));
 }
 

@@ -1,7 +1,7 @@
 mailbox_world = declare_dependency(
   link_with: static_library('mailbox_world', 'world.c',
-    include_directories: root, dependencies: [mailbox, dep_criterion]),
-  include_directories: include_directories('.'), dependencies: [mailbox, dep_criterion])
+    include_directories: root, dependencies: [mailbox_contract, dep_criterion]),
+  include_directories: include_directories('.'), dependencies: [mailbox_contract, dep_criterion])
 foreach name : ['basic', 'once', 'settle', 'dispatch', 'limits', 'deadletter', 'ranges', 'checkpoint', 'none',
   'schedule', 'jobs', 'roles', 'redelivered', 'deaths', 'death_routes', 'refused', 'mixed', 'clock', 'lanes', 'hold', 'price', 'restore', 'steps',
   'merging', 'hung', 'isolation', 'readers', 'forecast', 'never_drops', 'drops', 'waits', 'service']

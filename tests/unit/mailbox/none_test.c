@@ -13,6 +13,7 @@
 #include "base/rng.h"
 #include "base/level.h"
 #include "mailbox/mailbox.h"
+#include "tests/world/mailbox_contract.h"
 
 enum { CONSUMERS = 3, HELD_MAX = 4096, STEPS = 3000 };
 
@@ -27,7 +28,7 @@ struct none {
     struct mailbox *m;
     struct mailbox_effects fx;
     usec_t now;
-    uint64_t sequence;
+    uint64_t sequence, events;
     struct held held[HELD_MAX];
     size_t held_count;
     uint64_t letters[HELD_MAX];
@@ -56,6 +57,7 @@ static void on_deliver(struct none *n, const struct mailbox_effect *e) {
 static void handle_effects(struct none *n) {
     struct mailbox_effects fx = n->fx;
     n->fx = (struct mailbox_effects){0};
+    mailbox_contract_check(n->m, ++n->events);
     for (size_t i = 0; i < fx.count; i++) {
         cr_assert(fx.items[i].type != MAILBOX_PROPOSE, "an entry was proposed");
         if (fx.items[i].type == MAILBOX_DELIVER)

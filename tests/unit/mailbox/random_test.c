@@ -21,6 +21,7 @@
 #include "base/rng.h"
 #include "base/xalloc.h"
 #include "model.h"
+#include "tests/world/mailbox_contract.h"
 #include "world.h"
 
 enum {
@@ -69,6 +70,7 @@ struct sim {
     struct rng rng;
     struct mailbox_settings settings;
     struct model *model;
+    uint64_t events;
     struct mailbox *replicas[REPLICAS];
     size_t applied[REPLICAS], leader;
     struct entry *log;
@@ -264,6 +266,7 @@ static void on_effect(struct sim *s, const struct mailbox_effect *e) {
 static void handle_effects(struct sim *s) {
     struct mailbox_effects fx = s->fx;
     s->fx = (struct mailbox_effects){0};
+    mailbox_contract_check(leader(s), ++s->events);
     for (size_t i = 0; i < fx.count; i++)
         on_effect(s, &fx.items[i]);
     mailbox_effects_free(&fx);
@@ -275,6 +278,7 @@ static void follow(struct sim *s, size_t r, size_t until) {
     struct mailbox_effects unused = {0};
     while (s->applied[r] < until) {
         mailbox_apply(s->replicas[r], &s->log[s->applied[r]++], s->now, &unused);
+        mailbox_contract_check(s->replicas[r], ++s->events);
         mailbox_effects_clear(&unused);
     }
     mailbox_effects_free(&unused);

@@ -10,6 +10,7 @@
 
 #include "base/codec.h"
 #include "base/xalloc.h"
+#include "tests/world/mailbox_contract.h"
 
 static void trace(struct world *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static void trace(struct world *w, const char *format, ...) {
@@ -178,6 +179,7 @@ static void trace_effect(struct world *w, const struct mailbox_effect *e) {
 static void handle_effects(struct world *w) {
     struct mailbox_effects fx = w->fx;
     w->fx = (struct mailbox_effects){0};
+    mailbox_contract_check(w->leader, ++w->events);
     for (size_t i = 0; i < fx.count; i++)
         trace_effect(w, &fx.items[i]);
     mailbox_effects_free(&fx);
@@ -197,6 +199,7 @@ void world_commit(struct world *w, size_t entries) {
         size_t i = w->committed++;
         mailbox_apply(w->leader, &w->log[i], w->now, &w->fx);
         mailbox_apply(w->follower, &w->log[i], w->now, &unused);
+        mailbox_contract_check(w->follower, w->events);
         mailbox_effects_clear(&unused);
         handle_effects(w);
         check_conserved(w->leader);
@@ -285,6 +288,7 @@ static void check_equal(struct world *w) {
     struct mailbox *copy = make(w);
     struct decoder d = decoder_of(a.data, a.size);
     cr_assert(mailbox_restore(copy, &d));
+    mailbox_contract_check(copy, 0);
     struct encoder c = world_checkpoint(copy);
     cr_assert(eq(sz, a.size, c.size));
     cr_assert(zero(int, memcmp(a.data, c.data, a.size)));
@@ -295,6 +299,7 @@ static void check_equal(struct world *w) {
 }
 
 void world_close(struct world *w) {
+    mailbox_contract_check(w->leader, 0);
     if (w->settings.durability != DURABILITY_NONE)
         check_equal(w);
     mailbox_free(w->leader);

@@ -37,6 +37,7 @@ struct world {
     usec_t clock_step; /* by which the wall clock was corrected */
     bool unreadable;
     size_t reads;
+    uint64_t events;
     uint64_t sequence;   /* of PUBLISH */
     struct body *letter; /* the last batch of dead letters */
     uint64_t intent;

@@ -1,0 +1,283 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The dispatcher's contract. A variable named `sum` is a recount of the counters in a struct of its type. */
+#include "base/search.h"
+#include "mailbox/hung.h"
+#include "mailbox/verify.h"
+
+static void verify_heap(const struct heap *h) {
+    for (size_t i = 0; i < h->count; i++) {
+        const struct heap_node *n = h->items[i], *parent = h->items[i ? (i - 1) / 2 : 0];
+        CHECK(n->place == i + 1);
+        CHECK(parent->key < n->key || (parent->key == n->key && parent->tie <= n->tie));
+    }
+}
+
+/* The state of a run of messages agrees with the ledger. Routing may be ahead of its entry. */
+static void verify_run(const struct queue *q, const struct range *r) {
+    enum message_state state = state_of(r);
+    CHECK(state != MESSAGE_SETTLED && r->end <= q->dispatcher->ledger->next_offset);
+    CHECK(!ranges_covered(&q->subscription->settled, r->first, r->end));
+    CHECK(!ranges_covered(&q->unfilled, r->first, r->end));
+    CHECK((lease_of(r) != NULL) == (state == MESSAGE_DELIVERED || state == MESSAGE_DELAYED));
+    CHECK(state != MESSAGE_READY || level_of(q, r)->from <= r->first);
+    for (uint64_t at = r->first; at < r->end;) {
+        struct returned history;
+        at = returned_run(q->subscription, at, r->end, &history);
+        CHECK((history.dead_letter != 0) == (state == MESSAGE_DYING || state == MESSAGE_ROUTED));
+        CHECK(state != MESSAGE_DYING || history.dead_letter == UNROUTED);
+        CHECK(state != MESSAGE_DELIVERED || history.number == lease_of(r)->number);
+    }
+}
+
+/* Each offset is settled, or has one state, or waits for a new leader to fill it in. */
+static void verify_messages(const struct queue *q) {
+    const struct ledger *l = q->dispatcher->ledger;
+    const struct ranges *settled = &q->subscription->settled;
+    struct queue sum = {.dispatcher = q->dispatcher};
+    uint64_t ready[MAILBOX_PRIORITIES_MAX + 1] = {0}, unfilled = q->unfilled.total;
+    for (const struct range *r = ranges_from(&q->messages, 0); r; r = ranges_from(&q->messages, r->end)) {
+        verify_run(q, r);
+        sum.counts[state_of(r)] += r->end - r->first;
+        if (state_of(r) == MESSAGE_READY)
+            ready[level_of(q, r) - q->levels] += r->end - r->first;
+        if (l->settings.max_bytes)
+            limits_moved(&sum, &(struct range){.first = r->first, .end = r->end}, state_of(r));
+    }
+    for (const struct range *r = ranges_from(&q->unfilled, 0); r; r = ranges_from(&q->unfilled, r->end))
+        unfilled -= ranges_covered(settled, r->first, r->end);
+    CHECK(settled->total + q->messages.total + unfilled == l->next_offset);
+    CHECK(!unfilled || q->dispatcher->filling);
+    for (int state = MESSAGE_READY; state < MESSAGE_STATES; state++)
+        CHECK(q->counts[state] == sum.counts[state]);
+    for (uint32_t priority = 0; priority <= l->settings.priorities; priority++)
+        CHECK(q->levels[priority].count == ready[priority]);
+    CHECK(q->limited_bytes == sum.limited_bytes);
+    CHECK(q->dying_bytes == sum.dying_bytes && q->delayed_bytes == sum.delayed_bytes);
+}
+
+/* No message is stranded: an entry or a timer will end each passing state. */
+static void verify_progress(const struct queue *q) {
+    const struct dispatcher *d = q->dispatcher;
+    const uint64_t *n = q->counts;
+    bool may_end = d->proposals.count || d->dying.count;
+    CHECK(!n[MESSAGE_ACKING] || may_end || d->settles.count);
+    CHECK(!n[MESSAGE_DROPPING] || may_end || d->expired.count || d->overflowed.count);
+    CHECK(!(n[MESSAGE_REQUEUEING] + n[MESSAGE_UNCLAIMED]) || d->proposals.count || d->returns.count);
+    CHECK(!n[MESSAGE_DELAYED] || q->delay_timer.place);
+    CHECK(!n[MESSAGE_MAYBE_DELIVERED] || recovering(d) || d->recovery_step_timer.place || d->ranking_waits);
+}
+
+/* A lease counts the messages that name it, and runs unless its delivery is unsent. Returns that count. */
+static uint64_t verify_lease(const struct queue *q, const struct lease *l, const struct consumer *holder) {
+    uint64_t live = 0, at = l->first;
+    for (struct range r; messages_next(q, &at, l->end, &r);)
+        if (lease_of(&r) == l && state_of(&r) == (holder ? MESSAGE_DELIVERED : MESSAGE_DELAYED))
+            live += r.end - r.first;
+    CHECK(l->queue == q && l->consumer == holder && l->epoch <= q->dispatcher->epoch);
+    CHECK(live && l->live == live && (l->timer.place || l->unsent));
+    return live;
+}
+
+/* The consumers' leases cover the DELIVERED messages, and the queue's own leases the DELAYED ones. */
+static void verify_leases(const struct queue *q, struct service *sum) {
+    uint64_t delivered = 0, fetched = 0, delayed = 0;
+    for (const struct consumer *c = q->attached; c; c = c->next) {
+        uint64_t held = 0;
+        for (const struct lease *l = c->leases; l; l = l->next) {
+            held += verify_lease(q, l, c);
+            fetched += l->fetched ? l->live : 0;
+            sum->leases++;
+            sum->unsent += l->unsent;
+        }
+        CHECK(c->unsettled == held);
+        delivered += held;
+    }
+    for (size_t i = 0; i < q->delayed.count; i++)
+        delayed += verify_lease(q, OWNER_OF(q->delayed.items[i], struct lease, timer), NULL);
+    CHECK(q->counts[MESSAGE_DELIVERED] == delivered && q->passive_held == fetched);
+    CHECK(q->counts[MESSAGE_DELAYED] == delayed);
+    verify_heap(&q->delayed);
+}
+
+static void verify_consumer(const struct queue *q, const struct consumer *c) {
+    /* The rotation has exactly the eligible consumers. Each dispatch places the draining ones anew. */
+    CHECK(c->drains || (c->turn.place != 0) == consumer_eligible(c));
+    CHECK(!c->turn.place || c->turn.key == -hung_priority(c));
+    CHECK(!c->seat.review.place || c->turn.place);
+    /* Credit belongs to a connection, and goes back unless the gateway has lent it to keep. */
+    CHECK(!consumer_is_lost(c) || (!c->credit && !c->drains && !c->keeps_credit));
+    CHECK(!c->credit || c->keeps_credit || c->lender_prev);
+    CHECK(c->askable == (!consumer_is_lost(c) && !c->role.passive));
+    CHECK(c->askable || (!c->ask_turn.place && !c->expected_prev));
+    /* At most one consumer is the sole one, and only the first can be the active one. */
+    CHECK((q->sole == c) == (c->role.sole && !c->role.passive));
+    CHECK(!c->choice || (q->attached == c && c->choice == q->choice && !c->role.passive));
+    /* Only a hung consumer rests. A timer ends each pause and each departure. */
+    CHECK(c->health.healthy == (c->health.offered_credit && !c->health.hung && !c->role.passive));
+    CHECK(!c->health.rests || c->health.hung);
+    CHECK(c->isolation.paused == (c->isolation.timer.place != 0));
+    CHECK(!c->leaving || consumer_is_lost(c));
+}
+
+/* The queue's counters and heaps agree with its consumers. Returns the number of awaited consumers. */
+static size_t verify_consumers(const struct queue *q) {
+    struct queue sum = {0};
+    size_t count = 0, awaited = 0, askable = 0;
+    for (const struct consumer *c = q->attached; c; c = c->next, count++) {
+        verify_consumer(q, c);
+        awaited += c->awaited;
+        askable += c->askable;
+        sum.passive += c->role.passive;
+        sum.ranked += c->role.priority != 0;
+        sum.keepers += c->keeps_credit;
+        sum.rotation.automatic += c->role.automatic;
+        sum.health.healthy_count += c->health.healthy;
+        sum.isolation.paused += c->isolation.paused;
+        sum.eligible.count += c->turn.place != 0;
+        sum.unasked.count += c->ask_turn.place != 0;
+    }
+    for (size_t i = 0; i < q->gateways_count; i++)
+        askable -= (size_t)q->gateways[i].consumers;
+    CHECK(HASH_COUNT(q->consumers) == count && askable == 0);
+    CHECK(q->passive == sum.passive && q->ranked == sum.ranked && q->keepers == sum.keepers);
+    CHECK(q->rotation.automatic == sum.rotation.automatic && q->isolation.paused == sum.isolation.paused);
+    CHECK(q->health.healthy_count == sum.health.healthy_count);
+    CHECK(q->eligible.count == sum.eligible.count && q->unasked.count == sum.unasked.count);
+    verify_heap(&q->eligible);
+    verify_heap(&q->unasked);
+    verify_heap(&q->rotation.reviews);
+    return awaited;
+}
+
+static bool has_offset(const struct offsets *o, uint64_t offset) {
+    size_t at = LOWER_BOUND(i, 0, o->count, o->items[o->head + i] < offset);
+    return at < o->count && o->items[o->head + at] == offset;
+}
+
+/* A key knows its delivered, returning and blocked messages. Only the owner holds an uncontested key.
+ * Returns the sum of the hashes of such messages in the run. */
+static uint64_t verify_keyed_run(const struct queue *q, const struct range *r) {
+    enum message_state state = state_of(r);
+    bool delivered = state == MESSAGE_DELIVERED || state == MESSAGE_ACKING;
+    bool returning = state == MESSAGE_REQUEUEING || state == MESSAGE_DELAYED;
+    uint64_t hashes = 0;
+    for (uint64_t at = r->first; at < r->end && (delivered || returning || state == MESSAGE_BLOCKED); at++) {
+        uint32_t hash = batches_key(&q->dispatcher->ledger->batches, at);
+        const struct key *k;
+        if (!hash && state != MESSAGE_BLOCKED)
+            continue;
+        HASH_FIND(hh, q->keys, &hash, sizeof hash, k);
+        CHECK(k && (delivered || has_offset(returning ? &k->returning : &k->blocked, at)));
+        CHECK(state != MESSAGE_DELIVERED || k->contested || k->owner == lease_of(r)->consumer);
+        hashes += hash;
+    }
+    return hashes;
+}
+
+static uint64_t first_offset(const struct offsets *o) {
+    return o->count ? o->items[o->head] : UINT64_MAX;
+}
+
+/* A key exists only for its messages. Dispatch finds each key whose first blocked message may go next. */
+static void verify_keys(const struct queue *q) {
+    uint64_t hashes = 0, listed = 0;
+    for (const struct key *k = q->keys; k; k = k->hh.next) {
+        CHECK(k->delivered || k->returning.count || (k->blocked.count && !k->owner));
+        CHECK(k->delivered || !k->contested);
+        CHECK(k->listed == (first_offset(&k->blocked) < first_offset(&k->returning)));
+        hashes += k->hash * (k->delivered + k->returning.count + k->blocked.count);
+        listed += k->listed;
+    }
+    for (const struct range *r = ranges_from(&q->messages, 0); r; r = ranges_from(&q->messages, r->end))
+        hashes -= verify_keyed_run(q, r);
+    for (const struct key *k = q->blocked; k; k = k->list_next, listed--)
+        CHECK(k->listed && !k->owner);
+    for (const struct consumer *c = q->attached; c; c = c->next)
+        for (const struct key *k = c->blocked; k; k = k->list_next, listed--)
+            CHECK(k->listed && k->owner == c && (c->owner_prev || !c->turn.place));
+    CHECK(hashes == 0 && listed == 0);
+}
+
+static size_t count_waiters(const struct waiter *w) {
+    size_t count = 0;
+    for (; w; w = w->next)
+        count++;
+    return count;
+}
+
+/* The accounts of what is in flight are sums over the proposals. Each waiter has an entry to wait for. */
+static void verify_proposals(const struct dispatcher *d) {
+    const struct turn_list *turn[] = {&d->settles, &d->returns, &d->dying, &d->expired, &d->overflowed, NULL};
+    struct dispatcher sum = {0};
+    for (size_t i = 0; turn[i]; i++)
+        sum.waiters += turn[i]->count ? count_waiters(turn[i]->waiters) : 0;
+    for (size_t i = 0; i < d->proposals.count; i++) {
+        const struct proposal *p = proposal_at(d, d->proposals.committed + i);
+        sum.waiters += count_waiters(p->waiters);
+        sum.subscribing += p->type == ENTRY_SUBSCRIBE;
+        sum.letters.proposed += p->type == ENTRY_DEAD_LETTER_ROUTED;
+        if (p->publisher) {
+            CHECK(p->publisher->in_flight && !p->publisher->dropping && p->sequence <= p->publisher->last);
+            sum.proposed_messages += p->messages;
+            sum.proposed_bytes += p->bytes;
+            sum.proposed_size += p->size;
+            sum.proposed_ids.count += p->ids;
+            sum.scheduling_bytes += p->source ? p->bytes : 0;
+            sum.letters.refused_bytes += p->refused_bytes;
+        } else if (p->type == ENTRY_BATCH) {
+            sum.moving_bytes += p->bytes;
+        } else {
+            sum.overflow_messages += p->messages;
+            sum.overflow_bytes += p->bytes;
+        }
+    }
+    CHECK(d->waiters == sum.waiters && d->subscribing == sum.subscribing);
+    CHECK(d->proposed_messages == sum.proposed_messages && d->proposed_bytes == sum.proposed_bytes);
+    CHECK(d->proposed_size == sum.proposed_size && d->proposed_ids.count == sum.proposed_ids.count);
+    CHECK(d->scheduling_bytes == sum.scheduling_bytes && d->moving_bytes == sum.moving_bytes);
+    CHECK(d->overflow_messages == sum.overflow_messages && d->overflow_bytes == sum.overflow_bytes);
+    CHECK(d->letters.proposed == sum.letters.proposed);
+    CHECK(d->letters.refused_bytes == sum.letters.refused_bytes);
+}
+
+/* The leader is ahead of the ledger only by the entries in flight. */
+static void verify_publishing(const struct dispatcher *d) {
+    size_t unknown = 0, dropping = 0;
+    CHECK(d->proposed_offset >= d->ledger->next_offset && d->proposed_stamp >= d->ledger->last_stamp);
+    CHECK(d->proposals.count || (d->proposed_offset == d->ledger->next_offset && !d->annotating_bytes));
+    for (const struct publisher *p = d->publishers; p; p = p->hh.next) {
+        const struct producer *stored = ledger_producer(d->ledger, &p->id);
+        CHECK(p->known == (stored != NULL));
+        CHECK(p->in_flight || (stored && stored->last == p->last));
+        CHECK(!p->in_flight || (p->proposal >= d->proposals.committed && !p->prev));
+        unknown += !p->known;
+        dropping += p->dropping;
+    }
+    CHECK(d->publishers_unknown == unknown && d->publishers_dropping == dropping);
+}
+
+void dispatcher_verify(const struct dispatcher *d) {
+    struct service sum = {0};
+    size_t awaited = 0;
+    CHECK(d->queues_count == d->ledger->subscriptions_count);
+    for (size_t i = 0; i < d->queues_count; i++) {
+        const struct queue *q = d->queues[i];
+        CHECK(q->subscription == d->ledger->subscriptions[i] && q->id == q->subscription->id);
+        verify_messages(q);
+        verify_progress(q);
+        verify_leases(q, &sum);
+        awaited += verify_consumers(q);
+        if (ledger_by_key(d->ledger))
+            verify_keys(q);
+        else
+            CHECK(!q->keys && !q->counts[MESSAGE_BLOCKED]);
+    }
+    CHECK(d->service.leases == sum.leases && d->service.unsent == sum.unsent && d->awaited == awaited);
+    /* A new leader waits only for what will end. */
+    CHECK(!d->gateways_count || d->recovery_timer.place);
+    CHECK(!d->filling || d->recovery_step_timer.place);
+    CHECK(!d->ranking_waits || d->proposals.count || d->returns.count);
+    verify_proposals(d);
+    verify_publishing(d);
+    verify_heap(&d->timers);
+}
