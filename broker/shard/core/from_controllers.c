@@ -474,9 +474,12 @@ static void on_lead(struct shard_link *l, struct hosted_partition *none, const v
     struct shard *s = l->shard;
     if (m->term < s->controller_term)
         return;
+    if (m->term > s->controller_term) { /* a late copy on an abandoned link must not displace the newer link */
+        LINKS_EACH(s, other)
+        other->leads = false;
+    }
     s->controller_term = m->term;
-    LINKS_EACH(s, other)
-    other->leads = other == l;
+    l->leads = true;
     for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
         if (has_led(h->partition))
             controllers_report(h, CONTROL_LED, replica_epoch(h->partition->replica), 0);
