@@ -14,7 +14,7 @@
 
 enum round { RESTS, PRE, STANDING };
 
-enum { PEERS_MAX = 64, SEAL_TOKEN_NOBODY = 0 };
+enum { PEERS_MAX = 64, SEAL_TOKEN_NOBODY = 0, NO_CLAIM = -1 };
 
 struct peer {
     member_t member;
@@ -32,6 +32,7 @@ struct election {
     member_t leader;
     uint64_t leader_epoch;
     usec_t heard_at;
+    usec_t claimed_at; /* when `leader` last said that it leads; NO_CLAIM: too long ago */
     usec_t deadline; /* start an election, or retry */
 
     enum round round;
@@ -168,7 +169,9 @@ bool election_voter(const struct election *e) {
 }
 
 member_t election_leader(const struct election *e) {
-    return election_leading(e) ? replica_self(e->replica) : e->leader;
+    if (election_leading(e))
+        return replica_self(e->replica);
+    return e->claimed_at == NO_CLAIM ? 0 : e->leader;
 }
 
 uint64_t election_epoch(const struct election *e) {
@@ -271,14 +274,22 @@ static bool may_start_election(const struct election *e) {
 
 void election_heard(struct election *e, member_t from, uint64_t epoch, usec_t now) {
     peer_of(e, from)->gone = false;
+    if (from == e->leader) /* also after a vote for a candidate that has lost */
+        e->claimed_at = now;
     if (epoch < replica_promise(e->replica) || epoch < e->leader_epoch || from == replica_self(e->replica))
         return;
     e->leader = from;
+    e->claimed_at = now;
     e->yielded = false;
     e->leader_epoch = epoch;
     e->heard_at = now;
     if (e->round != STANDING || epoch >= e->epoch)
         schedule_timeout(e, now);
+}
+
+void election_expire(struct election *e, usec_t before) {
+    if (e->claimed_at < before && !MUTATED(leader_never_expires))
+        e->claimed_at = NO_CLAIM;
 }
 
 void election_seen(struct election *e, member_t from, uint64_t promise, usec_t sent_at) {
@@ -494,7 +505,7 @@ usec_t election_deadline(const struct election *e) {
 
 static void tick_leading(struct election *e, usec_t now, struct replica_effects *rfx,
                          struct election_effects *fx) {
-    e->heard_at = now;
+    e->heard_at = e->claimed_at = now;
     if (e->transfer_to && now >= e->transfer_until)
         e->transfer_to = 0;
     if (e->transfer_to)

@@ -104,6 +104,8 @@ void election_round_trip(struct election *e, usec_t longest);
 
 /* A frame from the leader of `epoch` has arrived. */
 void election_heard(struct election *e, member_t from, uint64_t epoch, usec_t now);
+/* If the leader's last such frame is older than `before`, election_leader() returns 0 until the next one. */
+void election_expire(struct election *e, usec_t before);
 /* A voter has replied to something that this leader sent at sent_at. `promise` is the highest epoch that the
  * voter had promised by then; 0: unknown. */
 void election_seen(struct election *e, member_t from, uint64_t promise, usec_t sent_at);

@@ -170,13 +170,18 @@ struct controller_link *controller_link_by_id(struct controller *c, uint64_t id)
 
 /* ---- the clock ---- */
 
+/* Returns for how long a frame of the leader is relied on. */
+static usec_t leader_trust_time(const struct controller *c) {
+    const struct metadata_node *leader = metadata_node_of(c->metadata, election_leader(c->election), NULL);
+    const struct failure_times times = config_times(c->config);
+    return sites_distant(c, leader) ? times.distant_lost_touch : times.lost_touch;
+}
+
 bool controller_confirmed(const struct controller *c) {
     const struct peer *leader = controllers_member(c, election_leader(c->election));
     if (c->leads || !c->caught_up || !leader || !leader->link)
         return c->leads;
-    bool distant = sites_distant(c, metadata_node_of(c->metadata, leader->member, NULL));
-    const struct failure_times times = config_times(c->config);
-    return controller_now(c) - leader->heard_at <= (distant ? times.distant_lost_touch : times.lost_touch);
+    return controller_now(c) - leader->heard_at <= leader_trust_time(c);
 }
 
 bool controller_settled(const struct controller *c) {
@@ -208,6 +213,7 @@ void controller_on_timer(struct controller *c) {
     controllers_heard_self(c);
     detector_tick(c->detector, now, &c->detected);
     group_detected(c);
+    election_expire(c->election, now - leader_trust_time(c));
     if (!fence_frozen(c))
         election_tick(c->election, now, &c->replica_effects, &c->election_effects);
     replica_tick(c->replica, now, &c->replica_effects);

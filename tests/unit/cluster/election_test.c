@@ -417,6 +417,27 @@ STORY(election, a_promise_to_a_loser_leaves_a_leader_with_a_majority_alone, with
     }
 }
 
+static member_t leader_after_a_second(struct story *s, member_t voter) {
+    world_run(s->world, USEC_S);
+    election_expire(voter_of(s, voter)->election, world_now(s->world) - USEC_S / 2);
+    return election_leader(voter_of(s, voter)->election);
+}
+
+STORY(election, a_leader_is_known_only_while_it_is_heard, with_leader(3, 11)) {
+    member_t lead = leader(s), voter = lead % 3 + 1;
+    cr_expect_eq(leader_after_a_second(s, voter), lead);
+    world_cut(s->world, lead, voter, true);
+    cr_expect_eq(leader_after_a_second(s, voter), 0);
+    world_cut(s->world, lead, voter, false);
+    cr_expect_eq(leader_after_a_second(s, voter), lead);
+}
+
+STORY(election, a_promise_to_a_loser_does_not_make_a_voter_forget_its_leader, with_leader(3, 9)) {
+    member_t lead = leader(s), voter = lead % 3 + 1;
+    promise_to_a_loser(s, voter, voter % 3 + 1);
+    cr_expect_eq(leader_after_a_second(s, voter), lead);
+}
+
 STORY(election, a_promise_to_a_loser_by_a_needed_voter_leads_to_an_election, with_leader(3, 10)) {
     member_t voter = leader(s) % 3 + 1, loser = voter % 3 + 1;
     kill_voter(s, loser);
