@@ -142,7 +142,7 @@ struct sessions {
     usec_t cut_off_since;
     usec_t sick_since;              /* 0: the node was well at the last scan */
     usec_t controller_missed_since; /* 0: the controller was connected at the last scan */
-    usec_t unjoined_since;          /* 0: the node knew its cluster at the last scan, or had no map */
+    usec_t unjoined_since;          /* 0: the node had met its cluster at the last scan, or had no map */
     bool unjoined_logged;           /* the log has a line about the advice to leave */
     bool site_changed;              /* some visits may be from before the latest change of the site's role */
     uint32_t members_crc;           /* of the addresses that the clients were told last */

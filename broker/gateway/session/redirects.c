@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/minmax.h"
 #include "gateway/session/private.h"
+#include "testing/mutation.h"
 
 #define GATEWAY_ORPHANED_US (10 * USEC_S) /* without the node's controller: longer than its restart takes */
 #define GATEWAY_UNJOINED_US (10 * USEC_S) /* without a cluster: longer than forming or joining takes */
@@ -82,11 +83,28 @@ static void advise_to_leave(struct session *s, const char *why, usec_t now) {
     SEND(s->link, goaway, .text = (char *)why, .optional = true);
 }
 
-/* A node that cannot join refuses all work. The other nodes may still be forming the cluster too, so the
- * clients get no order. An earlier library would take the advice for one. */
+/* After a move, or with host names, the map has a shard's address only when the controller has reached that
+ * node. Until then, the gateway has no link whose failure would send the clients away. */
+static bool lacks_address(const struct gateway *g) {
+    for (const struct map_shard *s = g->map.shards; s; s = s->hh.next)
+        if (!s->address[0] && site_uses_node(g, s->node))
+            return true;
+    return false;
+}
+
+static bool has_not_met_cluster(const struct gateway *g) {
+    if (!g->map.known || !has_other_nodes(g))
+        return false;
+    if (!g->map.nodes)
+        return !MUTATED(unjoined_keeps_clients);
+    return !g->map.confirmed && lacks_address(g);
+}
+
+/* A node that cannot join, or has started behind a cut, serves nobody. The other nodes may still be starting
+ * too, so the clients get no order. An earlier library would take the advice for one. */
 static void check_membership(struct gateway *g) {
     usec_t now = loop_now(g->loop);
-    bool is_unjoined = g->map.known && !g->map.nodes && has_other_nodes(g);
+    bool is_unjoined = has_not_met_cluster(g);
     if (!is_unjoined || !g->sessions->unjoined_since) {
         g->sessions->unjoined_since = is_unjoined ? now : 0;
         return;
@@ -95,7 +113,7 @@ static void check_membership(struct gateway *g) {
         return;
     for (struct session *s = g->sessions->all; s; s = s->hh.next) {
         bool takes_advice = s->greeted && link_level(s->link) >= LEVEL_RESTRAINT && is_free_to_move(s);
-        if (!takes_advice || s->own->sent_away || s->own->advised_at)
+        if (!takes_advice || s->own->sent_away || s->own->advised_at >= g->sessions->unjoined_since)
             continue;
         if (!g->sessions->unjoined_logged)
             log_warn(TEXT_UNJOINED ": advising clients to try other nodes");

@@ -40,6 +40,20 @@ class Minority(Case):
         until(lambda: serves(fourth), 'the new node')
         self.split_off(cluster, cluster.controller(), fourth)
 
+    def test_clients_leave_a_node_that_starts_behind_a_cut_and_has_no_proven_address(self):
+        cluster = self.start(3, network=self.net)
+        other, _, lost = cluster.nodes
+        cluster.cli('mailbox create jobs')
+        lost.stop()
+        self.net.cut(lost)
+        lost.configure({'listen': {'cluster': f'{lost.address}:7510'}})
+        lost.start()
+        other.stop()  # so that the client begins at the lost node
+        client = cluster.background('publish jobs moved --timeout 100s --server', f'{lost.server},{other.server}')
+        until(lambda: 'advising clients to try other nodes' in lost.log(), 'the advice to leave')
+        other.start()
+        self.assertEqual(client.wait(harness.PATIENCE), 0)
+
     def test_a_hand_over_interrupts_no_service(self):
         cluster = self.start(3, {**CLOSING, 'failure': {'timeout': '3s'}}, network=self.net)
         until(lambda: all(serves(node) for node in cluster.nodes), 'all nodes')
