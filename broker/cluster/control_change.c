@@ -459,7 +459,8 @@ static bool repair_in_progress(const struct control *c, const struct watch *w,
                                const struct replica_record *r) {
     for (uint32_t i = 0; i < w->damaged.count; i++) {
         member_t m = w->damaged.members[i];
-        if (metadata_holds(r, m) && m != r->standby && control_usable(c, m))
+        bool may_report = control_usable(c, m) || MUTATED(absent_repair_awaited);
+        if (metadata_holds(r, m) && m != r->standby && may_report)
             return true;
     }
     return false;

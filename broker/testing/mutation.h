@@ -44,6 +44,7 @@
     X(votes_for_any_log, "a controller votes only for logs that are not behind its own: committed metadata are lost") \
     X(any_reply_confirms, "a voter that has promised a newer epoch confirms no leader: a replaced controller renews leases") \
     X(leader_never_expires, "a node forgets a controller that no longer leads: a node in a minority counts as serving") \
+    X(absent_repair_awaited, "only a repair on a running shard postpones changes: a partition keeps too few replicas") \
     X(unjoined_keeps_clients, "a node that cannot join advises its clients to leave: they stay, and are never served") \
     X(any_log_leads, "the longest log of a majority leads: messages with a receipt are lost") \
     X(index_before_epoch, "the last epoch counts before the length of a log: messages with a receipt are lost") \

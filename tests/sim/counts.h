@@ -20,6 +20,7 @@
     X(island)                                                                                                \
     X(kill_leader)                                                                                           \
     X(isolate)                                                                                               \
+    X(split) /* several nodes are cut off together */                                                        \
     X(forget) /* a firewall forgets connections */                                                           \
     X(flap)                                                                                                  \
     X(message_lost)                                                                                          \
@@ -54,6 +55,8 @@
     X(file_deleted)                                                                                          \
     X(reads_end) /* a node cannot read any more */                                                           \
     X(node_gone)                                                                                             \
+    X(lasting_split)                                                                                         \
+    X(ambush) /* a fault is aimed at a rare step */                                                          \
     X(set_back)                                                                                              \
     X(absence)                                                                                               \
     X(small_disk)                                                                                            \

@@ -242,21 +242,28 @@ void damage_replace_disk(struct process *p) {
 }
 
 void damage_wipe(struct sim *s) {
-    struct process *controller = sim_leading_controller(s);
     struct process *shard = some_shard(s, some_node(s));
-    bool whole_node = sim_chance(&s->rng, 5000);
+    damage_wipe_at(shard, sim_chance(&s->rng, 5000));
+}
+
+bool damage_wipe_at(struct process *shard, bool whole_node) {
+    struct sim *s = shard->sim;
+    struct process *controller = sim_leading_controller(s);
+    if (s->swarm.theme == THEME_restores) /* a new disk would not know that another one was set back */
+        return false;
     /* while the cluster forms, or a mailbox is being created, this disk may have the only copy of some data
      */
     if (!controller || controller_voters(controller)->count < 3 || !controller_all_applied(controller))
-        return;
+        return false;
     inventory_update_all(s);
     struct supposed fault = {.process = shard, .absent_nodes = (uint64_t)whole_node << shard->node};
     if (remains_of_all(s, &fault) != REMAINS_ENOUGH)
-        return;
+        return false;
     sim_count(s, FAULT_wipe);
     sim_trace(s, "%s disk wiped", whole_node ? s->nodes[shard->node].name : shard->name);
     if (whole_node)
         members_replace_disks(s, shard->node);
     else
         damage_replace_disk(shard);
+    return true;
 }

@@ -105,6 +105,7 @@ void damage_delete_file(struct sim *s);
 void damage_read_errors(struct sim *s);
 void damage_fail_reads(struct sim *s, int node, usec_t until);
 void damage_wipe(struct sim *s);
+bool damage_wipe_at(struct process *shard, bool whole_node); /* if that is bearable */
 
 /* ---- aftermath.c: the faults that last, and the operator who ends them ---- */
 

@@ -9,6 +9,7 @@
 #include "damage.h"
 #include "moves.h"
 #include "scripts.h"
+#include "truth.h"
 
 enum {
     SUSPEND_PAUSE_US = 100000,
@@ -135,17 +136,26 @@ static void do_cut_one_way(struct sim *s) {
     int from = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
     cut_links(s, CUT_ALL, from, to, duration);
 }
+
+void faults_cut_pair(struct sim *s, int a, int b) {
+    cut_both_ways(s, CUT_ALL, a, b, cut_time(s));
+}
+
+void faults_cut_off(struct sim *s, uint64_t nodes) {
+    usec_t duration = cut_time(s);
+    for (int a = 0; a < s->nodes_count; a++)
+        for (int b = 0; b < s->nodes_count; b++)
+            if ((nodes >> a & 1) && !(nodes >> b & 1))
+                cut_both_ways(s, CUT_ALL, a, b, duration);
+}
+
 static void do_cut_both(struct sim *s) {
     int a = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
     int b = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
-    usec_t duration = cut_time(s);
-    cut_both_ways(s, CUT_ALL, a, b, duration);
+    faults_cut_pair(s, a, b);
 }
 static void do_isolate(struct sim *s) {
-    int a = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
-    usec_t duration = cut_time(s);
-    for (int b = 0; b < s->nodes_count; b++)
-        cut_both_ways(s, CUT_ALL, a, b, duration);
+    faults_cut_off(s, (uint64_t)1 << rng_below(&s->rng, (uint64_t)s->nodes_count));
 }
 
 /* Cut connections of one kind: in one or both directions, to one node or to all. */
@@ -365,6 +375,7 @@ static void (*const kinds[SIM_COUNTS])(struct sim *) = {
     [FAULT_island] = do_island,
     [FAULT_kill_leader] = do_kill_leader,
     [FAULT_isolate] = do_isolate,
+    [FAULT_split] = splits_brief,
     [FAULT_forget] = do_forget,
     [FAULT_flap] = do_flap,
     [FAULT_disk_error] = do_disk_error,
@@ -424,6 +435,7 @@ void faults_start(struct sim *s) {
         if (s->swarm.interval[i] && kinds[i])
             sim_at(s, s->now + sim_between(&s->rng, 0, 2 * s->swarm.interval[i]), on_fault)->a = (uint64_t)i;
     scripts_start(s);
+    ambush_start(s);
     if (s->swarm.copies)
         copies_start(s);
     if (s->lasting)
@@ -440,6 +452,7 @@ void faults_stop(struct sim *s) {
     if (s->swarm.interval[FAULT_join])
         members_join(s);
     s->faults_over = true;
+    s->ambushes_left = 0;
     scripts_stop(s);
     s->publishers_paused = false;
     for (int i = 0; i < s->processes_count; i++)
@@ -460,10 +473,12 @@ bool faults_partition_recovered(struct sim *s, const struct metadata *m, const s
                  p->record.activating ? ", activating" : "");
         return false;
     }
-    for (int i = 0; i < s->processes_count; i++) {
-        struct process *q = &s->processes[i];
-        if (q->kind != PROCESS_SHARD || !q->up || !replica_set_has(&p->record.current, q->self))
-            continue;
+    for (uint32_t i = 0; i < p->record.current.count; i++) {
+        struct process *q = truth_process_of(s, p->record.current.members[i]);
+        if (!q) {
+            snprintf(reason, size, "p%d has a replica on a disk that no running shard has", (int)p->id);
+            return false;
+        }
         struct partition *copy = shard_partition(q, p->id);
         if (!copy || !replica_counts(copy->replica)) {
             snprintf(reason, size, "p%d on %s is %s", (int)p->id, q->name,

@@ -94,7 +94,7 @@ bool stream_is_cut(const struct stream *st, int to) {
     bool shards = a->kind == PROCESS_SHARD && b->kind == PROCESS_SHARD;
     bool clients = (a->kind == PROCESS_GATEWAY) != (b->kind == PROCESS_GATEWAY);
     bool orders = a->kind != b->kind && !clients;
-    return st->blocked[to] || s->cut[CUT_ALL][a->node][b->node] || s->cut[CUT_SITES][a->node][b->node] ||
+    return st->blocked[to] || s->cut[CUT_ALL][a->node][b->node] || s->cut[CUT_LASTING][a->node][b->node] ||
            (shards && s->cut[CUT_SHARDS][a->node][b->node]) ||
            (orders && s->cut[CUT_ORDERS][a->node][b->node]) ||
            (clients && s->cut[CUT_CLIENTS][a->node][b->node]);
@@ -469,6 +469,7 @@ void network_unplug(struct sim *s, int node) {
 
 void network_forget(struct sim *s, int node) {
     struct stream *st;
+    s->network_changes++;
     sim_trace(s, "the connections of %s to other nodes are forgotten", s->nodes[node].name);
     DL_FOREACH(s->streams, st) {
         int a = network_node_of(s, st->process[0]), b = network_node_of(s, st->process[1]);
@@ -515,6 +516,7 @@ void network_cut(struct sim *s, enum sim_cut kind, int from, int to, bool cut) {
     if (from == to || s->cut[kind][from][to] == cut)
         return;
     s->cut[kind][from][to] = cut;
+    s->network_changes++;
     if (!s->swarm.prompt_network)
         return;
     DL_FOREACH_SAFE(s->streams, st, next) {
@@ -537,6 +539,7 @@ void network_cut(struct sim *s, enum sim_cut kind, int from, int to, bool cut) {
 void network_shape(struct sim *s, int from, int to, struct sim_path path) {
     struct stream *st, *next;
     s->paths[from][to] = path;
+    s->network_changes++;
     s->path_free_at[from][to] = 0;
     s->queue_free_at[path.queue] = 0;
     DL_FOREACH_SAFE(s->streams, st, next) {

@@ -349,6 +349,13 @@ static void set_up_clients(struct sim *s) {
     s->clients->publishers[BOX_SMALL].interval = SMALL_US;
 }
 
+/* The long pause between two moves of a partition would also delay the rebuild of a destroyed replica. */
+static void allow_moves(struct sim *s) {
+    s->swarm.cool = USEC_S;
+    for (int node = 0; node < s->nodes_count; node++)
+        process_kill(sim_controller(s, node), "restarted with a shorter pause between moves");
+}
+
 void returns_run(struct sim *s) {
     static const struct {
         void (*run)(struct story *t);
@@ -374,4 +381,6 @@ void returns_run(struct sim *s) {
               (unsigned long long)missed_bytes(&t), (unsigned long long)received_bytes(&t));
     check_bytes(&t);
     sim_count(s, kinds[kind].counter);
+    if (s->result.counts[RARE_leader_lost_after_emptying])
+        allow_moves(s);
 }

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "beliefs.h"
 #include "clients.h"
 #include "copies.h"
 #include "crashes.h"
@@ -100,7 +101,8 @@ static bool is_work_done(struct sim *s, char *reason, size_t size) {
 }
 
 static bool is_recovered(struct sim *s, char *reason, size_t size) {
-    return faults_settled(s, reason, size) && is_work_done(s, reason, size);
+    return faults_settled(s, reason, size) && is_work_done(s, reason, size) &&
+           beliefs_are_right(s, reason, size);
 }
 
 /* Waits for a goal. From time to time, `is_reachable` may end the wait, which then returns false. */
@@ -139,6 +141,7 @@ void sim_end(struct sim *s) {
     clocks_free(s);
     kept_free(s);
     orphans_free(s);
+    free(s->beliefs);
     free(s->script);
     free(s->lasting);
     free(s->sick);
@@ -192,6 +195,7 @@ static void run_faults(struct sim *s) {
     faults_stop(s);
     sim_until(s, s->now + (s->swarm.theme == THEME_big ? 2 * USEC_S : 300 * USEC_MS));
     s->publishers_stopped = true;
+    splits_lasting(s);
     await(s, is_work_done, aftermath_allows_progress, "a majority and a good copy remain, but work is not done");
     aftermath_repair(s);
     if (!await(s, is_recovered, recovery_attempt, "not recovered")) {
@@ -200,6 +204,8 @@ static void run_faults(struct sim *s) {
     }
     checker_dead_letters(s);
     aftermath_scrub(s);
+    if (ambush_lone_repair(s))
+        await(s, is_recovered, recovery_attempt, "not recovered from a fault during a repair");
 }
 
 void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
@@ -215,6 +221,7 @@ void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
     releases_start(s);
     branches_make(s);
     orphans_start(s);
+    beliefs_start(s);
     if (s->sites)
         sites_run(s);
     else

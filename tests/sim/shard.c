@@ -58,6 +58,7 @@ static void on_replica_effect(void *host, struct partition *at, const struct rep
     kept_effect(p, at, e);
     copy_check_effect(p, at, e);
     copies_effect(p, at, e);
+    ambush_effect(p, at, e);
     if (e->type == REPLICA_WRITE) {
         checker_write(p, at->id, &e->entry);
         partial_written(p, at, &e->entry);

@@ -180,8 +180,8 @@ struct node {
 };
 
 /* The connections that a network cut affects: all; between shards; between controllers and shards; between
- * gateways and others; all, until sites.c repairs the link. */
-enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUT_SITES, CUTS };
+ * gateways and others; all, until sites.c or splits.c repairs the link. */
+enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUT_LASTING, CUTS };
 
 /* Faults of the seed's theme are frequent, others are rare. So each rare branch is reached by many seeds. */
 #define SIM_THEMES(X)                                                                                        \
@@ -330,6 +330,9 @@ struct sim {
     struct sick *sick;
     struct sim_crashes *crashes; /* NULL: no partition is blamed for a crash */
     struct orphan *orphans;
+    struct beliefs *beliefs;
+    uint64_t network_changes;    /* cuts, forgotten connections, changed paths and repairs so far */
+    int ambushes_left;           /* ambush.c */
     struct sim_readers *readers; /* NULL: the seed has none */
     struct sites *sites; /* NULL: another theme */
     bool has_damage;   /* damage.c */
@@ -559,6 +562,8 @@ void faults_start(struct sim *s);
 void faults_inject(struct sim *s, enum sim_count kind);
 bool faults_partition_recovered(struct sim *s, const struct metadata *m, const struct metadata_partition *p,
                                 char *reason, size_t size);
+void faults_cut_pair(struct sim *s, int a, int b);   /* cuts the path between two nodes for a while */
+void faults_cut_off(struct sim *s, uint64_t nodes); /* the same between these nodes, a bit each, and the rest */
 void faults_new_leader(struct process *p); /* a shard has become the leader of a partition */
 void faults_stop(struct sim *s);           /* no new faults; the lasting ones stay */
 bool faults_settled(struct sim *s, char *reason, size_t size); /* all nodes and replicas have recovered */
@@ -580,6 +585,17 @@ void sick_start(struct sim *s);
 void catch_up_draw(struct sim *s);
 void catch_up_start(struct sim *s);
 void set_back_disks(struct sim *s);
+
+/* ---- splits.c: several nodes are cut off together ---- */
+void splits_brief(struct sim *s);
+void splits_lasting(struct sim *s); /* in some seeds; returns when the network is repaired */
+
+/* ---- ambush.c: faults that are aimed at rare steps ---- */
+void ambush_start(struct sim *s);
+/* In some seeds, damages a replica of the recovered cluster and attacks its repair. False: not in this one. */
+bool ambush_lone_repair(struct sim *s);
+void ambush_frame(struct process *from, int to, uint16_t type); /* is being sent to the process `to` */
+void ambush_effect(struct process *shard, const struct partition *at, const struct replica_effect *e);
 
 /* ---- mutation.c ---- */
 void sim_mutations_list(void);

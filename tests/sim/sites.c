@@ -49,8 +49,8 @@ void sites_cut(struct sim *s, bool cut) {
     sim_trace(s, "SITES: the link %s", cut ? "is cut" : "works");
     SITE_FOREACH(s, 0, a) {
         SITE_FOREACH(s, 1, b) {
-            network_cut(s, CUT_SITES, a, b, cut);
-            network_cut(s, CUT_SITES, b, a, cut);
+            network_cut(s, CUT_LASTING, a, b, cut);
+            network_cut(s, CUT_LASTING, b, a, cut);
         }
     }
 }

@@ -50,6 +50,7 @@ static const struct kind kinds[] = {
     {FAULT_kill_leader, 1500, USEC_S, 20 * USEC_S,
      IN(members) | IN(leaders) | IN(sets) | IN(damage) | IN(jobs) | IN(clocks)},
     {FAULT_isolate, 2500, 2 * USEC_S, 20 * USEC_S, IN(elections) | IN(segments) | IN(leaders)},
+    {FAULT_split, 2500, 6 * USEC_S, 30 * USEC_S, IN(elections) | IN(network) | IN(members)},
     {FAULT_flap, 2000, 3 * USEC_S, 20 * USEC_S, IN(network)},
     {FAULT_forget, 1500, 12 * USEC_S, 40 * USEC_S, IN(network)},
     {FAULT_slow_disk, 3000, USEC_S, USEC_S, IN(disks)},
@@ -146,6 +147,8 @@ static void draw_rates(struct sim *s) {
         w->interval[FAULT_resize] = sim_between(&dice, 500 * USEC_MS, 4 * USEC_S);
     if (s->nodes_count < 4) /* three nodes must form the cluster and stay */
         w->interval[FAULT_join] = w->interval[FAULT_remove] = 0;
+    if (s->nodes_count < 4) /* one side would be a single node */
+        w->interval[FAULT_split] = 0;
     if (w->theme == THEME_leases) {
         /* A leader delivers only to consumers that reconnect, since no settlement gets a reply. */
         w->interval[FAULT_consumer_death] = between(s, 30 * USEC_MS, 150 * USEC_MS);

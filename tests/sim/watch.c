@@ -154,6 +154,7 @@ static void observe_frame(struct process *from, int to, uint16_t type, const voi
 
 bool watch_sent(struct process *from, int to, uint16_t type, const void *header) {
     observe_frame(from, to, type, header);
+    ambush_frame(from, to, type);
     return scripts_drop_frame(from->sim, from->id, to, type, header);
 }
 
