@@ -317,7 +317,12 @@ struct slot *log_slot(const struct log *log, uint64_t index);
 static inline struct entry slot_entry(const struct slot *slot, uint64_t index) {
     return (struct entry){.index = index, .epoch = slot->epoch, .type = slot->type, .body = slot->body};
 }
-size_t body_cost(const struct body *body);
+static inline struct slot *ring_at(const struct log *log, size_t i) {
+    return &log->ring[(log->ring_head + i) & (log->ring_capacity - 1)];
+}
+static inline size_t body_cost(const struct body *body) {
+    return REPLICA_ENTRY_COST_BYTES + (body ? body->size : 0);
+}
 /* Update `written` and `stored` from the marks. */
 void log_advance(struct replica *r);
 void log_commit_moved(struct replica *r, uint64_t from);

@@ -11,15 +11,7 @@
 #include "base/shared.h"
 #include "replica/core.h"
 
-size_t body_cost(const struct body *body) {
-    return REPLICA_ENTRY_COST_BYTES + (body ? body->size : 0);
-}
-
 /* ---- the ring ---- */
-
-static struct slot *ring_at(const struct log *log, size_t i) {
-    return &log->ring[(log->ring_head + i) & (log->ring_capacity - 1)];
-}
 
 static void ring_push(struct log *log, const struct slot *slot) {
     if (log->ring_count == log->ring_capacity) {
@@ -203,7 +195,7 @@ void log_shorten(struct replica *r, uint64_t last_kept) {
     struct log *log = &r->log;
     CHECK(last_kept >= log->base_index && last_kept < log->last_index);
     while (log->ring_count && log->last_index > last_kept) {
-        if (log->last_index > r->commit)
+        if (log->last_index > r->commit && !MUTATED(cut_bytes_counted))
             log->uncommitted_bytes -= body_cost(ring_at(log, log->ring_count - 1)->body);
         ring_drop_last(log);
         log->last_index--;

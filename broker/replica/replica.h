@@ -435,6 +435,8 @@ bool replica_join_part(struct replica *r, struct replica_append *m);
 
 struct replica *replica_new(const struct replica_options *options, const struct replica_state *state);
 void replica_free(struct replica *r);
+/* For tests, between events: aborts if the state breaks the contract in verify.c. */
+void replica_verify(const struct replica *r);
 
 /* ---- events ---- */
 

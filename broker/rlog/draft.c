@@ -14,27 +14,8 @@
 #include "base/crc.h"
 #include "base/large.h"
 #include "base/xalloc.h"
-#include "journal/runs.h"
-#include "replica/batch_list.h"
-#include "rlog/rlog.h"
+#include "rlog/core.h"
 #include "testing/mutation.h"
-
-struct draft {
-    member_t peer; /* 0: a checkpoint */
-    uint64_t base;
-    bool stepped;
-    bool waits;  /* for the standby copy */
-    bool urgent; /* an earlier draft has waited in vain */
-    struct encoder state;
-    uint64_t *live; /* those that are not in `runs` or `list` yet */
-    size_t live_count, live_capacity;
-    struct live_runs runs;
-    struct journal_sum sum;
-    bool lists; /* a listed snapshot */
-    struct encoder list;
-    struct listed_batch listed; /* the last one in the list */
-    uint64_t listed_bytes;
-};
 
 static void begin(struct rlog *l, member_t peer, uint64_t base) {
     struct draft *d = l->draft = xmalloc(sizeof *d);

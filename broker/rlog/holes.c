@@ -8,16 +8,15 @@
 #include "base/minmax.h"
 #include "base/xalloc.h"
 #include "journal/holes.h"
-#include "rlog/rlog.h"
+#include "rlog/core.h"
+#include "testing/mutation.h"
 
 enum {
-    GROUP_HOLES_MAX = 64,
     GROUP_BYTES = 512 << 10,    /* the last hole may exceed it */
     ALL_GROUPS_BYTES = 4 << 20, /* of one journal */
     UNWRITTEN_BYTES_MAX = 32 << 20,
     HOLE_BYTES_MIN = 4 << 10,
     HOLE_BYTES_UNKNOWN = 128 << 10,
-    MEMBERS_MAX = 3 * REPLICA_SET_MAX + 2,
     CROWDED_US = 20000,
     ANSWER_US = 500000, /* then the next member is asked; a late answer still counts */
     ANSWER_BYTE_US = 2,
@@ -28,43 +27,6 @@ enum {
      * be the end of an outage, so the disk rests only if the round before has also been slow. */
     DISK_PAUSE_FACTOR = 10,
     DISK_PAUSE_US_MAX = 60000000
-};
-
-struct hole {
-    uint64_t index, anchor, epoch; /* see struct hole_name */
-    bool awaited;                  /* the member that was asked last has not answered */
-    bool leader_past;              /* the leader has applied and deleted the entry */
-    member_t applier;              /* a voter that has applied the entry */
-};
-
-struct group {
-    struct hole holes[GROUP_HOLES_MAX];
-    size_t count, bytes;
-    size_t reads; /* of the own disk, under way */
-    usec_t began;
-    size_t member; /* the next one to ask */
-    bool leader_too_old;
-    member_t too_old; /* such a voter */
-};
-
-struct round {
-    uint64_t next;                 /* the index at which it goes on; 0: it has not begun */
-    member_t members[MEMBERS_MAX]; /* 0: silent, and not asked again */
-    size_t members_count;
-    size_t left;
-    bool reads_disk;
-    usec_t disk_us;    /* that reads have taken to fail */
-    bool served_first; /* the last group was for a read that waits */
-    bool inconclusive, has_new_holes, wants_checkpoint;
-};
-
-struct holes {
-    struct round round;
-    struct group *group; /* NULL: between groups */
-    usec_t due, pause, disk_due;
-    usec_t disk_us; /* of the last round that has read the disk */
-    struct rlog_read *waiting;
-    bool last, reported_last;
 };
 
 static bool is_hole(const struct rlog *l, uint64_t index) {
@@ -140,7 +102,7 @@ bool rlog_await_repair(struct rlog_read *job) {
     return true;
 }
 
-static struct hole *find_hole(struct group *g, uint64_t index) {
+static struct hole *find_hole(struct hole_group *g, uint64_t index) {
     for (size_t i = 0; g && i < g->count; i++)
         if (g->holes[i].index == index)
             return &g->holes[i];
@@ -148,7 +110,7 @@ static struct hole *find_hole(struct group *g, uint64_t index) {
 }
 
 /* Ends the reads whose holes have closed, and those of a group that has been tried, if any. */
-static void finish_reads(struct rlog *l, struct group *tried, usec_t now) {
+static void finish_reads(struct rlog *l, struct hole_group *tried, usec_t now) {
     struct rlog_read *finished = NULL, **end = &finished;
     for (struct rlog_read **at = &l->holes->waiting, *job; (job = *at);) {
         if (is_hole(l, job->from) && !find_hole(tried, job->from)) {
@@ -219,7 +181,7 @@ static bool is_voter(const struct rlog *l, member_t member) {
     return replica_set_has(replica_voters(l->replica), member);
 }
 
-static bool awaits_answer(const struct group *g) {
+static bool awaits_answer(const struct hole_group *g) {
     for (size_t i = 0; i < g->count; i++)
         if (g->holes[i].awaited)
             return true;
@@ -249,7 +211,7 @@ static bool comes_sooner(const struct rlog *l, member_t a, member_t b) {
     return a - l->logs->self < b - l->logs->self;
 }
 
-static void ask(struct rlog *l, struct group *g, member_t member) {
+static void ask(struct rlog *l, struct hole_group *g, member_t member) {
     for (struct hole *hole = g->holes; hole < g->holes + g->count; hole++) {
         if (!is_hole(l, hole->index))
             continue;
@@ -265,7 +227,7 @@ static void ask(struct rlog *l, struct group *g, member_t member) {
 }
 
 /* False: all members have been asked. */
-static bool ask_next(struct rlog *l, struct round *round, struct group *g) {
+static bool ask_next(struct rlog *l, struct hole_round *round, struct hole_group *g) {
     if (awaits_answer(g)) {
         round->members[g->member - 1] = 0;
         round->inconclusive = true;
@@ -291,7 +253,7 @@ static struct journal_location anchor_of(const struct rlog *l, struct journal_lo
 static void begin_group(struct rlog *l, uint64_t first, usec_t now) {
     struct holes *h = l->holes;
     struct journal *j = l->logs->journal;
-    struct group *g = h->group = xcalloc(1, sizeof *g);
+    struct hole_group *g = h->group = xcalloc(1, sizeof *g);
     struct journal_location anchor = {0};
     g->began = now;
     g->leader_too_old = !l->logs->ask;
@@ -317,8 +279,8 @@ static void begin_group(struct rlog *l, uint64_t first, usec_t now) {
 }
 
 /* See the table in holes.h. Returns the member that should lead instead of this one, or 0. */
-static member_t do_without(struct rlog *l, const struct group *g, const struct hole *hole, usec_t now) {
-    struct round *round = &l->holes->round;
+static member_t do_without(struct rlog *l, const struct hole_group *g, const struct hole *hole, usec_t now) {
+    struct hole_round *round = &l->holes->round;
     bool is_applied = hole->index <= l->applied;
     if (!is_needed(l, hole->index)) {
         round->wants_checkpoint = true;
@@ -334,11 +296,12 @@ static member_t do_without(struct rlog *l, const struct group *g, const struct h
 }
 
 static void end_group(struct rlog *l, usec_t now) {
-    struct group *g = l->holes->group;
+    struct hole_group *g = l->holes->group;
     member_t successor = 0;
     bool helps = true; /* a successor may need the other holes from here */
     l->holes->group = NULL;
-    l->logs->repair_bytes -= g->bytes;
+    if (!MUTATED(repair_bytes_kept))
+        l->logs->repair_bytes -= g->bytes;
     for (size_t i = 0; i < g->count; i++) {
         fill_epoch_start(l, g->holes[i].index);
         if (!is_hole(l, g->holes[i].index))
@@ -358,7 +321,7 @@ static void end_group(struct rlog *l, usec_t now) {
 /* ---- rounds ---- */
 
 static void add_members(struct rlog *l, const member_t *members, size_t count) {
-    struct round *round = &l->holes->round;
+    struct hole_round *round = &l->holes->round;
     for (size_t i = 0; i < count; i++) {
         bool is_listed = members[i] == l->logs->self;
         for (size_t k = 0; k < round->members_count; k++)
@@ -372,7 +335,7 @@ static void add_members(struct rlog *l, const member_t *members, size_t count) {
 static void begin_round(struct rlog *l, usec_t now) {
     struct holes *h = l->holes;
     const struct replica_record *record = replica_record(l->replica);
-    h->round = (struct round){.next = 1, .reads_disk = h->pause && now >= h->disk_due};
+    h->round = (struct hole_round){.next = 1, .reads_disk = h->pause && now >= h->disk_due};
     h->round.inconclusive = !h->pause;
     if (!l->logs->ask)
         return;
@@ -385,7 +348,7 @@ static void begin_round(struct rlog *l, usec_t now) {
 
 static void end_round(struct rlog *l, usec_t now) {
     struct holes *h = l->holes;
-    struct round *round = &h->round;
+    struct hole_round *round = &h->round;
     uint64_t first = journal_hole_from(l->logs->journal, l->id, 0);
     if (!first && !h->waiting) {
         holes_forget(l);
@@ -416,7 +379,7 @@ static void end_round(struct rlog *l, usec_t now) {
 /* Every second group is for a read that waits, so that a long round does not hold the read up. */
 static void continue_round(struct rlog *l, usec_t now) {
     struct holes *h = l->holes;
-    struct round *round = &h->round;
+    struct hole_round *round = &h->round;
     struct rlogs *s = l->logs;
     uint64_t first = journal_hole_from(s->journal, l->id, round->next);
     if (!first) {

@@ -215,6 +215,9 @@ struct rlog *rlog_open(struct rlogs *s, const struct rlog_options *options);
 void rlog_close(struct rlog *l); /* may be NULL */
 void rlogs_free(struct rlogs *s);
 
+/* For tests, after the effects of an event: aborts if the state breaks the contract in verify.c. */
+void rlog_verify(const struct rlog *l);
+
 /* ---- rlog.c ---- */
 
 /* Carry out the effects so far, but not those that this adds. False: there were none. */

@@ -34,6 +34,9 @@
     X(promise_ignored, "a replica refuses appends below its promise: a replaced leader continues to commit") \
     X(previous_ignored, "an append must match the previous entry: logs differ below the commit index") \
     X(cut_agreeing, "a follower cuts only entries that differ: replicas lose entries that they have confirmed") \
+    X(cut_bytes_counted, "entries that are cut no longer count as uncommitted: a later leader has ever less room for publishes") \
+    X(repair_bytes_kept, "a group of holes returns its share when it ends: in time, the journal repairs no more holes") \
+    X(hole_not_passed, "a leader probes past an entry that it cannot read: a follower that has the entry never catches up") \
     X(shorter_frame_cuts, "an append that ends before the log does cuts nothing: replicas lose entries that they have confirmed") \
     /* seals */ \
     X(sealed_before_sync, "a replica confirms a promise after its sync: after a power failure, the old leader commits again") \

@@ -16,6 +16,7 @@ static void appends(const Mr__Appends *m, struct body *body) {
         bool good = replication_read_append(m->appends[i], body, &at, &a);
         EXPECT(at <= (body ? body->size : 0));
         good = good && replica_join_part(r, &a);
+        replica_verify(r);
         replication_entries_free(&a);
         if (!good)
             break;

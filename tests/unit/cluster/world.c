@@ -280,6 +280,7 @@ void world_handle(struct copy *c, struct replica_effects *fx) {
     struct replica_effects mine = *fx; /* a hook may add effects to *fx */
     uint64_t incarnation = c->host->incarnation;
     bool journal = false;
+    replica_verify(c->r);
     *fx = (struct replica_effects){0};
     for (size_t i = 0; i < mine.count; i++) {
         enum replica_effect_type type = mine.items[i].type;

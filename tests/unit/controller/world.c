@@ -142,6 +142,8 @@ static void settle(struct world *w) {
             controller_turn(&h->core);
             if (h->ticket > h->core.logs.synced)
                 rlogs_synced(&h->core.logs, h->ticket, w->now);
+            replica_verify(h->core.replica);
+            rlog_verify(h->core.log);
         }
         while (w->first < w->last) {
             struct mail m = w->mails[w->first++ % MAILS_MAX];

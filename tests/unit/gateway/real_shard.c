@@ -48,7 +48,11 @@ static void give_up(void *host, const char *why) {
 }
 
 static void set_timer(void *host, struct hosted_partition *h, usec_t at) {
-    /* not needed: real_shard_turn checks all deadlines */
+    /* No timer is needed: real_shard_turn checks all deadlines. This call ends a partition's turn. */
+    if (!h || !h->partition)
+        return;
+    replica_verify(h->partition->replica);
+    rlog_verify(h->partition->log);
 }
 
 static void read_later(void *host, struct rlog_read *job) {

@@ -201,6 +201,7 @@ static void do_effect(struct harness *h, struct node *n, struct replica_effect *
 }
 
 static void carry_out(struct harness *h, struct node *n, struct replica_effects *fx) {
+    replica_verify(n->r);
     for (size_t i = 0; i < fx->count; i++)
         do_effect(h, n, &fx->items[i]);
     replica_effects_free(fx);

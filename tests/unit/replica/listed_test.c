@@ -32,6 +32,8 @@ static struct seen exchange(struct harness *h, struct replica_effects *fx) {
         if (e.type == REPLICA_SEND_CHUNK || e.type == REPLICA_SEND_CHUNK_REPLY)
             replica_message_deliver(&e, node_of(h, replica_message_to(&e))->r, h->now, fx);
         replica_pump(node_of(h, 1)->r, h->now, fx);
+        replica_verify(node_of(h, 1)->r);
+        replica_verify(node_of(h, 3)->r);
     }
     replica_effects_free(fx);
     return seen;

@@ -213,6 +213,11 @@ static struct host *at(struct world *w, member_t id) {
     return &w->hosts[id - 1];
 }
 
+static void verify_log(const struct partition *p) {
+    replica_verify(p->replica);
+    rlog_verify(p->log);
+}
+
 static void deliver_first(struct world *w) {
     struct replica_effect m = w->messages[0];
     memmove(w->messages, w->messages + 1, --w->messages_count * sizeof m);
@@ -221,6 +226,7 @@ static void deliver_first(struct world *w) {
     if (p) {
         replica_message_deliver(&m, p->replica, w->now, &p->replica_effects);
         partition_run(p, w->now);
+        verify_log(p);
     }
     replica_message_drop(&m);
 }
@@ -236,9 +242,11 @@ static void run_until_idle(struct world *w) {
                 continue;
             partition_finish_promotion(h->p, w->now);
             partition_pump(h->p, w->now);
+            verify_log(h->p);
             rlogs_flush(&h->logs);
             if (!h->delay_syncs)
                 rlogs_synced(&h->logs, h->ticket, w->now);
+            verify_log(h->p);
         }
     }
 }
