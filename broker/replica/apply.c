@@ -86,6 +86,10 @@ void replica_fetched(struct replica *r, member_t reader, uint64_t from, const st
     if (!p || p->fetch_from != from)
         return;
     p->fetch_from = 0;
+    if (MUTATED(hole_not_passed) && unreadable) {
+        r->dirty = true;
+        return;
+    }
     if (count == 0 && unreadable)
         peer_fetch_failed(r, p, from);
     else if (count == 0 && !replica_accepts_loss(r, from) && lost(r, p, from))

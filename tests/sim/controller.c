@@ -7,6 +7,7 @@
 #include "check.h"
 #include "controller/process.h"
 #include "damage.h"
+#include "feeding.h"
 #include "moves.h"
 #include "sim.h"
 
@@ -107,6 +108,7 @@ static struct process *process_of(const void *controller) {
 
 static void on_effect(void *controller, const struct replica_effect *e) {
     struct process *p = process_of(controller);
+    feeding_effect(p, GROUP_PARTITION, e);
     switch (e->type) {
     case REPLICA_APPLY:
         checker_apply(p, GROUP_PARTITION, &e->entry);

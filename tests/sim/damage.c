@@ -8,6 +8,7 @@
 #include "check.h"
 
 enum { LOOK_US = 500000 };
+enum { CRASH_AT_WRITE_OF_10000 = 40, ERRORS_AT_READ_OF_10000 = 4000 };
 
 static int some_node(struct sim *s) {
     return (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
@@ -217,6 +218,36 @@ void damage_read_errors(struct sim *s) {
     for (int node = 0; node < s->nodes_count; node++)
         if (everywhere || node == one)
             damage_fail_reads(s, node, until);
+}
+
+/* ---- faults at the steps of a catch-up, which are too short for faults at random times ---- */
+
+static void on_crash(struct sim *s, struct event *e) {
+    if (!s->faults_over)
+        process_kill(e->ptr, "killed before it confirms a write");
+}
+
+/* With one readable copy, the repair would end before the leader has to wait. */
+static void fail_all_reads_briefly(struct sim *s) {
+    usec_t until = s->now + sim_between(&s->rng, 100 * USEC_MS, 600 * USEC_MS);
+    sim_count(s, FAULT_read_errors);
+    for (int node = 0; node < s->nodes_count; node++)
+        if (s->nodes[node].reads_fail_until < until)
+            damage_fail_reads(s, node, until);
+}
+
+void damage_effect(struct process *p, const struct partition *at, const struct replica_effect *e) {
+    struct sim *s = p->sim;
+    if (!s->swarm.reads_cold || s->swarm.theme > THEME_big)
+        return;
+    if (!s->faults_started || s->faults_over || s->now < s->nodes[p->node].reads_fail_until)
+        return;
+    bool follower_writes = e->type == REPLICA_WRITE && !replica_leading(at->replica);
+    if (follower_writes && sim_chance(&s->rng, CRASH_AT_WRITE_OF_10000))
+        sim_at(s, s->now + sim_between(&s->rng, 0, s->swarm.sync_max / 2), on_crash)->ptr = p;
+    bool reads_for_follower = e->type == REPLICA_FETCH && e->fetch.reader;
+    if (reads_for_follower && sim_chance(&s->rng, ERRORS_AT_READ_OF_10000))
+        fail_all_reads_briefly(s);
 }
 
 /* ---- lost files and disks ---- */

@@ -106,6 +106,8 @@ void damage_read_errors(struct sim *s);
 void damage_fail_reads(struct sim *s, int node, usec_t until);
 void damage_wipe(struct sim *s);
 bool damage_wipe_at(struct process *shard, bool whole_node); /* if that is bearable */
+/* Call for each effect of a partition's replica. */
+void damage_effect(struct process *p, const struct partition *at, const struct replica_effect *e);
 
 /* ---- aftermath.c: the faults that last, and the operator who ends them ---- */
 

@@ -13,6 +13,7 @@
 #include "crashes.h"
 #include "damage.h"
 #include "fanouts.h"
+#include "feeding.h"
 #include "kept.h"
 #include "moves.h"
 #include "readers.h"
@@ -137,6 +138,7 @@ void sim_end(struct sim *s) {
     clients_free(s);
     branches_free(s);
     checker_free(s->checker);
+    feeding_free(s);
     power_free(s);
     clocks_free(s);
     kept_free(s);

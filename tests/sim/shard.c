@@ -7,6 +7,7 @@
 #include "contracts.h"
 #include "copies.h"
 #include "damage.h"
+#include "feeding.h"
 #include "kept.h"
 #include "moves.h"
 #include "readers.h"
@@ -59,6 +60,8 @@ static void on_replica_effect(void *host, struct partition *at, const struct rep
     copy_check_effect(p, at, e);
     copies_effect(p, at, e);
     ambush_effect(p, at, e);
+    feeding_effect(p, at->id, e);
+    damage_effect(p, at, e);
     if (e->type == REPLICA_WRITE) {
         checker_write(p, at->id, &e->entry);
         partial_written(p, at, &e->entry);

@@ -327,6 +327,7 @@ struct sim {
     struct kept *kept;         /* NULL: no replica has confirmed anything yet */
     struct script *script;     /* NULL: the theme has no script */
     struct lasting *lasting;
+    struct feed *feeds; /* feeding.c */
     struct sick *sick;
     struct sim_crashes *crashes; /* NULL: no partition is blamed for a crash */
     struct orphan *orphans;
