@@ -296,6 +296,7 @@ bool replica_empty(struct replica *r, struct replica_effects *fx) {
     if (!t->may_empty || has_base || r->config_in_log || replica_promise_lost(r) || is_empty)
         return false;
     r->reply_pending = false;
+    r->resend.index = 0;
     promise_record(r, fx);
     log_empty(r, REPLICA_EMPTY, false, fx);
     log_forget_applied(r, fx);

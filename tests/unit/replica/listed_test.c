@@ -108,6 +108,22 @@ STORY(listed, an_emptied_replica_keeps_its_promise_and_is_not_damaged, returned(
     cr_assert(replica_last_index(r) == 0 && replica_promise(r) == 1 && !replica_damaged(r));
 }
 
+/* A replica that asks for an entry again confirms the entries before that one without a look at its log. */
+STORY(listed, an_emptied_replica_confirms_no_entry_of_its_old_log, returned()) {
+    struct replica *r = node_of(h, 3)->r;
+    struct replica_effects fx = {0};
+    resend(h, 3, 3);
+    cr_assert_eq(replica_resending(r), 3);
+    offer(h);
+    cr_assert(replica_empty(r, &fx));
+    exchange(h, &fx);
+    struct replica_append probe = {.from = 1, .to = 3, .epoch = 1, .prev_index = 2, .prev_epoch = 1};
+    replica_on_append(r, &probe, h->now, &fx);
+    cr_assert_eq(fx.count, 1);
+    cr_assert_eq(fx.items[0].append_reply.status, REPLICA_APPEND_MISMATCH);
+    replica_effects_free(&fx);
+}
+
 STORY(listed, no_log_is_emptied_while_the_other_follower_is_down, returned()) {
     struct replica_effects fx = {0};
     replica_peer_down(node_of(h, 1)->r, 2, h->now, &fx);
