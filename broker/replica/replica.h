@@ -356,7 +356,8 @@ void replica_accept_tail(struct replica *r, struct replica_effects *fx);
  *
  * A damaged replica keeps what it cannot trust until a leader replaces that. If there is no other
  * copy, it waits until an operator accepts the loss (`mailbox recover`). Then it
- * continues, and only the entries that cannot be read are lost. */
+ * continues, and only the entries that cannot be read are lost. The owner first opens the replica anew,
+ * because the log in memory may have given up committed entries. */
 
 /* Whether this record names `self` as the only replica. */
 bool replica_only_copy(const struct replica_record *record, member_t self);

@@ -483,6 +483,9 @@ STORY(control, a_replica_whose_damage_ends_during_a_seal_counts, three_with_mess
     member_t other = shard_of(leader % 3 + 1, 0);
     struct copy *copy = world_copy(world_host(s->world, other), 1);
     struct replica_effects fx = {0};
+    publish_all(s); /* without a reopening, a replica can give up only entries above its commit index */
+    for (int i = 0; i < 100 && replica_last_index(copy->r) == replica_commit(copy->r); i++)
+        world_run(s->world, MS(1));
     kill_node(s, leader, true);
     replica_unreadable(copy->r, replica_last_index(copy->r), world_now(s->world), &fx);
     world_handle(copy, &fx);
