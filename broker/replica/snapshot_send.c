@@ -194,6 +194,7 @@ void replica_on_chunk_reply(struct replica *r, const struct replica_chunk_reply 
             p->match = g->base_index;
         p->copied = 0;
         p->wait = (struct peer_wait){0};
+        p->commit_sent = p->commit_confirmed = 0; /* only an append tells the peer that it is current again */
         p->probe_at = now; /* a mismatch from before would start another snapshot */
         peer_probe(r, p, p->match + 1); /* at once: it informs a damaged peer how far it has to catch up */
         return;

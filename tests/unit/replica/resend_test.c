@@ -53,6 +53,29 @@ STORY(resend, a_snapshot_keeps_the_entries_after_its_base, unable_to_apply()) {
     cr_assert_eq(last_of(h, 3), 14);
 }
 
+/* The follower confirms the snapshot's last entry before the leader has sent its probe. */
+STORY(resend, the_follower_of_an_idle_leader_is_current_after_a_snapshot, unable_to_apply()) {
+    checkpoint(h, 1);
+    run_until_idle(h);
+    node_of(h, 3)->manual_sync = true;
+    resend(h, 3, HOLE);
+    run_until_idle(h);
+    cr_assert_not(replica_current(node_of(h, 3)->r));
+    node_of(h, 3)->manual_sync = node_of(h, 3)->manual_reads = false;
+    sync_node(h, 3);
+    cr_assert_eq(node_of(h, 3)->effects_seen[REPLICA_INSTALLED], 1);
+    struct replica_effect stored = {.type = REPLICA_SEND_APPEND_REPLY};
+    stored.append_reply = (struct replica_append_reply){
+        .from = 3, .to = 1, .epoch = 1, .status = REPLICA_APPEND_STORED, .verified = last_of(h, 3)};
+    stored.append_reply.damage = replica_damage(node_of(h, 3)->r);
+    xgrow(&h->messages, &h->messages_capacity, h->messages_count + 1, sizeof stored);
+    h->messages[h->messages_count++] = stored;
+    while (h->messages_count)
+        deliver(h, 0, false);
+    run_for(h, 3 * USEC_S);
+    cr_assert(replica_current(node_of(h, 3)->r));
+}
+
 STORY(resend, the_follower_goes_on_if_the_leader_cannot_read_either, unable_to_apply()) {
     node_of(h, 1)->manual_reads = true;
     node_of(h, 1)->unreadable = HOLE;
