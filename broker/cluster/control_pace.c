@@ -29,7 +29,7 @@ static struct lane *lane_of(struct control *c, uint64_t partition) {
 }
 
 void pace_start(struct control *c) {
-    c->pace = (struct pace){.moves_max = CONTROL_MOVES_MAX};
+    c->pace = (struct move_pace){.moves_max = CONTROL_MOVES_MAX};
     for (size_t i = 0; i < LANES; i++)
         c->pace.lanes[i].most = CONTROL_CHANGES_MAX;
 }

@@ -152,7 +152,7 @@ struct lane {
 };
 enum { LANE_SMALL, LANE_LARGE, LANES };
 
-struct pace {
+struct move_pace {
     struct lane lanes[LANES];
     size_t moves_max;
     usec_t reviewed_at;
@@ -192,7 +192,7 @@ struct control {
 
     usec_t sweep_at, plan_at, drops_at;
     bool plan_wanted;
-    struct pace pace;
+    struct move_pace pace;
 
     uint64_t vhosts_closed;   /* deletions up to this index have had their wait for connections */
     uint64_t vhost_sweep_tag; /* of the slice that was proposed last */

@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Compares the health of the replicas with what a controller believes of it. */
 #include "beliefs.h"
+#include "cluster/control_private.h"
 #include "cluster/faults.h"
 #include "journal/holes.h"
-
-#define pace control_pace /* sim.h brings in another struct of this name */
-#include "cluster/control_private.h"
-#undef pace
 
 static void compare_copy(struct inquiry *q, struct process *shard, const struct partition *copy) {
     struct control *control = truth_control_of(sim_controller(q->sim, q->node));
