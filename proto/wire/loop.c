@@ -93,7 +93,7 @@ void loop_free(struct loop *loop) {
     arena_free(&loop->arena);
     nng_aio_free(loop->direct);
     free(loop->meter);
-    free(loop->heap);
+    heap_free(&loop->timers);
     free(loop->watches);
     free(loop);
 }

@@ -25,6 +25,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/heap.h"
 #include "base/units.h"
 
 struct loop;
@@ -52,9 +53,9 @@ void loop_ticket_post(struct loop_ticket *t, uint64_t number); /* from one other
 
 /* A timer, embedded in its owner and initially zeroed. Each start fires it once. */
 struct loop_timer {
+    struct heap_node node; /* the first member; in the loop's heap while the timer is started */
     usec_t at;
     usec_t from; /* the earliest time to fire; before `at` only for loop_timer_start_lazy */
-    size_t slot; /* position in the loop's heap, from 1; 0: not started */
     void (*fire)(struct loop_timer *timer);
 };
 
@@ -135,7 +136,7 @@ static inline usec_t loop_grid(usec_t at, usec_t period) {
     return (at / period + 1) * period;
 }
 static inline bool loop_timer_started(const struct loop_timer *timer) {
-    return timer->slot != 0;
+    return timer->node.place != 0;
 }
 
 void loop_watch_start(struct loop *loop, struct loop_watch *watch);

@@ -27,9 +27,7 @@ struct loop {
     _Atomic pthread_t runner; /* the thread in loop_run, or the host's; 0: unknown */
     struct loop_guest *guest; /* NULL: the loop has no host. Only for the runner */
 
-    struct loop_timer **heap; /* heap[1] is the earliest; heap[0] unused */
-    size_t timers;
-    size_t heap_capacity;
+    struct heap timers;
 
     int epoll_fd;
     struct loop_watch **watches; /* by descriptor; NULL: not watched */

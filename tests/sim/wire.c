@@ -566,7 +566,7 @@ void wire_free(struct loop *loop) {
             arrival_free(container_of(event, struct arrival, event));
     }
     arena_free(&loop->arena);
-    free(loop->heap);
+    heap_free(&loop->timers);
     free(l);
 }
 

@@ -8,6 +8,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <utlist.h>
 
 #include "base/xalloc.h"
 
@@ -142,19 +143,11 @@ void controller_sent(struct controller *c) {
 void controller_link_add(struct controller *c, struct controller_link *l) {
     l->controller = c;
     l->id = ++c->last_link;
-    l->next = c->links;
-    if (c->links)
-        c->links->previous = l;
-    c->links = l;
+    DL_PREPEND2(c->links, l, previous, next);
 }
 
 void controller_link_remove(struct controller_link *l) {
-    if (l->previous)
-        l->previous->next = l->next;
-    else
-        l->controller->links = l->next;
-    if (l->next)
-        l->next->previous = l->previous;
+    DL_DELETE2(l->controller->links, l, previous, next);
     if (l->kind == LINK_GATEWAY)
         leases_gateway_gone(l);
     controllers_down(l);

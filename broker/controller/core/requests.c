@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "base/body.h"
 #include "base/xalloc.h"
@@ -23,12 +24,7 @@
 #define TEXT_NO_CONTROLLER "the cluster has no controller: a majority of its nodes must be up and connected"
 
 static void unlink_request(struct controller *c, struct pending_request *r) {
-    for (struct pending_request **at = &c->requests; *at; at = &(*at)->next) {
-        if (*at == r) {
-            *at = r->next;
-            break;
-        }
-    }
+    LL_DELETE(c->requests, r);
     if (pending_compares(r))
         comparison_end(&r->recovery);
     else if (r->kind == PENDING_CHANGE)
@@ -271,10 +267,7 @@ static struct pending_request *add(struct controller *c, enum pending_kind kind,
     r->kind = kind;
     r->terms = *terms;
     r->deadline = controller_now(c) + (terms->timeout > 0 ? terms->timeout : REQUEST_TIMEOUT_DEFAULT_US);
-    struct pending_request **at = &c->requests;
-    while (*at)
-        at = &(*at)->next;
-    *at = r;
+    LL_APPEND(c->requests, r);
     return r;
 }
 

@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <utlist.h>
 
 #include "base/check.h"
 #include "base/counters.h"
@@ -163,20 +164,11 @@ static void send_collected(struct shard_link *l) {
 void shard_link_add(struct shard *s, struct shard_link *l) {
     l->shard = s;
     l->notices.link = l->appends.link = l->replies.link = l->link;
-    l->previous = NULL;
-    l->next = s->links;
-    if (s->links)
-        s->links->previous = l;
-    s->links = l;
+    DL_PREPEND2(s->links, l, previous, next);
 }
 
 void shard_link_remove(struct shard_link *l) {
-    if (l->previous)
-        l->previous->next = l->next;
-    else
-        l->shard->links = l->next;
-    if (l->next)
-        l->next->previous = l->previous;
+    DL_DELETE2(l->shard->links, l, previous, next);
     outbox_free(&l->notices);
     outbox_free(&l->appends);
     outbox_free(&l->replies);

@@ -126,7 +126,7 @@ Test(loop, timers_fire_in_order_and_not_early) {
     }
     for (int i = 0; i < ALARMS; i += 3)
         loop_timer_stop(loop, &alarms[i].timer);
-    while (loop->timers)
+    while (loop->timers.count)
         loop_turn(loop, USEC_S);
     for (int i = 0; i < ALARMS; i++) {
         cr_assert_eq(alarms[i].fired != 0, i % 3 != 0);
