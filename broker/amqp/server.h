@@ -27,7 +27,6 @@ enum {
 };
 #define CONNECTION_LOGIN_USEC     (10 * USEC_S) /* before the check of a login, and again after it */
 #define CONNECTION_SHUT_USEC      (3 * USEC_S)
-#define CONNECTION_RETRY_USEC     (5 * USEC_MS)
 #define CONNECTION_LARGE_PAYLOAD_BYTES (128 * KIB) /* such a delivery is written in pieces */
 #define CONNECTION_UNSTORED_BYTES (16 * MIB) /* if more has no receipt, the connection is not read */
 #define SERVER_NO_DESCRIPTOR      "the amqp process has no file descriptor left: raise its limit (ulimit -n)"

@@ -11,7 +11,7 @@
  *     journal_completed(j, ticket);                 now everything up to ticket is synced
  *
  * Threads: all functions belong to the owner's thread, except journal_read(), which any thread may
- * call. The hooks are called on the journal's thread (or where the executor runs journal_run).
+ * call. The hooks are called on the journal's thread (or where the executor runs the jobs).
  *
  * Errors: if a write or sync fails, the `fatal` hook ends the process, so write functions return no
  * errors. Bodies are referenced until their turn is synced, and must not change.
@@ -82,7 +82,7 @@ struct journal_options {
     void *ctx;
 
     /* NULL: use the journal's own thread. Otherwise it gets each job in order, and must call
-     * journal_run() once for each (or once for several linked jobs), in the same order, on any thread
+     * the functions of job.h for each (or once for several linked jobs), in the same order, on any thread
      * or at any simulated time. */
     void (*execute)(void *executor, struct journal_job *job);
     void *executor;
@@ -366,9 +366,6 @@ void journal_statistics(const struct journal *j, struct journal_statistics *out)
 
 /* ---- for executors ---- */
 
-/* Run a job and those linked to it (journal_job_link): all writes, one sync, the hooks, then the
- * chores. Afterwards, the jobs belong to the journal again. */
-void journal_run(struct journal_job *job);
 /* Append b to the list a, which may be NULL. Returns the list. */
 struct journal_job *journal_job_link(struct journal_job *a, struct journal_job *b);
 /* Remove the first job from its list; returns the rest. */

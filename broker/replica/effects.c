@@ -4,15 +4,6 @@
 
 #include "replica/core.h"
 
-const char *replica_effect_name(enum replica_effect_type type) {
-    static const char *const names[] = {
-#define X(name) #name,
-        REPLICA_EFFECTS(X)
-#undef X
-    };
-    return (size_t)type < sizeof names / sizeof names[0] ? names[type] : "?";
-}
-
 struct replica_effect *fx_push(struct replica_effects *fx, enum replica_effect_type type) {
     xgrow(&fx->items, &fx->capacity, fx->count + 1, sizeof *fx->items);
     struct replica_effect *e = &fx->items[fx->count++];

@@ -271,7 +271,6 @@ enum replica_effect_type {
     REPLICA_EFFECTS(X)
 #undef X
 };
-const char *replica_effect_name(enum replica_effect_type type);
 
 struct replica_effect {
     enum replica_effect_type type;

@@ -46,10 +46,6 @@ bool rlog_holes_last(const struct rlog *l) {
     return l->holes && l->holes->last;
 }
 
-bool rlog_apply_waits(const struct rlog *l) {
-    return l->holes && l->applied < replica_commit(l->replica) && is_hole(l, l->applied + 1);
-}
-
 usec_t rlog_holes_deadline(const struct rlog *l) {
     usec_t survey_due = l->survey.leaderless_due ? l->survey.leaderless_due : USEC_NEVER;
     return l->holes ? MIN(l->holes->due, survey_due) : survey_due;

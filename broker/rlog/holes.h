@@ -63,8 +63,6 @@ bool rlog_await_repair(struct rlog_read *job);
 
 /* A whole round has left holes, and every running member has answered. */
 bool rlog_holes_last(const struct rlog *l);
-/* The next entry to apply is a hole. */
-bool rlog_apply_waits(const struct rlog *l);
 
 /* for the files of this folder */
 void holes_begin(struct rlog *l);

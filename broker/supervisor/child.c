@@ -520,11 +520,6 @@ const struct child_peer *child_next_peer(const struct child *child, unsigned *po
     return NULL;
 }
 
-const struct child_peer *child_find_peer(const struct child *child, const char *role, unsigned index) {
-    unsigned i = find_peer(child, role, index);
-    return i < TREE_CHILDREN_MAX ? &child->peers[i].peer : NULL;
-}
-
 const void *child_counters_of(const struct child *child, const char *role, unsigned index) {
     if (child->hello.index == index && strcmp(child->hello.role, role) == 0)
         return child->segment;

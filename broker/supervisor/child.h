@@ -209,7 +209,6 @@ const struct key_texts *child_keys(const struct child *child);
 /* Processes that are ready, in any order: start with *position = 0; NULL at the end. Valid until the
  * next child_next. */
 const struct child_peer *child_next_peer(const struct child *child, unsigned *position);
-const struct child_peer *child_find_peer(const struct child *child, const char *role, unsigned index);
 /* The counters of a process, for counters_next (base/counters.h): COUNTERS_SEGMENT_BYTES of mapped
  * memory. NULL: it is not ready. Also works for this process itself. Valid until the next child_next. */
 const void *child_counters_of(const struct child *child, const char *role, unsigned index);

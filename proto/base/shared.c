@@ -137,10 +137,6 @@ void body_read(const struct body *b, size_t offset, size_t size, void *out) {
         memcpy((uint8_t *)out + of_head, tail->data + (offset + of_head - head), size - of_head);
 }
 
-struct body *body_flatten(struct body *b) {
-    return body_tail(b) ? body_slice(b, 0, b->size) : body_keep(b);
-}
-
 uint32_t body_crc(uint32_t crc, const struct body *b, size_t offset) {
     CHECK(offset <= body_head_size(b));
     if (b->form == BODY_SHARED && offset == 0)

@@ -73,8 +73,6 @@ static inline size_t body_head_size(const struct body *b) {
 
 /* Copies a range of the bytes. */
 void body_read(const struct body *b, size_t offset, size_t size, void *out);
-/* A new reference to contiguous bytes: a copy of a joined body, or else b. NULL is allowed. */
-struct body *body_flatten(struct body *b);
 /* Continues `crc` over the bytes from `offset` on, which is within the head. Reads no shared bytes again. */
 uint32_t body_crc(uint32_t crc, const struct body *b, size_t offset);
 

@@ -51,10 +51,6 @@ static inline bool dead_letters_wanted(const struct mailbox_settings *s) {
     return s->dead_letter[0] || s->dead_letter_exchange[0];
 }
 
-static inline bool settings_forward_expired(const struct mailbox_settings *s) {
-    return s->dead_letter_on & DEAD_LETTER_ON_EXPIRED && dead_letters_wanted(s);
-}
-
 /* A message that finds the mailbox full is refused, and becomes a dead letter. */
 static inline bool settings_forward_refused(const struct mailbox_settings *s) {
     return s->forwards_refused && settings_refuse_when_full(s) && dead_letters_wanted(s) &&

@@ -177,10 +177,6 @@ const struct child_peer *child_next_peer(const struct child *c, unsigned *positi
     return NULL;
 }
 
-const struct child_peer *child_find_peer(const struct child *c, const char *role, unsigned index) {
-    return NULL;
-}
-
 const void *child_counters_of(const struct child *c, const char *role, unsigned index) {
     return NULL;
 }

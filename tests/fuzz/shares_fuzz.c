@@ -14,7 +14,7 @@ enum { ADD, FORGET, AGE, MARK, ENTRY, STEPS, ROOM_BYTES = 600 };
 
 static void check_joined(struct body *batch) {
     struct err_detail detail;
-    struct body *flat = body_flatten(batch);
+    struct body *flat = body_tail(batch) ? body_slice(batch, 0, batch->size) : body_keep(batch);
     EXPECT(batch_body_check(batch, &detail) == batch_body_check(flat, &detail));
     struct batch_cursor a = batch_body_messages(batch), b = batch_body_messages(flat);
     EXPECT(a.end - a.at == b.end - b.at && memcmp(a.at, b.at, (size_t)(a.end - a.at)) == 0);

@@ -13,6 +13,7 @@
 #include "moves.h"
 #include "scripts.h"
 #include "sim.h"
+#include "tests/disk/executor.h"
 
 enum {
     RESTART_US_MIN = 20000, /* back-off of the supervisor, and start time */

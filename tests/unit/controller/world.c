@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "wire/loop_private.h"
+#include "tests/disk/executor.h"
 
 struct mail {
     int from, to;

@@ -8,6 +8,7 @@
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 #include "world.h"
+#include "tests/disk/executor.h"
 
 enum {
     SELF = 1, /* its member id on the disk; HELLO contains another */

@@ -4,6 +4,7 @@
 
 #include "rig.h"
 #include "tests/world/story.h"
+#include "tests/disk/executor.h"
 
 #define STORY(suite, name) STORY_IN(struct rig, r, rig_end, suite, name, rig_start())
 

@@ -8,6 +8,7 @@
 #include "base/shared.h"
 #include "base/xalloc.h"
 #include "journal/runs.h"
+#include "tests/disk/executor.h"
 
 static void on_completed(void *ctx, uint64_t ticket) {
     struct rig *r = ctx;

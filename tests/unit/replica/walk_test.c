@@ -42,6 +42,15 @@ struct walk {
     unsigned values;
 };
 
+static const char *replica_effect_name(enum replica_effect_type type) {
+    static const char *const names[] = {
+#define X(name) #name,
+        REPLICA_EFFECTS(X)
+#undef X
+    };
+    return (size_t)type < sizeof names / sizeof names[0] ? names[type] : "?";
+}
+
 static uint64_t random_below(struct walk *w, uint64_t n) {
     return rng_below(&w->rng, n);
 }

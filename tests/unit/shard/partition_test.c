@@ -20,6 +20,7 @@
 #include "shard/core/partition.h"
 #include "tests/world/replicas.h"
 #include "tests/world/story.h"
+#include "tests/disk/executor.h"
 
 enum { HOSTS = 3, MESSAGES_MAX = 256, TEXT_MAX = 8192 };
 #define WALL ((usec_t)1700000000 * USEC_S)
