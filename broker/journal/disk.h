@@ -36,7 +36,7 @@ struct disk {
     /* Lock the folder against other processes. EWOULDBLOCK: it is locked. */
     int (*lock)(struct disk *d, const char *folder, struct disk_lock **out);
     void (*unlock)(struct disk *d, struct disk_lock *lock);
-    /* A bit of the locked folder that exists only in the kernel's cache: see cache_mark.h. */
+    /* A bit of the locked folder that exists only in the kernel's cache: see journal.h. */
     int (*get_cache_mark)(struct disk *d, struct disk_lock *lock, bool *is_set);
     int (*set_cache_mark)(struct disk *d, struct disk_lock *lock, bool is_set);
     /* Call `each` for each regular file in the folder, in any order. */

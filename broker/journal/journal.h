@@ -209,7 +209,7 @@ void journal_write_entry_late(struct journal *j, uint64_t partition, uint64_t ep
  * got the vote in this epoch, or 0. */
 void journal_write_promise(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t candidate);
 /* The log is complete under this boot of the machine (a number that identifies it, not 0). Later entries can
- * be lost only with the boot or the cache mark (cache_mark.h). If one of them is found again, so is
+ * be lost only with the boot or the cache mark (see below). If one of them is found again, so is
  * this record. A drop deletes it. Repeating the same boot has no effect. */
 void journal_write_boot(struct journal *j, uint64_t partition, uint64_t boot);
 /* For a suspect partition that the metadata place here: mark it as completely damaged, with its
@@ -363,6 +363,23 @@ struct journal_statistics {
     uint64_t holes_found, holes_closed;   /* holes.h; those that have left their log are not counted as closed */
 };
 void journal_statistics(const struct journal *j, struct journal_statistics *out);
+
+/* ---- the cache mark ----
+ *
+ * Unsynced writes live in the kernel's cache of the file system, and so does the cache mark: a bit on the
+ * journal's folder that is never stored. The mark outlives any process and container. It ends with a reboot
+ * or an unmount, and the journal removes it when a write or a sync fails. While no process has the folder
+ * open, the kernel may also drop the mark to free memory. So a missing mark proves no loss. */
+enum cache_mark {
+    CACHE_MARK_UNSUPPORTED, /* by the kernel, or because another user owns the folder */
+    CACHE_MARK_MISSING,
+    CACHE_MARK_SET
+};
+
+/* Call before the first flush. */
+enum cache_mark journal_cache_mark(struct journal *j);
+/* Call once the consequences of a missing mark are synced. Does nothing after a failure of the disk. */
+void journal_set_cache_mark(struct journal *j);
 
 /* ---- for executors ---- */
 

@@ -1,5 +1,5 @@
 journal_sources = files(
-  'bad_blocks.c', 'cache_mark.c', 'patience.c',
+  'bad_blocks.c', 'patience.c',
   'journal.c', 'worth.c', 'write.c', 'reclaim.c', 'reclaim_copy.c',
   'recover.c', 'recover_files.c', 'recover_table.c', 'replay.c', 'scan.c',
   'recover_space.c', 'carry.c', 'pruning.c', 'runs.c', 'staging.c', 'sharing.c', 'scrub.c', 'scrub_job.c',

@@ -591,13 +591,6 @@ void mailbox_lend(struct mailbox *m, const struct consumer_id *consumer, const c
     credit_add(c, more, message_bytes);
 }
 
-void mailbox_credit(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
-                    uint32_t more, usec_t now, struct mailbox_effects *fx) {
-    mailbox_lend(m, consumer, subscription, more, MAILBOX_MESSAGE_BYTES_ANY, now, fx);
-    if (m->dispatcher)
-        dispatch_all(m->dispatcher);
-}
-
 void mailbox_total_credit(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                           uint32_t credit) {
     struct consumer *c = consumer_at(m->dispatcher, consumer, subscription);

@@ -679,4 +679,7 @@ bool death_goes_along(const struct mailbox *box, const struct entry_intent *plan
 void death_pack(const struct mailbox *box, const struct dead_letter *letter, const struct dying_message *m,
                 struct batch_builder *out);
 
+/* Like ledger_verify, which has to pass first. */
+void dispatcher_verify(const struct dispatcher *d);
+
 #endif

@@ -2,7 +2,6 @@
 /* The dispatcher's contract. A variable named `sum` is a recount of the counters in a struct of its type. */
 #include "base/search.h"
 #include "mailbox/hung.h"
-#include "mailbox/verify.h"
 
 static void verify_heap(const struct heap *h) {
     for (size_t i = 0; i < h->count; i++) {

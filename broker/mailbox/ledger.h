@@ -421,4 +421,7 @@ void batches_count(struct ledger *l, uint64_t first, uint64_t end);
 /* Ends the batches in [first, end) that are settled and not retained. */
 void batches_release(struct ledger *l, uint64_t first, uint64_t end, struct ledger_changes *changes);
 
+/* For tests, between two calls of mailbox.h: aborts if the state breaks the contract. */
+void ledger_verify(const struct ledger *l);
+
 #endif

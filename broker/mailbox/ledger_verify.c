@@ -2,7 +2,7 @@
 /* The ledger's contract. */
 #include "base/body.h"
 #include "base/check.h"
-#include "mailbox/verify.h"
+#include "mailbox/ledger.h"
 
 /* With durability none, the leader numbers the entries, and only the ledger has the bodies. */
 static void verify_entry(const struct ledger *l, uint64_t index, const struct body *body, size_t bytes) {

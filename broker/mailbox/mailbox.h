@@ -469,8 +469,6 @@ void mailbox_detach(struct mailbox *m, const struct consumer_id *consumer, const
                     unsigned how, usec_t now, struct mailbox_effects *fx);
 /* The connection to a gateway was lost: its consumers are detached (not clean). */
 void mailbox_gateway_lost(struct mailbox *m, uint64_t gateway, usec_t now, struct mailbox_effects *fx);
-void mailbox_credit(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
-                    uint32_t more, usec_t now, struct mailbox_effects *fx);
 /* A consumer's credit over all partitions, for mailbox_consumer_stats. */
 void mailbox_total_credit(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                           uint32_t credit);
@@ -487,7 +485,7 @@ bool mailbox_consumer_at(const struct mailbox *m, const struct consumer_id *cons
 void mailbox_still_held(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                         const struct mailbox_hold *held, size_t count, usec_t now,
                         struct mailbox_effects *fx);
-/* Like mailbox_credit, but messages are dispatched by the next mailbox_pump, after all credit of the turn has
+/* Adds credit. Messages are dispatched by the next mailbox_pump, after all credit of the turn has
  * arrived. Otherwise, the first consumer would get everything. The messages may have `message_bytes` on
  * average. If the next one is larger than all credit of the consumer allows, the credit is returned. */
 void mailbox_lend(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,

@@ -8,7 +8,6 @@
 #include "base/hash.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
-#include "journal/cache_mark.h"
 #include "rlog/rlog.h"
 #include "testing/mutation.h"
 

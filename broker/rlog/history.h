@@ -63,7 +63,7 @@ struct disk_history {
     usec_t wall_steps; /* by how much the wall clock was set forward while the owner ran, in all its starts */
     bool worked, heard;     /* since the last write: a log has written; a peer's mark has changed */
     bool ages;              /* with the next write */
-    bool keeps_cache_mark;  /* see journal/cache_mark.h */
+    bool keeps_cache_mark;  /* see journal_cache_mark */
     bool is_cache_mark_due; /* with the next sync */
     bool unflushed;
     uint64_t ticket; /* of the last write, until it is synced */

@@ -2,7 +2,6 @@
 #include "tests/world/mailbox_contract.h"
 
 #include "mailbox/dispatcher.h"
-#include "mailbox/verify.h"
 
 enum {
     SMALL_RECORDS = 100,   /* A smaller state is verified after each event. */

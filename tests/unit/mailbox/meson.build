@@ -1,5 +1,5 @@
 mailbox_world = declare_dependency(
-  link_with: static_library('mailbox_world', 'world.c',
+  link_with: static_library('mailbox_world', 'credit.c', 'world.c',
     include_directories: root, dependencies: [mailbox_contract, dep_criterion]),
   include_directories: include_directories('.'), dependencies: [mailbox_contract, dep_criterion])
 foreach name : ['basic', 'once', 'settle', 'dispatch', 'limits', 'deadletter', 'ranges', 'checkpoint', 'none',

@@ -12,6 +12,7 @@
 #include "base/body.h"
 #include "base/rng.h"
 #include "base/level.h"
+#include "credit.h"
 #include "mailbox/mailbox.h"
 #include "tests/world/mailbox_contract.h"
 

@@ -9,6 +9,7 @@
 
 #include "base/body.h"
 #include "base/level.h"
+#include "credit.h"
 #include "mailbox/mailbox.h"
 #include "proto/attributes.h"
 #include "tests/world/story.h"
