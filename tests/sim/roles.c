@@ -353,6 +353,12 @@ unsigned node_level(const struct config *config) {
 static void trace_line(const char *text) {
     const struct process *p = sim_running();
     sim_trace(sim_world(), "%s: %s", p ? p->name : "clients", text);
+    if (strstr(text, "broken invariant: ") == text) { /* the report of an abort would not name the CHECK */
+        struct sim *s = sim_world();
+        snprintf(s->result.text, sizeof s->result.text, "%.300s", text);
+        s->result.failed = true;
+        sim_abort(s);
+    }
 }
 
 void log_put(const struct log_entry *e) {
