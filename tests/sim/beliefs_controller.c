@@ -111,8 +111,7 @@ void compare_readiness(struct inquiry *q) {
         beliefs_mistake(q, "counts as caught up, although a replica is incomplete");
     if (worst != COPY_CURRENT || believed->state == READINESS_READY || has_half_working_peer(q))
         return;
-    /* A node that has caught up may still wait for a copy or a vote, until the whole cluster has recovered.
-     */
+    /* Until the whole cluster has recovered, a node that has caught up may wait for a copy or a vote. */
     if (!believed->counts || faults_settled(q->sim, NULL, 0))
         beliefs_mistake(q, "is not ready without cause: %s", believed->reason);
 }

@@ -128,8 +128,7 @@ struct process {
     bool runs_jobs;         /* of its journal, at this moment */
     bool job_failed;        /* its unsynced writes are lost when it ends */
     bool had_hidden_damage; /* at any time, on this disk */
-    usec_t
-        deposed_since; /* a controller leads although a newer epoch is active, by its clock; 0: it does not */
+    usec_t deposed_since;   /* by its clock: a controller leads although a newer epoch is active; 0: no */
 
     union { /* depends on `kind` */
         struct shard_process *shard;
@@ -378,8 +377,7 @@ void node_kill(struct sim *s, int node);
 void node_stop(struct sim *s, int node); /* stops.c */
 uint64_t node_run(const struct sim *s, int node);
 uint64_t process_boot(const struct process *p); /* changes with every power failure */
-/* The node's processes end, and its volume is mounted again without the unsynced writes. There is no reboot.
- */
+/* The node's processes end, and its volume returns without the unsynced writes. There is no reboot. */
 void node_drop_volume(struct sim *s, int node);
 
 struct process *sim_controller(struct sim *s, int node);

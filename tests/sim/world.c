@@ -331,8 +331,8 @@ static void process_fatal(void *ctx, const char *text) {
     struct process *p = ctx;
     sim_trace(p->sim, "%s storage: %s", p->name, text);
     p->storage_failed = true;
-    if (p->runs_jobs) /* the process may confirm written entries before it learns that their sync has failed
-                       */
+    /* The process may confirm written entries before it learns that their sync has failed. */
+    if (p->runs_jobs)
         return;
     p->finished = true;
     struct event *e = sim_at(p->sim, p->sim->now, on_exit_for_storage);

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* An administration request that has no reply yet. Its kind never changes; its stage says what it waits for.
- */
+/* An administration request without a reply yet. Its kind never changes; its stage says what it awaits. */
 #ifndef MAILROOM_CONTROLLER_PENDING_REQUEST_H
 #define MAILROOM_CONTROLLER_PENDING_REQUEST_H
 
