@@ -170,8 +170,8 @@ void control_report_epoch(struct control *c, struct watch *w, const struct metad
         control_event(c, fx, LOG_ERROR, EVENT_DATA_LOSS, name,
                       op->kind == OP_RECOVER
                           ? "%s: messages may be lost: an operator continued it with one replica"
-                          : "%s: messages may be lost: most replicas lost power at the same time, or were "
-                            "restored from copies",
+                          : "%s: messages may be lost: most replicas lost power at the same time, had a similar "
+                            "fault, or were replaced or restored from copies",
                       name);
     bool moved = p->record.leader != op->from;
     bool planned = op->kind == OP_MOVE ? moved && !op->before_change : op->kind == OP_CHANGE;

@@ -122,14 +122,18 @@ enum grant {
 /* Of an even set, half is enough. Committed entries are on more than half, so at least one of these
  * replicas has them. And without these replicas, an older epoch cannot commit anything more. */
 static enum grant set_grant(const struct op *op, const struct replica_set *set) {
-    uint32_t whole = 0, tail_suspect = 0;
-    for (uint32_t i = 0; i < set->count; i++) {
-        const struct vote *a = granted_by(op, set->members[i]);
-        whole += a && !a->tail_suspect;
-        tail_suspect += a && a->tail_suspect;
+    uint32_t whole = 0, tail_suspect = 0, replaced = 0, half = set->count - set->count / 2;
+    for (const struct vote *a = op->votes; a < op->votes + op->votes_count; a++) {
+        if (!replica_set_has(set, a->member))
+            continue;
+        whole += a->granted && !a->tail_suspect;
+        tail_suspect += a->granted && a->tail_suspect;
+        replaced += a->replaced;
     }
-    if (set->count && whole >= set->count - set->count / 2)
+    if (set->count && whole >= half)
         return GRANT_KNOWN;
+    if (tail_suspect && whole + tail_suspect >= half && whole + tail_suspect + replaced == set->count)
+        return GRANT_LOST; /* no other log exists that a wait could bring */
     if (MUTATED(half_seals) && whole && (whole + tail_suspect) * 2 + 1 >= set->count)
         return GRANT_KNOWN;
     return tail_suspect * 2 > set->count ? GRANT_LOST : GRANT_WAIT;
@@ -149,7 +153,7 @@ static bool lossy(const struct op *op, const struct replica_record *r) {
 static bool all_answered(const struct control *c, const struct op *op, bool lost) {
     for (uint32_t i = 0; i < op->votes_count; i++) {
         const struct vote *a = &op->votes[i];
-        if (!a->granted && !a->damaged && (lost || control_usable(c, a->member)))
+        if (!a->granted && !a->damaged && !a->replaced && (lost || control_usable(c, a->member)))
             return false;
     }
     return true;
@@ -311,8 +315,10 @@ static void decide(struct control *c, struct op *op, enum verdict v, usec_t now)
 
 static void count(struct control *c, struct op *op, usec_t now, struct control_effects *fx) {
     const struct replica_record *r = &control_partition(c, op->watch)->record;
-    for (uint32_t i = 0; i < op->votes_count; i++) /* a replaced disk has lost its log and its promise */
-        op->votes[i].granted = op->votes[i].granted && metadata_node_of(c->m, op->votes[i].member, NULL);
+    for (struct vote *a = op->votes; a < op->votes + op->votes_count; a++) {
+        a->replaced = !metadata_node_of(c->m, a->member, NULL);
+        a->granted &= !a->replaced;
+    }
     enum verdict v = verdict(c, op, r);
     if (v == VERDICT_WAIT) {
         op->majority_at = 0;

@@ -333,7 +333,7 @@ void replica_effects_free(struct replica_effects *fx);
  *   because everything before the start of its last epoch is there. A seal needs promises from a
  *   majority, and complete logs from so many replicas that every majority of the set includes
  *   one. The longest of all these logs, tail_suspect ones included, has everything committed.
- * - If a majority of the set is tail_suspect because it lost power at the same time, waiting does
+ * - If a majority of the set is tail_suspect, or all missing replicas were replaced, waiting does
  *   not help. Then the longest log of all reachable replicas leads, and messages with a receipt
  *   may be lost. All other guarantees hold. If a replica has committed entries that the new log
  *   does not have, it deletes all its data and copies the new log. */

@@ -2,8 +2,8 @@
 /*
  * Durability written: which replicas may have lost unsynced entries, because their node lost power or their
  * disk failed, and are not repaired yet. Committed messages may be lost only while a majority of a
- * partition's replicas is in this state (check.c). The state follows from the injected faults; only the end
- * of a repair is reported by the replicas.
+ * partition's replicas is in this state or replaced (check.c). The state follows from the injected faults;
+ * only the end of a repair is reported by the replicas.
  */
 #include <stdlib.h>
 
@@ -41,11 +41,14 @@ static const struct replica_record *newest_record(struct sim *s, uint64_t partit
 }
 
 static bool majority_may_lack(struct sim *s, uint64_t partition, const struct replica_set *set) {
-    uint32_t count = 0;
-    for (int i = 0; i < s->processes_count; i++)
-        count += s->processes[i].kind == PROCESS_SHARD && replica_set_has(set, s->processes[i].self) &&
-                 *may_lack_entries(s, i, partition);
-    return count * 2 > set->count && set->count;
+    uint32_t lacking = 0, replaced = set->count;
+    for (int i = 0; i < s->processes_count; i++) {
+        if (s->processes[i].kind != PROCESS_SHARD || !replica_set_has(set, s->processes[i].self))
+            continue;
+        lacking += *may_lack_entries(s, i, partition);
+        replaced--;
+    }
+    return lacking && (lacking + replaced) * 2 > set->count;
 }
 
 static bool any_majority_may_lack(struct sim *s, uint64_t partition) {

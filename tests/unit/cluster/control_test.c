@@ -539,6 +539,30 @@ STORY(control, after_a_power_failure_a_leader_is_chosen_as_soon_as_all_replicas_
     expect_all_led(s, "after all replicas have answered");
 }
 
+STORY(control, nobody_waits_for_a_replaced_disk_after_a_power_failure, three_with_messages(27)) {
+    unsigned leader = leader_node(s), other = leader % 3 + 1;
+    power_off(s, other, 1);
+    wipe_node(s, leader);
+    start_node(s, other);
+    world_run(s->world, USEC_S);
+    expect_all_led(s, "with the longest of the logs that still exist");
+    expect_commit(s);
+}
+
+STORY(control, a_replaced_disk_does_not_end_the_wait_for_a_node_that_is_down, story_new(5, 28)) {
+    create_on_first_nodes(s, 5);
+    expect_commit(s);
+    kill_node(s, 1, true);
+    power_off(s, 2, 1);
+    wipe_node(s, 3);
+    start_node(s, 2);
+    world_run(s->world, 10 * USEC_S);
+    cr_expect_not(has_leader(s, 1), "n1 may have the only copy of an entry");
+    start_node(s, 1);
+    world_run(s->world, USEC_S);
+    expect_commit(s);
+}
+
 /* ---- replaced disks ---- */
 
 static unsigned node_of(const struct story *s, member_t m) {
