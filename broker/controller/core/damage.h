@@ -12,6 +12,8 @@ void damage_note(struct controller *c, member_t member, const Mr__ShardLoad *m);
 void damage_nodes_changed(struct controller *c);
 /* partition_state(), or PARTITION_DAMAGED. */
 enum partition_state damage_state(struct controller *c, const struct metadata_partition *p);
+/* The shard that the record names as the leader reports that it does not lead. */
+bool damage_is_unled(struct controller *c, const struct metadata_partition *p);
 /* A bit for each current replica that is no full copy. */
 uint32_t damage_bits(struct controller *c, const struct metadata_partition *p);
 /* Sets the bits of the replicas that have crashed their shards. */

@@ -61,6 +61,8 @@ static Mr__MapPartition *map_partition(struct controller *c, uint64_t id) {
         PART(c, map_partition, .id = p->id, .number = p->number, .leader = r->leader, .epoch = r->epoch,
              .state = (char *)partition_state_name(damage_state(c, p)), .damaged = damage_bits(c, p),
              .replicas = PART(c, set, .members = (uint64_t *)r->current.members, .n_members = r->current.count));
+    if (damage_is_unled(c, p))
+        m->leader = 0;
     damage_add_crashes(c, p, m);
     return m;
 }
@@ -212,8 +214,9 @@ static void count_partitions(struct controller *c, Mr__ClusterStatus *out, Mr__N
         uint32_t full = 0, damaged = damage_bits(c, p);
         out->partitions++;
         out->quarantined += state == PARTITION_QUARANTINED;
-        bool led = state != PARTITION_DAMAGED && detector_usable(detector_member(c->detector, p->record.leader));
-        out->without_leader += !led || state == PARTITION_ELECTING || state == PARTITION_NO_MAJORITY;
+        bool leader_runs = detector_usable(detector_member(c->detector, p->record.leader));
+        bool led = leader_runs && state != PARTITION_DAMAGED && state != PARTITION_ELECTING;
+        out->without_leader += !led || state == PARTITION_NO_MAJORITY;
         for (uint32_t i = 0; i < p->record.current.count; i++) {
             const struct metadata_node *n =
                 metadata_node_of(c->metadata, p->record.current.members[i], &shard);

@@ -231,6 +231,29 @@ class Three(Machines):
         n3.start()
         self.expect_messages()
 
+    def test_partitions_that_wait_after_a_power_cut_count_as_without_leader(self):
+        n1, n2, n3 = self.cluster.nodes
+
+        def counts():
+            metric = sum(node.metric('mailroom_partitions_without_leader') or 0 for node in (n1, n2))
+            return {metric, *(node.json('cluster status')['partitions']['without_leader'] for node in (n1, n2))}
+
+        self.cluster.kill()
+        n1.start()
+        boot(n2)
+        harness.until(lambda: counts() == {PARTITIONS}, 'the status and the metric to show the wait')
+        n3.start()
+        self.expect_messages()
+        harness.until(lambda: counts() == {0}, 'the status and the metric to show the leaders')
+
+    def test_power_cut_beside_a_replaced_disk_needs_no_operator(self):
+        n1, n2, _ = self.cluster.nodes
+        self.cluster.kill()
+        shutil.rmtree(n1.data)
+        boot(n2)
+        self.cluster.start()
+        self.expect_messages()
+
     def test_copy_from_a_clean_stop_is_still_found_to_be_set_back(self):
         _, n2, n3 = self.cluster.nodes
         copy = n2.folder / 'copy'
