@@ -60,6 +60,7 @@ struct op {
     bool resumed;       /* CHANGE: an earlier operation chose its learners */
     bool waits;         /* CHANGE: counted in control.waiting_changes */
     bool hand_over;     /* SEAL: `from` is alive but makes no progress */
+    bool gives_up_change; /* hand_over: only the old set can do without `from` */
     bool save, if_empty; /* of the leader's seal. With either, the others are asked only after its promise */
     struct placement_step step; /* that started it; partition 0: none */
     struct vote votes[VOTES_MAX];

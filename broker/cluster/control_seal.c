@@ -172,10 +172,10 @@ static enum verdict verdict(const struct control *c, const struct op *op, const 
         return VERDICT_WAIT;
     if (!set_granted(op, &r->previous) && !(MUTATED(seal_of_one_set) && set_granted(op, &r->current)))
         return VERDICT_WAIT;
-    if (set_granted(op, &r->current) &&
-        detector_majority(c->d, &r->current)) /* otherwise it could not commit anything */
+    bool new_set_can_commit = detector_majority(c->d, &r->current) && !op->gives_up_change;
+    if (new_set_can_commit && set_granted(op, &r->current))
         return VERDICT_SETS;
-    return all_answered(c, op, lossy(op, r)) ? VERDICT_RETURN : VERDICT_WAIT;
+    return op->gives_up_change || all_answered(c, op, lossy(op, r)) ? VERDICT_RETURN : VERDICT_WAIT;
 }
 
 /* ---- choosing the leader ---- */
@@ -216,8 +216,10 @@ static bool others_suffice(const struct op *op, const struct replica_record *r) 
     struct op without = *op;
     for (uint32_t i = 0; i < without.votes_count; i++)
         without.votes[i].granted &= without.votes[i].member != r->leader;
-    return set_grant(&without, &r->current) == GRANT_KNOWN &&
-           (!r->activating || set_grant(&without, &r->previous) == GRANT_KNOWN);
+    bool current_suffices = set_grant(&without, &r->current) == GRANT_KNOWN;
+    if (!r->activating)
+        return current_suffices;
+    return set_grant(&without, &r->previous) == GRANT_KNOWN && (current_suffices || op->gives_up_change);
 }
 
 static const struct vote *pick(const struct control *c, const struct op *op, const struct replica_record *r,

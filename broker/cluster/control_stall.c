@@ -52,9 +52,9 @@ static void hand_over(struct control *c, struct watch *w, const char *why, membe
     const struct metadata_partition *p = control_partition(c, w);
     const struct replica_record *r = &p->record;
     member_t unable = successor ? 0 : r->leader;
-    if (now < w->hand_over_at || metadata_quarantined(p) || c->ops_count >= CONTROL_SEALS_MAX ||
-        !others_can(c, w, &r->current, unable, now) ||
-        (r->activating && !others_can(c, w, &r->previous, unable, now)))
+    if (now < w->hand_over_at || metadata_quarantined(p) || c->ops_count >= CONTROL_SEALS_MAX)
+        return;
+    if (!others_can(c, w, r->activating ? &r->previous : &r->current, unable, now))
         return;
     if (w->op && w->op->stage != STAGE_HOLD && w->op->stage != STAGE_LEARN)
         return;
@@ -67,6 +67,7 @@ static void hand_over(struct control *c, struct watch *w, const char *why, membe
         shun(c, r->leader, now);
     struct op *op = op_begin(c, w, OP_SEAL, why, now);
     op->hand_over = true;
+    op->gives_up_change = !others_can(c, w, &r->current, unable, now);
     op->target = successor;
     op->if_empty = control_volatile(c, p) && control_led(w, p);
     if (op->if_empty)

@@ -388,6 +388,37 @@ STORY(balance, no_hand_over_unless_the_others_are_a_majority, story_new(3, 14)) 
     cr_expect_eq(epochs(s), 1);
 }
 
+/* n1 leads, and reaches no follower. So its change to a set of one replica cannot end. */
+static struct story *shrinking_in_vain(uint64_t seed) {
+    struct story *s = story_new(3, seed);
+    struct command shrink = {.type = COMMAND_MAILBOX_UPDATE,
+                             .mailbox_update = {.name = "orders", .fields = SETTINGS_REPLICAS}};
+    shrink.mailbox_update.settings.replicas = 1;
+    create_on_first_nodes(s, 3);
+    expect_commit(s);
+    for (unsigned n = 2; n <= 3; n++)
+        world_cut(s->world, member_on(s, 1, 0), member_on(s, n, 0), true);
+    propose_command(s, &shrink);
+    for (int i = 0; i < 100 && !record(s, 1)->activating; i++)
+        world_run(s->world, MS(100));
+    cr_assert(record(s, 1)->activating && record(s, 1)->leader == member_on(s, 1, 0));
+    cr_assert_eq(record(s, 1)->current.count, 1);
+    return s;
+}
+
+STORY(balance, a_leader_that_cannot_activate_its_set_hands_over_to_the_old_set, shrinking_in_vain(15)) {
+    report_leader(s, CONTROL_NO_COMMIT);
+    cr_expect_neq(record(s, 1)->leader, member_on(s, 1, 0));
+    expect_commit(s);
+}
+
+STORY(balance, no_hand_over_to_an_old_set_without_a_majority, shrinking_in_vain(16)) {
+    uint64_t epoch = record(s, 1)->epoch;
+    kill_node(s, 3, true);
+    report_leader(s, CONTROL_NO_COMMIT);
+    cr_expect_eq(record(s, 1)->epoch, epoch);
+}
+
 STORY(balance, a_move_from_a_slow_leader_does_not_wait_for_its_lease, story_new(3, 8)) {
     create_many(s, 1);
     world_run(s->world, USEC_S);
