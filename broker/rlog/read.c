@@ -48,7 +48,8 @@ static void accept_no_new_refusal(const struct rlog_read *job) {
 enum err rlog_read_error(const struct rlog_read *job) {
     if (job->count && job->errs[0] == ERR_OK)
         return ERR_OK;
-    if (journal_is_hole(job->log->logs->journal, job->log->id, job->from))
+    /* Only a search leaves out the holes that a checkpoint is still releasing. */
+    if (journal_hole_from(job->log->logs->journal, job->log->id, job->from) == job->from)
         return MUTATED(bad_taken_for_absent) ? ERR_NOT_FOUND : ERR_DAMAGED;
     return job->count || job->met_hole || job->has_waited ? ERR_STALE : ERR_NOT_FOUND;
 }

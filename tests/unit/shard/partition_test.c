@@ -727,6 +727,21 @@ STORY(damage, a_replica_that_waits_for_an_operator_finds_later_damage, open_worl
     cr_assert(journal_is_hole(h->logs.journal, h->p->id, 6));
 }
 
+static void await_no_repair(struct rlog_read *job, usec_t now) {
+    cr_assert_not(rlog_await_repair(job));
+    cr_assert_eq(rlog_read_error(job), ERR_STALE);
+}
+
+STORY(damage, a_failed_read_awaits_no_entry_that_a_checkpoint_is_releasing, open_alone()) {
+    struct host *h = at(w, 1);
+    const uint64_t epoch_entry = replica_last_index(h->p->replica) + 1;
+    move_to(w, 1, 1);
+    flip(h, RECORD_ENTRY, epoch_entry);
+    journal_set_step(h->logs.journal, 1);
+    cr_assert(rlog_checkpoint(h->p->log));
+    rlog_read(h->p->log, epoch_entry, epoch_entry, 0, await_no_repair, w->now);
+}
+
 STORY(damage, a_replica_whose_seal_brings_no_leader_looks_for_damage, open_world(3)) {
     struct host *h = at(w, 2);
     for (uint64_t i = 1; i <= 9; i++) {
