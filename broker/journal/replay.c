@@ -305,8 +305,7 @@ void replay_record(struct replay *r, const struct record *record, uint8_t what, 
         return;
     }
     /* a checkpoint after the latest one was rejected, because its body is bad */
-    if (kind == RECORD_MOVED && what == SCAN_RECORD && r->damaged && !p->reset.segment &&
-        !partition_slot(p, record->index, NULL))
+    if (kind == RECORD_MOVED && r->damaged && !p->reset.segment && !partition_slot(p, record->index, NULL))
         restore_copied(p, record->index);
     if (what == SCAN_BAD_BODY || (p->reached && kind == RECORD_CHECKPOINT))
         on_bad_body(r, p, record, slot);

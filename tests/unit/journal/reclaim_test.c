@@ -141,6 +141,25 @@ STORY(reclaim, copied_entries_are_found_if_nothing_else_names_their_partition, r
     reopen_without_checkpoint(r, 8);
 }
 
+STORY(reclaim, a_partition_with_only_bad_copies_and_no_checkpoint_is_damaged, rig_start()) {
+    struct journal_location copies[2];
+    struct journal_partition p;
+    copy_two(r);
+    cr_assert(journal_describe(r->journal, 1, 7, &copies[0]) && journal_describe(r->journal, 1, 23, &copies[1]));
+    fill(r, 2, 1, 1);
+    journal_prove(r->journal);
+    rig_sync(r);
+    rig_close(r);
+    damage_checkpoint(r, 8);
+    for (size_t i = 0; i < 2; i++) {
+        char name[32];
+        store_name(copies[i].segment, name);
+        mem_disk_flip_at(r->disk, &(struct rng){1}, name, copies[i].offset + RECORD_HEADER_BYTES + 8);
+    }
+    cr_assert_eq(rig_open(r), ERR_OK);
+    cr_assert(journal_get(r->journal, 1, &p) && p.damaged && p.promise_lost);
+}
+
 static void checkpoint_consumed(void *ctx, uint64_t partition) {
     struct journal_partition p;
     struct rig *r = ctx;
