@@ -241,6 +241,10 @@ static bool fails(struct mem_disk *m) {
     return m->failing;
 }
 
+bool mem_disk_has_failed(const struct mem_disk *m) {
+    return m->failing;
+}
+
 uint64_t mem_disk_used(const struct mem_disk *m) {
     uint64_t sum = 0;
     for (size_t i = 0; i < m->now.count; i++)

@@ -39,6 +39,7 @@ void mem_disk_share(struct mem_disk *m, struct mem_space (*measure)(void *ctx), 
 uint64_t mem_disk_used(const struct mem_disk *m);
 /* The n-th write or sync from now on fails with EIO, and so do all later ones. 0: no more errors. */
 void mem_disk_fail_after(struct mem_disk *m, int n);
+bool mem_disk_has_failed(const struct mem_disk *m); /* in that way */
 /* Deletes all files, synced or not. */
 void mem_disk_wipe(struct mem_disk *m);
 /* Flips one bit of this byte, in the written and the synced data. */

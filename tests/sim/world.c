@@ -253,6 +253,11 @@ static void on_disk_synced(struct sim *s, struct event *e) {
     process_schedule_turn(p);
 }
 
+/* A full disk ends the process too, but keeps the earlier writes. */
+static bool has_io_error(const struct process *p) {
+    return p->storage_failed && mem_disk_has_failed(p->disk);
+}
+
 /* The data is written now; the sync ends at e->a. Jobs that follow the sync (segment seals, spare and removed
  * files) are also executed now, too early. No reply depends on them. */
 static void on_disk_written(struct sim *s, struct event *e) {
@@ -265,8 +270,8 @@ static void on_disk_written(struct sim *s, struct event *e) {
     journal_run(jobs);
     p->runs_jobs = false;
     mem_disk_defer(p->disk, false);
-    p->job_failed = p->storage_failed;
-    if (p->job_failed)
+    p->job_failed = has_io_error(p);
+    if (p->storage_failed)
         sim_count(s, FAULT_disk_error);
     bool waits_for_sync = p->written_posted && !p->synced_posted;
     if (p->storage_failed && !waits_for_sync) {
@@ -499,7 +504,7 @@ static void finish_jobs(struct process *p) {
     if (jobs)
         journal_run(jobs);
     p->runs_jobs = false;
-    p->job_failed = p->storage_failed;
+    p->job_failed = has_io_error(p);
 }
 
 void process_exit(struct process *p, const char *reason, usec_t duration) {
