@@ -118,20 +118,6 @@ uint64_t usage_node_load(const struct usage *u, const struct node_info *n) {
 
 /* ---- disks ---- */
 
-bool usage_stalled(const struct usage *u, const struct node_info *n, usec_t now) {
-    for (uint32_t i = 0; i < n->shards_count; i++)
-        if (now < usage_of_shard(u, n->shards[i])->stalled_until)
-            return true;
-    return false;
-}
-
-bool usage_folder_gone(const struct usage *u, const struct node_info *n) {
-    for (uint32_t i = 0; i < n->shards_count; i++)
-        if (usage_of_shard(u, n->shards[i])->folder_gone)
-            return true;
-    return false;
-}
-
 struct disk_usage usage_node_disk(const struct usage *u, const struct node_info *n) {
     struct disk_usage all = {0};
     for (uint32_t i = 0; i < n->shards_count; i++) {

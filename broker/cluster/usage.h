@@ -105,8 +105,6 @@ struct shard_usage *usage_shard(struct usage *u, member_t member); /* adds it if
 uint64_t usage_node_load(const struct usage *u, const struct node_info *n);
 struct disk_usage usage_node_disk(const struct usage *u, const struct node_info *n);
 struct memory_usage usage_node_memory(const struct usage *u, const struct node_info *n);
-bool usage_folder_gone(const struct usage *u, const struct node_info *n); /* that of any shard */
-bool usage_stalled(const struct usage *u, const struct node_info *n, usec_t now);
 /* Replicas should leave the disk. */
 bool disk_filling(const struct disk_usage *d);
 /* With so many more bytes, the disk is still clearly not filling. */

@@ -166,11 +166,16 @@ static void add_slow_disk(struct controller *c, Mr__ClusterStatus *status, const
              n->name, sync / USEC_MS);
 }
 
+static bool has_condition(struct controller *c, const char *node, enum member_condition condition) {
+    const struct metadata_node *n = metadata_node_named(c->metadata, node);
+    return n && control_node_conditions(c->control, n, controller_now(c)) & condition;
+}
+
 static void add_disk(struct controller *c, Mr__ClusterStatus *status, const struct node_info *n) {
     struct disk_usage disk = usage_node_disk(control_usage(c->control), n);
-    if (usage_folder_gone(control_usage(c->control), n))
+    if (has_condition(c, n->name, CONDITION_FOLDER_GONE))
         warn(c, status, state_word(STATE_FOLDER_GONE), n->name, TEXT_GONE ". " TEXT_SAVE, n->name);
-    else if (usage_stalled(control_usage(c->control), n, controller_now(c)))
+    else if (has_condition(c, n->name, CONDITION_STALLED))
         warn(c, status, state_word(STATE_DISK_STALLED), n->name, TEXT_STALLED, n->name);
     else if (n->controller == c->self && journal_folder_gone(c->logs.journal))
         warn(c, status, state_word(STATE_FOLDER_GONE), n->name, TEXT_METADATA_GONE ". " TEXT_SAVE, n->name);
@@ -399,15 +404,13 @@ static void report_stalls(struct controller *c, const struct metadata_node *own)
     for (size_t i = 0; !first && i < metadata_nodes_count(c->metadata); i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);
         if (n->state != NODE_LEFT && !is_lost(c, n->info.controller) &&
-            !usage_stalled(control_usage(c->control), &n->info, controller_now(c)))
+            !has_condition(c, n->info.name, CONDITION_STALLED))
             first = n;
     }
     PEERS_EACH(c, p) {
-        const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
-        bool stalled =
-            n && first == own && usage_stalled(control_usage(c->control), &n->info, controller_now(c));
+        bool stalled = first == own && has_condition(c, p->name, CONDITION_STALLED);
         bool is_new = stalled && !p->stall_reported;
-        if (is_new && usage_folder_gone(control_usage(c->control), &n->info))
+        if (is_new && has_condition(c, p->name, CONDITION_FOLDER_GONE))
             controller_event(c, LOG_ERROR, EVENT_DAMAGE, p->name, TEXT_GONE ". " TEXT_SAVE, p->name);
         else if (is_new)
             controller_event(c, LOG_ERROR, EVENT_DISK_STALLED, p->name, TEXT_STALLED, p->name);
