@@ -60,7 +60,8 @@ enum duty {
  *          the copy waits. Other damage shows as COPY_IN_REPAIR.
  * COVER    A wrong yes stops partitions, so old entries must be readable too, and the whole node current.
  *          Every controller answers, so nothing counts that only the leading one knows. The rows NODE_WAITS
- *          and NODE_BEHIND include waiting copies and absent nodes.
+ *          and NODE_BEHIND include waiting copies and absent nodes. If FULL barred a member, no node could
+ *          stop for a larger disk when all are full.
  * RELIEVE  A suspect counts, or one late heartbeat would end the verdict on the sick node. A drained node
  *          takes no work. Single partitions are left to COMMIT.
  * REMAIN   A no refuses an operator's command, and the old replica stays until the new set is active. So
