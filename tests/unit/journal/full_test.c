@@ -3,8 +3,8 @@
 #include <criterion/criterion.h>
 
 #include "rig.h"
-#include "tests/world/story.h"
 #include "tests/disk/executor.h"
+#include "tests/world/story.h"
 
 #define STORY(suite, name) STORY_IN(struct rig, r, rig_end, suite, name, rig_start())
 
