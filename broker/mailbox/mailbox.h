@@ -202,8 +202,8 @@ struct mailbox_effect {
         } refused;
         struct {
             struct consumer_id consumer;
-            uint64_t gateway;         /* from mailbox_attach */
-            uint64_t connection;      /* from mailbox_attach */
+            uint64_t gateway;         /* from mailbox_attach_as */
+            uint64_t connection;      /* from mailbox_attach_as */
             const char *subscription; /* valid until MAILBOX_OLD_NAMES more subscriptions are deleted */
             uint64_t batch_index;     /* log index of the batch */
             uint64_t after;           /* see mailbox_delivery_waits; 0: it does not */
@@ -444,15 +444,11 @@ void mailbox_publish(struct mailbox *m, struct mailbox_origin origin, struct bod
 void mailbox_producer_ended(struct mailbox *m, const struct producer_id *id, usec_t now,
                             struct mailbox_effects *fx);
 
-/* Attach a consumer to `subscription`. If it was attached already, it has reconnected, and its deliveries
- * stay valid. credit: usually 0. ERR_NOT_FOUND: no such subscription; ERR_NOT_LEADER; ERR_BUSY: too many
- * consumers; ERR_EXISTS: the consumer has already attached through a newer connection; nothing changed. */
-enum err mailbox_attach(struct mailbox *m, const struct consumer_id *consumer, struct mailbox_place place,
-                        const char *subscription, const char *client, uint32_t credit, usec_t now,
-                        struct mailbox_effects *fx);
-/* The same with a role, and without credit. ERR_DENIED: the mailbox has another owner; ERR_IN_USE: a sole
- * consumer and another one; ERR_BUSY also if such a one may come back; ERR_NOT_FOUND also if the mailbox's
- * lifetime has ended. */
+/* Attach a consumer to `subscription`, without credit. If it was attached already, it has reconnected, and
+ * its deliveries stay valid. ERR_NOT_LEADER. ERR_NOT_FOUND: no such subscription, or the mailbox's lifetime
+ * has ended. ERR_EXISTS: the consumer has already attached through a newer connection; nothing changed.
+ * ERR_DENIED: the mailbox has another owner. ERR_IN_USE: a sole consumer and another one. ERR_BUSY: such a
+ * one may come back, or there are too many consumers. */
 enum err mailbox_attach_as(struct mailbox *m, const struct consumer_id *consumer, struct mailbox_place place,
                            const char *subscription, const char *client, const struct consumer_role *role,
                            usec_t now, struct mailbox_effects *fx);
@@ -481,7 +477,7 @@ bool mailbox_consumer_at(const struct mailbox *m, const struct consumer_id *cons
                          const char *subscription, struct mailbox_place place);
 /* A consumer that has reconnected reports all deliveries that it holds. Deliveries of this epoch that are not
  * among them were lost: the messages return, which does not count as an attempt.
- * Call it after mailbox_attach without credit, and before mailbox_hold. */
+ * Call it after mailbox_attach_as and before mailbox_hold. */
 void mailbox_still_held(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                         const struct mailbox_hold *held, size_t count, usec_t now,
                         struct mailbox_effects *fx);
@@ -502,7 +498,7 @@ void mailbox_workload(struct mailbox *m, const struct consumer_id *consumer, con
 /* Call it before mailbox_lend. */
 void mailbox_lend_terms(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                         unsigned terms, usec_t now, struct mailbox_effects *fx);
-/* The deliveries of earlier epochs that a consumer holds. Call it after each mailbox_attach, even if there
+/* The deliveries of earlier epochs that a consumer holds. Call it after each attach, even if there
  * are none, and before mailbox_presented. */
 void mailbox_hold(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                   const struct mailbox_hold *held, size_t count, usec_t now, struct mailbox_effects *fx);

@@ -200,11 +200,6 @@ void mailbox_metrics_forget(struct mailbox_metrics *m, const char *mailbox) {
     free(box);
 }
 
-void mailbox_metrics_free(struct mailbox_metrics *m) {
-    while (m->mailboxes)
-        mailbox_metrics_forget(m, m->mailboxes->name);
-}
-
 /* ---- choosing the rows that are listed by name ---- */
 
 struct row {

@@ -28,6 +28,5 @@ void mailbox_metrics_forget(struct mailbox_metrics *m, const char *mailbox);
 void mailbox_metrics_write(const struct mailbox_metrics *m, int64_t now_us, struct text *out);
 /* Appends name="value", with escapes. */
 void metrics_label(struct text *out, const char *name, const char *value);
-void mailbox_metrics_free(struct mailbox_metrics *m);
 
 #endif

@@ -19,6 +19,12 @@ static const mr_verdict fine = {"moving", MR_LEVEL_OK, .subscription = "default"
                         stuck = {"no-consumer", MR_LEVEL_ATTENTION, .subscription = "default"},
                         dead = {"dead-letters", MR_LEVEL_NOTE, .subscription = "default"};
 
+static void forget_all(void) {
+    for (size_t i = 0; i < MANY; i++)
+        mailbox_metrics_forget(&metrics, names[i]);
+    cr_assert_null(metrics.mailboxes);
+}
+
 static struct status_list stats_of(size_t count) {
     for (size_t i = 0; i < count; i++) {
         snprintf(names[i], sizeof names[i], "m%04zu", i);
@@ -68,7 +74,7 @@ Test(mailbox_metrics, counters_do_not_decrease_when_a_leader_is_missing_or_chang
     cr_assert_eq(read_value(&s, "delivered_messages_total", "m0000"), 1000);
     subscriptions[0].delivered = 530;
     cr_assert_eq(read_value(&s, "delivered_messages_total", "m0000"), 1010);
-    mailbox_metrics_free(&metrics);
+    forget_all();
 }
 
 Test(mailbox_metrics, in_a_large_cluster_only_the_most_important_mailboxes_are_listed) {
@@ -86,5 +92,5 @@ Test(mailbox_metrics, in_a_large_cluster_only_the_most_important_mailboxes_are_l
     cr_assert_eq(read_value(&s, "waiting_messages", "(others)"), 101 * 102 / 2 - 1);
     cr_assert_eq(read_value(&s, "oldest_message_age_seconds", "(others)"), 60);
     cr_assert_eq(read_value(&s, "published_messages_total", "(others)"), -1);
-    mailbox_metrics_free(&metrics);
+    forget_all();
 }

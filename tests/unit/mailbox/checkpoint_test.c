@@ -46,6 +46,7 @@ STORY(checkpoint, a_restored_mailbox_can_lead, filled()) {
     world_attach(w, 'B', 100);
     /* The keys of each batch are 0 1 2 0 1. Messages 14 to 16, with keys 1, 0 and 1, are delayed. */
     EXPECT(w,
+           "ready 1: 18\n"
            "B gets 0 #1 attempt 1\nB gets 1 #2 attempt 2\nB gets 12-13 #1 attempt 1\nB gets 17 #1 attempt 1\n"
            "B gets 22 #1 attempt 1\nB gets 27 #1 attempt 1\n");
     world_publish(w, 'p', 6, 5, 5);

@@ -136,7 +136,7 @@ STORY(dispatch, a_key_can_move_once_its_messages_are_settled,
     world_publish(w, 'p', 1, 0, 1);
     world_publish(w, 'p', 2, 1, 1);
     world_attach(w, 'B', 5);
-    EXPECT(w, "receipt p/1 at 0\nA gets 0\nreceipt p/2 at 1\nready 1: 1\n");
+    EXPECT(w, "receipt p/1 at 0\nA gets 0\nreceipt p/2 at 1\nready 1: 1\nready 1: 1\n");
     world_ack(w, 'A', 0, 1);
     EXPECT(w, "dead batch 1\nsettled done\nB gets 1\n");
 }

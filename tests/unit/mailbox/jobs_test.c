@@ -14,7 +14,7 @@ STORY(priority, the_highest_comes_first_also_after_a_restart, JOBS(.settings = {
     world_restart(w);
     world_clear_trace(w);
     world_attach(w, 'A', 5);
-    EXPECT(w, "A gets 2 #1 attempt 1\nA gets 4 #1 attempt 1\nA gets 1 #1 attempt 1\n"
+    EXPECT(w, "ready 1: 5\nA gets 2 #1 attempt 1\nA gets 4 #1 attempt 1\nA gets 1 #1 attempt 1\n"
               "A gets 0 #1 attempt 1\nA gets 3 #1 attempt 1\n");
 }
 

@@ -50,7 +50,7 @@ STORY(limits, drop_oldest_makes_room,
     EXPECT(w, "receipt p/1 at 0\nreceipt p/2 at 8\nrefused p/3 FULL\n");
     cr_expect(eq(u64, world_stats(w).dropped, 4));
     world_attach(w, 'A', 99);
-    EXPECT(w, "A gets 4-7\nA gets 8-13\n");
+    EXPECT(w, "ready 1: 10\nA gets 4-7\nA gets 8-13\n");
     world_publish(w, 'p', 3, 2, 10);
     EXPECT(w, "dead batch 1\ndead batch 3\nreceipt p/3 at 14\nA gets 14-23\n");
     world_ack(w, 'A', 4, 4);
@@ -166,7 +166,7 @@ STORY(limits, settled_batches_are_retained_for_a_time_and_can_be_replayed,
     struct consumer_id b = world_consumer('B');
     mailbox_attach(w->leader, &b, (struct mailbox_place){1}, "audit", "", 100, w->now, &w->fx);
     world_run(w);
-    EXPECT(w, "B gets 0-2 of audit\nB gets 3-5 of audit\n");
+    EXPECT(w, "ready 1: 6\nB gets 0-2 of audit\nB gets 3-5 of audit\n");
     mailbox_unsubscribe(w->leader, "audit", &w->fx);
     mailbox_unsubscribe(w->leader, "late", &w->fx);
     world_run(w);
@@ -267,7 +267,7 @@ STORY(limits, a_full_disk_refuses_only_publishes, WORLD()) {
     w->disk_full = true;
     world_publish(w, 'q', 1, 0, 1);
     world_ack(w, 'A', 0, 1);
-    EXPECT(w, "receipt p/1 at 0\nA gets 0\nrefused q/1 DISK_FULL\ndead batch 1\nsettled done\n");
+    EXPECT(w, "receipt p/1 at 0\nready 1: 1\nA gets 0\nrefused q/1 DISK_FULL\ndead batch 1\nsettled done\n");
 }
 
 STORY(limits, durability_none_logs_nothing,

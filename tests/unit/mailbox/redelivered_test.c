@@ -67,7 +67,7 @@ STORY(redelivered, a_silent_holder_may_have_seen_everything, ONE_HELD) {
     world_restart(w);
     world_clear_trace(w);
     world_attach(w, 'B', 4);
-    EXPECT(w, "B gets 0-2 again\nB gets 3\n");
+    EXPECT(w, "ready 1: 4\nB gets 0-2 again\nB gets 3\n");
 }
 
 STORY(redelivered, a_silent_holder_is_remembered_until_the_messages_have_returned, ONE_HELD) {

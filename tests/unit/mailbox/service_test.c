@@ -118,7 +118,7 @@ STORY(service, an_unsent_job_outlives_its_consumer, LEASED(ONE_TRY)) {
     w->flags = true;
     world_attach(w, 'B', 1);
     world_turn(w);
-    EXPECT(w, "B gets 0\n");
+    EXPECT(w, "ready 1: 1\nB gets 0\n");
 }
 
 STORY(service, a_sent_job_fails_with_its_consumer, LEASED(ONE_TRY)) {

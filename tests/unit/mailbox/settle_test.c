@@ -331,7 +331,7 @@ STORY(settle, a_token_of_an_earlier_epoch_is_good_until_redelivery, leased(3)) {
         w, 'A', (struct mailbox_settlement){.kind = SETTLE_NACK, .first_offset = 2, .count = 1, .epoch = 1});
     EXPECT(w, "settled done\nsettled done\n");
     world_attach(w, 'B', 10);
-    EXPECT(w, "B gets 2 #1 attempt 2\n");
+    EXPECT(w, "ready 1: 1\nB gets 2 #1 attempt 2\n");
 }
 
 STORY(settle, messages_published_in_the_new_epoch_are_delivered_at_once, leased(3)) {
@@ -401,7 +401,7 @@ STORY(settle, a_new_leader_does_not_wait_for_a_consumer_that_has_left, with_hold
     world_fail_over(w, NULL, 0);
     world_clear_trace(w);
     world_attach(w, 'B', 10);
-    EXPECT(w, "B gets 0-2 #2 attempt 1\n");
+    EXPECT(w, "ready 1: 3\nB gets 0-2 #2 attempt 1\n");
 }
 
 /* A has reconnected through gateway 2. If gateway 1 has not noticed, it knows only A's earlier deliveries. */

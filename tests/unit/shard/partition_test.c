@@ -341,9 +341,11 @@ static const struct consumer_id consumer = {{'c'}};
 
 static void attach(struct world *w, member_t at_host) {
     struct partition *p = at(w, at_host)->p;
-    cr_assert_eq(mailbox_attach(p->mailbox, &consumer, (struct mailbox_place){1}, "default", "test", 10,
-                                w->now, &p->mailbox_effects),
+    cr_assert_eq(mailbox_attach_as(p->mailbox, &consumer, (struct mailbox_place){1}, "default", "test",
+                                   &(struct consumer_role){0}, w->now, &p->mailbox_effects),
                  ERR_OK);
+    mailbox_lend(p->mailbox, &consumer, "default", 10, MAILBOX_MESSAGE_BYTES_ANY, w->now, &p->mailbox_effects);
+    mailbox_pump(p->mailbox, w->now, &p->mailbox_effects);
     partition_run(p, w->now);
 }
 
