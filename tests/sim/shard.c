@@ -158,7 +158,7 @@ void shard_configure(struct process *p) {
         s->budget.cache_limit = 0;
     if (p->sim->swarm.merges) /* without a limit, memory never counts as ample */
         s->budget.limit = 0;
-    partition_host = shard_partition_host();
+    partition_host = &shard_partition_host;
     watched = *partition_host;
     watched.replica_effect = on_replica_effect;
     watched.mailbox_effect = on_mailbox_effect;

@@ -324,7 +324,7 @@ static void on_problem(void *host, struct partition *p, enum rlog_problem proble
                     problem == RLOG_LOST ? ": it is lost" : "; looking for a good copy");
 }
 
-static const struct partition_host host_calls = {
+const struct partition_host shard_partition_host = {
     .replica_effect = on_replica_effect,
     .mailbox_effect = on_mailbox_effect,
     .led = on_led,
@@ -334,10 +334,6 @@ static const struct partition_host host_calls = {
     .held = on_held,
     .clocks = shard_clocks_of,
 };
-
-const struct partition_host *shard_partition_host(void) {
-    return &host_calls;
-}
 
 /* ---- partitions and their logs ---- */
 
@@ -388,6 +384,7 @@ void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_
 
 void shard_open_partition(struct hosted_partition *h, bool only_copy) {
     struct shard *s = h->shard;
+    const struct partition_host *host = s->partition_host ? s->partition_host : &shard_partition_host;
     char name[NAME_BYTES_MAX + 16];
     shard_working_on(s, h->id);
     h->swept = s->sweep.latest;
@@ -404,7 +401,7 @@ void shard_open_partition(struct hosted_partition *h, bool only_copy) {
                                                   .delays = &s->progress.delays,
                                                   .append_entries = s->append_entries,
                                                   .only_copy = only_copy,
-                                                  .host = s->partition_host ? s->partition_host : &host_calls,
+                                                  .host = host,
                                                   .host_context = s,
                                                   .user = h});
     if (!h->partition) {

@@ -254,7 +254,7 @@ struct hosted_partition {
 struct shard {
     const struct shard_calls *calls;
     void *host;
-    const struct partition_host *partition_host; /* set by tests; NULL: shard_partition_host() */
+    const struct partition_host *partition_host; /* set by tests; NULL: shard_partition_host */
     struct rlogs logs;                           /* see shard_open */
     struct journal *journal;
     member_t self;
@@ -348,7 +348,7 @@ void shard_activate(struct hosted_partition *h); /* see shard.active */
 void shard_not_leading(struct hosted_partition *h);
 /* For every replica that is emptied, unless the cluster has deleted or moved it. */
 void shard_report_erased(struct hosted_partition *h, const char *why);
-const struct partition_host *shard_partition_host(void);
+extern const struct partition_host shard_partition_host;
 void shard_event(struct shard *s, enum log_level level, enum event_kind event, const char *subject,
                  const char *format, ...) __attribute__((format(printf, 5, 6)));
 #define shard_say(s, level, ...) shard_event((s), (level), EVENT_NONE, "", __VA_ARGS__)
