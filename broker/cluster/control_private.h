@@ -31,6 +31,7 @@ struct vote {
     bool granted;
     bool damaged;
     bool tail_suspect; /* granted, but the end of its log may be lost (replica.h) */
+    bool same_boot;    /* that suspicion has no reboot behind it */
     bool replaced;     /* the disk is gone for good, with its log and its promise */
     bool record_sent;  /* the shard did not know the partition, so the record was sent */
     uint64_t last_epoch, last_index;

@@ -115,19 +115,20 @@ static const struct vote *granted_by(const struct op *op, member_t member) {
 
 enum grant {
     GRANT_WAIT,
-    GRANT_LOST, /* a majority may have lost the end of its log */
+    GRANT_LOST, /* commits may be lost, and the partition continues with the longest log */
     GRANT_KNOWN /* complete logs and promises from enough replicas of each set */
 };
 
 /* Of an even set, half is enough. Committed entries are on more than half, so at least one of these
  * replicas has them. And without these replicas, an older epoch cannot commit anything more. */
 static enum grant set_grant(const struct op *op, const struct replica_set *set) {
-    uint32_t whole = 0, tail_suspect = 0, replaced = 0, half = set->count - set->count / 2;
+    uint32_t whole = 0, tail_suspect = 0, rebooted = 0, replaced = 0, half = set->count - set->count / 2;
     for (const struct vote *a = op->votes; a < op->votes + op->votes_count; a++) {
         if (!replica_set_has(set, a->member))
             continue;
         whole += a->granted && !a->tail_suspect;
         tail_suspect += a->granted && a->tail_suspect;
+        rebooted += a->granted && a->tail_suspect && !a->same_boot;
         replaced += a->replaced;
     }
     if (set->count && whole >= half)
@@ -136,7 +137,7 @@ static enum grant set_grant(const struct op *op, const struct replica_set *set) 
         return GRANT_LOST; /* no other log exists that a wait could bring */
     if (MUTATED(half_seals) && whole && (whole + tail_suspect) * 2 + 1 >= set->count)
         return GRANT_KNOWN;
-    return tail_suspect * 2 > set->count ? GRANT_LOST : GRANT_WAIT;
+    return rebooted * 2 > set->count ? GRANT_LOST : GRANT_WAIT;
 }
 
 static bool set_granted(const struct op *op, const struct replica_set *set) {
@@ -375,6 +376,7 @@ void seal_on_reply(struct control *c, struct op *op, const struct replica_seal_r
         a->damaged = m->damaged;
         a->granted = m->granted && (!m->damaged || MUTATED(damaged_counts));
         a->tail_suspect = m->tail_suspect;
+        a->same_boot = m->same_boot;
         if (a->granted && m->extension > op->extended_until - now && m->extension < CONTROL_LEARN_US)
             op->extended_until = now + m->extension;
         a->last_epoch = m->last_epoch;

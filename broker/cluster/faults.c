@@ -11,7 +11,7 @@ static int by_partition(const void *a, const void *b) {
 static bool same_state(const struct copy_fault *a, const struct copy_fault *b) {
     return a->partition == b->partition && a->damaged == b->damaged && a->has_holes == b->has_holes &&
            a->holes_last == b->holes_last && a->stands == b->stands && a->stopped == b->stopped &&
-           a->crashes == b->crashes && a->unled_epoch == b->unled_epoch;
+           a->crashes == b->crashes && a->declined_epoch == b->declined_epoch;
 }
 
 bool faults_set(struct usage *u, member_t member, struct copy_fault *faults, size_t count) {

@@ -14,7 +14,7 @@ struct copy_fault {
     uint64_t partition;
     bool damaged, has_holes, holes_last, stands, stopped;
     uint32_t crashes;
-    uint64_t unled_epoch, messages, first_offset, last_offset, scheduled;
+    uint64_t declined_epoch, messages, first_offset, last_offset, scheduled;
 };
 
 /* Takes ownership of `faults`, which is not NULL. True: the state of a replica has changed. */

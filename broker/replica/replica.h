@@ -190,6 +190,7 @@ struct replica_seal_reply {
     uint64_t last_epoch, last_index;
     bool damaged;      /* the reply does not count */
     bool tail_suspect; /* the promise counts, but the end of the log may be lost: see replica_suspect_tail */
+    bool same_boot;    /* set by the owner: history_only_lost_cache */
     usec_t extension;  /* set by the owner: what remains of a longer lease (peers_extension) */
 };
 
@@ -333,10 +334,11 @@ void replica_effects_free(struct replica_effects *fx);
  *   because everything before the start of its last epoch is there. A seal needs promises from a
  *   majority, and complete logs from so many replicas that every majority of the set includes
  *   one. The longest of all these logs, tail_suspect ones included, has everything committed.
- * - If a majority of the set is tail_suspect, or all missing replicas were replaced, waiting does
- *   not help. Then the longest log of all reachable replicas leads, and messages with a receipt
- *   may be lost. All other guarantees hold. If a replica has committed entries that the new log
- *   does not have, it deletes all its data and copies the new log. */
+ * - If a majority of the set is tail_suspect after a reboot, or all missing replicas were replaced,
+ *   the longest log of all reachable replicas leads, and messages with a receipt may be lost. All
+ *   other guarantees hold. If a replica has committed entries that the new log does not have, it
+ *   deletes all its data and copies the new log. A missing cache mark also makes a replica
+ *   tail_suspect, but has harmless causes too, so it never ends the wait for a node that is down. */
 
 /* Whether entries may be missing at the end of this replica's log after a start. boot_then: the boot
  * id under which it was last complete (journal_write_boot), 0: never; boot_now: 0 if unknown. */

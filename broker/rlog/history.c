@@ -180,21 +180,33 @@ static size_t change_boots(struct rlogs *s, uint64_t from, uint64_t to) {
     return logs.count;
 }
 
+/* What the logs of a boot store after the loss of the kernel's cache. The lower half of a boot has a meaning:
+ * see history_boot. */
+static uint64_t without_cache(uint64_t boot) {
+    return boot ^ UINT64_C(1) << 63;
+}
+
+bool history_only_lost_cache(const struct rlogs *s, uint64_t id) {
+    struct journal_partition jp;
+    return journal_get(s->journal, id, &jp) && jp.boot == without_cache(history_boot(s, true));
+}
+
 /* A log is trusted if its boot is the machine's. Two cases need a correction:
- * - After a clean stop, the logs that were complete are trusted under any boot.
- * - Without a clean stop, the loss of the kernel's cache counts as a reboot. */
+ * - After a clean stop, a reboot changes nothing for any log.
+ * - Without a clean stop, no log is trusted after the loss of the kernel's cache. */
 static void judge_last_end(struct rlogs *s, struct last_writer last) {
     struct disk_history *h = &s->history;
     uint64_t boot = history_boot(s, true);
-    uint64_t another_boot = boot ^ UINT64_C(1) << 63; /* the lower half has a meaning: see history_boot */
     enum cache_mark mark = journal_cache_mark(s->journal);
     bool was_clean = last.stop.boot && last.stop.journal_start + 1 == h->journal_start;
     bool has_lost_cache = last.kept_cache_mark && mark == CACHE_MARK_MISSING;
     size_t distrusted = 0;
-    if (was_clean)
+    if (was_clean) {
         change_boots(s, last.stop.boot, boot);
-    else if (has_lost_cache && !MUTATED(lost_cache_trusted))
-        distrusted = change_boots(s, boot, another_boot);
+        change_boots(s, without_cache(last.stop.boot), without_cache(boot));
+    } else if (has_lost_cache && !MUTATED(lost_cache_trusted)) {
+        distrusted = change_boots(s, boot, without_cache(boot));
+    }
     h->keeps_cache_mark = mark != CACHE_MARK_UNSUPPORTED;
     if (distrusted)
         h->is_cache_mark_due = true;

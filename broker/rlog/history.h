@@ -104,5 +104,7 @@ bool history_check(struct rlogs *s, struct history_mark mark, usec_t now);
  * a log that has stored `boot` has yet to catch up after the journal was set back. */
 uint64_t history_boot(const struct rlogs *s, bool check_boot);
 bool history_suspects(const struct rlogs *s, uint64_t id, uint64_t boot);
+/* Whether the log is distrusted for a missing cache mark alone. */
+bool history_only_lost_cache(const struct rlogs *s, uint64_t id);
 
 #endif

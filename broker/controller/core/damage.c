@@ -26,7 +26,7 @@ static struct copy_fault fault_read(const Mr__InventoryLog *log) {
     f.stands = health->stands;
     f.crashes = health->crashes;
     f.stopped = health->stopped;
-    f.unled_epoch = health->unled_epoch;
+    f.declined_epoch = health->declined_epoch;
     if (health->unreadable) {
         f.messages = health->unreadable->messages;
         f.first_offset = health->unreadable->first_offset;
@@ -67,11 +67,11 @@ enum partition_state damage_state(struct controller *c, const struct metadata_pa
         return PARTITION_NO_MAJORITY;
     if (faults_halt(control_usage(c->control), c->detector, p))
         return PARTITION_DAMAGED;
-    return damage_is_unled(c, p) ? PARTITION_ELECTING : state;
+    return damage_leader_declines(c, p) ? PARTITION_ELECTING : state;
 }
 
-bool damage_is_unled(struct controller *c, const struct metadata_partition *p) {
-    return fault_of(control_usage(c->control), p->record.leader, p->id)->unled_epoch == p->record.epoch;
+bool damage_leader_declines(struct controller *c, const struct metadata_partition *p) {
+    return fault_of(control_usage(c->control), p->record.leader, p->id)->declined_epoch == p->record.epoch;
 }
 
 uint32_t damage_bits(struct controller *c, const struct metadata_partition *p) {

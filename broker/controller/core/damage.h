@@ -10,10 +10,10 @@
 void damage_note(struct controller *c, member_t member, const Mr__ShardLoad *m);
 /* Sends the partitions with faults to the gateways again, because their state also depends on the nodes. */
 void damage_nodes_changed(struct controller *c);
-/* partition_state(), or PARTITION_DAMAGED. */
+/* partition_state(), corrected by the shards' reports. */
 enum partition_state damage_state(struct controller *c, const struct metadata_partition *p);
 /* The shard that the record names as the leader reports that it does not lead. */
-bool damage_is_unled(struct controller *c, const struct metadata_partition *p);
+bool damage_leader_declines(struct controller *c, const struct metadata_partition *p);
 /* A bit for each current replica that is no full copy. */
 uint32_t damage_bits(struct controller *c, const struct metadata_partition *p);
 /* Sets the bits of the replicas that have crashed their shards. */

@@ -353,6 +353,7 @@ void on_seal_replies(struct controller_link *l, const void *message, struct body
                                                            .last_index = a->last_index,
                                                            .damaged = a->damaged,
                                                            .tail_suspect = a->tail_suspect,
+                                                           .same_boot = a->same_boot,
                                                            .extension = a->extension_us},
                               a->unknown, controller_now(c), &c->control_effects);
     }

@@ -61,7 +61,7 @@ static Mr__MapPartition *map_partition(struct controller *c, uint64_t id) {
         PART(c, map_partition, .id = p->id, .number = p->number, .leader = r->leader, .epoch = r->epoch,
              .state = (char *)partition_state_name(damage_state(c, p)), .damaged = damage_bits(c, p),
              .replicas = PART(c, set, .members = (uint64_t *)r->current.members, .n_members = r->current.count));
-    if (damage_is_unled(c, p))
+    if (damage_leader_declines(c, p))
         m->leader = 0;
     damage_add_crashes(c, p, m);
     return m;

@@ -11,7 +11,7 @@
 #include "model/status/states.h"
 
 enum { FAULTS_MAX = 32768, LISTED_HOLES_MAX = 16384 };
-enum { IS_DAMAGED = 1, HAS_HOLES = 2, HOLES_LAST = 4, STANDS = 8, IS_UNLED = 16 };
+enum { IS_DAMAGED = 1, HAS_HOLES = 2, HOLES_LAST = 4, STANDS = 8, DECLINES_TO_LEAD = 16 };
 
 struct described_log {
     Mr__InventoryLog log;
@@ -42,10 +42,10 @@ static unsigned faults_of(const struct hosted_partition *h) {
         return failed_to_open(h) ? IS_DAMAGED : 0;
     const struct replica *r = h->partition->replica;
     unsigned faults = replica_damaged(r) && !replica_tail_suspect(r) ? IS_DAMAGED : 0;
-    /* After a power failure, a seal may wait for long although the leader's shard and a majority run. */
+    /* Beside a suspect tail, a seal may wait for long although the leader's shard and a majority run. */
     bool may_wait = h->settings.durability == DURABILITY_WRITTEN && h->behind.counts;
     if (may_wait && h->record.leader == h->shard->self && !replica_leading(r))
-        faults |= IS_UNLED;
+        faults |= DECLINES_TO_LEAD;
     if (!hole_after(h, 0))
         return faults;
     if (!rlog_holes_last(h->partition->log))
@@ -92,7 +92,7 @@ static void describe(struct shard *s, uint64_t partition, struct described_log *
     out->log.damaged |= journal_folder_gone(s->journal);
     out->health = *NEW(log_health, .leads = shard_leader(s, partition) != NULL,
                        .holes_last = (faults & HOLES_LAST) != 0, .stands = (faults & STANDS) != 0,
-                       .unled_epoch = faults & IS_UNLED ? h->record.epoch : 0);
+                       .declined_epoch = faults & DECLINES_TO_LEAD ? h->record.epoch : 0);
     if ((jp.damaged && jp.damaged_from <= jp.base_index) || (h && failed_to_open(h)))
         out->health.lost_to = jp.base_index;
     for (uint64_t index = 0; (index = journal_hole_from(s->journal, partition, index + 1));)

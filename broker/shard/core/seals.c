@@ -19,7 +19,8 @@ static void send_seal_reply(struct shard_link *l, uint64_t partition, const stru
     send_reply(l, NEW(seal_reply, .partition = partition, .token = a->token, .from = a->from,
                       .epoch = a->epoch, .granted = a->granted, .promise = a->promise,
                       .last_epoch = a->last_epoch, .last_index = a->last_index, .damaged = a->damaged,
-                      .tail_suspect = a->tail_suspect, .unknown = unknown, .extension_us = a->extension));
+                      .tail_suspect = a->tail_suspect, .unknown = unknown, .extension_us = a->extension,
+                      .same_boot = history_only_lost_cache(&l->shard->logs, partition)));
 }
 
 /* The controller that sent the latest seal, or NULL. If it has failed, the next one sends new seals. */

@@ -246,6 +246,22 @@ class Three(Machines):
         self.expect_messages()
         harness.until(lambda: counts() == {0}, 'the status and the metric to show the leaders')
 
+    def test_moved_folder_beside_a_power_cut_waits_for_the_third_node(self):
+        n1, n2, n3 = self.cluster.nodes
+        original = n3.folder / 'original'
+        self.cluster.kill()
+        n3.data.rename(original)
+        harness.run(['cp', '-a', original, n3.data])
+        n3.start()
+        boot(n2)
+        self.expect_suspect(n2)
+        self.expect_suspect(n3)
+        # After two power cuts, the partitions would go on within 3 s.
+        early = n3.cli('consume q --count 1 --wait 8s', check=False)
+        self.assertEqual(early.stdout, '')
+        n1.start()
+        self.expect_messages()
+
     def test_power_cut_beside_a_replaced_disk_needs_no_operator(self):
         n1, n2, _ = self.cluster.nodes
         self.cluster.kill()

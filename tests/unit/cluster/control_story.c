@@ -262,6 +262,7 @@ static void on_effect(void *ctx, struct copy *c, const struct replica_effect *e)
         return;
     case REPLICA_SEND_SEAL_REPLY:
         a.seal_reply = e->seal_reply;
+        a.seal_reply.same_boot = c->host->same_boot;
         if (!s->isolated)
             world_later(s->world, WORLD_TRIP_US, 0, answer_arrives, &a, sizeof a);
         return;

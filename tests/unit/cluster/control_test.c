@@ -563,6 +563,33 @@ STORY(control, a_replaced_disk_does_not_end_the_wait_for_a_node_that_is_down, st
     expect_commit(s);
 }
 
+static void remount(struct story *s, unsigned node) {
+    power_off(s, node, 0);
+    world_host(s->world, shard_of(node, 0))->same_boot = true;
+}
+
+STORY(control, a_missing_cache_mark_does_not_end_the_wait_for_a_node_that_is_down, three_with_messages(29)) {
+    kill_node(s, 1, true);
+    power_off(s, 2, 1);
+    remount(s, 3);
+    start_node(s, 2);
+    start_node(s, 3);
+    world_run(s->world, 10 * USEC_S);
+    cr_expect_not(has_leader(s, 1), "n1 may have the only copy of an entry");
+    start_node(s, 1);
+    world_run(s->world, USEC_S);
+    expect_commit(s);
+}
+
+STORY(control, replicas_that_all_miss_their_cache_marks_need_no_operator, three_with_messages(30)) {
+    for (unsigned n = 1; n <= 3; n++)
+        remount(s, n);
+    for (unsigned n = 1; n <= 3; n++)
+        start_node(s, n);
+    world_run(s->world, MS(500));
+    expect_commit(s);
+}
+
 /* ---- replaced disks ---- */
 
 static unsigned node_of(const struct story *s, member_t m) {

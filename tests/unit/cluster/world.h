@@ -31,6 +31,7 @@ struct host {
     member_t member;
     bool alive;
     uint64_t incarnation; /* events from earlier incarnations are discarded */
+    bool same_boot;       /* its suspect tails come from a missing cache mark */
     struct copy *copies;
     struct world *world;
 };
