@@ -13,10 +13,6 @@
 
 static uint64_t loads[PARTITIONS_MAX]; /* by partition; each test has its own process */
 
-static unsigned leader_node(const struct story *s, uint64_t partition) {
-    return metadata_node_of(s->m, record(s, partition)->leader, NULL)->id;
-}
-
 static uint64_t epochs(const struct story *s) {
     uint64_t sum = 0;
     for (uint64_t p = 1; p <= metadata_partitions_count(s->m); p++)

@@ -550,3 +550,7 @@ void expect_commit(struct story *s) {
     world_run(s->world, MS(30));
     cr_assert_gt(s->oracle[1].furthest, before);
 }
+
+unsigned leader_node(const struct story *s, uint64_t partition) {
+    return metadata_node_of(s->m, record(s, partition)->leader, NULL)->id;
+}

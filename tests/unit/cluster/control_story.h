@@ -70,6 +70,7 @@ void wipe_node(struct story *s, unsigned n);
 member_t member_on(const struct story *s, unsigned n, unsigned shard); /* with the current disk */
 /* The node loses power. The logs of each shard lose at most `entries` entries in total. */
 void power_off(struct story *s, unsigned n, uint64_t entries);
+unsigned leader_node(const struct story *s, uint64_t partition);
 unsigned leaders_on(const struct story *s, unsigned n);
 unsigned replicas_on(const struct story *s, unsigned n);
 void create_many(struct story *s, unsigned count);
