@@ -308,12 +308,13 @@ static void tidy(struct recover *r) {
     }
 }
 
-/* Write a seal, so that the next start is faster; not if the segment has bad records. */
+/* A seal makes the next start faster. A segment with bad records must have no valid seal, which would show
+ * the next start a partition that this one could not mark as damaged. A seal that ends early is invalid. */
 static void seal_head(struct recover *r) {
     struct recover_file *f = recover_find(r, r->proven.segment);
     struct encoder index = {0};
     uint32_t count = 0, seed = segment_seed(r->identity, r->proven.segment);
-    if (!f || !f->scanned || f->state != FILE_WHOLE || recover_is_sealed(r, f, f->end))
+    if (!f || !f->scanned || f->state != FILE_WHOLE)
         return;
     uint32_t at = SEGMENT_HEADER_BYTES;
     for (size_t i = 0; i < f->scan.count && f->scan.items[i].end <= f->end; i++) {
@@ -327,7 +328,8 @@ static void seal_head(struct recover *r) {
     uint8_t header[SEAL_HEADER_BYTES];
     seal_header_encode(header, seed, count, f->end, &index);
     struct iovec pieces[2] = {{header, sizeof header}, {index.data, index.size}};
-    if (at == f->end)
+    bool deserves_seal = at == f->end;
+    if (deserves_seal != recover_is_sealed(r, f, f->end))
         store_seal(r->store, f->number, pieces, 2);
     encoder_free(&index);
 }

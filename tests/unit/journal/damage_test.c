@@ -10,6 +10,7 @@
 
 #include "base/xalloc.h"
 #include "journal/format.h"
+#include "journal/store.h"
 #include "rig.h"
 #include "tests/world/story.h"
 
@@ -364,4 +365,33 @@ Test(damage, the_number_of_starts_increases_if_the_newest_header_is_damaged) {
 
 Test(damage, the_number_of_starts_increases_if_all_headers_are_damaged) {
     start_grows(100);
+}
+
+/* The first start scans the sealed file, because the files after it are gone. */
+STORY(damage, a_partition_that_bad_bytes_hide_does_not_return_as_whole_through_a_seal, rig_start()) {
+    struct journal_location first;
+    struct journal_partition p;
+    char name[32];
+    rig_entry(r, A, 1, 1, 100);
+    rig_sync(r);
+    cr_assert(journal_describe(r->journal, A, 1, &first));
+    for (uint64_t i = 1; i <= 8; i++) {
+        rig_entry(r, B, 1, i, 900);
+        rig_sync(r);
+    }
+    rig_entry(r, A, 1, 2, 100);
+    rig_sync(r);
+    rig_close(r);
+    for (uint32_t number = first.segment + 1; number < first.segment + 8; number++) {
+        store_name(number, name);
+        mem_disk_delete(r->disk, name);
+    }
+    store_name(first.segment, name);
+    mem_disk_flip_at(r->disk, &(struct rng){1}, name, first.offset + 8);
+    for (int start = 1; start <= 2; start++) {
+        cr_assert_eq(rig_open(r), ERR_OK);
+        bool is_known = journal_get(r->journal, A, &p);
+        cr_expect(is_known ? p.damaged : journal_suspect(r->journal, A), "start %d", start);
+        rig_close(r);
+    }
 }
