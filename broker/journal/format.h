@@ -138,7 +138,6 @@ enum record_kind {
 #define X(name, number) RECORD_##name = (number),
     RECORD_KINDS(X)
 #undef X
-        RECORD_KINDS_END
 };
 
 enum segment_origin { ORIGIN_ROTATION = 1, ORIGIN_RECOVERY = 2 };

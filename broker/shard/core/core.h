@@ -47,7 +47,6 @@
 
 enum {
     SHARD_CONFIRM_US = 50000,  /* lease confirmations to peers, a quarter of the lease */
-    SHARD_LOAD_US = 50000,     /* how often loads are sent to gateways, at most */
     SHARD_RECLAIM_US = 100000, /* how often to look for space to reclaim */
     SHARD_LOOK_US = 3000,      /* processor time for one slice of a periodic look at many partitions */
     SHARD_CACHED_READS = 4     /* batches cached after a read from disk, per partition */
@@ -455,7 +454,7 @@ size_t gateways_led(struct hosted_partition *h, uint64_t epoch, uint64_t *gatewa
 void gateways_not_leading(struct hosted_partition *h);
 
 /* ---- load.c ---- */
-void shard_send_loads(struct shard *s); /* call every SHARD_LOAD_US; sends the loads that have changed */
+void shard_send_loads(struct shard *s); /* call it in each tick; sends the loads that have changed */
 
 /* ---- show.c, peek.c ---- */
 shard_handler_call on_show_partition, on_show_led;

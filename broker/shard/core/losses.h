@@ -4,7 +4,7 @@
  * without a further one.
  *
  * Only memory has them. The leader tells its followers (HOLDINGS), so that they outlast a change of the
- * leader. With durability none, it also tells how many messages it holds, within SHARD_LOAD_US of a change.
+ * leader. With durability none, it also tells how many messages it holds, within a tick of a change.
  * That is how the next leader knows what a failover has cost, and that the failover of an empty queue has
  * cost nothing. A leader that was told nothing, as after a crash of all replicas, reports a loss of unknown
  * size.
@@ -37,7 +37,7 @@ void losses_stop(struct hosted_partition *h);
 void losses_follower_replied(struct hosted_partition *h);
 /* After each pump. */
 void losses_turn(struct hosted_partition *h);
-/* Every SHARD_LOAD_US while the partition is active: tells the followers what has changed. */
+/* In each tick while the partition is active: tells the followers what has changed. */
 void losses_tell(struct hosted_partition *h);
 shard_handler_call on_holdings;
 
