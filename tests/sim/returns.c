@@ -11,6 +11,7 @@
 #include "check.h"
 #include "copies.h"
 #include "damage.h"
+#include "replica/window.h"
 #include "sites.h"
 
 enum {
@@ -44,6 +45,7 @@ struct story {
     uint64_t free_bytes_min;
     uint64_t committed_before, received_before;
     uint64_t excused_bytes;
+    usec_t excused_queue; /* each shard paces its own copies, so a further one may add a piece */
 };
 
 void returns_draw(struct sim *s) {
@@ -93,7 +95,7 @@ static void pass(const struct story *t, usec_t duration) {
     for (usec_t until = s->now + duration; s->now < until;) {
         sim_until(s, MIN(until, s->now + POLL_US));
         check_publishers(t);
-        if (s->queue_free_at[QUEUE_OUT] > s->now + s->failure_timeout)
+        if (s->queue_free_at[QUEUE_OUT] > s->now + s->failure_timeout + t->excused_queue)
             sim_violation(s, "undelayed", "a copy holds up heartbeats for longer than the failure timeout");
         check_reserve(t);
     }
@@ -227,6 +229,7 @@ static void narrow_return(struct story *t) {
     uint64_t load = 2 * (s->append_bytes - before); /* for two followers */
     load += s->nodes[leader].relayed_bytes - relayed_before;
     struct sim_path path = {.bytes_per_s = load * 100 / LOAD_PERCENT, .queue = QUEUE_OUT};
+    t->excused_queue = (s->shards_per_node - 1) * WINDOW_PIECE_BYTES * USEC_S / (usec_t)path.bytes_per_s;
     sim_trace(s, "COPIES: %s can send %llu B/s", s->nodes[leader].name, (unsigned long long)path.bytes_per_s);
     for (int other = 0; other < s->nodes_count; other++) {
         space_unlimit(s, other);

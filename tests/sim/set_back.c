@@ -9,6 +9,7 @@
 #include "controller/process.h"
 #include "damage.h"
 #include "kept.h"
+#include "moves.h"
 #include "sim.h"
 
 enum { POLL_US = 100000 };
@@ -18,6 +19,7 @@ struct copy {
     struct mem_disk *disk;
     struct history_mark mark;
     uint64_t informed; /* processes, one bit each */
+    unsigned hosts[SIM_NODES_MAX];
 };
 
 static const struct rlogs *logs_of(const struct process *p) {
@@ -49,11 +51,21 @@ static void poll_later(struct sim *s, struct copy *c) {
     e->drop = drop_copy;
 }
 
+/* Such a controller takes itself for a copy of a running node, and needs an operator. */
+static bool would_stay_apart(const struct sim *s, const struct copy *c) {
+    bool others_have_moved = false;
+    if (c->process->kind != PROCESS_CONTROLLER || node_host(s, c->process->node) != c->hosts[c->process->node])
+        return false;
+    for (int node = 0; node < s->nodes_count; node++)
+        others_have_moved |= node_host(s, node) != c->hosts[node];
+    return others_have_moved;
+}
+
 static void on_restore(struct sim *s, struct event *e) {
     struct copy *c = e->ptr;
     struct process *p = c->process;
     struct mem_disk *current = p->disk;
-    if (!s->faults_over && damage_is_bearable(p, NULL)) {
+    if (!s->faults_over && damage_is_bearable(p, NULL) && !would_stay_apart(s, c)) {
         sim_count(s, FAULT_set_back);
         sim_trace(s, "the disk of %s is set back", p->name);
         process_kill(p, "its disk is set back");
@@ -90,6 +102,8 @@ void set_back_disks(struct sim *s) {
         struct copy *c = xmalloc(sizeof *c);
         *c = (struct copy){
             .process = p, .disk = mem_disk_copy(p->disk), .mark = h->starts[h->starts_count - 1]};
+        for (int other = 0; other < s->nodes_count; other++)
+            c->hosts[other] = node_host(s, other);
         poll_later(s, c);
         if (sim_chance(&s->rng, 6000))
             process_kill(p, "stopped for a copy of its disk");
