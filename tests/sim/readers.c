@@ -8,10 +8,12 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "check.h"
+#include "mailbox/ledger.h"
 #include "sites.h"
 
 enum { SEEDS_OF_10000 = 2500, BLACKOUTS_OF_10000 = 500, TICK_US = 20000, RETRY_US = 200000 };
 enum { MOVES_OF_10000 = 100, RESTARTS_OF_10000 = 300 }; /* of the ticks */
+enum { MERGED_STARTS_OF_10000 = 5000 };                  /* of the starts while a merged batch exists */
 
 /* With generators of their own, so that other seeds do not change. */
 bool sim_has_readers(const struct sim *s) {
@@ -60,6 +62,14 @@ static void start_anew(struct sim *s, struct sim_reader *r) {
         r->id.bytes[i] = (uint8_t)rng_next(dice);
 }
 
+/* NULL: the partition's leader has none. */
+static const struct stored_batch *first_merged_batch(struct sim *s, uint64_t partition) {
+    struct process *leader = s->sites ? NULL : checker_leader(s, partition, check_log(s, partition)->active_epoch);
+    const struct partition *at = leader && leader->up ? shard_partition(leader, partition) : NULL;
+    const struct range *merged = at ? ranges_from(&ledger_of(at)->batches.merged, 0) : NULL;
+    return merged ? batches_at(&ledger_of(at)->batches, merged->value.a) : NULL;
+}
+
 static void draw_start(struct sim *s, struct sim_reader *r, const struct box *b) {
     struct rng *dice = &s->readers->dice;
     r->first_partition = (uint64_t)(s->sites ? clients_first_partition(s, b->id) : b->first_partition);
@@ -70,6 +80,11 @@ static void draw_start(struct sim *s, struct sim_reader *r, const struct box *b)
     if (r->start.from == READER_OFFSET && b->settings.partitions > 1)
         r->start.from = READER_FIRST;
     r->start.value = rng_below(dice, r->lanes[0].committed + 20);
+    const struct stored_batch *merged = first_merged_batch(s, r->first_partition);
+    if (merged && sim_chance(dice, MERGED_STARTS_OF_10000)) {
+        r->start.from = READER_TIME;
+        r->start.value = merged->base + rng_below(dice, merged->count);
+    }
     if (r->start.from == READER_TIME)
         r->start.value = (uint64_t)stamp_at(s, r->first_partition, r->start.value) + rng_below(dice, 2);
 }
