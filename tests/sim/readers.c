@@ -13,7 +13,7 @@
 
 enum { SEEDS_OF_10000 = 2500, BLACKOUTS_OF_10000 = 500, TICK_US = 20000, RETRY_US = 200000 };
 enum { MOVES_OF_10000 = 100, RESTARTS_OF_10000 = 300 }; /* of the ticks */
-enum { MERGED_STARTS_OF_10000 = 5000 };                  /* of the starts while a merged batch exists */
+enum { MERGED_STARTS_OF_10000 = 5000 };                 /* of the starts while a merged batch exists */
 
 /* With generators of their own, so that other seeds do not change. */
 bool sim_has_readers(const struct sim *s) {
@@ -64,7 +64,8 @@ static void start_anew(struct sim *s, struct sim_reader *r) {
 
 /* NULL: the partition's leader has none. */
 static const struct stored_batch *first_merged_batch(struct sim *s, uint64_t partition) {
-    struct process *leader = s->sites ? NULL : checker_leader(s, partition, check_log(s, partition)->active_epoch);
+    struct process *leader =
+        s->sites ? NULL : checker_leader(s, partition, check_log(s, partition)->active_epoch);
     const struct partition *at = leader && leader->up ? shard_partition(leader, partition) : NULL;
     const struct range *merged = at ? ranges_from(&ledger_of(at)->batches.merged, 0) : NULL;
     return merged ? batches_at(&ledger_of(at)->batches, merged->value.a) : NULL;

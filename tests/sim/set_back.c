@@ -54,7 +54,8 @@ static void poll_later(struct sim *s, struct copy *c) {
 /* Such a controller takes itself for a copy of a running node, and needs an operator. */
 static bool would_stay_apart(const struct sim *s, const struct copy *c) {
     bool others_have_moved = false;
-    if (c->process->kind != PROCESS_CONTROLLER || node_host(s, c->process->node) != c->hosts[c->process->node])
+    if (c->process->kind != PROCESS_CONTROLLER ||
+        node_host(s, c->process->node) != c->hosts[c->process->node])
         return false;
     for (int node = 0; node < s->nodes_count; node++)
         others_have_moved |= node_host(s, node) != c->hosts[node];

@@ -58,7 +58,8 @@ STORY(power, a_replica_whose_damage_ends_during_a_seal_counts, three_with_messag
     world_run(s->world, USEC_S);
     cr_assert_not(has_leader(s, 1));
     /* ends the damage without a report to the controller */
-    replica_on_seal(copy->r, &(struct replica_seal){.to = other, .accept_loss = true}, world_now(s->world), &fx);
+    replica_on_seal(copy->r, &(struct replica_seal){.to = other, .accept_loss = true}, world_now(s->world),
+                    &fx);
     world_handle(copy, &fx);
     world_run(s->world, USEC_S);
     expect_all_led(s, "with two replicas that count");
