@@ -347,7 +347,9 @@ static bool resolve(struct dispatcher *d, struct mailbox_reader *r, const struct
     uint64_t end = d->ledger->next_offset, first = oldest ? oldest->base : end, value = r->start.value;
     r->position = r->start.from == READER_FIRST ? first : end;
     if (r->start.from == READER_OFFSET) {
-        r->position = value > first || r->start.resolved ? value : first;
+        r->position = value || r->start.resolved ? value : first;
+        if (!r->start.resolved) /* the reader is told of a start behind retention, which counts as no loss */
+            r->skips.counted_below = first;
     } else if (r->start.from == READER_LAST && oldest) {
         size_t last = all->count - 1;
         while (batches_item(all, last)->dead)

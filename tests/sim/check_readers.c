@@ -80,7 +80,7 @@ uint64_t first_stored_from(const struct partition *at, uint64_t offset) {
 
 static uint64_t expected_start(struct sim *s, const struct partition *at, struct reader_start start) {
     uint64_t end = mailbox_next_offset(at->mailbox), epoch = replica_epoch(at->replica), last = end;
-    if (start.from == READER_OFFSET && (start.value >= end || start.value >= first_stored_from(at, 0)))
+    if (start.from == READER_OFFSET && start.value)
         return start.value;
     for (uint64_t offset = 0; (offset = first_stored_from(at, offset)) < end; offset++) {
         const struct stored_message *m = message_at(s, at->id, offset, epoch);

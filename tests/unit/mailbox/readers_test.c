@@ -176,7 +176,7 @@ STORY(readers, a_cancelled_one_only_fetches, STREAM) {
     TURN(w, "A gets 2+1; A returns 1 with 0 left; ");
 }
 
-STORY(readers, a_purge_overtakes_a_position_but_not_a_start, STREAM) {
+STORY(readers, a_purge_overtakes_a_position_and_a_start_but_only_the_position_counts, STREAM) {
     publish(w, 1, 3);
     mailbox_purge(w->leader, &w->fx);
     publish(w, 1, 1);
@@ -184,7 +184,19 @@ STORY(readers, a_purge_overtakes_a_position_but_not_a_start, STREAM) {
     ATTACH(w, 'B', READER_OFFSET, .value = 1);
     lend(w, 'A', 1, 0);
     lend(w, 'B', 1, 0);
-    TURN(w, "A at 1; A gets 3+1 overtaken by 2; B at 3; B gets 3+1; ");
+    TURN(w, "A at 1; A gets 3+1 overtaken by 2; B at 1; B gets 3+1 overtaken by 2; ");
+    cr_expect_eq(readers_traffic(w->leader).skipped, 2);
+}
+
+STORY(readers, a_start_at_offset_0_or_at_the_oldest_message_is_not_overtaken, STREAM) {
+    publish(w, 1, 3);
+    mailbox_purge(w->leader, &w->fx);
+    publish(w, 1, 1);
+    ATTACH(w, 'A', READER_OFFSET, .value = 0);
+    ATTACH(w, 'B', READER_OFFSET, .value = 3);
+    lend(w, 'A', 1, 0);
+    lend(w, 'B', 1, 0);
+    TURN(w, "A at 3; A gets 3+1; B at 3; B gets 3+1; ");
 }
 
 static void expect_overtaken_from_the_start(struct world *w) {
