@@ -284,8 +284,9 @@ MR_API int mr_client_open(const mr_client_options *options, mr_client **client, 
 MR_API int mr_client_wait(mr_client *client, int64_t timeout_ms, mr_error *error);
 
 /* Close the client and its consumers. Waits up to timeout_ms until running `consume` callbacks
- * have returned, and everything that was published and settled is confirmed. Callbacks of what is still open then get
- * MR_ECANCELLED if it was never sent, otherwise MR_EUNKNOWN. Unsettled messages
+ * have returned, and everything that was published and settled is confirmed. The callbacks of publishes
+ * may still settle messages, except in the timeout's last quarter (at most 1 s). Callbacks of what is still
+ * open at the end get MR_ECANCELLED if it was never sent, otherwise MR_EUNKNOWN. Unsettled messages
  * are delivered again. The client and its mr_consumer handles are freed whatever
  * this returns (except MR_EUSAGE, MR_EFORKED); mr_message handles stay valid until
  * mr_message_free. NULL is allowed.

@@ -96,12 +96,17 @@ static void client_turn(void *ctx, struct loop *loop) {
     }
     drain_check(c, now);
     client_plan_turn(c, consumers_acks_due(c, now));
-    bool stands_in = turns_stand_in(c);
+    bool stands_in = turns_stand_in(c), is_closing = c->stopping;
     client_unlock(c);
     if (stands_in)
         return;
-    batch_free_done(c);
-    callbacks_run(c);
+    bool has_called = batch_free_done(c);
+    has_called |= callbacks_run(c);
+    if (!is_closing || !has_called)
+        return;
+    client_lock(c);
+    client_kick(c); /* consumers may have waited for these callbacks */
+    client_unlock(c);
 }
 
 /* With fork_hold. */

@@ -14,6 +14,7 @@ struct client_life {
     bool lingers;           /* except that it still waits for links to close */
     struct callback *drain; /* of mr_client_drain_async, while mr_client.draining */
     bool drained;           /* that has left nothing to wait for */
+    usec_t leave_by;        /* closing: from then on, consumers wait for no callback */
 };
 
 /* handlers.c */

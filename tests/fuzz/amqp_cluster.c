@@ -145,6 +145,9 @@ WRAP(void, mr_consumer_close_async, mr_consumer *k) {
 WRAP(void, proxy_extend, mr_consumer *k) {
 }
 
+WRAP(void, proxy_note_progress, mr_consumer *k, const mr_message *m) {
+}
+
 WRAP(struct proxy_memory, proxy_memory_of, mr_consumer *k) {
     return (struct proxy_memory){payload_size, 1};
 }

@@ -22,7 +22,7 @@ if get_option('fuzz')
       'proxy_user_unlock',
       'mr_client_blocked', 'proxy_is_stalled', 'server_seat_counts', 'child_seat', 'listing_dial',
       'retire_check', 'proxy_consumes_stream', 'proxy_memory_of', 'proxy_limit_supply',
-      'proxy_payload', 'proxy_payload_bytes']
+      'proxy_payload', 'proxy_payload_bytes', 'proxy_note_progress']
     fuzz_wrapped += '-Wl,--wrap=' + name
   endforeach
   fuzz_amqp_cluster = declare_dependency(sources: files('amqp_cluster.c'), link_args: fuzz_wrapped)

@@ -121,6 +121,7 @@ struct channel {
     struct subscriber *subscribers; /* those for basic.get come first, from the newest to the oldest */
     struct subscriber *by_tag;      /* the others */
     unsigned subscribers_count;
+    usec_t progress_noted_at; /* see proxy_note_progress */
     bool all_due;                 /* all its consumers are in channels.due */
     struct owned_queue *reply_to; /* see CONTENT_REPLY_TO; NULL: none */
     struct delivery *deliveries;

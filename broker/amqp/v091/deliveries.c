@@ -171,6 +171,16 @@ static void settle_or_keep(struct channel *ch, struct delivery *d, int kind) {
     }
 }
 
+/* A channel's consumers usually share one worker, so their deliveries wait for each other. */
+static void note_progress(struct channel *ch, const struct delivery *finished) {
+    usec_t now = loop_now(ch->all->connection->server->loop);
+    if (!finished || !finished->hh.next || now < ch->progress_noted_at + PROXY_PROGRESS_USEC)
+        return;
+    ch->progress_noted_at = now;
+    for (const struct subscriber *k = ch->subscribers; k; k = k->next)
+        proxy_note_progress(k->consumer, finished->message);
+}
+
 void deliveries_settle(struct channel *ch, amqp_method_number_t method, uint64_t tag, bool multiple,
                        int kind) {
     struct delivery *d;
@@ -181,6 +191,7 @@ void deliveries_settle(struct channel *ch, amqp_method_number_t method, uint64_t
         return;
     }
     uint64_t last = tag ? tag : ch->tag;
+    note_progress(ch, multiple ? ch->deliveries : d);
     if (!multiple)
         settle_or_keep(ch, d, kind);
     else if (ch->mode != MODE_TX)

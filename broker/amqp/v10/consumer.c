@@ -131,6 +131,17 @@ static void take_annotations(struct consumer *k, struct outgoing *o) {
     e->warned_of_annotations |= e->gate.annotations_cut;
 }
 
+/* A connection's links usually share one worker, so their deliveries wait for each other. */
+static void note_progress(struct engine *e, const struct outgoing *finished) {
+    usec_t now = loop_now(e->connection->server->loop);
+    if (now < e->progress_noted_at + PROXY_PROGRESS_USEC)
+        return;
+    e->progress_noted_at = now;
+    for (const struct consumer *k = e->consumers; k; k = k->next)
+        if (k->consumer)
+            proxy_note_progress(k->consumer, finished->message);
+}
+
 void consumer_settle(struct consumer *k, pn_delivery_t *d) {
     struct outgoing *o = pn_delivery_get_context(d);
     uint64_t state = pn_delivery_remote_state(d);
@@ -138,6 +149,7 @@ void consumer_settle(struct consumer *k, pn_delivery_t *d) {
     if (!o || d == k->unfinished || o->decided || !pn_delivery_updated(d) || !final)
         return;
     consumer_wake(k);
+    note_progress(k->engine, o);
     o->decided = true;
     o->kind = kind_of(&k->engine->gate, d, loop_wall(k->engine->connection->server->loop), &o->delay);
     if (state == PN_MODIFIED)

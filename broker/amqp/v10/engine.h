@@ -101,6 +101,7 @@ struct engine {
     bool congested;             /* the stream accepts no more; libqpid-proton would buffer without a limit */
     bool managing;              /* a request to /management is in progress */
     bool warned_of_annotations;
+    usec_t progress_noted_at; /* see proxy_note_progress */
     struct outlet outlet;
     struct pool pool;
     size_t publications; /* the sum of its publishers' `waiting` */

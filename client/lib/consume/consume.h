@@ -36,6 +36,8 @@ bool consumer_is_of_stream(const mr_consumer *k);
 size_t runs_queued_bytes(const mr_consumer *k); /* the memory of messages that are not handed out */
 size_t runs_taken_bytes(const mr_consumer *k);  /* the memory for the records of the other messages */
 void leases_extend(mr_consumer *k, usec_t now); /* keep the handed out messages for another ack timeout */
+void leases_note_progress(mr_consumer *k, const mr_message *settled,
+                          usec_t now); /* see proxy_note_progress */
 
 /* ---- delivered messages; without the lock ---- */
 
@@ -94,7 +96,11 @@ bool workers_are_stopping(const mr_client *c);
 bool workers_have_ended(const mr_client *c);
 /* Closing: stop the consumers that have threads, and wait for those. False: a callback is still running. */
 bool workers_finish(mr_client *c, usec_t deadline);
-void consumers_leave(mr_client *c); /* closing the client: close them all properly */
+/* Closing the client: close them all properly. Those whose messages the program holds stay subscribed until
+ * consumers_dismiss. */
+void consumers_leave(mr_client *c);
+void consumers_dismiss(mr_client *c);
+bool consumers_have_dropped_acks(const mr_client *c); /* while the client was closing */
 bool consumers_ended(const mr_client *c);
 void consumers_abort(mr_client *c, int code, const char *text); /* end them now */
 void consumers_close(mr_client *c);                             /* and drop the program's handles */

@@ -86,6 +86,7 @@ void settle_hurry(mr_consumer *k); /* the program waits for the pending settleme
 void settle_pump(mr_consumer *k, usec_t now);
 void settle_lost(mr_consumer *k);
 bool settle_idle(const mr_consumer *k);
+bool settle_awaits_ack(const mr_consumer *k); /* the program's ack is not confirmed yet */
 void settle_cancel(mr_consumer *k, int code, const char *text);
 
 /* fetch.c */

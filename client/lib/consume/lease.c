@@ -6,13 +6,17 @@
  *                grants only one ack timeout.
  *   waiting      if the order matters. Otherwise it is released after half of its lease, for other consumers.
  *
+ * A job may last for a whole ack timeout, however long it has waited here or in a proxy's client.
+ *
  * Waiting costs no attempt. If the program has shown no sign of life for an ack timeout, all waiting messages
  * are released as "stalled", so that a standby can take over.
  */
 #include "base/minmax.h"
 #include "client/lib/consume/consume_private.h"
 
-enum { RENEWALS_PER_LEASE = 3, EXTENSIONS_PER_LEASE = 4 };
+enum { RENEWALS_PER_LEASE = 3, EXTENSIONS_PER_LEASE = 4, PROGRESS_LOOKS_PER_LEASE = 16 };
+
+#define NEGLIGIBLE_WAIT_USEC (50 * USEC_MS)
 
 static usec_t after(usec_t at, usec_t span) {
     return span < USEC_NEVER - at ? at + span : USEC_NEVER;
@@ -43,15 +47,31 @@ void lease_delivered(struct run *r) {
 void lease_handed(mr_message *m, usec_t now) {
     mr_consumer *k = m->run->consumer;
     k->leases.active_at = now;
-    if (!k->leases.renew)
+    m->lease.turn = (uint32_t)k->client->consuming->delivered;
+    bool has_waited = now - m->run->received > NEGLIGIBLE_WAIT_USEC;
+    usec_t span = MAX(k->leases.renew, has_waited ? k->leases.timeout : 0);
+    if (!span)
         return;
-    m->lease.renew_until = after(now, k->leases.renew);
+    m->lease.renew_until = after(now, span);
     look_at(k, m->lease.renew_at);
+}
+
+static bool is_later(uint32_t turn, uint32_t than) {
+    return (int32_t)(turn - than) > 0;
+}
+
+void leases_note_progress(mr_consumer *k, const mr_message *settled, usec_t now) {
+    if (!k->leases.waited_until || is_later(k->leases.settled_turn, settled->lease.turn))
+        k->leases.settled_turn = settled->lease.turn;
+    k->leases.waited_until = now;
+    look_at(k, now + k->leases.timeout / PROGRESS_LOOKS_PER_LEASE);
 }
 
 usec_t lease_asked(mr_message *m, usec_t length) {
     mr_consumer *k = m->run->consumer;
     usec_t now = clock_now();
+    if (!k->leases.renew) /* the program's wish replaces the time for a wait */
+        m->lease.renew_until = 0;
     if (length && length < k->leases.timeout && now < m->lease.renew_until)
         length = k->leases.timeout; /* a shorter one could end before the next renewal */
     m->lease.asked_until = after(now, length ? length : k->leases.timeout);
@@ -93,10 +113,12 @@ void leases_extend(mr_consumer *k, usec_t now) {
     }
 }
 
+/* A renewal that only makes up for a wait keeps its time, because a program may hold very many messages. */
 void leases_resume(mr_consumer *k) {
     for (struct run *r = k->runs; r; r = r->next)
         for (uint32_t i = 0; i < r->next_index; i++)
-            r->messages[i].lease.renew_at = 0;
+            if (k->leases.renew || r->messages[i].lease.outlasts)
+                r->messages[i].lease.renew_at = 0;
     if (k->runs)
         look_at(k, 0);
 }
@@ -159,10 +181,14 @@ static usec_t renew_handed(mr_consumer *k, usec_t now) {
         for (mr_message *m = r->messages; m < r->messages + r->next_index; m++) {
             if (m->state != MESSAGE_HANDED || !m->lease.until)
                 continue;
+            if (k->leases.waited_until && is_later(m->lease.turn, k->leases.settled_turn))
+                m->lease.renew_until =
+                    MAX(m->lease.renew_until, after(k->leases.waited_until, k->leases.timeout));
             renew(m, m->lease.renew_until, now);
             alive_until = MAX(alive_until, MAX(m->lease.renew_until, m->lease.asked_until));
         }
     }
+    k->leases.waited_until = 0;
     return alive_until;
 }
 

@@ -305,6 +305,12 @@ int proxy_note_ignored(mr_client *client, const char *mailbox, const struct mail
     return call_run(client, MR__REQUEST__WHAT_MAILBOX_IGNORED, &what, timeout_ms, NULL, &error);
 }
 
+void proxy_note_progress(mr_consumer *consumer, const mr_message *settled) {
+    client_lock(consumer_client(consumer));
+    leases_note_progress(consumer, settled, clock_now());
+    client_unlock(consumer_client(consumer));
+}
+
 void proxy_extend(mr_consumer *consumer) {
     client_lock(consumer_client(consumer));
     leases_extend(consumer, clock_now());

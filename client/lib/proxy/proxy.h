@@ -159,6 +159,11 @@ int proxy_note_ignored(mr_client *client, const char *mailbox, const struct mail
 /* Extends the leases of all messages that the program has taken and not settled, unless that was done
  * recently. Call it at least four times per ack timeout. */
 void proxy_extend(mr_consumer *consumer);
+/* The proxy's client has finished the job of `settled`, so the messages that it got later may have waited
+ * until now. Those of this consumer get another ack timeout. A settlement does that for its own consumer, so
+ * call this for the client's other ones, at most every PROXY_PROGRESS_USEC. */
+void proxy_note_progress(mr_consumer *consumer, const mr_message *settled);
+#define PROXY_PROGRESS_USEC (50 * USEC_MS)
 
 struct proxy_stats_query {
     bool only_changes; /* the caller has the result of the client's previous call */

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+/* A message's wait in the library, and acks that wait for a publish, with a simulated gateway. */
+#include <criterion/criterion.h>
+#include <string.h>
+
+#include "fake.h"
+
+enum { PATIENCE_MS = 30000, LEASE_MS = 3000, WAIT_MS = 200 };
+
+#define LEASES f->ack_timeout_us = LEASE_MS * USEC_MS, f->any_order = true
+
+static mr_consumer *open_with_messages(struct fake *f, mr_client *client, uint32_t count) {
+    mr_consumer *k;
+    mr_consumer_options options = {sizeof options, .credit = count};
+    cr_assert_eq(mr_consumer_open(client, "orders", &options, PATIENCE_MS, &k, NULL), MR_OK);
+    fake_deliver(f, &(struct fake_delivery){.count = count});
+    return k;
+}
+
+static mr_message *next(mr_consumer *k) {
+    mr_message *m;
+    cr_assert_eq(mr_consumer_next(k, PATIENCE_MS, &m, NULL), MR_OK);
+    return m;
+}
+
+static size_t seen(const struct fake *f, int kind, uint64_t offset) {
+    size_t n = 0;
+    for (const struct fake_settle *s = f->settles; s < f->settles + f->settles_count; s++)
+        n += s->kind == kind && offset >= s->first_offset && offset < s->first_offset + s->count;
+    return n;
+}
+
+/* ---- leases ---- */
+
+/* The first message's job takes WAIT_MS, and its lease shows that time. */
+static mr_message *take_after_a_wait(struct fake *f, mr_client *client) {
+    mr_consumer *k = open_with_messages(f, client, 2);
+    mr_message *first = next(k);
+    FAKE_WAIT(f, mr_message_lease_ms(first) < LEASE_MS - WAIT_MS);
+    mr_ack(first);
+    mr_message_free(first);
+    return next(k);
+}
+
+STORY(waiting, a_job_gets_a_whole_lease_and_no_more, LEASES) {
+    usec_t earliest_end = clock_now() + (WAIT_MS + LEASE_MS) * USEC_MS;
+    mr_message *m = take_after_a_wait(f, client);
+    bool has_ended = false;
+    FAKE_WAIT(f, has_ended |= mr_message_lease_ms(m) == 0);
+    cr_expect_geq(clock_now(), earliest_end - WAIT_MS * USEC_MS / 4);
+    mr_message_free(m);
+}
+
+STORY(waiting, a_program_can_still_shorten_the_lease, LEASES) {
+    mr_message *m = take_after_a_wait(f, client);
+    cr_assert_eq(mr_settle(m, MR_EXTEND, WAIT_MS, PATIENCE_MS, NULL), MR_OK);
+    cr_expect_leq(mr_message_lease_ms(m), WAIT_MS);
+    mr_message_free(m);
+}
+
+/* ---- closing ---- */
+
+static _Atomic int ack_result = -1;
+
+static void ack_when_stored(void *message, const mr_receipt *receipt, const mr_error *error) {
+    if (!error)
+        ack_result = mr_ack(message);
+    mr_message_free(message);
+}
+
+/* The gateway ignores the publish. */
+static mr_client *relay_one(struct fake *f) {
+    SCRIPT(f, f->ignore_publishes = true);
+    mr_client *client = fake_client(f, PATIENCE_MS);
+    mr_message *m = next(open_with_messages(f, client, 1));
+    mr_publication result = text("result");
+    cr_assert_eq(mr_publish_async(client, "orders", &result, PATIENCE_MS, 0, ack_when_stored, m, NULL),
+                 MR_OK);
+    FAKE_WAIT(f, f->published_count == 1);
+    return client;
+}
+
+static _Atomic int drain_result = -1;
+
+static void on_drained(void *ctx, const mr_error *error) {
+    drain_result = error ? error->code : MR_OK;
+}
+
+GATEWAY_STORY(closing, the_callback_of_a_publish_can_ack) {
+    mr_client *client = relay_one(f);
+    cr_assert_eq(mr_client_drain_async(client, PATIENCE_MS, on_drained, NULL, NULL), MR_OK);
+    SCRIPT(f, f->ignore_publishes = false);
+    fake_refuse(f, 0, MR_EBUSY);
+    FAKE_WAIT(f, drain_result == MR_OK);
+    SCRIPT(f, cr_expect(ack_result == MR_OK && seen(f, MR_ACK, 0) && f->unsubscribes == 1));
+    cr_expect_eq(mr_client_close(client, 0, NULL), MR_OK);
+}
+
+GATEWAY_STORY(closing, a_consumer_leaves_cleanly_although_a_publish_hangs) {
+    cr_expect_eq(mr_client_close(relay_one(f), 4000, NULL), MR_EUNKNOWN);
+    FAKE_WAIT(f, f->unsubscribes == 1);
+}
+
+GATEWAY_STORY(closing, a_held_message_alone_does_not_delay_it) {
+    mr_client *client = fake_client(f, PATIENCE_MS);
+    mr_message *m = next(open_with_messages(f, client, 1));
+    cr_expect_eq(mr_client_close(client, MR_TIMEOUT_NEVER, NULL), MR_OK);
+    mr_message_free(m);
+}
+
+static int drain_while_the_consumer_ends(struct fake *f, int code) {
+    mr_client *client = fake_client(f, PATIENCE_MS);
+    mr_message *m = next(open_with_messages(f, client, 1));
+    SCRIPT(f, f->ignore_settles = 1000);
+    cr_assert_eq(mr_ack(m), MR_OK);
+    mr_message_free(m);
+    cr_assert_eq(mr_client_drain_async(client, PATIENCE_MS, on_drained, NULL, NULL), MR_OK);
+    fake_consumer_end(f, code, "the consumer has ended");
+    FAKE_WAIT(f, drain_result != -1);
+    mr_client_close(client, 0, NULL);
+    return drain_result;
+}
+
+GATEWAY_STORY(closing, an_ack_that_was_dropped_is_reported) {
+    cr_expect_eq(drain_while_the_consumer_ends(f, MR_EDENIED), MR_EUNKNOWN);
+}
+
+GATEWAY_STORY(closing, an_ack_for_a_deleted_mailbox_is_not_reported) {
+    cr_expect_eq(drain_while_the_consumer_ends(f, MR_ENOTFOUND), MR_OK);
+}
