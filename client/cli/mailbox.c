@@ -46,11 +46,12 @@ static int create(struct cli *cli, char **argv) {
     const char *warnings[SETTINGS_WARNINGS_MAX];
     struct mailbox_settings in_force = s.settings;
     const mr_resolved *now = NULL;
-    if (s.fields && mr_mailbox_resolve(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &now, NULL) == MR_OK &&
+    uint32_t fields = settings_created_fields(&s.settings, s.fields);
+    if (fields && mr_mailbox_resolve(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &now, NULL) == MR_OK &&
         now->declared)
         in_force = internal_in_force(now->declared);
     mr_info_free(now);
-    size_t count = settings_warnings(&in_force, s.fields, warnings);
+    size_t count = settings_warnings(&in_force, fields, warnings);
     for (size_t i = 0; i < count; i++)
         cli_warn(cli, "%s", warnings[i]);
     warn_of_missing_target(cli, &s.settings);

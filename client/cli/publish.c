@@ -273,7 +273,7 @@ const struct command command_publish = {
     "  --lines       publish each line as a message, without its newline\n"
     "  --strip       for text from Windows: remove a byte order mark and the \\r of each line,\n"
     "                and convert UTF-16 to UTF-8\n"
-    "  --key K       key of the messages, for mailboxes with --route key or --dispatch key\n"
+    "  --key K       key of the messages, for mailboxes that route, dispatch or order by key\n"
     "  --header K=V  add a header; may be repeated\n"
     "  --count N     publish each message N times\n"
     "  --delay DUR   deliver them after this time, at most 10 years\n"

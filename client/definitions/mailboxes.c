@@ -260,6 +260,16 @@ static bool cluster_can_update(struct apply *a, json_t *mailbox, uint32_t fields
     return !too_new;
 }
 
+/* The same for a new mailbox. chosen: the settings of the update that follows its creation. */
+static bool cluster_can_create(struct apply *a, json_t *mailbox, const struct mailbox_settings *wanted,
+                               uint32_t chosen) {
+    if (wanted->ordered_keys && cluster_level(a) < LEVEL_ORDER) {
+        document_error(a->document, mailbox, "ordered-keys cannot be set yet: " TEXT_UNFINISHED);
+        return false;
+    }
+    return cluster_can_update(a, mailbox, chosen | (wanted->isolate_retries ? SETTINGS_ISOLATE_RETRIES : 0));
+}
+
 /* chosen: settings to update even if their values stay. */
 static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
                            const struct mailbox_settings *has, const struct mailbox_settings *wanted,
@@ -270,6 +280,8 @@ static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
     SETTINGS_FOREACH(row) {
         if (!differs(row, has, wanted) && !(row->update & chosen))
             continue;
+        if (SETTING_IS(row, route) && wanted->ordered_keys && !has->ordered_keys)
+            continue; /* the route only follows from that setting */
         bool fixed = !row->update;
         if (row->update == SETTINGS_DISPATCH)
             fixed = !dispatch_may_become(has->dispatch, wanted->dispatch);
@@ -439,6 +451,22 @@ static void warn_of_drops(struct apply *a, const char *name, const struct mailbo
         apply_warn(a, "mailbox %s: %s", name, warning);
 }
 
+/* For a new mailbox, which the price must have. arguments: may be NULL. */
+static void warn_of_order(struct apply *a, const char *name, const struct mailbox_settings *wanted,
+                          const char *arguments) {
+    struct mailbox_settings in_force;
+    mr_error unused;
+    if (!wanted->ordered_keys) {
+        if (arguments && arguments_text_asks_for_order(arguments))
+            apply_warn(a, "mailbox %s: arguments only record a declaration: add 'ordered-keys: true'", name);
+        return;
+    }
+    if (!price_settings(a->result->price, name, &in_force, &unused))
+        in_force = *wanted;
+    if (settings_order_warning(&in_force))
+        apply_warn(a, "mailbox %s: %s", name, settings_order_warning(&in_force));
+}
+
 /* Returns the number of new partitions. */
 static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
     const mr_declared *existing = existing_mailbox(a, name);
@@ -467,8 +495,7 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
     if (existing) {
         wanted.no_default = has.no_default; /* it only acts at creation */
         mailbox_update(a, name, mailbox, &has, &wanted, chosen & ~mr_declared_chosen(existing));
-    } else if (cluster_can_update(a, mailbox,
-                                  chosen | (wanted.isolate_retries ? SETTINGS_ISOLATE_RETRIES : 0))) {
+    } else if (cluster_can_create(a, mailbox, &wanted, chosen)) {
         bool incomplete = a->document->before_pins || settings_pinned(mailbox, SETTINGS_DEAD_LETTER_EXCHANGE);
         const struct mailbox_creation creation = {name, &wanted, arguments, incomplete};
         if (a->writes)
@@ -478,6 +505,8 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
         if (a->writes && chosen && !a->error.code)
             internal_mailbox_update(a->client, name, chosen, &wanted, MR_TIMEOUT_DEFAULT, &a->error);
         apply_note(a, "create", "%s", "");
+        if (!a->writes)
+            warn_of_order(a, name, &wanted, arguments);
     }
     bool may_drop = dead_letters_wanted(&wanted) || wanted.ttl || settings_drop_oldest(&wanted);
     if (may_drop && !a->writes && !a->error.code)

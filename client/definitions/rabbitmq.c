@@ -233,6 +233,16 @@ static void read_isolation(struct translation *t, json_t *arguments, const mr_de
     s->isolate_retries = existing ? internal_declaration(existing).own.isolate_retries : 0;
 }
 
+/* A file that has created a queue in an earlier release must still apply, so the argument is taken out. */
+static void skip_recorded_order(struct translation *t, json_t *arguments, const mr_declared *existing) {
+    if (!existing || internal_declaration(existing).own.ordered_keys)
+        return;
+    if (!document_get(arguments, ARGUMENT_ORDER) || !arguments_text_asks_for_order(existing->arguments))
+        return;
+    skip(t, ARGUMENT_ORDER " has no effect: " ORDER_ONLY_RECORDED);
+    json_object_del(arguments, ARGUMENT_ORDER);
+}
+
 /* An entry that names no virtual host can be imported into any, and its dead letters stay in that host. */
 static void move_targets(struct translation *t, json_t *given, const char *prefix,
                          struct mailbox_settings *s) {
@@ -298,6 +308,7 @@ static void read_queue(struct translation *t, json_t *queue) {
     if (has_type || stream)
         json_object_set_new(arguments, "x-queue-type", json_string(queue_type_name(stream, quorum)));
     t->default_quorum = (is_open ? t->default_quorum : quorum) && (!existing || existing->own->quorum);
+    skip_recorded_order(t, arguments, existing);
     read_settings(t, queue, prefix, arguments, &s);
     check_overflow(t, arguments, existing);
     uint32_t named = read_dispatch(t, arguments, existing, &s);

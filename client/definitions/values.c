@@ -76,6 +76,13 @@ const char *settings_drop_warning(const struct mailbox_settings *s, uint32_t fie
     return fields & relevant ? warnings[causes_dropped(s)] : NULL;
 }
 
+const char *settings_order_warning(const struct mailbox_settings *s) {
+    if (!s->ordered_keys || s->max_deliveries)
+        return NULL;
+    return s->ttl || s->ttl_zero ? "without --max-deliveries, a poison message stops its key until it expires"
+                                 : "without --max-deliveries, a poison message stops its key for good";
+}
+
 size_t settings_warnings(const struct mailbox_settings *s, uint32_t fields,
                          const char *out[SETTINGS_WARNINGS_MAX]) {
     size_t count = 0;
@@ -96,5 +103,7 @@ size_t settings_warnings(const struct mailbox_settings *s, uint32_t fields,
     const char *drops = settings_drop_warning(s, fields);
     if (drops)
         out[count++] = drops;
+    if (fields & SETTINGS_MAX_DELIVERIES && settings_order_warning(s))
+        out[count++] = settings_order_warning(s);
     return count;
 }

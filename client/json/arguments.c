@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "model/queue_arguments.h"
+
 json_t *json_arguments(struct arguments table) {
     char *text = arguments_json_text(table);
     json_t *json = json_loads(text, JSON_ALLOW_NUL, NULL);
@@ -78,4 +80,11 @@ bool arguments_from_text(const char *text, struct encoder *out) {
     bool valid = json && arguments_from_json(json, out);
     json_decref(json);
     return valid;
+}
+
+bool arguments_text_asks_for_order(const char *text) {
+    struct encoder e = {0};
+    bool asks = arguments_from_text(text, &e) && queue_asks_for_order(arguments_in(&e));
+    encoder_free(&e);
+    return asks;
 }

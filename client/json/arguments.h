@@ -13,5 +13,7 @@ json_t *json_arguments(struct arguments table);
  * ARGUMENTS_EXPECTED. */
 bool arguments_from_json(json_t *object, struct encoder *out);
 bool arguments_from_text(const char *text, struct encoder *out);
+/* queue_asks_for_order for the record of a queue. False also if the text is no table. */
+bool arguments_text_asks_for_order(const char *text);
 
 #endif

@@ -15,7 +15,9 @@
 #define OVERFLOW_WITH_LETTERS  "reject-publish-dlx"
 #define ARGUMENT_ISOLATION     "x-isolate-retries"
 #define POLICY_KEY_ISOLATION   "isolate-retries"
+#define ARGUMENT_ORDER         "x-ordered-keys"
 #define ISOLATION_EXPECTED     "a number of milliseconds, 0 or more"
+#define ORDER_ONLY_RECORDED    "the queue was created without ordered-keys, and only a new queue can get them"
 
 /* A late argument, or its key in a policy, is one that an earlier release has stored without an effect. So it
  * never makes a declaration fail, and it acts only from the level of its setting on. */
@@ -40,6 +42,7 @@ struct queue_declaration {
     bool durable, exclusive, auto_delete;
     bool default_quorum; /* the default queue type of the virtual host */
     bool from_file;      /* numbers and strings stand for each other, and null for nothing */
+    bool ordered_keys;   /* asked for outside the arguments */
     struct arguments arguments;
 };
 
@@ -61,6 +64,9 @@ struct wrong_argument queue_settings(const struct queue_declaration *q, struct m
 struct queue_choices queue_choices(struct arguments arguments);
 /* Whether x-dispatch names this mode. */
 bool queue_asks_for_dispatch(struct arguments arguments, enum dispatch mode);
+/* Whether x-ordered-keys is true. The record of a queue may say so although the queue lacks the setting,
+ * because releases before LEVEL_ORDER stored the argument without an effect. Only the setting counts. */
+bool queue_asks_for_order(struct arguments arguments);
 /* Whether x-overflow, or the key `overflow` of a policy, is reject-publish-dlx. */
 static inline bool queue_asks_to_forward_refused(struct arguments arguments, bool of_policy) {
     struct argument a;
@@ -92,7 +98,7 @@ struct arguments queue_policy_keys_of(const struct mailbox_settings *s, uint32_t
 /* Adds to *out the arguments that ask to reject at a limit, or to keep dead letters. */
 void queue_arguments_against_loss(struct arguments all, struct encoder *out);
 /* Adds the arguments that have an effect, and returns the sorted table. Controllers of earlier releases must
- * get the same table, so late arguments are left out. */
+ * get the same table, so late arguments and x-ordered-keys are left out. */
 struct arguments queue_arguments_known(struct arguments all, struct encoder *out);
 /* The same with the arguments that stand for these settings. */
 struct arguments queue_arguments_of(const struct mailbox_settings *s, struct encoder *out);

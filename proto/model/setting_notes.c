@@ -34,12 +34,21 @@ static const char *dispatch_note(const struct mailbox_settings *s) {
     return NULL;
 }
 
+static const char *order_note(const struct mailbox_settings *s) {
+    if (s->max_deliveries)
+        return NULL;
+    return s->ttl || s->ttl_zero ? "without max-deliveries, a poison message stops its key until it expires"
+                                 : "without max-deliveries, a poison message stops its key for good";
+}
+
 const char *setting_note(const struct setting *row, const struct mailbox_settings *in_force,
                          const struct declaration *d) {
     if (row->update == SETTINGS_OVERFLOW)
         return overflow_note(in_force, d);
     if (!setting_is_on(row, in_force))
         return NULL;
+    if (SETTING_IS(row, ordered_keys))
+        return order_note(in_force);
     switch (row->update) {
     case SETTINGS_REPLICAS:
         return in_force->durability == DURABILITY_NONE ? "only the leader has the messages" : NULL;

@@ -50,6 +50,9 @@ async function aNewMailboxGetsItsSettings(page) {
     assert.equal((await shown('tasks')).partitions.length, 2);
     await submit(creation, { name: 'log ', type: ['stream'], retain: '7d', args: '' }, 'Create', 'Created.');
     await expectSettings('log', { stream: true, retain_ms: 7 * 86400000 });
+    await submit(creation, { name: 'ledger', type: ['quorum'], retain: '', 'ordered-keys': ['true'] }, 'Create', 'stops its key for good');
+    await submit(creation, {}, 'Create anyway', 'Created.');
+    await expectSettings('ledger', { ordered_keys: true, route: 'key' });
     await follow(page, 'tasks');
     await section(page, 'Settings').getByText("the argument '<b>x\\u202e' has no effect").waitFor();
 }

@@ -51,7 +51,8 @@ static bool list_vhosts(struct inquiry *q) {
     return !q->by.error.code;
 }
 
-/* The declared arguments, with the late ones as the mailbox has been given them since. */
+/* The declared arguments, with the late ones as the mailbox has been given them since. An import
+ * follows x-ordered-keys, so that argument must agree with the setting. */
 static json_t *exported_arguments(const mr_declared *declared) {
     struct encoder scratch = {0};
     json_t *all = json_arguments(arguments_shown(declared, &scratch));
@@ -61,6 +62,10 @@ static json_t *exported_arguments(const mr_declared *declared) {
     usec_t window = internal_declaration(declared).own.isolate_retries;
     if (window || mr_declared_chosen(declared) & SETTINGS_ISOLATE_RETRIES)
         json_object_set_new(all, ARGUMENT_ISOLATION, json_integer((json_int_t)duration_ms(window)));
+    if (internal_declaration(declared).own.ordered_keys)
+        json_object_set_new(all, ARGUMENT_ORDER, json_true());
+    else
+        json_object_del(all, ARGUMENT_ORDER);
     encoder_free(&scratch);
     return all;
 }

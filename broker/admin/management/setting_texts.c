@@ -20,8 +20,10 @@ const char *setting_label(const struct setting *row, char out[SETTING_LABEL_BYTE
     return out;
 }
 
-/* Flags and the other rows without help follow from the type of a queue, or from its program. */
+/* Most flags and the other rows without help follow from the type of a queue, or from its program. */
 static bool has_field(const struct setting *row) {
+    if (SETTING_IS(row, ordered_keys))
+        return true;
     return row->type != SETTING_FLAG && (row->help[0] || row->update);
 }
 
@@ -89,6 +91,8 @@ static bool suits_streams(const struct setting *row) {
 }
 
 static json_t *choices_of(const struct setting *row, bool at_creation) {
+    if (row->type == SETTING_FLAG)
+        return json_pack("[s, s]", "false", "true");
     if (row->type != SETTING_CHOICE)
         return NULL;
     json_t *words = json_array();
@@ -175,6 +179,9 @@ json_t *setting_texts_of_mailbox(mr_client *client, const char *name, mr_error *
         json_object_set_new(origins, label, json_name(text));
     }
     warn_of_arguments(warnings, d.arguments, s.stream);
+    if (!s.ordered_keys && queue_asks_for_order(d.arguments))
+        json_array_append_new(
+            warnings, json_string("the argument '" ARGUMENT_ORDER "' has no effect: " ORDER_ONLY_RECORDED));
     mr_info_free(info);
     return json_pack("{s:o, s:o, s:o, s:o}", "own", setting_texts(&d.own, POLICY_FIELDS), "in_force",
                      in_force, "origins", origins, "warnings", warnings);

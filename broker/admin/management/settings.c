@@ -116,6 +116,18 @@ static json_t *warnings_about(struct inquiry *q, const struct mailbox_settings *
     return warnings;
 }
 
+/* Returns the body's text for ordered-keys, or NULL. */
+static const char *order_given(const struct inquiry *q) {
+    const char *label;
+    json_t *text;
+    json_object_foreach(json_object_get(q->input, "settings"), label, text) {
+        const struct setting *row = setting_labelled(label);
+        if (row && SETTING_IS(row, ordered_keys))
+            return json_string_value(text);
+    }
+    return NULL;
+}
+
 /* Fills r->settings from the arguments, and then from the body's settings, which *fields gets. */
 static bool read_new_queue(struct inquiry *q, struct queue_request *r, uint32_t *fields) {
     if (!r->queue.name[0])
@@ -132,9 +144,16 @@ static bool read_new_queue(struct inquiry *q, struct queue_request *r, uint32_t 
         return inquiry_invalid(q, "This name is taken.");
     r->declaration.prefix = q->prefix;
     r->declaration.default_quorum = r->queue.default_quorum;
+    const char *order = order_given(q);
+    struct argument unused;
+    if (order && arguments_find(r->declaration.arguments, ARGUMENT_ORDER, &unused))
+        return inquiry_invalid(q, "ordered-keys is given both as a setting and by an argument");
+    if (order) /* it decides whether a quorum queue gets priorities; read_settings reports a wrong value */
+        flag_parse(order, &r->declaration.ordered_keys);
     queue_settings(&r->declaration, &r->settings);
     if (!read_settings(q, true, &r->settings, fields))
         return false;
+    settings_imply_route(&r->settings);
     const struct queue_choices said = queue_choices(r->declaration.arguments);
     uint32_t twice =
         said.fields & *fields & ~(uint32_t)SETTINGS_DEAD_LETTER_ON; /* no argument names that one */
@@ -206,7 +225,7 @@ bool queue_settings_post(struct inquiry *q) {
         return false;
     if (!q->dry_run && !create(q, &r, fields))
         return false;
-    json_t *warnings = warnings_about(q, &r.settings, fields);
+    json_t *warnings = warnings_about(q, &r.settings, settings_created_fields(&r.settings, fields));
     if (!r.queue.subscription[0])
         warn_of_arguments(warnings, r.declaration.arguments, r.settings.stream);
     q->answer.status = q->dry_run ? 200 : 201;

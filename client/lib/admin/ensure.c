@@ -17,13 +17,18 @@ static int64_t left_ms(usec_t deadline) {
 }
 
 /* Fails if the program could not use the mailbox for what its settings ask. */
-static int check_kind(const mr_resolved *found, bool wants_stream, mr_error *error) {
+static int check_kind(const mr_resolved *found, const struct mailbox_settings *wanted, mr_error *error) {
     const struct mailbox_settings has = internal_in_force(found->declared);
-    if (has.stream != wants_stream)
+    if (has.stream != wanted->stream)
         return error_set(error, MR_EEXISTS, "mailbox %s already exists, and is %s", found->mailbox,
                          has.stream ? "a stream" : "not a stream");
     if (has.owner[0])
         return error_set(error, MR_EEXISTS, "mailbox %s already exists, and is temporary", found->mailbox);
+    if (wanted->ordered_keys && !has.ordered_keys)
+        return error_set(error, MR_EEXISTS,
+                         "mailbox %s already exists without ordered-keys, which is fixed when a mailbox is "
+                         "created",
+                         found->mailbox);
     return MR_OK;
 }
 
@@ -51,7 +56,7 @@ static int look_up(mr_client *c, const char *mailbox, const struct mailbox_setti
     if (!found->declared)
         code = error_set(error, MR_ENOTFOUND, "mailbox '%.200s' not found", mailbox);
     else if (wanted)
-        code = check_kind(found, wanted->stream, error);
+        code = check_kind(found, wanted, error);
     if (code == MR_OK && wanted)
         notice_ignored(c, found, wanted);
     mr_info_free(found);

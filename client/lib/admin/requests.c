@@ -54,6 +54,7 @@ int mr_overflow_parse(const char *word) {
 struct mailbox_settings settings_to_send(const struct mailbox_settings *settings) {
     struct mailbox_settings s = *settings;
     s.no_default |= s.stream;
+    settings_imply_route(&s);
     SETTINGS_FOREACH_DERIVED(row) {
         setting_put(&s, row->place, 0);
     }

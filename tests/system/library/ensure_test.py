@@ -97,6 +97,14 @@ class Ensure(harness.Case):
         self.assertRegex(self.call('update', self.name), '^INVALID')
         self.assertRegex(self.call('ensure', self.name, 'stream', 'true'), '^EXISTS')
 
+    def test_ordered_keys_need_a_mailbox_that_has_them(self):
+        for name in 'plain', 'ordered':
+            self.assertEqual(self.call('ensure', name, 'ordered-keys', str(name == 'ordered')), 'OK')
+        self.assertRegex(self.call('ensure', 'plain', 'ordered-keys', 'true'), '^EXISTS .*without ordered-keys')
+        for settings in ('ordered-keys', 'true'), ('route', 'key'), ('partitions', '1'):
+            self.assertEqual(self.call('ensure', 'ordered', *settings), 'OK')
+        self.assertEqual(self.call('read', 'ordered', 'route'), 'OK key')
+
     def test_programs_with_different_settings_start_at_once(self):
         programs = [self.cluster.spawn([self.ensures, self.name, str(limit)], env=self.library, stdin=subprocess.PIPE)
                     for limit in range(1, 9)]

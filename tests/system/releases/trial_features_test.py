@@ -94,6 +94,9 @@ WINDOW = {'isolate-retries': '7s'}
 IS_FORWARDING = 'mailbox show @', 'refused messages become dead letters'
 FORWARDING = {'max-length': 5, 'overflow': 'reject-publish-dlx', 'dead-letter-exchange': 'amq.fanout'}
 FORWARDING_QUEUE = {f'x-{key}': value for key, value in FORWARDING.items()}
+IS_ORDERED = 'mailbox show @', '"ordered_keys": ?true'
+ORDERED = {'x-ordered-keys': True}
+ORDERED_FILE = rabbitmq(queues=[dict(STREAM_ENTRY, arguments=ORDERED)])
 DECLARE_STREAM = amqp091('queue_declare', queue='@', durable=True, arguments=STREAM)
 
 FEATURES = {
@@ -175,6 +178,17 @@ FEATURES = {
     'dlx-http': Row(8, http('PUT', '/api/queues/%2F/@', durable=True, arguments=FORWARDING_QUEUE), IS_FORWARDING),
     'dlx-import': Row(8, on_new_queue(apply(**rabbitmq(queues=[dict(STREAM_ENTRY, arguments=FORWARDING_QUEUE)]))),
                       IS_FORWARDING),
+    'ordered-cli': Row(9, cli('mailbox create @ --ordered-keys'), IS_ORDERED),
+    'ordered-form': Row(9, new_by_form(settings={'ordered-keys': 'true'}), IS_ORDERED),
+    'ordered-apply': Row(9, apply(mailboxes={'@': {'ordered-keys': True}}), IS_ORDERED),
+    'ordered-restore': Row(9, restore('mailbox create @ --ordered-keys'), IS_ORDERED),
+    'x-ordered-amqp091': Row(9, amqp091('queue_declare', queue='@', durable=True, arguments=ORDERED), IS_ORDERED),
+    'x-ordered-exclusive': Row(9, amqp091('queue_declare', queue='@', exclusive=True, arguments=ORDERED), ()),
+    'x-ordered-amqp10': Row(9, amqp10('PUT', '/queues/@', arguments=ORDERED), IS_ORDERED),
+    'x-ordered-http': Row(9, http('PUT', '/api/queues/%2F/@', durable=True, arguments=ORDERED), IS_ORDERED),
+    'x-ordered-import': Row(9, apply(**ORDERED_FILE), IS_ORDERED),
+    'x-ordered-http-import': Row(9, http('POST', '/api/definitions', **ORDERED_FILE), IS_ORDERED),
+    'x-ordered-form': Row(9, new_by_form(arguments=ORDERED, settings={}), IS_ORDERED),
     'alternate-cli': Row(6, cli('policy set @ ^@$ --alternate rest'), HAS_POLICY),
     'alternate-http': Row(6, http('PUT', '/api/policies/%2F/@', **ALTERNATE_POLICY), HAS_POLICY),
     'alternate-import': Row(6, apply(**rabbitmq(policies=[dict(ALTERNATE_POLICY, name='@', vhost='/')])), HAS_POLICY,

@@ -58,3 +58,37 @@ Test(arguments, limits_of_values) {
     cr_expect_eq(settings.priorities, 32);
     cr_expect_eq(settings.max_deliveries, 0);
 }
+
+Test(arguments, ordered_keys_are_true_or_false) {
+    cr_assert_str_empty(DECLARE(TEXT("x-ordered-keys", "true"), TEXT("x-queue-type", "quorum")));
+    cr_expect(settings.ordered_keys && settings.route == ROUTE_KEY && !settings.priorities);
+    cr_assert_str_empty(DECLARE(NUMBER("x-ordered-keys", 0), TEXT("x-queue-type", "quorum")));
+    cr_expect(!settings.ordered_keys && settings.route == ROUTE_ROUND_ROBIN && settings.priorities);
+    cr_expect_str_eq(DECLARE(TEXT("x-ordered-keys", "group-id")), "x-ordered-keys");
+    cr_expect_str_eq(DECLARE(NUMBER("x-ordered-keys", 2)), "x-ordered-keys");
+}
+
+Test(arguments, a_declaration_may_omit_ordered_keys_but_not_add_them) {
+    DECLARE(NUMBER("x-ordered-keys", 0));
+    const struct mailbox_settings plain = settings;
+    DECLARE(NUMBER("x-ordered-keys", 1));
+    cr_expect_null(arguments_mismatch(&plain, &settings));
+    cr_expect_str_eq(arguments_mismatch(&settings, &plain), "x-ordered-keys");
+}
+
+/* Release 0.6 records x-ordered-keys like any unknown argument. */
+Test(arguments, a_recorded_x_ordered_keys_changes_nothing) {
+    const char *const values[] = {"true", "anything"};
+    for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
+        struct encoder record = {0}, known = {0};
+        struct mailbox_settings own;
+        settings_default(&own);
+        arguments_add_text(&record, "x-ordered-keys", values[i]);
+        const struct arguments recorded = arguments_sort(&record);
+        cr_expect_eq(queue_arguments_known(recorded, &known).size, 0, "all controllers keep the same table");
+        cr_expect(queue_undo_updates("", recorded, &own));
+        cr_expect(!own.ordered_keys && own.route == ROUTE_ROUND_ROBIN);
+        encoder_free(&record);
+        encoder_free(&known);
+    }
+}

@@ -138,6 +138,11 @@ Test(settings, a_refusal_names_its_cause) {
     REFUSED("longer than 0", s.ack_timeout = 0);
     REFUSED("ttl is out of range", s.ttl = -1);
     REFUSED("dispatch by key", (s.priorities = 2, s.dispatch = DISPATCH_KEY));
+    REFUSED("priorities cannot be combined with ordered-keys", (s.ordered_keys = true, s.priorities = 2));
+    REFUSED("not key or exclusive", (s.ordered_keys = true, s.dispatch = DISPATCH_KEY));
+    REFUSED("not key or exclusive", (s.ordered_keys = true, s.dispatch = DISPATCH_EXCLUSIVE));
+    REFUSED("route least-loaded", (s.ordered_keys = true, s.route = ROUTE_LEAST_LOADED));
+    REFUSED("a stream has no ordered-keys", s.ordered_keys = s.stream = s.no_default = true);
     REFUSED("at most MAX", (s.retry_min = 2, s.retry_max = 1));
     REFUSED("not both", s.dead_letter[0] = s.dead_letter_exchange[0] = 'a');
     REFUSED("at least 3 replicas", (s.auto_delete = true, s.replicas = 2));
