@@ -64,6 +64,8 @@ static bool write_list(const struct ignored *found, size_t shown, const struct m
 bool mismatch_describe(const struct mailbox_settings *wanted, const struct declaration *d, char *text,
                        size_t size) {
     CHECK(size >= MISMATCH_TEXT_BYTES_MIN);
+    if (wanted->ordered_keys && !d->own.ordered_keys)
+        return false; /* nothing is ignored, because the program gets an error */
     const struct ignored found = find_ignored(wanted, d);
     if (!found.count)
         return false;

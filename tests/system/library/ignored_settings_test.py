@@ -77,10 +77,12 @@ class OneRelease(Ensuring):
         self.assertEqual(self.ensure(f'ttl 1h {JOBS}'), IGNORED)
 
     def test_a_call_that_fails_raises_nothing(self):
-        self.do('mailbox create @ --stream')
-        result = harness.run([self.compile('by_name'), 'ensure', self.name, 'ttl', '1h'],
-                             env=self.cluster.environment() | earlier.with_new_library())
-        self.assertEqual((result.stdout.split()[0], result.stderr), ('EXISTS', ''))
+        for options, settings in ('--stream', 'ttl 1h'), ('', 'ordered-keys true'):
+            self.do(f'mailbox create @ {options}')
+            result = harness.run([self.compile('by_name'), 'ensure', self.name, *settings.split()],
+                                 env=self.cluster.environment() | earlier.with_new_library())
+            self.assertEqual((result.stdout.split()[0], result.stderr), ('EXISTS', ''))
+            self.do('mailbox delete @')
         self.expect_no_alert()
 
     def test_a_user_who_may_not_manage_gets_only_the_notice(self):
@@ -112,7 +114,8 @@ class OneRelease(Ensuring):
     def test_each_option_is_compared(self):
         options = re.findall(r'^  --([a-z-]+) ?(\S*)', self.cluster.cli('help mailbox create').stdout, re.M)
         options = options[options.index(('partitions', 'N')):]
-        options.remove(('stream', ''))  # another kind is an error
+        for flag in 'stream', 'ordered-keys':  # a mailbox without one of these is an error
+            options.remove((flag, ''))
         self.assertIn(('isolate-retries', 'DUR'), options)
         self.ensure('')
         for n, (name, placeholder) in enumerate(options):
