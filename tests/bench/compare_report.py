@@ -10,6 +10,7 @@ from html import escape
 Runs = dict[str, dict[str, dict[str, list[dict[str, float]]]]]
 OVER_AMQP, OTHER_BUILD = ' over AMQP', 'other build'
 LIBRARY = 'The C library, with TLS'
+KEYS = 'Ordered keys'
 COLUMNS = {
     'Idle': {'percent': '% of a core, per node', 'wakeups': 'wake-ups a second', 'rss': 'sum of RSS, MB',
              'pss': 'PSS, MB', 'anonymous': 'anonymous, MB'},
@@ -29,7 +30,7 @@ COLUMNS = {
     'A sick node': {'sick': 'jobs a second (one run)', 'dead': 'beside a dead node', 'share': 'sick / dead'},
     'Storage': {'figure': 'one run'},
 }
-COLUMNS['Dispatch'] = COLUMNS[LIBRARY] = COLUMNS['Load']
+COLUMNS['Dispatch'] = COLUMNS[KEYS] = COLUMNS[LIBRARY] = COLUMNS['Load']
 
 
 def median(runs: list[dict[str, float]], figure: str) -> float:

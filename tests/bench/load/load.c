@@ -10,7 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { BUCKET_US = 10, BUCKETS = 1000000, PAUSE_US = 100, PATIENCE_S = 120, CONSUMERS_MAX = 256 };
+enum { BUCKET_US = 10, BUCKETS = 1000000, PAUSE_US = 100, PATIENCE_S = 120 };
 
 struct load load = {
     .durable = 1, .size = 256, .window = 1000, .batch = 100, .prefetch = 1000, .partitions = 1};
@@ -99,9 +99,9 @@ static double percentile_ms(long percent) {
     return (double)(bucket * BUCKET_US) / 1000;
 }
 
-static void report(void) {
-    printf("{\"count\": %ld, \"rate\": %f, \"p50\": %f, \"p99\": %f, \"longest\": %f}\n", (long)sent,
-           (double)sent * 1e6 / (double)(now_us() - began), percentile_ms(50), percentile_ms(99),
+static void report(long count) {
+    printf("{\"count\": %ld, \"rate\": %f, \"p50\": %f, \"p99\": %f, \"longest\": %f}\n", count,
+           (double)count * 1e6 / (double)(now_us() - began), percentile_ms(50), percentile_ms(99),
            percentile_ms(100));
 }
 
@@ -114,7 +114,7 @@ static void create_queues(void) {
         driver_create(name);
         load_delivered(&before);
     }
-    report();
+    report(sent);
     for (int i = 0; i < load.create; i++) {
         snprintf(name, sizeof name, "q%d", i);
         driver_delete(name);
@@ -137,10 +137,15 @@ static void move_messages(void) {
     usleep(load.milliseconds * 1000);
     while (!all_sent || load_unconfirmed() > 0 || (load.consume && delivered < sent))
         usleep(5 * PAUSE_US);
-    report();
+    report(sent);
     over = true;
     for (int i = 0; i < count; i++)
         pthread_join(threads[i], NULL);
+}
+
+static bool is_replayed(void) {
+    bool is_time_up = load.keys && now_us() - began >= load.milliseconds * INT64_C(1000);
+    return is_time_up || delivered >= load.replay;
 }
 
 static void replay_messages(void) {
@@ -150,10 +155,10 @@ static void replay_messages(void) {
         over = false;
         require(pthread_create(&thread, NULL, work, consumes ? &load : NULL) == 0, "a thread");
         load_start();
-        while (!all_sent || (consumes ? delivered : confirmed) < load.replay)
+        while (!all_sent || (consumes ? !is_replayed() : confirmed < load.replay))
             usleep(10 * PAUSE_US);
         if (consumes)
-            report();
+            report(load.keys ? delivered : sent);
         over = true;
         pthread_join(thread, NULL);
     }
@@ -196,7 +201,7 @@ static void make_calls(void) {
         require(pthread_create(&threads[i], NULL, call_repeatedly, connection) == 0, "a thread");
     for (int i = 0; i < load.callers; i++)
         pthread_join(threads[i], NULL);
-    report();
+    report(sent);
     driver_calls.close(connection);
 }
 
@@ -208,7 +213,8 @@ int main(int count, char **arguments) {
                     FIELD(rate) || FIELD(milliseconds) || FIELD(create) || FIELD(stream) || FIELD(replay) ||
                     FIELD(partitions) || FIELD(least_loaded) || FIELD(keeps) || FIELD(ttl_ms) ||
                     FIELD(rejects) || FIELD(nacks) || FIELD(workers) || FIELD(callers) || FIELD(call) ||
-                    FIELD(sends_at_once),
+                    FIELD(sends_at_once) || FIELD(keys) || FIELD(ordered_keys) || FIELD(by_key) ||
+                    FIELD(job_us) || FIELD(credit),
                 arguments[i]);
     require(load.ports[0] && load.size >= 16, "expected ports[0]=PORT and a size of at least 16");
     require(load.consume >= 0 && load.consume <= CONSUMERS_MAX, "expected 0 to 256 consumers");

@@ -10,6 +10,8 @@
 #define HOST  "127.0.0.1"
 #define QUEUE "load"
 
+enum { CONSUMERS_MAX = 256 };
+
 extern struct load {
     int ports[3];
     int replicas; /* and nodes */
@@ -27,7 +29,10 @@ extern struct load {
     int partitions, least_loaded; /* native: settings of the mailbox */
     int keeps, ttl_ms;            /* the same: drop-oldest beyond so many messages; their time to live */
     int rejects, nacks;           /* native: consumers do that instead of acking, to the only attempt */
-    int workers;                  /* native and NATS: threads of the one consumer in a replay */
+    int workers;                  /* native and NATS: threads of each consumer in a replay */
+    int keys;                     /* native: a replay with so many keys, which ends after `milliseconds` */
+    int ordered_keys, by_key;     /* with keys: that setting of the mailbox; dispatch by key */
+    int job_us, credit;           /* with keys: of each consumer's workers; 0: the default credit */
     int callers, call;            /* instead of messages: so many threads repeat an enum call */
     int sends_at_once;            /* NATS: the option SendAsap */
 } load;

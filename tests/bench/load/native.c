@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "load.h"
 
@@ -39,7 +40,19 @@ static mr_client *dial_leader(void) {
     return dial(leader_node());
 }
 
+static void create_for_keys(const char *queue) {
+    const mr_setting dispatch = {"dispatch", load.by_key ? "key" : "round-robin"};
+    const mr_setting ordered = {"ordered-keys", "true"};
+    check(
+        mr_mailbox_ensure_with(manager, queue, load.ordered_keys ? &ordered : &dispatch, 1, WAIT_MS, &error));
+}
+
 void driver_create(const char *queue) {
+    manager = manager ? manager : dial(0);
+    if (load.keys) {
+        create_for_keys(queue);
+        return;
+    }
     mr_settings settings;
     mr_settings_init(&settings);
     settings.replicas = load.replicas;
@@ -50,7 +63,6 @@ void driver_create(const char *queue) {
     settings.overflow = load.keeps ? MR_OVERFLOW_DROP_OLDEST : MR_OVERFLOW_REJECT;
     settings.ttl_ms = load.ttl_ms;
     settings.max_deliveries = load.nacks;
-    manager = manager ? manager : dial(0);
     check(mr_mailbox_create(manager, queue, &settings, WAIT_MS, &error));
 }
 
@@ -66,25 +78,40 @@ static void on_receipt(void *ctx, const mr_receipt *receipt, const mr_error *fai
 void driver_publish(void) {
     mr_client *client = dial_leader();
     void *body = calloc(1, load.size);
+    int key = 0;
     mr_publication m = {.struct_size = sizeof m, .payload = body, .payload_size = load.size};
-    for (load_start(); !load_over(); load_pause())
-        while (load_next(body))
+    if (load.keys) {
+        m.key = &key;
+        m.key_size = sizeof key;
+    }
+    for (load_start(); !load_over(); load_pause()) {
+        while (load_next(body)) {
             check(mr_publish_async(client, QUEUE, &m, WAIT_MS, 0, on_receipt, NULL, &error));
+            key = key + 1 < load.keys ? key + 1 : 0;
+        }
+    }
     free(body);
 }
 
 static void on_job(void *ctx, mr_consumer *consumer, mr_message *m) {
+    if (load.job_us)
+        usleep(load.job_us);
     load_delivered(mr_message_payload(m, NULL));
     mr_ack(m);
     mr_message_free(m);
 }
 
 static void run_workers(void) {
-    mr_client *client = dial_leader();
+    mr_client *clients[CONSUMERS_MAX];
     mr_consumer *consumer;
-    mr_consumer_options options = {.struct_size = sizeof options, .consume = on_job, .threads = load.workers};
+    mr_consumer_options options = {
+        .struct_size = sizeof options, .consume = on_job, .threads = load.workers, .credit = load.credit};
+    const int count = load.consume;
+    for (int i = 0; i < count; i++)
+        clients[i] = dial_leader();
     load_start();
-    check(mr_consumer_open(client, QUEUE, &options, WAIT_MS, &consumer, &error));
+    for (int i = 0; i < count; i++)
+        check(mr_consumer_open(clients[i], QUEUE, &options, WAIT_MS, &consumer, &error));
 }
 
 /* Several consumers are spread over the nodes. */
