@@ -1,0 +1,290 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Judges the promises of mailroom.h and the manual by what handlers have logged.
+
+    promise                                                     rule
+    a message with a receipt is delivered at least once         at_least_once
+    a repeated publish, or a known id, is stored once           stored_once
+    one client's messages are stored in order                   stored_in_order
+    one publisher's messages arrive in order                    lone_consumer_in_order
+    dispatch key and exclusive keep the order                   dispatched_in_order
+    ordered keys: one at a time, in order, through retries      keys_in_order
+    one worker at a time                                        one_worker_at_a_time
+    a confirmed ack is final                                    confirmed_ack_is_final
+    a job may last for the ack timeout; leases are renewed      job_keeps_its_lease
+    mr_message_lease_ms is a lower bound                        lease_is_lower_bound
+    only failures count as attempts; max-deliveries ends them   attempts_count_failures
+    a retry waits for its back-off or delay                     retry_waits
+    a message that may have been seen is flagged redelivered    repetition_is_flagged
+    a scheduled message does not come early                     not_before_its_time
+    a time to live reaches a worker with default credit         expiry_reaches_worker
+    a pause stops deliveries, and reaches such a worker         pause_stops_jobs
+    a close lets jobs finish, and confirms their acks           close_confirms; its attempts as above
+    a reader gets each message once and in order                reader_in_order
+    publishes and closes succeed, and all jobs end              no_errors
+
+Not judged:
+
+    acks are sent within 5 ms           no busy machine keeps that time; acks that cost a lease by waiting are found
+    later messages wait for a retry     without ordered keys, prefetched messages overtake it
+    the highest priority goes first     prefetched messages are exempt, and a handler cannot tell which those were
+    a purge removes held messages       only the leader knows which it has removed
+    a request gets its own reply        a promise to the caller: system/library/requests_test.py
+    AMQP behaves as RabbitMQ does       needs RabbitMQ: long/differential. AMQP workers meet the rules above, except
+                                        those that need a confirmation, the attempt's number or the lease
+
+excuses.py has the jobs that are exempt. Without ordered keys, no order is asked of threads, of retries, or between
+partitions. Each rule yields its evidence.
+"""
+
+from collections import defaultdict
+from itertools import combinations, pairwise
+
+from .drawing import NACK_DELAY_S
+from .excuses import first_risk_to_attempts, is_last_copy, is_retry, lost_contact, may_lose_lease, meet
+
+SHOWN = 3  # pieces of evidence for each rule
+
+
+def no_errors(history):
+    yield from history.errors
+
+
+# ---- storing ----
+
+def at_least_once(history):
+    """A message without an ack is a dead letter, for a reason that the logs bear out."""
+    plan, risk = history.plan, first_risk_to_attempts(history)
+    for job in history.receipts:
+        runs = history.runs_of[job]
+        used_up = sum(run.has_failed for run in runs) >= plan.max_deliveries
+        reasons = {'rejected': any(run.action == 'reject' for run in runs),
+                   'expired': plan.ttl_ms,
+                   'max-deliveries': plan.max_deliveries and (used_up or risk < history.died_at.get(job, 0))}
+        if job in history.dead and not reasons.get(history.dead[job]):
+            yield f'job {job} is a dead letter: {history.dead[job]}', *runs
+        elif job not in history.dead and not any(run.action == 'ack' for run in runs):
+            yield f'job {job} is lost', *runs
+
+
+def stored_once(history):
+    for job, receipts in history.receipts.items():
+        places = {f'{receipt.partition}/{receipt.offset}' for receipt in receipts if receipt.offset >= 0}
+        places |= {run.place for run in history.runs_of[job] if run.place}
+        if len(places) > 1:
+            yield f'job {job} is at {sorted(places)}'
+
+
+def stored_in_order(history):
+    last = {}
+    for job, (receipt, *_) in sorted(history.receipts.items()):
+        if receipt.offset < 0:
+            continue
+        if receipt.offset <= last.get(receipt.partition, -1):
+            yield f'job {job} has offset {receipt.offset}, after {last[receipt.partition]}'
+        last[receipt.partition] = receipt.offset
+
+
+# ---- order ----
+
+def grouped(history, group_of):
+    """The runs of each group, by their beginnings. A scheduled message has no place in the publisher's order."""
+    groups = defaultdict(list)
+    for run in history.runs:
+        if not history.plan.jobs[run.job].delay_ms:
+            groups[group_of(run.job)].append(run)
+    return groups.values()
+
+
+def by_key(history):
+    return grouped(history, lambda job: history.plan.jobs[job].key)
+
+
+def by_partition(history):
+    return grouped(history, lambda job: tuple(receipt.partition for receipt in history.receipts.get(job, [])[:1]))
+
+
+def overtaken(groups, is_excused):
+    """Yields each run that had not ended when a later message of its group began, with one run of such a message."""
+    for runs in groups:
+        by_job = sorted(runs, key=lambda run: run.job)
+        for place, late in enumerate(by_job):
+            ahead = (run for run in by_job[place:] if run.begin < late.end and run.job > late.job)
+            if early := next((run for run in ahead if not is_excused(late, run)), None):
+                yield late, early
+
+
+def keys_in_order(history):
+    if history.plan.ordered_keys:
+        yield from overtaken(by_key(history), lambda late, early: may_lose_lease(history, late, early.begin))
+
+
+def is_beyond_dispatch(history, late, early):
+    moment = max(late.begin, early.begin)
+    return is_retry(history, late) or any(may_lose_lease(history, run, moment) for run in (late, early))
+
+
+def dispatched_in_order(history):
+    plan = history.plan
+    if plan.dispatches_in_order and plan.threads <= 1:
+        groups = by_key(history) if plan.dispatch == 'key' else by_partition(history)
+        yield from overtaken(groups, lambda late, early: is_beyond_dispatch(history, late, early))
+
+
+def lone_consumer_in_order(history):
+    """With ordered keys, a message also waits for its key, so other keys pass it."""
+    def is_excused(late, early):
+        return late.redelivered or late.attempt > 1 or is_beyond_dispatch(history, late, early)
+    plan = history.plan
+    is_alone = len(history.workers) == 1 and plan.threads <= 1
+    if is_alone and not plan.ordered_keys and not plan.dispatches_in_order:
+        yield from overtaken(by_partition(history), is_excused)
+
+
+def reader_in_order(history):
+    for worker in history.workers:
+        jobs = [run.job for run in worker.runs]
+        if jobs != sorted(history.receipts):
+            wrong = next((place for place, job in enumerate(jobs) if job != place), len(jobs))
+            yield f'reader {worker.number} got {jobs[wrong:wrong + SHOWN]} in place of job {wrong}'
+
+
+# ---- leases ----
+
+def repetitions(history):
+    return (pair for runs in history.runs_of.values() for pair in pairwise(runs))
+
+
+def one_worker_at_a_time(history):
+    """Nor does a job run again after its ack."""
+    for first, second in repetitions(history):
+        is_wrong = first.is_final or second.begin < first.end
+        if is_wrong and not any(may_lose_lease(history, run, second.begin) for run in (first, second)):
+            yield first, second
+
+
+def confirmed_ack_is_final(history):
+    for runs in history.runs_of.values():
+        for first, second in combinations(runs, 2):
+            is_confirmed = first.is_final and first.result == 'done'
+            if is_confirmed and second.attempt > first.attempt:
+                yield first, second
+
+
+def job_keeps_its_lease(history):
+    for run in history.runs:
+        if run.was_refused and not may_lose_lease(history, run) and not is_last_copy(history, run):
+            yield run
+
+
+def lease_is_lower_bound(history):
+    """Unlike the rule above, this one also binds a worker that has stood still."""
+    for run in history.runs:
+        ended_early = run.was_refused and run.answered < run.begin + run.lease_s
+        was_over = run.lease_s and any(other.attempt > run.attempt and other.begin < run.begin
+                                       for other in history.runs_of[run.job])
+        if (ended_early or was_over) and not lost_contact(history, run):
+            yield run
+
+
+def close_confirms(history):
+    for run in history.runs:
+        if run.worker.has_closed and not history.plan.is_amqp and run.result in ('', 'unknown'):
+            yield run
+
+
+# ---- retries ----
+
+def attempts_count_failures(history):
+    most, risk = history.plan.max_deliveries, first_risk_to_attempts(history)
+    for runs in history.runs_of.values():
+        for place, run in enumerate(runs):
+            failed = [other for other in runs[:place] if other.has_failed]
+            counted = sum(not may_lose_lease(history, other, run.begin) for other in failed)
+            is_current = not may_lose_lease(history, run, run.begin)
+            too_high = run.begin < risk and run.attempt > len(failed) + 1
+            too_low = is_current and 0 < run.attempt <= counted
+            too_many = most and (run.attempt > most or (is_current and counted >= most))
+            if too_high or too_low or too_many:
+                yield runs[:place + 1]
+
+
+def repetition_is_flagged(history):
+    for first, second in repetitions(history):
+        if not second.redelivered and not may_lose_lease(history, second, second.begin):
+            yield first, second
+
+
+# ---- times. A new leader may shift them a little, because it measures the clocks of the others. ----
+
+def retry_waits(history):
+    for first, second in repetitions(history):
+        wait_s = NACK_DELAY_S if first.action == 'postpone' else history.plan.backoff_ms / 1000
+        if not first.has_failed or second.begin >= first.end + wait_s:
+            continue
+        is_excused = any(may_lose_lease(history, run, second.begin) for run in (first, second))
+        if not is_excused and not meet(history.leader_changes, first.end, second.begin):
+            yield first, second
+
+
+def not_before_its_time(history):
+    for run in history.runs:
+        sent = history.sent[run.job]
+        is_early = run.begin < sent + history.plan.jobs[run.job].delay_ms / 1000
+        if is_early and not meet(history.leader_changes, sent, run.begin):
+            yield f'sent at {sent:.3f}', run
+
+
+def waited_too_long(history, run, since):
+    """With default credit, the library returns a message after about half an ack timeout. The rule allows a whole one.
+
+    A credit that the program has set is its wish to hold messages.
+    """
+    plan, worker = history.plan, run.worker
+    if plan.credit or run.asked <= since + plan.ack_timeout_s:
+        return False
+    return not meet(history.standstills + worker.standstills + worker.losses, since, run.asked)
+
+
+def expiry_reaches_worker(history):
+    for job, (receipt, *_) in history.receipts.items() if history.plan.ttl_ms else ():
+        expiry = receipt.time + (history.plan.jobs[job].delay_ms + history.plan.ttl_ms) / 1000
+        for run in history.runs_of[job]:
+            if waited_too_long(history, run, expiry):
+                yield f'expired by {expiry:.3f}', run
+
+
+def pause_stops_jobs(history):
+    for pause in history.pauses:
+        for run in history.runs:
+            is_new = history.sent[run.job] > pause.start
+            if run.begin < pause.end and (is_new or waited_too_long(history, run, pause.start)):
+                yield f'paused from {pause.start:.3f} to {pause.end:.3f}', run
+
+
+STORING_RULES = [no_errors, stored_once, stored_in_order]
+READER_RULES = [*STORING_RULES, reader_in_order]
+WORKER_RULES = [*STORING_RULES, at_least_once, keys_in_order, dispatched_in_order, lone_consumer_in_order,
+                one_worker_at_a_time, confirmed_ack_is_final, job_keeps_its_lease, lease_is_lower_bound, close_confirms,
+                attempts_count_failures, repetition_is_flagged, retry_waits, not_before_its_time, expiry_reaches_worker,
+                pause_stops_jobs]
+
+
+def judge(history):
+    """Returns the evidence against each broken rule, by the rule's name."""
+    rules = READER_RULES if history.plan.style == 'reader' else WORKER_RULES
+    return {rule.__name__: evidence for rule in rules if (evidence := list(rule(history)))}
+
+
+def describe(history):
+    """Returns a text about the broken rules, which is empty if there are none."""
+    lines = []
+    for name, evidence in judge(history).items():
+        lines.append(f'  {name}, {len(evidence)} times:')
+        for piece in evidence[:SHOWN]:
+            parts = piece if isinstance(piece, (tuple, list)) else [piece]
+            lines.append('    ' + '\n      '.join(map(str, parts)))
+    if not lines:
+        return ''
+    events = [f'  worker {worker.number}: losses {worker.losses}, standstills {worker.standstills}'
+              for worker in history.workers if worker.losses or worker.standstills]
+    return '\n'.join([str(history.plan), *events, *lines, ''])
