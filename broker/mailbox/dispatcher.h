@@ -269,7 +269,8 @@ struct queue {
     uint32_t message_bytes;  /* mean size in the batch that was dispatched last */
     uint32_t refused_bytes;  /* largest size that a consumer's credit did not allow in the last dispatch */
     struct key *keys;        /* hash */
-    struct key *blocked;     /* the same for keys without an owner */
+    struct key *blocked;     /* keys without an owner whose first blocked message could be delivered */
+    struct heap key_lines;   /* ordered keys: the key with the most blocked messages is first */
 };
 
 struct weighing {
@@ -520,6 +521,14 @@ bool credit_expected(struct queue *q, int64_t above);
 void on_credit_timer(struct queue *q);
 
 /* keys.c */
+static inline bool keys_are_ordered(const struct queue *q) {
+    return q->dispatcher->ledger->settings.ordered_keys;
+}
+/* Dispatch by key: messages are blocked, and may wait for the credit of their keys' owners. */
+static inline bool keys_await_owners(const struct queue *q) {
+    return q->counts[MESSAGE_BLOCKED] && !keys_are_ordered(q);
+}
+struct key *key_find(const struct queue *q, uint32_t hash); /* NULL: no message holds it or waits for it */
 /* Messages have changed their state; owner: the consumer that holds them now, or NULL. */
 void keys_moved(struct queue *q, const struct range *r, enum message_state to, struct consumer *owner);
 void keys_watch(struct consumer *c); /* the next dispatch looks at its blocked keys */
@@ -528,6 +537,11 @@ void keys_free(struct queue *q);
 /* Finds the first READY message whose key nobody holds or waits for. Looks only near the head of the queue. */
 bool keys_next_free(struct queue *q, struct range *r, const struct stored_batch **b, struct returned *history);
 enum wait_cause keys_dispatch(struct queue *q);
+
+/* key_stats.c */
+void key_stats(const struct queue *q, struct subscription_stats *out);
+/* Ordered keys: a long line of one key has helped to fill the look-ahead, and other keys wait behind it. */
+bool key_is_hot(const struct queue *q);
 
 /* proposals.c */
 /* Takes the body's reference; returns the proposal's number. Durability none: committed within the call. */

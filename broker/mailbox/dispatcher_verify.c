@@ -167,7 +167,8 @@ static uint64_t verify_keyed_run(const struct queue *q, const struct range *r) {
             continue;
         HASH_FIND(hh, q->keys, &hash, sizeof hash, k);
         CHECK(k && (delivered || has_offset(returning ? &k->returning : &k->blocked, at)));
-        CHECK(state != MESSAGE_DELIVERED || k->contested || k->owner == lease_of(r)->consumer);
+        if (state == MESSAGE_DELIVERED && !keys_are_ordered(q))
+            CHECK(k->contested || k->owner == lease_of(r)->consumer);
         hashes += hash;
     }
     return hashes;
@@ -183,7 +184,8 @@ static void verify_keys(const struct queue *q) {
     for (const struct key *k = q->keys; k; k = k->hh.next) {
         CHECK(k->delivered || k->returning.count || (k->blocked.count && !k->owner));
         CHECK(k->delivered || !k->contested);
-        CHECK(k->listed == (first_offset(&k->blocked) < first_offset(&k->returning)));
+        bool awaits_end = keys_are_ordered(q) && k->delivered;
+        CHECK(k->listed == (!awaits_end && first_offset(&k->blocked) < first_offset(&k->returning)));
         hashes += k->hash * (k->delivered + k->returning.count + k->blocked.count);
         listed += k->listed;
     }
@@ -195,6 +197,42 @@ static void verify_keys(const struct queue *q) {
         for (const struct key *k = c->blocked; k; k = k->list_next, listed--)
             CHECK(k->listed && k->owner == c && (c->owner_prev || !c->turn.place));
     CHECK(hashes == 0 && listed == 0);
+}
+
+/* Ordered keys have no owners, and key_lines ranks those with blocked messages. */
+static void verify_key_lines(const struct queue *q) {
+    size_t lines = 0;
+    for (const struct key *k = q->keys; k; k = k->hh.next) {
+        CHECK(!k->owner && !k->contested);
+        CHECK((k->line.place != 0) == (k->blocked.count != 0));
+        CHECK(!k->line.place || k->line.key == -(int64_t)k->blocked.count);
+        lines += k->line.place != 0;
+    }
+    CHECK(q->key_lines.count == lines);
+    verify_heap(&q->key_lines);
+}
+
+/* Ordered keys: this leader has delivered a message only if all earlier ones of its key have ended. A
+ * DROPPING one counts as ended, because the shard holds the delivery back. What consumers claim from an
+ * earlier leader is exempt: a log with durability written can lose acks. */
+static void verify_key_order(const struct queue *q) {
+    const struct dispatcher *d = q->dispatcher;
+    struct ranges open = {0}; /* the hashes of the keys that have an earlier message */
+    uint64_t left = q->counts[MESSAGE_DELIVERED];
+    for (const struct range *r = ranges_from(&q->messages, 0); r && left;
+         r = ranges_from(&q->messages, r->end)) {
+        if (state_of(r) >= MESSAGE_DYING)
+            continue;
+        bool delivered = state_of(r) == MESSAGE_DELIVERED;
+        bool by_this_leader = delivered && lease_of(r)->epoch == d->epoch;
+        left -= delivered ? r->end - r->first : 0;
+        for (uint64_t at = r->first; at < r->end; at++) {
+            uint64_t hash = batches_key(&d->ledger->batches, at);
+            CHECK(!hash || !by_this_leader || !ranges_has(&open, hash));
+            ranges_add(&open, hash, hash + 1);
+        }
+    }
+    ranges_free(&open);
 }
 
 static size_t count_waiters(const struct waiter *w) {
@@ -270,6 +308,10 @@ void dispatcher_verify(const struct dispatcher *d) {
             verify_keys(q);
         else
             CHECK(!q->keys && !q->counts[MESSAGE_BLOCKED]);
+        if (keys_are_ordered(q)) {
+            verify_key_lines(q);
+            verify_key_order(q);
+        }
     }
     CHECK(d->service.leases == sum.leases && d->service.unsent == sum.unsent && d->awaited == awaited);
     /* A new leader waits only for what will end. */

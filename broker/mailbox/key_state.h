@@ -9,12 +9,14 @@
 
 #include <uthash.h>
 
+#include "base/heap.h"
+
 struct offsets { /* ascending */
     uint64_t *items;
     size_t head, count, capacity; /* items[head .. head+count) */
 };
 
-struct key { /* dispatch by key: a key with delivered, returning or blocked messages */
+struct key { /* by key, or ordered keys: a key with delivered, returning or blocked messages */
     uint32_t hash;
     UT_hash_handle hh;
     struct consumer *owner;   /* gets all messages of the key while some are delivered or returning */
@@ -25,6 +27,9 @@ struct key { /* dispatch by key: a key with delivered, returning or blocked mess
     struct offsets blocked;   /* MESSAGE_BLOCKED */
     struct key *list_prev, *list_next; /* `blocked` of the owner or the queue */
     bool listed;
+    /* Only with ordered keys, which have no owner and are never contested. */
+    uint64_t latest;       /* offset of the message that was last delivered or returned; UINT64_MAX: none */
+    struct heap_node line; /* in queue->key_lines while messages are blocked */
 };
 
 #endif

@@ -301,6 +301,7 @@ static size_t dispatcher_memory(const struct dispatcher *d) {
         sum += ranges_memory(&q->late) + ranges_memory(&q->overdue) + ranges_memory(&q->suspects);
         sum += ranges_memory(&q->isolation.endangered);
         sum += ranges_memory(&q->messages) + HASH_COUNT(q->keys) * (sizeof(struct key) + ALLOCATION_BYTES);
+        sum += q->key_lines.count * sizeof(struct heap_node *);
     }
     return sum + leases * (sizeof(struct lease) + sizeof(struct heap_node *) + ALLOCATION_BYTES);
 }
@@ -415,6 +416,7 @@ static void queue_stats(const struct queue *q, struct subscription_stats *out) {
     out->timed_out = q->timed_out;
     out->overdue = q->overdue.total;
     failing_stats(q, out);
+    key_stats(q, out);
     out->progress_at = q->progress_at;
     out->fetched = q->fetched;
     bool has_active = d->ledger->settings.dispatch == DISPATCH_EXCLUSIVE && q->attached && q->attached->choice;

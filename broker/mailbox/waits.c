@@ -60,6 +60,19 @@ static enum state wait_outside_dispatch(const struct queue *q) {
     return n[MESSAGE_REQUEUEING] ? STATE_COMMITTING : STATE_NONE;
 }
 
+static bool any_has_room(const struct queue *q) {
+    for (const struct consumer *c = q->attached; c; c = c->next)
+        if (c->askable && c->total_credit > c->unsettled)
+            return true;
+    return false;
+}
+
+/* Credit that no key can use goes back to its gateway, so a lack of credit may only seem to be the cause. */
+static bool waits_behind_hot_key(const struct queue *q) {
+    bool could_deliver = q->wait == WAIT_KEY || (q->wait == WAIT_CREDIT && any_has_room(q));
+    return keys_are_ordered(q) && could_deliver && key_is_hot(q);
+}
+
 enum state wait_state(const struct queue *q) {
 #define X(name, state, reason) STATE_##state,
     static const enum state states[] = {WAITS(X)};
@@ -74,6 +87,8 @@ enum state wait_state(const struct queue *q) {
     bool lacks_consumer = wait_needs_credit(q->wait) || q->wait == WAIT_KEY;
     if (lacks_consumer && isolation_holds_back(q))
         return STATE_ISOLATING;
+    if (waits_behind_hot_key(q))
+        return STATE_HOT_KEY;
     if (q->wait == WAIT_CREDIT)
         return wait_for_credit(q);
     if (q->wait == WAIT_NOTHING && q->dirty)

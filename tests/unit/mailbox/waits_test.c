@@ -6,7 +6,7 @@
 #include "mailbox/dispatcher.h"
 #include "world.h"
 
-enum { SEEDS = 1500, STEPS = 200, CONSUMERS = 3 };
+enum { SEEDS = 1500, ORDERED_SEEDS = 600, STEPS = 200, CONSUMERS = 3 };
 
 static struct rng rng;
 
@@ -153,10 +153,11 @@ static bool is_true(const struct world *w, enum state wait) {
     return holds[wait];
 }
 
-static struct world *random_world(bool isolates) {
+static struct world *random_world(bool isolates, bool may_order) {
     struct world initial = {.level = LEVEL_RESTRAINT, .keys = true, .settings.ack_timeout = 3 * USEC_S};
     initial.partition = one_in(4);
     initial.settings.dispatch = (enum dispatch)below(4);
+    initial.settings.ordered_keys = may_order && dispatch_is_switchable(initial.settings.dispatch);
     initial.settings.max_deliveries = one_in(3) ? 2 : 0;
     if (isolates) {
         initial.settings.max_deliveries = 3;
@@ -172,7 +173,7 @@ static struct world *random_world(bool isolates) {
 
 static void run(unsigned seed, bool seen[STATE_UNKNOWN]) {
     rng = (struct rng){seed};
-    struct world *w = random_world(seed % 4 == 0);
+    struct world *w = random_world(seed % 4 == 0, seed > SEEDS);
     for (int step = 0; step < STEPS; step++) {
         world_clear_trace(w);
         event(w);
@@ -189,9 +190,10 @@ static void run(unsigned seed, bool seen[STATE_UNKNOWN]) {
 }
 
 Test(waits, a_ready_message_that_stays_undelivered_has_a_true_reason) {
-    /* The retry limit takes too many messages for these runs; jobs_test.c reaches it. */
-    bool seen[STATE_UNKNOWN] = {[STATE_DISPATCHING] = true, [STATE_RETRY_LIMIT] = true};
-    for (unsigned seed = 1; seed <= SEEDS; seed++)
+    /* The retry limit and a hot key take too many messages: see jobs_test.c and ordered_keys_test.c. */
+    bool seen[STATE_UNKNOWN] = {
+        [STATE_DISPATCHING] = true, [STATE_RETRY_LIMIT] = true, [STATE_HOT_KEY] = true};
+    for (unsigned seed = 1; seed <= SEEDS + ORDERED_SEEDS; seed++)
         run(seed, seen);
     for (enum state state = STATE_NONE; state < STATE_UNKNOWN; state++)
         cr_expect(seen[state] || state_row(state)->kind != STATE_KIND_WAIT, "no run met '%s'",
