@@ -177,11 +177,21 @@ json_t *json_mailbox(const mr_mailbox_info *m) {
     return all;
 }
 
+/* Ordered keys: the message for which the most messages wait. NULL: there is none. */
+static json_t *key_holder_json(const mr_verdict *v) {
+    if (!v->key_waiting)
+        return NULL;
+    return json_pack("{s:I, s:I, s:I, s:I}", "partition", (json_int_t)v->key_partition, "offset",
+                     (json_int_t)v->key_offset, "returns", (json_int_t)v->key_returns, "waiting",
+                     (json_int_t)v->key_waiting);
+}
+
 static json_t *verdict_json(const mr_verdict *v) {
     json_t *place = v->failing ? json_sprintf("%u-%llu-0", v->failing_partition, (unsigned long long)v->failing_offset) : NULL;
-    return json_pack("{s:s, s:s, s:s, s:o, s:o, s:o*}", "state", v->state, "level", mr_level_name(v->level),
-                     "subscription", v->subscription, "summary", json_name(v->summary), "advice",
-                     json_name(v->advice), "place", place);
+    return json_pack("{s:s, s:s, s:s, s:o, s:o, s:o*, s:o*}", "state", v->state, "level",
+                     mr_level_name(v->level), "subscription", v->subscription, "summary",
+                     json_name(v->summary), "advice", json_name(v->advice), "place", place, "key_holder",
+                     key_holder_json(v));
 }
 
 json_t *json_mailbox_stats(const struct mailbox_status *m) {

@@ -138,6 +138,12 @@ static void add_subscription(Mr__SubscriptionShow *out, const Mr__SubscriptionSh
         out->failing_offset = in->failing_offset;
         out->failing_returns = in->failing_returns;
     }
+    if (in->key_waiting > out->key_waiting) {
+        out->key_waiting = in->key_waiting;
+        out->key_partition = in->key_partition;
+        out->key_offset = in->key_offset;
+        out->key_returns = in->key_returns;
+    }
     out->oldest = earlier(out->oldest, in->oldest);
     out->expires = earlier(out->expires, in->expires);
     out->delayed_until = earlier(out->delayed_until, in->delayed_until);

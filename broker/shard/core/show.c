@@ -112,6 +112,10 @@ static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h,
     out->failing_partition = stats.failing ? h->number : 0;
     out->failing_offset = stats.failing_offset;
     out->failing_returns = stats.failing_returns;
+    out->key_waiting = stats.key_waiting;
+    out->key_partition = stats.key_waiting ? h->number : 0;
+    out->key_offset = stats.key_offset;
+    out->key_returns = stats.key_returns;
     out->oldest = mailbox_wall_time(m, stats.oldest);
     out->delayed_until = mailbox_wall_time(m, stats.delayed_until);
     out->expires = mailbox_wall_time(m, stats.expires);

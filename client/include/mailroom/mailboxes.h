@@ -315,6 +315,10 @@ typedef struct mr_verdict {
     uint64_t failing;         /* its messages that fail again and again; one of them is at: */
     uint32_t failing_partition;
     uint64_t failing_offset;
+    uint64_t key_waiting; /* ordered keys: the most messages that wait for one key. They wait for: */
+    uint64_t key_offset;
+    uint32_t key_partition;
+    uint32_t key_returns; /* how often that message has come back */
 } mr_verdict;
 
 /* One reason why messages wait, or publishes are refused. */

@@ -194,7 +194,8 @@ static void explain_dying(struct explain *x, const struct sum *s) {
                 advice, s);
 }
 
-static void explain_delayed(struct explain *x, const struct sum *s) {
+static void explain_delayed(struct explain *x, const struct sum *s, const mr_verdict *v,
+                            const Mr__SubscriptionShow *counted) {
     char text[TEXT_BYTES] = "", number[40], left[32];
     int64_t wait = s->delayed_until - wall_us();
     append(text, "%s until %s is over; the next is due in %s", messages_text(s->delayed, " wait", number),
@@ -202,10 +203,13 @@ static void explain_delayed(struct explain *x, const struct sum *s) {
            duration_about(wait > 0 ? wait : 0, left));
     if (s->ready)
         append(text, ", and %s their order behind them", messages_text(s->ready, " keep", number));
-    add_finding(x, state_word(STATE_DELAYED), info_text(x->info, text), "", s);
+    append(text, "%s", verdict_key_holder(x->info, counted));
+    add_finding(x, state_word(STATE_DELAYED), info_text(x->info, text), v->advice, s);
 }
 
-static void explain_held(struct explain *x, const struct sum *s, const mr_verdict *v, enum state wait) {
+static void explain_held(struct explain *x, const struct sum *s, const mr_verdict *v,
+                         const Mr__SubscriptionShow *counted) {
+    enum state wait = verdict_wait(counted);
     char text[TEXT_BYTES] = "", number[40];
     if (wait == STATE_KEY_BLOCKED)
         append(text, "%s for earlier ones with the same key: ", messages_text(s->ready, " wait", number));
@@ -219,6 +223,8 @@ static void explain_held(struct explain *x, const struct sum *s, const mr_verdic
     append_holders(x, s, text);
     if (!text[before])
         append(text, "none holds a lease");
+    if (wait == STATE_KEY_BLOCKED)
+        append(text, "%s", verdict_key_holder(x->info, counted));
     add_finding(x, v->state, info_text(x->info, text), v->advice, s);
 }
 
@@ -297,7 +303,7 @@ static void explain_subscription(struct explain *x, const struct sum *s, const M
     case STATE_EMPTY:
         return;
     case STATE_DELAYED:
-        explain_delayed(x, s);
+        explain_delayed(x, s, v, counted);
         return;
     case STATE_NO_CREDIT:
     case STATE_KEY_BLOCKED:
@@ -305,7 +311,7 @@ static void explain_subscription(struct explain *x, const struct sum *s, const M
     case STATE_HANDOVER:
         if (wait == STATE_COMMITTING || wait == STATE_REMOVING) /* the leader may hold the leased messages */
             break;
-        explain_held(x, s, v, wait);
+        explain_held(x, s, v, counted);
         return;
     default:
         break;

@@ -212,10 +212,65 @@ static mr_verdict of_standing(const struct verdict_input *in, enum state wait) {
         state_row(STATE_RECOVERING)->advice);
 }
 
+/* ---- ordered keys ---- */
+
+const char *verdict_key_holder(struct info *info, const Mr__SubscriptionShow *s) {
+    char waiting[40];
+    if (!s->key_waiting)
+        return "";
+    const char *returns = "";
+    if (s->key_returns)
+        returns = info_format(info, ", and has come back %u time%s", s->key_returns,
+                              s->key_returns == 1 ? "" : "s");
+    return info_format(info, "; message %u/%" PRIu64 " holds up %s with the same key%s", s->key_partition,
+                       s->key_offset, messages_text(s->key_waiting, "", waiting), returns);
+}
+
+static const char *set_aside_command(const struct verdict_input *in, uint32_t partition, uint64_t offset) {
+    const char *place = line(in, " --partition %u --offset %" PRIu64, partition, offset);
+    return line(in, "'mailroom mailbox set-aside %s'", arguments_of(in, place, ""));
+}
+
+/* Adds the message that holds a key up. A verdict with advice also says how the key can go on. */
+static mr_verdict with_key_holder(const struct verdict_input *in, mr_verdict v) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    if (!s->key_waiting)
+        return v;
+    v.summary = line(in, "%s%s", v.summary, verdict_key_holder(in->info, s));
+    if (v.advice[0])
+        v.advice = line(in, "%s. If that message cannot succeed, %s keeps it elsewhere, and its key goes on",
+                        v.advice, set_aside_command(in, s->key_partition, s->key_offset));
+    return v;
+}
+
+/* The hot key itself may move, but the other keys stand. */
+static mr_verdict of_hot_key(const struct verdict_input *in) {
+    return with_key_holder(in, stuck(STATE_HOT_KEY, wait_summary(in, STATE_HOT_KEY)));
+}
+
+/* ---- failures ---- */
+
+static mr_verdict of_delayed(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    mr_verdict v = fine(STATE_DELAYED,
+                        line(in, "%s for a retry; the next is due in %s", number_of(in, s->delayed, " wait"),
+                             time_of(in, s->delayed_until > in->now ? s->delayed_until - in->now : 0)));
+    if (s->key_waiting)
+        v.advice = state_row(STATE_RETRY_ORDER)->advice;
+    return with_key_holder(in, v);
+}
+
+/* What waits for the failing message, to follow the summary. */
+static const char *behind_failing(const struct verdict_input *in) {
+    const Mr__SubscriptionShow *s = in->subscription;
+    if (!s->key_waiting || s->key_partition != s->failing_partition || s->key_offset != s->failing_offset)
+        return "";
+    return line(in, "; it holds up %s with the same key%s", number_of(in, s->key_waiting, ""),
+                state_is(s->wait, STATE_HOT_KEY) ? ", and that hot key holds up other keys" : "");
+}
+
 static mr_verdict of_failing(const struct verdict_input *in) {
     const Mr__SubscriptionShow *s = in->subscription;
-    const char *place =
-        line(in, " --partition %u --offset %" PRIu64, s->failing_partition, s->failing_offset);
     const char *others =
         s->failing > 1 ? line(in, ", and %" PRIu64 " more keep coming back", s->failing - 1) : "";
     const char *doubt = "";
@@ -228,14 +283,15 @@ static mr_verdict of_failing(const struct verdict_input *in) {
         limit = "When nothing fails any more, set --max-deliveries, --dead-letter and --isolate-retries";
     return stuck_with(
         STATE_FAILING,
-        line(in, "message %u/%" PRIu64 " fails again and again: it has come back %u times%s",
-             s->failing_partition, s->failing_offset, s->failing_returns, others),
+        line(in, "message %u/%" PRIu64 " fails again and again: it has come back %u times%s%s",
+             s->failing_partition, s->failing_offset, s->failing_returns, others, behind_failing(in)),
         line(in,
-             "%sTake the poison message out of the way with 'mailroom mailbox set-aside %s'. %s. A release "
-             "does not count as a failed attempt, so let the consumer nack (AMQP 1.0: delivery-failed) or "
-             "reject",
-             doubt, arguments_of(in, place, ""), limit));
+             "%sTake the poison message out of the way with %s. %s. A release does not count as a failed "
+             "attempt, so let the consumer nack (AMQP 1.0: delivery-failed) or reject",
+             doubt, set_aside_command(in, s->failing_partition, s->failing_offset), limit));
 }
+
+/* ---- the verdict of a subscription ---- */
 
 static mr_verdict of_messages(const struct verdict_input *in) {
     const Mr__SubscriptionShow *s = in->subscription;
@@ -266,20 +322,21 @@ static mr_verdict of_messages(const struct verdict_input *in) {
     if (state_is(s->reason, STATE_RETRY_LIMIT))
         return stuck(STATE_RETRY_LIMIT, line(in, "%s for a retry, so new ones are held back",
                                              number_of(in, s->delayed, " wait")));
+    if (wait == STATE_HOT_KEY)
+        return of_hot_key(in);
     bool moves = is_below(in, idle_of(in), MOVING_US) || (unattended && is_polled(in));
     bool blocked = s->reason[0] && (s->leased || !state_is(s->reason, STATE_KEY_BLOCKED));
     if (wait == STATE_ISOLATING || (!moves && (blocked || s->leased)))
-        return of_held(in, wait);
+        return wait == STATE_KEY_BLOCKED ? with_key_holder(in, of_held(in, wait)) : of_held(in, wait);
     bool only_delayed = s->delayed && !blocked && !s->leased;
     if (only_delayed && !leader_fails)
-        return fine(STATE_DELAYED,
-                    line(in, "%s for a retry; the next is due in %s", number_of(in, s->delayed, " wait"),
-                         time_of(in, s->delayed_until > in->now ? s->delayed_until - in->now : 0)));
+        return of_delayed(in);
     bool stands = s->ready && !moves && !is_below(in, idle_of(in), BLOCKED_US);
     if (stands)
         return of_standing(in, wait);
-    return fine(STATE_MOVING,
-                line(in, "messages are being delivered; %s not settled yet", number_of(in, unsettled, "")));
+    const char *open = number_of(in, unsettled, "");
+    const char *summary = line(in, "messages are being delivered; %s not settled yet", open);
+    return with_key_holder(in, fine(STATE_MOVING, summary));
 }
 
 static mr_verdict *kept(struct info *info, mr_verdict v) {
@@ -296,6 +353,10 @@ const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxSt
     v.failing = s->failing;
     v.failing_partition = s->failing_partition;
     v.failing_offset = s->failing_offset;
+    v.key_waiting = s->key_waiting;
+    v.key_offset = s->key_offset;
+    v.key_partition = s->key_partition;
+    v.key_returns = s->key_returns;
     return kept(info, v);
 }
 

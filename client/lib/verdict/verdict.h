@@ -19,6 +19,8 @@ const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxSt
                                           const Mr__SubscriptionShow *s, int64_t now, int64_t *lasts_us);
 /* Why the messages wait, by the leader's word. An earlier release only sends its coarser reason. */
 enum state verdict_wait(const Mr__SubscriptionShow *s);
+/* Ordered keys: "; message 0/17 holds up 5 messages with the same key", or "". */
+const char *verdict_key_holder(struct info *info, const Mr__SubscriptionShow *s);
 /* That of its partitions if they have a problem, else that of its worst subscription. */
 const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *m, int64_t now);
 /* The words for a state of partitions, or for a reason why they refuse publishes. */

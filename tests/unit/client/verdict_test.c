@@ -9,6 +9,10 @@
 #define BUSY(why)  .reason = why, .ready = 5, .leased = 1, .consumer_count = 1
 #define HANDOVER   BUSY(""), .wait = "handover"
 #define UNATTENDED .reason = "no-consumer", .ready = 1
+#define LINE       .key_waiting = 4, .key_partition = 2, .key_offset = 17
+#define ORDERED    BUSY("key-blocked"), .wait = "key-blocked", LINE
+#define HOT        BUSY("key-blocked"), .wait = "hot-key", LINE
+#define POISON     .failing = 1, .failing_partition = 2, .failing_returns = 10
 
 static const struct row {
     const char *state;
@@ -75,6 +79,16 @@ static const struct row {
      MR_LEVEL_ATTENTION,
      {BUSY("no-consumer"), .wait = "leader-unconfirmed", IDLE(10)},
      .says = "majority"},
+    {"moving", MR_LEVEL_OK, {ORDERED, IDLE(0)}, .says = "message 2/17 holds up 4 messages with the same key"},
+    {"key-blocked", MR_LEVEL_OK, {ORDERED, .key_returns = 1, IDLE(9)}, .says = "has come back 1 time"},
+    {"key-blocked", MR_LEVEL_ATTENTION, {ORDERED, IDLE(10)}, .says = "set-aside q --partition 2 --offset 17"},
+    {"delayed",
+     MR_LEVEL_OK,
+     {.reason = "key-blocked", .ready = 4, .delayed = 1, .consumer_count = 1, LINE, IDLE(90)},
+     .says = "set-aside q --partition 2 --offset 17"},
+    {"hot-key", MR_LEVEL_ATTENTION, {HOT, IDLE(0)}, .says = "a hot key holds up other keys"},
+    {"failing", MR_LEVEL_ATTENTION, {HOT, POISON, .failing_offset = 17}, .says = "holds up other keys"},
+    {"hot-key", MR_LEVEL_ATTENTION, {HOT, IDLE(90)}, .says = "message 2/17"},
 };
 
 Test(verdict, follows_from_one_reading) {
