@@ -477,7 +477,7 @@ struct history *check_history(struct log *l, int subscription, uint64_t offset) 
 }
 
 static uint64_t *sent_below(struct log *l, const struct box *b, int k, uint64_t offset) {
-    bool by_key = b->settings.dispatch == DISPATCH_KEY;
+    bool by_key = settings_by_key(&b->settings);
     return &l->sent_below[k][by_key ? origin_of(l, offset)->key : origin_of(l, offset)->priority];
 }
 
@@ -528,8 +528,11 @@ void checker_delivery_left(struct process *p, uint64_t partition, const char *su
     if (k < 0 || p->sim->sites)
         return;
     struct log *l = check_log_at(p, partition);
-    for (uint32_t i = 0; i < count && !l->recreated[k]; i++)
+    for (uint32_t i = 0; i < count && !l->recreated[k]; i++) {
         check_history(l, k, first + i)->left = true;
+        if (b->settings.ordered_keys)
+            check_key_order(p, partition, k, first + i);
+    }
 }
 
 static void record_sent(struct process *p, uint64_t partition, const struct mailbox_effect *e) {
@@ -552,7 +555,7 @@ static void record_sent(struct process *p, uint64_t partition, const struct mail
         h->sent_epoch = e->deliver.epoch;
         h->sent_number = e->deliver.delivery_number;
     }
-    if (k < 0 || (b->settings.dispatch != DISPATCH_EXCLUSIVE && b->settings.dispatch != DISPATCH_KEY))
+    if (k < 0 || (b->settings.dispatch != DISPATCH_EXCLUSIVE && !settings_by_key(&b->settings)))
         return;
     bool held_back = mailbox_delivery_waits(shard_partition(p, partition)->mailbox, e);
     for (uint32_t i = 0; i < e->deliver.count; i++)

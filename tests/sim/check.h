@@ -120,6 +120,7 @@ struct log {
      * the operator (life.c) notices, messages of the two cannot be distinguished. */
     bool recreated[SIM_SUBSCRIPTIONS_MAX];
     uint64_t sent_below[SIM_SUBSCRIPTIONS_MAX][UINT8_MAX + 1]; /* by key: highest offset sent, plus 1 */
+    uint64_t latest_left[SIM_SUBSCRIPTIONS_MAX][UINT8_MAX + 1]; /* ordered keys: highest offset that left */
 };
 
 struct checker {
@@ -144,6 +145,10 @@ void check_lost(struct log *l, const struct entry *e);
 struct history *check_history(struct log *l, int subscription, uint64_t offset);
 /* NULL: the subscription does not exist. */
 struct subscription_start *check_subscription_start(struct log *l, const char *name);
+
+/* ---- check_keys.c: ordered keys ---- */
+/* A leader passes this message to the network. */
+void check_key_order(struct process *p, uint64_t partition, int subscription, uint64_t offset);
 
 /* ---- memory.c: durability none ---- */
 void memory_saves(struct sim *s, struct log *l, const struct entry *e); /* a committed SAVED entry */

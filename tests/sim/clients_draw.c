@@ -72,6 +72,15 @@ static void draw_isolation(const struct sim *s, struct box *b, int i) {
         b->settings.max_deliveries = 3; /* so that fewer failures lead to a last attempt */
 }
 
+/* In place of dispatch by key, and with a generator of its own, so that other seeds do not change. */
+static void draw_ordered_keys(const struct sim *s, struct box *b, int i) {
+    struct rng dice = {(s->seed * SIM_MAILBOXES_MAX + (uint64_t)i) ^ UINT64_C(0x0bde)};
+    if (b->settings.dispatch != DISPATCH_KEY || s->swarm.older_level || !sim_chance(&dice, 4000))
+        return;
+    b->settings.ordered_keys = true;
+    b->settings.dispatch = rng_below(&dice, 2) ? DISPATCH_LEAST_LOADED : DISPATCH_ROUND_ROBIN;
+}
+
 static void draw_box(struct sim *s, int i) {
     struct box *b = clients_box(s, i);
     snprintf(b->name, sizeof b->name, "box%d", i);
@@ -119,6 +128,7 @@ static void draw_box(struct sim *s, int i) {
         b->from[k] = FROM_FIRST;
     }
     sim_readers_draw_box(s, b);
+    draw_ordered_keys(s, b, i);
 }
 
 static void draw_publisher(struct sim *s, int i, int boxes) {

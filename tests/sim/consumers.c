@@ -261,7 +261,7 @@ static void check_sharing(struct sim *s, const struct consumer *c, const struct 
     if (exclusive && c->chosen_by != (uint64_t)c->first_partition)
         sim_violation(s, "order", "p%d: consumer %d gets messages, but partition 0 has never chosen it",
                       (int)d->partition, c->index);
-    if (!b->exact || (b->settings.dispatch != DISPATCH_EXCLUSIVE && b->settings.dispatch != DISPATCH_KEY))
+    if (!b->exact || (b->settings.dispatch != DISPATCH_EXCLUSIVE && !settings_by_key(&b->settings)))
         return;
     for (int k = 0; k < s->clients->consumers_count; k++) {
         struct consumer *o = &s->clients->consumers[k];
@@ -450,10 +450,10 @@ static void cancel(struct sim *s, struct consumer *c) {
 
 /* Mostly where order is promised, and while it holds messages: then others have to wait for it. */
 static bool wants_to_cancel(struct sim *s, const struct consumer *c) {
-    enum dispatch dispatch = clients_box(s, c->box)->settings.dispatch;
-    return !c->cancelled && c->held_count && (dispatch == DISPATCH_EXCLUSIVE || dispatch == DISPATCH_KEY) &&
-           s->swarm.theme == THEME_clients && s->faults_started && !s->faults_over &&
-           sim_chance(&s->work, CANCELS_OF_10000);
+    const struct mailbox_settings *settings = &clients_box(s, c->box)->settings;
+    bool promises_order = settings->dispatch == DISPATCH_EXCLUSIVE || settings_by_key(settings);
+    return !c->cancelled && c->held_count && promises_order && s->swarm.theme == THEME_clients &&
+           s->faults_started && !s->faults_over && sim_chance(&s->work, CANCELS_OF_10000);
 }
 
 void consumer_tick(struct sim *s, struct event *e) {

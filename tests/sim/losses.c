@@ -4,6 +4,8 @@
  * committed entries. The checker truncates its record to the remaining entries, and ignores later messages
  * about the lost ones. With durability none, each new epoch loses all messages in this way.
  */
+#include <string.h>
+
 #include "base/xalloc.h"
 #include "check.h"
 
@@ -44,6 +46,7 @@ static void cut_offsets(struct log *l, uint64_t index) {
         for (int key = 0; key <= UINT8_MAX; key++)
             if (l->sent_below[k][key] > l->next_offset)
                 l->sent_below[k][key] = l->next_offset;
+        memset(l->latest_left[k], 0, sizeof l->latest_left[k]);
     }
 }
 
