@@ -285,6 +285,7 @@ bool annotated_read(struct ledger *l, struct decoder *d);
 void last_delivery_note(struct subscription *s, uint64_t first, uint64_t end, uint32_t number);
 /* True: one of these messages is known to have been settled with a higher delivery number. */
 bool last_delivery_is_later(const struct subscription *s, uint64_t first, uint64_t end, uint32_t number);
+bool last_delivery_may_be_forgotten(const struct subscription *s, uint64_t offset);
 
 uint8_t holder_roles(const struct subscription *s, const struct holder *h);
 

@@ -105,6 +105,23 @@ static void answer_later(const struct settling *g, bool ending) {
                     ending ? SETTLE_ALREADY : SETTLE_TOO_LATE);
 }
 
+/* A strict extension is a client's question whether it may still begin these messages. ALREADY tells the client
+ * that they have ended without a later delivery. */
+static bool is_check(const struct mailbox_settlement *item) {
+    return item->kind == SETTLE_EXTEND && item->strict;
+}
+
+/* Whether another consumer may have settled the first message, although the ledger has no note of that. */
+static bool may_have_been_redelivered(const struct settling *g) {
+    uint64_t at = g->item->first_offset;
+    uint32_t most = g->q->dispatcher->ledger->settings.max_deliveries;
+    bool may_be_last_attempt = most && g->item->delivery_number >= most - 1;
+    struct range unsettled;
+    if (may_be_last_attempt || !last_delivery_may_be_forgotten(g->q->subscription, at))
+        return false;
+    return !messages_next(g->q, &at, at + 1, &unsettled);
+}
+
 /* Settles those messages for which the token is valid. */
 static void settle_item(const struct settling *g) {
     struct queue *q = g->q;
@@ -114,12 +131,16 @@ static void settle_item(const struct settling *g) {
     bool any_token = MUTATED(old_token_taken);
     if (g->c)
         hung_settled(g->c, item);
+    if (is_check(item) && item->epoch < q->subscription->first_epoch)
+        return; /* the partition has lost its messages */
     if (at >= next || item->count == 0 || item->count > next - at || item->kind > SETTLE_RELEASE) {
         request_respond(&g->reply_to, SETTLE_TOO_LATE);
         return;
     }
     recovery_fill(q, at, end);
     if (item->strict && last_delivery_is_later(q->subscription, at, end, item->delivery_number))
+        request_respond(&g->reply_to, SETTLE_TOO_LATE);
+    if (is_check(item) && may_have_been_redelivered(g))
         request_respond(&g->reply_to, SETTLE_TOO_LATE);
     /* The result starts as ALREADY, which is right for settled messages. */
     for (struct range r; messages_next(q, &at, end, &r);) {

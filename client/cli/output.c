@@ -42,7 +42,8 @@ static const char *options_of_client(const struct cli *cli) {
 }
 
 static void on_notice(void *cli, int kind, const mr_error *detail) {
-    if (kind == MR_NOTICE_READER_OVERTAKEN || kind == MR_NOTICE_SETTINGS_IGNORED)
+    if (kind == MR_NOTICE_READER_OVERTAKEN || kind == MR_NOTICE_SETTINGS_IGNORED ||
+        kind == MR_NOTICE_KEYS_UNORDERED)
         cli_warn(cli, "%s", detail->text);
 }
 

@@ -90,11 +90,11 @@ static void on_requests(uv_poll_t *poll, int status, int events) {
     (void)status, (void)events;
     struct server *s = poll->loop->data;
     mr_message *request;
-    while (mr_consumer_next(s->requests, 0, &request, NULL) == MR_OK)
-        answer(s, request);
+    if (mr_consumer_next(s->requests, 0, &request, NULL) == MR_OK)
+        answer(s, request); /* only one, because its reply leaves with the next turn */
     if (mr_consumer_error(s->requests, &s->error) != MR_OK)
         uv_stop(poll->loop);
-    turn(s); /* sends the replies */
+    turn(s);
 }
 
 static void on_signal(uv_signal_t *signal, int number) {
@@ -147,7 +147,6 @@ int main(int argc, char **argv) {
         mr_client_borrow_loop(s.client, &fd, &s.error) == MR_OK) {
         failed = serve(&s, fd);
         mr_client_return_loop(s.client);
-        mr_client_flush(s.client, 5000, NULL); /* the last replies, whose callbacks ack */
     }
     if (failed || s.error.code != MR_OK)
         fprintf(stderr, "%s\n", failed ? uv_strerror(failed) : s.error.text);

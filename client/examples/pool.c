@@ -19,7 +19,7 @@ enum { THREADS = 8, STEP_MS = 50, FINISH_MS = 60000 };
 
 static void on_notice(void *ctx, int kind, const mr_error *detail) {
     (void)ctx;
-    if (kind == MR_NOTICE_SETTINGS_IGNORED)
+    if (kind == MR_NOTICE_SETTINGS_IGNORED || kind == MR_NOTICE_KEYS_UNORDERED)
         fprintf(stderr, "%s\n", detail->text);
 }
 

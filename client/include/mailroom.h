@@ -214,7 +214,8 @@ enum {
     MR_NOTICE_PUBLISH_FAILED = 4,   /* a message that has no callback */
     MR_NOTICE_SETTLE_TOO_LATE = 5,  /* a message's lease had ended */
     MR_NOTICE_READER_OVERTAKEN = 6, /* messages were removed before a reader got them */
-    MR_NOTICE_SETTINGS_IGNORED = 7  /* by mr_mailbox_ensure; or heartbeat_timeout_ms, by an older node */
+    MR_NOTICE_SETTINGS_IGNORED = 7, /* by mr_mailbox_ensure; or heartbeat_timeout_ms, by an older node */
+    MR_NOTICE_KEYS_UNORDERED = 8    /* several threads consume with dispatch by key; see ordered-keys */
 };
 
 /* A completion callback for what no call reports. detail is never NULL; its text names the
@@ -562,7 +563,8 @@ MR_API int mr_consumer_flush(mr_consumer *consumer, int64_t timeout_ms, mr_error
 MR_API void mr_consumer_stop(mr_consumer *consumer);
 
 /* Close the consumer. Waits up to timeout_ms until its running callbacks have returned and all
- * settlements are confirmed.
+ * settlements are confirmed. If the program holds messages, the callbacks of earlier publishes may
+ * still settle them.
  * Unsettled messages are released: others get them, and this does not count as an
  * attempt. The consumer is freed whatever this returns (except MR_EUSAGE,
  * MR_EFORKED); mr_message handles stay valid until mr_message_free. NULL is allowed.
@@ -773,7 +775,8 @@ MR_API void mr_settings_default(mr_settings *settings, size_t struct_size);
  * to manage. With NULL for settings, a new mailbox gets the defaults, and any kind of mailbox will do.
  * If the mailbox lacks a setting that you have changed from its default, and neither an update nor a policy has
  * decided that setting, the call succeeds and MR_NOTICE_SETTINGS_IGNORED names it.
- *   MR_EEXISTS   the mailbox is a stream and the settings are not for one, or the reverse; or it is temporary
+ *   MR_EEXISTS   the mailbox is a stream and the settings are not for one, or the reverse; or it is temporary;
+ *                or it lacks ordered-keys, which mr_mailbox_ensure_with was given
  *   MR_EDENIED   the user may not create the missing mailbox, or has no right on it at all
  *   MR_EVERSION  the mailbox is missing, and a node is too old for a setting */
 MR_API int mr_mailbox_ensure(mr_client *client, const char *mailbox, const mr_settings *settings,

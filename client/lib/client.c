@@ -89,6 +89,7 @@ static void client_turn(void *ctx, struct loop *loop) {
         client_tick(c, now);
     if (session_begin_turn(c))
         publisher_pump(c, now);
+    consumers_note_turn(c, now);
     consumers_pump_dirty(c, now);
     if (session_is_open(c)) {
         calls_pump(c, now); /* a request sees what consumers did before it */

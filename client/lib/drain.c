@@ -3,12 +3,7 @@
  * The first half of closing a client: workers finish, consumers leave, and what is open gets its result.
  * mr_client_close waits for these steps. mr_client_drain_async checks them in each turn.
  */
-#include "base/minmax.h"
 #include "client/lib/client.h"
-
-/* This much of a close's timeout is kept for consumers to leave, in case a publish hangs. */
-#define LEAVING_USEC_MAX (1 * USEC_S)
-enum { LEAVING_PART = 4 };
 
 /* The callback of a publish may settle a message, so its consumer must still be there. */
 static void dismiss_consumers(mr_client *c, usec_t now) {
@@ -21,7 +16,7 @@ static void dismiss_consumers(mr_client *c, usec_t now) {
 
 static void drain_begin(mr_client *c, usec_t deadline) {
     usec_t now = clock_now();
-    c->life->leave_by = deadline - MIN((deadline - now) / LEAVING_PART, LEAVING_USEC_MAX);
+    c->life->leave_by = consumers_leave_by(deadline, now);
     c->stopping = true;
     consumers_leave(c);
     dismiss_consumers(c, now);

@@ -55,6 +55,10 @@ static bool awaits_gateway(const mr_client *c) {
     return publisher_awaits_gateway(c) || consumers_await_gateway(c);
 }
 
+static void await_publishes(mr_client *c, usec_t deadline) {
+    publisher_flush(c, deadline, NULL);
+}
+
 static void free_modules(mr_client *c) {
     replies_free(c);
     publisher_free(c);
@@ -87,6 +91,7 @@ const struct client_handlers library_handlers = {
     .awaits_gateway = awaits_gateway,
     .consumers_ended = consumers_ended,
     .request_reply_to = request_reply_to,
+    .await_publishes = await_publishes,
     .replies_arrived = replies_take,
     .replies_lost = replies_lost,
     .replies_ended = replies_ended,

@@ -5,7 +5,8 @@
  *
  * Invariants:
  * - A delivery is checked completely before the program sees one of its messages.
- * - A message is handed out at most once, and not after its lease has ended.
+ * - A message is handed out at most once, and not while its lease is in doubt. After its lease has ended, it
+ * is handed out only as the last copy (doubt.c).
  * - Each settlement's callback is called exactly once.
  * - A consumer that has ended stays ended, and has no timer.
  */
@@ -83,6 +84,8 @@ void client_consuming_new(mr_client *c);
 void client_consuming_free(mr_client *c);
 
 void consumer_on_timer(struct heap_node *timer, usec_t now);
+usec_t consumers_leave_by(usec_t deadline, usec_t now); /* when a close stops waiting for publishes */
+void consumers_note_turn(mr_client *c, usec_t now);     /* in each turn, after its frames and timers */
 void consumers_pump_dirty(mr_client *c, usec_t now);
 usec_t consumers_acks_due(const mr_client *c, usec_t now); /* when gathered acks must go, or USEC_NEVER */
 void consumers_lost(mr_client *c);                         /* all must subscribe again */

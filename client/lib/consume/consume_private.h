@@ -10,6 +10,9 @@
 /* consuming.c */
 void consumer_tick_by(mr_consumer *k, usec_t at); /* runs consumer_tick at `at` or earlier */
 
+/* The program handles the consumer's messages on a borrowed loop, which makes no turn during a job. */
+bool consumer_is_on_loop(const mr_consumer *k);
+
 /* consumer.c */
 /* With the lock. The caller has the handle: consumer_abandon and consumer_drop give it up. */
 mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_options *o,
@@ -36,10 +39,21 @@ usec_t lease_asked(mr_message *m, usec_t length); /* the program extends it; ret
 void lease_answered(const struct settlement *extension, int result);
 void leases_resume(mr_consumer *k); /* it has subscribed again: find out which leases have lasted */
 void leases_set_timeout(mr_consumer *k,
-                        usec_t timeout); /* the mailbox's ack timeout, which may have changed */
-void leases_drop_ended(mr_consumer *k,
-                       usec_t now); /* release the next waiting messages if their lease is over */
+                        usec_t timeout);            /* the mailbox's ack timeout, which may have changed */
+void leases_drop_ended(mr_consumer *k, usec_t now); /* returns the queue if its first lease is over */
 void leases_renew_due(mr_consumer *k, usec_t now);
+void leases_renew_next(mr_consumer *k, usec_t now); /* before a job that will hold up the client's turns */
+void leases_review(mr_consumer *k);                 /* runs have come back to the queue */
+
+/* doubt.c */
+void doubt_begin(mr_consumer *k);
+void doubt_if_frozen(mr_consumer *k, usec_t now); /* on any thread, before a message is handed out */
+void doubt_all_if_frozen(mr_client *c, usec_t now);
+void doubt_watch(mr_consumer *k, usec_t now);
+void doubt_admit(mr_consumer *k, struct run *r); /* adds a new run to the queue, or holds it back */
+void doubt_ask(mr_consumer *k);
+void doubt_answered(struct run *r, int result);
+void doubt_resolve(mr_consumer *k, usec_t now); /* after the answers of one frame */
 
 /* credit.c */
 int credit_valid(uint32_t credit, mr_error *error); /* MR_EINVALID */
@@ -56,6 +70,8 @@ void consumer_notify(mr_consumer *k);
 void consumer_update_fd(mr_consumer *k);
 
 /* surplus.c */
+/* Releases the waiting messages except the oldest `keep`, so that no later one overtakes them. */
+void surplus_return(mr_consumer *k, uint32_t keep);
 void surplus_check(mr_consumer *k, usec_t now);
 void surplus_credit_changed(mr_consumer *k, uint32_t before);
 void surplus_resume(mr_consumer *k); /* the program wants a message and there is none */
@@ -66,9 +82,10 @@ mr_message *run_pop(mr_consumer *k, usec_t now); /* NULL: none */
  * the lock. */
 bool run_unuse(struct run *r);
 bool message_settled(mr_message *m);
-/* Release the messages that wait to be handed out, except the oldest `keep`. */
+/* Release the messages in the queue, except the oldest `keep` and last copies. */
 void runs_release(mr_consumer *k, uint32_t keep);
-void run_release(struct run *r); /* its waiting messages */
+void runs_release_all(mr_consumer *k); /* the program will take none of those that wait */
+void run_release(struct run *r);       /* its waiting messages */
 void run_free(struct run *r);
 uint64_t consumer_bytes_allowed(const mr_consumer *k); /* Credit.bytes_until */
 bool consumer_bytes_due(const mr_consumer *k);         /* it has risen enough to be sent */
@@ -82,7 +99,8 @@ Mr__Held **runs_held(mr_consumer *k, size_t *count);
 /* settle.c */
 int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *ctx, mr_error *error);
 void settle_renew(mr_message *m, usec_t length);
-void settle_hurry(mr_consumer *k); /* the program waits for the pending settlements */
+void settle_renew_waiting(struct run *r, bool is_check); /* for one ack timeout */
+void settle_hurry(mr_consumer *k);                       /* the program waits for the pending settlements */
 void settle_pump(mr_consumer *k, usec_t now);
 void settle_lost(mr_consumer *k);
 bool settle_idle(const mr_consumer *k);
@@ -102,6 +120,7 @@ void temporary_delete(const mr_consumer *owner);
 
 /* notices.c */
 void notice_consumer_ended(const mr_consumer *k);
+void notice_keys_unordered(mr_consumer *k); /* the program has several threads */
 void notice_too_late(const struct settlement *item);
 void notice_overtaken(const struct run *r, uint64_t skipped);
 

@@ -3,8 +3,20 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "client/lib/consume/consume_private.h"
+
+enum { IDLE_TURNS_PER_LEASE = 32 };
+#define IDLE_TURN_USEC_MIN (20 * USEC_MS)
+
+/* This much of a close's timeout is kept for consumers to leave, in case a publish hangs. */
+#define LEAVING_USEC_MAX (1 * USEC_S)
+enum { LEAVING_PART = 4 };
+
+usec_t consumers_leave_by(usec_t deadline, usec_t now) {
+    return deadline - MIN((deadline - now) / LEAVING_PART, LEAVING_USEC_MAX);
+}
 
 void client_consuming_new(mr_client *c) {
     c->consuming = xcalloc(1, sizeof *c->consuming);
@@ -18,6 +30,20 @@ void client_consuming_free(mr_client *c) {
 void consumer_tick_by(mr_consumer *k, usec_t at) {
     if (k->state != CONSUMER_ENDED)
         client_timer_advance(k->client, &k->timer, TIMER_OF_CONSUMER, at);
+}
+
+bool consumer_is_on_loop(const mr_consumer *k) {
+    return turns_are_borrowed(k->client) && !k->readable && !k->consume && k->role == ROLE_PROGRAM;
+}
+
+/* A borrowed loop may read a delivery late, so its lease counts from the previous turn. An idle loop must
+ * therefore make turns too. */
+void consumers_note_turn(mr_client *c, usec_t now) {
+    struct client_consuming *all = c->consuming;
+    doubt_all_if_frozen(c, now);
+    all->turn_at = now;
+    if (all->live && all->shortest_ack_timeout && !all->has_proxies && turns_are_borrowed(c))
+        client_wake(c, now + MAX(all->shortest_ack_timeout / IDLE_TURNS_PER_LEASE, IDLE_TURN_USEC_MIN));
 }
 
 void consumer_on_timer(struct heap_node *timer, usec_t now) {

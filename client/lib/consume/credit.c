@@ -129,7 +129,7 @@ void credit_check(mr_consumer *k, usec_t now) {
         uint64_t spare = k->queued - keep;
         credit_set(k, k->unsettled > spare ? k->unsettled - spare : 0);
         if (k->any_order)
-            runs_release(k, (uint32_t)keep);
+            surplus_return(k, (uint32_t)keep);
     }
     k->credit.taken_at_check = k->credit.taken;
     k->credit.check_at = now + CREDIT_CHECK_USEC;

@@ -95,6 +95,19 @@ static const char *delivery_error(const mr_consumer *k, const Mr__Delivery *m, c
     return k->reader ? reader_delivery_error(k->reader, m) : NULL;
 }
 
+/* Whether the new run could come before messages that the consumer has returned. */
+static bool overtakes(const mr_consumer *k, const struct run *r) {
+    if (k->credit.pause != PAUSE_NONE && !k->fetch)
+        return true;
+    return k->returning && !r->delivery_number;
+}
+
+/* A delivery was on its way at a cancel, or its fetch has timed out. */
+static bool is_unwanted(const mr_consumer *k) {
+    bool is_fetching = k->fetch && k->fetch_most;
+    return k->flags & MR_CONSUMER_PASSIVE && !k->credit.limit && !is_fetching && !k->reader;
+}
+
 void on_delivery(mr_client *c, const Mr__Delivery *m, struct body *body) {
     mr_consumer *k;
     HASH_FIND(hh, c->consuming->consumers, &m->consumer, sizeof m->consumer, k);
@@ -120,7 +133,7 @@ void on_delivery(mr_client *c, const Mr__Delivery *m, struct body *body) {
     lease_delivered(r);
     DL_APPEND(k->runs, r);
     k->record_bytes += record_bytes(r);
-    DL_APPEND2(k->queue, r, queue_prev, queue_next);
+    doubt_admit(k, r);
     k->held += r->count;
     k->queued += r->count;
     k->queued_bytes += r->bytes;
@@ -128,13 +141,12 @@ void on_delivery(mr_client *c, const Mr__Delivery *m, struct body *body) {
     k->credit.received_bytes += r->bytes;
     k->unsettled += r->count;
     credit_delivered(k, r->count, body->size);
-    bool overtakes = (k->returning && !r->delivery_number) || (k->credit.pause != PAUSE_NONE && !k->fetch);
     if (k->role == ROLE_REPLIES)
         c->handlers->replies_arrived(c, k);
-    else if (!k->orphan && (k->stopped || overtakes))
+    else if (!k->orphan && (k->stopped || overtakes(k, r)))
         run_release(r);
-    else if (k->flags & MR_CONSUMER_PASSIVE && !k->credit.limit && !(k->fetch && k->fetch_most))
-        runs_release(k, k->queued - r->count); /* it was on its way at a cancel, or its fetch has timed out */
+    else if (is_unwanted(k))
+        run_release(r);
     surplus_check(k, r->received);
     if (k->fd_set && k->readable) /* a proxy counts the bytes that wait */
         k->readable(k->readable_ctx);
@@ -166,8 +178,13 @@ bool consumer_bytes_due(const mr_consumer *k) {
     return consumer_bytes_allowed(k) > k->credit.bytes_until_sent + k->credit.buffer_bytes / 4;
 }
 
+static void run_unlist(mr_consumer *k, struct run *r) {
+    struct run **list = r->doubt == DOUBT_NONE ? &k->queue : &k->doubt.runs;
+    DL_DELETE2(*list, r, queue_prev, queue_next);
+}
+
 static void run_dequeue(mr_consumer *k, struct run *r) {
-    DL_DELETE2(k->queue, r, queue_prev, queue_next);
+    run_unlist(k, r);
     k->queued_bytes -= r->bytes;
     k->queue_record_bytes -= record_bytes(r);
     if (!consumer_bytes_due(k))
@@ -188,24 +205,27 @@ static void message_trim(mr_message *m) {
 
 /* Release the messages from `first` on instead of handing them out. */
 static void run_release_from(mr_consumer *k, struct run *r, uint32_t first) {
-    for (uint32_t i = first; i < r->end; i++) {
+    uint32_t end = r->end;
+    r->end = first;
+    for (uint32_t i = first; i < end; i++) {
         mr_message *m = &r->messages[i];
         m->state = MESSAGE_HANDED;
         m->freed = true;
         message_trim(m);
         settle_add(m, MR_RELEASE, 0, NULL, NULL, NULL);
     }
-    k->queued -= r->end - first;
-    r->end = first;
+    k->queued -= end - first;
     if (r->next_index == r->end)
         run_dequeue(k, r);
 }
 
 void runs_release(mr_consumer *k, uint32_t keep) {
     struct run *r, *next;
-    if (k->reader && !k->stopped) /* the messages would not come again */
+    if (k->reader) /* the messages would not come again */
         return;
     DL_FOREACH_SAFE2(k->queue, r, next, queue_next) {
+        if (r->is_last_copy)
+            continue;
         uint32_t waiting = r->end - r->next_index, stay = waiting < keep ? waiting : keep;
         keep -= stay;
         if (stay < waiting)
@@ -213,12 +233,23 @@ void runs_release(mr_consumer *k, uint32_t keep) {
     }
 }
 
+void runs_release_all(mr_consumer *k) {
+    if (k->reader && !k->stopped)
+        return;
+    while (k->queue)
+        run_release(k->queue);
+    while (k->doubt.runs)
+        run_release(k->doubt.runs);
+}
+
 void run_release(struct run *r) {
     run_release_from(r->consumer, r, r->next_index);
 }
 
 mr_message *run_pop(mr_consumer *k, usec_t now) {
+    doubt_if_frozen(k, now);
     leases_drop_ended(k, now);
+    k->leases.has_returned = false;
     struct run *r = k->queue;
     if (!r)
         return NULL;
@@ -248,7 +279,7 @@ bool message_settled(mr_message *m) {
 
 static void run_detach(struct run *r) {
     if (r->next_index < r->end)
-        DL_DELETE2(r->consumer->queue, r, queue_prev, queue_next);
+        run_unlist(r->consumer, r);
     for (uint32_t i = r->next_index; i < r->end; i++)
         r->messages[i].freed = true; /* never handed out */
     r->next_index = r->end;
@@ -291,7 +322,7 @@ void runs_outdate(mr_consumer *k) {
         for (uint32_t i = 0; i < r->count; i++)
             r->messages[i].lease.until = 0;
     }
-    runs_release(k, 0);
+    runs_release_all(k);
     consumer_update_fd(k);
 }
 

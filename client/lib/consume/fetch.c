@@ -93,7 +93,7 @@ void mr_consumer_cancel(mr_consumer *consumer) {
     client_lock(consumer->client);
     consumer->flags = MR_CONSUMER_PASSIVE;
     credit_init(consumer, MR_CREDIT_NONE);
-    runs_release(consumer, 0);
+    runs_release_all(consumer);
     consumer_notify(consumer);
     consumer_dirty(consumer);
     client_kick(consumer->client);

@@ -4,7 +4,10 @@
  *
  *   handed out   until its renew_until; and while an extension of the program lasts, because a new leader
  *                grants only one ack timeout.
- *   waiting      if the order matters. Otherwise it is released after half of its lease, for other consumers.
+ *   waiting      if the order matters, and the program takes none.
+ *
+ * When a message has waited for half an ack timeout, all waiting messages are returned. So other consumers
+ * get them, and a pause or a time to live reaches them.
  *
  * A job may last for a whole ack timeout, however long it has waited here or in a proxy's client.
  *
@@ -15,6 +18,7 @@
 #include "client/lib/consume/consume_private.h"
 
 enum { RENEWALS_PER_LEASE = 3, EXTENSIONS_PER_LEASE = 4, PROGRESS_LOOKS_PER_LEASE = 16 };
+enum { LOOP_WAIT_PART = 16 }; /* a job on a borrowed loop may lose this part of its lease by waiting */
 
 #define NEGLIGIBLE_WAIT_USEC (50 * USEC_MS)
 
@@ -37,18 +41,19 @@ static void look_at(mr_consumer *k, usec_t at) {
 
 void lease_delivered(struct run *r) {
     mr_consumer *k = r->consumer;
+    usec_t arrived = consumer_is_on_loop(k) ? k->client->consuming->turn_at : r->received;
     for (uint32_t i = 0; i < r->count; i++)
         r->messages[i].lease =
-            (struct lease){.until = k->leases.timeout ? after(r->received, k->leases.timeout) : USEC_NEVER,
-                           .renew_at = r->received + period(k)};
-    look_at(k, r->received + (k->any_order ? k->leases.timeout / 2 : period(k)));
+            (struct lease){.until = k->leases.timeout ? after(arrived, k->leases.timeout) : USEC_NEVER,
+                           .renew_at = arrived + period(k)};
+    look_at(k, arrived + (k->any_order ? k->leases.timeout / 2 : period(k)));
 }
 
 void lease_handed(mr_message *m, usec_t now) {
     mr_consumer *k = m->run->consumer;
     k->leases.active_at = now;
     m->lease.turn = (uint32_t)k->client->consuming->delivered;
-    bool has_waited = now - m->run->received > NEGLIGIBLE_WAIT_USEC;
+    bool has_waited = m->lease.until < after(now - NEGLIGIBLE_WAIT_USEC, k->leases.timeout);
     usec_t span = MAX(k->leases.renew, has_waited ? k->leases.timeout : 0);
     if (!span)
         return;
@@ -82,14 +87,11 @@ usec_t lease_asked(mr_message *m, usec_t length) {
     return length;
 }
 
-void lease_answered(const struct settlement *item, int result) {
-    struct lease *l = &item->run->messages[item->first].lease;
+static void take_answer(struct lease *l, const struct settlement *item, int result) {
     mr_consumer *k = item->run->consumer;
-    if (k->reader)
-        return;
     if (result != MR_SETTLE_DONE)
         l->until = 0;
-    else if (item->renewal && !l->outlasts) /* the timeout may have been lowered meanwhile */
+    else if (item->renewal && item->delay && !l->outlasts) /* the timeout may have been lowered meanwhile */
         l->until = after(item->sent_at, MIN(item->delay, k->leases.timeout));
     else if (item->delay || k->leases.timeout)
         l->until = after(item->sent_at, item->delay ? item->delay : k->leases.timeout);
@@ -97,6 +99,13 @@ void lease_answered(const struct settlement *item, int result) {
         return;
     l->renewing = false;
     look_at(k, l->until ? l->renew_at : 0);
+}
+
+void lease_answered(const struct settlement *item, int result) {
+    if (item->run->consumer->reader)
+        return;
+    for (uint32_t i = item->first; i < item->first + item->count; i++)
+        take_answer(&item->run->messages[i].lease, item, result);
 }
 
 void leases_extend(mr_consumer *k, usec_t now) {
@@ -128,6 +137,9 @@ void leases_set_timeout(mr_consumer *k, usec_t timeout) {
     if (timeout <= 0 || k->reader)
         return;
     bool shorter = timeout < k->leases.timeout;
+    usec_t *shortest = &k->client->consuming->shortest_ack_timeout;
+    if (k->role == ROLE_PROGRAM && (!*shortest || timeout < *shortest))
+        *shortest = timeout;
     k->leases.timeout = timeout;
     if (!shorter)
         return;
@@ -192,34 +204,76 @@ static usec_t renew_handed(mr_consumer *k, usec_t now) {
     return alive_until;
 }
 
-/* Later messages must not overtake these, so those that are on their way are released too. */
-static void return_in_order(mr_consumer *k, bool stalled) {
-    size_t first = k->settlements.pending_count;
-    runs_release(k, 0);
-    for (size_t i = first; i < k->settlements.pending_count; i++)
-        k->settlements.pending[i].stalled = stalled;
-    k->returning = true;
+void leases_renew_next(mr_consumer *k, usec_t now) {
+    struct run *r = k->queue;
+    if (!r || !k->leases.timeout || k->leaving || !consumer_is_on_loop(k))
+        return;
+    struct lease *l = &r->messages[r->next_index].lease;
+    usec_t enough = k->leases.timeout - k->leases.timeout / LOOP_WAIT_PART;
+    if (l->renewing || l->until <= now || l->until - now >= enough)
+        return;
+    for (uint32_t i = r->next_index; i < r->end; i++)
+        r->messages[i].lease.renewing = true;
+    settle_renew_waiting(r, false);
 }
 
-static void keep_waiting(mr_consumer *k, usec_t alive_until, usec_t now) {
-    alive_until = MAX(alive_until, after(MAX(k->leases.active_at, k->queue->received), k->leases.timeout));
+/* --- waiting messages ---------------------------------------------------------- */
+
+static void return_stalled(mr_consumer *k) {
+    size_t first = k->settlements.pending_count;
+    surplus_return(k, 0);
+    for (size_t i = first; i < k->settlements.pending_count; i++)
+        k->settlements.pending[i].stalled = true;
+}
+
+/* An earlier release would flag returned messages, and replaces a stalled consumer only when its leases run
+ * out. */
+static bool knows_returns(const mr_client *c) {
+    return !session_is_open(c) || link_level(session_link(c)) >= LEVEL_SAFETY;
+}
+
+static void keep_waiting(mr_consumer *k, const struct run *oldest, usec_t alive_until, usec_t now) {
+    usec_t idle_since = k->leases.active_at;
+    if (!k->leases.has_returned) /* otherwise the same messages have waited before */
+        idle_since = MAX(idle_since, oldest->received);
+    alive_until = MAX(alive_until, after(idle_since, k->leases.timeout));
     if (now < alive_until) {
         for (struct run *r = k->queue; r; r = r->queue_next)
             for (uint32_t i = r->next_index; i < r->end; i++)
                 renew(&r->messages[i], USEC_NEVER, now);
         look_at(k, alive_until);
-    } else if (!session_is_open(k->client) || link_level(session_link(k->client)) >= LEVEL_SAFETY) {
-        return_in_order(k, true);
-    } /* an earlier release replaces a stalled consumer only when its leases run out */
+    } else if (knows_returns(k->client)) {
+        k->leases.has_returned = false;
+        return_stalled(k);
+    }
+}
+
+/* Where the order matters, a program that takes nothing keeps its messages until it counts as stalled. */
+static bool returns_backlog(const mr_consumer *k, const struct run *oldest, usec_t alive_until, usec_t now) {
+    if (k->any_order)
+        return true;
+    if (k->readable || k->flags & MR_CONSUMER_PASSIVE || !knows_returns(k->client))
+        return false;
+    if (!k->credit.adapts) /* the program has asked for these messages, so they outlast one long job */
+        return k->leases.active_at >= oldest->received + k->leases.timeout / 2;
+    return k->leases.active_at >= oldest->received || now < alive_until;
+}
+
+static const struct run *oldest_leased(const mr_consumer *k) {
+    const struct run *r = k->queue;
+    while (r && r->is_last_copy)
+        r = r->queue_next;
+    return r;
 }
 
 void leases_drop_ended(mr_consumer *k, usec_t now) {
-    while (k->queue && k->queue->messages[k->queue->next_index].lease.until <= now) {
-        if (k->any_order)
-            run_release(k->queue);
-        else
-            return_in_order(k, false);
-    }
+    const struct run *r = k->queue;
+    if (r && !r->is_last_copy && r->messages[r->next_index].lease.until <= now)
+        surplus_return(k, 0);
+}
+
+void leases_review(mr_consumer *k) {
+    look_at(k, 0);
 }
 
 void leases_renew_due(mr_consumer *k, usec_t now) {
@@ -232,12 +286,17 @@ void leases_renew_due(mr_consumer *k, usec_t now) {
     if (k->leaving)
         return; /* unsubscribing releases the waiting ones */
     leases_drop_ended(k, now);
-    if (k->any_order) {
-        while (k->queue && k->queue->received + k->leases.timeout / 2 <= now)
-            run_release(k->queue);
-        if (k->queue)
-            look_at(k, k->queue->received + k->leases.timeout / 2);
-    } else if (k->queue) {
-        keep_waiting(k, alive_until, now);
+    const struct run *oldest = oldest_leased(k);
+    if (!oldest)
+        return;
+    usec_t return_at = oldest->received + k->leases.timeout / 2;
+    if (now >= return_at && returns_backlog(k, oldest, alive_until, now)) {
+        k->leases.has_returned = true;
+        surplus_return(k, 0);
+        return;
     }
+    if (now < return_at)
+        look_at(k, return_at);
+    if (!k->any_order)
+        keep_waiting(k, oldest, alive_until, now);
 }

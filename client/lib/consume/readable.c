@@ -55,6 +55,7 @@ int mr_consumer_fd(mr_consumer *k) {
 void consumer_set_readable(mr_consumer *k, void (*readable)(void *ctx), void *ctx) {
     k->readable = readable;
     k->readable_ctx = ctx;
+    k->client->consuming->has_proxies = true;
     if (readable && k->fd_set)
         readable(ctx);
     consumer_notify(k);
@@ -73,7 +74,8 @@ static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr
             k->client->consuming->delivered++;
             return MR_OK;
         }
-        k->takers++;
+        if (++k->takers > 1)
+            notice_keys_unordered(k);
         credit_used_up(k);
         surplus_resume(k);
         bool in_time = steady_wait(&k->available, &k->client->lock, deadline);

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Returns waiting messages that are above a lowered credit, so that other consumers get them. Mailboxes that
- * promise an order keep theirs here. A message within the credit always stays: back in its mailbox, it could
- * expire, be dropped or be overtaken.
+ * Returns waiting messages in order. The consumer is RESUMING until the returns are confirmed: it has no
+ * credit at its gateway, and also returns the messages that were on their way.
+ *
+ * Messages above a lowered credit are returned, so that other consumers get them. Mailboxes that promise an
+ * order keep theirs here. A message within the credit stays: back in its mailbox, it could expire or be
+ * dropped.
  *
  * Messages that were on their way wait for a moment first: a return costs a log entry, and a fast program
  * soon has room again.
  *
  * A proxy's consumer returns messages only when those that the proxy has taken use up the whole credit. It is
- * then PAUSED, and has no credit at its gateway. When the proxy asks for a message, the consumer is RESUMING
- * until the returns are confirmed, so that later messages do not overtake the returned ones.
+ * then PAUSED, and has no credit at its gateway. When the proxy asks for a message, the consumer is RESUMING.
  */
 #include "client/lib/consume/consume_private.h"
 
@@ -34,8 +36,23 @@ static uint32_t room(const mr_consumer *k) {
     return k->credit.limit > working ? k->credit.limit - working : 0;
 }
 
+void surplus_return(mr_consumer *k, uint32_t keep) {
+    uint32_t queued = k->queued;
+    runs_release(k, keep);
+    bool only_fetches = k->flags & MR_CONSUMER_PASSIVE;
+    if (k->queued == queued || (only_fetches && k->any_order))
+        return;
+    k->returning = true;
+    if (k->credit.pause == PAUSE_NONE)
+        k->credit.pause = PAUSE_RESUMING;
+    k->credit.paused_at = clock_now();
+    consumer_dirty(k);
+    client_kick(k->client);
+}
+
 void surplus_check(mr_consumer *k, usec_t now) {
-    if (k->credit.pause == PAUSE_RESUMING && (settle_idle(k) || now >= k->credit.paused_at + RESUMING_USEC))
+    bool has_resumed = !k->settlements.returns || now >= k->credit.paused_at + RESUMING_USEC;
+    if (k->credit.pause == PAUSE_RESUMING && has_resumed)
         k->credit.pause = PAUSE_NONE;
     else if (k->credit.pause == PAUSE_RESUMING)
         consumer_tick_by(k, k->credit.paused_at + RESUMING_USEC);
@@ -45,7 +62,7 @@ void surplus_check(mr_consumer *k, usec_t now) {
     if (now < at) {
         consumer_tick_by(k, at);
     } else if (!is_proxy(k)) {
-        runs_release(k, room(k));
+        surplus_return(k, room(k));
     } else if (room(k)) { /* the proxy may take more */
         consumer_tick_by(k, now + ABOVE_CREDIT_USEC);
     } else {
@@ -58,7 +75,7 @@ void surplus_check(mr_consumer *k, usec_t now) {
 void surplus_credit_changed(mr_consumer *k, uint32_t before) {
     k->credit.lowered = !k->credit.adapts && !k->fetch && (k->credit.lowered || k->credit.limit < before);
     if (!is_proxy(k) && k->any_order && k->held > k->credit.limit)
-        runs_release(k, room(k));
+        surplus_return(k, room(k));
 }
 
 void surplus_resume(mr_consumer *k) {

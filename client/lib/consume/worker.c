@@ -80,7 +80,7 @@ void consumer_stop(mr_consumer *k) {
         return;
     k->stopped = true;
     credit_init(k, MR_CREDIT_NONE);
-    runs_release(k, 0);
+    runs_release_all(k);
     consumer_notify(k);
     consumer_dirty(k);
     client_kick(k->client);

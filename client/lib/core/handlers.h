@@ -34,6 +34,9 @@ struct client_handlers {
      * request fails with *error, or waits if that has no code. */
     const char *(*request_reply_to)(struct request *r, mr_error *error);
 
+    /* Called by consume/. Waits until the publishes so far have ended and their callbacks have run. */
+    void (*await_publishes)(mr_client *c, usec_t deadline);
+
     /* Called by consume/, for the consumers that receive replies. */
     void (*replies_arrived)(mr_client *c, mr_consumer *k);
     void (*replies_lost)(mr_client *c); /* a failure has emptied the mailbox with durability none */

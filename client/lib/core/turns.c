@@ -62,6 +62,10 @@ bool client_in_turn(const mr_client *c) {
     return turning == c;
 }
 
+bool turns_are_borrowed(const mr_client *c) {
+    return c->core->borrowed;
+}
+
 void turns_stand_in_after(mr_client *c, usec_t delay) {
     c->core->overdue_after = delay;
 }

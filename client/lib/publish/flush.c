@@ -29,18 +29,23 @@ void flushes_check(mr_client *c, usec_t now) {
     }
 }
 
-int mr_client_flush(mr_client *c, int64_t timeout_ms, mr_error *error) {
+int publisher_flush(mr_client *c, usec_t deadline, mr_error *error) {
     struct flush f;
+    flush_begin(&c->publishing->backlog, &f);
+    while (f.left && steady_wait(&c->changed, &c->lock, deadline)) {
+    }
+    int code = flush_result(c, &f, error);
+    flush_end(&c->publishing->backlog, &f);
+    return code;
+}
+
+int mr_client_flush(mr_client *c, int64_t timeout_ms, mr_error *error) {
     usec_t deadline;
     int code = client_poll_start(c, timeout_ms, &deadline, error);
     if (code != MR_OK)
         return code;
     client_lock(c);
-    flush_begin(&c->publishing->backlog, &f);
-    while (f.left && steady_wait(&c->changed, &c->lock, deadline)) {
-    }
-    code = flush_result(c, &f, error);
-    flush_end(&c->publishing->backlog, &f);
+    code = publisher_flush(c, deadline, error);
     client_unlock(c);
     return code;
 }

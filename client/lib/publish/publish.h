@@ -139,6 +139,7 @@ bool batch_free_done(mr_client *c); /* runs callbacks of completed batches; fals
 void completions_end(mr_client *c); /* follows each run of callbacks */
 void publisher_tick(mr_client *c, usec_t now);
 void publisher_on_timer(struct heap_node *timer, usec_t now);
+int publisher_flush(mr_client *c, usec_t deadline, mr_error *error); /* mr_client_flush, with the lock */
 void flushes_check(mr_client *c, usec_t now); /* end those of mr_client_flush_async that are done or late */
 void publisher_pump(mr_client *c, usec_t now);
 void publisher_lost(mr_client *c); /* marks everything without a reply to be resent */

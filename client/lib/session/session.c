@@ -32,6 +32,7 @@
 #define SESSION_WAIT_PING_USEC    (5 * USEC_S)    /* the same while a consumer waits for messages */
 #define SESSION_IDLE_PING_USEC    (20 * USEC_S)   /* the same otherwise; gateways send pings after 10 s */
 #define SESSION_ANSWER_USEC       (1 * USEC_S)    /* of silence after a ping: close */
+#define SESSION_PATIENCE_USEC     (30 * USEC_S)   /* of a gateway, without a heartbeat timeout */
 #define SESSION_HELLO_USEC        (2 * USEC_S)    /* from the dial to WELCOME */
 #define SESSION_LOGIN_USEC        (1 * USEC_S) /* added for a login, because gateways delay their refusals */
 #define SESSION_LASTED_USEC       (1 * USEC_S) /* if a session lasted this long, reconnect without a pause */
@@ -539,6 +540,22 @@ bool session_probe_gateway(mr_client *c) {
     s->probe_due = true;
     client_kick(c);
     return succeeded;
+}
+
+bool session_seems_silent(mr_client *c, usec_t now) {
+    struct session *s = c->sessions->open;
+    usec_t heard = link_heard(s->link);
+    if (s->asked_at > heard)
+        return now - s->asked_at >= SESSION_PING_USEC;
+    if (now - heard >= SESSION_PING_USEC / 2) {
+        s->asked_at = now;
+        s->probe_due = true;
+    }
+    return false;
+}
+
+usec_t session_patience(const mr_client *c) {
+    return c->sessions->heartbeat_timeout ? c->sessions->heartbeat_timeout : SESSION_PATIENCE_USEC;
 }
 
 bool session_begin_turn(mr_client *c) {

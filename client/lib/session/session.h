@@ -95,6 +95,11 @@ void session_prefer_gateway(mr_client *c, unsigned number);
 void session_extend_first_login(mr_client *c, usec_t longer);
 /* Asks the gateway whether it reaches the cluster. Returns true after a yes since the previous call. */
 bool session_probe_gateway(mr_client *c);
+/* In a turn, with an open session. Asks a quiet gateway for a sign of life, and returns true if an earlier
+ * call has got none. The session stays open. */
+bool session_seems_silent(mr_client *c, usec_t now);
+/* How long a gateway waits for a sign of life from this client. */
+usec_t session_patience(const mr_client *c);
 
 /* ---- for client.c ---- */
 

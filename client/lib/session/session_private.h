@@ -44,7 +44,8 @@ struct session { /* one connection; there are two while the client moves to anot
     enum session_state state;
     usec_t since; /* when it was dialled, or opened */
     usec_t pinged;
-    bool pending; /* a reply is pending */
+    usec_t asked_at; /* by session_seems_silent */
+    bool pending;    /* a reply is pending */
     usec_t pending_since;
     bool goaway;                     /* GOAWAY received */
     bool was_sound;                  /* by WELCOME */

@@ -214,6 +214,7 @@ static void on_subscribe(void *ctx, struct link *link, const void *header, struc
         f->starts[i] = *m->starts[i];
     SEND(link, subscribed, .request = m->request, .consumer = m->consumer, .mailbox_id = f->mailbox_id,
          .partitions = f->partitions, .ack_timeout_us = f->ack_timeout_us, .any_order = f->any_order,
+         .ordered_keys = f->ordered_keys, .by_key = f->by_key,
          .positions = f->offset, .n_positions = m->n_starts ? f->partitions : 0);
 }
 

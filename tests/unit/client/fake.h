@@ -90,7 +90,7 @@ struct fake {
     void (*on_hello)(struct fake *f, struct link *link, const Mr__Hello *hello); /* instead of Welcome */
     void (*on_request)(struct fake *f, struct link *link, const Mr__Request *m); /* instead of the answers */
     int64_t ack_timeout_us;
-    bool any_order; /* in Subscribed */
+    bool any_order, ordered_keys, by_key; /* in Subscribed */
     uint64_t loads[FAKE_PARTITIONS_MAX];
     size_t loads_count;
 

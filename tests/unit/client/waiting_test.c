@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A message's wait in the library, and acks that wait for a publish, with a simulated gateway. */
 #include <criterion/criterion.h>
+#include <poll.h>
 #include <string.h>
 
 #include "fake.h"
@@ -58,6 +59,80 @@ STORY(waiting, a_program_can_still_shorten_the_lease, LEASES) {
     mr_message_free(m);
 }
 
+/* ---- returns ---- */
+
+STORY(returns, all_waiting_messages_go_with_the_oldest, LEASES) {
+    mr_consumer *k = open_with_messages(f, client, 3);
+    mr_message *m = next(k);
+    FAKE_WAIT(f, mr_message_lease_ms(m) < LEASE_MS - WAIT_MS);
+    fake_deliver(f, &(struct fake_delivery){.first_offset = 3, .count = 1});
+    FAKE_WAIT(f, seen(f, MR_RELEASE, 1));
+    SCRIPT(f, cr_expect(seen(f, MR_RELEASE, 2) && seen(f, MR_RELEASE, 3)));
+    mr_message_free(m);
+}
+
+STORY(returns, a_message_on_its_way_does_not_overtake_them, LEASES, f->ignore_settles = 1) {
+    mr_consumer *k = open_with_messages(f, client, 2);
+    FAKE_WAIT(f, seen(f, MR_RELEASE, 0));
+    fake_deliver(f, &(struct fake_delivery){.first_offset = 2, .count = 1});
+    mr_message *m;
+    cr_expect_eq(mr_consumer_next(k, WAIT_MS, &m, NULL), MR_ETIMEOUT);
+    fake_disconnect(f); /* the release is sent again, and answered */
+    FAKE_WAIT(f, seen(f, MR_RELEASE, 2) && f->credit == 2);
+}
+
+/* The mailbox promises an order, and the first job lasts. */
+STORY(returns, a_slowed_worker_keeps_no_backlog, f->ack_timeout_us = LEASE_MS * USEC_MS) {
+    mr_consumer *k;
+    mr_consumer_options options = {sizeof options, .threads = 1};
+    cr_assert_eq(mr_consumer_open(client, "orders", &options, PATIENCE_MS, &k, NULL), MR_OK);
+    fake_deliver(f, &(struct fake_delivery){.count = 2});
+    mr_message *m = next(k);
+    FAKE_WAIT(f, seen(f, MR_RELEASE, 1));
+    SCRIPT(f, cr_expect(!seen(f, MR_RELEASE, 0)));
+    mr_message_free(m);
+}
+
+/* ---- a borrowed loop ---- */
+
+static void pass_ms(int ms) {
+    poll(NULL, 0, ms);
+}
+
+static mr_message *next_on_loop(mr_client *client, mr_consumer *k, int fd) {
+    mr_message *m;
+    while (mr_consumer_next(k, 0, &m, NULL) != MR_OK) {
+        mr_client_turn(client);
+        poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 1);
+    }
+    return m;
+}
+
+STORY(loop, a_lease_does_not_count_from_a_late_turn, f->ack_timeout_us = 60 * USEC_S, f->any_order = true) {
+    mr_consumer *k;
+    int fd;
+    cr_assert_eq(mr_consumer_open(client, "orders", NULL, PATIENCE_MS, &k, NULL), MR_OK);
+    cr_assert_eq(mr_client_borrow_loop(client, &fd, NULL), MR_OK);
+    fake_deliver(f, &(struct fake_delivery){.count = 1});
+    pass_ms(WAIT_MS); /* the loop does other work */
+    mr_message *m = next_on_loop(client, k, fd);
+    cr_expect_leq(mr_message_lease_ms(m), 60000 - WAIT_MS);
+    mr_message_free(m);
+}
+
+STORY(loop, the_next_job_is_renewed_before_it_holds_up_the_turns, LEASES) {
+    mr_consumer *k = open_with_messages(f, client, 2);
+    mr_message *m = next(k);
+    int fd;
+    cr_assert_eq(mr_client_borrow_loop(client, &fd, NULL), MR_OK);
+    pass_ms(LEASE_MS / 10); /* the job */
+    mr_ack(m);
+    mr_message_free(m);
+    mr_client_turn(client);
+    FAKE_WAIT(f,
+              seen(f, MR_EXTEND, 1) || seen(f, MR_RELEASE, 1)); /* released only after a stall of the test */
+}
+
 /* ---- closing ---- */
 
 static _Atomic int ack_result = -1;
@@ -68,11 +143,14 @@ static void ack_when_stored(void *message, const mr_receipt *receipt, const mr_e
     mr_message_free(message);
 }
 
+static mr_consumer *relaying;
+
 /* The gateway ignores the publish. */
 static mr_client *relay_one(struct fake *f) {
     SCRIPT(f, f->ignore_publishes = true);
     mr_client *client = fake_client(f, PATIENCE_MS);
-    mr_message *m = next(open_with_messages(f, client, 1));
+    relaying = open_with_messages(f, client, 1);
+    mr_message *m = next(relaying);
     mr_publication result = text("result");
     cr_assert_eq(mr_publish_async(client, "orders", &result, PATIENCE_MS, 0, ack_when_stored, m, NULL),
                  MR_OK);
@@ -94,6 +172,24 @@ GATEWAY_STORY(closing, the_callback_of_a_publish_can_ack) {
     FAKE_WAIT(f, drain_result == MR_OK);
     SCRIPT(f, cr_expect(ack_result == MR_OK && seen(f, MR_ACK, 0) && f->unsubscribes == 1));
     cr_expect_eq(mr_client_close(client, 0, NULL), MR_OK);
+}
+
+static void *close_relaying(void *result) {
+    *(int *)result = mr_consumer_close(relaying, PATIENCE_MS, NULL);
+    return NULL;
+}
+
+GATEWAY_STORY(closing, a_consumer_alone_also_waits_for_that_callback) {
+    mr_client *client = relay_one(f);
+    pthread_t closer;
+    int result = -1;
+    cr_assert_eq(pthread_create(&closer, NULL, close_relaying, &result), 0);
+    pass_ms(WAIT_MS); /* a close that does not wait would end meanwhile */
+    SCRIPT(f, f->ignore_publishes = false);
+    fake_refuse(f, 0, MR_EBUSY);
+    pthread_join(closer, NULL);
+    SCRIPT(f, cr_expect(result == MR_OK && ack_result == MR_OK && seen(f, MR_ACK, 0)));
+    cr_expect_eq(mr_client_close(client, PATIENCE_MS, NULL), MR_OK);
 }
 
 GATEWAY_STORY(closing, a_consumer_leaves_cleanly_although_a_publish_hangs) {

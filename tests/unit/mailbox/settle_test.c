@@ -36,6 +36,30 @@ STORY(settle, a_strict_ack_is_too_late_if_a_later_delivery_has_settled_the_messa
     EXPECT(w, "settled already\nsettled already\n");
 }
 
+static void check_lease(struct world *w, uint64_t offset, uint64_t epoch) {
+    world_clear_trace(w);
+    world_settle_with(w, 'A',
+                      (struct mailbox_settlement){
+                          .kind = SETTLE_EXTEND, .first_offset = offset, .count = 1, .epoch = epoch, .strict = true});
+}
+
+/* Every second message is settled with a later delivery, until the ledger forgets the first of these. */
+STORY(settle, a_check_is_too_late_if_a_later_delivery_may_be_forgotten, leased(600)) {
+    world_credit(w, 'A', 600);
+    for (uint64_t offset = 2; offset < 598; offset += 2) {
+        world_settle(w, 'A', SETTLE_NACK, offset, 1, 0);
+        world_settle(w, 'A', SETTLE_ACK, offset, 1, 1);
+        world_clear_trace(w);
+    }
+    world_ack(w, 'A', 599, 1);
+    check_lease(w, 2, w->epoch);
+    EXPECT(w, "settled too-late\n");
+    check_lease(w, 1, w->epoch);
+    EXPECT(w, "settled done\n");
+    check_lease(w, 599, w->epoch);
+    EXPECT(w, "settled already\n");
+}
+
 STORY(settle, a_nacked_message_is_delivered_again_after_the_commit, leased(3)) {
     world_credit(w, 'A', 10);
     w->manual_commit = true;
