@@ -39,7 +39,5 @@ void check_key_order(struct process *p, uint64_t partition, int subscription, ui
     if (offset < *latest)
         sim_violation(p->sim, "order", "p%d %s: %s sends offset %llu after %llu of the same key",
                       (int)partition, name, p->name, (unsigned long long)offset, (unsigned long long)*latest);
-    if (offset && offset == *latest)
-        sim_count(p->sim, RARE_key_repeated);
     *latest = offset;
 }

@@ -157,7 +157,6 @@
     X(merged_read)     /* a merged retained batch goes to a reader */                                        \
     X(merged_consumed) /* or to a subscription */                                                            \
     X(time_in_merged)  /* a reader starts within one */                                                      \
-    X(key_repeated)    /* a message of an ordered key is sent again */                                       \
     X(reader_overtaken)                                                                                      \
     X(reader_set_back) /* the log has lost messages that the reader had */                                   \
     X(ids_known)                                                                                             \
