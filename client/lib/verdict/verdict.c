@@ -237,9 +237,12 @@ static mr_verdict with_key_holder(const struct verdict_input *in, mr_verdict v) 
     if (!s->key_waiting)
         return v;
     v.summary = line(in, "%s%s", v.summary, verdict_key_holder(in->info, s));
-    if (v.advice[0])
-        v.advice = line(in, "%s. If that message cannot succeed, %s keeps it elsewhere, and its key goes on",
-                        v.advice, set_aside_command(in, s->key_partition, s->key_offset));
+    if (!v.advice[0])
+        return v;
+    const char *command = set_aside_command(in, s->key_partition, s->key_offset);
+    v.advice =
+        line(in, "%s. If message %u/%" PRIu64 " cannot succeed, %s keeps it elsewhere, and its key goes on",
+             v.advice, s->key_partition, s->key_offset, command);
     return v;
 }
 
