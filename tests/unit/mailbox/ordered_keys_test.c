@@ -293,9 +293,9 @@ STORY(ordered_keys, the_message_of_a_lost_consumer_comes_first_again, ORDERED())
 STORY(ordered_keys, an_isolated_last_attempt_keeps_its_key,
       ORDERED(.max_deliveries = 3, .isolate_retries = 10 * USEC_S)) {
     publish(w, "aba");
-    for (char name = 'A'; name < 'C'; name++) {
-        start(w, name);
-        world_detach(w, name, 0);
+    for (const char *name = "AB"; *name; name++) {
+        start(w, *name);
+        world_detach(w, *name, 0);
         world_wait(w, MAILBOX_LOST_GRACE_US);
     }
     GOT("A0 A1 B0 B1");
