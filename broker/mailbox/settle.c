@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "mailbox/annotate.h"
+#include "mailbox/drops.h"
 #include "mailbox/hung.h"
 
 struct settling { /* one item */
@@ -111,6 +112,14 @@ static bool is_check(const struct mailbox_settlement *item) {
     return item->kind == SETTLE_EXTEND && item->strict;
 }
 
+/* With durability none, the partition has begun empty since the delivery. */
+static bool were_lost(const struct settling *g) {
+    const struct dispatcher *d = g->q->dispatcher;
+    if (d->ledger->settings.durability != DURABILITY_NONE)
+        return false;
+    return g->item->epoch < mailbox_began_epoch(d->mailbox, g->q->name);
+}
+
 /* Whether another consumer may have settled the first message, although the ledger has no note of that. */
 static bool may_have_been_redelivered(const struct settling *g) {
     uint64_t at = g->item->first_offset;
@@ -131,8 +140,8 @@ static void settle_item(const struct settling *g) {
     bool any_token = MUTATED(old_token_taken);
     if (g->c)
         hung_settled(g->c, item);
-    if (is_check(item) && item->epoch < q->subscription->first_epoch)
-        return; /* the partition has lost its messages */
+    if (is_check(item) && were_lost(g))
+        return;
     if (at >= next || item->count == 0 || item->count > next - at || item->kind > SETTLE_RELEASE) {
         request_respond(&g->reply_to, SETTLE_TOO_LATE);
         return;

@@ -10,6 +10,7 @@
 /* consuming.c */
 void consumer_tick_by(mr_consumer *k, usec_t at); /* runs consumer_tick at `at` or earlier */
 
+usec_t consumers_idle_pause(const mr_client *c); /* the longest time between two turns; may be USEC_NEVER */
 /* The program handles the consumer's messages on a borrowed loop, which makes no turn during a job. */
 bool consumer_is_on_loop(const mr_consumer *k);
 

@@ -7,8 +7,8 @@
 #include "base/xalloc.h"
 #include "client/lib/consume/consume_private.h"
 
-enum { IDLE_TURNS_PER_LEASE = 32 };
-#define IDLE_TURN_USEC_MIN (20 * USEC_MS)
+enum { OWN_TURNS_PER_LEASE = 4, BORROWED_TURNS_PER_LEASE = 32 }; /* of an idle client */
+#define IDLE_PAUSE_USEC_MIN (20 * USEC_MS)
 
 /* This much of a close's timeout is kept for consumers to leave, in case a publish hangs. */
 #define LEAVING_USEC_MAX (1 * USEC_S)
@@ -36,14 +36,22 @@ bool consumer_is_on_loop(const mr_consumer *k) {
     return turns_are_borrowed(k->client) && !k->readable && !k->consume && k->role == ROLE_PROGRAM;
 }
 
-/* A borrowed loop may read a delivery late, so its lease counts from the previous turn. An idle loop must
- * therefore make turns too. */
+/* Only the previous turn shows how long a delivery may have waited in the socket, so an idle client makes
+ * turns too. On a borrowed loop, each lease counts from that turn. */
+usec_t consumers_idle_pause(const mr_client *c) {
+    const struct client_consuming *all = c->consuming;
+    if (!all->live || !all->shortest_ack_timeout || all->has_proxies)
+        return USEC_NEVER;
+    usec_t turns = turns_are_borrowed(c) ? BORROWED_TURNS_PER_LEASE : OWN_TURNS_PER_LEASE;
+    return MAX(all->shortest_ack_timeout / turns, IDLE_PAUSE_USEC_MIN);
+}
+
 void consumers_note_turn(mr_client *c, usec_t now) {
-    struct client_consuming *all = c->consuming;
     doubt_all_if_frozen(c, now);
-    all->turn_at = now;
-    if (all->live && all->shortest_ack_timeout && !all->has_proxies && turns_are_borrowed(c))
-        client_wake(c, now + MAX(all->shortest_ack_timeout / IDLE_TURNS_PER_LEASE, IDLE_TURN_USEC_MIN));
+    c->consuming->turn_at = now;
+    usec_t pause = consumers_idle_pause(c);
+    if (pause != USEC_NEVER)
+        client_wake(c, now + pause);
 }
 
 void consumer_on_timer(struct heap_node *timer, usec_t now) {

@@ -67,10 +67,13 @@ static bool heeds_suspicion(const mr_consumer *k) {
     return !(k->flags & MR_CONSUMER_PASSIVE);
 }
 
-/* The client's own thread has stood still for so long that the gateway may have given the client up. */
+/* The client's own thread has stood still for so long that the gateway may have given the client up, or that
+ * deliveries may have used up much of their leases in the socket. */
 static bool was_frozen(const mr_client *c, usec_t now) {
     usec_t standstill = now - c->consuming->turn_at;
-    return standstill > session_patience(c) / 2 && !turns_are_borrowed(c);
+    if (turns_are_borrowed(c))
+        return false;
+    return standstill > session_patience(c) / 2 || standstill / 2 > consumers_idle_pause(c);
 }
 
 void doubt_if_frozen(mr_consumer *k, usec_t now) {

@@ -66,10 +66,13 @@ class Relay:
             with contextlib.suppress(OSError):
                 one.shutdown(socket.SHUT_RDWR)
 
-    def cut(self, seconds):
+    def begin_cut(self):
         with self.lock:
             self.is_cut = True
             self._shut(*self.sockets)
+
+    def cut(self, seconds):
+        self.begin_cut()
         time.sleep(seconds)
         self.is_cut = False
 
