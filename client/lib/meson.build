@@ -12,7 +12,8 @@ mailroom_sources = files(
   'publish/reroute.c', 'publish/route.c', 'publish/router.c', 'publish/router_table.c', 'publish/sender.c',
   'publish/stalled.c', 'publish/traffic.c',
 
-  'consume/attributes.c', 'consume/consumer.c', 'consume/consuming.c', 'consume/credit.c', 'consume/delivery.c',
+  'consume/attributes.c', 'consume/closing.c',
+  'consume/consumer.c', 'consume/consuming.c', 'consume/credit.c', 'consume/delivery.c',
   'consume/doubt.c', 'consume/fetch.c', 'consume/lease.c', 'consume/notices.c', 'consume/readable.c', 'consume/reader.c',
   'consume/reply_consumer.c', 'consume/settle.c', 'consume/surplus.c', 'consume/temporary.c', 'consume/worker.c',
 

@@ -14,6 +14,7 @@ model_sources = files(
   'policy_table.c',
   'queue_age.c',
   'queue_arguments.c',
+  'argument_conversions.c',
   'annotations.c',
   'queue_names.c',
   'ranking.c',

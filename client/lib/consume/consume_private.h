@@ -19,6 +19,7 @@ bool consumer_is_on_loop(const mr_consumer *k);
 mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_options *o,
                           const uint8_t id[16]);
 int consumer_wait_open(mr_consumer *k, usec_t deadline, mr_error *error);
+void consumer_leave(mr_consumer *k); /* begins to close it */
 void consumer_abandon(mr_consumer *k);
 void consumer_send_credit(mr_consumer *k, uint32_t fetch);
 void consumer_dirty(mr_consumer *k);
