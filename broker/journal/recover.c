@@ -308,8 +308,17 @@ static void tidy(struct recover *r) {
     }
 }
 
-/* A seal makes the next start faster. A segment with bad records must have no valid seal, which would show
- * the next start a partition that this one could not mark as damaged. A seal that ends early is invalid. */
+/* Whether the scan has found the header of each record in the valid part of f. Bodies may be bad. */
+static bool has_all_headers(const struct recover_file *f) {
+    uint32_t at = SEGMENT_HEADER_BYTES;
+    for (size_t i = 0; i < f->scan.count && at < f->end && f->scan.items[i].what != SCAN_GAP; i++)
+        at = f->scan.items[i].end;
+    return at == f->end;
+}
+
+/* A seal makes the next start faster, and stands in for headers that go bad later. Only a segment without bad
+ * records gets a new seal. A segment with a bad header loses its seal, which would show the next start a
+ * partition that this one could not mark as damaged. A seal that ends early is invalid. */
 static void seal_head(struct recover *r) {
     struct recover_file *f = recover_find(r, r->proven.segment);
     struct encoder index = {0};
@@ -328,8 +337,10 @@ static void seal_head(struct recover *r) {
     uint8_t header[SEAL_HEADER_BYTES];
     seal_header_encode(header, seed, count, f->end, &index);
     struct iovec pieces[2] = {{header, sizeof header}, {index.data, index.size}};
-    bool deserves_seal = at == f->end;
-    if (deserves_seal != recover_is_sealed(r, f, f->end))
+    bool is_sealed = recover_is_sealed(r, f, f->end);
+    bool gets_seal = !is_sealed && at == f->end;
+    bool loses_seal = is_sealed && !has_all_headers(f);
+    if (gets_seal || loses_seal)
         store_seal(r->store, f->number, pieces, 2);
     encoder_free(&index);
 }

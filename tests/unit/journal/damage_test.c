@@ -395,3 +395,29 @@ STORY(damage, a_partition_that_bad_bytes_hide_does_not_return_as_whole_through_a
         rig_close(r);
     }
 }
+
+/* The first start scans the sealed file, because no flush of the next file proves a position there. */
+STORY(damage, a_bad_body_does_not_cost_the_last_segment_its_seal, rig_start()) {
+    struct journal_location first, last;
+    struct journal_partition p;
+    char name[32];
+    uint64_t count = 0;
+    do {
+        rig_entry(r, A, 1, ++count, 900);
+        rig_sync(r);
+        cr_assert(journal_describe(r->journal, A, 1, &first));
+        cr_assert(journal_describe(r->journal, A, count, &last));
+    } while (last.segment == first.segment);
+    rig_abandon(r);
+    store_name(first.segment, name);
+    mem_disk_flip_at(r->disk, &(struct rng){1}, name, first.offset + RECORD_HEADER_BYTES + 8);
+    cr_assert_eq(rig_open(r), ERR_OK);
+    cr_assert(r->recovered.damaged, "the start has not read the bad body");
+    rig_close(r);
+
+    mem_disk_flip_at(r->disk, &(struct rng){1}, name, first.offset + 8);
+    cr_assert_eq(rig_open(r), ERR_OK);
+    cr_assert(journal_get(r->journal, A, &p));
+    cr_expect(!p.damaged && !p.promise_lost, "no seal has replaced the bad header");
+    cr_expect_eq(p.last_index, count);
+}
