@@ -16,8 +16,8 @@ class Handlers(harness.Case):
     def test_seed_2(self):
         self.check(2)
 
-    def test_seed_25(self):
-        self.check(25)
+    def test_seed_27(self):
+        self.check(27)
 
     def test_seed_49(self):
         self.check(49)
