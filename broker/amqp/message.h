@@ -47,6 +47,7 @@ struct incoming {
     struct amqp_value subject;    /* likewise */
     struct amqp_cursor message_id; /* encoded; empty: none */
     char id[256];                 /* for publication.id */
+    char key[AMQP_TEXT_BYTES];    /* for publication.key, if the publisher gave a number */
     struct encoder head, texts;
 };
 

@@ -85,6 +85,7 @@ static void client_turn(void *ctx, struct loop *loop) {
         return;
     }
     usec_t now = loop_now(loop);
+    consumers_begin_turn(c, now);
     if (client_take_tick(c, now))
         client_tick(c, now);
     if (session_begin_turn(c))

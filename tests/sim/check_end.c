@@ -163,4 +163,5 @@ void checker_subscription_deleted(struct sim *s, uint64_t partition, int subscri
     l->histories_capacity[subscription] = 0;
     l->recreated[subscription] = false;
     memset(l->sent_below[subscription], 0, sizeof l->sent_below[subscription]);
+    memset(l->latest_left[subscription], 0, sizeof l->latest_left[subscription]);
 }

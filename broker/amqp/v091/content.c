@@ -70,13 +70,14 @@ static void read_headers(struct incoming *in, const amqp_table_t *headers, size_
         const amqp_table_entry_t *e = &headers->entries[i];
         if (!field_as_text(&e->value, buffer, &text) || bytes_equal(e->key, ROUTE_EXCHANGE_HEADER))
             continue;
-        bool key =
-            field_is_text(&e->value) && text.len <= MR_KEY_BYTES_MAX && bytes_equal(e->key, KEY_HEADER);
+        bool is_text = field_is_text(&e->value);
+        bool key = text.len <= (is_text ? MR_KEY_BYTES_MAX : sizeof in->key) && bytes_equal(e->key, KEY_HEADER);
         if (key) {
-            in->publication.key = text.bytes;
+            in->publication.key = is_text ? text.bytes : memcpy(in->key, text.bytes, text.len);
             in->publication.key_size = text.len;
         }
-        if ((!key || routed) && in->publication.headers_count < most)
+        bool is_only_key = key && is_text && !routed; /* programs may read a number as a header */
+        if (!is_only_key && in->publication.headers_count < most)
             incoming_header(in, e->key.bytes, e->key.len, text.bytes, text.len);
     }
 }

@@ -85,6 +85,7 @@ void client_consuming_free(mr_client *c);
 
 void consumer_on_timer(struct heap_node *timer, usec_t now);
 usec_t consumers_leave_by(usec_t deadline, usec_t now); /* when a close stops waiting for publishes */
+void consumers_begin_turn(mr_client *c, usec_t now);    /* in each turn, before its timers */
 void consumers_note_turn(mr_client *c, usec_t now);     /* in each turn, after its frames and timers */
 void consumers_pump_dirty(mr_client *c, usec_t now);
 usec_t consumers_acks_due(const mr_client *c, usec_t now); /* when gathered acks must go, or USEC_NEVER */

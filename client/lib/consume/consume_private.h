@@ -50,7 +50,6 @@ void leases_review(mr_consumer *k);                 /* runs have come back to th
 /* doubt.c */
 void doubt_begin(mr_consumer *k);
 void doubt_if_frozen(mr_consumer *k, usec_t now); /* on any thread, before a message is handed out */
-void doubt_all_if_frozen(mr_client *c, usec_t now);
 void doubt_watch(mr_consumer *k, usec_t now);
 void doubt_admit(mr_consumer *k, struct run *r); /* adds a new run to the queue, or holds it back */
 void doubt_ask(mr_consumer *k);
@@ -74,6 +73,9 @@ void consumer_update_fd(mr_consumer *k);
 /* surplus.c */
 /* Releases the waiting messages except the oldest `keep`, so that no later one overtakes them. */
 void surplus_return(mr_consumer *k, uint32_t keep);
+bool surplus_is_returning(const struct run *r);    /* its partition has unconfirmed returns */
+void surplus_note_return(struct settlement *item); /* for each new item with is_return */
+void surplus_note_confirmed(const struct settlement *item);
 void surplus_check(mr_consumer *k, usec_t now);
 void surplus_credit_changed(mr_consumer *k, uint32_t before);
 void surplus_resume(mr_consumer *k); /* the program wants a message and there is none */

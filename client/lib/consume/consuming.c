@@ -47,7 +47,6 @@ usec_t consumers_idle_pause(const mr_client *c) {
 }
 
 void consumers_note_turn(mr_client *c, usec_t now) {
-    doubt_all_if_frozen(c, now);
     c->consuming->turn_at = now;
     usec_t pause = consumers_idle_pause(c);
     if (pause != USEC_NEVER)

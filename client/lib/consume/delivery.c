@@ -99,7 +99,8 @@ static const char *delivery_error(const mr_consumer *k, const Mr__Delivery *m, c
 static bool overtakes(const mr_consumer *k, const struct run *r) {
     if (k->credit.pause != PAUSE_NONE && !k->fetch)
         return true;
-    return k->returning && !r->delivery_number;
+    bool is_fetched = k->fetch && k->any_order;
+    return surplus_is_returning(r) && !r->delivery_number && !is_fetched;
 }
 
 /* A delivery was on its way at a cancel, or its fetch has timed out. */

@@ -81,7 +81,7 @@ void doubt_if_frozen(mr_consumer *k, usec_t now) {
         doubt_begin(k);
 }
 
-void doubt_all_if_frozen(mr_client *c, usec_t now) {
+void consumers_begin_turn(mr_client *c, usec_t now) {
     if (!was_frozen(c, now))
         return;
     for (mr_consumer *k = c->consuming->consumers; k; k = k->hh.next) {

@@ -13,7 +13,9 @@
  * A proxy's consumer returns messages only when those that the proxy has taken use up the whole credit. It is
  * then PAUSED, and has no credit at its gateway. When the proxy asks for a message, the consumer is RESUMING.
  */
+#include "base/xalloc.h"
 #include "client/lib/consume/consume_private.h"
+#include "model/settings.h"
 
 #define ABOVE_CREDIT_USEC (100 * USEC_MS)
 #define RESUMING_USEC     (1 * USEC_S) /* at most: a partition without a leader must not stop the others */
@@ -36,26 +38,62 @@ static uint32_t room(const mr_consumer *k) {
     return k->credit.limit > working ? k->credit.limit - working : 0;
 }
 
-void surplus_return(mr_consumer *k, uint32_t keep) {
-    uint32_t queued = k->queued;
-    runs_release(k, keep);
-    bool only_fetches = k->flags & MR_CONSUMER_PASSIVE;
-    if (k->queued == queued || (only_fetches && k->any_order))
+bool surplus_is_returning(const struct run *r) {
+    const uint32_t *counts = r->consumer->returns.of_partition;
+    return counts && counts[r->partition % MAILBOX_PARTITIONS_MAX];
+}
+
+void surplus_note_return(struct settlement *item) {
+    mr_consumer *k = item->run->consumer;
+    item->keeps_order = k->credit.pause != PAUSE_NONE || surplus_is_returning(item->run);
+    if (!item->keeps_order)
         return;
-    k->returning = true;
-    if (k->credit.pause == PAUSE_NONE)
+    if (!k->returns.of_partition)
+        k->returns.of_partition = xcalloc(MAILBOX_PARTITIONS_MAX, sizeof *k->returns.of_partition);
+    k->returns.of_partition[item->run->partition % MAILBOX_PARTITIONS_MAX]++;
+    k->returns.awaited++;
+    item->pause_number = k->returns.pause_number;
+}
+
+void surplus_note_confirmed(const struct settlement *item) {
+    struct consumer_returns *returns = &item->run->consumer->returns;
+    if (!item->keeps_order)
+        return;
+    returns->of_partition[item->run->partition % MAILBOX_PARTITIONS_MAX]--;
+    returns->awaited -= item->pause_number == returns->pause_number;
+}
+
+void surplus_return(mr_consumer *k, uint32_t keep) {
+    bool only_fetches = k->flags & MR_CONSUMER_PASSIVE;
+    bool begins_pause = k->credit.pause == PAUSE_NONE && !(only_fetches && k->any_order);
+    uint32_t queued = k->queued;
+    if (begins_pause)
         k->credit.pause = PAUSE_RESUMING;
+    runs_release(k, keep);
+    if (k->queued == queued) {
+        if (begins_pause)
+            k->credit.pause = PAUSE_NONE;
+        return;
+    }
     k->credit.paused_at = clock_now();
     consumer_dirty(k);
     client_kick(k->client);
 }
 
+static void resume_when_due(mr_consumer *k, usec_t now) {
+    usec_t limit = k->credit.paused_at + RESUMING_USEC;
+    if (k->returns.awaited && now < limit) {
+        consumer_tick_by(k, limit);
+        return;
+    }
+    k->credit.pause = PAUSE_NONE;
+    k->returns.pause_number++;
+    k->returns.awaited = 0;
+}
+
 void surplus_check(mr_consumer *k, usec_t now) {
-    bool has_resumed = !k->settlements.returns || now >= k->credit.paused_at + RESUMING_USEC;
-    if (k->credit.pause == PAUSE_RESUMING && has_resumed)
-        k->credit.pause = PAUSE_NONE;
-    else if (k->credit.pause == PAUSE_RESUMING)
-        consumer_tick_by(k, k->credit.paused_at + RESUMING_USEC);
+    if (k->credit.pause == PAUSE_RESUMING)
+        resume_when_due(k, now);
     usec_t at = return_time(k);
     if (at == USEC_NEVER)
         return;

@@ -69,6 +69,16 @@ class LostConnection(harness.Case):
         harness.until(lambda: not self.subscription()['leased'], 'the end of the leases')
         self.assertEqual(self.begun_since(), self.the_rest())
 
+    def test_all_last_attempts_after_a_freeze(self):
+        self.do('mailbox create @ --ack-timeout 4s --max-deliveries 1')
+        self.start_worker()
+        self.publish(*range(3))
+        harness.until(self.begun, 'the first job')
+        harness.freeze(self.worker.process)
+        harness.until(lambda: not self.subscription()['leased'], 'the end of the leases')
+        self.worker.process.send_signal(signal.SIGCONT)
+        harness.until(lambda: self.begun() == [0, 1, 2], 'the other jobs')
+
     def test_all_that_a_restart_has_lost(self):
         self.cut_in_first_job('--durability none')
         self.cluster.nodes[0].kill()

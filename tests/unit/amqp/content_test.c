@@ -48,6 +48,17 @@ static const mr_header *header(const struct incoming *in, const char *name) {
     return NULL;
 }
 
+Test(content, a_number_in_group_id_is_the_key_and_stays_a_header) {
+    static const char properties[] = "\x20\0\0\0\0\x0e\x08group-idI\0\0\0\x12";
+    struct incoming in = {0};
+    init_amqp_pool(&pool, 4096);
+    cr_assert_null(parse(&in, "", "orders", properties, sizeof properties - 1));
+    cr_expect(in.publication.key_size == 2 && memcmp(in.publication.key, "18", 2) == 0);
+    cr_expect_not_null(header(&in, "group-id"));
+    incoming_free(&in);
+    empty_amqp_pool(&pool);
+}
+
 Test(content, properties_become_headers_and_are_restored_exactly) {
     struct incoming in = {0};
     init_amqp_pool(&pool, 4096);

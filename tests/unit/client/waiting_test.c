@@ -93,6 +93,32 @@ STORY(returns, a_slowed_worker_keeps_no_backlog, f->ack_timeout_us = LEASE_MS * 
     mr_message_free(m);
 }
 
+/* ---- a partition without a leader ---- */
+
+STORY(leaderless, its_ack_holds_up_no_other, f->partitions = 2, f->ordered_keys = true,
+      f->ignore_settles = 1) {
+    mr_consumer *k = open_with_messages(f, client, 100);
+    mr_message *m = next(k);
+    mr_ack(m);
+    mr_message_free(m);
+    FAKE_WAIT(f, seen(f, MR_ACK, 0));
+    m = next(k);
+    cr_expect_eq(mr_settle(m, MR_ACK, 0, PATIENCE_MS / 10, NULL), MR_OK);
+    mr_message_free(m);
+    fake_disconnect(f); /* the first ack is sent again, and answered */
+}
+
+STORY(leaderless, its_return_holds_up_no_other, LEASES, f->partitions = 2, f->ignore_settles = 1) {
+    mr_consumer *k = open_with_messages(f, client, 2);
+    FAKE_WAIT(f, seen(f, MR_RELEASE, 0));
+    FAKE_WAIT(f, f->credit == 2);
+    fake_deliver(f, &(struct fake_delivery){.partition = 1, .first_offset = 100, .count = 1});
+    mr_message *m = next(k);
+    cr_expect_eq(mr_message_offset(m), 100);
+    mr_message_free(m);
+    fake_disconnect(f);
+}
+
 /* ---- a borrowed loop ---- */
 
 static void pass_ms(int ms) {
