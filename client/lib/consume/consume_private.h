@@ -11,8 +11,6 @@
 void consumer_tick_by(mr_consumer *k, usec_t at); /* runs consumer_tick at `at` or earlier */
 
 usec_t consumers_idle_pause(const mr_client *c); /* the longest time between two turns; may be USEC_NEVER */
-/* The program handles the consumer's messages on a borrowed loop, which makes no turn during a job. */
-bool consumer_is_on_loop(const mr_consumer *k);
 
 /* consumer.c */
 /* With the lock. The caller has the handle: consumer_abandon and consumer_drop give it up. */
@@ -50,6 +48,7 @@ void leases_review(mr_consumer *k);                 /* runs have come back to th
 /* doubt.c */
 void doubt_begin(mr_consumer *k);
 void doubt_if_frozen(mr_consumer *k, usec_t now); /* on any thread, before a message is handed out */
+void doubt_note_settled(mr_consumer *k);          /* by the program */
 void doubt_watch(mr_consumer *k, usec_t now);
 void doubt_admit(mr_consumer *k, struct run *r); /* adds a new run to the queue, or holds it back */
 void doubt_ask(mr_consumer *k);

@@ -32,10 +32,6 @@ void consumer_tick_by(mr_consumer *k, usec_t at) {
         client_timer_advance(k->client, &k->timer, TIMER_OF_CONSUMER, at);
 }
 
-bool consumer_is_on_loop(const mr_consumer *k) {
-    return turns_are_borrowed(k->client) && !k->readable && !k->consume && k->role == ROLE_PROGRAM;
-}
-
 /* Only the previous turn shows how long a delivery may have waited in the socket, so an idle client makes
  * turns too. On a borrowed loop, each lease counts from that turn. */
 usec_t consumers_idle_pause(const mr_client *c) {

@@ -92,17 +92,18 @@ void consumers_begin_turn(mr_client *c, usec_t now) {
     }
 }
 
-/* One turn may not reach the end of a connection that has broken during a job. */
-static bool job_has_held_up_turns(const mr_consumer *k, usec_t now) {
-    usec_t turn_at = k->client->consuming->turn_at;
-    return consumer_is_on_loop(k) && k->leases.active_at >= turn_at && now - turn_at > GRACE_USEC;
+/* During a job on a borrowed loop, nothing watches the connection, and one turn may not find its end. */
+void doubt_note_settled(mr_consumer *k) {
+    bool had_no_turn = k->is_on_loop && k->leases.active_at >= k->client->consuming->turn_at;
+    if (had_no_turn && heeds_suspicion(k) && clock_now() - k->leases.active_at > GRACE_USEC)
+        k->doubt.follows_long_job = true;
 }
 
 void doubt_watch(mr_consumer *k, usec_t now) {
     if (now >= k->doubt.watch_at) {
         bool is_watched = k->queue && has_rivals(k) && heeds_suspicion(k) && session_is_open(k->client);
         k->doubt.watch_at = is_watched ? now + WATCH_USEC : 0;
-        if (is_watched && (job_has_held_up_turns(k, now) || session_seems_silent(k->client, now)))
+        if (is_watched && session_seems_silent(k->client, now))
             doubt_begin(k);
     }
     if (k->doubt.watch_at)
@@ -123,6 +124,9 @@ void doubt_admit(mr_consumer *k, struct run *r) {
 /* ---- the check ---- */
 
 void doubt_ask(mr_consumer *k) {
+    if (k->doubt.follows_long_job)
+        doubt_begin(k);
+    k->doubt.follows_long_job = false;
     if (!k->doubt.has_unasked)
         return;
     k->doubt.has_unasked = false;

@@ -41,7 +41,9 @@ static void look_at(mr_consumer *k, usec_t at) {
 
 void lease_delivered(struct run *r) {
     mr_consumer *k = r->consumer;
-    usec_t arrived = consumer_is_on_loop(k) ? k->client->consuming->turn_at : r->received;
+    bool may_be_read_late = turns_are_borrowed(k->client) && !k->readable && k->role == ROLE_PROGRAM;
+    r->ack_timeout = k->leases.timeout;
+    usec_t arrived = may_be_read_late ? k->client->consuming->turn_at : r->received;
     for (uint32_t i = 0; i < r->count; i++)
         r->messages[i].lease =
             (struct lease){.until = k->leases.timeout ? after(arrived, k->leases.timeout) : USEC_NEVER,
@@ -206,7 +208,7 @@ static usec_t renew_handed(mr_consumer *k, usec_t now) {
 
 void leases_renew_next(mr_consumer *k, usec_t now) {
     struct run *r = k->queue;
-    if (!r || !k->leases.timeout || k->leaving || !consumer_is_on_loop(k))
+    if (!r || !k->leases.timeout || k->leaving || !k->is_on_loop)
         return;
     struct lease *l = &r->messages[r->next_index].lease;
     usec_t enough = k->leases.timeout - k->leases.timeout / LOOP_WAIT_PART;
@@ -248,6 +250,12 @@ static void keep_waiting(mr_consumer *k, const struct run *oldest, usec_t alive_
     }
 }
 
+/* A raised ack timeout does not prolong the leases that have begun. */
+static usec_t return_time(const struct run *r) {
+    usec_t timeout = r->consumer->leases.timeout;
+    return r->received + (r->ack_timeout ? MIN(r->ack_timeout, timeout) : timeout) / 2;
+}
+
 /* Where the order matters, a program that takes nothing keeps its messages until it counts as stalled. */
 static bool returns_backlog(const mr_consumer *k, const struct run *oldest, usec_t alive_until, usec_t now) {
     if (k->any_order)
@@ -255,7 +263,7 @@ static bool returns_backlog(const mr_consumer *k, const struct run *oldest, usec
     if (k->readable || k->flags & MR_CONSUMER_PASSIVE || !knows_returns(k->client))
         return false;
     if (!k->credit.adapts) /* the program has asked for these messages, so they outlast one long job */
-        return k->leases.active_at >= oldest->received + k->leases.timeout / 2;
+        return k->leases.active_at >= return_time(oldest);
     return k->leases.active_at >= oldest->received || now < alive_until;
 }
 
@@ -289,7 +297,7 @@ void leases_renew_due(mr_consumer *k, usec_t now) {
     const struct run *oldest = oldest_leased(k);
     if (!oldest)
         return;
-    usec_t return_at = oldest->received + k->leases.timeout / 2;
+    usec_t return_at = return_time(oldest);
     if (now >= return_at && returns_backlog(k, oldest, alive_until, now)) {
         k->leases.has_returned = true;
         surplus_return(k, 0);

@@ -72,6 +72,7 @@ static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr
         *message = run_pop(k, clock_now());
         if (*message) {
             k->client->consuming->delivered++;
+            k->is_on_loop = !k->readable && turns_are_mine(k->client);
             return MR_OK;
         }
         if (++k->takers > 1)

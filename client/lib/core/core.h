@@ -110,6 +110,7 @@ usec_t backoff_next(mr_client *c, usec_t *backoff, usec_t least, usec_t most);
 /* True in a handler or a callback. Needs no lock. */
 bool client_in_turn(const mr_client *c);
 bool turns_are_borrowed(const mr_client *c); /* with the lock */
+bool turns_are_mine(const mr_client *c);     /* likewise: this thread runs the borrowed loop */
 /* True if the caller makes the turns of a borrowed loop. May release the lock for a moment. */
 bool client_runs_loop(mr_client *c);
 /* Before the thread starts. If a borrower's turn is overdue by `delay`, the client's thread makes turns until

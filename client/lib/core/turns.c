@@ -66,6 +66,10 @@ bool turns_are_borrowed(const mr_client *c) {
     return c->core->borrowed;
 }
 
+bool turns_are_mine(const mr_client *c) {
+    return c->core->borrowed && c->core->runner == thread_number();
+}
+
 void turns_stand_in_after(mr_client *c, usec_t delay) {
     c->core->overdue_after = delay;
 }

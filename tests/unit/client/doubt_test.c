@@ -122,6 +122,39 @@ STORY(doubt, a_gateway_that_answers_raises_none, LEASES) {
     SCRIPT(f, cr_expect(!seen(f, MR_RELEASE)));
 }
 
+/* ---- a borrowed loop ---- */
+
+enum { LONG_MS = 1200 };
+
+/* The program works for job_ms on the first message, and its loop then idles for idle_ms. */
+static mr_consumer *turn_after(struct fake *f, mr_client *client, int job_ms, int idle_ms) {
+    mr_consumer *k = open_with_messages(f, client);
+    mr_message *m;
+    int fd;
+    cr_assert_eq(mr_client_borrow_loop(client, &fd, NULL), MR_OK);
+    cr_assert_eq(mr_consumer_next(k, 0, &m, NULL), MR_OK);
+    poll(NULL, 0, job_ms);
+    mr_ack(m);
+    mr_message_free(m);
+    poll(NULL, 0, idle_ms);
+    mr_client_turn(client);
+    return k;
+}
+
+STORY(doubt, a_long_job_on_the_loop_raises_one, LEASES) {
+    mr_consumer *k = turn_after(f, client, LONG_MS, 0);
+    cr_expect(!is_readable(k, 0));
+    mr_client_return_loop(client);
+    expect_next(k, 1);
+}
+
+STORY(doubt, a_loop_that_only_turns_rarely_raises_none, LEASES) {
+    usec_t began = clock_now();
+    mr_consumer *k = turn_after(f, client, 0, LONG_MS);
+    bool test_has_stalled = clock_now() - began > (LONG_MS + 400) * USEC_MS;
+    cr_expect(is_readable(k, 0) || test_has_stalled);
+}
+
 /* ---- the notice about threads ---- */
 
 static void count_notice(void *count, int kind, const mr_error *detail) {

@@ -81,6 +81,19 @@ STORY(returns, a_message_on_its_way_does_not_overtake_them, LEASES, f->ignore_se
     FAKE_WAIT(f, seen(f, MR_RELEASE, 2) && f->credit == 2);
 }
 
+static void announce_ack_timeout(struct fake *f, void *unused) {
+    SEND(f->link, subscribed, .consumer = f->consumer, .ack_timeout_us = f->ack_timeout_us);
+}
+
+STORY(returns, a_raised_ack_timeout_does_not_delay_them, LEASES) {
+    mr_consumer *k = open_with_messages(f, client, 2);
+    mr_message *m = next(k);
+    SCRIPT(f, f->ack_timeout_us = 3600 * USEC_S);
+    fake_do(f, announce_ack_timeout, NULL);
+    FAKE_WAIT(f, seen(f, MR_RELEASE, 1));
+    mr_message_free(m);
+}
+
 /* The mailbox promises an order, and the first job lasts. */
 STORY(returns, a_slowed_worker_keeps_no_backlog, f->ack_timeout_us = LEASE_MS * USEC_MS) {
     mr_consumer *k;
@@ -148,9 +161,9 @@ STORY(loop, a_lease_does_not_count_from_a_late_turn, f->ack_timeout_us = 60 * US
 
 STORY(loop, the_next_job_is_renewed_before_it_holds_up_the_turns, LEASES) {
     mr_consumer *k = open_with_messages(f, client, 2);
-    mr_message *m = next(k);
     int fd;
     cr_assert_eq(mr_client_borrow_loop(client, &fd, NULL), MR_OK);
+    mr_message *m = next_on_loop(client, k, fd);
     pass_ms(LEASE_MS / 10); /* the job */
     mr_ack(m);
     mr_message_free(m);
