@@ -64,6 +64,8 @@ void credit_taken(mr_consumer *k, usec_t now); /* the program took a message */
 void credit_settled(mr_consumer *k);           /* the program settled a message */
 void credit_used_up(mr_consumer *k);           /* the program wants a message and there is none */
 void credit_check(mr_consumer *k, usec_t now); /* reduce it if the program has become slow */
+/* How many messages the program takes in `span` at its recent speed. At most half a second counts. */
+uint32_t credit_taken_within(const mr_consumer *k, usec_t span);
 
 /* readable.c */
 void consumer_notify(mr_consumer *k);

@@ -15,6 +15,7 @@
  * Above all, no thread waits for lack of credit: it covers the messages that the program has, and one for each
  * thread in mr_consumer_next.
  */
+#include "base/minmax.h"
 #include "client/lib/consume/consume_private.h"
 
 enum {
@@ -124,6 +125,7 @@ void credit_check(mr_consumer *k, usec_t now) {
     if (!k->queue)
         return;
     uint64_t taken = k->credit.taken - k->credit.taken_at_check;
+    k->credit.taken_lately = taken;
     uint64_t keep = taken + !k->threads;
     if (k->credit.adapts && k->queued > 2 * keep) {
         uint64_t spare = k->queued - keep;
@@ -134,6 +136,11 @@ void credit_check(mr_consumer *k, usec_t now) {
     k->credit.taken_at_check = k->credit.taken;
     k->credit.check_at = now + CREDIT_CHECK_USEC;
     consumer_tick_by(k, k->credit.check_at);
+}
+
+uint32_t credit_taken_within(const mr_consumer *k, usec_t span) {
+    uint64_t taken = k->credit.taken_lately * (uint64_t)MIN(span, CREDIT_CHECK_USEC) / CREDIT_CHECK_USEC;
+    return (uint32_t)MIN(taken, MR_CREDIT_MAX);
 }
 
 int mr_consumer_credit(mr_consumer *k, uint32_t credit, mr_error *error) {

@@ -76,16 +76,26 @@ static bool was_frozen(const mr_client *c, usec_t now) {
     return standstill > session_patience(c) / 2 || standstill / 2 > consumers_idle_pause(c);
 }
 
+/* The connection may have ended so long ago that others have the messages, and no turn has noticed that. */
+static bool has_missed_loss(const mr_client *c, usec_t now) {
+    return now - c->consuming->turn_at > GRACE_USEC && session_has_hung_up(c);
+}
+
 void doubt_if_frozen(mr_consumer *k, usec_t now) {
-    if (k->queue && was_frozen(k->client, now) && heeds_suspicion(k) && !client_in_turn(k->client))
+    const mr_client *c = k->client;
+    if (!k->queue)
+        return;
+    bool is_suspect = was_frozen(c, now) && heeds_suspicion(k) && !client_in_turn(c);
+    if (is_suspect || has_missed_loss(c, now))
         doubt_begin(k);
 }
 
 void consumers_begin_turn(mr_client *c, usec_t now) {
-    if (!was_frozen(c, now))
+    bool is_lost = c->consuming->live && has_missed_loss(c, now);
+    if (!is_lost && !was_frozen(c, now))
         return;
     for (mr_consumer *k = c->consuming->consumers; k; k = k->hh.next) {
-        if (k->state != CONSUMER_READY || !has_rivals(k) || !heeds_suspicion(k))
+        if (k->state != CONSUMER_READY || !has_rivals(k) || !(is_lost || heeds_suspicion(k)))
             continue;
         k->doubt.covers_arrivals = true;
         doubt_begin(k);

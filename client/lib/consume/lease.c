@@ -6,7 +6,7 @@
  *                grants only one ack timeout.
  *   waiting      if the order matters, and the program takes none.
  *
- * When a message has waited for half an ack timeout, all waiting messages are returned. So other consumers
+ * When a message has waited for half an ack timeout, the waiting messages are returned. So other consumers
  * get them, and a pause or a time to live reaches them.
  *
  * A job may last for a whole ack timeout, however long it has waited here or in a proxy's client.
@@ -18,6 +18,7 @@
 #include "client/lib/consume/consume_private.h"
 
 enum { RENEWALS_PER_LEASE = 3, EXTENSIONS_PER_LEASE = 4, PROGRESS_LOOKS_PER_LEASE = 16 };
+enum { SPARED_PART = 8 };     /* a return leaves the program work for at most this part of a lease */
 enum { LOOP_WAIT_PART = 16 }; /* a job on a borrowed loop may lose this part of its lease by waiting */
 
 #define NEGLIGIBLE_WAIT_USEC (50 * USEC_MS)
@@ -250,10 +251,30 @@ static void keep_waiting(mr_consumer *k, const struct run *oldest, usec_t alive_
     }
 }
 
+static const struct run *oldest_leased(const mr_consumer *k) {
+    const struct run *r = k->queue;
+    while (r && r->is_last_copy)
+        r = r->queue_next;
+    return r;
+}
+
 /* A raised ack timeout does not prolong the leases that have begun. */
 static usec_t return_time(const struct run *r) {
     usec_t timeout = r->consumer->leases.timeout;
-    return r->received + (r->ack_timeout ? MIN(r->ack_timeout, timeout) : timeout) / 2;
+    usec_t lease = r->ack_timeout ? MIN(r->ack_timeout, timeout) : timeout;
+    return r->received + lease / 2 + (r->is_spared ? lease / 4 : 0);
+}
+
+/* A busy program keeps the next few messages, so that it finds one until the others are delivered again. */
+static void return_backlog(mr_consumer *k, const struct run *oldest, usec_t now) {
+    usec_t span = k->leases.timeout / SPARED_PART;
+    bool is_busy = now - k->leases.active_at < span && !k->readable;
+    k->leases.has_returned = true;
+    surplus_return(k, is_busy && !oldest->is_spared ? 1 + credit_taken_within(k, span) : 0);
+    for (struct run *r = k->queue; r; r = r->queue_next)
+        r->is_spared = true;
+    if (oldest_leased(k))
+        look_at(k, return_time(oldest_leased(k)));
 }
 
 /* Where the order matters, a program that takes nothing keeps its messages until it counts as stalled. */
@@ -265,13 +286,6 @@ static bool returns_backlog(const mr_consumer *k, const struct run *oldest, usec
     if (!k->credit.adapts) /* the program has asked for these messages, so they outlast one long job */
         return k->leases.active_at >= return_time(oldest);
     return k->leases.active_at >= oldest->received || now < alive_until;
-}
-
-static const struct run *oldest_leased(const mr_consumer *k) {
-    const struct run *r = k->queue;
-    while (r && r->is_last_copy)
-        r = r->queue_next;
-    return r;
 }
 
 void leases_drop_ended(mr_consumer *k, usec_t now) {
@@ -299,8 +313,7 @@ void leases_renew_due(mr_consumer *k, usec_t now) {
         return;
     usec_t return_at = return_time(oldest);
     if (now >= return_at && returns_backlog(k, oldest, alive_until, now)) {
-        k->leases.has_returned = true;
-        surplus_return(k, 0);
+        return_backlog(k, oldest, now);
         return;
     }
     if (now < return_at)

@@ -15,6 +15,7 @@
  * a session whose gateway does not answer a ping or violates the protocol. With a heartbeat timeout, the link
  * watches both ends (wire/silence.h), and this file pings only while a reply is pending.
  */
+#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -390,8 +391,10 @@ static void send_hello(struct session *s, struct link *link) {
 
 static void on_opened(void *ctx, struct link *link) {
     struct session *s = ctx;
-    fork_closes_file(link_descriptor(link));
+    int descriptor = link_descriptor(link);
+    fork_closes_file(descriptor);
     client_lock(s->client);
+    s->descriptor = descriptor;
     if (s->client->sessions->connector.local == LOCAL_DIALLED) /* the gateway speaks first */
         s->client->sessions->connector.local = LOCAL_CONNECTED;
     else
@@ -552,6 +555,13 @@ bool session_seems_silent(mr_client *c, usec_t now) {
         s->probe_due = true;
     }
     return false;
+}
+
+bool session_has_hung_up(const mr_client *c) {
+    if (!session_is_open(c))
+        return false;
+    struct pollfd socket = {.fd = c->sessions->open->descriptor, .events = POLLRDHUP};
+    return poll(&socket, 1, 0) > 0;
 }
 
 usec_t session_patience(const mr_client *c) {

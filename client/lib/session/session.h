@@ -98,6 +98,9 @@ bool session_probe_gateway(mr_client *c);
 /* In a turn, with an open session. Asks a quiet gateway for a sign of life, and returns true if an earlier
  * call has got none. The session stays open. */
 bool session_seems_silent(mr_client *c, usec_t now);
+/* On any thread. The socket shows the end of the open session, even behind frames that no turn has read yet.
+ */
+bool session_has_hung_up(const mr_client *c);
 /* How long a gateway waits for a sign of life from this client. */
 usec_t session_patience(const mr_client *c);
 

@@ -41,6 +41,7 @@ enum session_state { SESSION_DIALING, SESSION_HELLO, SESSION_OPEN };
 struct session { /* one connection; there are two while the client moves to another gateway */
     mr_client *client;
     struct link *link;
+    int descriptor; /* of the link, for other threads; -1: not known */
     enum session_state state;
     usec_t since; /* when it was dialled, or opened */
     usec_t pinged;

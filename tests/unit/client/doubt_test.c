@@ -148,6 +148,18 @@ STORY(doubt, a_long_job_on_the_loop_raises_one, LEASES) {
     expect_next(k, 1);
 }
 
+STORY(doubt, a_loss_is_found_without_a_turn, LEASES) {
+    mr_consumer *k = open_with_messages(f, client);
+    mr_message *m;
+    int fd;
+    cr_assert_eq(mr_client_borrow_loop(client, &fd, NULL), MR_OK);
+    fake_disconnect(f);
+    poll(NULL, 0, LONG_MS);
+    cr_expect_eq(mr_consumer_next(k, 0, &m, NULL), MR_ETIMEOUT);
+    mr_client_return_loop(client);
+    expect_next(k, 0);
+}
+
 STORY(doubt, a_loop_that_only_turns_rarely_raises_none, LEASES) {
     usec_t began = clock_now();
     mr_consumer *k = turn_after(f, client, 0, LONG_MS);

@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "fake.h"
 
 enum { PATIENCE_MS = 30000, LEASE_MS = 3000, WAIT_MS = 200 };
@@ -79,6 +80,29 @@ STORY(returns, a_message_on_its_way_does_not_overtake_them, LEASES, f->ignore_se
     cr_expect_eq(mr_consumer_next(k, WAIT_MS, &m, NULL), MR_ETIMEOUT);
     fake_disconnect(f); /* the release is sent again, and answered */
     FAKE_WAIT(f, seen(f, MR_RELEASE, 2) && f->credit == 2);
+}
+
+STORY(returns, a_busy_program_keeps_the_next_ones, LEASES) {
+    enum { COUNT = 1000, JOB_MS = 10 };
+    mr_consumer *k = open_with_messages(f, client, COUNT);
+    cr_assert_eq(poll(&(struct pollfd){.fd = mr_consumer_fd(k), .events = POLLIN}, 1, PATIENCE_MS), 1);
+    usec_t longest_job = 0;
+    for (bool were_returned = false; !were_returned;) {
+        usec_t began = clock_now();
+        mr_message *m;
+        int code = mr_consumer_next(k, 0, &m, NULL);
+        if (code == MR_OK)
+            mr_ack(m);
+        mr_message_free(m);
+        poll(NULL, 0, JOB_MS);
+        longest_job = MAX(longest_job, clock_now() - began);
+        bool test_has_stalled = longest_job > 10 * JOB_MS * USEC_MS;
+        cr_assert(code == MR_OK || test_has_stalled);
+        SCRIPT(f, were_returned = seen(f, MR_RELEASE, COUNT - 1));
+    }
+    mr_message *m;
+    cr_expect(mr_consumer_next(k, 0, &m, NULL) == MR_OK || longest_job > 10 * JOB_MS * USEC_MS);
+    mr_message_free(m);
 }
 
 static void announce_ack_timeout(struct fake *f, void *unused) {
