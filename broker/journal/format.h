@@ -84,7 +84,8 @@
  * Seal: u32 SEAL_MAGIC, u32 count, u32 end, u32 bytes, u32 crc over these 16 bytes and the index,
  * seeded. The index follows: per record kind, type, flags, and the varints partition, epoch, index,
  * bytes; for a joined record, also the offset of its SHARED record. The records' own offsets follow from
- * the sizes. The seal only saves time: if it is bad, the segment is scanned.
+ * the sizes. The seal only saves time: if it is bad, the segment is scanned. A FLUSH with bytes stands for
+ * several records that are not needed any more (short_seal.h). Every release passes over it.
  *
  * To change any of this: bump FORMAT_VERSION, keep the old reader, add a fixture to
  * tests/unit/journal. A file with a higher version is refused and left unchanged.

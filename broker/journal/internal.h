@@ -7,6 +7,7 @@
 #include "journal/commit_thread.h"
 #include "journal/recover.h"
 #include "journal/sharing.h"
+#include "journal/short_seal.h"
 
 struct leaving { /* its REMOVED record is in the turn with this ticket */
     struct segment *segment;
@@ -66,6 +67,7 @@ struct journal {
     size_t covered; /* number of its partitions that are covered by synced checkpoints */
     size_t carried; /* number of its partitions that were checked for having no owner */
     struct carry *carry; /* a large checkpoint that is being repeated */
+    struct short_seal short_seal;
     struct leaving *leaving;
     size_t leaving_count, leaving_capacity;
     struct scrub *scrub; /* NULL: journal_scrub was never called */
@@ -83,6 +85,13 @@ void journal_say(const struct journal *j, enum log_level level, uint32_t segment
 static inline bool segment_needs_renewal(const struct segment *g) {
     return g->bad || g->nameless;
 }
+/* The unit of what reclaiming counts as much, so that tests with small steps reach the same paths. */
+static inline size_t reclaim_step(const struct journal *j) {
+    enum { STEP_MAX = 32768 };
+    return j->state.step < STEP_MAX ? j->state.step : STEP_MAX;
+}
+/* A slot of the log, or a staged one, that references this record; NULL: none. */
+struct slot *reclaim_slot_at(struct partition *p, uint64_t index, struct position at);
 void reclaim_forget_tails(struct journal *j);
 /* Whether to put a read off until a later call. cached: the result of store_prefetch. */
 bool reclaim_awaits_disk(struct journal *j, bool cached);

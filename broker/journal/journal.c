@@ -75,6 +75,7 @@ static void journal_free(struct journal *j) {
     free(j->leaving);
     scan_free(&j->copies);
     seal_close(&j->seal);
+    short_seal_end(&j->short_seal);
     reclaim_forget_tails(j);
     sharing_close(&j->sharing);
     carry_end(j);

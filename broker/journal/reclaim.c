@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "journal/holes.h"
 #include "journal/internal.h"
@@ -164,6 +165,51 @@ static bool is_renewable(const struct journal *j, const struct segment *g) {
     return segment_needs_renewal(g) && worth_copies_fit(j, g->held + g->checkpoints);
 }
 
+/* Which of the segments that are worth copying wait, because freeing them now would write too much. */
+enum thrift {
+    THRIFT_NONE,   /* the disk needs the space */
+    THRIFT_COPIES, /* those whose copies rest */
+    THRIFT_ALL     /* also those that need large checkpoints */
+};
+
+static uint64_t gain_of(const struct segment *g) {
+    return g->bytes - MIN(expected_space(g), (uint64_t)g->bytes);
+}
+
+/* One round of checkpoints frees all waiting segments, so these wait until together they pay for it. */
+static enum thrift choose_thrift(const struct journal *j, unsigned threshold) {
+    uint64_t gain = 0, resting_gain = 0, checkpoints = 0;
+    for (size_t i = 0; i < j->state.segments_count; i++) {
+        const struct segment *g = j->state.segments[i];
+        checkpoints += g->checkpoints;
+        if (g->number >= j->writer.proven.segment || !worth_copying(j, g, expected_space(g), threshold))
+            continue;
+        if (worth_copies_rest(j, g, expected_space(g)))
+            resting_gain += gain_of(g);
+        else
+            gain += gain_of(g);
+    }
+    if (!worth_can_wait(j, gain + resting_gain))
+        return THRIFT_NONE;
+    return checkpoints > worth_checkpoint_bytes(j, gain) ? THRIFT_ALL : THRIFT_COPIES;
+}
+
+static bool needs_large_checkpoints(const struct journal *j, const struct segment *g) {
+    uint64_t bytes = 0, most = worth_checkpoint_bytes(j, gain_of(g));
+    for (size_t i = 0; i < g->partitions_count && bytes <= most; i++)
+        if (covered(j, g->partitions[i], g) == COVER_NONE)
+            bytes += partition_find(&j->state, g->partitions[i])->checkpoint.bytes;
+    return bytes > most;
+}
+
+static bool is_put_off(const struct journal *j, const struct segment *g, enum thrift thrift) {
+    if (thrift == THRIFT_NONE)
+        return false;
+    if (worth_copies_rest(j, g, expected_space(g)))
+        return true;
+    return thrift == THRIFT_ALL && needs_large_checkpoints(j, g);
+}
+
 /* The segment that is being reclaimed; NULL: none is worth it. */
 static struct segment *victim(struct journal *j) {
     struct segment *chosen = j->victim ? segment_find(&j->state, j->victim) : NULL;
@@ -173,6 +219,7 @@ static struct segment *victim(struct journal *j) {
     struct segment *bad = NULL;
     unsigned threshold = worth_threshold(j);
     j->copies_into_reserve |= journal_full(j);
+    enum thrift thrift = choose_thrift(j, threshold);
     for (size_t i = 0; i + 1 < j->state.segments_count; i++) {
         struct segment *g = j->state.segments[i];
         if (g->number >= j->writer.proven.segment)
@@ -186,7 +233,7 @@ static struct segment *victim(struct journal *j) {
             continue;
         if (is_renewable(j, g) && (!bad || g->paused_until < bad->paused_until))
             bad = g;
-        if (!chosen && worth_copying(j, g, expected_space(g), threshold))
+        if (!chosen && worth_copying(j, g, expected_space(g), threshold) && !is_put_off(j, g, thrift))
             chosen = g;
     }
     if (!chosen && !j->leaving_count)
@@ -397,9 +444,7 @@ bool journal_reclaim_is_urgent(const struct journal *j) {
     return is_short && j->victim && !victim_awaits_reads(j);
 }
 
-enum journal_progress journal_reclaim(struct journal *j) {
-    if (j->folder_gone)
-        return JOURNAL_IDLE;
+static enum journal_progress free_step(struct journal *j) {
     /* other programs use the disk too: measure in every tenth call, and in every call while it is full */
     bool due = ++j->reclaims % RECLAIM_CALLS_PER_MEASUREMENT == 0 || journal_full(j);
     if (due)
@@ -432,4 +477,12 @@ enum journal_progress journal_reclaim(struct journal *j) {
         return worked ? JOURNAL_WORKED : JOURNAL_WAITS;
     remove_segment(j, g->number);
     return JOURNAL_WORKED;
+}
+
+enum journal_progress journal_reclaim(struct journal *j) {
+    if (j->folder_gone)
+        return JOURNAL_IDLE;
+    enum journal_progress freeing = free_step(j);
+    enum journal_progress sealing = store_failed(&j->store) ? JOURNAL_IDLE : short_seal_step(j);
+    return freeing == JOURNAL_IDLE ? sealing : freeing;
 }

@@ -40,14 +40,19 @@ static struct slot *slot_in(struct partition *p, enum holder holder, uint64_t in
     return is_at(slot, at) ? slot : NULL;
 }
 
+struct slot *reclaim_slot_at(struct partition *p, uint64_t index, struct position at) {
+    struct slot *slot = NULL;
+    for (enum holder holder = 0; !slot && holder < HOLDERS; holder++)
+        slot = slot_in(p, holder, index, at);
+    return slot;
+}
+
 /* NULL: nothing references this record, or it is a hole, which its log takes care of. */
 static struct slot *reference_to(struct journal *j, const struct segment *g, const struct scan_item *item) {
     struct position at = {g->number, item->offset};
     bool entry = item->what != SCAN_GAP && record_has_entry(item->record.kind);
     struct partition *p = entry ? partition_find(&j->state, item->record.partition) : NULL;
-    struct slot *slot = NULL;
-    for (enum holder holder = 0; p && !slot && holder < HOLDERS; holder++)
-        slot = slot_in(p, holder, item->record.index, at);
+    struct slot *slot = p ? reclaim_slot_at(p, item->record.index, at) : NULL;
     return slot && !slot_is_hole(slot) ? slot : NULL;
 }
 

@@ -18,7 +18,7 @@ static void replay_file(struct recover *r, const struct recover_file *f, const s
     uint32_t bytes = f->seal_at             ? f->seal_at
                      : f->size < UINT32_MAX ? (uint32_t)f->size
                                             : UINT32_MAX;
-    segment_add(r->writer->state, f->number, bytes, f->end);
+    segment_add(r->writer->state, f->number, bytes, f->end)->records = (uint32_t)s->count;
     enum file_action action = file_decide(f->place, f->state);
     if (action == FILE_LOST || action == FILE_ASIDE_LOST)
         replay_lost(&r->replay, UINT64_MAX);

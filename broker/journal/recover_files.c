@@ -5,6 +5,7 @@
 
 #include "base/crc.h"
 #include "base/minmax.h"
+#include "base/search.h"
 #include "base/xalloc.h"
 #include "journal/bad_blocks.h"
 #include "journal/patience.h"
@@ -13,10 +14,8 @@
 enum { IDENTITY_BYTES = 20 };
 
 struct recover_file *recover_find(const struct recover *r, uint32_t number) {
-    for (size_t i = 0; i < r->count; i++)
-        if (r->files[i]->number == number)
-            return r->files[i];
-    return NULL;
+    size_t at = LOWER_BOUND(i, 0, r->count, r->files[i]->number < number);
+    return at < r->count && r->files[at]->number == number ? r->files[at] : NULL;
 }
 
 static struct recover_file *file_add(struct recover *r, uint32_t number, uint64_t size) {

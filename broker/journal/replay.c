@@ -285,7 +285,7 @@ void replay_record(struct replay *r, const struct record *record, uint8_t what, 
     if (record_states(kind))
         segment_note(segment_find(r->state, now.segment), p);
     else
-        segment_find(r->state, now.segment)->has_copies = true;
+        segment_find(r->state, now.segment)->copies += record_space(record->bytes);
     if (kind == RECORD_PROMISE || kind == RECORD_ENTRY || kind == RECORD_DROP)
         partition_promise(p, record->epoch, record->flags & PROMISE_FLAG_CANDIDATE ? record->index : 0);
     if (!p->reset.segment)

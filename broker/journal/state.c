@@ -85,7 +85,7 @@ void segment_note(struct segment *g, struct partition *p) {
 
 void segment_note_death(struct state *s, uint32_t number, struct partition *p) {
     struct segment *g = segment_find(s, number);
-    if (!g->has_copies || p->noted_death == number)
+    if (!g->copies || p->noted_death == number)
         return;
     p->noted_death = number;
     for (size_t i = 0; i < g->partitions_count; i++)

@@ -72,6 +72,7 @@ struct partition {
     uint64_t damaged_from;
     uint32_t noted;   /* the last segment whose `partitions` contains this one */
     uint32_t noted_death; /* the last segment that segment_note_death has checked */
+    uint64_t listed_in; /* the last attempt at a short seal that has listed one of its entries */
     uint32_t holders; /* how many segments' `partitions` contain it */
     UT_hash_handle hh;
 };
@@ -90,6 +91,7 @@ struct segment {
     uint64_t held;        /* bytes of everything that is referenced */
     uint64_t checkpoints; /* space of the partitions' latest checkpoints; no slots reference them */
     uint32_t framing;     /* space of its header, FLUSH and SEGMENTS records; 0: written before the start */
+    uint32_t records;     /* in its seal, except those that a short seal has to keep without a reference */
     uint32_t refs;
     uint32_t live_refs;          /* those of `refs` that count in `live` */
     uint32_t holes;              /* those of `refs` that cannot be read */
@@ -97,7 +99,7 @@ struct segment {
     struct position wants_after; /* newer checkpoints than this are requested; 0: none */
     uint64_t live_when_wanted;   /* `live` when reclaiming last requested them */
     bool not_worthwhile;         /* they released too little, so `held` decides until more batches die */
-    bool has_copies;             /* MOVED or STAGED records */
+    uint64_t copies;             /* space of its MOVED and STAGED records */
     bool bad;                    /* the file has damage, so reclaiming renews it whatever it holds */
     bool nameless;               /* the same while the folder lacks the file */
     bool failed_look, scrubbed;  /* scrub.c: in the last look, and in this tour */

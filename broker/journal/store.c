@@ -485,10 +485,7 @@ int store_sync(struct store *s, uint32_t number) {
 }
 
 /* The seal can be written even if this fails. */
-static void fit_to_seal(struct store *s, struct store_file *f, const struct iovec *pieces, size_t count) {
-    uint64_t size = f->bytes;
-    for (size_t i = 0; i < count; i++)
-        size += pieces[i].iov_len;
+static void set_size(struct store *s, struct store_file *f, uint64_t size) {
     if (s->disk->resize)
         s->disk->resize(s->disk, f->file, size);
     s->files_bytes += size - f->size;
@@ -505,12 +502,19 @@ int store_seal(struct store *s, uint32_t number, const struct iovec *pieces, siz
     CHECK(f || error);
     if (!f)
         return 0;
-    fit_to_seal(s, f, pieces, count);
+    uint64_t size = f->bytes;
+    for (size_t i = 0; i < count; i++)
+        size += pieces[i].iov_len;
+    bool shrinks = size < f->size; /* an older seal stays whole until the new one is written */
+    if (!shrinks)
+        set_size(s, f, size);
     error = s->disk->write(s->disk, f->file, f->bytes, pieces, count);
+    if (shrinks)
+        set_size(s, f, size);
     if (!error)
         error = s->disk->sync(s->disk, f->file);
     if (lacks_space(error)) /* a hole would keep the file from being reused, and half a seal looks like damage */
-        fit_to_seal(s, f, NULL, 0);
+        set_size(s, f, f->bytes);
     f->seal = error ? STORE_UNSEALED : STORE_SEALED;
     file_release(s, f);
     /* a seal only makes the next start faster */

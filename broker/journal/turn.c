@@ -177,8 +177,17 @@ bool writer_fits(const struct writer *w, uint64_t space) {
     return head_has_space(w, space, has_open_chunk(w));
 }
 
+void writer_seal(struct writer *w, uint32_t segment, uint32_t count, uint32_t end, const struct encoder *index) {
+    struct journal_job *seal = job_chore(w->store, JOB_SEAL, segment);
+    seal->size = SEAL_HEADER_BYTES + index->size;
+    seal->data = xmalloc(seal->size);
+    seal_header_encode(seal->data, segment_seed(w->identity, segment), count, end, index);
+    memcpy(seal->data + SEAL_HEADER_BYTES, index->data, index->size);
+    w->turn->chores = journal_job_link(w->turn->chores, seal);
+}
+
 static void rotate(struct writer *w, uint64_t space) {
-    const struct segment *head = segment_head(w->state);
+    struct segment *head = segment_head(w->state);
     /* a new segment has room for its list and the record, whatever their size */
     uint64_t list = record_space(8 * w->state->segments_count);
     uint64_t need = SEGMENT_HEADER_BYTES + RECORD_HEADER_BYTES + list + space;
@@ -186,12 +195,8 @@ static void rotate(struct writer *w, uint64_t space) {
     uint64_t bytes = need > usual ? (need + 4095) / 4096 * 4096 : usual;
     CHECK(bytes <= JOURNAL_SEGMENT_BYTES_MAX && head->number < UINT32_MAX);
 
-    struct journal_job *seal = job_chore(w->store, JOB_SEAL, head->number);
-    seal->size = SEAL_HEADER_BYTES + w->index.size;
-    seal->data = xmalloc(seal->size);
-    seal_header_encode(seal->data, w->seed, w->index_count, head->end, &w->index);
-    memcpy(seal->data + SEAL_HEADER_BYTES, w->index.data, w->index.size);
-    w->turn->chores = journal_job_link(w->turn->chores, seal);
+    writer_seal(w, head->number, w->index_count, head->end, &w->index);
+    head->records = w->index_count;
 
     writer_begin(w, head->number + 1, (uint32_t)bytes, ORIGIN_ROTATION);
     writer_list(w);

@@ -105,6 +105,8 @@ void writer_prepare_sharing(struct writer *w, uint64_t space);
 void writer_rotate(struct writer *w);
 /* If the turn is empty, add a chunk with only a FLUSH record. */
 void writer_touch(struct writer *w);
+/* Writes the seal once the open turn is synced. That turn must not stay empty. */
+void writer_seal(struct writer *w, uint32_t segment, uint32_t count, uint32_t end, const struct encoder *index);
 /* Number the flushes and prepare the job. The caller owns the turn; w->turn is NULL afterwards. */
 struct turn *writer_close_turn(struct writer *w);
 /* The body of a record that is not completed yet; no reference. NULL: none. */

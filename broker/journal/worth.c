@@ -5,6 +5,8 @@
 
 enum {
     AMPLE_PER_DEAD_BYTE = 8,
+    WRITTEN_PER_RECOPIED_BYTE = 32,
+    TRIFLE_STEPS = 2, /* bytes of checkpoints or copies that nothing waits for, by reclaim_step */
     CHECKPOINTS_PERCENT = 50 /* the least threshold for a segment without entries */
 };
 
@@ -70,4 +72,19 @@ bool worth_copying(const struct journal *j, const struct segment *g, uint64_t ne
         return worth_copies_fit(j, needed);
     bool is_short = threshold > WORTH_ROOMY_PERCENT;
     return is_short && needed * 100 / whole_space(g) < threshold && needed <= spare_space(j);
+}
+
+bool worth_can_wait(const struct journal *j, uint64_t bytes) {
+    uint64_t room = beyond(journal_space(j), STORE_TIGHT_RESERVES * journal_reserve(j)) / j->journals;
+    return !j->compacting && !journal_full(j) && bytes < room / AMPLE_PER_DEAD_BYTE;
+}
+
+bool worth_copies_rest(const struct journal *j, const struct segment *g, uint64_t needed) {
+    uint64_t again = MIN(needed, g->copies);
+    uint64_t written = (uint64_t)(segment_head(&j->state)->number - g->number) * g->bytes;
+    return again > TRIFLE_STEPS * reclaim_step(j) && written < WRITTEN_PER_RECOPIED_BYTE * again;
+}
+
+uint64_t worth_checkpoint_bytes(const struct journal *j, uint64_t freed) {
+    return MAX(freed / WORTH_CHECKPOINTS, (uint64_t)(TRIFLE_STEPS * reclaim_step(j)));
 }

@@ -11,7 +11,8 @@
 enum {
     WORTH_ROOMY_PERCENT = 25,
     WORTH_COMPACTING_PERCENT = 75, /* see journal_set_compacting */
-    WORTH_FULL_PERCENT = 95
+    WORTH_FULL_PERCENT = 95,
+    WORTH_CHECKPOINTS = 16 /* a checkpoint is worth writing for so many times its size */
 };
 
 /* Visits every segment. */
@@ -25,5 +26,13 @@ uint64_t worth_held_space(const struct segment *g);
 bool worth_copying(const struct journal *j, const struct segment *g, uint64_t needed, unsigned threshold);
 /* Whether such copies leave space for the records that remove a segment. */
 bool worth_copies_fit(const struct journal *j, uint64_t bytes);
+
+/* Whether the disk has so much room that these bytes need not be freed yet. */
+bool worth_can_wait(const struct journal *j, uint64_t bytes);
+/* Whether too little was written since the segment got its copies. Each new segment would otherwise take over
+ * the same old batches, and pass them on when the rest of it has died. */
+bool worth_copies_rest(const struct journal *j, const struct segment *g, uint64_t needed);
+/* The size of checkpoints that freeing these bytes pays for. */
+uint64_t worth_checkpoint_bytes(const struct journal *j, uint64_t freed);
 
 #endif

@@ -15,7 +15,7 @@ struct position journal_put(struct journal *j, struct partition *p, struct recor
     if (record_states(r->kind))
         segment_note(segment_head(&j->state), p);
     else
-        segment_head(&j->state)->has_copies = true;
+        segment_head(&j->state)->copies += record_space(r->bytes);
     return at;
 }
 
