@@ -41,6 +41,7 @@ static conditions_t of_copy(const struct control *c, member_t member, uint64_t p
     found |= when(wait && wait->lacks_bytes, CONDITION_COPY_NO_DISK);
     found |= when(wait && !wait->lacks_bytes, CONDITION_COPY_NO_MEMORY);
     found |= when(fault->stopped, CONDITION_COPY_STOPPED);
+    found |= when(fault->reads, CONDITION_COPY_READS);
     found |= when(watch && control_crashed_on(c, watch, member), CONDITION_COPY_CRASHED);
     return found;
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Replicas that are damaged, have holes or have crashed, as their shards report them to every controller. The
- * last report of a shard that is down still counts. Pure; one thread.
+ * Replicas that are damaged, have holes, have crashed or still read their log, as their shards report them to
+ * every controller. The last report of a shard that is down still counts. Pure; one thread.
  */
 #ifndef MAILROOM_CLUSTER_FAULTS_H
 #define MAILROOM_CLUSTER_FAULTS_H
@@ -12,7 +12,7 @@
 /* See LogHealth and Unreadable in proto/. */
 struct copy_fault {
     uint64_t partition;
-    bool damaged, has_holes, holes_last, stands, stopped;
+    bool damaged, has_holes, holes_last, stands, stopped, reads;
     uint32_t crashes;
     uint64_t declined_epoch, messages, first_offset, last_offset, scheduled;
 };

@@ -44,6 +44,7 @@ enum duty {
     X(COPY_NO_DISK,   AVOID,  YES,    YES,    NO,     YES,    YES,    YES) /* waits for disk space */ \
     X(COPY_NO_MEMORY, AVOID,  YES,    YES,    NO,     YES,    YES,    NO)  /* waits for memory */ \
     X(COPY_STOPPED,   AVOID,  YES,    YES,    NO,     NO,     YES,    NO)  /* after crashes */ \
+    X(COPY_READS,     AVOID,  YES,    YES,    YES,    NO,     YES,    YES) /* its log, after a start */ \
     X(COPY_CRASHED,   LAST,   NO,     YES,    YES,    YES,    YES,    YES) /* only this node, recently */
 /* clang-format on */
 

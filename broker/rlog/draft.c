@@ -126,6 +126,7 @@ static bool checkpoint(struct rlog *l, uint64_t lowest_base) {
     if (base < lowest_base || !replica_counts(l->replica))
         return false;
     l->dead = l->dead_shared_bytes = 0;
+    restart_checkpointed(l);
     begin(l, 0, base);
     l->draft->urgent = urgent;
     checkpoint_step(l, l->draft);

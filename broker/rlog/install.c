@@ -158,6 +158,7 @@ void install_restore(struct rlog *l, const struct replica_effect *e) {
     CHECK(l->machine->restore(l->owner, &state));
     l->checkpoint_bytes = state.size;
     l->checkpoint_base = l->applied = e->install.base_index;
+    restart_checkpointed(l);
     install_forget(l);
 }
 

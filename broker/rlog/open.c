@@ -78,6 +78,7 @@ static struct entry *read_log(struct rlog *l, struct journal_partition *jp, cons
         bool may_name_voters = o->config_in_log && (at.type == ENTRY_CONFIG || !at.type);
         if (may_name_voters && rlog_read_entry(l, index, e) != ERR_OK)
             break;
+        restart_found(l, &at);
         ++*count;
     }
     jp->damaged |= jp->base_index + *count < last;

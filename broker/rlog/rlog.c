@@ -145,6 +145,7 @@ static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now
     case REPLICA_APPLY:
         l->machine->apply(l->owner, &e->entry, now);
         l->applied = e->entry.index;
+        restart_applied(l, e->entry.body);
         return;
     case REPLICA_FETCH:
         rlog_fetch(l, e->fetch.from, e->fetch.to, e->fetch.reader, now);
@@ -204,7 +205,7 @@ void rlog_pump(struct rlog *l, usec_t now) {
     /* A purge needs few entries, and dead batches take memory until the next checkpoint. */
     bool many_died = l->dead > entries && l->dead * DEAD_BATCH_WORTH_BYTES > l->checkpoint_bytes;
     many_died |= has_many_dead_copies(l);
-    bool due = l->kept.prev || many_died || l->applied >= l->checkpoint_base + entries ||
+    bool due = l->kept.prev || many_died || l->restart.is_heavy || l->applied >= l->checkpoint_base + entries ||
                (l->checkpoint_due && l->applied >= l->checkpoint_due);
     if (due && !rlog_busy(l) && !keep_log(l)) {
         if (l->applied >= l->checkpoint_due)
@@ -368,6 +369,7 @@ bool rlogs_reclaim(struct rlogs *s) {
     s->reclaim_until = began + RLOG_SLICE_US;
     journal_set_compacting(s->journal, s->waiting_count > 0);
     review_kept(s);
+    restart_review(s);
     rlog_working_on(s, NULL);
     for (int i = 0; i < RLOG_RECLAIM_STEPS && progress == JOURNAL_WORKED && may_reclaim(s); i++) {
         progress = journal_reclaim(s->journal);

@@ -32,6 +32,7 @@ enum {
     /* A large checkpoint is due after one entry for so many of its bytes, so its cost per entry is constant.
      */
     RLOG_CHECKPOINT_BYTES_PER_ENTRY = 256,
+    RLOG_REVIEW_WEIGHT = 64 << 20,  /* see restart.c */
     RLOG_LONG_STEP_BYTES = 1048576, /* of a checkpoint */
     RLOG_SLICE_US = 10000,          /* of processor time */
     RLOG_RECLAIM_SLICE_US = 2000,
@@ -90,6 +91,15 @@ struct kept_log {
     struct rlog *prev, *next;
 };
 
+/* The entries that a start would read, and those that this start has yet to read (restart.c). */
+struct log_restart {
+    uint64_t weight; /* applied since the last checkpoint began */
+    bool is_heavy;   /* a checkpoint is due for that */
+    uint64_t found_weight;
+    uint64_t read_to; /* the end of this round; 0: the reading is over */
+    uint64_t round_entries;
+};
+
 /* A snapshot that has no room on the disk (room.c). */
 struct room_wait {
     uint64_t lacks_bytes; /* for this one and all others that wait on the node; 0: none waits */
@@ -127,6 +137,7 @@ struct rlog {
     uint64_t checkpoint_unflushed; /* base of a checkpoint written in this turn; 0: none */
     bool unflushed;                /* it wrote something in this turn */
     struct kept_log kept;
+    struct log_restart restart;
     struct holes *holes;     /* NULL: none is known */
     struct log_survey survey;
     uint64_t lost_to;        /* the last entry that was applied as ENTRY_LOST */
@@ -162,6 +173,7 @@ struct rlogs {
     /* The processor time of this turn so far, by which work on many logs is sliced. NULL: no slices. */
     usec_t (*spent)(void *host);
     uint64_t kept_memory_max; /* for dead batches that are kept for peers; 0: memory is not scarce */
+    uint64_t review_weight;   /* 0: RLOG_REVIEW_WEIGHT */
     /* Whether the peer takes listed snapshots. NULL: none does. */
     bool (*takes_lists)(void *host, member_t peer);
     /* Asks a member for an entry; rlog_hole_answered follows. NULL: members cannot be asked. */
@@ -176,6 +188,7 @@ struct rlogs {
     struct rlog *keeping;
     size_t keeping_count;
     uint64_t kept_bytes;
+    uint64_t unreviewed_weight;
     uint64_t written, synced; /* tickets that the journal has completed */
     usec_t reclaim_until;     /* by `spent` */
     bool reclaim_unfinished;
@@ -247,6 +260,13 @@ void rlog_batch_dead(struct rlog *l, uint64_t index);
 /* From time to time: free space in the journal. False: the journal is at rest. */
 bool rlogs_reclaim(struct rlogs *s);
 
+/* ---- restart.c ---- */
+
+/* The log is still applying what it has found at its start, so it could not serve at once. Never true again
+ * after that, nor while the log waits for an entry that no member can supply. */
+bool rlog_reads(const struct rlog *l);
+bool rlog_reads_long(const struct rlog *l); /* and it has found more than a moment's work */
+
 /* ---- room.c, install.c ---- */
 
 /* The disk space that is missing to copy so many bytes; 0: they fit. */
@@ -297,6 +317,10 @@ enum err rlog_read_entry(struct rlog *l, uint64_t index, struct entry *out);
 bool keep_log(struct rlog *l); /* a checkpoint is wanted. True: postpone it */
 void keep_count(struct rlog *l, const struct entry *entry);
 void keep_end(struct rlog *l);
+void restart_found(struct rlog *l, const struct journal_location *entry);
+void restart_applied(struct rlog *l, const struct body *body);
+void restart_review(struct rlogs *s);
+void restart_checkpointed(struct rlog *l);
 void draft_snapshot(struct rlog *l, member_t peer, usec_t now);
 void draft_pump(struct rlog *l, usec_t now);
 uint64_t

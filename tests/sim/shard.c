@@ -178,8 +178,10 @@ bool disk_open(struct shard_process *shard, struct err_detail *detail) {
     struct process *p = child_process(shard->child);
     (void)detail;
     shard_open(&shard->shard, p->journal, p->self, p->starts, process_boot(p));
-    if (is_stepped())
+    if (is_stepped()) {
         rlogs_set_step(&shard->shard.logs, 1 + p->sim->seed % STEP_BATCHES_MAX);
+        shard->shard.logs.review_weight = p->sim->segment_bytes;
+    }
     if (!is_twin(p))
         clocks_shard_opened(p, shard->shard.clock.steady.offset);
     p->reclaimed = p->shared_writes = p->shared_moves = 0;

@@ -24,6 +24,7 @@ static struct copy_fault fault_read(const Mr__InventoryLog *log) {
     f.has_holes = health->holes > 0;
     f.holes_last = health->holes_last;
     f.stands = health->stands;
+    f.reads = health->reads;
     f.crashes = health->crashes;
     f.stopped = health->stopped;
     f.declined_epoch = health->declined_epoch;

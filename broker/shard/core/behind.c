@@ -22,7 +22,7 @@ static bool lags(const struct hosted_partition *h) {
     const struct replica *r = h->partition->replica;
     if (replica_damaged(r))
         return h->record.current.count > 1; /* nothing repairs an only replica */
-    return !replica_current(r) || !replica_counts(r) || intake_waits(h);
+    return !replica_current(r) || !replica_counts(r) || intake_waits(h) || rlog_reads(h->partition->log);
 }
 
 bool behind_check(struct hosted_partition *h, usec_t now) {

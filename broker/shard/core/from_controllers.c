@@ -449,10 +449,18 @@ static void on_records(struct shard_link *l, struct hosted_partition *none, cons
     s->records_complete = true;
 }
 
-/* A replica that waits for room may do so for long, and its node serves clients meanwhile. */
+/* A replica that waits for room may do so for long, and its node serves clients meanwhile. A standby's copy
+ * applies only up to its safe mark. */
+static bool catches_up(const struct hosted_partition *h) {
+    if (!h->partition || intake_waits(h))
+        return false;
+    bool is_voter = replica_set_has(&h->record.current, h->shard->self);
+    return !replica_current(h->partition->replica) || (is_voter && rlog_reads(h->partition->log));
+}
+
 bool shard_caught_up(const struct shard *s) {
     for (const struct hosted_partition *h = s->partitions; h; h = h->hh.next)
-        if (h->partition && !replica_current(h->partition->replica) && !intake_waits(h))
+        if (catches_up(h))
             return false;
     return s->records_complete;
 }

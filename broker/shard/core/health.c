@@ -11,7 +11,7 @@
 #include "model/status/states.h"
 
 enum { FAULTS_MAX = 32768, LISTED_HOLES_MAX = 16384 };
-enum { IS_DAMAGED = 1, HAS_HOLES = 2, HOLES_LAST = 4, STANDS = 8, DECLINES_TO_LEAD = 16 };
+enum { IS_DAMAGED = 1, HAS_HOLES = 2, HOLES_LAST = 4, STANDS = 8, DECLINES_TO_LEAD = 16, READS = 32 };
 
 struct described_log {
     Mr__InventoryLog log;
@@ -46,6 +46,8 @@ static unsigned faults_of(const struct hosted_partition *h) {
     bool may_wait = h->settings.durability == DURABILITY_WRITTEN && h->behind.counts;
     if (may_wait && h->record.leader == h->shard->self && !replica_leading(r))
         faults |= DECLINES_TO_LEAD;
+    if (rlog_reads_long(h->partition->log) && replica_set_has(&h->record.current, h->shard->self))
+        faults |= READS;
     if (!hole_after(h, 0))
         return faults;
     if (!rlog_holes_last(h->partition->log))
@@ -93,6 +95,7 @@ static void describe(struct shard *s, uint64_t partition, struct described_log *
     out->health = *NEW(log_health, .leads = shard_leader(s, partition) != NULL,
                        .holes_last = (faults & HOLES_LAST) != 0, .stands = (faults & STANDS) != 0,
                        .declined_epoch = faults & DECLINES_TO_LEAD ? h->record.epoch : 0);
+    out->health.reads = (faults & READS) != 0;
     if ((jp.damaged && jp.damaged_from <= jp.base_index) || (h && failed_to_open(h)))
         out->health.lost_to = jp.base_index;
     for (uint64_t index = 0; (index = journal_hole_from(s->journal, partition, index + 1));)

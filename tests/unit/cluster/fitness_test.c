@@ -22,7 +22,8 @@ enum {
 static const struct {
     conditions_t barred, avoided, last;
 } expected[DUTIES] = {[FIT_TO_LEAD] = {.barred = ABSENT | IS(LEAVING),
-                                       .avoided = TROUBLED | IS(FULL) | IDLE_COPY | IS(COPY_FLAWED),
+                                       .avoided = TROUBLED | IS(FULL) | IDLE_COPY | IS(COPY_FLAWED) |
+                                                  IS(COPY_READS),
                                        .last = IS(COPY_CRASHED)},
                       [FIT_TO_STAY] = {.barred = IS(LEAVING) | IS(COPY_CRASHED)},
                       [FIT_TO_RECEIVE] = {.barred = IS(NODE_DOWN) | IS(NODE_SUSPECT) | IS(NODE_DRAINED),
@@ -30,7 +31,7 @@ static const struct {
                                           .last = IS(FULL)},
                       [FIT_TO_COMMIT] = {.barred = ABSENT | NO_WRITES | IDLE_COPY},
                       [FIT_TO_COVER] = {.barred = ABSENT | NO_WRITES | IS(NODE_WAITS) | IS(NODE_BEHIND) |
-                                                  IS(COPY_FLAWED) | IS(COPY_STOPPED)},
+                                                  IS(COPY_FLAWED) | IS(COPY_STOPPED) | IS(COPY_READS)},
                       [FIT_TO_RELIEVE] = {.barred = IS(DOWN) | NO_WRITES | IS(NODE_DOWN) | IS(NODE_DRAINED)},
                       [FIT_TO_REMAIN] = {.barred = IS(DOWN) | IS(COPY_NO_MEMORY) | IS(COPY_STOPPED)}};
 
@@ -181,6 +182,8 @@ STORY(fitness, a_copy_has_faults, three_replicas()) {
     expect_conditions(s, 0, IS(COPY_FLAWED));
     set_fault(s, (struct copy_fault){.stopped = true});
     expect_conditions(s, IS(ANY_STOPPED), IS(COPY_STOPPED));
+    set_fault(s, (struct copy_fault){.reads = true});
+    expect_conditions(s, 0, IS(COPY_READS));
 }
 
 STORY(fitness, a_copy_reports_damage_and_crashes, three_replicas()) {
@@ -232,4 +235,32 @@ STORY(fitness, a_drain_moves_no_leader_to_a_shard_that_is_about_to_stop, three_r
     for (int i = 0; i < 2000; i++)
         reports(s, CONTROL_LEAVING, 0);
     cr_expect_eq(s->oracle[1].leader_of[2], shard_of(3, 0));
+}
+
+STORY(fitness, a_move_avoids_a_copy_that_reads, three_replicas()) {
+    set_fault(s, (struct copy_fault){.reads = true});
+    cr_expect_eq(successor(s), shard_of(3, 0));
+}
+
+STORY(fitness, a_failover_avoids_a_copy_that_reads_but_needs_its_vote, three_replicas()) {
+    set_fault(s, (struct copy_fault){.reads = true});
+    kill_node(s, 1, true);
+    world_run(s->world, MS(100));
+    cr_expect_eq(record(s, 1)->leader, shard_of(3, 0));
+}
+
+STORY(fitness, a_copy_that_reads_leads_if_there_is_no_other, three_replicas()) {
+    set_fault(s, (struct copy_fault){.reads = true});
+    kill_node(s, 3, true);
+    cr_expect_eq(successor(s), shard_of(2, 0));
+}
+
+STORY(fitness, a_drain_moves_no_leader_to_a_copy_until_it_has_read, three_replicas()) {
+    set_fault(s, (struct copy_fault){.reads = true});
+    drain(s, 1);
+    world_run(s->world, 5 * USEC_S);
+    cr_expect_neq(record(s, 1)->leader, shard_of(2, 0));
+    set_fault(s, (struct copy_fault){0});
+    world_run(s->world, 10 * USEC_S);
+    cr_expect_not(metadata_node_holds(s->m, metadata_node(s->m, 1)));
 }

@@ -7,3 +7,5 @@ test('shard_slow_disk', executable('shard_slow_disk_test', 'slow_disk_test.c',
   include_directories: root, dependencies: [shard_core, dep_criterion]), suite: 'unit', timeout: 60)
 test('shard_drop_events', executable('shard_drop_events_test', 'drop_events_test.c',
   include_directories: root, dependencies: [shard_core, dep_criterion]), suite: 'unit', timeout: 60)
+test('shard_restart', executable('shard_restart_test', 'restart_test.c',
+  include_directories: root, dependencies: [journal_rig, shard_core, dep_criterion]), suite: 'unit', timeout: 60)
