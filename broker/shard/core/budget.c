@@ -19,6 +19,7 @@ enum {
     DISK_BUSY_BYTES_MAX = 32 << 20,
     REPORT_STEPS = 64,       /* siblings know the use to this part of the limit */
     DEAD_BATCH_BYTES = 256,  /* if memory is short: a checkpoint is worth so many bytes for each dead batch */
+    CLEAR_DEAD_BYTES = 64,   /* the same while memory still has clear room */
     COPY_REPORT_PART = 16,   /* siblings know the room of copies to this part */
     CLEAR_PERCENT = 90,      /* of a limit: memory has clear room below this, */
     CLEAR_KEPT_PERCENT = 94, /* and keeps it up to this */
@@ -83,13 +84,15 @@ void budget_relieve(struct shard *s) {
     if (!b->limit || !(caches || backlog) || shard_now(s) < b->relieve_at)
         return;
     b->relieve_at = shard_now(s) + RELIEVE_US;
+    bool is_clear = b->clear_memory && b->clear_history && !s->shares.report.shortages.count;
+    uint64_t dead_bytes = is_clear ? CLEAR_DEAD_BYTES : DEAD_BATCH_BYTES;
     for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
         struct rlog *log = h->partition ? h->partition->log : NULL;
         if (log && caches && !h->active && h->memory.cache_bytes) {
             replica_shrink_cache(log->replica, 0);
             budget_count(h);
         }
-        if (log && backlog && log->dead * DEAD_BATCH_BYTES > log->checkpoint_bytes) {
+        if (log && backlog && log->dead * dead_bytes > log->checkpoint_bytes) {
             log->checkpoint_due = log->applied;
             shard_touch(h);
         }
