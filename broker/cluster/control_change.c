@@ -104,7 +104,7 @@ static void op_for_step(struct control *c, struct op *op, const struct placement
 static bool move_for_step(struct control *c, struct watch *w, member_t to, const struct placement_step *s,
                           usec_t now, struct control_effects *fx) {
     if (fault_of(&c->usage, to, w->partition)->reads) { /* publishers would wait for that */
-        w->cool_until = now + CONTROL_PLAN_US;          /* so that the plan turns to other partitions */
+        w->cool_until = now + c->options.cool;          /* so that the plan turns to other partitions */
         return false;
     }
     bool started = move_start(c, w, to, reason_of(s), now, fx);

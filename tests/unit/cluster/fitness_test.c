@@ -21,19 +21,19 @@ enum {
 
 static const struct {
     conditions_t barred, avoided, last;
-} expected[DUTIES] = {[FIT_TO_LEAD] = {.barred = ABSENT | IS(LEAVING),
-                                       .avoided = TROUBLED | IS(FULL) | IDLE_COPY | IS(COPY_FLAWED) |
-                                                  IS(COPY_READS),
-                                       .last = IS(COPY_CRASHED)},
-                      [FIT_TO_STAY] = {.barred = IS(LEAVING) | IS(COPY_CRASHED)},
-                      [FIT_TO_RECEIVE] = {.barred = IS(NODE_DOWN) | IS(NODE_SUSPECT) | IS(NODE_DRAINED),
-                                          .avoided = TROUBLED,
-                                          .last = IS(FULL)},
-                      [FIT_TO_COMMIT] = {.barred = ABSENT | NO_WRITES | IDLE_COPY},
-                      [FIT_TO_COVER] = {.barred = ABSENT | NO_WRITES | IS(NODE_WAITS) | IS(NODE_BEHIND) |
-                                                  IS(COPY_FLAWED) | IS(COPY_STOPPED) | IS(COPY_READS)},
-                      [FIT_TO_RELIEVE] = {.barred = IS(DOWN) | NO_WRITES | IS(NODE_DOWN) | IS(NODE_DRAINED)},
-                      [FIT_TO_REMAIN] = {.barred = IS(DOWN) | IS(COPY_NO_MEMORY) | IS(COPY_STOPPED)}};
+} expected[DUTIES] = {
+    [FIT_TO_LEAD] = {.barred = ABSENT | IS(LEAVING),
+                     .avoided = TROUBLED | IS(FULL) | IDLE_COPY | IS(COPY_FLAWED) | IS(COPY_READS),
+                     .last = IS(COPY_CRASHED)},
+    [FIT_TO_STAY] = {.barred = IS(LEAVING) | IS(COPY_CRASHED)},
+    [FIT_TO_RECEIVE] = {.barred = IS(NODE_DOWN) | IS(NODE_SUSPECT) | IS(NODE_DRAINED),
+                        .avoided = TROUBLED,
+                        .last = IS(FULL)},
+    [FIT_TO_COMMIT] = {.barred = ABSENT | NO_WRITES | IDLE_COPY},
+    [FIT_TO_COVER] = {.barred = ABSENT | NO_WRITES | IS(NODE_WAITS) | IS(NODE_BEHIND) | IS(COPY_FLAWED) |
+                                IS(COPY_STOPPED) | IS(COPY_READS)},
+    [FIT_TO_RELIEVE] = {.barred = IS(DOWN) | NO_WRITES | IS(NODE_DOWN) | IS(NODE_DRAINED)},
+    [FIT_TO_REMAIN] = {.barred = IS(DOWN) | IS(COPY_NO_MEMORY) | IS(COPY_STOPPED)}};
 
 static const char *const names[] = {
 #define X(name, ...) #name,
@@ -263,4 +263,21 @@ STORY(fitness, a_drain_moves_no_leader_to_a_copy_until_it_has_read, three_replic
     set_fault(s, (struct copy_fault){0});
     world_run(s->world, 10 * USEC_S);
     cr_expect_not(metadata_node_holds(s->m, metadata_node(s->m, 1)));
+}
+
+STORY(fitness, leaders_return_to_a_node_as_its_copies_have_read, story_new(3, 4)) {
+    enum { PARTITIONS = 12 };
+    create_many(s, PARTITIONS);
+    kill_node(s, 2, true);
+    world_run(s->world, USEC_S);
+    start_node(s, 2);
+    for (size_t reading = PARTITIONS, done = 0; done <= 4; done += 2, reading -= 2) {
+        struct copy_fault *faults = xcalloc(reading, sizeof *faults);
+        for (size_t i = 0; i < reading; i++)
+            faults[i] = (struct copy_fault){.partition = i + 1, .reads = true};
+        faults_set(control_usage(s->control), shard_of(2, 0), faults, reading);
+        world_run(s->world, 20 * USEC_S);
+        cr_expect(leaders_on(s, 2) <= done && (leaders_on(s, 2) || !done), "%u of %zu", leaders_on(s, 2),
+                  done);
+    }
 }

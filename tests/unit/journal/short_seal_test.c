@@ -93,7 +93,7 @@ Test(short_seal, is_made_for_the_segments_of_an_earlier_start) {
 Test(short_seal, keeps_the_log_of_a_partition_without_a_newer_checkpoint) {
     rig_entry(rig, OTHER, 1, 1, 10);
     rig_entry(rig, OTHER, 1, 2, 10);
-    rig_entry(rig, OTHER, 1, 3, 10);
+    rig_entry(rig, OTHER, 5, 3, 10); /* also a promise */
     journal_write_truncate(rig->journal, OTHER, 2);
     rig_entry(rig, OTHER, 2, 3, 20);
     fill_and_merge();
@@ -101,6 +101,9 @@ Test(short_seal, keeps_the_log_of_a_partition_without_a_newer_checkpoint) {
     cr_expect_lt(records_of_a_start(), 4 * GROUPS);
     expect_large_batches(rig);
     cr_expect(rig_has(rig, OTHER, 1, 2, 10) && rig_has(rig, OTHER, 2, 3, 20));
+    struct journal_partition other;
+    cr_assert(journal_get(rig->journal, OTHER, &other));
+    cr_expect_eq(other.promise, 5);
 }
 
 Test(short_seal, lets_the_segment_be_copied_later) {
