@@ -285,6 +285,7 @@ void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx) {
     merging_free(d);
     readers_free(d);
     expiry_free(d);
+    edge_free(d);
     ranges_free(&d->weighing.reading);
     ids_free(&d->proposed_ids);
     heap_free(&d->timers);
@@ -332,8 +333,8 @@ void mailbox_surroundings(struct mailbox *m, struct mailbox_pressure pressure, u
         return;
     for (size_t i = 0; pressure.memory_full != d->pressure.memory_full && i < d->queues_count; i++)
         d->work = d->queues[i]->dirty = true;
-    d->work |= (d->scheduler || d->merging.count || d->merging.due.total || d->merging.has_skipped) &&
-               memcmp(&pressure, &d->pressure, sizeof pressure) != 0;
+    if (memcmp(&pressure, &d->pressure, sizeof pressure) != 0)
+        d->work |= d->scheduler || merging_has_more(d);
     d->pressure = pressure;
     clock_follow_wall(d, wall_offset);
     d->exchanges = exchanges;
@@ -348,6 +349,7 @@ void mailbox_read(struct mailbox *m, uint64_t index, struct body *body, usec_t n
     dead_letters_read(d, index, body);
     weighing_read(d, index, body);
     merging_read(d, index, body);
+    edge_read(d, index, body);
     withheld_read(d, index, body);
 }
 

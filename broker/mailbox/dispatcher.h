@@ -17,6 +17,8 @@
 #include "base/heap.h"
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "mailbox/edge.h"
+#include "mailbox/expiry.h"
 #include "mailbox/hung_state.h"
 #include "mailbox/isolation.h"
 #include "mailbox/key_state.h"
@@ -353,6 +355,7 @@ struct dispatcher {
     struct heap_node schedule_timer, ids_timer;
     struct weighing weighing;
     struct merging merging;
+    struct edge edge;
     struct purging purge;
     bool ranking_waits; /* with priorities, a new leader returns one piece for each committed RETURN entry */
     struct letters letters;
@@ -620,6 +623,8 @@ struct amount limits_queue_amount(const struct queue *q);
 uint64_t limits_uncounted_bytes(const struct dispatcher *d);
 /* By how much `has` and the scheduled messages exceed the limits of these settings. */
 struct amount limits_excess(const struct dispatcher *d, const struct mailbox_settings *s, struct amount has);
+/* How many messages of the batch must go to free this amount. The result may be above their number. */
+uint64_t limits_to_drop(const struct batches *all, const struct stored_batch *b, struct amount wanted);
 bool limits_publishers_wait(const struct dispatcher *d);
 uint32_t limits_steps_to_dead_end(const struct dispatcher *d); /* 0: dead letters can leave */
 bool limits_full(const struct dispatcher *d); /* no room for one more small message */
@@ -644,21 +649,6 @@ bool weighing_is_due(const struct dispatcher *d);
 void weighing_arm(struct dispatcher *d);
 void weighing_turn(struct dispatcher *d);
 void weighing_read(struct dispatcher *d, uint64_t index, const struct body *body);
-
-/* expiry.c */
-/* Whether the first of these messages of b has expired. Cuts r to those for which the same holds. */
-bool expiry_reached(const struct queue *q, const struct stored_batch *b, struct range *r);
-/* The log time at which a message expires; 0: never. */
-int64_t expiry_time(const struct ledger *l, const struct stored_batch *b, uint64_t offset);
-void expiry_hurry(struct queue *q);   /* ordered dispatch has stopped at an expired message */
-void expiry_offered(struct queue *q); /* after a dispatch: a ttl of zero ends */
-void expiry_stored(struct dispatcher *d, uint64_t first, uint64_t end);
-void expiry_returned(struct dispatcher *d, uint64_t first, uint64_t end);
-void expiry_restart(struct dispatcher *d); /* looks at all messages again */
-void expiry_arm(struct dispatcher *d);
-void on_ttl(struct dispatcher *d);
-size_t expiry_memory(const struct dispatcher *d);
-void expiry_free(struct dispatcher *d);
 
 /* dead_letters.c */
 /* Proposes dead letters; or drops the messages if there is no target for them. */

@@ -31,27 +31,29 @@ static bool never(const struct dispatcher *d) {
     return in_order(d) && !d->ledger->settings.ttl;
 }
 
-/* When a message expires; *end as for batch_trait. *zero: and as soon as it was offered to the consumers. */
-static int64_t expiry_of(const struct ledger *l, const struct stored_batch *b, uint64_t offset, uint64_t *end,
-                         bool *zero) {
+/* When a message with this stamp expires; *end as for batch_trait. *zero: and as soon as it was offered to the
+ * consumers. A message's own ttl counts from the stamp of its batch, also after a merge. */
+static int64_t expiry_of(const struct ledger *l, const struct stored_batch *b, int64_t stamp, uint64_t offset,
+                         uint64_t *end, bool *zero) {
     int64_t ttl = batch_ttl(&l->batches, b, offset, end);
     *zero = ttl == ATTRIBUTE_TTL_ZERO || l->settings.ttl_zero;
-    if (ttl <= 0 || (l->settings.ttl && l->settings.ttl < ttl))
-        ttl = l->settings.ttl;
-    return ttl ? time_after(b->stamp, ttl) : INT64_MAX;
+    int64_t own = ttl > 0 ? time_after(b->stamp, ttl) : INT64_MAX;
+    int64_t by_mailbox = l->settings.ttl ? time_after(stamp, l->settings.ttl) : INT64_MAX;
+    return MIN(own, by_mailbox);
 }
 
 int64_t expiry_time(const struct ledger *l, const struct stored_batch *b, uint64_t offset) {
     uint64_t end = offset + 1;
     bool zero;
-    int64_t at = expiry_of(l, b, offset, &end, &zero);
+    int64_t at = expiry_of(l, b, batch_stamp_near(&l->batches, b, offset), offset, &end, &zero);
     return at == INT64_MAX ? 0 : at;
 }
 
 static int64_t expiry_in(const struct queue *q, const struct stored_batch *b, uint64_t offset,
                          uint64_t *end) {
     bool zero;
-    int64_t at = expiry_of(q->dispatcher->ledger, b, offset, end, &zero);
+    int64_t stamp = edge_stamp(q->dispatcher, b, offset, end);
+    int64_t at = expiry_of(q->dispatcher->ledger, b, stamp, offset, end, &zero);
     return zero && offset < q->offered ? INT64_MIN : at;
 }
 
@@ -136,7 +138,7 @@ void expiry_stored(struct dispatcher *d, uint64_t first, uint64_t end) {
     int64_t next = INT64_MAX;
     bool zero;
     for (uint64_t at = first, stop = end; at < end; at = stop, stop = end) {
-        int64_t expiry = expiry_of(d->ledger, b, at, &stop, &zero);
+        int64_t expiry = expiry_of(d->ledger, b, b->stamp, at, &stop, &zero);
         next = MIN(expiry, next);
         d->ttl_zero_below = zero ? end : d->ttl_zero_below;
     }
@@ -158,6 +160,11 @@ void expiry_returned(struct dispatcher *d, uint64_t first, uint64_t end) {
     expiry_arm(d);
 }
 
+void expiry_revisit(struct dispatcher *d, const struct stored_batch *b, usec_t after) {
+    watch_new(d, b->base, batch_end(b), false, log_time(d) + after);
+    expiry_arm(d);
+}
+
 void expiry_restart(struct dispatcher *d) {
     expiry_free(d);
     if (!never(d) && d->ledger->messages)
@@ -172,8 +179,9 @@ static int64_t visit(struct dispatcher *d, struct watch *w) {
     if (!b || b->base >= w->end || never(d))
         return next;
     w->first = MAX(b->base, w->first);
-    if (in_order(d) && time_after(b->stamp, d->ledger->settings.ttl) > log_time(d))
-        return time_after(b->stamp, d->ledger->settings.ttl);
+    int64_t earliest = time_after(batch_stamp_near(&d->ledger->batches, b, b->base), d->ledger->settings.ttl);
+    if (in_order(d) && earliest > log_time(d))
+        return earliest;
     if (w->end - w->first > WATCH_MESSAGES) {
         struct watch *rest = watch_new(d, w->first + WATCH_MESSAGES, w->end, w->once, w->node.key);
         d->last_watch = d->last_watch == w ? rest : d->last_watch;
@@ -189,6 +197,7 @@ static int64_t visit(struct dispatcher *d, struct watch *w) {
 
 void on_ttl(struct dispatcher *d) {
     struct heap_node *n;
+    edge_follow(d);
     /* While recovering, consumers may hold messages that they have not claimed yet. */
     while (!recovering(d) && (n = heap_first(&d->watches)) && n->key <= log_time(d)) {
         struct watch *w = OWNER_OF(n, struct watch, node);
@@ -208,7 +217,7 @@ void on_ttl(struct dispatcher *d) {
 }
 
 size_t expiry_memory(const struct dispatcher *d) {
-    return d->watches.count * (sizeof(struct watch) + ALLOCATION_BYTES);
+    return d->watches.count * (sizeof(struct watch) + ALLOCATION_BYTES) + edge_memory(d);
 }
 
 void expiry_free(struct dispatcher *d) {

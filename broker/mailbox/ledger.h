@@ -28,11 +28,21 @@ struct stored_batch {
     bool merged : 1;     /* see ledger_merged.c */
     uint64_t base;       /* first offset */
     int64_t stamp;       /* merged: of its last part */
-    uint64_t count : 17, bytes : STORED_BYTES_BITS;
+    uint64_t count : 17;
+    uint64_t bytes : STORED_BYTES_BITS; /* merged while waiting: the sum of its sources, which is above its size */
     uint64_t unsettled : 17; /* messages that some subscription has not settled */
     bool dead : 1;           /* no longer needed; until batches_sweep */
 };
 _Static_assert(sizeof(struct stored_batch) == 32, "a backlog of single messages has one for each");
+
+/* What the ledger keeps of the sources of a batch that was merged while its messages waited in a queue. Any other
+ * batch counts as its own single source. */
+struct batch_sources {
+    bool waited;
+    uint32_t count;
+    uint32_t span_us;    /* from the first message's time to the last one's */
+    uint32_t body_bytes; /* if limits count bodies: the sum of their sizes; else 0 */
+};
 
 /* Stored in checkpoints: never renumber. */
 enum trait {
@@ -56,7 +66,8 @@ struct batch_extra {       /* what only some mailboxes need of a batch */
 };
 
 struct batch_sizes {
-    uint32_t value : STORED_BYTES_BITS; /* the size of every body; with `each`, a place in sizes.lists */
+    /* The size of every body. With `each`, a place in sizes.lists. Without `known`, the sum of the sizes, or 0. */
+    uint32_t value : STORED_BYTES_BITS;
     bool known : 1, each : 1;
     bool saved : 1; /* checkpoints have the sizes, as TRAIT_SIZE */
 };
@@ -81,7 +92,7 @@ struct batches { /* ascending by batch_place, base and stamp */
         struct ranges died;  /* those of them whose batch was alive at the checkpoint's base */
         struct ledger_writer *writer;
     } owed;
-    struct ranges merged; /* log indexes of the live merged batches. a: first offset; b: batch_place */
+    struct ranges merged; /* live merged batches by log index. a: first offset; b: batch_place; c: batch_sources */
     size_t dead;
     size_t with_ttl;     /* batches with messages that have their own */
     size_t traits_bytes; /* in batch_extra.many and sizes.lists */
@@ -197,7 +208,8 @@ struct ledger {
     struct dead_letter *dead_letters, *dead_letters_by_intent;
     size_t annotated_bytes; /* of all subscriptions, with their overhead */
     /* sums over the batches */
-    uint64_t messages, bytes; /* unsettled in some subscription; bytes of batches with such messages */
+    uint64_t messages, bytes; /* unsettled in some subscription; batch_counted_bytes of these */
+    uint64_t needed_bytes;    /* of the batches with such messages */
     uint64_t stored_bytes;    /* of all batches */
     uint64_t stored_messages; /* the same, settled or not */
 };
@@ -265,6 +277,7 @@ struct producer *ledger_producer(const struct ledger *l, const struct producer_i
 bool ledger_by_key(const struct ledger *l);
 /* Messages of [first, end) that some subscription has not settled. */
 uint64_t ledger_unsettled(const struct ledger *l, uint64_t first, uint64_t end);
+uint64_t ledger_retained_bytes(const struct ledger *l); /* of the batches that only retention keeps */
 
 uint64_t subscription_published(const struct ledger *l, const struct subscription *s); /* since its start */
 uint64_t subscription_settled(const struct subscription *s);                           /* since its start */
@@ -305,7 +318,7 @@ static inline struct stored_batch *batches_item(const struct batches *b, size_t 
 size_t batches_position(const struct batches *b, uint64_t offset);
 const struct stored_batch *batches_after(const struct batches *b,
                                          const struct stored_batch *r); /* dead or not */
-/* Where a piece of [first, end) with at most so many batches ends. */
+/* Where a piece of [first, end) with at most so many batches ends. A merged batch may count once for each message. */
 uint64_t batches_piece_end(const struct batches *b, uint64_t first, uint64_t end, size_t most);
 /* The batch with this offset, even if it died with the last entry. */
 const struct stored_batch *batches_of(const struct batches *b, uint64_t offset);
@@ -313,7 +326,14 @@ uint32_t batches_key(const struct batches *b, uint64_t offset); /* TRAIT_KEY, by
 
 /* ledger_merged.c */
 uint64_t batch_place(const struct batches *all, const struct stored_batch *b); /* index of its first source */
-bool batch_may_merge(const struct ledger *l, const struct stored_batch *b);
+/* level: of the log when the merged batch is applied. */
+bool ledger_merges_waiting(const struct ledger *l, uint32_t level);
+bool batch_may_merge(const struct ledger *l, uint32_t level, const struct stored_batch *b);
+struct batch_sources batch_sources(const struct batches *all, const struct stored_batch *b);
+/* The bytes that a batch adds to ledger.bytes while so many of its messages are unsettled. */
+uint64_t batch_counted_bytes(const struct batches *all, const struct stored_batch *b, uint64_t unsettled);
+/* The time of a message. Within a batch that was merged while waiting, only that of the first and last is exact. */
+int64_t batch_stamp_near(const struct batches *all, const struct stored_batch *b, uint64_t offset);
 /* The live batch with the lowest log index from this one on; NULL: none. */
 const struct stored_batch *batches_from_index(const struct batches *all, uint64_t index);
 const struct stored_batch *batches_by_index(const struct batches *all, uint64_t index); /* NULL: not alive */
@@ -327,11 +347,12 @@ int64_t batch_ttl(const struct batches *all, const struct stored_batch *b, uint6
 
 /* ledger_sizes.c */
 void sizes_note(struct batches *all, const struct stored_batch *b, const struct body *body, bool saved);
+void sizes_note_sum(struct batches *all, const struct stored_batch *b, uint32_t sum); /* for an estimate */
 void sizes_forget(struct batches *all, const struct stored_batch *b);
 unsigned sizes_form(const struct batches *all, const struct stored_batch *b); /* its bits in a checkpoint */
 void sizes_write(const struct batches *all, const struct stored_batch *b, struct encoder *e);
 bool sizes_read(struct batches *all, const struct stored_batch *b, bool each, struct decoder *d);
-bool batch_lacks_sizes(const struct ledger *l, const struct stored_batch *b); /* so batch_weight is too high */
+bool batch_lacks_sizes(const struct ledger *l, const struct stored_batch *b); /* so batch_weight is an estimate */
 uint32_t batch_weight_steps(const struct batches *all, const struct stored_batch *b);
 /* The bytes that these of its messages count against max-bytes. */
 uint64_t batch_weight(const struct batches *all, const struct stored_batch *b, uint64_t first, uint64_t end);
@@ -407,6 +428,7 @@ bool batches_tidy(struct batches *b, size_t most); /* once per turn; also frees 
 void ledger_skip(struct ledger *l, uint64_t next); /* leaves a gap in the offsets */
 void batches_store(struct ledger *l, const struct entry *entry, struct ledger_changes *changes);
 void batches_merge(struct ledger *l, const struct entry *entry, struct ledger_changes *changes);
+bool batch_sources_are_valid(const struct ledger *l, const struct stored_batch *b, uint64_t packed);
 bool merged_read(struct ledger *l, struct decoder *d); /* batches.merged, from a checkpoint */
 /* A checkpoint in steps may still need this batch, whose record is about to change. */
 void checkpoint_keep(struct ledger *l, const struct stored_batch *b);

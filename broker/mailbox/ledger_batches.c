@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/large.h"
 #include "base/level.h"
+#include "base/minmax.h"
 #include "base/search.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
@@ -69,7 +70,12 @@ const struct stored_batch *batches_after(const struct batches *b, const struct s
 }
 
 uint64_t batches_piece_end(const struct batches *b, uint64_t first, uint64_t end, size_t most) {
-    size_t at = end - first > most ? batches_position(b, first) + most : b->count;
+    size_t begin = end - first > most ? batches_position(b, first) : b->count, at = begin + most;
+    bool works_for_each_message = b->merged.total && b->traits_bytes;
+    if (works_for_each_message && begin < b->count) {
+        uint64_t last = MAX(first, batches_item(b, begin)->base) + most;
+        at = MIN(at, batches_position(b, last) + 1);
+    }
     return at < b->count && batches_item(b, at)->base < end ? batches_item(b, at)->base : end;
 }
 
@@ -210,13 +216,19 @@ uint64_t ledger_unsettled(const struct ledger *l, uint64_t first, uint64_t end) 
     return end - first - settled_by_all(l, 0, first, end);
 }
 
+uint64_t ledger_retained_bytes(const struct ledger *l) {
+    return l->stored_bytes - l->needed_bytes;
+}
+
 void batch_set_unsettled(struct ledger *l, struct stored_batch *r, uint32_t unsettled) {
     l->messages += unsettled;
     l->messages -= r->unsettled;
+    l->bytes += batch_counted_bytes(&l->batches, r, unsettled);
+    l->bytes -= batch_counted_bytes(&l->batches, r, r->unsettled);
     if (r->unsettled && !unsettled)
-        l->bytes -= r->bytes;
+        l->needed_bytes -= r->bytes;
     if (!r->unsettled && unsettled)
-        l->bytes += r->bytes;
+        l->needed_bytes += r->bytes;
     r->unsettled = unsettled;
 }
 
@@ -301,7 +313,7 @@ void batches_count(struct ledger *l, uint64_t first, uint64_t end) {
 
 void batches_release(struct ledger *l, uint64_t first, uint64_t end, struct ledger_changes *changes) {
     struct stored_batch *r = batches_from(&l->batches, first);
-    for (; r && r->base < end && l->stored_bytes > l->bytes; r = batches_next(&l->batches, r))
+    for (; r && r->base < end && ledger_retained_bytes(l); r = batches_next(&l->batches, r))
         if (r->unsettled == 0)
             end_unless_retained(l, r, changes);
 }

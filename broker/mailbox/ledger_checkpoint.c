@@ -12,7 +12,8 @@
  * (base/level.h). Keep the reader and the writer of the old version. Version 1 had no `made` of
  * subscriptions, version 2 no release level and no holders. Version 3 had only the trait KEY, only dead
  * letters of DEAD_LETTER_STARTED entries, no schedule and no ids. Version 4 had no roles of holders and no
- * clocks, version 5 no annotations and no merged batches, version 6 no `refused` of producers.
+ * clocks, version 5 no annotations and no merged batches, version 6 no `refused` of producers,
+ * version 7 no sources of merged batches.
  */
 #include <stdlib.h>
 #include <string.h>

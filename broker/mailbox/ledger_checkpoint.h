@@ -6,12 +6,12 @@
 #include "base/level.h"
 #include "mailbox/ledger.h"
 
-enum { CHECKPOINT_VERSION = 7, KEYS_NONE = 0, KEYS_ONE = 1, KEYS_EACH = 2 };
+enum { CHECKPOINT_VERSION = 8, KEYS_NONE = 0, KEYS_ONE = 1, KEYS_EACH = 2 };
 enum { WALL_TIME_BIT = 0x80 }; /* in the generation of a scheduled batch */
 
 static inline uint8_t format_of(const struct ledger *l) {
     if (l->level >= LEVEL_RESTRAINT)
-        return CHECKPOINT_VERSION;
+        return l->level >= LEVEL_ORDER ? CHECKPOINT_VERSION : 7;
     if (l->level >= LEVEL_SAFETY)
         return l->level >= LEVEL_TENANTS ? 6 : 5;
     return l->level >= LEVEL_JOBS ? 4 : l->level >= LEVEL_PARTITIONS ? 3 : 2;

@@ -35,13 +35,17 @@ static size_t take_place(struct sizes *s) {
     return place;
 }
 
+static struct batch_sizes *sizes_make(struct batches *all, const struct stored_batch *b) {
+    if (!all->sizes.items)
+        all->sizes.items = xcalloc(all->capacity, sizeof *all->sizes.items);
+    return &all->sizes.items[b - all->items];
+}
+
 /* Call it for the messages of a batch in their order. Those that are left out get the size of the first. */
 static void note(struct batches *all, const struct stored_batch *b, uint32_t message, uint32_t size,
                  bool saved) {
     struct sizes *s = &all->sizes;
-    if (!s->items)
-        s->items = xcalloc(all->capacity, sizeof *s->items);
-    struct batch_sizes *x = &s->items[b - all->items];
+    struct batch_sizes *x = sizes_make(all, b);
     if (message == 0) {
         *x = (struct batch_sizes){.value = size, .known = true, .saved = saved};
         s->known++;
@@ -68,11 +72,16 @@ void sizes_note(struct batches *all, const struct stored_batch *b, const struct 
     }
 }
 
+void sizes_note_sum(struct batches *all, const struct stored_batch *b, uint32_t sum) {
+    if (sum && !sizes_of(all, b).known)
+        sizes_make(all, b)->value = sum;
+}
+
 void sizes_forget(struct batches *all, const struct stored_batch *b) {
     struct sizes *s = &all->sizes;
     struct batch_sizes x = sizes_of(all, b);
     s->known -= x.known;
-    if (x.known)
+    if (s->items)
         s->items[b - all->items] = (struct batch_sizes){0};
     if (!x.each)
         return;
@@ -97,8 +106,10 @@ uint32_t batch_weight_steps(const struct batches *all, const struct stored_batch
 uint64_t batch_weight(const struct batches *all, const struct stored_batch *b, uint64_t first, uint64_t end) {
     struct batch_sizes x = sizes_of(all, b);
     uint64_t sum = 0;
-    if (!x.known)
-        return (end - b->base) * b->bytes / b->count - (first - b->base) * b->bytes / b->count;
+    if (!x.known) {
+        uint64_t whole = x.value ? x.value : b->bytes;
+        return (end - b->base) * whole / b->count - (first - b->base) * whole / b->count;
+    }
     if (!x.each)
         return (end - first) * x.value;
     for (; first < end; first++)

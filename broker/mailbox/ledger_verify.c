@@ -21,19 +21,21 @@ static void verify_live_batch(const struct ledger *l, const struct stored_batch 
     if (b->merged) {
         const struct range *r = ranges_at(&l->batches.merged, b->index);
         CHECK(r && r->value.a == b->base && r->value.b < b->index);
+        CHECK(batch_sources_are_valid(l, b, r->value.c));
     }
 }
 
 /* Searches rely on three orders, which include dead batches. Each unsettled message is in a live batch. */
 static void verify_batches(const struct ledger *l) {
     const struct batches *all = &l->batches;
-    uint64_t dead = 0, merged = 0, messages = 0, bytes = 0, stored_messages = 0, stored_bytes = 0;
+    uint64_t dead = 0, merged = 0, messages = 0, bytes = 0, needed_bytes = 0;
+    uint64_t stored_messages = 0, stored_bytes = 0;
     CHECK(all->head + all->gap_size + all->count <= all->capacity);
     CHECK(all->sweeping || (!all->gap && !all->gap_size));
     for (size_t i = 0; i < all->count; i++) {
         const struct stored_batch *b = batches_item(all, i), *before = i ? batches_item(all, i - 1) : NULL;
         CHECK(batch_end(b) <= l->next_offset && b->stamp <= l->last_stamp);
-        CHECK(!before || (batch_end(before) <= b->base && before->stamp <= b->stamp));
+        CHECK(!before || (batch_end(before) <= b->base && before->stamp <= batch_stamp_near(all, b, b->base)));
         CHECK(!before || batch_place(all, before) < batch_place(all, b));
         if (b->dead) {
             CHECK(!b->unsettled && !b->merged && !batch_extra(all, b)->body);
@@ -43,12 +45,13 @@ static void verify_batches(const struct ledger *l) {
         verify_live_batch(l, b);
         merged += b->merged;
         messages += b->unsettled;
-        bytes += b->unsettled ? b->bytes : 0;
+        bytes += batch_counted_bytes(all, b, b->unsettled);
+        needed_bytes += b->unsettled ? b->bytes : 0;
         stored_messages += b->count;
         stored_bytes += b->bytes;
     }
     CHECK(all->dead == dead && all->merged.total == merged);
-    CHECK(l->messages == messages && l->bytes == bytes);
+    CHECK(l->messages == messages && l->bytes == bytes && l->needed_bytes == needed_bytes);
     CHECK(l->stored_messages == stored_messages && l->stored_bytes == stored_bytes);
     CHECK(l->messages == ledger_unsettled(l, 0, l->next_offset));
 }

@@ -56,27 +56,32 @@ static uint64_t extend_over_flight(const struct dispatcher *d, struct proposal *
     return rest.messages || rest.bytes ? d->proposed_offset : end;
 }
 
+/* Bytes are freed only by a whole batch, unless that was merged while waiting. */
+uint64_t limits_to_drop(const struct batches *all, const struct stored_batch *b, struct amount wanted) {
+    if (!wanted.bytes)
+        return wanted.messages;
+    if (!batch_sources(all, b).waited || wanted.bytes >= b->bytes)
+        return b->count;
+    uint64_t for_bytes = (wanted.bytes * b->count + b->bytes - 1) / b->bytes;
+    return MAX(wanted.messages, for_bytes);
+}
+
 /* Drops the oldest messages: at least this number, and this many bytes. */
 static void drop_oldest(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
     const struct ledger *l = d->ledger;
+    const struct batches *all = &l->batches;
     struct proposal p = {.type = ENTRY_DROP};
     uint64_t first = d->overflow_below, end = first;
-    const struct stored_batch *b = batches_from(&l->batches, first);
-    for (; b && (messages || bytes); b = batches_next(&l->batches, b)) {
+    const struct stored_batch *b = batches_from(all, first);
+    for (; b && (messages || bytes); b = batches_next(all, b)) {
         uint64_t from = b->base > end ? b->base : end, here = ledger_unsettled(l, from, batch_end(b));
-        if (bytes == 0 && here > messages) {
-            end = offset_after(l, from, batch_end(b), messages);
-            p.messages += (uint32_t)messages;
-            messages = 0;
-            break;
-        }
-        end = batch_end(b);
-        p.messages += (uint32_t)here;
-        messages -= here < messages ? here : messages;
-        if (here) {
-            p.bytes += b->bytes;
-            bytes -= b->bytes < bytes ? b->bytes : bytes;
-        }
+        uint64_t dropped = MIN(here, limits_to_drop(all, b, (struct amount){messages, bytes}));
+        uint64_t freed = batch_counted_bytes(all, b, here) - batch_counted_bytes(all, b, here - dropped);
+        end = dropped < here ? offset_after(l, from, batch_end(b), dropped) : batch_end(b);
+        p.messages += (uint32_t)dropped;
+        p.bytes += freed;
+        messages -= MIN(dropped, messages);
+        bytes -= MIN(freed, bytes);
     }
     if (messages || bytes)
         end = extend_over_flight(d, &p, end, (struct amount){messages, bytes});
@@ -452,7 +457,7 @@ void on_retention(struct dispatcher *d) {
     for (; s->retain_time && b && b->stamp <= time_before(log_time(d), s->retain_time) && !turn_is_full(d);
          b = batches_next(&l->batches, b), d->steps++)
         end = batch_end(b);
-    uint64_t retained = l->stored_bytes - l->bytes;
+    uint64_t retained = ledger_retained_bytes(l);
     b = batches_from(&l->batches, 0);
     size_t most = d->mailbox->options.step;
     for (; s->retain_bytes && b && retained > s->retain_bytes && most; b = batches_next(&l->batches, b))
@@ -476,7 +481,7 @@ void limits_arm(struct dispatcher *d) {
     const struct mailbox_settings *s = &l->settings;
     if (d->retained_below < l->release_below)
         d->retained_below = l->release_below;
-    if (s->retain_bytes && l->stored_bytes - l->bytes > s->retain_bytes)
+    if (s->retain_bytes && ledger_retained_bytes(l) > s->retain_bytes)
         heap_put(&d->timers, &d->retention_timer, d->now);
     arm_retain_time(d);
     weighing_arm(d);

@@ -344,7 +344,8 @@ size_t mailbox_work_bytes(const struct mailbox *m) {
     if (!d)
         return 0;
     return scheduler_reading_bytes(d) + d->moving_bytes + d->letters.reading_bytes +
-           d->letters.fetched_bytes + d->letters.packed_bytes + d->weighing.bytes + d->merging.bytes;
+           d->letters.fetched_bytes + d->letters.packed_bytes + d->weighing.bytes + d->merging.bytes +
+           d->edge.reading_bytes;
 }
 
 uint64_t mailbox_next_offset(const struct mailbox *m) {
@@ -466,7 +467,7 @@ bool mailbox_subscription_stats(const struct mailbox *m, size_t i, struct subscr
                                        .purged = s->purged,
                                        .exceeds_retention = subscription_exceeds_retention(l, s, oldest),
                                        .expires = oldest ? expiry_time(l, oldest, at) : 0,
-                                       .oldest = oldest ? oldest->stamp : 0};
+                                       .oldest = oldest ? batch_stamp_near(&l->batches, oldest, at) : 0};
     if (m->dispatcher)
         queue_stats(queue_find(m->dispatcher, s->name), out);
     else

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 #include "proto/batch_body.h"
 
@@ -18,7 +19,10 @@ enum {
     PASS_STEP_PART = 64,    /* of options.step: so many messages start a pass */
     SOURCES_STEP_PART = 16, /* the most sources of a merge, and visits in a turn */
     PRESSED_PASS = 8,
-    IN_FLIGHT_BYTES_MAX = 2 << 20
+    IN_FLIGHT_BYTES_MAX = 2 << 20,
+    SMALL_WAITING_BYTES = 8 << 10, /* larger bodies may be shared with other queues */
+    WAITING_MESSAGES_MAX = 1024,   /* of a merged batch, because each single delivery walks through it */
+    WAIT_US_PER_STEP = 306         /* of options.step: 10 s by default */
 };
 
 struct merge_source {
@@ -41,15 +45,70 @@ static bool lacks_memory(const struct dispatcher *d) {
     return d->pressure.memory_full || d->pressure.history_full;
 }
 
+static size_t pass_messages(const struct dispatcher *d) {
+    return SOURCES_MIN + d->mailbox->options.step / PASS_STEP_PART;
+}
+
 static bool pass_is_due(const struct dispatcher *d) {
     const struct batches *all = &d->ledger->batches;
-    size_t least = lacks_memory(d) ? PRESSED_PASS : SOURCES_MIN + d->mailbox->options.step / PASS_STEP_PART;
+    size_t least = lacks_memory(d) ? PRESSED_PASS : pass_messages(d);
     return d->merging.added >= least && all->count - all->dead >= least;
+}
+
+/* The level that the log will have when the next proposal is applied. */
+static uint32_t coming_level(const struct dispatcher *d) {
+    return MAX(d->ledger->level, d->mailbox->usable_level);
+}
+
+/* So many waiting messages are merged together. In a shortage, many short queues may be the cause. */
+static size_t backlog_piece(const struct dispatcher *d) {
+    return lacks_memory(d) ? MIN(pass_messages(d), SOURCES_AMPLE) : pass_messages(d);
+}
+
+static bool has_backlog(const struct dispatcher *d, size_t messages) {
+    const struct ledger *l = d->ledger;
+    if (l->messages < messages || l->next_offset <= d->merging.backlog_next + messages)
+        return false;
+    return ledger_merges_waiting(l, coming_level(d));
+}
+
+static bool backlog_is_wanted(const struct dispatcher *d) {
+    return (lacks_memory(d) || !d->pressure.memory_ample) && has_backlog(d, backlog_piece(d));
+}
+
+/* A flood may fill a small memory before its messages are old. Those that consumers hold are about to go anyway. */
+static bool backlog_is_urgent(const struct dispatcher *d) {
+    if (!lacks_memory(d) && !d->pressure.memory_half_full)
+        return false;
+    for (size_t i = 0; i < d->queues_count; i++) {
+        const uint64_t *n = d->queues[i]->counts;
+        if (n[MESSAGE_READY] + n[MESSAGE_BLOCKED] >= backlog_piece(d))
+            return true;
+    }
+    return false;
+}
+
+bool merging_has_more(const struct dispatcher *d) {
+    const struct merging *m = &d->merging;
+    return m->count || m->due.total || m->has_skipped || has_backlog(d, SOURCES_MIN);
+}
+
+static bool may_find_group(const struct dispatcher *d) {
+    const struct merging *m = &d->merging;
+    if (m->next < m->end || pass_is_due(d))
+        return true;
+    return backlog_is_wanted(d) && (!m->timer.place || backlog_is_urgent(d));
 }
 
 void merging_wake(struct dispatcher *d) {
     const struct merging *m = &d->merging;
-    d->work |= (m->count ? !m->missing : m->next < m->end || pass_is_due(d)) && may_write(d);
+    d->work |= (m->count ? !m->missing : may_find_group(d)) && may_write(d);
+}
+
+static void wake_at(struct dispatcher *d, usec_t at) {
+    struct heap_node *timer = &d->merging.timer;
+    if (!timer->place || timer->key > at)
+        heap_put(&d->timers, timer, at);
 }
 
 static void add_due(struct dispatcher *d, uint64_t first, uint64_t end) {
@@ -60,13 +119,16 @@ static void add_due(struct dispatcher *d, uint64_t first, uint64_t end) {
 
 void merging_restart(struct dispatcher *d) {
     const struct ledger *l = d->ledger;
-    if (is_wanted(d) && (l->settings.stream || l->stored_bytes > l->bytes))
+    d->merging.backlog_next = 0;
+    if (is_wanted(d) && (l->settings.stream || ledger_retained_bytes(l)))
         add_due(d, 0, l->next_offset);
     merging_wake(d);
 }
 
 void merging_change(struct dispatcher *d, const struct ledger_change *c) {
     bool at_once = d->ledger->settings.stream || !d->ledger->subscriptions_count;
+    if (c->type == LEDGER_SUBSCRIBED) /* retained messages may wait again */
+        d->merging.backlog_next = 0;
     if (c->type == LEDGER_UNSUBSCRIBED)
         merging_restart(d);
     else if (is_wanted(d) && (c->type == LEDGER_SETTLED || (c->type == LEDGER_STORED && at_once)))
@@ -92,10 +154,17 @@ static uint64_t within_part(uint64_t most, uint64_t limit) {
     return limit && limit / LIMIT_PARTS < most ? limit / LIMIT_PARTS : most;
 }
 
+static bool is_waiting(const struct dispatcher *d, const struct stored_batch *b) {
+    return b->unsettled && !d->ledger->settings.stream;
+}
+
 /* The last batch stays as it is, because readers can ask to start there. */
 static bool is_source(const struct dispatcher *d, const struct stored_batch *b) {
-    return b->bytes < SMALL_BYTES && b->count < SMALL_MESSAGES && batch_end(b) < d->ledger->next_offset &&
-           b->base >= d->retained_below && batch_may_merge(d->ledger, b);
+    if (b->count >= SMALL_MESSAGES || batch_end(b) >= d->ledger->next_offset)
+        return false;
+    bool suits = is_waiting(d, b) ? b->bytes < SMALL_WAITING_BYTES
+                                  : b->bytes < SMALL_BYTES && b->base >= d->retained_below;
+    return suits && batch_may_merge(d->ledger, coming_level(d), b);
 }
 
 struct group {
@@ -104,19 +173,37 @@ struct group {
     bool may_grow; /* later */
 };
 
-static struct group group_from(const struct dispatcher *d, const struct stored_batch *first, size_t most) {
+struct group_limits {
+    bool waiting; /* the sources belong to the backlog, or else to the history */
+    size_t sources;
+    uint64_t end;   /* no source begins at this offset or later */
+    int64_t newest; /* stamp */
+};
+
+/* The mailbox's ttl goes by the last message of a merged history, should a new subscription begin there. */
+static bool would_delay_expiry(const struct dispatcher *d, const struct stored_batch *b, uint64_t later,
+                               uint64_t span) {
+    usec_t ttl = d->latest_settings.ttl;
+    return later > within_part(span, (uint64_t)ttl) && time_after(b->stamp, ttl) > log_time(d);
+}
+
+static struct group group_from(const struct dispatcher *d, const struct stored_batch *first,
+                               struct group_limits most) {
     const struct mailbox_settings *s = &d->latest_settings;
-    uint64_t bytes = most < MERGED_BYTES_MAX / BYTES_PER_SOURCE ? most * BYTES_PER_SOURCE : MERGED_BYTES_MAX;
+    const struct batches *all = &d->ledger->batches;
+    uint64_t bytes = MIN(most.sources * BYTES_PER_SOURCE, MERGED_BYTES_MAX);
     bytes = within_part(within_part(bytes, s->retain_bytes), s->max_bytes);
     uint64_t span = within_part(MERGED_SPAN_S_MAX * USEC_S, (uint64_t)s->retain_time);
+    int64_t began = batch_stamp_near(all, first, first->base);
     struct group g = {.end = first->base};
-    for (const struct stored_batch *b = first; b && b->base == g.end && g.count < most;
-         b = batches_next(&d->ledger->batches, b)) {
-        uint64_t later = (uint64_t)(b->stamp - first->stamp);
+    for (const struct stored_batch *b = first; b && b->base == g.end && g.count < most.sources;
+         b = batches_next(all, b)) {
+        uint64_t later = (uint64_t)(b->stamp - began);
+        if (is_waiting(d, b) != most.waiting || b->base >= most.end || b->stamp > most.newest)
+            break;
         if (!is_source(d, b) || g.bytes + b->bytes > bytes || later > span)
             break;
-        g.may_grow =
-            later > within_part(span, (uint64_t)s->ttl) && time_after(b->stamp, s->ttl) > log_time(d);
+        g.may_grow = !most.waiting && would_delay_expiry(d, b, later, span);
         if (g.may_grow)
             break;
         g.count++;
@@ -137,12 +224,16 @@ static void read_sources(struct dispatcher *d, const struct stored_batch *b, con
     }
 }
 
+static size_t visits_max(const struct dispatcher *d) {
+    return SOURCES_MIN + d->mailbox->options.step / SOURCES_STEP_PART;
+}
+
 /* Goes on with the pass until it finds a group. */
-static void search(struct dispatcher *d) {
+static void search_history(struct dispatcher *d) {
     struct merging *m = &d->merging;
     const struct batches *all = &d->ledger->batches;
-    size_t most = SOURCES_MIN + d->mailbox->options.step / SOURCES_STEP_PART;
-    for (size_t visits = 0; !m->count && visits < most; visits++) {
+    struct group_limits most = {.sources = visits_max(d), .end = UINT64_MAX, .newest = INT64_MAX};
+    for (size_t visits = 0; !m->count && visits < visits_max(d); visits++) {
         const struct range *r = ranges_from(&m->due, m->next);
         uint64_t from = r && r->first > m->next ? r->first : m->next;
         const struct stored_batch *b = r && from < m->end ? batches_from(all, from) : NULL;
@@ -160,7 +251,35 @@ static void search(struct dispatcher *d) {
             read_sources(d, b, &g);
     }
     if (!m->count)
-        heap_put(&d->timers, &m->timer, d->now + 1);
+        wake_at(d, d->now + 1);
+}
+
+/* Goes on through the backlog until it finds a group, or a piece that is incomplete or too young. */
+static void search_backlog(struct dispatcher *d) {
+    struct merging *m = &d->merging;
+    const struct batches *all = &d->ledger->batches;
+    usec_t wait = backlog_is_urgent(d) ? 0 : (usec_t)d->mailbox->options.step * WAIT_US_PER_STEP;
+    struct group_limits most = {
+        .waiting = true, .sources = pass_messages(d), .newest = wait ? log_time(d) - wait : INT64_MAX};
+    for (size_t visits = 0; !m->count && visits < visits_max(d); visits++) {
+        const struct stored_batch *b = batches_from(all, m->backlog_next);
+        const struct stored_batch *beyond = b ? batches_from(all, b->base + backlog_piece(d)) : NULL;
+        m->backlog_next = b ? b->base : d->ledger->next_offset;
+        if (!beyond)
+            return;
+        if (beyond->stamp > most.newest) {
+            wake_at(d, d->now + (beyond->stamp - most.newest));
+            return;
+        }
+        most.end = b->base + WAITING_MESSAGES_MAX;
+        struct group g = group_from(d, b, most);
+        m->backlog_next = g.count ? g.end : batch_end(b);
+        visits += g.count;
+        if (g.count >= SOURCES_MIN)
+            read_sources(d, b, &g);
+    }
+    if (!m->count)
+        wake_at(d, d->now + 1);
 }
 
 /* ---- the merged batch ---- */
@@ -210,7 +329,9 @@ void merging_turn(struct dispatcher *d) {
         m->end = d->ledger->next_offset;
     }
     if (m->next < m->end)
-        search(d);
+        search_history(d);
+    if (!m->count && backlog_is_wanted(d))
+        search_backlog(d);
 }
 
 static int by_base(const void *base, const void *source) {

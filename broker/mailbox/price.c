@@ -61,14 +61,18 @@ static uint64_t count_expired(struct count *c, const struct queue *q) {
     const struct dispatcher *d = c->d;
     if (!is_shorter(c->after->ttl, c->before->ttl))
         return 0;
-    uint64_t below = aged_below(d, c->after->ttl), expired = 0, later = q->counts[MESSAGE_DELIVERED];
+    const struct batches *all = &d->ledger->batches;
+    const struct stored_batch *edge = edge_batch(d, c->after->ttl);
+    uint64_t below = edge ? batch_end(edge) : aged_below(d, c->after->ttl);
+    uint64_t expired = 0, later = q->counts[MESSAGE_DELIVERED];
     usec_t in = c->after->ttl;
+    c->price->at_most |= edge && ranges_covered(&q->messages, edge->base, below);
     for (struct range r = {0}; next_range(c, q, waiting_kinds, &r);) {
         uint64_t split = MIN(MAX(below, r.first), r.end);
         expired += split - r.first;
         later += r.end - split;
         if (split < r.end && in == c->after->ttl) /* the oldest that stays */
-            in -= log_time(d) - batches_of(&d->ledger->batches, split)->stamp;
+            in -= log_time(d) - batch_stamp_near(all, batches_of(all, split), split);
     }
     note_sooner(c, later + d->ledger->schedule.messages, in);
     return expired;
@@ -110,14 +114,14 @@ static uint64_t excess_of_queue(struct count *c, const struct queue *q, const st
     return MIN(has.messages, MAX(rest.messages, by_bytes));
 }
 
-/* These messages go with the next publish, in whole batches. */
+/* These messages go with the next publish. */
 static uint64_t excess_of_partition(struct count *c, const struct mailbox_settings *s) {
     const struct ledger *l = c->d->ledger;
     struct amount rest = limits_excess(c->d, s, (struct amount){l->messages, l->bytes}), sum = {0};
     for (const struct stored_batch *b = batches_from(&l->batches, 0);
          b && sum.bytes < rest.bytes && c->steps-- > 0; b = batches_next(&l->batches, b)) {
-        sum.messages += b->unsettled;
-        sum.bytes += b->unsettled ? b->bytes : 0;
+        sum.messages += MIN(b->unsettled, limits_to_drop(&l->batches, b, (struct amount){0, rest.bytes - sum.bytes}));
+        sum.bytes += batch_counted_bytes(&l->batches, b, b->unsettled);
     }
     return MIN(l->messages, MAX(rest.messages, sum.messages));
 }
@@ -152,7 +156,7 @@ static uint64_t count_released(struct count *c) {
     const struct mailbox_settings *s = c->after;
     if (!settings_retain_less(c->before, s))
         return 0;
-    uint64_t all = l->stored_messages - l->messages, bytes = l->stored_bytes - l->bytes, released = 0;
+    uint64_t all = l->stored_messages - l->messages, bytes = ledger_retained_bytes(l), released = 0;
     uint64_t below = s->retain_time ? aged_below(c->d, s->retain_time) : 0;
     if (!settings_retain(s))
         return all;

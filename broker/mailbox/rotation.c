@@ -191,11 +191,12 @@ uint64_t rotation_run(const struct consumer *c, uint64_t batch_messages) {
     struct rotation *r = &q->rotation;
     if (q->eligible.count <= 1) {
         bool others_may_come = !r->waiting_since && !c->keeps_credit && HASH_COUNT(q->consumers) > 1;
-        return r->by_load && others_may_come ? run_by_load(c, UINT64_MAX) : UINT64_MAX;
+        return r->by_load && others_may_come ? MIN(run_by_load(c, UINT64_MAX), batch_messages) : UINT64_MAX;
     }
     if (!r->turns_left)
         begin_round(q, r->by_load ? QUANTUM_MAX : batch_messages);
-    return r->by_load ? run_by_load(c, r->quantum) : r->quantum - r->taken;
+    uint64_t run = r->by_load ? run_by_load(c, r->quantum) : r->quantum - r->taken;
+    return MIN(run, batch_messages);
 }
 
 static void pass_turn(struct consumer *c, uint64_t messages) {

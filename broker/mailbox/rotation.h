@@ -56,7 +56,7 @@ void rotation_begin(struct queue *q); /* before a dispatch */
 void rotation_end(struct queue *q);   /* after it */
 /* True: the credit of a better consumer than c may be on its way. The queue is dispatched again soon. */
 bool rotation_awaits_better(const struct consumer *c);
-/* The most messages for the next delivery, from a batch of this size. */
+/* The most messages for the next delivery, from a batch that was published with this size. */
 uint64_t rotation_run(const struct consumer *c, uint64_t batch_messages);
 void rotation_delivered(struct consumer *c, const struct range *messages);
 void rotation_settled(struct consumer *c, const struct mailbox_settlement *item,

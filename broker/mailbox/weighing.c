@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Below LEVEL_TENANTS, checkpoints have the sizes of bodies only for batches that were stored under a byte
- * cap. A leader with a cap reads the other batches. Until then they weigh too much, so the cap removes
- * nothing. The same holds while the queues of a long backlog sum up their bytes, after a change of leader or
- * settings.
+ * cap. A backlog that is merged without a cap forgets differing sizes. A leader with a cap reads such batches. Until
+ * then their weight is an estimate, so the cap removes nothing. The same holds while the queues of a long backlog
+ * sum up their bytes, after a change of leader or settings.
  */
 #include "base/minmax.h"
 #include "mailbox/dispatcher.h"
@@ -46,8 +46,12 @@ void weighing_recount(struct dispatcher *d) {
     for (size_t i = 0; i < d->queues_count; i++)
         d->queues[i]->limited_bytes = d->queues[i]->dying_bytes = d->queues[i]->delayed_bytes = 0;
     d->weighing.counted = d->ledger->settings.max_bytes ? 0 : UINT64_MAX;
-    if (d->ledger->settings.max_bytes)
+    if (d->ledger->settings.max_bytes) {
         count_piece(d);
+    } else { /* merges will forget sizes */
+        d->weighing.done = false;
+        d->weighing.next = 0;
+    }
 }
 
 static void ask(struct dispatcher *d, const struct stored_batch *b) {

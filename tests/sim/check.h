@@ -30,7 +30,7 @@ struct origin { /* where the message at an offset comes from */
     uint8_t key; /* first byte of its key */
     uint8_t priority;
     usec_t committed_at;
-    int64_t expires; /* 0: never */
+    int64_t stamp, expires; /* expires: by its own ttl; 0: never */
     uint64_t epoch;
 };
 

@@ -61,6 +61,7 @@ void jobs_committed(struct sim *s, uint64_t partition, const struct batch_header
         struct origin *o = &log->offsets[h->base_offset + number];
         uint32_t highest = b && b->settings.priorities ? b->settings.priorities - 1 : 0;
         o->priority = a.priority < highest ? a.priority : (uint8_t)highest;
+        o->stamp = h->stamp;
         o->expires = a.ttl ? h->stamp + a.ttl : 0;
         o->epoch = h->epoch;
         o->committed_at = s->now;
@@ -93,6 +94,8 @@ void jobs_delivery(struct process *p, uint64_t partition, int subscription, uint
     struct sim *s = p->sim;
     struct log *l = check_log(s, partition);
     const struct box *b = clients_box_of(s, partition);
+    if (!s->sites)
+        merged_check_delivery(p, partition, offset, l->offsets[offset].stamp);
     if (s->swarm.theme != THEME_jobs)
         return;
     const struct origin *o = &l->offsets[offset];

@@ -156,6 +156,8 @@
     X(merged)                                                                                                \
     X(merged_read)     /* a merged retained batch goes to a reader */                                        \
     X(merged_consumed) /* or to a subscription */                                                            \
+    X(merged_waiting)  /* a batch that was merged in a queue's backlog is delivered */                       \
+    X(merged_expiring) /* while the mailbox's ttl has ended for some of its messages */                      \
     X(time_in_merged)  /* a reader starts within one */                                                      \
     X(reader_overtaken)                                                                                      \
     X(reader_set_back) /* the log has lost messages that the reader had */                                   \
@@ -246,5 +248,8 @@ enum sim_count {
                 SIM_COUNTS,
     COMMON_COUNTS = SITE_joined_later
 };
+
+/* A fault with a random generator of its own starts it at seed * DICE_STRIDE + its number. */
+enum { DICE_STRIDE = 179 };
 
 #endif

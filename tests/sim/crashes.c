@@ -46,7 +46,7 @@ static bool is_judged(const struct sim *s) {
 
 void sim_crashes_draw(struct sim *s) {
     struct swarm *w = &s->swarm;
-    struct rng dice = {s->seed * COMMON_COUNTS + FAULT_crash}; /* so that other seeds do not change */
+    struct rng dice = {s->seed * DICE_STRIDE + FAULT_crash}; /* so that other seeds do not change */
     unsigned chance = w->theme == THEME_processes ? 5 * ORDINARY_OF_10000 : ORDINARY_OF_10000;
     if (!is_judged(s) && (w->theme > THEME_big || !sim_chance(&dice, chance)))
         return;

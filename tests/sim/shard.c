@@ -156,8 +156,8 @@ void shard_configure(struct process *p) {
         budget_set(&s->budget, SIM_LASTING_MEMORY_BYTES, 1);
     if (p->sim->swarm.reads_cold)
         s->budget.cache_limit = 0;
-    if (p->sim->swarm.merges) /* without a limit, memory never counts as ample */
-        s->budget.limit = 0;
+    if (is_stepped()) /* so that batches merge */
+        s->budget.ample_bytes = 0;
     partition_host = &shard_partition_host;
     watched = *partition_host;
     watched.replica_effect = on_replica_effect;

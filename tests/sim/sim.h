@@ -504,6 +504,8 @@ void checker_subscription_deleted(struct sim *s, uint64_t partition, int subscri
 
 /* ---- choice.c ---- */
 const struct ledger *ledger_of(const struct partition *at);
+/* check_merged.c. stamp: the time at which the message was first stored. */
+void merged_check_delivery(struct process *leader, uint64_t partition, uint64_t offset, int64_t stamp);
 /* Partition 0 tells its choice again after each attach. True: its leader first needs a majority, or is new
  * and waits for the earlier consumers. */
 bool choice_must_be_awaited(struct process *leader, uint64_t partition, const char *subscription,

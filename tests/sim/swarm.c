@@ -141,7 +141,7 @@ static void draw_rates(struct sim *s) {
             w->interval[k->fault] = swarm_rate(s, k->low / factor, k->high / factor);
     }
     /* with a generator of its own, so that other seeds do not change */
-    struct rng dice = {s->seed * COMMON_COUNTS + FAULT_resize};
+    struct rng dice = {s->seed * DICE_STRIDE + FAULT_resize};
     if (w->theme <= THEME_big &&
         sim_chance(&dice, w->theme == THEME_sets || w->theme == THEME_members ? 4000 : 1000))
         w->interval[FAULT_resize] = sim_between(&dice, 500 * USEC_MS, 4 * USEC_S);

@@ -11,7 +11,7 @@ enum {
     BACKLOG_PERCENT = 58,       /* of the rest; writing a checkpoint needs another third of it */
     TRANSIT_PART = 8,
     CACHE_PART = 16,
-    AMPLE_PART = 32,     /* of the backlog limit: below this, retained batches are not merged */
+    AMPLE_PART = 32,     /* of the backlog limit: below this, batches are not merged */
     KEPT_PART = 16,      /* of the backlog limit, if memory is short: see rlogs.kept_memory_max */
     LINK_QUEUE_PART = 4, /* of the transit limit, for one peer */
     LINK_QUEUE_BYTES_MAX = 64 << 20,
@@ -31,6 +31,7 @@ void budget_set(struct budget *b, uint64_t limit, unsigned shards) {
     b->shards = shards ? shards : 1;
     b->backlog_limit =
         (limit / 2 > IDLE_NODE_BYTES ? limit - IDLE_NODE_BYTES : limit / 2) / 100 * BACKLOG_PERCENT;
+    b->ample_bytes = b->backlog_limit / AMPLE_PART;
     b->transit_limit = limit / TRANSIT_PART;
     b->cache_limit = limit / CACHE_PART / b->shards;
 }
@@ -137,7 +138,11 @@ bool budget_history_full(const struct hosted_partition *h) {
 }
 
 bool budget_is_ample(const struct budget *b) {
-    return b->limit && budget_node_backlog(b) < b->backlog_limit / AMPLE_PART;
+    return budget_node_backlog(b) < b->ample_bytes;
+}
+
+bool budget_is_half_full(const struct budget *b) {
+    return b->limit && budget_node_backlog(b) > b->backlog_limit / 2;
 }
 
 bool budget_crowded(const struct shard *s) {

@@ -56,6 +56,7 @@ struct budget {
     uint64_t siblings_shared_bytes;        /* on the disk: see journal_shared */
     uint64_t limit;                        /* limits.memory; 0: nothing is limited */
     uint64_t backlog_limit, transit_limit; /* of the node */
+    uint64_t ample_bytes;                  /* see budget_is_ample */
     uint64_t cache_limit;                  /* of this shard */
     unsigned shards;
 
@@ -97,5 +98,6 @@ bool histories_are_full(const struct shard *s);
 /* Histories have used up their part of the node's memory, and this partition is one of them. */
 bool budget_history_full(const struct hosted_partition *h);
 bool budget_is_ample(const struct budget *b); /* stored messages take little of their memory */
+bool budget_is_half_full(const struct budget *b);
 
 #endif
