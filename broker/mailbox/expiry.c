@@ -31,8 +31,8 @@ static bool never(const struct dispatcher *d) {
     return in_order(d) && !d->ledger->settings.ttl;
 }
 
-/* When a message with this stamp expires; *end as for batch_trait. *zero: and as soon as it was offered to the
- * consumers. A message's own ttl counts from the stamp of its batch, also after a merge. */
+/* When a message with this stamp expires; *end as for batch_trait. *zero: and as soon as it was offered to
+ * the consumers. A message's own ttl counts from the stamp of its batch, also after a merge. */
 static int64_t expiry_of(const struct ledger *l, const struct stored_batch *b, int64_t stamp, uint64_t offset,
                          uint64_t *end, bool *zero) {
     int64_t ttl = batch_ttl(&l->batches, b, offset, end);

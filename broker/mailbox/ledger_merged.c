@@ -4,8 +4,8 @@
  * stay behind it, dead and without messages, until a sweep. A merged batch has a higher log index than the
  * batches that follow it, so a second table finds it by that index.
  *
- * A merge of messages that wait in a queue must not change what limits, figures and consumers see. So the table also
- * has a summary of such a batch's sources, and the batch counts as the sum of their bytes.
+ * A merge of messages that wait in a queue must not change what limits, figures and consumers see. So the
+ * table also has a summary of such a batch's sources, and the batch counts as the sum of their bytes.
  */
 #include "base/body.h"
 #include "base/level.h"
@@ -14,7 +14,8 @@
 #include "proto/batch_body.h"
 #include "testing/mutation.h"
 
-/* struct batch_sources as one number, from the lowest bit on. Checkpoints have it; 0: the batch did not wait. */
+/* struct batch_sources as one number, from the lowest bit on. Checkpoints have it; 0: the batch did not wait.
+ */
 enum { SPAN_BITS = 32, SOURCES_BITS = 12, BODY_BYTES_BITS = 20 };
 
 /* ---- the sources ---- */
@@ -87,7 +88,8 @@ const struct stored_batch *batches_by_index(const struct batches *all, uint64_t 
 }
 
 static void note_merged(struct batches *all, struct stored_batch *b, uint64_t index, uint64_t sources) {
-    ranges_set(&all->merged, index, index + 1, (struct range_value){.a = b->base, .b = b->index, .c = sources});
+    ranges_set(&all->merged, index, index + 1,
+               (struct range_value){.a = b->base, .b = b->index, .c = sources});
     b->index = index;
     b->merged = true;
 }
@@ -135,8 +137,8 @@ static bool has_dying(const struct subscription *s, const struct stored_batch *b
     return history.dead_letter;
 }
 
-/* A new leader returns the whole backlog, so a return is no obstacle. Under a byte cap, no weight may change: all
- * replicas must know the sizes already. */
+/* A new leader returns the whole backlog, so a return is no obstacle. Under a byte cap, no weight may change:
+ * all replicas must know the sizes already. */
 static bool may_merge_waiting(const struct ledger *l, const struct stored_batch *b) {
     for (size_t i = 0; i < l->subscriptions_count; i++)
         if (has_dying(l->subscriptions[i], b))
@@ -223,11 +225,15 @@ void batches_merge(struct ledger *l, const struct entry *entry, struct ledger_ch
             batch_remove(l, source, changes);
             batch_extra_free(all, source);
         }
-        *source = (struct stored_batch){.index = source->index, .base = end, .stamp = merge.stamp, .dead = true};
+        *source =
+            (struct stored_batch){.index = source->index, .base = end, .stamp = merge.stamp, .dead = true};
     }
     struct stored_batch *b = batches_item(all, first);
-    *b = (struct stored_batch){
-        .index = b->index, .base = h.base_offset, .stamp = merge.stamp, .count = h.count, .bytes = merge.bytes};
+    *b = (struct stored_batch){.index = b->index,
+                               .base = h.base_offset,
+                               .stamp = merge.stamp,
+                               .count = h.count,
+                               .bytes = merge.bytes};
     all->dead--;
     note_merged(all, b, entry->index, merge.sources);
     traits_store(l, b, &h, entry->body);

@@ -35,7 +35,8 @@ static void verify_batches(const struct ledger *l) {
     for (size_t i = 0; i < all->count; i++) {
         const struct stored_batch *b = batches_item(all, i), *before = i ? batches_item(all, i - 1) : NULL;
         CHECK(batch_end(b) <= l->next_offset && b->stamp <= l->last_stamp);
-        CHECK(!before || (batch_end(before) <= b->base && before->stamp <= batch_stamp_near(all, b, b->base)));
+        CHECK(!before ||
+              (batch_end(before) <= b->base && before->stamp <= batch_stamp_near(all, b, b->base)));
         CHECK(!before || batch_place(all, before) < batch_place(all, b));
         if (b->dead) {
             CHECK(!b->unsettled && !b->merged && !batch_extra(all, b)->body);

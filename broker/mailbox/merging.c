@@ -76,7 +76,8 @@ static bool backlog_is_wanted(const struct dispatcher *d) {
     return (lacks_memory(d) || !d->pressure.memory_ample) && has_backlog(d, backlog_piece(d));
 }
 
-/* A flood may fill a small memory before its messages are old. Those that consumers hold are about to go anyway. */
+/* A flood may fill a small memory before its messages are old. Those that consumers hold are about to go
+ * anyway. */
 static bool backlog_is_urgent(const struct dispatcher *d) {
     if (!lacks_memory(d) && !d->pressure.memory_half_full)
         return false;

@@ -120,7 +120,8 @@ static uint64_t excess_of_partition(struct count *c, const struct mailbox_settin
     struct amount rest = limits_excess(c->d, s, (struct amount){l->messages, l->bytes}), sum = {0};
     for (const struct stored_batch *b = batches_from(&l->batches, 0);
          b && sum.bytes < rest.bytes && c->steps-- > 0; b = batches_next(&l->batches, b)) {
-        sum.messages += MIN(b->unsettled, limits_to_drop(&l->batches, b, (struct amount){0, rest.bytes - sum.bytes}));
+        sum.messages +=
+            MIN(b->unsettled, limits_to_drop(&l->batches, b, (struct amount){0, rest.bytes - sum.bytes}));
         sum.bytes += batch_counted_bytes(&l->batches, b, b->unsettled);
     }
     return MIN(l->messages, MAX(rest.messages, sum.messages));

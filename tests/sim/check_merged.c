@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The invariant `fresh` in a merged backlog: the mailbox's ttl goes by the time at which each message was stored. */
+/* The invariant `fresh` in a merged backlog: the mailbox's ttl goes by the time at which each message was
+ * stored. */
 #include "mailbox/dispatcher.h"
 #include "sim.h"
 
@@ -13,6 +14,7 @@ void merged_check_delivery(struct process *leader, uint64_t partition, uint64_t 
     if (b == edge_batch(d, ttl))
         sim_count(leader->sim, RARE_merged_expiring);
     if (ttl && stamp + ttl <= log_time(d))
-        sim_violation(leader->sim, "fresh", "p%d: %s delivers offset %llu, which is older than the mailbox's ttl",
-                      (int)partition, leader->name, (unsigned long long)offset);
+        sim_violation(leader->sim, "fresh",
+                      "p%d: %s delivers offset %llu, which is older than the mailbox's ttl", (int)partition,
+                      leader->name, (unsigned long long)offset);
 }

@@ -162,7 +162,8 @@ STORY(backlog, a_new_leader_delivers_nothing_that_has_expired, QUEUE(.ttl = 60 *
     world_attach(w, 'A', 1);
     world_turn(w);
     cr_expect(eq(u64, world_stats(w).expired, 701));
-    cr_expect(eq(u64, ranges_find(&w->leader->dispatcher->queues[0]->messages, 0, MESSAGE_DELIVERED)->first, 701));
+    cr_expect(
+        eq(u64, ranges_find(&w->leader->dispatcher->queues[0]->messages, 0, MESSAGE_DELIVERED)->first, 701));
 }
 
 STORY(backlog, only_the_edge_is_read_and_only_once, QUEUE(.ttl = 60 * USEC_S)) {
@@ -227,7 +228,8 @@ static void publish_differing(struct world *w, unsigned count) {
     }
 }
 
-STORY(backlog, sizes_take_memory_only_under_a_cap, QUEUE(.limit_ready = true, .overflow = OVERFLOW_DROP_OLDEST)) {
+STORY(backlog, sizes_take_memory_only_under_a_cap,
+      QUEUE(.limit_ready = true, .overflow = OVERFLOW_DROP_OLDEST)) {
     for (int round = 0; round < 2; round++) {
         size_t before = w->leader->ledger.batches.traits_bytes;
         publish_differing(w, BACKLOG);

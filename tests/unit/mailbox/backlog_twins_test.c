@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Two mailboxes get the same random operations, and only one merges its backlog. Nobody may see a difference. */
+/* Two mailboxes get the same random operations, and only one merges its backlog. Nobody may see a difference.
+ */
 #include <criterion/criterion.h>
 #include <criterion/new/assert.h>
 #include <stdio.h>
@@ -121,7 +122,8 @@ static void expect_alike(struct twin *a, struct twin *b, const char *when) {
 static struct twin open_twin(uint64_t seed, bool merges) {
     struct twin t = {.rng = {seed}};
     struct mailbox_settings s = {.ack_timeout = 3600 * USEC_S};
-    s.dispatch = (enum dispatch[]){DISPATCH_ROUND_ROBIN, DISPATCH_LEAST_LOADED, DISPATCH_EXCLUSIVE}[below(&t, 3)];
+    s.dispatch =
+        (enum dispatch[]){DISPATCH_ROUND_ROBIN, DISPATCH_LEAST_LOADED, DISPATCH_EXCLUSIVE}[below(&t, 3)];
     s.priorities = below(&t, 3) ? 0 : 4;
     s.limit_ready = below(&t, 2);
     t.sizes_differ = below(&t, 2);
