@@ -8,9 +8,9 @@
  *
  *   done              the lease has lasted. The run goes back to the queue, and nothing else changes.
  *   too late          another consumer has the messages, had them, or will get them. The run is released.
- *   already settled   the messages have ended without a later delivery, as after a last attempt. This is
- * their last copy, so the run goes back to the queue. With ordered keys it is released, because later
- * messages of its keys may have begun.
+ *   already settled   the messages have ended without a later delivery, as after a last attempt.
+ *                     This is their last copy, so the run goes back to the queue. With ordered keys
+ *                     it is released, because later messages of its keys may have begun.
  *
  * New runs wait behind those of their partition. A partition without a leader holds up no other one.
  */
