@@ -96,6 +96,7 @@ struct batches { /* ascending by batch_place, base and stamp */
     size_t dead;
     size_t with_ttl;     /* batches with messages that have their own */
     size_t traits_bytes; /* in batch_extra.many and sizes.lists */
+    size_t saved_words;  /* the sum of batch_saved_words over the live batches */
     struct sizes sizes;
 };
 
@@ -186,6 +187,7 @@ struct dead_letter { /* messages on their way to the same dead-letter mailboxes 
     struct dead_letter *prev, *next; /* ascending */
     struct subscription *subscription;
     struct entry_intent plan; /* without the messages that were settled since */
+    size_t bytes;             /* at most so many in a checkpoint */
 };
 
 struct ledger {
@@ -206,6 +208,7 @@ struct ledger {
     uint64_t next_subscription;
     bool lost; /* an entry before the next batch could not be read: it may have been a batch */
     struct dead_letter *dead_letters, *dead_letters_by_intent;
+    size_t intents_bytes;   /* the sum of dead_letter.bytes */
     size_t annotated_bytes; /* of all subscriptions, with their overhead */
     /* sums over the batches */
     uint64_t messages, bytes; /* unsettled in some subscription; batch_counted_bytes of these */
@@ -344,6 +347,8 @@ const struct batch_extra *batch_extra(const struct batches *all, const struct st
 uint32_t batch_trait(const struct batches *all, const struct stored_batch *b, enum trait trait,
                      uint64_t offset, uint64_t *end);
 int64_t batch_ttl(const struct batches *all, const struct stored_batch *b, uint64_t offset, uint64_t *end);
+/* Of its traits and sizes, in a checkpoint. */
+size_t batch_saved_words(const struct batches *all, const struct stored_batch *b);
 
 /* ledger_sizes.c */
 void sizes_note(struct batches *all, const struct stored_batch *b, const struct body *body, bool saved);

@@ -243,6 +243,7 @@ void batch_remove(struct ledger *l, struct stored_batch *r, struct ledger_change
     if (!MUTATED(dead_batch_counted))
         l->stored_messages -= r->count;
     l->stored_bytes -= r->bytes;
+    l->batches.saved_words -= batch_saved_words(&l->batches, r);
     r->dead = true;
     l->batches.dead++;
 }

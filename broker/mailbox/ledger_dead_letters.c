@@ -17,12 +17,23 @@ struct dead_letter *dead_letter_find(const struct ledger *l, uint64_t intent) {
     return d;
 }
 
+static size_t checkpoint_bytes(const struct entry_intent *plan) {
+    enum { INDEX_AND_ATTEMPTS_BYTES = 20 };
+    struct encoder e = {0};
+    entry_write_intent(plan, &e);
+    size_t bytes = e.size + INDEX_AND_ATTEMPTS_BYTES;
+    encoder_free(&e);
+    return bytes;
+}
+
 void dead_letter_add(struct ledger *l, uint64_t intent, struct subscription *s,
                      const struct entry_intent *plan) {
     struct dead_letter *d = xcalloc(1, sizeof *d);
     d->intent = intent;
     d->subscription = s;
     d->plan = *plan;
+    d->bytes = checkpoint_bytes(plan);
+    l->intents_bytes += d->bytes;
     HASH_ADD(hh, l->dead_letters_by_intent, intent, sizeof d->intent, d);
     DL_APPEND(l->dead_letters, d);
 }
@@ -31,6 +42,7 @@ void dead_letter_end(struct ledger *l, struct dead_letter *d, struct ledger_chan
     ledger_change(changes, (struct ledger_change){.type = LEDGER_DEAD_LETTER_ENDED, .first = d->intent});
     HASH_DELETE(hh, l->dead_letters_by_intent, d);
     DL_DELETE(l->dead_letters, d);
+    l->intents_bytes -= d->bytes;
     entry_intent_free(&d->plan);
     free(d);
 }

@@ -49,6 +49,7 @@ static void note(struct batches *all, const struct stored_batch *b, uint32_t mes
     if (message == 0) {
         *x = (struct batch_sizes){.value = size, .known = true, .saved = saved};
         s->known++;
+        all->saved_words += saved;
     }
     if (!x->each && size != x->value) {
         uint32_t *list = xmalloc(b->count * sizeof *list);
@@ -58,6 +59,7 @@ static void note(struct batches *all, const struct stored_batch *b, uint32_t mes
         x->each = true;
         s->lists[x->value].sizes = list;
         all->traits_bytes += list_bytes(b);
+        all->saved_words += saved ? b->count - 1u : 0;
     }
     if (x->each)
         s->lists[x->value].sizes[message] = size;

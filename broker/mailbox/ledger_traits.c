@@ -41,6 +41,7 @@ uint32_t *traits_make(struct batches *all, const struct stored_batch *b, uint8_t
     x->present = present;
     x->each = each;
     x->words = (uint32_t)words_before(x, b->count, TRAITS);
+    all->saved_words += x->words;
     all->with_ttl += (present & TRAITS_TTL) != 0;
     if (x->words <= BATCH_EXTRA_FEW)
         return x->few;
@@ -83,6 +84,11 @@ uint32_t batch_trait(const struct batches *all, const struct stored_batch *b, en
 int64_t batch_ttl(const struct batches *all, const struct stored_batch *b, uint64_t offset, uint64_t *end) {
     uint64_t low = batch_trait(all, b, TRAIT_TTL_LOW, offset, end);
     return (int64_t)((uint64_t)batch_trait(all, b, TRAIT_TTL_HIGH, offset, end) << 32 | low);
+}
+
+size_t batch_saved_words(const struct batches *all, const struct stored_batch *b) {
+    unsigned sizes = sizes_form(all, b) >> TRAIT_SIZE;
+    return batch_extra(all, b)->words + (sizes >> TRAITS ? b->count : sizes);
 }
 
 /* ---- a new batch ---- */

@@ -72,6 +72,10 @@ static void verify_traits(const struct batches *all) {
         sized += sizes.known;
         bytes += sizes.each ? b->count * sizeof(uint32_t) + sizeof(uint32_t *) + ALLOCATION_BYTES : 0;
     }
+    size_t saved_words = 0;
+    for (const struct stored_batch *b = batches_from(all, 0); b; b = batches_next(all, b))
+        saved_words += batch_saved_words(all, b);
+    CHECK(all->saved_words == saved_words);
     CHECK(all->with_ttl == with_ttl && all->sizes.known == sized && all->traits_bytes == bytes);
 }
 
@@ -140,6 +144,7 @@ static uint64_t verify_subscriptions(const struct ledger *l) {
 
 /* An intent and its messages name each other. */
 static void verify_intents(const struct ledger *l, uint64_t routed) {
+    size_t bytes = 0;
     for (const struct dead_letter *d = l->dead_letters; d; d = d->next) {
         CHECK(dead_letter_find(l, d->intent) == d && (!d->next || d->intent < d->next->intent));
         CHECK(d->plan.count && d->subscription == ledger_subscription_by_id(l, d->plan.subscription));
@@ -149,8 +154,9 @@ static void verify_intents(const struct ledger *l, uint64_t routed) {
             CHECK(history.dead_letter == d->intent);
         }
         routed -= d->plan.count;
+        bytes += d->bytes;
     }
-    CHECK(routed == 0);
+    CHECK(routed == 0 && l->intents_bytes == bytes);
 }
 
 void ledger_verify(const struct ledger *l) {

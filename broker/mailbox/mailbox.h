@@ -407,6 +407,7 @@ bool mailbox_leading(const struct mailbox *m);
 /* All nodes have this release level, at least LEVEL_OLDEST. The leader writes it to the log before its next proposal. */
 void mailbox_use_level(struct mailbox *m, uint32_t level);
 struct mailbox_pressure {
+    bool state_full;             /* the checkpoint must not grow; implies memory_full */
     bool disk_full, memory_full; /* of any replica */
     bool held;                   /* the log should not grow now: scheduled messages wait */
     bool history_full;           /* a replica needs retained messages to take less memory */

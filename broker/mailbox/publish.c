@@ -216,8 +216,9 @@ static enum err publish_check(struct dispatcher *d, const struct publisher *p, c
     if (!p && refusal && (refusal->code == ERR_NO_MEMORY || refusal->reason == REASON_VHOST_FULL))
         drop_ended(d, d->now - USEC_S);
     /* Dead letters only change their place, and consumers would otherwise not free any memory. */
+    bool lacks_memory = refusal && refusal->code == ERR_NO_MEMORY && refusal->reason != REASON_LARGE_STATE;
     if (refusal && refusal->code != ERR_OK &&
-        (refusal->code != ERR_NO_MEMORY || !(h->flags & BATCH_FLAG_DEAD_LETTER || MUTATED(memory_ignored)))) {
+        (!lacks_memory || !(h->flags & BATCH_FLAG_DEAD_LETTER || MUTATED(memory_ignored)))) {
         *why = *refusal;
         return refusal->code;
     }

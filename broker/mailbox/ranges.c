@@ -48,7 +48,7 @@ static struct range_chunk *chunk_to_change(struct ranges *s, size_t at) {
 }
 
 struct ranges ranges_copy(const struct ranges *s) {
-    struct ranges copy = {.count = s->count, .capacity = s->count, .total = s->total};
+    struct ranges copy = {.count = s->count, .capacity = s->count, .total = s->total, .items = s->items};
     copy.chunks = s->count ? xmalloc(s->count * sizeof *s->chunks) : NULL;
     for (size_t i = 0; i < s->count; i++) {
         const struct range_chunk *c = &s->chunks[i];
@@ -213,6 +213,7 @@ static void replace(struct ranges *s, uint64_t first, uint64_t end, const struct
         new[new_count++] = middle;
     if (rest.end > end)
         new[new_count++] = rest;
+    s->items += new_count - old_count;
     for (size_t i = 0; i < new_count; i++) {
         s->total += new[i].end - new[i].first;
         if (old_count > 0) {
@@ -291,13 +292,6 @@ bool ranges_gap(const struct ranges *s, uint64_t *at, uint64_t end, uint64_t *st
         return false;
     *stop = r && r->first < end ? r->first : end;
     return true;
-}
-
-size_t ranges_count(const struct ranges *s) {
-    size_t n = 0;
-    for (size_t i = 0; i < s->count; i++)
-        n += s->chunks[i].count;
-    return n;
 }
 
 size_t ranges_memory(const struct ranges *s) {

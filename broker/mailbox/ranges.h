@@ -34,6 +34,7 @@ struct ranges { /* all zero: empty */
     size_t count, capacity;
     size_t front;   /* unused chunks before `chunks`, so that removing one near the start moves few others */
     uint64_t total; /* offsets covered */
+    size_t items;   /* in all chunks */
 };
 
 void ranges_free(struct ranges *s); /* afterwards, the map is empty and usable */
@@ -57,7 +58,9 @@ uint64_t ranges_covered(const struct ranges *s, uint64_t first, uint64_t end);
 /* The next uncovered range [*at, *stop) within [*at, end); false if there is none.
  * Loop: for (at = first; ranges_gap(s, &at, end, &stop); at = stop). */
 bool ranges_gap(const struct ranges *s, uint64_t *at, uint64_t end, uint64_t *stop);
-size_t ranges_count(const struct ranges *s);
+static inline size_t ranges_count(const struct ranges *s) {
+    return s->items;
+}
 size_t ranges_memory(const struct ranges *s); /* bytes, about */
 
 #endif

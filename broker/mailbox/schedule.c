@@ -215,6 +215,8 @@ static void request(struct dispatcher *d, struct source *s) {
 }
 
 static bool promotion_is_pressed(const struct dispatcher *d) {
+    if (d->pressure.state_full) /* a history would keep the promoted messages, which take more of the state */
+        return d->ledger->stored_bytes + d->moving_bytes >= PRESSED_BACKLOG_BYTES;
     return (d->pressure.disk_full || d->pressure.memory_full) &&
            d->ledger->bytes + d->moving_bytes >= PRESSED_BACKLOG_BYTES;
 }

@@ -10,6 +10,7 @@
 
 #include "base/codec.h"
 #include "base/xalloc.h"
+#include "mailbox/state_size.h"
 #include "tests/world/mailbox_contract.h"
 
 static void trace(struct world *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -239,6 +240,9 @@ void world_wait(struct world *w, usec_t time) {
 struct encoder world_checkpoint(const struct mailbox *m) {
     struct encoder e = {0};
     mailbox_checkpoint(m, &e);
+    uint64_t bound = mailbox_state_size(m).bytes;
+    if (bound && e.size > bound)
+        cr_fatal("a checkpoint of %zu bytes exceeds its bound", e.size);
     return e;
 }
 
