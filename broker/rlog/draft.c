@@ -150,8 +150,18 @@ static void list_batches(struct rlog *l, struct draft *d) {
             .index = d->live[i], .epoch = at.epoch, .bytes = at.bytes ? at.bytes : 1, .type = at.type};
         batch_list_add(&d->list, &d->listed, batch);
         d->listed_bytes += batch.bytes;
+        runs_add(&d->runs, batch.index, batch.epoch);
     }
     d->live_count = 0;
+}
+
+static void add_asker(struct rlog *l, member_t peer) {
+    xgrow(&l->askers, &l->askers_capacity, l->askers_count + 1, sizeof *l->askers);
+    l->askers[l->askers_count++] = peer;
+}
+
+static bool snapshot_is_due(const struct rlog *l) {
+    return l->askers_count && !l->withholds_snapshots;
 }
 
 static void snapshot_step(struct rlog *l, struct draft *d, usec_t now) {
@@ -160,6 +170,13 @@ static void snapshot_step(struct rlog *l, struct draft *d, usec_t now) {
         list_batches(l, d);
     if (!complete)
         return;
+    if (l->machine->snapshot_fits &&
+        !l->machine->snapshot_fits(l->owner, d->state.size, d->runs.bytes.size)) {
+        l->withholds_snapshots = true;
+        add_asker(l, d->peer);
+        end(l);
+        return;
+    }
     struct replica_snapshot snapshot = {.base_index = d->base, .state = encoder_body(&d->state)};
     if (d->lists) {
         batch_list_end(&d->list);
@@ -183,8 +200,7 @@ void draft_snapshot(struct rlog *l, member_t peer, usec_t now) {
             return;
     if (l->draft && l->draft->peer == peer)
         end(l);
-    xgrow(&l->askers, &l->askers_capacity, l->askers_count + 1, sizeof *l->askers);
-    l->askers[l->askers_count++] = peer;
+    add_asker(l, peer);
     if (!l->draft)
         draft_pump(l, now);
 }
@@ -192,9 +208,9 @@ void draft_snapshot(struct rlog *l, member_t peer, usec_t now) {
 void draft_pump(struct rlog *l, usec_t now) {
     if (!replica_sends(l->replica))
         l->askers_count = 0;
-    if (l->draft && l->draft->waits && l->askers_count)
+    if (l->draft && l->draft->waits && snapshot_is_due(l))
         end(l);
-    if (!l->draft && l->askers_count)
+    if (!l->draft && snapshot_is_due(l))
         begin(l, l->askers[--l->askers_count], l->applied);
     struct draft *d = l->draft;
     if (!d || d->waits)
@@ -217,6 +233,6 @@ void draft_cancel(struct rlog *l) {
 }
 
 bool rlog_busy(const struct rlog *l) {
-    return (l->draft && !l->draft->waits) || l->askers_count || gaps_busy(l) ||
+    return (l->draft && !l->draft->waits) || snapshot_is_due(l) || gaps_busy(l) ||
            journal_pruning(l->logs->journal, l->id);
 }

@@ -47,6 +47,7 @@ struct rlog_read;
 enum rlog_problem {
     RLOG_NEWER,      /* a later release has written the checkpoint. The owner must end the process */
     RLOG_TOO_LARGE,  /* the checkpoint was not written because the state is too large */
+    RLOG_NOT_COPIED, /* see machine.snapshot_fits */
     RLOG_UNREADABLE, /* the log has holes, and their repair begins */
     RLOG_NO_COPY,    /* no running member can supply the entry */
     RLOG_REPAIRED,   /* the log has no holes any more */
@@ -81,6 +82,9 @@ struct machine {
     bool (*needs_log)(void *owner);
     /* Whether the next checkpoint would keep this applied entry. NULL: it keeps none. */
     bool (*needs_entry)(void *owner, uint64_t index);
+    /* Whether a peer could take this snapshot, and store it with its runs (journal/runs.h). If not, no snapshot
+     * is encoded until the owner clears rlog.withholds_snapshots. NULL: all fit. */
+    bool (*snapshot_fits)(void *owner, uint64_t state_bytes, uint64_t runs_bytes);
 };
 
 /* A log whose checkpoint is postponed for a peer or a backup (keep.c). */
@@ -151,6 +155,7 @@ struct rlog {
     struct room_wait wait;
     member_t *askers;        /* peers that wait for the draft of their snapshot to begin */
     size_t askers_count, askers_capacity;
+    bool withholds_snapshots; /* see machine.snapshot_fits */
     bool check_boot;
     unsigned references;
     UT_hash_handle hh;
