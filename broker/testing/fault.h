@@ -8,7 +8,9 @@
  *
  * If MAILROOM_FAULT_FILE is set, the fault lasts only while that file exists.
  *
- * FAULT() only has an effect in builds with tests.
+ * MAILROOM_FAULT_STATE_BYTES replaces the size up to which a partition can be copied (shard/core/state_limit.h).
+ *
+ * These macros only have an effect in builds with tests.
  */
 #ifndef MAILROOM_FAULT_H
 #define MAILROOM_FAULT_H
@@ -29,7 +31,15 @@ static inline void fault(const char *event, const char *mailbox) {
         abort();
 }
 #define FAULT(event, mailbox) fault(event, mailbox)
+
+static inline unsigned long long fault_state_bytes(unsigned long long usual) {
+    const char *wanted = getenv("MAILROOM_FAULT_STATE_BYTES");
+    unsigned long long bytes = wanted ? strtoull(wanted, NULL, 10) : 0;
+    return bytes ? bytes : usual;
+}
+#define FAULT_STATE_BYTES(usual) fault_state_bytes(usual)
 #else
+#define FAULT_STATE_BYTES(usual) (usual)
 #define FAULT(event, mailbox) ((void)0)
 #endif
 

@@ -312,6 +312,11 @@ static void on_problem(void *host, struct partition *p, enum rlog_problem proble
     else if (problem == RLOG_TOO_LARGE)
         shard_say(s, LOG_ERROR, "%s: the checkpoint of log entry %" PRIu64 " is too large for the journal",
                   name, index);
+    else if (problem == RLOG_NOT_COPIED)
+        shard_event(s, LOG_ERROR, EVENT_LIMIT_REACHED, name,
+                    "%s: stores too many messages to be copied to another node; the copy begins when enough of "
+                    "them are consumed, purged or no longer retained",
+                    name);
     else if (problem == RLOG_REPAIRED)
         shard_event(s, LOG_INFO, EVENT_DAMAGE, name, "%s: the replica on this node can read its log again", name);
     else if (problem == RLOG_NO_COPY)

@@ -13,6 +13,9 @@ void limit_events_refused(struct hosted_partition *h, const struct mailbox_effec
                     "mailbox %s refuses new ids: " MAILBOX_MANY_IDS, h->name);
     else if (e->refused.reason == REASON_VHOST_FULL)
         report_full_vhost(h, e->refused.text);
+    else if (e->refused.reason == REASON_LARGE_STATE)
+        shard_event(h->shard, LOG_WARN, EVENT_LIMIT_REACHED, h->name, "%s/%u refuses publishes: %s", h->name,
+                    h->number, e->refused.text);
     else if (e->refused.reason == REASON_MUCH_WAITING)
         shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name, "publishers of mailbox %s wait: %s",
                     h->name, e->refused.text);

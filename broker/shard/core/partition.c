@@ -68,12 +68,12 @@ static bool is_moving(const struct partition *p, usec_t now) {
 
 static void pass_surroundings(struct partition *p, usec_t now) {
     p->pressure.held = is_moving(p, now) || !replica_room(p->replica);
-    mailbox_surroundings(p->mailbox, p->pressure, p->wall_offset, p->exchanges);
+    mailbox_surroundings(p->mailbox, state_limit_pressure(p), p->wall_offset, p->exchanges);
 }
 
 void partition_time(struct partition *p, usec_t now, usec_t wall) {
     p->wall_offset = wall - now;
-    mailbox_surroundings(p->mailbox, p->pressure, p->wall_offset, p->exchanges);
+    mailbox_surroundings(p->mailbox, state_limit_pressure(p), p->wall_offset, p->exchanges);
 }
 
 static void pass_clocks(struct partition *p) {
@@ -92,7 +92,9 @@ void partition_publish(struct partition *p, struct mailbox_origin origin, struct
         return;
     }
     pass_surroundings(p, now);
-    mailbox_publish(p->mailbox, origin, body, now, &p->refusal, &p->mailbox_effects);
+    struct mailbox_refusal for_state = state_limit_refusal(p);
+    const struct mailbox_refusal *refusal = for_state.code == ERR_OK ? &p->refusal : &for_state;
+    mailbox_publish(p->mailbox, origin, body, now, refusal, &p->mailbox_effects);
     partition_run(p, now);
 }
 
@@ -197,6 +199,7 @@ void partition_pump(struct partition *p, usec_t now) {
         forget_dead(p);
     p->pumped_at = now;
     pass_clocks(p);
+    state_limit_pump(p);
     do {
         pass_surroundings(p, now);
         if (has_work(p))
@@ -368,6 +371,10 @@ static bool needs_entry(void *owner, uint64_t index) {
     return mailbox_batch_live(p->mailbox, index);
 }
 
+static bool snapshot_fits(void *owner, uint64_t state_bytes, uint64_t runs_bytes) {
+    return state_limit_fits(owner, state_bytes, runs_bytes);
+}
+
 static const struct machine machine = {.apply = apply,
                                        .checkpoint = checkpoint,
                                        .begin = checkpoint_begin,
@@ -379,6 +386,7 @@ static const struct machine machine = {.apply = apply,
                                        .run = run,
                                        .needs_log = needs_log,
                                        .needs_entry = needs_entry,
+                                       .snapshot_fits = snapshot_fits,
                                        .problem = problem};
 
 /* ---- start and stop ---- */
@@ -398,6 +406,7 @@ struct partition *partition_new(const struct partition_options *options) {
     p->routes_annotations = options->routes_annotations;
     p->delays = options->delays;
     p->step = options->logs->step;
+    p->state_limit.copy_bytes = FAULT_STATE_BYTES(REPLICA_STATE_BYTES_MAX);
     p->mailbox = mailbox_of(p);
     p->log =
         rlog_open(options->logs,

@@ -24,6 +24,7 @@
 #include "mailbox/mailbox.h"
 #include "rlog/rlog.h"
 #include "shard/core/saving.h"
+#include "shard/core/state_limit.h"
 
 struct partition;
 
@@ -97,6 +98,7 @@ struct partition {
     usec_t allowed_until;
     uint64_t epoch; /* in which the replica last became the active leader */
     struct saving saving;
+    struct state_limit state_limit;
     struct { /* the latest promotion of a site */
         uint64_t epoch,
             safe; /* set by the host: settlements of lower epochs count only up to the index `safe` */

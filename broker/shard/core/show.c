@@ -232,6 +232,9 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
         show->reason = (char *)(uintptr_t)state_word(stats.full ? STATE_MAILBOX_FULL : STATE_IDS_FULL);
     if (!obstacle && stored_refusal(h, 0).reason == REASON_VHOST_FULL)
         show->reason = (char *)(uintptr_t)state_word(STATE_VHOST_FULL);
+    if (!obstacle && state_limit_refusal(h->partition).reason == REASON_LARGE_STATE)
+        show->reason = (char *)(uintptr_t)state_word(STATE_PARTITION_FULL);
+    show->too_large_to_copy = state_limit_stops_copy(h->partition);
     show->retained = stats.retained;
     show->settled_stored = stats.settled_stored;
     show->memory_bytes = h->memory.backlog_bytes;

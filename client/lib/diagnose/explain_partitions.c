@@ -399,6 +399,26 @@ static const char *find_replicas(const struct explain *x, enum state state, stru
     return first;
 }
 
+/* True: a replica gets no copy because its partition is too large. */
+static bool explain_large_partitions(struct explain *x) {
+    const Mr__MailboxShow *reply = info_response(x->mailbox)->mailbox_show;
+    struct sum where = {.name = ""};
+    char which[64];
+    for (uint32_t i = 0; i < reply->n_partitions; i++)
+        if (reply->partitions[i]->too_large_to_copy && where.partitions++ == 0)
+            where.partition = i;
+    if (!where.partitions)
+        return false;
+    name_partitions(internal_partition(x->mailbox, where.partition), where.partitions, which);
+    add_finding(
+        x, "too-large-to-copy",
+        fmt(x, "%s: a replica gets no copy, because the partition stores too many messages for one", which),
+        "Let the consumers catch up, or retain less; the copy then begins by itself. Stop no other node "
+        "until it is complete",
+        &where);
+    return true;
+}
+
 void explain_replicas(struct explain *x) {
     struct sum stopped, rebuilt;
     explain_waits(x);
@@ -408,6 +428,8 @@ void explain_replicas(struct explain *x) {
                     fmt(x, "partition %u: its replica on node %s is stopped after repeated crashes",
                         stopped.partition, node),
                     advise_on_stopped(x, node), &stopped);
+    if (explain_large_partitions(x))
+        return;
     const char *learner = find_replicas(x, STATE_LEARNER, &rebuilt);
     if (learner)
         add_finding(

@@ -147,6 +147,10 @@ enum state_kind {
     X(VHOST_FULL, "vhost-full", REFUSAL, "Virtual host at its limit",                                        \
       "publishers wait because the virtual host stores as much as its limit or its share of memory allows",  \
       "Let the consumers catch up, retain less, or raise the limit. 'mailroom vhost list' shows it")         \
+    X(PARTITION_FULL, "partition-full", REFUSAL, "Partition too large",                                      \
+      "publishes are refused because the partition stores as many messages as can be copied to another "     \
+      "node",                                                                                                \
+      "Let the consumers catch up, retain less, or use a mailbox with more partitions")                      \
     X(MEMORY_FULL, "memory-full", REFUSAL, "Memory limit reached",                                           \
       "publishes are refused because a node with a replica has reached limits.memory",                       \
       "Raise limits.memory, retain less, or let the consumers catch up. 'mailroom events' names the node")   \

@@ -17,6 +17,7 @@
 #include "journal/holes.h"
 #include "journal/scan.h"
 #include "mem_disk.h"
+#include "proto/attributes.h"
 #include "shard/core/partition.h"
 #include "tests/world/replicas.h"
 #include "tests/world/story.h"
@@ -139,7 +140,10 @@ static void on_too_old(void *host, struct partition *p, uint64_t index, uint32_t
 
 static void on_problem(void *host, struct partition *p, enum rlog_problem problem, uint64_t index) {
     struct host *h = host;
-    record(h->world, "%lu %s entry %lu\n", h->id, problem == RLOG_LOST ? "lost" : "cannot read", index);
+    if (problem == RLOG_NOT_COPIED)
+        record(h->world, "%lu makes no copy\n", h->id);
+    else
+        record(h->world, "%lu %s entry %lu\n", h->id, problem == RLOG_LOST ? "lost" : "cannot read", index);
 }
 
 static const struct partition_host calls = {
@@ -614,6 +618,130 @@ STORY(partition, an_earlier_release_stops_at_an_entry_that_it_cannot_read, open_
     char text[80];
     snprintf(text, sizeof text, "1 receipt 2 at 1\n2 cannot read entry %lu of release level 3\n", newest + 1);
     expect(w, text);
+}
+
+/* ---- a state near the size that can be copied ---- */
+
+enum { COPY_BYTES = 300000, TTL_MESSAGES = 500, TTL_BATCH_BYTES = 8 * TTL_MESSAGES };
+
+/* Adds TTL_BATCH_BYTES to the state, once it is committed. */
+static void propose_ttls(struct world *w, uint64_t sequence, uint8_t flags) {
+    struct batch_builder b = {0};
+    for (int i = 0; i < TTL_MESSAGES; i++) {
+        struct batch_attributes a = {.ttl = 86400 * USEC_S << i % 2};
+        cr_assert_eq(batch_add_with(&b, &a, NULL, 0, NULL, 0, "", 0), ERR_OK);
+    }
+    batch_finish(&b, &(struct producer_id){{'t', flags}}, sequence, 0, 0, flags);
+    struct body *body = body_copy(b.data, b.size);
+    w->text_size = 0, w->text[0] = 0;
+    partition_publish(at(w, 1)->p, (struct mailbox_origin){1, sequence}, body, w->now);
+    body_drop(body);
+    batch_builder_free(&b);
+}
+
+/* Returns the number of batches that were stored before a refusal, or `most`. */
+static uint64_t fill_state(struct world *w, uint64_t most) {
+    for (uint64_t stored = 0; stored < most; stored++) {
+        propose_ttls(w, stored + 1, 0);
+        run_until_idle(w);
+        if (!strstr(w->text, "receipt"))
+            return stored;
+    }
+    return most;
+}
+
+/* The third replica is away. */
+static struct world *open_limited(uint64_t copy_bytes) {
+    struct world *w = open_world(3);
+    mailbox_use_level(at(w, 1)->p->mailbox, LEVEL_RESTRAINT);
+    at(w, 1)->p->state_limit.copy_bytes = copy_bytes;
+    w->cut[3] = true;
+    return w;
+}
+
+static void let_third_need_snapshot(struct world *w) {
+    struct partition *p = at(w, 1)->p;
+    cr_assert(rlog_checkpoint(p->log));
+    run_until_idle(w);
+    replica_shrink_cache(p->replica, 0);
+    w->text_size = 0, w->text[0] = 0;
+    w->cut[3] = false;
+    run_for(w, 5 * USEC_S);
+}
+
+static void purge_all(struct world *w) {
+    mailbox_purge(at(w, 1)->p->mailbox, &at(w, 1)->p->mailbox_effects);
+    run_for(w, 5 * USEC_S);
+}
+
+STORY(state_limit, what_was_confirmed_is_copied, open_limited(COPY_BYTES)) {
+    uint64_t stored = fill_state(w, 200);
+    cr_assert(strstr(w->text, "NO_MEMORY"), "%s", w->text);
+    cr_assert_gt(stored * TTL_BATCH_BYTES, COPY_BYTES / 10 * 9);
+    propose_ttls(w, stored, 0);
+    cr_assert(strstr(w->text, "again"), "a stored batch keeps its receipt");
+    let_third_need_snapshot(w);
+    expect(w, "");
+    cr_assert_eq(stats(w, 3).published, stored * TTL_MESSAGES);
+    purge_all(w);
+    propose_ttls(w, stored + 1, 0);
+    run_until_idle(w);
+    cr_assert(strstr(w->text, "receipt"));
+}
+
+STORY(state_limit, dead_letters_and_restores_are_refused_too, open_limited(COPY_BYTES)) {
+    fill_state(w, 200);
+    propose_ttls(w, TTL_MESSAGES, BATCH_FLAG_DEAD_LETTER);
+    expect(w, "1 refused 500 NO_MEMORY\n");
+    propose_ttls(w, TTL_MESSAGES, BATCH_FLAG_RESTORED);
+    expect(w, "1 refused 500 NO_MEMORY\n");
+}
+
+STORY(state_limit, uncommitted_batches_count, open_limited(COPY_BYTES)) {
+    uint64_t proposed = 0;
+    do
+        propose_ttls(w, ++proposed, 0);
+    while (!w->text[0] && proposed < COPY_BYTES / TTL_BATCH_BYTES);
+    cr_assert(strstr(w->text, "BUSY"), "%s", w->text);
+    run_until_idle(w);
+    propose_ttls(w, proposed, 0);
+    run_until_idle(w);
+    cr_assert(strstr(w->text, "receipt"));
+}
+
+static int snapshots_encoded;
+
+static bool count_snapshot(void *partition, uint64_t state_bytes, uint64_t runs_bytes) {
+    snapshots_encoded++;
+    return state_limit_fits(partition, state_bytes, runs_bytes);
+}
+
+STORY(state_limit, a_larger_state_is_encoded_once_and_copied_when_it_has_shrunk, open_limited(2 * COPY_BYTES)) {
+    static struct machine counting;
+    struct partition *p = at(w, 1)->p;
+    counting = *p->log->machine;
+    counting.snapshot_fits = count_snapshot;
+    p->log->machine = &counting;
+    cr_assert_eq(fill_state(w, 100), 100);
+    p->state_limit.copy_bytes = COPY_BYTES;
+    let_third_need_snapshot(w);
+    run_for(w, 60 * USEC_S);
+    expect(w, "1 makes no copy\n");
+    cr_assert_eq(snapshots_encoded, 1);
+    cr_assert(state_limit_stops_copy(p));
+    cr_assert_not(rlog_busy(p->log), "checkpoints go on");
+    cr_assert_eq(stats(w, 3).published, 0);
+    purge_all(w);
+    cr_assert_not(state_limit_stops_copy(p));
+    cr_assert_eq(stats(w, 3).published, 100 * TTL_MESSAGES);
+}
+
+STORY(state_limit, a_state_that_only_seems_too_large_is_copied, open_limited(2 * COPY_BYTES)) {
+    cr_assert_eq(fill_state(w, 100), 100);
+    at(w, 1)->p->state_limit.copy_bytes = 100 * TTL_BATCH_BYTES + 2000;
+    let_third_need_snapshot(w);
+    expect(w, "");
+    cr_assert_eq(stats(w, 3).published, 100 * TTL_MESSAGES);
 }
 
 /* ---- the only replica is damaged ---- */
