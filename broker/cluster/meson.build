@@ -23,6 +23,7 @@ cluster_sources = files(
   'detector.c',
   'election.c',
   'lateness.c',
+  'memory_bounds.c',
   'metadata.c',
   'metadata_apply.c',
   'metadata_codec.c',

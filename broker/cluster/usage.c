@@ -13,6 +13,7 @@ enum { SMALL_BYTES = 1 << 20, SMALL_MEMORY_BYTES = 64 << 10 };
 static void shard_usage_free(struct shard_usage *s) {
     free(s->waits);
     free(s->faults);
+    free(s->bounds.items);
     free(s);
 }
 

@@ -13,6 +13,7 @@
 
 #include <uthash.h>
 
+#include "cluster/memory_bounds.h"
 #include "cluster/metadata.h"
 #include "model/room.h"
 
@@ -63,6 +64,7 @@ struct shard_usage {
     member_t member;
     struct disk_usage disk;
     struct memory_usage memory;
+    struct memory_bounds bounds;
     struct predecessors predecessors;
     uint64_t load; /* average of the last few reports, for display */
     bool busy;     /* in the last report */

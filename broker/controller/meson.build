@@ -3,7 +3,7 @@ controller_core_sources = files(
   'core/fence.c', 'core/fence_record.c', 'core/group_journal.c', 'core/promotion.c', 'core/promotion_plan.c',
   'core/promotion_request.c',
   'core/safe_point.c', 'core/pings.c', 'core/reach.c', 'core/sickness.c', 'core/moves.c', 'core/whereabouts.c',
-  'core/comparison.c', 'core/recovery.c', 'core/damage.c', 'core/node_runs.c',
+  'core/comparison.c', 'core/recovery.c', 'core/damage.c', 'core/node_runs.c', 'core/memory_warnings.c',
   'core/request_proposal.c', 'core/request_results.c',
   'core/core.c', 'core/group.c', 'core/group_messages.c', 'core/controllers.c', 'core/shards.c', 'core/forming.c',
   'core/node_events.c', 'core/requests.c', 'core/from_gateways.c', 'core/status.c', 'core/audit.c', 'core/sites.c',

@@ -164,6 +164,7 @@ int rename_durably(const char *temporary, const char *target);
 /* "load 120, disk 3.5 GiB free, memory 20 of 1024 MiB"; "": not known (cluster.c). */
 enum { NODE_USAGE_BYTES = 160 };
 const char *node_usage_text(const mr_node_info *n, char out[NODE_USAGE_BYTES]);
+const char *node_backlog_text(const mr_node_info *n, char out[NODE_USAGE_BYTES]); /* begins with a comma */
 
 void print_sites(const mr_site_info *sites); /* site.c */
 

@@ -33,6 +33,14 @@ const char *node_usage_text(const mr_node_info *n, char out[NODE_USAGE_BYTES]) {
     return out;
 }
 
+const char *node_backlog_text(const mr_node_info *n, char out[NODE_USAGE_BYTES]) {
+    out[0] = 0;
+    if (n->backlog_memory_limit_bytes)
+        snprintf(out, NODE_USAGE_BYTES, ", backlog memory %" PRIu64 " of %" PRIu64 " MiB",
+                 n->backlog_memory_bytes / MIB, n->backlog_memory_limit_bytes / MIB);
+    return out;
+}
+
 static void print_warnings(const mr_cluster_info *c) {
     for (size_t i = 0; i < c->warnings_count; i++)
         print_line(stdout, "warning: %s", c->warnings[i]->text);
@@ -62,9 +70,9 @@ static int status_text(const mr_cluster_info *c) {
                n->replicas, n->zone[0] ? ", zone " : "", n->zone, n->site[0] ? ", site " : "", n->site,
                n->stands_by ? " (standby)" : "");
         print_line(stdout, n->may_go ? "  may go" : "  may not go: %s", n->why_not);
-        char usage[NODE_USAGE_BYTES];
+        char usage[NODE_USAGE_BYTES], backlog[NODE_USAGE_BYTES];
         if (*node_usage_text(n, usage))
-            printf("  %s, journals %.1f GiB\n", usage, gib(n->disk_used_bytes));
+            printf("  %s, journals %.1f GiB%s\n", usage, gib(n->disk_used_bytes), node_backlog_text(n, backlog));
         for (size_t k = 0; k < n->processes_count; k++) {
             const mr_process_info *p = n->processes[k];
             printf("  %-12s pid %-8d %-10s restarts %u, %s", p->role, p->pid, p->state, p->restarts,

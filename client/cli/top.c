@@ -201,10 +201,10 @@ static void cluster_text(const struct picture *p, char out[TOP_LINE_BYTES]) {
 }
 
 static void node_text(const mr_node_info *n, char out[TOP_LINE_BYTES]) {
-    char usage[NODE_USAGE_BYTES];
+    char usage[NODE_USAGE_BYTES], backlog[NODE_USAGE_BYTES];
     node_usage_text(n, usage);
-    snprintf(out, TOP_LINE_BYTES, "%s %s, leads %u%s%s  ", n->name, n->state, n->leaders,
-             usage[0] ? ", " : "", usage);
+    snprintf(out, TOP_LINE_BYTES, "%s %s, leads %u%s%s%s  ", n->name, n->state, n->leaders,
+             usage[0] ? ", " : "", usage, node_backlog_text(n, backlog));
 }
 
 /* ---- requests ---- */

@@ -31,6 +31,8 @@ static json_t *node_json(const mr_node_info *n) {
     json_object_set_new(node, "site", json_name(n->site));
     json_object_set_new(node, "stands_by", json_boolean(n->stands_by));
     json_object_set_new(node, "certificate_file", json_name(n->certificate_file));
+    json_object_set_new(node, "backlog_memory_bytes", json_integer((json_int_t)n->backlog_memory_bytes));
+    json_object_set_new(node, "backlog_memory_limit_bytes", json_integer((json_int_t)n->backlog_memory_limit_bytes));
     return node;
 }
 

@@ -204,6 +204,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not checked all its stored data for 14 days"
           action: "Raise scrub.rate, or shorten scrub.rest."
+      # Nodes before release 0.7 have only the metrics of the second line.
+      - alert: MailroomMemoryFillsUp
+        expr: >
+          max by (job, instance) (mailroom_memory_filling) == 1
+          or sum by (job, instance) (mailroom_backlog_memory_bytes) / max by (job, instance) (mailroom_backlog_memory_limit_bytes) >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Stored messages on {{ $labels.instance }} are near a limit of memory at which publishers stop"
+          action: "Run 'mailroom cluster status', which names the limit and the largest backlogs."
       - alert: MailroomMemoryFull
         expr: mailroom_memory_full == 1 unless on (job, instance) instance:mailroom_site_standby:or_old
         for: 30s

@@ -87,6 +87,7 @@
     X(damaged_entries_found, COUNTER, "shard controller", "log entries that could not be read")              \
     X(damaged_entries_repaired, COUNTER, "shard controller", "log entries that are readable again")          \
     X(memory_full, GAUGE, "shard", "1 while publishes are refused because of limits.memory")                 \
+    X(memory_filling, GAUGE, "controller", "1 while the node is near a memory limit that stops publishers")  \
     X(memory_counted_bytes, GAUGE, "", "memory that the process has in its accounts")                        \
     X(memory_overshoot_bytes, GAUGE, "amqp admin", "memory that connections may hold beyond limits.memory")  \
     X(memory_excess_bytes, GAUGE, "controller amqp", "memory of the node beyond limits.memory")              \

@@ -256,7 +256,8 @@ STORY(commands, the_cluster_shows_its_nodes) {
     output_members("nodes.0",
                    "name state address leaders replicas processes certificate_s insecure zone load "
                    "disk_free_bytes disk_used_bytes memory_bytes memory_limit_bytes clock_offset_us "
-                   "may_go why_not plain_ports site stands_by certificate_file");
+                   "may_go why_not plain_ports site stands_by certificate_file backlog_memory_bytes "
+                   "backlog_memory_limit_bytes");
     output_members("nodes.0.processes.0", "role pid state restarts version connections");
     output_members("partitions", "total without_leader under_replicated quarantined rebuilding");
     cr_assert_str_eq(output_text("cluster"), "test");

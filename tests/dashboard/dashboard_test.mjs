@@ -285,6 +285,14 @@ async function looksGoodEverywhere(page) {
     await photograph(page, 'overview');
 }
 
+async function theMeterShowsTheBacklog(page) {
+    const [node] = JSON.parse(await mailroom('--json', 'cluster', 'status')).nodes;
+    await page.getByRole('link', { name: 'Nodes', exact: true }).first().click();
+    const meter = page.getByRole('cell').filter({ hasText: /^backlog .* of .* in all$/ }).locator('progress').first();
+    assert.equal(await meter.evaluate(progress => progress.max), node.backlog_memory_limit_bytes);
+    await page.getByRole('link', { name: 'Overview' }).click();
+}
+
 async function aNodeDies(page) {
     await killNode('n2');
     await sentence(page, 'Node n2 is down, 2 of 3 are up.');
@@ -314,7 +322,7 @@ async function test() {
         longTextOfAnotherSubscriptionIsShown, otherPagesChangeNothing,
         exchangesAndConnectionsAreListed, declaredNamesAreShownAndFound, oneVirtualHostWithLongNames, wholeMessagesAreShown,
         aUserSeesItsOwn, droppedJobsAreShown, deadLettersAreNoTrouble, namesDoNotReverseEvents, looksGoodEverywhere,
-        aNodeDies, theNodeOfThePageDies]) {
+        theMeterShowsTheBacklog, aNodeDies, theNodeOfThePageDies]) {
         await check(page);
         step(check.name);
     }

@@ -21,6 +21,8 @@ const Process = ({ process: p, version }) => html`
 const versionOf = node => node.processes[0]?.version;
 const levelOf = node => nodeLevels[node.state] ?? 'warn';
 const reportsUsage = node => node.state !== 'dead' && node.disk_free_bytes + node.disk_used_bytes > 0;
+const memoryText = n => `${size(n.memory_bytes)} of ${size(n.memory_limit_bytes)}`;
+const backlogText = n => `${size(n.backlog_memory_bytes)} of ${size(n.backlog_memory_limit_bytes)}`;
 const whereAndVersion = n => [n.address, n.site && `site ${n.site}`, n.zone && `zone ${n.zone}`, versionOf(n) && `version ${versionOf(n)}`]
     .filter(Boolean).join(', ');
 
@@ -42,7 +44,8 @@ const Node = ({ node: n, controller }) => html`<li class=${`card node ${levelOf(
     ${reportsUsage(n) && html`<dl class="usage">
         <div><dt>Load</dt><dd>${brief(n.load)}</dd></div>
         <div><dt>Disk</dt><dd title=${`${size(n.disk_used_bytes)} used`}>${size(n.disk_free_bytes)} free</dd></div>
-        <div><dt>Memory</dt><dd>${size(n.memory_bytes)} of ${size(n.memory_limit_bytes)}</dd></div></dl>`}
+        <div><dt>Memory</dt><dd>${memoryText(n)}</dd></div>
+        ${n.backlog_memory_limit_bytes > 0 && html`<div><dt>Backlog memory</dt><dd>${backlogText(n)}</dd></div>`}</dl>`}
     <${Processes} node=${n} />
 </li>`;
 
@@ -68,6 +71,11 @@ export const SiteSection = ({ feed }) => feed.value?.sites && html`
 
 const Meter = ({ used, all, text }) => html`${text}<progress aria-hidden="true" value=${used} max=${all} />`;
 
+// The meter shows the backlog's part, which runs out first. A node of an earlier release may not report that part.
+const Memory = ({ node: n }) => (n.backlog_memory_limit_bytes > 0 ? html`
+    <${Meter} used=${n.backlog_memory_bytes} all=${n.backlog_memory_limit_bytes} text=${`backlog ${backlogText(n)}`} />
+    <p class="quiet">${memoryText(n)} in all</p>` : memoryText(n));
+
 const usage = cell => n => (reportsUsage(n) ? cell(n) : '–');
 
 const columns = controller => [
@@ -77,8 +85,7 @@ const columns = controller => [
     ['Leaders', n => (n.stands_by ? 'stands by' : count(n.leaders)), 'number'],
     ['Copies', n => count(n.replicas), 'number'],
     ['Load', usage(n => brief(n.load)), 'number'],
-    ['Memory', usage(n => html`<${Meter} used=${n.memory_bytes} all=${n.memory_limit_bytes}
-        text=${`${size(n.memory_bytes)} of ${size(n.memory_limit_bytes)}`} />`)],
+    ['Memory', usage(n => html`<${Memory} node=${n} />`), 'wraps'],
     ['Disk', usage(n => html`<${Meter} used=${n.disk_used_bytes} all=${n.disk_used_bytes + n.disk_free_bytes}
         text=${`${size(n.disk_used_bytes)} used, ${size(n.disk_free_bytes)} free`} />`), 'wraps'],
     ['Processes', n => html`<${Processes} node=${n} />`, 'wraps'],

@@ -15,6 +15,7 @@
 #include "config/address.h"
 #include "controller/core/core.h"
 #include "controller/core/damage.h"
+#include "controller/core/memory_warnings.h"
 
 struct shard_peer *shards_find(struct controller *c, uint32_t node, unsigned index, bool own) {
     SHARDS_EACH(c, s)
@@ -417,6 +418,7 @@ void on_shard_load(struct controller_link *l, const void *message, struct body *
         c->worked_at = controller_now(c);
     struct memory_usage memory_before = usage_node_memory(usage, &n->info);
     note_room(usage, l->shard->member, m);
+    memory_warnings_note(c, &n->info, l->shard->member, m);
     end_optional_waits(c, l->shard, m);
     damage_note(c, l->shard->member, m);
     struct disk_usage before = usage_node_disk(usage, &n->info);

@@ -272,6 +272,9 @@ static Mr__NodeStatus *node_status(struct controller *c, const struct metadata_n
     m->disk_used_bytes = disk.used;
     m->memory_bytes = heartbeat->memory_bytes;
     m->memory_limit_bytes = heartbeat->memory_limit_bytes;
+    struct memory_usage backlog = usage_node_memory(control_usage(c->control), &n->info);
+    m->backlog_memory_bytes = backlog.used;
+    m->backlog_memory_limit_bytes = backlog.limit;
     m->uptime_ms = heartbeat->uptime_ms;
     m->pid = heartbeat->pid;
     m->processors = heartbeat->processors;

@@ -12,6 +12,7 @@
 #include "cluster/waits.h"
 #include "controller/core/core.h"
 #include "controller/core/damage.h"
+#include "controller/core/memory_warnings.h"
 #include "journal/scrub.h"
 #include "model/status/states.h"
 
@@ -331,6 +332,14 @@ static void add_files(struct controller *c, Mr__ClusterStatus *status, const cha
              m->start_obstacle);
 }
 
+static void add_memory(struct controller *c, Mr__ClusterStatus *status) {
+    for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
+        const struct metadata_node *n = metadata_node_at(c->metadata, i);
+        if (detector_usable(detector_node(c->detector, n->id)))
+            memory_warnings_add(c, &n->info, status, WARNINGS_MAX);
+    }
+}
+
 static void add_lost_disks(struct controller *c, Mr__ClusterStatus *status) {
     const char *own = c->config->node;
     bool has_other_survivors = false;
@@ -394,6 +403,7 @@ void warnings_add(struct controller *c, const Mr__Heartbeat *own_heartbeat, Mr__
         add_shortages(c, status, p->name, p->heartbeat);
         add_files(c, status, p->name, p->heartbeat);
     }
+    add_memory(c, status); /* last, because many of these must not push out the others */
 }
 
 /* ---- metrics and events ---- */
@@ -454,6 +464,7 @@ void warnings_tick(struct controller *c) {
     counters_set(COUNTER_nodes_foreign, foreign);
     counters_set(COUNTER_clock_offset_seconds, (uint64_t)offset);
     counters_set(COUNTER_node_load, own ? usage_node_load(control_usage(c->control), &own->info) : 0);
+    counters_set(COUNTER_memory_filling, own && memory_warnings_any(c, &own->info));
     counters_set(COUNTER_balancing_paused, metadata_balancing_paused(c->metadata));
     if (c->survey_index == metadata_index(c->metadata))
         return;

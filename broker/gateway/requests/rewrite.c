@@ -104,7 +104,18 @@ static void hide_other_traffic(const struct session *s, Mr__Response *response) 
     }
 }
 
+static void choose_warning_texts(const struct session *s, Mr__ClusterStatus *status) {
+    for (size_t i = 0; i < status->n_warnings; i++) {
+        Mr__ClusterWarning *w = status->warnings[i];
+        if (w->text_with_names[0] && rights_allow(s, MAY_SEE_ALL, ""))
+            w->text = w->text_with_names;
+        w->text_with_names = (char *)"";
+    }
+}
+
 void rewrite_response(const struct session *s, Mr__Response *m) {
+    if (m->what_case == MR__RESPONSE__WHAT_CLUSTER_STATUS)
+        choose_warning_texts(s, m->cluster_status);
     if (m->traffic)
         hide_other_traffic(s, m);
     if (m->census && !rights_allow(s, MAY_OBSERVE, ""))

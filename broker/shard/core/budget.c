@@ -63,6 +63,7 @@ void budget_count(struct hosted_partition *h) {
         now.history_bytes = mailbox_is_history(h->partition->mailbox) ? now.backlog_bytes : 0;
         now.backlog_bytes = MAX(now.backlog_bytes, intake_promised_memory(h));
         now.ids = mailbox_id_memory(h->partition->mailbox);
+        now.state_percent = h->partition->state_limit.percent;
         now.uncommitted_bytes = replica_uncommitted_bytes(r);
         now.cache_bytes = replica_cache_bytes(r) - now.uncommitted_bytes;
         now.other_bytes = mailbox_consumer_memory(h->partition->mailbox) + replica_transfer_bytes(r);
@@ -72,6 +73,8 @@ void budget_count(struct hosted_partition *h) {
     b->uncommitted_bytes = b->uncommitted_bytes - h->memory.uncommitted_bytes + now.uncommitted_bytes;
     b->cache_bytes = b->cache_bytes - h->memory.cache_bytes + now.cache_bytes;
     b->history_bytes = b->history_bytes - h->memory.history_bytes + now.history_bytes;
+    b->large_states += now.state_percent >= BOUND_NEAR_PERCENT;
+    b->large_states -= h->memory.state_percent >= BOUND_NEAR_PERCENT;
     shares_count(h, &now);
     h->memory = now;
 }
@@ -131,6 +134,13 @@ static bool histories_reach(const struct shard *s, unsigned percent) {
 
 bool histories_are_full(const struct shard *s) {
     return histories_reach(s, 100);
+}
+
+uint32_t histories_percent(const struct shard *s) {
+    uint32_t percent = 0;
+    while (percent < 100 && histories_reach(s, percent + 1))
+        percent++;
+    return percent;
 }
 
 bool budget_history_full(const struct hosted_partition *h) {

@@ -50,6 +50,7 @@ struct partition_memory {
     size_t backlog_bytes, uncommitted_bytes, cache_bytes;
     size_t history_bytes; /* backlog_bytes if mailbox_is_history */
     struct id_memory ids;
+    unsigned state_percent; /* state_limit.percent */
 };
 
 struct budget {
@@ -67,7 +68,8 @@ struct budget {
     bool clear_memory;        /* it is well below that limit */
     bool clear_history;       /* the histories are well below theirs */
     struct resources sent;
-    unsigned full_peers; /* with a full disk or backlog */
+    unsigned full_peers;   /* with a full disk or backlog */
+    unsigned large_states; /* partitions that are near the limit of their state */
     usec_t relieve_at, hand_over_at;
 };
 
@@ -95,6 +97,7 @@ size_t budget_copy_bytes(const struct budget *b, const struct peer *p);
 void budget_send(struct shard *s, struct peer *p, bool receiving);
 void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m); /* NULL: its link has ended */
 bool histories_are_full(const struct shard *s);
+uint32_t histories_percent(const struct shard *s); /* of the use at which they are full */
 /* Histories have used up their part of the node's memory, and this partition is one of them. */
 bool budget_history_full(const struct hosted_partition *h);
 bool budget_is_ample(const struct budget *b); /* stored messages take little of their memory */

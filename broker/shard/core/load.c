@@ -11,6 +11,7 @@
 #include "shard/core/health.h"
 #include "shard/core/losses.h"
 #include "shard/core/intake.h"
+#include "shard/core/near_bounds.h"
 
 enum {
     IDLE_REPORTS = 5,     /* an idle shard reports so many times less often */
@@ -128,6 +129,11 @@ static Mr__CopyWait *add_waits(struct shard *s, Mr__ShardLoad *m) {
     return items;
 }
 
+static bool backlog_differs(const struct shard *s) {
+    uint64_t now = budget_node_backlog(&s->budget), step = s->budget.backlog_limit / 64;
+    return s->budget.limit && (now > s->work.backlog_bytes + step || now + step < s->work.backlog_bytes);
+}
+
 /* To all controllers. Idle partitions cost nothing, except the large ones. A controller needs their sizes to
  * pace copies, also after its restart, and at once while replicas may have to leave this disk. */
 static void report_work(struct shard *s, usec_t now) {
@@ -142,7 +148,10 @@ static void report_work(struct shard *s, usec_t now) {
     all->reported_at = now;
     uint64_t space = journal_space(s->journal);
     bool space_differs = space < all->space - all->space / 64 || space > all->space + all->space / 64;
-    bool lacks_room = full || may_have_waits(s);
+    space_differs |= backlog_differs(s);
+    struct near_bounds near;
+    near_bounds_find(s, &near);
+    bool lacks_room = full || may_have_waits(s) || near.count;
     all->disk_full = full;
     all->folder_gone = is_gone;
     all->disk_slow = is_slow;
@@ -151,6 +160,7 @@ static void report_work(struct shard *s, usec_t now) {
     if (all->quiet > IDLE_REPORTS && all->quiet % IDLE_REPORTS)
         return;
     all->space = space;
+    all->backlog_bytes = budget_node_backlog(&s->budget);
     rlogs_count_used(&s->logs);
     Mr__ShardLoad *m =
         NEW(shard_load, .member = s->self, .period_us = period, .free_disk_bytes = space,
@@ -158,7 +168,9 @@ static void report_work(struct shard *s, usec_t now) {
     m->disk_full = full;
     m->folder_gone = is_gone;
     m->slow_sync_us = all->syncs.sync;
-    m->backlog_bytes = budget_node_backlog(&s->budget);
+    m->bounds = near.list;
+    m->n_bounds = near.count;
+    m->backlog_bytes = all->backlog_bytes;
     m->backlog_limit_bytes = s->budget.limit ? s->budget.backlog_limit : 0;
     struct predecessors *predecessors = intake_predecessors(s);
     m->predecessors = predecessors->members;

@@ -25,6 +25,7 @@ struct shard_work {
     usec_t reported_at;
     uint64_t quiet;                /* periods in a row without news */
     uint64_t space;                /* on the disk, as reported */
+    uint64_t backlog_bytes;        /* of the node's memory, as reported */
     bool disk_full, folder_gone;   /* as reported */
     bool disk_slow;                /* the same */
     struct slow_disk syncs;        /* the process measures them */

@@ -338,6 +338,22 @@ void shares_each_new_shortage(struct shard *s, void (*log)(void *ctx, const Mr__
     }
 }
 
+/* Follows the rules of next_state. */
+static uint32_t percent_of(const Mr__VhostMemory *m, uint64_t backlog_limit) {
+    if (!m->share_bytes || m->stored_bytes <= vhost_share_min(backlog_limit))
+        return 0;
+    uint64_t of_share = charged_bytes(m) * 100 / m->share_bytes;
+    uint64_t of_histories = MIN(m->history_bytes * 400 / m->share_bytes, of_share * 4 / 3);
+    return (uint32_t)MAX(of_share, of_histories);
+}
+
+void shares_each_percent(struct shard *s, void (*take)(void *ctx, const Mr__VhostMemory *m, uint32_t percent),
+                         void *ctx) {
+    for (const struct vhost_account *a = s->shares.accounts; a; a = a->hh.next)
+        if (a->has_share)
+            take(ctx, &a->node, percent_of(&a->node, s->shares.backlog_limit));
+}
+
 /* ---- a partition's replicas ---- */
 
 struct shortage {

@@ -69,6 +69,10 @@ enum share_state shares_state(const struct hosted_partition *h);
 Mr__VhostMemory *shares_show(const struct hosted_partition *h);
 /* Calls `log` for each host whose shortage on this node has begun since the last call. */
 void shares_each_new_shortage(struct shard *s, void (*log)(void *ctx, const Mr__VhostMemory *m), void *ctx);
+/* Calls `take` for each host with a share, with its use on this node in percent of that at which publishers
+ * wait. */
+void shares_each_percent(struct shard *s, void (*take)(void *ctx, const Mr__VhostMemory *m, uint32_t percent),
+                         void *ctx);
 const Mr__VhostMemory *shares_largest(const struct vhost_list *list); /* NULL: the list is empty */
 
 #endif

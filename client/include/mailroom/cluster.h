@@ -74,6 +74,8 @@ typedef struct mr_node_info {
     const char *site;                        /* "": none */
     int stands_by;                           /* 1: it keeps copies, and serves no clients */
     const char *certificate_file;            /* the file that decides certificate_s; "": not known */
+    /* The part of its memory for stored messages. At this limit, the node takes no new ones. */
+    uint64_t backlog_memory_bytes, backlog_memory_limit_bytes;
 } mr_node_info;
 
 typedef struct mr_waiting_info {

@@ -142,6 +142,8 @@ static void node_read(struct info *info, const Mr__NodeStatus *in, mr_node_info 
                         .disk_used_bytes = in->disk_used_bytes,
                         .memory_bytes = in->memory_bytes,
                         .memory_limit_bytes = in->memory_limit_bytes,
+                        .backlog_memory_bytes = in->backlog_memory_bytes,
+                        .backlog_memory_limit_bytes = in->backlog_memory_limit_bytes,
                         .clock_offset_us = in->clock_offset_us,
                         .uptime_ms = (int64_t)in->uptime_ms,
                         .descriptors = in->descriptors,
