@@ -78,7 +78,8 @@ struct mailbox_pressure state_limit_pressure(const struct partition *p) {
     struct mailbox_pressure pressure = p->pressure;
     pressure.state_full = p->state_limit.percent >= 100;
     pressure.memory_full |= pressure.state_full;
-    pressure.memory_ample &= p->state_limit.percent < 50;
+    pressure.memory_half_full |= p->state_limit.percent >= 50;
+    pressure.memory_ample &= !pressure.memory_half_full;
     return pressure;
 }
 
