@@ -9,18 +9,19 @@
 
 #include "base/hash.h"
 #include "base/minmax.h"
+#include "base/reason.h"
 #include "base/xalloc.h"
 #include "client/lib/publish/publish_private.h"
 #include "model/queue_names.h"
 
-#define AT_LIMIT_USEC (2 * USEC_S) /* a mark outlasts the last refusal or the next retry by this time */
+#define AT_LIMIT_USEC           (2 * USEC_S)     /* a mark outlasts the last refusal by this time */
+#define AT_LIMIT_PAUSE_USEC_MAX (1500 * USEC_MS) /* so that a publisher finds new room within 2 s */
 
 enum { RETRIES_WINDOW_PART = 8 };
 
 struct limit_mark {
     char prefix[ROUTE_PREFIX_BYTES];
     usec_t until;
-    usec_t probe_at; /* like publishing.probe_at, for this host */
     UT_hash_handle hh;
 };
 
@@ -32,7 +33,7 @@ static struct limit_mark *find(const mr_client *c, const char *stored_name) {
 }
 
 static bool lasts(const struct limit_mark *mark, usec_t now) {
-    return now < mark->until || now < mark->probe_at + AT_LIMIT_USEC;
+    return now < mark->until;
 }
 
 /* Takes an expired mark out of the table, or else allocates one. */
@@ -66,8 +67,8 @@ bool at_limit_in(const mr_client *c, const char *prefix) {
     return mark && lasts(mark, clock_now());
 }
 
-usec_t *at_limit_probe_time(const struct mailbox *m) {
-    return &mark_of(m)->probe_at;
+bool at_limit_is_reason(uint32_t reason) {
+    return reason == REASON_VHOST_FULL || reason == REASON_MUCH_WAITING;
 }
 
 bool at_limit_lets_retry(const struct batch *b) {
@@ -87,7 +88,8 @@ usec_t at_limit_pause(const struct partition *p) {
         return 0;
     usec_t by_size = (usec_t)b->built.size / RETRY_BYTES_A_USEC, waited = loop_now(loop) - b->first_sent;
     usec_t most = MIN(by_size, waited);
-    return most / 2 + (usec_t)loop_random(loop, (uint64_t)most / 2 + 1);
+    usec_t pause = most / 2 + (usec_t)loop_random(loop, (uint64_t)most / 2 + 1);
+    return MIN(pause, AT_LIMIT_PAUSE_USEC_MAX);
 }
 
 void at_limit_free(mr_client *c) {

@@ -292,6 +292,8 @@ static void mailbox_loads(struct mailbox *m, const Mr__Loads *news) {
         struct partition *p = &m->partitions[i];
         if (i < news->n_loads)
             p->load = news->loads[i];
+        if (!down[i] && p->down_since)
+            partition_end_stall(p);
         if (!down[i])
             p->down_since = 0;
         else if (!p->down_since)

@@ -128,8 +128,7 @@ void pacing_pump(mr_client *c, usec_t now);
 void at_limit_free(mr_client *c);
 usec_t at_limit_pause(const struct partition *p); /* the least one before its next retry */
 void at_limit_note(struct partition *p);          /* a limit has refused its batch */
-usec_t *
-at_limit_probe_time(const struct mailbox *m); /* replaces publishing.probe_at for the mailbox's host */
+bool at_limit_is_reason(uint32_t reason);         /* of a refusal */
 bool at_limit_lets_retry(const struct batch *b);
 
 /* stalled.c */
@@ -137,9 +136,13 @@ bool batch_is_patient(const struct batch *b);
 /* Publish.return_after_ms */
 uint32_t batch_return_after_ms(const struct batch *b);
 bool batch_queue_stalled(const struct mailbox *m, const struct batch_queue *queue);
-void partition_set_stalled(struct partition *p, bool stalled);
+void partition_end_stall(struct partition *p); /* if it is stalled */
 /* The batch was refused for a reason that may pass. True: its partition is stalled, and pauses. */
-bool partition_stalls(struct batch *b);
+bool partition_stalls(struct batch *b, const Mr__Refused *r);
+/* Before a batch is resent. True: not yet; stalled_pump marks the mailbox dirty when the turn has come. */
+bool partition_awaits_turn(struct partition *p);
+void stalled_pump(mr_client *c, usec_t now);
+void stalled_free(mr_client *c);
 
 /* reroute.c */
 /* The batch is sent from mailbox.any, and no attempt of it is stored or can still be. */

@@ -130,6 +130,9 @@ struct partition {
     size_t full_bytes;         /* size of the batch that had no room */
     bool at_limit;             /* a limit keeps its publishers waiting: only the first batch is sent */
     bool stalled;              /* its patient messages have waited for long: only the first batch is sent */
+    struct probe_line *line;   /* while it is stalled */
+    struct heap_node turn;     /* in that line, while its probe waits */
+    usec_t probe_cost;         /* what the line has paid for the current probe; 0: it has no turn */
     usec_t retry_at;           /* 0: not waiting */
     usec_t backoff;
     uint64_t load;     /* expected wait in usec, as reported by the gateway */
@@ -197,6 +200,7 @@ struct mailbox {
     bool may_follow;        /* small batches have waited long enough for the receipts of the fresh ones */
     uint32_t resend;        /* batches to be resent */
     uint32_t stalled;       /* partitions */
+    uint32_t awaited_turns; /* those of them that wait in their lines */
     size_t unreceipted;     /* bytes of its batches in flight */
     struct callback *finds; /* of mr_mailbox_find_async */
 };
@@ -241,7 +245,8 @@ struct client_publishing {
     /* Targets that take no messages now. */
     int blocked;                    /* for mr_client_blocked, */
     usec_t blocked_until;           /* until then */
-    usec_t probe_at;                /* the next time that is free for a batch of a stalled partition */
+    struct probe_line *probe_lines; /* by the cause of a stall */
+    usec_t probe_at;                /* no line has a turn to give before */
     usec_t stalled_until;           /* for publisher_is_stalled */
     bool joined_stalled;            /* set when a message is accepted for a stalled partition */
     struct limit_mark *limit_marks; /* by the prefix of a virtual host */

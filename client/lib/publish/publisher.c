@@ -14,6 +14,7 @@ void publisher_new(mr_client *c, const mr_client_options *o) {
 void publisher_free(mr_client *c) {
     mailboxes_free(c);
     at_limit_free(c);
+    stalled_free(c);
     router_free(c);
     free(c->publishing->completions.items);
     free(c->publishing);

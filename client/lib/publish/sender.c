@@ -20,7 +20,6 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/reason.h"
 #include "base/xalloc.h"
 #include "client/lib/publish/publish_private.h"
 #include "model/settings.h"
@@ -158,7 +157,7 @@ void partition_remove(struct batch *b) {
     p->messages -= b->built.count;
     p->bytes -= b->built.size;
     if (!p->sent)
-        partition_set_stalled(p, false);
+        partition_end_stall(p);
     mailbox_mark_dirty(b->mailbox);
 }
 
@@ -424,6 +423,8 @@ static bool partition_resend(struct partition *p, usec_t now) {
             partition_requeue(p, b);
             return true;
         }
+        if (partition_awaits_turn(p))
+            return true;
         if (!window_has_room(b) || !at_limit_lets_retry(b))
             return false;
         batch_send(b, now);
@@ -470,6 +471,7 @@ static void mailbox_pump(struct mailbox *m, usec_t now) {
 
 void sender_pump(mr_client *c, usec_t now) {
     pacing_pump(c, now);
+    stalled_pump(c, now);
     struct mailbox *m = c->publishing->dirty, *next;
     c->publishing->dirty = NULL;
     for (; m; m = next) {
@@ -556,7 +558,7 @@ static void on_receipt(mr_client *c, const Mr__Receipt *r) {
     reroute_note_receipt(p, r);
     p->at_limit = false;
     p->backoff = 0;
-    partition_set_stalled(p, false);
+    partition_end_stall(p);
     if (p->retry_at) { /* the partition has a leader again: resend the others at once */
         p->retry_at = p->receipted_at;
         mailbox_wake(p->mailbox, p->receipted_at);
@@ -621,12 +623,12 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
     if (r->code == ERR_UNKNOWN)
         batch_mark_in_doubt(b);
     reroute_note_refusal(b, r);
-    if (r->reason == REASON_VHOST_FULL || r->reason == REASON_MUCH_WAITING)
+    if (at_limit_is_reason(r->reason))
         at_limit_note(p);
     bool full = is_full(c, b, r->code);
     if (full) { /* the leader works */
         p->backoff = 0;
-        partition_set_stalled(p, false);
+        partition_end_stall(p);
     }
     if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && b->restored) {
         batch_complete(b, &(mr_receipt){.offset = r->last, .duplicate = RECEIPT_RESTORE_GAP}, MR_OK, "");
@@ -657,7 +659,7 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
             mailbox_stale(b->mailbox);
     } else if (!full && may_pass(b, r->code)) {
         batch_mark_resend(b);
-        if (!partition_stalls(b))
+        if (!partition_stalls(b, r))
             partition_pause(p);
     } else {
         if (full && !b->entries[0].never_drops) { /* otherwise later batches may push out messages */

@@ -70,8 +70,8 @@ static void on_ping(void *ctx, struct link *link, const void *header, struct bod
     SEND(link, pong);
 }
 
-/* The client sends one while a long frame arrives. */
-static void on_pong(void *ctx, struct link *link, const void *header, struct body *body) {
+/* The client sends a Pong while a long frame arrives, and reports its traffic now and then. */
+static void ignore(void *ctx, struct link *link, const void *header, struct body *body) {
 }
 
 static size_t list_down(const struct fake *f, uint32_t numbers[FAKE_PARTITIONS_MAX]) {
@@ -168,6 +168,16 @@ static void answer_publish(struct fake *f, struct link *link, const Mr__Publish 
     }
 }
 
+static void answer_other(struct fake *f, struct link *link, uint64_t request) {
+    if (f->others_code) {
+        f->others_refused++;
+        refuse(link, request, f->others_code, 0);
+    } else {
+        f->others_receipted++;
+        receipt(link, request, 0, false, 0);
+    }
+}
+
 static void on_publish(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     struct fake *f = s->fake;
@@ -175,6 +185,10 @@ static void on_publish(void *ctx, struct link *link, const void *header, struct 
     struct err_detail detail;
     if (m->last_of.len) {
         f->ended_producers++;
+        return;
+    }
+    if (m->mailbox_id != f->mailbox_id && f->answers_others) {
+        answer_other(f, link, m->request);
         return;
     }
     if (m->mailbox_id != f->mailbox_id && !(f->ignore_publishes && m->mailbox_id > FAKE_MAILBOX_ID * 1000)) {
@@ -294,7 +308,8 @@ static void on_request(void *ctx, struct link *link, const void *header, struct 
 static const frame_handler table[FRAME_TYPES] = {
     [FRAME_HELLO] = on_hello,
     [FRAME_PING] = on_ping,
-    [FRAME_PONG] = on_pong,
+    [FRAME_PONG] = ignore,
+    [FRAME_TRAFFIC] = ignore,
     [FRAME_LOOKUP] = on_lookup,
     [FRAME_PUBLISH] = on_publish,
     [FRAME_SUBSCRIBE] = on_subscribe,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * A simulated gateway for tests of the client library. It runs on a thread of the test's process and has one
- * mailbox with a few partitions, and any number of others, "reply-...", that only answer look-ups. By default
+ * mailbox with a few partitions, and any number of others, "reply-...", that store nothing. By default
  * it behaves correctly. A test changes that through the fields of its script.
  *
  * All fields of struct fake are protected by its lock. Hooks run on its thread and hold the lock.
@@ -68,6 +68,8 @@ struct fake {
     bool ignore_hello;               /* sends no Welcome */
     unsigned frozen;                 /* number of a session whose frames are ignored */
     int refuse_code, refuse_times;   /* refuses the next publishes */
+    bool answers_others;             /* batches for the other mailboxes get a receipt, */
+    int others_code;                 /* or else this refusal */
     bool full;                       /* the mailbox has no room for a message */
     uint32_t room[FAKE_PARTITIONS_MAX]; /* a batch with more messages does not fit; 0: no limit */
     bool limited;                           /* each partition stores at most its capacity */
@@ -113,6 +115,7 @@ struct fake {
     uint64_t last[FAKE_PARTITIONS_MAX];   /* last stored sequence */
     uint64_t offset[FAKE_PARTITIONS_MAX]; /* next offset */
     uint64_t stored, duplicates;          /* number of messages */
+    uint64_t others_refused, others_receipted; /* batches */
 };
 
 struct fake *fake_new(void);

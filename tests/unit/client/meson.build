@@ -9,11 +9,13 @@ foreach name : ['publish', 'consume', 'session', 'codes', 'scale', 'worker', 'no
 endforeach
 
 if with_broker
-  test('client_proxy',
-    executable('client_proxy_test', 'proxy_test.c', objects: fake, link_with: libmailroom_internal,
-      include_directories: root,
-      dependencies: [wire, batch, dep_criterion, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls]),
-    suite: 'unit', timeout: 60)
+  foreach name : ['proxy', 'room']
+    test('client_' + name,
+      executable('client_' + name + '_test', name + '_test.c', objects: fake, link_with: libmailroom_internal,
+        include_directories: root,
+        dependencies: [wire, batch, dep_criterion, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls]),
+      suite: 'unit', timeout: 120)
+  endforeach
   test('client_linked_once', find_program('linked_once'), args: [mailroomd, libmailroom_internal], suite: 'unit')
 endif
 
