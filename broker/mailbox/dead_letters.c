@@ -22,7 +22,7 @@
 
 enum {
     PAUSE_FIRST_US = 100000,
-    PAUSE_US_MAX = 2000000,
+    PAUSE_US_MAX = 1500000, /* so that dead letters find new room within 2 s */
     BINDINGS_QUIET_US = 2000000,
     BINDINGS_US_MAX = 60000000,
     UNROUTED_PAUSE_US = 100,    /* for each letter that waits for a route, between two tries of all */
