@@ -6,7 +6,7 @@
 enum {
     AMPLE_PER_DEAD_BYTE = 8,
     WRITTEN_PER_RECOPIED_BYTE = 32,
-    TRIFLE_STEPS = 2, /* bytes of checkpoints or copies that nothing waits for, by reclaim_step */
+    TRIFLE_STEPS = 2,        /* bytes of checkpoints or copies that nothing waits for, by reclaim_step */
     CHECKPOINTS_PERCENT = 50 /* the least threshold for a segment without entries */
 };
 

@@ -205,7 +205,8 @@ void rlog_pump(struct rlog *l, usec_t now) {
     /* A purge needs few entries, and dead batches take memory until the next checkpoint. */
     bool many_died = l->dead > entries && l->dead * DEAD_BATCH_WORTH_BYTES > l->checkpoint_bytes;
     many_died |= has_many_dead_copies(l);
-    bool due = l->kept.prev || many_died || l->restart.is_heavy || l->applied >= l->checkpoint_base + entries ||
+    bool due = l->kept.prev || many_died || l->restart.is_heavy ||
+               l->applied >= l->checkpoint_base + entries ||
                (l->checkpoint_due && l->applied >= l->checkpoint_due);
     if (due && !rlog_busy(l) && !keep_log(l)) {
         if (l->applied >= l->checkpoint_due)
