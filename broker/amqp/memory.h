@@ -34,6 +34,13 @@ struct supply_terms {
     unsigned halvings, halvings_if_silent;
 };
 
+/* The silent connections for which looser terms do not apply yet. Each has a ticket. */
+struct supply_line {
+    uint64_t issued, called; /* the last ticket; the last one that is out of the line */
+    uint64_t stride;         /* tickets that the last timer has called; 0 after stricter terms */
+    unsigned halvings;       /* for those in the line */
+};
+
 /* A virtual host's connections in this process: the context of its struct host. */
 struct tenant {
     struct server *server;
@@ -42,9 +49,10 @@ struct tenant {
     size_t connections_count, consumers_count;
     struct overdraft overdraft;
     struct supply_terms supply;
+    struct supply_line line;
     size_t stuck_bytes;             /* the sum of its connections' supply.stuck_bytes */
     size_t stuck_fetched_bytes;     /* the same for the connections that fetch */
-    struct loop_timer supply_timer; /* runs while the supply is tight */
+    struct loop_timer supply_timer; /* runs while the supply is tight, or there is a line */
     usec_t short_at;                /* when the lack of room last stopped a client; 0: it has recovered */
 };
 
@@ -59,6 +67,7 @@ struct supply {
     bool writes_large;              /* the same, since the output was empty */
     size_t output_bytes;            /* as charged */
     size_t stuck_bytes;             /* of large messages that wait until the client reads */
+    uint64_t ticket;                /* see supply_line */
     uint64_t received_bytes;        /* of the stream, when the last large message was written */
 };
 

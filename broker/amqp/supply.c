@@ -11,7 +11,7 @@
  * that one, and would not read the next. So the last of the room is for the other clients.
  *
  * The terms tighten at once, but in steps, and loosen only at a timer: each change is sent for every
- * consumer.
+ * consumer. Silent clients get looser terms a few at a time: one message for each could fill all the room.
  */
 #include "amqp/consumer_watch.h"
 #include "amqp/server.h"
@@ -87,6 +87,8 @@ static size_t buffer_bytes(const struct connection *c) {
 static uint32_t message_bytes(const struct connection *c) {
     const struct supply_terms *terms = &c->tenant->supply;
     unsigned halvings = c->supply.silent ? terms->halvings_if_silent : terms->halvings;
+    if (c->supply.silent && c->supply.ticket > c->tenant->line.called)
+        halvings = MAX(halvings, c->tenant->line.halvings);
     size_t bytes = MAX(c->server->config->message_bytes_max >> halvings, CONNECTION_FRAME_BYTES);
     return halvings ? (uint32_t)bytes : 0;
 }
@@ -168,7 +170,32 @@ static bool is_stricter(struct supply_terms a, struct supply_terms b) {
     return a.tight > b.tight || a.halvings > b.halvings || a.halvings_if_silent > b.halvings_if_silent;
 }
 
+static bool has_line(const struct tenant *t) {
+    return t->line.called < t->line.issued;
+}
+
+/* The silent connections keep the current terms until their tickets are called. */
+static void line_up(struct tenant *t) {
+    struct supply_line *line = &t->line;
+    line->halvings = MAX(has_line(t) ? line->halvings : 0, t->supply.halvings_if_silent);
+    for (struct connection *c = t->connections; c; c = c->next_in_host)
+        if (c->supply.silent && c->supply.ticket <= line->called)
+            c->supply.ticket = ++line->issued;
+}
+
+/* False: no ticket was called. */
+static bool call_next(struct tenant *t, struct supply_terms terms) {
+    struct supply_line *line = &t->line;
+    if (!has_line(t) || terms.halvings_if_silent >= line->halvings)
+        return false;
+    line->stride = MIN(MAX(2 * line->stride, 1), line->issued - line->called);
+    line->called += line->stride;
+    return true;
+}
+
 static void set_terms(struct tenant *t, struct supply_terms terms) {
+    if (terms.halvings_if_silent > t->supply.halvings_if_silent)
+        t->line.stride = 0;
     t->supply = terms;
     for (struct connection *c = t->connections; c; c = c->next_in_host) {
         consumer_watches_limit(c);
@@ -190,9 +217,12 @@ static void on_timer(struct loop_timer *timer) {
     struct tenant *t = (struct tenant *)((char *)timer - offsetof(struct tenant, supply_timer));
     recount(t);
     struct supply_terms terms = terms_of(t);
-    if (is_stricter(terms, t->supply) || is_stricter(t->supply, terms))
+    if (terms.halvings_if_silent < t->supply.halvings_if_silent)
+        line_up(t);
+    bool has_called = call_next(t, terms);
+    if (has_called || is_stricter(terms, t->supply) || is_stricter(t->supply, terms))
         set_terms(t, terms);
-    if (terms.tight)
+    if (terms.tight || has_line(t))
         loop_timer_start(t->server->loop, timer, loop_now(t->server->loop) + MEMORY_LOOK_USEC);
     if (terms.halvings_if_silent)
         tenant_report_short(t);
