@@ -160,13 +160,23 @@ struct merge {
     uint64_t count, bytes, unsettled; /* sums over the sources */
     int64_t stamp;                    /* of the last one */
     uint64_t sources;                 /* packed */
+    /* Differing sizes would take 4 bytes for each waiting message. weighing.c reads them when a cap comes. */
+    bool forgets_sizes;
 };
 
-static uint64_t body_bytes_of(const struct body *body) {
-    struct batch_cursor cursor = batch_body_messages(body);
-    uint64_t sum = 0;
-    for (struct batch_message m; batch_next(&cursor, &m);)
-        sum += m.payload.size;
+struct bodies {
+    uint64_t bytes;
+    bool differ; /* in size */
+};
+
+static struct bodies bodies_of(const struct body *batch) {
+    struct batch_cursor cursor = batch_body_messages(batch);
+    struct bodies sum = {0};
+    struct batch_message m;
+    for (uint64_t before = 0; batch_next(&cursor, &m); before++) {
+        sum.differ |= before * m.payload.size != sum.bytes;
+        sum.bytes += m.payload.size;
+    }
     return sum;
 }
 
@@ -190,20 +200,10 @@ static bool plan_merge(const struct ledger *l, const struct batch_header *h, con
         return true;
     }
     uint64_t span_us = MUTATED(merged_times_forgotten) ? 0 : (uint64_t)(out->stamp - h->stamp);
-    out->sources = sources_pack(span_us, out->count, l->settings.limit_ready ? body_bytes_of(body) : 0);
+    struct bodies bodies = l->settings.limit_ready ? bodies_of(body) : (struct bodies){0};
+    out->sources = sources_pack(span_us, out->count, bodies.bytes);
+    out->forgets_sizes = bodies.differ && !l->settings.max_bytes;
     return out->sources != 0;
-}
-
-/* Differing sizes would take 4 bytes for each waiting message. weighing.c reads them when a cap comes. */
-static void note_sizes(struct ledger *l, const struct stored_batch *b, const struct body *body) {
-    struct batches *all = &l->batches;
-    sizes_note(all, b, body, true);
-    bool differ = batch_weight_steps(all, b) > 1;
-    struct batch_sources sources = batch_sources(all, b);
-    if (!differ || !sources.waited || l->settings.max_bytes)
-        return;
-    sizes_forget(all, b);
-    sizes_note_sum(all, b, sources.body_bytes);
 }
 
 void batches_merge(struct ledger *l, const struct entry *entry, struct ledger_changes *changes) {
@@ -237,8 +237,10 @@ void batches_merge(struct ledger *l, const struct entry *entry, struct ledger_ch
     all->dead--;
     note_merged(all, b, entry->index, merge.sources);
     traits_store(l, b, &h, entry->body);
-    if (l->settings.limit_ready)
-        note_sizes(l, b, entry->body);
+    if (merge.forgets_sizes)
+        sizes_note_sum(all, b, sources_unpack(merge.sources).body_bytes);
+    else if (l->settings.limit_ready)
+        sizes_note(all, b, entry->body, true);
     l->stored_messages += h.count;
     l->stored_bytes += b->bytes;
     batch_set_unsettled(l, b, (uint32_t)merge.unsettled);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "model/vhosts.h"
 #include "shard/core/core.h"
@@ -29,7 +30,7 @@ static void add(struct near_bounds *all, struct memory_bound bound) {
 
 static void add_node(const struct shard *s, struct near_bounds *all) {
     const struct budget *b = &s->budget;
-    uint32_t percent = (uint32_t)(budget_node_backlog(b) * 100 / b->backlog_limit);
+    uint32_t percent = (uint32_t)(budget_node_backlog(b) * 100 / MAX(b->backlog_limit, 1));
     add(all, (struct memory_bound){.kind = BOUND_BACKLOG, .percent = percent, .stops = b->full});
     add(all, (struct memory_bound){
                  .kind = BOUND_HISTORIES, .percent = histories_percent(s), .stops = histories_are_full(s)});
