@@ -182,7 +182,9 @@ static enum thrift choose_thrift(const struct journal *j, unsigned threshold) {
     for (size_t i = 0; i < j->state.segments_count; i++) {
         const struct segment *g = j->state.segments[i];
         checkpoints += g->checkpoints;
-        if (g->number >= j->writer.proven.segment || !worth_copying(j, g, expected_space(g), threshold))
+        if (g->number >= j->writer.proven.segment || !g->bytes) /* a lost file has no size */
+            continue;
+        if (!worth_copying(j, g, expected_space(g), threshold))
             continue;
         if (worth_copies_rest(j, g, expected_space(g)))
             resting_gain += gain_of(g);
