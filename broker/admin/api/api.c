@@ -296,6 +296,13 @@ static json_t *post(struct api *a, const struct path *r, const struct call *c, m
     return json;
 }
 
+/* The node's client would get warnings that name the mailboxes of all virtual hosts. */
+static bool needs_own_client(const struct api *a, const struct path *r, const struct caller *caller) {
+    if (r->get == get_cluster)
+        return a->logins && !access_allows(caller->client, MAY_SEE_ALL, "");
+    return r->terms.action == MAY_ASK;
+}
+
 char *api_answer(struct api *a, struct http_request *request, const struct caller *caller, unsigned *status,
                  int64_t *since_ms) {
     struct call *c = &(struct call){.request = request, .identity = caller->identity};
@@ -314,7 +321,7 @@ char *api_answer(struct api *a, struct http_request *request, const struct calle
     }
     if (r) {
         error = (mr_error){0};
-        c->client = r->terms.action == MAY_ASK ? caller->client : a->client;
+        c->client = needs_own_client(a, r, caller) ? caller->client : a->client;
         CHECK(!r->post || c->client == caller->client);
         if (r->terms.work == WORK_LIST)
             list_budget_take(http_charge(request));
