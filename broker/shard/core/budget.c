@@ -316,6 +316,18 @@ static void check_backlog(struct shard *s) {
     b->clear_history = !histories_reach(s, clear_percent(b->clear_history));
 }
 
+/* An idle leader must learn that its backlog is now worth merging. */
+static void announce_scarcity(struct shard *s) {
+    struct budget *b = &s->budget;
+    unsigned scarcity = !budget_is_ample(b) + budget_is_half_full(b) + b->full;
+    if (scarcity == b->scarcity || shard_now(s) < b->announce_at)
+        return;
+    if (scarcity > b->scarcity)
+        sweep_add(s, NULL, 0);
+    b->scarcity = scarcity;
+    b->announce_at = shard_now(s) + RELIEVE_US;
+}
+
 static bool differs(uint64_t a, uint64_t b, uint64_t by) {
     return (a > b ? a - b : b - a) > by;
 }
@@ -350,6 +362,7 @@ void budget_turn(struct shard *s) {
     uint64_t unwritten = journal_unwritten(s->journal);
     journal_set_shared_by_others(s->journal, b->siblings_shared_bytes);
     check_backlog(s);
+    announce_scarcity(s);
     if (!journal_measuring(s->journal))
         s->logs.unmeasured_bytes = 0;
     struct resources now = {.disk_full = journal_full(s->journal),

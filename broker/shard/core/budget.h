@@ -71,6 +71,8 @@ struct budget {
     unsigned full_peers;   /* with a full disk or backlog */
     unsigned large_states; /* partitions that are near the limit of their state */
     usec_t relieve_at, hand_over_at;
+    unsigned scarcity;  /* of memory, as last announced to the leaders: 0 (ample) to 3 (full) */
+    usec_t announce_at; /* no change of it is announced before */
 };
 
 void budget_set(struct budget *b, uint64_t limit, unsigned shards);
