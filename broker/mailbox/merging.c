@@ -193,7 +193,9 @@ static struct group group_from(const struct dispatcher *d, const struct stored_b
     const struct mailbox_settings *s = &d->latest_settings;
     const struct batches *all = &d->ledger->batches;
     uint64_t bytes = MIN(most.sources * BYTES_PER_SOURCE, MERGED_BYTES_MAX);
-    bytes = within_part(within_part(bytes, s->retain_bytes), s->max_bytes);
+    bytes = within_part(bytes, s->retain_bytes);
+    if (!most.waiting) /* a cap takes waiting messages one by one */
+        bytes = within_part(bytes, s->max_bytes);
     uint64_t span = within_part(MERGED_SPAN_S_MAX * USEC_S, (uint64_t)s->retain_time);
     int64_t began = batch_stamp_near(all, first, first->base);
     struct group g = {.end = first->base};

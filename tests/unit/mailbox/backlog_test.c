@@ -76,10 +76,11 @@ STORY(backlog, a_flood_is_merged_at_once_from_half_of_the_memory_on, QUEUE(0)) {
     cr_expect(eq(u64, merged(w), 5));
 }
 
-STORY(backlog, consumers_that_keep_up_cause_no_merge_even_in_a_shortage, QUEUE(0)) {
-    w->pressure.memory_full = w->pressure.memory_half_full = true;
+STORY(backlog, what_consumers_hold_is_not_merged_at_once, QUEUE(0)) {
+    w->pressure.memory_half_full = true;
     world_attach(w, 'A', BACKLOG);
     publish_singly(w, BACKLOG);
+    cr_expect(eq(u64, world_stats(w).leased, BACKLOG));
     cr_expect(zero(u64, merged(w)));
 }
 
@@ -154,12 +155,11 @@ STORY(backlog, a_merge_is_void_if_a_message_is_dying, QUEUE(.dead_letter = "dlq"
 
 /* ---- times ---- */
 
-STORY(backlog, a_new_leader_delivers_nothing_that_has_expired, QUEUE(.ttl = 60 * USEC_S)) {
+STORY(backlog, a_delivery_waits_for_the_times_of_the_edge, QUEUE(.ttl = 60 * USEC_S)) {
     int64_t first = publish_singly(w, BACKLOG);
     let_age(w);
     w->now = first + 60 * USEC_S + 700 * USEC_MS - WORLD_STAMP;
-    world_restart(w);
-    world_attach(w, 'A', 1);
+    world_attach(w, 'A', 1); /* before any timer */
     world_turn(w);
     cr_expect(eq(u64, world_stats(w).expired, 701));
     cr_expect(
@@ -244,6 +244,30 @@ STORY(backlog, sizes_take_memory_only_under_a_cap,
     }
 }
 
+STORY(backlog, a_merge_under_a_cap_keeps_each_size,
+      QUEUE(.limit_ready = true, .overflow = OVERFLOW_DROP_OLDEST, .max_bytes = BACKLOG * 20)) {
+    publish_differing(w, BACKLOG);
+    let_age(w);
+    cr_expect(eq(u64, merged(w), 5));
+    w->payload = 11;
+    publish_singly(w, 1);
+    cr_expect(eq(u64, world_stats(w).dropped, 2));
+}
+
+STORY(backlog, a_later_native_limit_keeps_as_many_as_without_a_merge,
+      QUEUE(.overflow = OVERFLOW_DROP_OLDEST)) {
+    for (int i = 0; i < BACKLOG; i++)
+        PUBLISH(w, {0});
+    uint64_t bytes = world_totals(w).bytes;
+    let_age(w);
+    cr_expect(merged(w) == 5 && world_totals(w).bytes == bytes);
+    w->settings.max_bytes = bytes / BACKLOG * 1000;
+    change_settings(w);
+    cr_expect(eq(u64, world_stats(w).ready, BACKLOG));
+    PUBLISH(w, {0});
+    cr_expect(eq(u64, world_stats(w).ready, 1000));
+}
+
 STORY(backlog, a_dry_run_of_a_cap_that_fits_removes_nothing, QUEUE(.limit_ready = true)) {
     publish_differing(w, BACKLOG);
     let_age(w);
@@ -254,6 +278,26 @@ STORY(backlog, a_dry_run_of_a_cap_that_fits_removes_nothing, QUEUE(.limit_ready 
 }
 
 /* ---- turns ---- */
+
+STORY(backlog, consumers_take_turns_with_each_message, QUEUE(0)) {
+    const char *paused = "default";
+    publish_singly(w, BACKLOG);
+    let_age(w);
+    mailbox_pause(w->leader, &paused, 1, w->now, &w->fx);
+    for (const char *name = "AB"; *name; name++) {
+        struct consumer_id id = world_consumer(*name);
+        world_attach(w, *name, 0);
+        mailbox_lend_terms(w->leader, &id, "default", 0, w->now, &w->fx);
+        world_credit(w, *name, BACKLOG / 2);
+    }
+    mailbox_pause(w->leader, NULL, 0, w->now, &w->fx);
+    world_wait(w, USEC_MS);
+    cr_assert(eq(u64, world_stats(w).leased, BACKLOG));
+    const struct ranges *messages = &w->leader->dispatcher->queues[0]->messages;
+    for (uint64_t at = 1; at < BACKLOG; at++)
+        cr_assert(lease_of(ranges_at(messages, at))->consumer !=
+                  lease_of(ranges_at(messages, at - 1))->consumer);
+}
 
 STORY(backlog, priorities_make_a_piece_count_messages, QUEUE(.priorities = 2)) {
     publish_singly(w, BACKLOG);
