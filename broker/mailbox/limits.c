@@ -126,15 +126,15 @@ static int enters(uint64_t kinds, enum message_state from, enum message_state to
 
 void limits_moved(struct queue *q, const struct range *r, enum message_state to) {
     const struct batches *all = &q->dispatcher->ledger->batches;
-    uint64_t bytes = 0, at = r->first, counted = q->dispatcher->weighing.counted;
+    uint64_t bytes = 0, at = r->first;
+    uint64_t end = MIN(r->end, q->dispatcher->weighing.counted); /* after a merge, that may be within a batch */
     int limited = enters(limits_counted_kinds(q->dispatcher), state_of(r), to);
     int dying = enters(dying_kinds(q->dispatcher), state_of(r), to);
     int delayed = enters(1 << MESSAGE_DELAYED, state_of(r), to);
     if (!limited && !dying && !delayed)
         return;
-    for (const struct stored_batch *b = batches_of(all, at); at < r->end && at < counted;
-         at = batch_end(b), b = batches_after(all, b))
-        bytes += batch_weight(all, b, at, batch_end(b) < r->end ? batch_end(b) : r->end);
+    for (const struct stored_batch *b = batches_of(all, at); at < end; at = batch_end(b), b = batches_after(all, b))
+        bytes += batch_weight(all, b, at, MIN(batch_end(b), end));
     q->limited_bytes += (uint64_t)limited * bytes;
     q->dying_bytes += (uint64_t)dying * bytes;
     q->delayed_bytes += (uint64_t)delayed * bytes;
