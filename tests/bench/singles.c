@@ -2,8 +2,9 @@
 /*
  * Publishes to partition 0 with one batch for each message, as many slow publishers would, but with hundreds
  * in flight. The library would pack them together, so this program writes the frames itself.
+ * A body begins with its number in 12 digits, counted from FIRST. After a refusal, the program tries again.
  *
- *   singles PORT MAILBOX COUNT BYTES MIN_DELAY_MS MAX_DELAY_MS PRIORITIES TTL_MS
+ *   singles PORT MAILBOX FIRST COUNT BYTES MIN_DELAY_MS MAX_DELAY_MS PRIORITIES TTL_MS
  */
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -13,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/level.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "client.pb-c.h"
 #include "common.pb-c.h"
@@ -20,6 +22,7 @@
 #include "proto/frames.h"
 
 enum { IN_FLIGHT = 1024, BUFFER_BYTES = 1 << 20 };
+enum { NUMBER_DIGITS = 12, REFUSAL_BYTES = 256, VAIN_TRIES_MAX = 30 };
 
 static FILE *in, *out;
 
@@ -82,35 +85,75 @@ static uint64_t open_mailbox(uint16_t port, char *mailbox) {
     return id;
 }
 
-int main(int argc, char **argv) {
-    require(argc == 9, "usage: singles PORT MAILBOX COUNT BYTES MIN_DELAY_MS MAX_DELAY_MS PRIORITIES TTL_MS");
-    uint64_t count = strtoull(argv[3], NULL, 10), bytes = strtoull(argv[4], NULL, 10);
-    long low = strtol(argv[5], NULL, 10), high = strtol(argv[6], NULL, 10);
-    long priorities = strtol(argv[7], NULL, 10), ttl = strtol(argv[8], NULL, 10);
-    char *payload = xcalloc(1, bytes + 1);
+struct series {
+    uint64_t first, bytes;
+    long low_ms, high_ms, priorities, ttl_ms;
     struct producer_id producer;
-    Mr__Publish m = MR__PUBLISH__INIT;
-    require(getentropy(&producer, sizeof producer) == 0, "no random numbers");
-    srandom(get_u32(producer.bytes));
-    m.mailbox_id = open_mailbox((uint16_t)strtol(argv[1], NULL, 10), argv[2]);
-    for (uint64_t stored = 0; stored < count;) {
-        while (m.request < count && m.request < stored + IN_FLIGHT) {
-            struct batch_attributes a = {.delay = 1000 * (low + random() % (high - low + 1)),
-                                         .priority = (uint8_t)(random() % priorities),
-                                         .ttl = 1000 * ttl};
-            struct batch_builder b = {0};
-            batch_add_with(&b, &a, NULL, 0, NULL, 0, payload, bytes);
-            m.request++;
-            batch_finish(&b, &producer, m.request, m.request - 1, 0, 0);
-            put(FRAME_PUBLISH, &m.base, b.data, b.size);
-            batch_builder_free(&b);
+    char *payload;
+};
+
+/* The request is also the batch's sequence. */
+static void publish(const struct series *s, const Mr__Publish *m) {
+    struct batch_attributes a = {.delay = 1000 * (s->low_ms + random() % (s->high_ms - s->low_ms + 1)),
+                                 .priority = (uint8_t)(random() % s->priorities),
+                                 .ttl = 1000 * s->ttl_ms};
+    struct batch_builder b = {0};
+    uint64_t number = s->first + m->request - 1;
+    for (int i = NUMBER_DIGITS - 1; i >= 0; i--, number /= 10)
+        s->payload[i] = (char)('0' + number % 10);
+    batch_add_with(&b, &a, NULL, 0, NULL, 0, s->payload, s->bytes);
+    batch_finish(&b, &s->producer, m->request, m->request - 1, 0, 0);
+    put(FRAME_PUBLISH, &m->base, b.data, b.size);
+    batch_builder_free(&b);
+}
+
+/* Publishes the messages after *stored, until all are stored or one is refused. Keeps the refusal's text. */
+static void publish_rest(const struct series *s, Mr__Publish *m, uint64_t count, uint64_t *stored,
+                         char refusal[REFUSAL_BYTES]) {
+    size_t unanswered = 0;
+    m->request = *stored;
+    refusal[0] = 0;
+    do {
+        for (; !refusal[0] && m->request < count && unanswered < IN_FLIGHT; unanswered++) {
+            m->request++;
+            publish(s, m);
         }
         Mr__Receipts *r = await(FRAME_RECEIPTS, &mr__receipts__descriptor);
-        if (r->n_refused)
-            require(false, r->refused[0]->text);
-        stored += r->n_receipts;
+        for (size_t i = 0; i < r->n_receipts; i++)
+            *stored = MAX(*stored, r->receipts[i]->request);
+        if (r->n_refused && !refusal[0])
+            snprintf(refusal, REFUSAL_BYTES, "refused: %s", r->refused[0]->text);
+        unanswered -= r->n_receipts + r->n_refused;
         mr__receipts__free_unpacked(r, NULL);
+    } while (unanswered || (!refusal[0] && m->request < count));
+}
+
+int main(int argc, char **argv) {
+    require(argc == 10,
+            "usage: singles PORT MAILBOX FIRST COUNT BYTES MIN_DELAY_MS MAX_DELAY_MS PRIORITIES TTL_MS");
+    uint64_t count = strtoull(argv[4], NULL, 10);
+    struct series s = {.first = strtoull(argv[3], NULL, 10),
+                       .bytes = strtoull(argv[5], NULL, 10),
+                       .low_ms = strtol(argv[6], NULL, 10),
+                       .high_ms = strtol(argv[7], NULL, 10),
+                       .priorities = strtol(argv[8], NULL, 10),
+                       .ttl_ms = strtol(argv[9], NULL, 10)};
+    Mr__Publish m = MR__PUBLISH__INIT;
+    s.payload = xcalloc(1, s.bytes + NUMBER_DIGITS);
+    require(getentropy(&s.producer, sizeof s.producer) == 0, "no random numbers");
+    srandom(get_u32(s.producer.bytes));
+    m.mailbox_id = open_mailbox((uint16_t)strtol(argv[1], NULL, 10), argv[2]);
+    char refusal[REFUSAL_BYTES];
+    for (uint64_t stored = 0, vain_tries = 0; stored < count;) {
+        uint64_t before = stored;
+        publish_rest(&s, &m, count, &stored, refusal);
+        vain_tries = stored == before ? vain_tries + 1 : 0;
+        require(vain_tries < VAIN_TRIES_MAX, refusal);
+        if (stored < count) {
+            fprintf(stderr, "singles: %s; trying again\n", refusal);
+            sleep(1);
+        }
     }
-    free(payload);
+    free(s.payload);
     return 0;
 }
