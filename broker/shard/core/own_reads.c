@@ -5,6 +5,7 @@
 
 #include "base/xalloc.h"
 #include "shard/core/core.h"
+#include "testing/mutation.h"
 
 enum {
     TURN_US = 1000000,
@@ -52,9 +53,12 @@ void own_reads_forget(struct hosted_partition *h) {
 void own_reads_count(struct hosted_partition *h) {
     struct own_reader *r = h->own_reader;
     size_t bytes = r && h->partition ? mailbox_work_bytes(h->partition->mailbox) : 0;
+    bool has_asked = r && h->partition && !r->has_turn; /* not every read counts as work */
+    if (has_asked && (bytes || !MUTATED(waiting_read_forgotten)))
+        return;
     if (!bytes) {
         own_reads_forget(h);
-    } else if (r->has_turn) {
+    } else {
         h->shard->own_reads.bytes += bytes - r->bytes;
         r->bytes = bytes;
     }
