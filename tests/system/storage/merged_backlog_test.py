@@ -42,7 +42,9 @@ class Backlog(harness.Case):
         return self.cluster.json('mailbox show q')['partitions'][0]
 
     def peek(self, count=10000):
-        return list(map(shown_times.loads, self.do(f'--json mailbox peek q --count {count}').stdout.splitlines()))
+        """A new leader shows all messages as leased for a moment, so the state is left out."""
+        lines = self.do(f'--json mailbox peek q --count {count}').stdout.splitlines()
+        return without(map(shown_times.loads, lines), 'state')
 
     def expect_rest(self, texts, client=None):
         client = client or self.cluster
@@ -77,7 +79,7 @@ class Operators(Backlog):
         self.assertEqual(self.peek(), peeked)
         self.assertEqual(self.partition()['bytes'], shown['bytes'])
         self.assertEqual(without(self.cluster.consume('q', 100), 'attempt', 'redelivered'),
-                         without(peeked[:100], 'attempt', 'redelivered', 'state', 'body_size'))
+                         without(peeked[:100], 'attempt', 'redelivered', 'body_size'))
         self.assertEqual(self.peek(), peeked[100:])
         self.assertAlmostEqual(self.partition()['bytes'], shown['bytes'] * (COUNT - 100) / COUNT,
                                delta=shown['bytes'] / 100)
@@ -194,7 +196,7 @@ class Sites(Backlog):
         merged.await_on_disk(*sites.west.nodes)
         sites.east.kill()
         two_sites.promote(sites.west)
-        self.assertEqual(without(self.peek(), 'state', 'redelivered'), without(peeked, 'state', 'redelivered'))
+        self.assertEqual(without(self.peek(), 'redelivered'), without(peeked, 'redelivered'))
         self.expect_rest(bodies(peeked), sites.west)
 
     def fill_east(self):
