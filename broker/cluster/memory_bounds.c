@@ -33,13 +33,3 @@ void bounds_replace(struct memory_bounds *known, const struct memory_bound *repo
     free(known->items);
     *known = (struct memory_bounds){items, count};
 }
-
-void bound_add_backlog(struct memory_bound *bound, struct backlog backlog) {
-    for (struct backlog *at = bound->largest; at < bound->largest + BOUND_BACKLOGS_MAX; at++) {
-        if (backlog.bytes <= at->bytes)
-            continue;
-        struct backlog smaller = *at;
-        *at = backlog;
-        backlog = smaller;
-    }
-}

@@ -63,6 +63,14 @@ bool bound_is_same(const struct memory_bound *a, const struct memory_bound *b);
 /* Copies a shard's new report. */
 void bounds_replace(struct memory_bounds *known, const struct memory_bound *report, size_t count, usec_t now);
 /* Keeps the backlog if it is among the largest. */
-void bound_add_backlog(struct memory_bound *bound, struct backlog backlog);
+static inline void bound_add_backlog(struct memory_bound *bound, struct backlog backlog) {
+    for (struct backlog *at = bound->largest; at < bound->largest + BOUND_BACKLOGS_MAX; at++) {
+        if (backlog.bytes <= at->bytes)
+            continue;
+        struct backlog smaller = *at;
+        *at = backlog;
+        backlog = smaller;
+    }
+}
 
 #endif
