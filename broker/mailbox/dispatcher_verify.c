@@ -213,8 +213,8 @@ static void verify_key_lines(const struct queue *q) {
 }
 
 /* Ordered keys: this leader has delivered a message only if all earlier ones of its key have ended. A
- * DROPPING one counts as ended, because the shard holds the delivery back. What consumers claim from an
- * earlier leader is exempt: a log with durability written can lose acks. */
+ * DROPPING one counts as ended, because the shard holds the delivery back. Messages claimed from an
+ * earlier leader are exempt: a log with durability written can lose acks. */
 static void verify_key_order(const struct queue *q) {
     const struct dispatcher *d = q->dispatcher;
     struct ranges open = {0}; /* the hashes of the keys that have an earlier message */

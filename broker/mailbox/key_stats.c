@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * What statistics say about ordered keys. The BLOCKED messages of a key are its line. Dispatch looks past
+ * The statistics of ordered keys. The BLOCKED messages of a key are its line. Dispatch looks past
  * MAILBOX_BLOCKED_MAX such messages in all: that is its look-ahead. No function here takes longer for more
  * keys or messages.
  */

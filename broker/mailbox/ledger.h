@@ -35,7 +35,7 @@ struct stored_batch {
 };
 _Static_assert(sizeof(struct stored_batch) == 32, "a backlog of single messages has one for each");
 
-/* What the ledger keeps of the sources of a batch that was merged while its messages waited in a queue. Any other
+/* A summary of the sources of a batch that was merged while its messages waited in a queue. Any other
  * batch counts as its own single source. */
 struct batch_sources {
     bool waited;

@@ -263,7 +263,7 @@ static mr_verdict of_delayed(const struct verdict_input *in) {
     return with_key_holder(in, v);
 }
 
-/* What waits for the failing message, to follow the summary. */
+/* Returns the text after the summary, about the messages that wait for the failing one. */
 static const char *behind_failing(const struct verdict_input *in) {
     const Mr__SubscriptionShow *s = in->subscription;
     if (!s->key_waiting || s->key_partition != s->failing_partition || s->key_offset != s->failing_offset)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What a busy partition's traffic writes beside a backlog, and when the space of that traffic returns. */
+/* A backlog must not multiply the writes of a busy neighbour, and the neighbour's space must return. */
 #include <criterion/criterion.h>
 
 #include "base/xalloc.h"
