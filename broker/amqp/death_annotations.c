@@ -24,7 +24,7 @@ bool death_annotation_is_place(const void *name, size_t size) {
     return false;
 }
 
-static const char *queue_of(const mr_dead *d) {
+const char *death_queue(const mr_dead *d) {
     return d->declared[0] ? d->declared : d->mailbox + route_prefix_size(d->mailbox);
 }
 
@@ -32,7 +32,7 @@ static void write_place(const mr_dead *d, const char *const names[PLACE_FIELDS],
     char exchange[ROUTE_NAME_BYTES];
     route_exchange_declared(d->exchange, exchange);
     const char *values[PLACE_FIELDS] = {
-        [QUEUE] = queue_of(d), [REASON] = death_reason_in_amqp(d->reason), [EXCHANGE] = exchange};
+        [QUEUE] = death_queue(d), [REASON] = death_reason_in_amqp(d->reason), [EXCHANGE] = exchange};
     for (int i = 0; i < PLACE_FIELDS; i++) {
         amqp_write_symbol(e, names[i]);
         amqp_write_string(e, values[i]);
@@ -41,7 +41,7 @@ static void write_place(const mr_dead *d, const char *const names[PLACE_FIELDS],
 
 static void write_death(const mr_dead *d, struct encoder *e) {
     char exchange[ROUTE_NAME_BYTES];
-    const char *queue = queue_of(d);
+    const char *queue = death_queue(d);
     size_t map = amqp_begin_element(e);
     route_exchange_declared(d->exchange, exchange);
     amqp_write_symbol(e, "queue");

@@ -15,13 +15,9 @@ amqp_bytes_t x_death_exchange(amqp_pool_t *pool, const char *exchange) {
     return bytes_text(pool_text(pool, bytes_text(declared)));
 }
 
-static const char *queue_of(const mr_dead *death) {
-    return death->declared[0] ? death->declared : death->mailbox + route_prefix_size(death->mailbox);
-}
-
 static void set_place(amqp_table_t *table, amqp_pool_t *pool, const mr_dead *death, const char *queue,
                       const char *reason, const char *exchange) {
-    table_set(table, bytes_text(queue), field_of_text(bytes_text(queue_of(death))));
+    table_set(table, bytes_text(queue), field_of_text(bytes_text(death_queue(death))));
     table_set(table, bytes_text(reason), field_of_text(bytes_text(death_reason_in_amqp(death->reason))));
     table_set(table, bytes_text(exchange), field_of_text(x_death_exchange(pool, death->exchange)));
 }
@@ -29,7 +25,7 @@ static void set_place(amqp_table_t *table, amqp_pool_t *pool, const mr_dead *dea
 static amqp_field_value_t entry_of(const mr_dead *death, amqp_pool_t *pool) {
     amqp_table_t entry = {0};
     amqp_field_value_t *key = pool_alloc(pool, sizeof *key);
-    *key = field_of_text(bytes_text(death->key[0] || death->exchange[0] ? death->key : queue_of(death)));
+    *key = field_of_text(bytes_text(death->key[0] || death->exchange[0] ? death->key : death_queue(death)));
     table_reserve(&entry, pool, ENTRY_FIELDS);
     table_set(&entry, bytes_text("count"), field_of_integer((int64_t)death->count));
     set_place(&entry, pool, death, "queue", "reason", "exchange");
