@@ -82,7 +82,9 @@ static int update(struct cli *cli, char **argv) {
     if (code != EXIT_DONE)
         return code;
     if (s.fixed)
-        return args_wrong(cli, s.fixed, "is fixed when a mailbox is created");
+        return args_wrong(cli, s.fixed,
+                          "is fixed when a mailbox is created. To replace the mailbox, "
+                          "see \"Repartition a mailbox\" in docs/mailboxes.md");
     if (!settings_args_any(&s))
         return args_wrong(cli, "missing options", "expected at least one setting to change");
     code = settings_connect(cli, &t, &s.settings);

@@ -119,6 +119,7 @@ class Ways(Case):
                     cli('policy set @ ^@$ --ordered-keys'), http('PUT', '/api/queues/%2F/@/settings', settings=SETTING),
                     apply(policies={'@': {'pattern': '^@$', 'ordered-keys': True}})):
             self.refused('ordered-keys.* is fixed when a mailbox is created', way)
+        self.refused('see "Repartition a mailbox"', cli('mailbox update @ --ordered-keys'))
         self.assertEqual(order_of(self.node, self.name), (False, 'round-robin'))
 
     def test_wrong_values_and_combinations_are_refused(self):
