@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # tests/run: slow
 """Disks that were set back, and the limits of memory and descriptors."""
+import re
 import shutil
 
 import harness
@@ -84,6 +85,46 @@ class SetBack(harness.Case):
             restore(node)
         self.cluster.start()
         self.assertEqual(len(self.cluster.consume('q', 100)), 100)
+
+
+class FromBeforeTheClusterGrew(harness.Case):
+    """The disk of n1 names n1 as the only voter. One other node has told n1 that its disk was set back."""
+
+    def setUp(self):
+        super().setUp()
+        self.cluster = self.start(1)
+        self.old = self.cluster['n1']
+        self.cluster.cli('mailbox create q')
+        self.cluster.cli('publish q early')
+        self.old.stop()
+        back_up(self.old)
+        self.cluster.start()
+        witness = self.cluster.add()
+        self.cluster.add()
+        until(lambda: [c['lag'] for c in partition(self.cluster, 'q')['copies']] == [0] * 3, 'three replicas')
+        self.cluster.cli('mailbox create new')
+        self.cluster.cli('publish new late')
+        self.cluster.kill()
+        restore(self.old)
+        witness.start()
+        self.old.start()
+        until(lambda: re.search('controller.*the disk was set back', self.old.log()), 'the controller to notice')
+        witness.kill()
+        self.old.restart()
+
+    def test_the_node_waits_for_the_others(self):
+        self.assertNotEqual(self.old.cli('--timeout 3s mailbox create alone', check=False).returncode, 0)
+        self.assertNotIn('the disks of most nodes were set back', self.old.log())
+        self.cluster.start()
+        self.assertEqual(harness.bodies(self.old.consume('new', 1)), ['late'])
+        self.assertEqual(harness.bodies(self.old.consume('q', 1)), ['early'])
+
+    def test_the_node_can_be_recovered_if_the_others_are_lost(self):
+        self.old.stop()
+        harness.run([self.old.program, '--config', self.old.config_file, '--recover-cluster', '--accept-loss'])
+        self.old.start()
+        self.old.cli('mailbox create alone')
+        self.assertEqual(harness.bodies(self.old.consume('q', 1)), ['early'])
 
 
 class Memory(harness.Case):
