@@ -15,12 +15,13 @@ def may_go(node):
 
 
 def read_bytes(node):
+    """The node needs `sandbox: false`, because only root can read the counters of a sandboxed process."""
     return int(Path(f'/proc/{node.pids("shard")[0]}/io').read_text().split()[1])
 
 
 class Restart(harness.Case):
     def test_a_start_does_not_read_the_bodies_of_a_backlog(self):
-        node = self.start(1, {'shards': 1, 'limits': {'memory': '128MiB'}})['n1']
+        node = self.start(1, {'shards': 1, 'limits': {'memory': '128MiB'}, 'sandbox': False})['n1']
         node.cli('mailbox create q --partitions 8')
         node.cli('bench publish q --size 65536 --count 4800 --window 64 --accept-loss')
         node.kill()
