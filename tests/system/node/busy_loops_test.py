@@ -2,6 +2,7 @@
 """The sandbox lets a busy loop keep its timer. A refusal would only make the node slower, without an error."""
 
 import contextlib
+import os
 import re
 from pathlib import Path
 
@@ -21,6 +22,8 @@ def has_running_timer(pid):
 
 class BusyLoops(harness.Case):
     def test_each_loop_of_a_message_sets_its_timer(self):
+        if os.geteuid():
+            self.skipTest('only root can read the descriptors of a sandboxed process')
         node = self.start(1)['n1']
         client = lean.Connection((node.address, node.amqp_port))
         self.addCleanup(client.drop)
@@ -35,10 +38,7 @@ class BusyLoops(harness.Case):
 
         for role in 'amqp', 'gateway', 'shard':
             pids = node.pids(role)
-            try:
-                harness.until(lambda pids=pids: has_timer_after_traffic(pids), f'the timer of the {role} process')
-            except PermissionError:
-                self.skipTest("this user may not read the node's descriptors")
+            harness.until(lambda pids=pids: has_timer_after_traffic(pids), f'the timer of the {role} process')
 
 
 if __name__ == '__main__':

@@ -4,6 +4,7 @@
 
 import json
 import os
+import shutil
 import sys
 import tempfile
 from pathlib import Path
@@ -116,6 +117,8 @@ class Builds(harness.Case):
         (records / 'meson-info.json').write_text(json.dumps({'directories': {'source': str(source)}}))
         self.assertEqual(describe(False, 'off'),
                          '1.2.3, commit unknown, without link-time optimization, without a profile')
+        if not shutil.which('git'):
+            self.skipTest('git is not installed')
         git = ['git', '-C', source, '-c', 'user.name=test', '-c', 'user.email=test@example.com']
         (source / 'meson.build').write_text('first')
         for words in 'init', 'add meson.build', 'commit -m first':

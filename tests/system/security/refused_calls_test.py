@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # tests/run: file-systems
 """The sandbox refuses nothing that a process needs. Much code goes on silently after a failed call."""
+import os
 import re
 import select
 import shutil
@@ -29,6 +30,8 @@ class RefusedCalls(harness.Case):
     def traced(self, tls):
         if not shutil.which('strace') or harness.run(['strace', 'true'], check=False).returncode:
             self.skipTest('strace is not installed, or not permitted')
+        if os.geteuid():
+            self.skipTest('only root can see the paths in the calls of a sandboxed process')
         config = {'limits': {'segment': '2MiB'}, 'scrub': {'rate': '64MiB', 'rest': '1s'}, 'shards': 2,
                   'processes': {'gateway': 2, 'amqp': 2}, 'failure': {'timeout': '3s'}}
         self.cluster = self.start(2, config, tls=tls, start=False)
