@@ -371,6 +371,8 @@ void checker_partition_apply(struct process *p, struct partition *at, const stru
     struct log *l = check_log_at(p, at->id);
     if (at->log->lost_to && !p->sim->sites && entry->index > l->applied && entry->epoch == replica_epoch(at->replica))
         losses_reuse_offsets(p->sim, l, mailbox_next_offset(at->mailbox), entry->epoch);
+    if (entry->type == ENTRY_SETTINGS && !p->sim->sites)
+        jobs_before_settings(p, at);
     uint64_t index = at->log->applied;
     if (index > 0 && index % STATE_EVERY == 0 && at->settings.durability != DURABILITY_NONE &&
         !losses_entry(check_log_at(p, at->id), index, replica_epoch_at(at->replica, index))) {

@@ -31,6 +31,7 @@ struct origin { /* where the message at an offset comes from */
     uint8_t priority;
     usec_t committed_at;
     int64_t stamp, expires; /* expires: by its own ttl; 0: never */
+    usec_t ttl_checked_at;  /* by jobs_before_settings */
     uint64_t epoch;
 };
 

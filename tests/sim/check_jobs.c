@@ -90,11 +90,28 @@ size_t jobs_waiting(const struct job_log *l) {
     return waiting;
 }
 
+/* A leader may apply new settings before it passes on the deliveries that it has just decided. These are
+ * checked now, against the ttl that was in force for them. */
+void jobs_before_settings(struct process *p, const struct partition *at) {
+    struct log *l = check_log(p->sim, at->id);
+    for (size_t i = 0; i < at->mailbox_effects.count; i++) {
+        const struct mailbox_effect *e = &at->mailbox_effects.items[i];
+        if (e->type != MAILBOX_DELIVER || e->deliver.to_reader)
+            continue;
+        uint64_t end = e->deliver.first_offset + e->deliver.count;
+        for (uint64_t offset = e->deliver.first_offset; offset < end && offset < l->next_offset; offset++) {
+            if (l->offsets[offset].ttl_checked_at != p->sim->now)
+                merged_check_delivery(p, at->id, offset, l->offsets[offset].stamp);
+            l->offsets[offset].ttl_checked_at = p->sim->now;
+        }
+    }
+}
+
 void jobs_delivery(struct process *p, uint64_t partition, int subscription, uint64_t offset, uint64_t epoch) {
     struct sim *s = p->sim;
     struct log *l = check_log(s, partition);
     const struct box *b = clients_box_of(s, partition);
-    if (!s->sites)
+    if (!s->sites && l->offsets[offset].ttl_checked_at != s->now)
         merged_check_delivery(p, partition, offset, l->offsets[offset].stamp);
     if (s->swarm.theme != THEME_jobs)
         return;

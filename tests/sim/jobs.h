@@ -36,6 +36,7 @@ void jobs_committed(struct sim *s, uint64_t partition, const struct batch_header
                     const struct batch_message *m, const struct stamp *stamp);
 void jobs_settings(struct job_log *l, const struct entry *e);
 void jobs_purged(struct job_log *l);
+void jobs_before_settings(struct process *p, const struct partition *at);
 void jobs_delivery(struct process *p, uint64_t partition, int subscription, uint64_t offset, uint64_t epoch);
 size_t jobs_waiting(const struct job_log *l);
 
