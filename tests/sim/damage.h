@@ -86,9 +86,10 @@ struct supposed {
 };
 
 enum remains remains_of(struct sim *s, uint64_t partition, const struct supposed *fault);
-enum remains remains_of_all(struct sim *s,
-                            const struct supposed *fault);            /* the worst, with the metadata group */
-bool remains_lack(struct sim *s, uint64_t partition, uint64_t index); /* no replica has a good copy */
+/* The worst of all partitions and the metadata group. */
+enum remains remains_of_all(struct sim *s, const struct supposed *fault);
+/* No replica has a good copy that the one chosen by `mailbox recover` should have kept. */
+bool remains_lack(struct process *chosen, uint64_t partition, uint64_t index);
 
 /* ---- damage.c: the faults ---- */
 

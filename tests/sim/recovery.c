@@ -68,7 +68,7 @@ void recovery_gives_up(struct process *p, uint64_t partition, uint64_t index) {
     if (s->sites || (index <= l->applied && l->slots[index].given_up))
         return;
     inventory_update_all(s);
-    if (!l->recovered || !remains_lack(s, partition, index))
+    if (!l->recovered || !remains_lack(p, partition, index))
         sim_violation(s, "last copy", "p%d: %s gives up entry %llu, although %s", (int)partition, p->name,
                       (unsigned long long)index,
                       l->recovered ? "a good copy exists" : "no operator has agreed");

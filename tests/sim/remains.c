@@ -176,11 +176,25 @@ enum remains remains_of(struct sim *s, uint64_t partition, const struct supposed
                                                                                 : REMAINS_NO_MAJORITY;
 }
 
-bool remains_lack(struct sim *s, uint64_t partition, uint64_t index) {
+/* `mailbox recover` keeps the copy that lacks the fewest entries. That copy can fetch its holes, but not what
+ * its lost checkpoint stood for, so a far shorter log may still have such an entry. */
+static bool is_outweighed(struct process *holder, struct process *chosen, uint64_t partition,
+                          uint64_t index) {
+    if (inventory_entry(chosen, partition, index))
+        return false;
+    uint64_t preserved = 0;
+    for (uint64_t i = 1; i <= inventory_of(chosen, partition)->last; i++)
+        preserved += inventory_preserves(chosen, partition, i, 0);
+    return inventory_of(holder, partition)->last < preserved;
+}
+
+bool remains_lack(struct process *chosen, uint64_t partition, uint64_t index) {
+    struct sim *s = chosen->sim;
     struct survivors v = survivors_of(s, partition, &newest_log(s, partition)->recovered_from, &no_fault);
     for (uint32_t i = 0; i < v.count && index <= v.log->applied; i++)
         if (inventory_entry(v.members[i], partition, index) &&
-            has_good_copy(&v, v.members[i], index, committed_epoch(v.log, index)))
+            has_good_copy(&v, v.members[i], index, committed_epoch(v.log, index)) &&
+            !is_outweighed(v.members[i], chosen, partition, index))
             return false;
     return true;
 }
