@@ -112,6 +112,7 @@ bool journal_write_again(struct journal *j, const struct journal_location *entry
         return false;
     struct record copy = {.kind = RECORD_MOVED, .type = entry->type, .epoch = epoch, .index = entry->index};
     struct position to = journal_put(j, p, &copy, NULL, 0, body && body->size ? body : NULL);
+    struct position from = {slot->segment, slot->offset};
     j->statistics.holes_closed += slot_is_hole(slot);
     slot_lend(&j->state, slot, false);
     slot_move(&j->state, slot, (struct slot){0}); /* the counts of its segment depend on the type */
@@ -119,5 +120,7 @@ bool journal_write_again(struct journal *j, const struct journal_location *entry
     slot_move(&j->state, slot, slot_of(&j->state, to, &copy));
     if (slot->flags & SLOT_DEAD)
         segment_note_death(&j->state, to.segment, p);
+    if (from.segment) /* an arriving snapshot may reuse the bad record, and would bring it back */
+        reclaim_move_slots(j, p, entry->index, from, slot_of(&j->state, to, &copy));
     return true;
 }

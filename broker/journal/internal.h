@@ -92,6 +92,9 @@ static inline size_t reclaim_step(const struct journal *j) {
 }
 /* A slot of the log, or a staged one, that references this record; NULL: none. */
 struct slot *reclaim_slot_at(struct partition *p, uint64_t index, struct position at);
+/* Moves all slots of a record. Segment 0: its bytes are wrong, and only the log keeps its slot. */
+void reclaim_move_slots(struct journal *j, struct partition *p, uint64_t index, struct position from,
+                        struct slot to);
 void reclaim_forget_tails(struct journal *j);
 /* Whether to put a read off until a later call. cached: the result of store_prefetch. */
 bool reclaim_awaits_disk(struct journal *j, bool cached);

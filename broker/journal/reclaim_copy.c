@@ -56,9 +56,8 @@ static struct slot *reference_to(struct journal *j, const struct segment *g, con
     return slot && !slot_is_hole(slot) ? slot : NULL;
 }
 
-/* Moves all slots of a record. Segment 0: its bytes are wrong, and only the log keeps its slot. */
-static void move_slots(struct journal *j, struct partition *p, uint64_t index, struct position from,
-                       struct slot to) {
+void reclaim_move_slots(struct journal *j, struct partition *p, uint64_t index, struct position from,
+                        struct slot to) {
     for (enum holder holder = 0; holder < HOLDERS; holder++) {
         struct slot *slot = slot_in(p, holder, index, from);
         if (!slot || (!to.segment && holder == HOLDER_LOG))
@@ -101,7 +100,7 @@ static void note_failed_read(struct journal *j, const struct segment *g, const s
     if (e != ERR_IO || !p->aside)
         journal_note_hole(j, &at);
     if (e != ERR_IO)
-        move_slots(j, p, at.index, (struct position){at.segment, at.offset}, (struct slot){0});
+        reclaim_move_slots(j, p, at.index, (struct position){at.segment, at.offset}, (struct slot){0});
     else if (!g->nameless) /* without a file, a read costs the disk nothing */
         j->refusals++;
 }
@@ -127,7 +126,7 @@ static size_t copy_record(struct journal *j, const struct segment *g, const stru
                           .epoch = item->record.epoch,
                           .index = item->record.index};
     struct position to = journal_put(j, p, &copy, NULL, 0, body->size ? body : NULL);
-    move_slots(j, p, copy.index, from, slot_of(&j->state, to, &copy));
+    reclaim_move_slots(j, p, copy.index, from, slot_of(&j->state, to, &copy));
     body_drop(body);
     if (!(old.flags & SLOT_JOINED))
         return copy.bytes + RECORD_HEADER_BYTES;

@@ -6,7 +6,9 @@
 
 #include "journal/format.h"
 #include "journal/holes.h"
+#include "journal/runs.h"
 #include "journal/scrub.h"
+#include "journal/staging.h"
 #include "journal/store.h"
 #include "rig.h"
 #include "tests/world/story.h"
@@ -222,6 +224,43 @@ STORY(two_records, a_passing_read_error_does_not_undo_a_repair, written_twice(BY
     rig_reopen(r);
     mem_disk_mend_sectors(r->disk);
     cr_assert(rig_has(r, 1, 1, 1, BYTES));
+}
+
+/* A snapshot reuses the log's record, which then turns out to be wrong and is repaired. */
+static void expect_repair_to_reach_the_snapshot(struct rig *r, size_t bytes) {
+    rig_entry(r, 1, 1, 1, bytes);
+    move_on(r);
+    struct journal_location at = place(r, 1);
+    journal_stage_begin(r->journal, 1);
+    cr_assert_eq(journal_stage(r->journal, &at), STAGED_FROM_LOG);
+    file_of(r, at.segment)[(at.tail_offset ? at.tail_offset : at.offset) + 100] ^= 1;
+    cr_assert(journal_note_hole(r->journal, &at));
+    struct body *copy = rig_body(1, 1, 1, bytes);
+    cr_assert(journal_write_again(r->journal, &at, copy));
+    body_drop(copy);
+
+    struct live_runs runs = {0};
+    runs_add(&runs, 1, 1);
+    checkpoint(r, 1,
+               (struct journal_checkpoint){.base_index = 5, .base_epoch = 1, .install = true, .runs = &runs});
+    runs_free(&runs);
+    cr_assert(rig_has(r, 1, 1, 1, bytes));
+    move_on(r);
+    ticks(r, LONG_TICKS);
+    cr_assert_null(file_of(r, at.segment));
+    rig_reopen(r);
+    cr_assert(!r->recovered.damaged && rig_has(r, 1, 1, 1, bytes));
+}
+
+STORY(repair, reaches_a_snapshot_that_reuses_the_record, empty()) {
+    expect_repair_to_reach_the_snapshot(r, BYTES);
+}
+
+STORY(repair, reaches_a_snapshot_that_reuses_a_shared_body, empty()) {
+    r->shares = true;
+    rig_join_bodies(true);
+    rig_reopen(r);
+    expect_repair_to_reach_the_snapshot(r, RIG_JOINED_BYTES);
 }
 
 /* ---- reclaiming ---- */
