@@ -107,12 +107,16 @@ static bool is_recovered(struct sim *s, char *reason, size_t size) {
            beliefs_are_right(s, reason, size);
 }
 
+static bool works_at_full_pace(struct sim *s) {
+    return sim_readers_at_full_pace(s) || sick_keys_catch_up(s);
+}
+
 /* Waits for a goal. From time to time, `is_reachable` may end the wait, which then returns false. */
 static bool await(struct sim *s, bool (*is_reached)(struct sim *s, char *reason, size_t size),
                   bool (*is_reachable)(struct sim *s), const char *failure) {
     char reason[200] = "";
     usec_t began = s->now, until = began + DRAIN_US_MAX;
-    while (s->now < until || (s->now < until + 10 * DRAIN_US_MAX && sim_readers_at_full_pace(s))) {
+    while (s->now < until || (s->now < until + 10 * DRAIN_US_MAX && works_at_full_pace(s))) {
         usec_t retry_by = sim_crashes_retry_by(s);
         if (is_reached == is_recovered && retry_by) /* a stopped replica begins to recover after its pause */
             until = MAX(until, retry_by + DRAIN_US_MAX);

@@ -583,6 +583,8 @@ void lasting_draw(struct sim *s);
 void lasting_start(struct sim *s);
 void sick_draw(struct sim *s);
 void sick_start(struct sim *s);
+/* Behind a distant node, each message of an ordered key takes two round trips. True: deliveries go on. */
+bool sick_keys_catch_up(struct sim *s);
 void catch_up_draw(struct sim *s);
 void catch_up_start(struct sim *s);
 void set_back_disks(struct sim *s);
