@@ -523,13 +523,17 @@ static void order_arrived(struct sim *s, int k, const struct delivery *d, uint64
     check_history(l, k, offset)->held_back = false;
 }
 
-void checker_delivery_left(struct process *p, uint64_t partition, const char *subscription, uint64_t first,
-                           uint32_t count) {
+void checker_delivery_left(struct process *p, uint64_t partition, const char *subscription, uint64_t epoch,
+                           uint64_t first, uint32_t count) {
     const struct box *b = clients_box_of(p->sim, partition);
     int k = b ? clients_subscription(b, subscription) : -1;
     if (k < 0 || p->sim->sites)
         return;
     struct log *l = check_log_at(p, partition);
+    if (epoch < l->delivering_epoch)
+        sim_violation(p->sim, "fenced", "p%d: %s sends a delivery of epoch %llu after epoch %llu has delivered",
+                      (int)partition, p->name, (unsigned long long)epoch,
+                      (unsigned long long)l->delivering_epoch);
     for (uint32_t i = 0; i < count && !l->recreated[k]; i++) {
         check_history(l, k, first + i)->left = true;
         if (b->settings.ordered_keys)

@@ -472,8 +472,8 @@ void checker_asks_for_relay(struct process *p, uint64_t partition, uint64_t epoc
 bool checker_relays(struct process *p, uint64_t partition, uint64_t epoch, member_t member, uint64_t index);
 void checker_sends(struct process *p, uint64_t partition, uint64_t epoch);
 void checker_active(struct process *p, uint64_t partition, uint64_t epoch, uint64_t applied);
-void checker_delivery_left(struct process *p, uint64_t partition, const char *subscription, uint64_t first,
-                           uint32_t count);
+void checker_delivery_left(struct process *p, uint64_t partition, const char *subscription, uint64_t epoch,
+                           uint64_t first, uint32_t count);
 void checker_deliver(struct process *p, uint64_t partition, const struct mailbox_effect *e);
 void checker_active_consumer(struct process *p, uint64_t partition, const struct mailbox_effect *e);
 /* The active consumer of an exclusive mailbox, and when it was chosen. partition: the first of the mailbox.

@@ -100,7 +100,8 @@ static void on_shard_receipts(struct process *from, const Mr__ShardReceipts *m) 
 
 static void on_shard_delivery(struct process *from, const Mr__ShardDelivery *m) {
     read_check_sent(from, m);
-    checker_delivery_left(from, m->partition, m->subscription, m->delivery->first_offset, m->delivery->count);
+    checker_delivery_left(from, m->partition, m->subscription, m->delivery->epoch, m->delivery->first_offset,
+                          m->delivery->count);
     if (m->delivery->attempt > 1)
         sim_count(from->sim, RARE_redeliveries);
 }

@@ -16,6 +16,7 @@
 #include "mailbox/withheld.h"
 #include "proto/batch_body.h"
 #include "shard/core/core.h"
+#include "testing/mutation.h"
 
 enum { READ_AHEAD_RUNS = 128, READ_AHEAD_BYTES = 2 << 20 };
 
@@ -204,6 +205,12 @@ static void pop_run(struct hosted_partition *h) {
     h->runs_count--;
 }
 
+/* The leader lease may have ended since the run was decided. When it is renewed, the partition is pumped. */
+static bool may_send(const struct hosted_partition *h) {
+    usec_t now = shard_now(h->shard);
+    return now < replica_lease_until(h->partition->replica, now) || MUTATED(read_outlasts_lease);
+}
+
 /* The lease of a waiting run starts when the run is sent. If its consumer has left meanwhile, the run is neither
  * read nor sent. */
 void deliver_waiting(struct hosted_partition *h) {
@@ -229,6 +236,8 @@ void deliver_waiting(struct hosted_partition *h) {
                 read_runs(h);
             return;
         }
+        if (!may_send(h))
+            return;
         mailbox_delivery_sent(h->partition->mailbox, &w->effect, shard_now(h->shard));
         send_run(h, &w->effect, batch);
         pop_run(h);
