@@ -488,6 +488,8 @@ static size_t visit(struct dispatcher *d, struct mailbox_reader *r, const struct
     uint64_t most = MIN(MAILBOX_RUN_BYTES_MAX / message_bytes(b), MAILBOX_RUN_MESSAGES_MAX);
     uint32_t count = (uint32_t)MIN(MIN(batch_end(b) - first, allowed), most ? most : 1);
     size_t bytes = (size_t)count * message_bytes(b);
+    bool was_set_back = r->from < r->position; /* retention may have moved the reader forward again */
+    bool overtaken = was_set_back || is_overtaken(d->ledger, r->position, first);
     *effect_add(d->fx, MAILBOX_DELIVER) =
         (struct mailbox_effect){.type = MAILBOX_DELIVER,
                                 .deliver = {.consumer = r->id,
@@ -501,7 +503,7 @@ static size_t visit(struct dispatcher *d, struct mailbox_reader *r, const struct
                                             .epoch = d->epoch,
                                             .attempt = 1,
                                             .to_reader = true,
-                                            .overtaken = is_overtaken(d->ledger, r->position, first),
+                                            .overtaken = overtaken,
                                             .skipped = first - r->position,
                                             .stamp = b->stamp,
                                             .body = body_keep(body)}};

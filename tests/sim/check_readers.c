@@ -171,6 +171,9 @@ void read_check_received(struct sim *s, const struct sim_reader *r, const Mr__De
                 partition, offset, "a reader gets a message twice");
         sim_count(s, RARE_reader_set_back);
     }
+    if (d->overtaken && !d->skipped && !s->sites)
+        REQUIRE(s, losses_offset(check_log(s, partition), offset - 1, lane->epoch), partition, offset - 1,
+                "a reader is told of a loss that has not happened");
     /* A leader may not know where earlier epochs began. */
     const struct stored_message *before = message_at(s, partition, offset - 1, d->epoch);
     if (before && lane->epoch && lane->epoch < d->epoch && !d->overtaken)

@@ -48,7 +48,12 @@ void notice_too_late(const struct settlement *item) {
 
 void notice_overtaken(const struct run *r, uint64_t skipped) {
     mr_error detail;
-    if (skipped > r->first_offset)
+    if (skipped == 0)
+        error_set(&detail, MR_ETOOLATE,
+                  "mailbox '%s', partition %" PRIu32 ": messages before offset %" PRIu64
+                  " were lost, and the new ones with their offsets were removed before they were read",
+                  r->consumer->mailbox, r->partition, r->first_offset);
+    else if (skipped > r->first_offset)
         error_set(&detail, MR_ETOOLATE,
                   "mailbox '%s', partition %" PRIu32
                   ": messages were lost, and new ones have their offsets from %" PRIu64 " on",

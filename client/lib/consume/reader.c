@@ -99,7 +99,7 @@ void reader_advance(struct run *run, const Mr__Delivery *m) {
         (struct position){m->first_offset + m->count, m->epoch, m->log_time};
     run->attempt = 1;
     run->redelivered = false;
-    if (m->overtaken && m->skipped)
+    if (m->overtaken)
         notice_overtaken(run, m->skipped);
     if (!m->parts.len)
         return;

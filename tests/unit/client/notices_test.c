@@ -6,7 +6,7 @@
 
 #include "fake.h"
 
-enum { WAIT = 30000, KINDS = MR_NOTICE_SETTLE_TOO_LATE + 1 };
+enum { WAIT = 30000, KINDS = MR_NOTICE_READER_OVERTAKEN + 1 };
 
 static struct {
     atomic_int count;
@@ -122,6 +122,21 @@ GATEWAY_STORY(notices, a_late_ack_is_noticed_and_counted) {
 }
 
 static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *failure) {
+}
+
+GATEWAY_STORY(notices, a_reader_hears_of_a_loss_that_leaves_it_at_its_position) {
+    mr_consumer_options o = {
+        .struct_size = sizeof o, .flags = MR_CONSUMER_READER, .from = MR_FROM_LAST, .credit = 10};
+    mr_consumer *k;
+    SCRIPT(f, f->offset[0] = 5);
+    mr_client *client = noticing(f, f->address);
+    cr_assert(mr_consumer_open(client, "orders", &o, WAIT, &k, &error) == MR_OK, "%s", error.text);
+    fake_deliver(f, &(struct fake_delivery){.first_offset = 5, .count = 1});
+    fake_deliver(f, &(struct fake_delivery){.first_offset = 6, .count = 1, .overtaken = true});
+    FAKE_WAIT(f, seen[MR_NOTICE_READER_OVERTAKEN].count > 0);
+    cr_expect(mr_client_close(client, WAIT, NULL) == MR_OK);
+    cr_expect(seen[MR_NOTICE_READER_OVERTAKEN].count == 1);
+    SAYS(seen[MR_NOTICE_READER_OVERTAKEN].last, MR_ETOOLATE, "messages before offset 6 were lost");
 }
 
 GATEWAY_STORY(notices, close_reports_failures_that_had_no_callback) {

@@ -49,7 +49,7 @@ static void describe(FILE *f, const struct mailbox_effect *e) {
         fputs(e->type == MAILBOX_DETACHED ? "detached" : "unexpected effect", f);
     if (e->type == MAILBOX_CREDIT_BACK && e->credit_back.drained)
         fprintf(f, " with %" PRIu64 " left", e->credit_back.ready);
-    if (e->type == MAILBOX_DELIVER && e->deliver.skipped)
+    if (e->type == MAILBOX_DELIVER && (e->deliver.skipped || e->deliver.overtaken))
         fprintf(f, " %s by %" PRId64, e->deliver.overtaken ? "overtaken" : "moved",
                 (int64_t)e->deliver.skipped);
     fputs("; ", f);
@@ -237,6 +237,19 @@ STORY(readers, reused_offsets_are_read_again, STREAM) {
     lend(w, 'A', 9, LEND_KEEP);
     lend(w, 'B', 9, LEND_KEEP);
     TURN(w, "A at 5; A gets 3+4 overtaken by -2; B at 5; B gets 5+2; ");
+}
+
+STORY(readers, reused_offsets_that_are_removed_up_to_the_position_are_told, STREAM) {
+    publish(w, 1, 3);
+    world_fail_over(w, NULL, 0);
+    publish(w, 1, 2);
+    mailbox_purge(w->leader, &w->fx);
+    publish(w, 1, 1);
+    ATTACH(w, 'A', READER_OFFSET, .resolved = true, .value = 5, .epoch = 1);
+    ATTACH(w, 'B', READER_OFFSET, .resolved = true, .value = 5, .epoch = 2);
+    lend(w, 'A', 1, 0);
+    lend(w, 'B', 1, 0);
+    TURN(w, "A at 5; A gets 5+1 overtaken by 0; B at 5; B gets 5+1; ");
 }
 
 STORY(readers, a_replay_reads_ahead_and_holds_up_nobody, STREAM) {
