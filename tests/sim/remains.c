@@ -108,14 +108,42 @@ static bool has_destroyed_tail(const struct survivors *v, struct process *p, uin
     return false;
 }
 
+static bool is_whole(const struct survivors *v, struct process *p) {
+    uint64_t last = v->log->applied;
+    if (last && !has_good_copy(v, p, last, committed_epoch(v->log, last)))
+        return false;
+    return !has_bad_bytes(v, p);
+}
+
 static bool has_whole_replica(const struct survivors *v) {
-    for (uint32_t i = 0; i < v->count; i++) {
-        uint64_t last = v->log->applied;
-        if (last && !has_good_copy(v, v->members[i], last, committed_epoch(v->log, last)))
+    for (uint32_t i = 0; i < v->count; i++)
+        if (is_whole(v, v->members[i]))
+            return true;
+    return false;
+}
+
+/* A leader that finds another tail sends the follower that tail's whole epoch again. If the leader cannot
+ * fetch its holes, that follower never catches up, and so never has the newest log. */
+static bool is_stranded(const struct survivors *v, struct process *p) {
+    uint64_t last = inventory_of(p, v->partition)->last;
+    const struct stored_entry *tail = inventory_entry(p, v->partition, last);
+    for (uint32_t i = 0; tail && i < v->count; i++) {
+        struct process *other = v->members[i];
+        const struct stored_entry *newest =
+            inventory_entry(other, v->partition, inventory_of(other, v->partition)->last);
+        if (!newest || newest->at.epoch <= tail->at.epoch || !has_bad_bytes(v, other))
             continue;
-        if (!has_bad_bytes(v, v->members[i]))
+        const struct stored_entry *beside = inventory_entry(other, v->partition, last);
+        if (!beside || beside->at.epoch != tail->at.epoch)
             return true;
     }
+    return false;
+}
+
+static bool has_whole_successor(const struct survivors *v) {
+    for (uint32_t i = 0; i < v->count; i++)
+        if (is_whole(v, v->members[i]) && !is_stranded(v, v->members[i]))
+            return true;
     return false;
 }
 
@@ -155,7 +183,7 @@ static enum remains remains_in_set(struct sim *s, uint64_t partition, const stru
     if (count_votes(&v, set) < majority)
         return has_whole_replica(&v) ? REMAINS_NO_MAJORITY : REMAINS_NO_LOG;
     bool fetches_bodies = s->level >= LEVEL_RESTRAINT;
-    if (flawed && !fetches_bodies && !has_whole_replica(&v))
+    if (flawed && !fetches_bodies && !has_whole_successor(&v))
         return REMAINS_NO_LOG;
     return remains_of_entries(s, &v);
 }
