@@ -139,6 +139,16 @@ usec_t sim_crashes_retry_by(struct sim *s) {
     return latest;
 }
 
+bool sim_crashes_hide_need(struct sim *s) {
+    for (struct process *p = s->processes; s->crashes && p < s->processes + s->processes_count; p++) {
+        const struct partition *at =
+            p->kind == PROCESS_SHARD && p->up ? shard_partition(p, s->crashes->partition) : NULL;
+        if (at && !replica_counts(at->replica))
+            return true;
+    }
+    return false;
+}
+
 /* ---- checks, and the operator ---- */
 
 static void check_blame(struct sim *s, const struct metadata *m, const struct metadata_partition *p) {

@@ -12,6 +12,9 @@ void sim_crashes_start(struct sim *s);
 bool sim_crashes_suffice(const struct sim *s, uint64_t partition);
 /* The end of the longest pause that a stopped replica may be in now; 0: no replica is stopped. */
 usec_t sim_crashes_retry_by(struct sim *s);
+/* True: a running replica of the crashing partition counts toward no majority. A stopped one cannot see
+ * that, and so keeps its long pause although it is needed. */
+bool sim_crashes_hide_need(struct sim *s);
 /* The supervisor's state. Its counts end with the machine's power. */
 unsigned sim_crashes_of(const struct process *p, uint64_t partition);
 bool sim_crashed_on(const struct process *p, uint64_t partition);

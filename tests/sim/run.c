@@ -118,7 +118,8 @@ static bool await(struct sim *s, bool (*is_reached)(struct sim *s, char *reason,
     usec_t began = s->now, until = began + DRAIN_US_MAX;
     while (s->now < until || (s->now < until + 10 * DRAIN_US_MAX && works_at_full_pace(s))) {
         usec_t retry_by = sim_crashes_retry_by(s);
-        if (is_reached == is_recovered && retry_by) /* a stopped replica begins to recover after its pause */
+        bool needs_stopped_replica = is_reached == is_recovered || sim_crashes_hide_need(s);
+        if (needs_stopped_replica && retry_by) /* that replica begins to recover after its pause */
             until = MAX(until, retry_by + DRAIN_US_MAX);
         sim_until(s, s->now + POLL_US);
         if (is_reached(s, reason, sizeof reason))
