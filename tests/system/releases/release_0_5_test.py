@@ -71,6 +71,9 @@ class Drops(harness.Case):
         new.restart()
         cluster.wait()
         cluster.cli('mailbox create q --partitions 6 --max-deliveries 1 --durability none --route key')
+        # A node that has just come back may get no partition until the cluster balances.
+        harness.until(lambda: any(part['leader'] == new.name for part in new.json('mailbox show q')['partitions']),
+                      'a partition that the new release leads')
         cluster.cli('cluster balance pause')
         for key in range(40):
             cluster.cli(f'publish q x --key {key}')
