@@ -20,11 +20,19 @@ def ready(client, mailbox):
     return client.json('mailbox show', mailbox)['partitions'][0]['subscriptions'][0]['ready']
 
 
+def encoded_request(verb, mailbox):
+    """Request.mailbox_delete or mailbox_purge on the wire. The name alone would also match the request with which
+    the command counts the messages first."""
+    field = {'delete': 12, 'purge': 13}[verb]
+    name = bytes([1 << 3 | 2, len(mailbox)]) + mailbox.encode()
+    return bytes([field << 3 | 2, len(name)]) + name
+
+
 class Relay:
     """Passes one client's connection to a node. After a frame with `text`, it holds back one direction."""
 
     def __init__(self, node, text, holds):
-        self.node, self.text, self.holds = node, text.encode(), holds
+        self.node, self.text, self.holds = node, text, holds
         self.listener = socket.create_server(('127.0.0.1', 0))
         self.server = f'127.0.0.1:{self.listener.getsockname()[1]}'
         self.seen, self.released, self.ended = threading.Event(), threading.Event(), threading.Event()
@@ -58,11 +66,11 @@ class Relay:
 class Requests(harness.Case):
     shared = dict(count=3)
 
-    def late(self, line, name, program=harness.MAILROOM, timeout='3s'):
+    def late(self, verb, name, program=harness.MAILROOM, timeout='3s'):
         """Runs a command whose first copy is held back; it may end in any way."""
-        relay = Relay(self.cluster['n1'], name, 'requests')
-        until(lambda: self.cluster.cli(f'--server {relay.server} --timeout {timeout} {line}', program=program,
-                                       check=False) and relay.seen.is_set(), 'the request')
+        relay = Relay(self.cluster['n1'], encoded_request(verb, name), 'requests')
+        line = f'--server {relay.server} --timeout {timeout} mailbox {verb} {name}'
+        until(lambda: self.cluster.cli(line, program=program, check=False) and relay.seen.is_set(), 'the request')
         return relay
 
     def publish_and_release(self, relay, mailbox):
@@ -76,14 +84,14 @@ class Requests(harness.Case):
         earlier.V0_2.build()
         for name, program in (('new', harness.MAILROOM), ('old', earlier.V0_2.mailroom)):
             self.cluster.cli(f'mailbox create deleted.{name}')
-            relay = self.late(f'mailbox delete deleted.{name}', f'deleted.{name}', program, '60s')
+            relay = self.late('delete', f'deleted.{name}', program, '60s')
             self.cluster.cli(f'mailbox create deleted.{name}')
             self.publish_and_release(relay, f'deleted.{name}')
 
     def test_a_call_that_has_timed_out_has_no_later_effect(self):
         for verb in ('delete', 'purge'):
             self.cluster.cli(f'mailbox create given-up.{verb}')
-            relay = self.late(f'mailbox {verb} given-up.{verb}', f'given-up.{verb}', timeout='1s')
+            relay = self.late(verb, f'given-up.{verb}', timeout='1s')
             self.cluster.cli(f'mailbox create given-up.{verb}')
             self.publish_and_release(relay, f'given-up.{verb}')
 
@@ -100,7 +108,7 @@ class Requests(harness.Case):
 
     def test_a_repeated_request_is_applied_once(self):
         self.cluster.cli('mailbox create twice')
-        relay = Relay(self.cluster['n1'], 'twice', 'replies')
+        relay = Relay(self.cluster['n1'], encoded_request('delete', 'twice'), 'replies')
         deletion = self.cluster.background(f'--server {relay.server} mailbox delete twice')
         self.assertTrue(relay.seen.wait(harness.PATIENCE))
         harness.freeze(deletion)
@@ -196,7 +204,7 @@ class Stale(harness.Case):
         for line in ('mailbox create first', 'mailbox create second', 'exchange create all --type fanout',
                      'exchange bind all first'):
             self.cluster.cli(line)
-        relay = Relay(self.cluster['n1'], 'no such text', 'replies')
+        relay = Relay(self.cluster['n1'], b'no such text', 'replies')
         publisher = self.cluster.background(f'--server {relay.server} publish key --exchange all --lines',
                                             stdin=subprocess.PIPE)
         print('before', file=publisher.stdin, flush=True)
