@@ -68,7 +68,8 @@ V0_3 = Release('0.3.0', 'ed6234dd')
 V0_4 = Release('0.4.0', '4608831e')
 V0_5 = Release('0.5.0', '054837f3')
 V0_6 = Release('0.6.0', '51bc326d')
-ALL = V0_1, V0_2, V0_3, V0_4, V0_5, V0_6
+V0_7 = Release('0.7.0', 'f5e02095')
+ALL = V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7
 CHOSEN = tuple(release for release in ALL if release.chosen)
 
 if __name__ == '__main__':

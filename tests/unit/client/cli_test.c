@@ -211,8 +211,8 @@ Test(cli, every_command_has_help) {
     expect(run(NULL, "help"), 0, all, "");
     expect(r = run(NULL, "help mailbox"), 0, NULL, "");
     cr_assert(strstr(r->out, "mailbox create") && !strstr(r->out, "cluster status"), "%s", r->out);
-    expect(run(NULL, "--version"), 0, "mailroom 0.7.0\n", "");
-    expect(run(NULL, "-V"), 0, "mailroom 0.7.0\n", "");
+    expect(run(NULL, "--version"), 0, "mailroom 0.8.0\n", "");
+    expect(run(NULL, "-V"), 0, "mailroom 0.8.0\n", "");
 }
 
 Test(cli, certificates_that_are_missing_or_expire_soon_are_reported) {
