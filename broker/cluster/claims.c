@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cluster/claims.h"
 
-#include "base/level.h"
 #include "cluster/sites.h"
 
 bool claims_are_optional(const struct metadata *m, const struct metadata_partition *p) {
     const struct replica_set *set = &p->record.current;
-    if (metadata_level(m) < LEVEL_RESTRAINT || !metadata_set_at_home(m, set))
+    if (!metadata_set_at_home(m, set))
         return false;
     for (uint32_t i = 0; i < set->count; i++) {
         const struct metadata_node *n = metadata_node_of(m, set->members[i], NULL);

@@ -35,6 +35,7 @@ cluster_sources = files(
   'metadata_sites.c',
   'metadata_vhost_contents.c',
   'metadata_vhosts.c',
+  'migrations.c',
   'operation.c',
   'placement.c',
   'placement_chain.c', 'placement_copies.c',

@@ -145,6 +145,8 @@ bool metadata_restore(struct metadata *m, struct decoder *d, struct metadata_cha
 const char *metadata_cluster(const struct metadata *m); /* "" until formed */
 uint64_t metadata_cluster_id(const struct metadata *m); /* 0 until formed */
 uint32_t metadata_level(const struct metadata *m);      /* that all nodes have */
+/* True: the cluster has formed, and its level is below LEVEL_OLDEST. Nothing but LEVEL may be proposed then. */
+bool metadata_awaits_migration(const struct metadata *m);
 bool metadata_balancing_paused(const struct metadata *m);
 
 const struct users *metadata_users(const struct metadata *m);
@@ -164,23 +166,19 @@ const struct policy *metadata_outranked_policy(const struct metadata *m, const s
 void metadata_settle_new(const struct metadata *m, const struct command *create, struct declaration *d,
                          struct mailbox_settings *in_force);
 
-/* Below LEVEL_TENANTS there are no records. stored_name: of a mailbox or exchange in the host, or its prefix. */
+/* stored_name: of a mailbox or exchange in the host, or its prefix. */
 const struct vhosts *metadata_vhosts(const struct metadata *m);
 const struct vhost *metadata_vhost(const struct metadata *m, const char *stored_name);
 const struct vhost *metadata_vhost_deleting(const struct metadata *m); /* one of them; NULL: none */
-
-/* These work at every level. */
 uint64_t metadata_vhost_queues(const struct metadata *m, const char *stored_name);
 uint64_t metadata_vhost_bindings(const struct metadata *m, const char *stored_name);
-/* Whether hosts with limits get only a share (model/vhost_share.h): the cluster has LEVEL_RESILIENCE and several
- * hosts. The host "/" cannot be deleted, so it counts only while it has a mailbox or an exchange. */
+/* Whether hosts with limits get only a share (model/vhost_share.h): the cluster has several hosts.
+ * The host "/" cannot be deleted, so it counts only while it has a mailbox or an exchange. */
 bool metadata_has_shares(const struct metadata *m);
 bool metadata_vhost_has_share(const struct metadata *m, const char *stored_name);
 /* As metadata_mailbox_next, within one host. */
 const struct metadata_mailbox *metadata_mailbox_next_in(const struct metadata *m, const char *stored_name,
                                                         uint64_t after);
-/* Adds "/" and the hosts that a mailbox, an exchange, a policy or a permission names. */
-void metadata_vhosts_in_use(const struct metadata *m, struct vhosts *out);
 /* A command that removes one more thing of a host other than "/"; free it. False: the host has nothing left. */
 bool metadata_vhost_removal(const struct metadata *m, const char *prefix, struct command *out);
 

@@ -4,8 +4,8 @@
  * ordered by id, so that equal states have equal bytes.
  *
  * To change it: bump METADATA_FORMAT, keep the old reader, and add the old writer's output to
- * tests/unit/cluster/fixture_v*.h. Keep the old writer as long as the previous release is in use:
- * format_of() chooses the format that all nodes can read.
+ * tests/unit/cluster/fixture_v*.h. Keep the old writer too: format_of() chooses the format of
+ * the metadata's level, which the release that wrote them can read.
  *
  * Format 1 had no `made` of subscriptions, format 2 no `operation` of nodes and mailboxes, format 3 no
  * release level, format 4 no users, format 5 no exchanges, format 6 no `paused` and `used`, format 7 no
@@ -18,15 +18,15 @@
 #include "cluster/metadata_private.h"
 
 static uint8_t format_of(const struct metadata *m) {
-    if (m->level >= LEVEL_TENANTS)
+    if (m->level >= STORED_VHOST_RECORDS)
         return METADATA_FORMAT;
-    if (m->level >= LEVEL_JOBS)
-        return m->level >= LEVEL_SAFETY ? 9 : 7;
-    return m->level >= LEVEL_PARTITIONS ? 6 : m->level >= LEVEL_REMOVAL ? 4 : 2;
+    if (m->level >= STORED_MAILBOX_LIFETIMES)
+        return m->level >= STORED_DECLARATIONS ? 9 : 7;
+    return m->level >= STORED_USERS ? 6 : m->level >= STORED_OPERATION_IDS ? 4 : 2;
 }
 
 bool metadata_keeps_owner_run(const struct metadata *m, const struct metadata_mailbox *b) {
-    return m->level >= LEVEL_ORDER && b->settings.owner[0];
+    return past_has_owner_runs(m) && b->settings.owner[0];
 }
 
 static void mailbox_encode(const struct metadata *m, const struct metadata_mailbox *b, struct encoder *e) {

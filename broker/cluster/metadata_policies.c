@@ -11,7 +11,7 @@ const struct policies *metadata_policies(const struct metadata *m) {
 }
 
 const struct policy_scope *metadata_policy_scope(const struct metadata *m, const char *stored_name) {
-    return m->level < LEVEL_TENANTS ? &m->policies.all : policies_of_host(&m->policies, stored_name);
+    return past_has_typed_policies(m) ? policies_of_host(&m->policies, stored_name) : &m->policies.all;
 }
 
 /* ---- choices ---- */
@@ -48,9 +48,9 @@ void exchange_take_policy(struct apply *a, const char *name, const struct policy
 
 /* ---- walks ---- */
 
-static void walk_begin(struct metadata *m, const char *prefix, bool with_exchanges) {
+void policies_begin_walk(struct metadata *m, const char *prefix, bool with_exchanges) {
     struct policy_walk walk = {.version = m->index, .next = 1, .with_exchanges = with_exchanges};
-    if (m->level < LEVEL_TENANTS) {
+    if (!past_has_typed_policies(m)) {
         m->policies.all.walk = walk;
         return;
     }
@@ -59,31 +59,18 @@ static void walk_begin(struct metadata *m, const char *prefix, bool with_exchang
     policies_set_walk(&m->policies, prefix, &walk);
 }
 
-/* Choices now count within a host, so the new versions refuse those that are on their way. An unfinished walk
- * begins again in every host, because it may be for a host's last policy, which is gone. */
-void policies_migrate(struct apply *a) {
-    struct policies *table = &a->m->policies;
-    for (size_t i = 0; i < table->hosts.count; i++)
-        table->hosts.items[i]->walk.version = a->m->index;
-    if (table->all.walk.next) {
-        VHOSTS_EACH(metadata_vhosts(a->m), v) {
-            walk_begin(a->m, v->prefix, false);
-        }
-    }
-    table->all.walk = (struct policy_walk){0};
-}
-
 void apply_policy(struct apply *a, const struct command *c) {
     const struct policy *p = &c->policy.item;
     const struct policy_scope *before = metadata_policy_scope(a->m, p->prefix);
     bool with_exchanges = p->alternate[0] || before->alternates || before->walk.with_exchanges;
     struct err_detail detail = {0};
-    if (a->m->level < (p->typed ? LEVEL_TENANTS : LEVEL_SAFETY))
+    bool can_be_stored = p->typed ? past_has_typed_policies(a->m) : past_has_declarations(a->m);
+    if (!can_be_stored)
         refuse(a, ERR_VERSION, TEXT_UNFINISHED);
     else if ((c->policy.removed ? policies_remove : policies_put)(&a->m->policies, p, &detail))
         refuse(a, detail.code, "%s", detail.text);
     else
-        walk_begin(a->m, p->prefix, with_exchanges);
+        policies_begin_walk(a->m, p->prefix, with_exchanges);
     if (a->result->code == ERR_OK)
         streams_follow_policy(a, p);
 }
@@ -108,7 +95,7 @@ void apply_policies_matched(struct apply *a, const struct command *c) {
     free(sums.items);
     walk.next = c->matched.next;
     name_copy(walk.exchange, c->matched.next_exchange);
-    if (a->m->level < LEVEL_TENANTS)
+    if (!past_has_typed_policies(a->m))
         a->m->policies.all.walk.next = walk.next;
     else
         policies_set_walk(&a->m->policies, scope->prefix, &walk);

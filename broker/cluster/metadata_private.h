@@ -5,7 +5,7 @@
 
 #include <uthash.h>
 
-#include "cluster/metadata.h"
+#include "cluster/past.h"
 #include "cluster/sites.h"
 
 enum { METADATA_FORMAT = 10, METADATA_NODES_MAX = 1024 /* including LEFT ones */ };
@@ -118,8 +118,6 @@ bool metadata_is_queue(const char *mailbox, const struct mailbox_settings *s);
 void metadata_contents_add(struct metadata *m, struct mailbox_slot *slot);
 void metadata_contents_remove(struct metadata *m, struct mailbox_slot *slot);
 void metadata_contents_clear(struct metadata *m);
-/* Gives a host a record if it has none. name NULL: only stored_name is known. True: the table has changed. */
-bool metadata_vhost_mention(const struct metadata *m, struct vhosts *all, const char *stored_name, const char *name);
 
 void metadata_request_add(struct metadata *m, uint64_t id, enum err code, uint64_t operation);
 void metadata_requests_clear(struct metadata *m);

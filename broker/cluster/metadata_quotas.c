@@ -16,7 +16,7 @@ struct quota_use {
 
 uint64_t quota_bytes(const struct metadata *m, const struct declaration *d,
                      const struct mailbox_settings *in_force) {
-    return d->own.max_bytes || m->level < LEVEL_TENANTS ? d->own.max_bytes : in_force->max_bytes;
+    return d->own.max_bytes || !past_quotas_count_caps(m) ? d->own.max_bytes : in_force->max_bytes;
 }
 
 static uint64_t quota_bytes_of(const struct metadata *m, const struct metadata_mailbox *b) {

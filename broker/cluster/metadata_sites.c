@@ -86,7 +86,7 @@ enum err metadata_site_admits(const struct metadata *m, const struct node_info *
     }
     if (!name_valid(site))
         return err_set(detail, ERR_INVALID, TEXT_BAD_NAME, "site", site, NODE_NAME_BYTES_MAX);
-    if (info->site[0] && m->level < LEVEL_TENANTS)
+    if (info->site[0] && !past_has_sites(m))
         return err_set(detail, ERR_VERSION, "'site' is set, but " TEXT_UNFINISHED);
     if (!info->site[0] && m->sites.active[0] && !had_unnamed_site(m))
         return err_set(detail, ERR_INVALID,
@@ -125,7 +125,7 @@ void sites_place_node(struct apply *a, struct node_info *info) {
 
 /* Another command may have made this one pointless. */
 void apply_site_name(struct apply *a, const struct command *c) {
-    if (a->m->level >= LEVEL_TENANTS && name_valid(c->site.name) &&
+    if (past_has_sites(a->m) && name_valid(c->site.name) &&
         !metadata_site_size(a->m, c->site.name).nodes)
         rename_site(a, c->site.former, c->site.name);
 }

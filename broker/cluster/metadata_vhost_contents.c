@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Finds and counts what a virtual host contains. All of this is derived, so it also works without records. */
+/* Finds and counts what a virtual host contains. All of this is derived. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/hash.h"
-#include "base/level.h"
 #include "base/xalloc.h"
 #include "cluster/metadata_private.h"
 
@@ -93,7 +92,7 @@ bool metadata_has_shares(const struct metadata *m) {
     bool default_is_empty = !contents_find(m, "") && !exchanges_usage_of(&m->exchanges, "").exchanges;
     if (default_is_empty && metadata_vhost(m, ""))
         hosts--;
-    return hosts > 1 && m->level >= LEVEL_RESILIENCE;
+    return hosts > 1;
 }
 
 bool metadata_vhost_has_share(const struct metadata *m, const char *stored_name) {
@@ -102,51 +101,6 @@ bool metadata_vhost_has_share(const struct metadata *m, const char *stored_name)
         if (v->limits[i] != VHOST_UNLIMITED)
             return metadata_has_shares(m);
     return false;
-}
-
-/* ---- which hosts are in use ---- */
-
-bool metadata_vhost_mention(const struct metadata *m, struct vhosts *all, const char *stored_name,
-                            const char *name) {
-    const struct vhost *old = vhosts_find(all, stored_name);
-    char derived[ROUTE_NAME_BYTES];
-    bool completes_name = old && name && route_vhost_is_shortened(old->name);
-    if (old && !completes_name)
-        return false;
-    struct vhost v = old ? *old : vhost_named("/");
-    route_vhost(stored_name, derived);
-    memcpy(v.prefix, stored_name, route_prefix_size(stored_name));
-    v.name = name && v.prefix[0] ? name : derived;
-    if (!old)
-        v.made = m->index;
-    vhosts_put(all, &v);
-    return true;
-}
-
-/* The exchanges of a host other than "/" follow each other. */
-static const struct exchange *next_host(const struct exchanges *x, const struct exchange *e) {
-    char beyond[ROUTE_PREFIX_BYTES] = "";
-    size_t size = route_prefix_size(e->name);
-    if (!size)
-        return exchange_next(e);
-    memcpy(beyond, e->name, size);
-    beyond[size - 1]++;
-    return exchanges_from(x, beyond);
-}
-
-void metadata_vhosts_in_use(const struct metadata *m, struct vhosts *out) {
-    metadata_vhost_mention(m, out, "", NULL);
-    for (size_t i = 0; i < m->users.count; i++) {
-        const struct user *u = &m->users.items[i];
-        for (uint32_t k = 0; k < u->permissions_count; k++)
-            metadata_vhost_mention(m, out, u->permissions[k].prefix, u->permissions[k].vhost);
-    }
-    for (size_t i = 0; i < m->policies.all.count; i++)
-        metadata_vhost_mention(m, out, m->policies.all.items[i]->prefix, m->policies.all.items[i]->vhost);
-    for (const struct vhost_contents *c = m->contents; c; c = c->hh.next)
-        metadata_vhost_mention(m, out, c->prefix, NULL);
-    for (const struct exchange *e = exchanges_from(&m->exchanges, "vh."); e; e = next_host(&m->exchanges, e))
-        metadata_vhost_mention(m, out, e->name, NULL);
 }
 
 /* ---- emptying a host ---- */

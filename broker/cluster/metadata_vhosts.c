@@ -2,7 +2,7 @@
 /*
  * The records of virtual hosts, and their limits of queues and bindings.
  *
- * From LEVEL_TENANTS on, every mailbox, exchange, policy and permission is in a host that has a record. The
+ * From STORED_VHOST_RECORDS on, every mailbox, exchange, policy and permission is in a host that has a record. The
  * first of them creates the record, and a deletion removes the record last. The limits are exact, because all
  * controllers check them in the order of the log.
  */
@@ -54,9 +54,20 @@ static bool has_room(struct apply *a, const struct vhost *v) {
 
 /* ---- commands that use a host ---- */
 
-static void mention(struct apply *a, const char *stored_name, const char *name) {
-    if (metadata_vhost_mention(a->m, &a->m->vhosts, stored_name, name))
-        note_change(a, stored_name);
+void vhosts_mention(struct apply *a, const char *stored_name, const char *name) {
+    const struct vhost *old = metadata_vhost(a->m, stored_name);
+    char derived[ROUTE_NAME_BYTES];
+    bool completes_name = old && name && route_vhost_is_shortened(old->name);
+    if (old && !completes_name)
+        return;
+    struct vhost v = old ? *old : vhost_named("/");
+    route_vhost(stored_name, derived);
+    memcpy(v.prefix, stored_name, route_prefix_size(stored_name));
+    v.name = name && v.prefix[0] ? name : derived;
+    if (!old)
+        v.made = a->m->index;
+    vhosts_put(&a->m->vhosts, &v);
+    note_change(a, stored_name);
 }
 
 /* A stored name in the host to which the command adds something; NULL: it adds nothing. */
@@ -89,14 +100,14 @@ static void check_bindings(struct apply *a, const struct vhost *v, const struct 
                v->limits[VHOST_BINDINGS]);
 }
 
-static bool is_marker(const char *exchange, bool internal) {
+bool vhost_is_marker(const char *exchange, bool internal) {
     size_t size = route_prefix_size(exchange);
     return internal && size && strcmp(exchange + size, VHOST_MARKER) == 0 && name_valid(exchange);
 }
 
 bool vhosts_admit(struct apply *a, const struct command *c) {
     const char *name = adds_to(c);
-    if (!name || a->m->level < LEVEL_TENANTS)
+    if (!name || !past_has_vhost_records(a->m))
         return true;
     const struct vhost *v = metadata_vhost(a->m, name);
     if (!v) {
@@ -113,34 +124,21 @@ bool vhosts_admit(struct apply *a, const struct command *c) {
     if (a->result->code != ERR_OK)
         return false;
     /* Exports and backups of release 0.3.0 contain markers. */
-    bool only_host = c->type == COMMAND_EXCHANGE && is_marker(name, c->exchange.internal);
+    bool only_host = c->type == COMMAND_EXCHANGE && vhost_is_marker(name, c->exchange.internal);
     if (only_host)
-        mention(a, name, NULL);
+        vhosts_mention(a, name, NULL);
     return !only_host;
 }
 
 void vhosts_note_use(struct apply *a, const struct command *c) {
     const char *name = adds_to(c);
-    if (a->m->level < LEVEL_TENANTS)
+    if (!past_has_vhost_records(a->m))
         return;
     if (name)
-        mention(a, name, c->type == COMMAND_POLICY ? c->policy.item.vhost : NULL);
+        vhosts_mention(a, name, c->type == COMMAND_POLICY ? c->policy.item.vhost : NULL);
     const struct user *u = c->type == COMMAND_USER ? users_find(&a->m->users, c->user.user.name) : NULL;
     for (uint32_t i = 0; u && i < u->permissions_count; i++)
-        mention(a, u->permissions[i].prefix, u->permissions[i].vhost);
-}
-
-void vhosts_migrate(struct apply *a) {
-    struct exchanges *x = &a->m->exchanges;
-    struct exchange_change removal = {.action = EXCHANGE_DELETE, .if_unused = true};
-    metadata_vhosts_in_use(a->m, &a->m->vhosts);
-    VHOSTS_EACH(&a->m->vhosts, v) {
-        note_change(a, v->prefix);
-        route_exchange_name(v->prefix, VHOST_MARKER, removal.exchange);
-        const struct exchange *e = exchanges_find(x, removal.exchange);
-        if (e && is_marker(e->name, e->internal))
-            exchanges_change(x, &removal, NULL);
-    }
+        vhosts_mention(a, u->permissions[i].prefix, u->permissions[i].vhost);
 }
 
 /* ---- commands for a record ---- */
@@ -179,7 +177,7 @@ void apply_vhost_set(struct apply *a, const struct command *c) {
     const struct vhost *given = c->vhost.item, *old = vhosts_named(&a->m->vhosts, given->name);
     bool creates = c->type == COMMAND_VHOST_CREATE;
     uint32_t conflicts = old ? vhost_differences(old, given) & vhost_fields(old) & c->vhost.fields : 0;
-    if (a->m->level < LEVEL_TENANTS)
+    if (!past_has_vhost_records(a->m))
         refuse(a, ERR_VERSION, TEXT_UNFINISHED);
     else if (!old && !creates)
         refuse(a, ERR_NOT_FOUND, TEXT_NO_VHOST, given->name);

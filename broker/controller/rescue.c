@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
+#include "cluster/past.h"
 #include "controller/core/core.h"
 #include "controller/spare.h"
 #include "journal/patience.h"
@@ -218,9 +219,9 @@ static enum err keep_others(const struct metadata *m, const char *names, struct 
         err = name[0] ? keep_node(m, name, kept, detail)
                       : err_set(detail, ERR_INVALID, "--keep needs names of nodes, separated by commas");
     free(copy);
-    if (!err && kept->count > 1 && metadata_level(m) < LEVEL_TENANTS)
+    if (!err && kept->count > 1 && !past_has_sites(m))
         return err_set(detail, ERR_VERSION,
-                       "--keep needs a cluster whose upgrade to this release was finished");
+                       "--keep needs the data formats of 0.4.0 or later: recover this node without it");
     return err;
 }
 

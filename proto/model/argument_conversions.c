@@ -123,7 +123,7 @@ static bool write_redeliveries(const struct row *row, const struct mailbox_setti
     return s->max_deliveries;
 }
 
-/* A wrong value is no error, because programs and files of release 0.5 may give any. */
+/* A wrong value is no error, because stored declarations and exports may have any. */
 static const char *read_isolation(struct reader *r) {
     r->ignores_value = read_number(r) != NULL;
     return NULL;
@@ -242,7 +242,7 @@ static bool same_priority(const struct mailbox_settings *a, const struct mailbox
     return a->priorities == b->priorities || a->quorum || b->quorum;
 }
 
-/* An unknown value is no error, because programs and files of release 0.4 may give any. */
+/* An unknown value is no error, because stored declarations and exports may have any. */
 static const char *read_dispatch(struct reader *r) {
     enum dispatch mode;
     if (dispatch_parse(r->value.text, &mode) && dispatch_is_switchable(mode))
@@ -299,7 +299,7 @@ static bool same_order(const struct mailbox_settings *declared, const struct mai
     return !declared->ordered_keys || existing->ordered_keys;
 }
 
-/* An unknown value is no error, because programs of release 0.3 may give any. */
+/* An unknown value is no error, because stored declarations and exports may have any. */
 static const char *read_locator(struct reader *r) {
     if (says(r, "client-local"))
         r->choices.locator = LOCATOR_CLIENT_LOCAL;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * u8 parts, varint chosen, text, name and fields of each policy, then what `parts` names: own settings,
- * ignored settings, typed arguments with their choices. Clients of release 0.3 stop before the last part.
+ * ignored settings, typed arguments with their choices.
  */
 #include "model/declaration.h"
 
@@ -41,7 +41,7 @@ void declaration_set_arguments(struct declaration *d, struct arguments arguments
 }
 
 /* In the format of release 0.3, these bytes mark a choice wherever they stand, even if the text is no JSON.
- * Replicas of both releases must agree on every such record, so a parser cannot replace this reader. */
+ * A replayed log must give the same records, so a parser cannot replace this reader. */
 static struct queue_choices choices_of_release_0_3(const char *text) {
     static const char overflow[] = "\"x-overflow\":\"", reject[] = "reject";
     const char *mark = strstr(text, overflow);

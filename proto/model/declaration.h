@@ -21,24 +21,24 @@ enum policy_layer { POLICY_ORDINARY, POLICY_OF_OPERATOR, POLICY_LAYERS };
 
 struct declaration {
     struct mailbox_settings own; /* without policies */
-    /* enum settings_field: an update has set them, perhaps to their default. Below LEVEL_RESTRAINT, only
+    /* enum settings_field: an update has set them, perhaps to their default. Below STORED_UPDATED_FIELDS, only
      * DECLARATION_CHOOSABLE is recorded. */
     uint32_t chosen;
     /* `chosen` has all updates since the creation. Not stored for a mailbox that began with the defaults. */
     bool knows_updates;
-    bool typed;                 /* the arguments are recorded, which needs LEVEL_TENANTS */
+    bool typed;                 /* the arguments are recorded */
     struct arguments arguments; /* declaration_decode does not check them */
     struct queue_choices said;  /* by the arguments */
-    /* The arguments as release 0.3 keeps them, and its clients read them: compact JSON. "": not known. */
+    /* The arguments as release 0.3 has stored them: compact JSON. "": not known. */
     char text[DECLARATION_TEXT_BYTES_MAX + 1];
     struct {
         char name[POLICY_NAME_BYTES_MAX + 1]; /* "": none */
         uint32_t fields;                      /* the settings that it decides */
     } policies[POLICY_LAYERS];
-    /* The policy cannot lengthen this stream's retention, as below LEVEL_RESILIENCE. Stored only from that
-     * level on, for the streams whose retention the upgrade has kept. */
+    /* The policy cannot lengthen this stream's retention, as below STORED_STREAM_CAP_SETTING. Stored only
+     * from that level on, for the streams whose retention the upgrade has kept. */
     bool lowest_counts;
-    /* The queue was created from LEVEL_RESTRAINT on with reject-publish or reject-publish-dlx, so a
+    /* The queue was created from STORED_FORWARDING_SETTING on with reject-publish or reject-publish-dlx, so a
      * declaration with the other value differs. Earlier releases took the two for one. */
     bool has_exact_overflow;
     bool has_ignored;

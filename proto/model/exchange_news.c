@@ -6,7 +6,7 @@
 #include "base/minmax.h"
 #include "model/exchange_table.h"
 
-/* The first byte of an edit. Below LEVEL_TENANTS, only the first bit is used. */
+/* The first byte of an edit. */
 enum { EDIT_FOREIGN = 1, EDIT_RECORDED = 2, EDIT_AMENDS = 4 };
 
 /* ---- edits ---- */

@@ -6,7 +6,7 @@
  * amq.direct, amq.fanout, amq.topic, amq.headers and amq.match always exist, in each virtual host. They are
  * in the table while they have bindings.
  *
- * From LEVEL_TENANTS on, the table also records what was declared. Routing never reads that record, and
+ * The table also records what was declared. Routing never reads that record, and
  * publishers do not get it. Bindings that route alike but have other arguments are twins, and each is removed
  * on its own. A binding without a record stands for any arguments, so it has no twin: a change with arguments
  * replaces or removes it. A change without a record concerns all twins.
@@ -27,7 +27,7 @@
 enum {
     EXCHANGES_ITEMS_MAX = 300000,        /* exchanges and bindings together */
     EXCHANGES_BYTES_MAX = 32 << 20,      /* names, keys and headers */
-    EXCHANGES_SMALL_BYTES_MAX = 1 << 20, /* the only limit below LEVEL_SAFETY, where a table is one frame */
+    EXCHANGES_SMALL_BYTES_MAX = 1 << 20, /* the only limit below STORED_LARGE_EXCHANGE_TABLE */
     EXCHANGE_KEY_BYTES_MAX = 255,
     BINDING_HEADERS_MAX = 64,
     BINDING_HEADERS_BYTES_MAX = 1024,
@@ -172,11 +172,9 @@ struct as_declared as_declared_decode(struct decoder *d);
 bool exchange_change_headers(struct exchange_change *c, struct route_header *headers, size_t count);
 /* The result points into the change. */
 struct binding exchange_change_binding(const struct exchange_change *c);
-/* The release level that the change needs, without its record. */
-unsigned exchange_change_level(const struct exchange_change *c);
 /* True: the table has the change's binding. */
 bool exchanges_bound(const struct exchanges *x, const struct exchange_change *c);
-/* The record comes last, where nodes of earlier releases ignore it in a request. So nothing may follow. */
+/* The record is optional and comes last, so nothing may follow. */
 void exchange_change_encode(const struct exchange_change *c, struct encoder *e);
 bool exchange_change_decode(struct decoder *d, struct exchange_change *out);
 /*

@@ -48,7 +48,7 @@ struct policy {
     uint32_t fields; /* enum settings_field: the settings that it has */
     struct mailbox_settings settings;
 
-    bool typed; /* it was set at LEVEL_TENANTS, which keeps the next two */
+    bool typed; /* it was set at STORED_TYPED_POLICIES, which keeps the next two */
     enum policy_target target;
     struct arguments definition;        /* with RabbitMQ's keys, also unknown ones */
     struct queue_choices said;          /* these three follow from the definition */

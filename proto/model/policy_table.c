@@ -166,7 +166,7 @@ void policies_free(struct policies *table) {
 /* ---- encoding ---- */
 
 static bool exists_at(const struct policy *p, unsigned level) {
-    return level >= LEVEL_TENANTS || policy_is_for_queues(p);
+    return level >= STORED_TYPED_POLICIES || policy_is_for_queues(p);
 }
 
 static void encode_without(struct policy p, unsigned level, uint32_t hidden, struct encoder *e) {

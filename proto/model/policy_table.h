@@ -8,7 +8,7 @@
 enum {
     POLICIES_MAX = 4096,
     POLICIES_BYTES_MAX = 2 << 20,        /* encoded, so that one frame holds them */
-    POLICIES_SMALL_BYTES_MAX = 512 << 10 /* below LEVEL_TENANTS */
+    POLICIES_SMALL_BYTES_MAX = 512 << 10 /* below STORED_TYPED_POLICIES */
 };
 
 #define POLICY_WALK_EXCHANGES UINT64_MAX
@@ -22,7 +22,7 @@ struct policy_walk {
     char exchange[NAME_BYTES_MAX + 1]; /* exchanges from this name on are still to do */
 };
 
-/* The policies among which a choice is made: those of one virtual host; below LEVEL_TENANTS, all. */
+/* The policies among which a choice is made: those of one virtual host; below STORED_TYPED_POLICIES, all. */
 struct policy_scope {
     char prefix[ROUTE_PREFIX_BYTES];
     struct policy **items; /* oldest first */

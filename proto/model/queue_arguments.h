@@ -65,7 +65,7 @@ struct queue_choices queue_choices(struct arguments arguments);
 /* Whether x-dispatch names this mode. */
 bool queue_asks_for_dispatch(struct arguments arguments, enum dispatch mode);
 /* Whether x-ordered-keys is true. The record of a queue may say so although the queue lacks the setting,
- * because releases before LEVEL_ORDER stored the argument without an effect. Only the setting counts. */
+ * because releases before 0.7.0 stored the argument without an effect. Only the setting counts. */
 bool queue_asks_for_order(struct arguments arguments);
 /* Whether x-overflow, or the key `overflow` of a policy, is reject-publish-dlx. */
 static inline bool queue_asks_to_forward_refused(struct arguments arguments, bool of_policy) {

@@ -134,7 +134,7 @@ static void settle_dispatch(const struct policy *const policies[POLICY_LAYERS], 
 }
 
 /* A target from a policy means for a queue what x-dead-letter-exchange means. A policy that was set below
- * LEVEL_TENANTS keeps its meaning. */
+ * STORED_TYPED_POLICIES keeps its meaning. */
 static void settle_dead_letters(const struct policy *const policies[POLICY_LAYERS], struct declaration *d,
                                 struct mailbox_settings *s) {
     uint32_t decided = settings_from_policies(d);

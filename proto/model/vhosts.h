@@ -15,7 +15,7 @@ enum {
     VHOST_TEXT_BYTES_MAX = 4096  /* of a description, and of all tags of a host */
 };
 
-/* Below LEVEL_TENANTS there are no records, and an internal exchange of this name keeps an empty host. */
+/* In data and backups of release 0.3, an internal exchange of this name stands for an empty host. */
 #define VHOST_MARKER             "mailroom.vhost"
 #define VHOST_UNLIMITED          UINT64_MAX /* a limit of 0 allows nothing */
 #define TEXT_NO_VHOST            "virtual host '%.200s' not found"

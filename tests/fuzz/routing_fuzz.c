@@ -56,7 +56,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         EXPECT(exchange_edits_apply(&copy, &d) && copy.bytes == table.bytes && copy.count == table.count);
     }
     encoder_free(&edits);
-    for (unsigned level = LEVEL_PARTITIONS; level <= RELEASE_LEVEL; level++) {
+    for (unsigned level = STORED_EXTENDED_EXCHANGES - 1; level <= RELEASE_LEVEL; level++) {
         struct encoder e = {0};
         exchanges_encode_at(&table, level, &e);
         d = decoder_of(e.data, e.size);

@@ -16,8 +16,8 @@
  * stops dialling that address. The original's cluster never learns the addresses of the copy, so it dials
  * none of them.
  *
- * From its first such start on, a node keeps the checkpoint of MOVES_ID in its controller's journal, which
- * earlier releases ignore. Later releases only append.
+ * From its first such start on, a node keeps the checkpoint of MOVES_ID in its controller's journal.
+ * Later releases only append.
  *
  *   string own address, varint checksum of `initial` and `join`, varint count of proven addresses, string
  * each

@@ -3,7 +3,7 @@
  * Ends the temporary mailboxes of AMQP connections whose node has ended, without the grace of a lost owner.
  *
  * A run of a node lasts as long as its supervisor, also through upgrades and crashes of single processes. No
- * AMQP connection outlives its run. From LEVEL_ORDER on, the metadata name the run in which such a connection
+ * AMQP connection outlives its run. The metadata name the run in which such a connection
  * has created a mailbox. The leading controller accepts two proofs that this run is over:
  *
  * - Another run of the node knows the mailbox. Runs do not overlap, so that one is later. The controller

@@ -8,7 +8,7 @@
  *
  * While that evidence is fresh, another controller does not ping its own shards. It pings the others once in
  * a failure timeout, to test its own paths to them. It returns to the leader's rate if an answer is late, or
- * if the evidence gets old: the leader is gone, of an earlier release, or misses a shard of that node. The
+ * if the evidence gets old: the leader is gone, or misses a shard of that node. The
  * shards then still have time to answer before they are suspected.
  */
 #ifndef MAILROOM_CONTROLLER_PINGS_H

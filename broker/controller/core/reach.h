@@ -4,9 +4,6 @@
  * controller's paths may break too. So each heartbeat lists the shards of its site that the sender misses. If
  * a live node of the site does not list a shard that this node misses, the gateway can send its clients
  * there.
- *
- * Nodes below LEVEL_RESTRAINT send no list, but their leader's vouchers say the same (pings.h). If no live
- * node says anything, they are assumed to reach a silent shard, but not one whose port refuses.
  */
 #ifndef MAILROOM_CONTROLLER_REACH_H
 #define MAILROOM_CONTROLLER_REACH_H

@@ -94,6 +94,8 @@ static bool waits_for_metadata(struct controller *c, const struct metadata_node 
     }
     if (!controller_confirmed(c) || !c->caught_up || replica_damaged(c->replica))
         return waits(c, "this node has not caught up with the cluster's metadata");
+    if (metadata_awaits_migration(c->metadata))
+        return waits(c, "the data of an earlier release have not been migrated yet");
     if (is_removed(c, own))
         return waits(c, "this node was removed from the cluster");
     return !names_this_disk(c, own) && waits(c, "the cluster has not registered this node's disk yet");

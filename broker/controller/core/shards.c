@@ -407,7 +407,7 @@ void on_shard_load(struct controller_link *l, const void *message, struct body *
     const struct metadata_node *n = metadata_node_of(c->metadata, l->shard->member, NULL);
     struct usage *usage = control_usage(c->control);
     uint64_t work = 0;
-    if (!n || m->period_us <= 0 || m->period_us > 3600 * USEC_S) /* earlier releases measure nothing */
+    if (!n || m->period_us <= 0 || m->period_us > 3600 * USEC_S)
         return;
     for (size_t i = 0; i < m->n_work; i++) {
         work += m->work[i]->work;

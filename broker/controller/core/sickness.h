@@ -18,8 +18,7 @@
  * Without load, a sick node may look well. So a suspicion that has led to a verdict outlasts its evidence, by
  * a time that doubles with each relapse.
  *
- * A node of an earlier release, or one without `failure.avoid_sick_nodes`, announces no heartbeats. Then
- * nobody at its site is suspected.
+ * A node without `failure.avoid_sick_nodes` announces no heartbeats. Then nobody at its site is suspected.
  */
 #ifndef MAILROOM_CONTROLLER_SICKNESS_H
 #define MAILROOM_CONTROLLER_SICKNESS_H

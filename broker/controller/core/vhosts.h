@@ -8,8 +8,7 @@
 void on_vhost_list(struct controller_link *l, const Mr__Request *m);
 /* The command for a request to create, update or delete a host. False: *detail is the reply, perhaps ERR_OK.
  */
-bool vhosts_command_of(const struct controller *c, const Mr__Request *m, struct command *out,
-                       struct err_detail *detail);
+bool vhosts_command_of(const Mr__Request *m, struct command *out, struct err_detail *detail);
 /* Whether the host of this applied VHOST_DELETE is still being emptied. */
 bool vhosts_still_deleting(const struct controller *c, const struct body *command);
 /* Before the rest of the map. changes NULL: all records. */

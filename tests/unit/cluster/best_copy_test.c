@@ -30,8 +30,6 @@ Test(best_copy, advice_and_refusal_agree) {
         {"erased", {LOG(0, 0), LOG(1, 1, .holes = 1)}, SECOND, FIRST},
         {"all erased", {LOG(0, 0), LOG(0, 0)}, NONE, NONE},
         {"erased, and one is down", {LOG(0, 0), {.answer = COPY_DOWN}}, NONE, NONE},
-        {"erased, and one is too old", {LOG(0, 0), {.answer = COPY_TOO_OLD}}, NONE, FIRST},
-        {"one is too old", {LOG(3, 90), {.answer = COPY_TOO_OLD}}, FIRST, NONE},
     };
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         struct copies all = pair_of(rows[i].items);

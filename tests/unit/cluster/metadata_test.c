@@ -110,7 +110,7 @@ STORY(metadata, names_and_limits_are_checked, formed(3)) {
 }
 
 STORY(metadata, dead_letter_mailboxes_form_cycles_only_after_the_upgrade, metadata_new()) {
-    fixture_form_at(m, 3, 2, LEVEL_PARTITIONS);
+    fixture_form_at(m, 3, 2, STORED_USERS);
     struct placing p = fixture_placing(3, three);
     struct mailbox_settings s;
     settings_default(&s);
@@ -126,7 +126,7 @@ STORY(metadata, dead_letter_mailboxes_form_cycles_only_after_the_upgrade, metada
     struct command update = {.type = COMMAND_MAILBOX_UPDATE,
                              .mailbox_update = {.name = "c", .fields = SETTINGS_DEAD_LETTER, .settings = s}};
     cr_expect_eq(fixture_apply(m, &update, NULL).code, ERR_INVALID);
-    fixture_apply(m, &(struct command){.type = COMMAND_LEVEL, .level = LEVEL_JOBS}, NULL);
+    fixture_apply(m, &(struct command){.type = COMMAND_LEVEL, .level = STORED_MAILBOX_LIFETIMES}, NULL);
     cr_expect_eq(fixture_apply(m, &update, NULL).code, ERR_OK);
 }
 
@@ -332,7 +332,7 @@ STORY(metadata, a_full_cluster_does_not_take_back_a_removed_node, formed(3)) {
 
 /* Its copy of the metadata would differ. */
 STORY(metadata, an_earlier_release_limits_the_number_of_node_names, metadata_new()) {
-    cr_assert_eq(fixture_form_at(m, 3, 1, LEVEL_REMOVAL).code, ERR_OK);
+    cr_assert_eq(fixture_form_at(m, 3, 1, STORED_OPERATION_IDS).code, ERR_OK);
     for (unsigned i = 3; i < METADATA_NODES_MAX; i++)
         cr_assert_eq(replace_node(m, i, i + 1), ERR_OK, "node %u", i + 1);
     cr_expect_eq(replace_node(m, METADATA_NODES_MAX, METADATA_NODES_MAX + 1), ERR_FULL);
@@ -659,7 +659,7 @@ STORY(metadata, a_checkpoint_keeps_pauses_use_and_the_age_of_users, metadata_new
     struct placing p = fixture_placing(3, three);
     const struct command commands[] = {
         {.type = COMMAND_USER, .user = {.user.name = "old"}},
-        {.type = COMMAND_LEVEL, .level = LEVEL_JOBS},
+        {.type = COMMAND_LEVEL, .level = STORED_MAILBOX_LIFETIMES},
         {.type = COMMAND_USER, .user = {.version = 1, .user = {.name = "old", .observe = true}}},
         {.type = COMMAND_USER, .user = {.version = 2, .user.name = "new"}},
         {.type = COMMAND_BALANCING, .paused = true},
@@ -668,7 +668,7 @@ STORY(metadata, a_checkpoint_keeps_pauses_use_and_the_age_of_users, metadata_new
          .subscription = {.mailbox = "a", .name = "default", .value = 1}}};
     struct metadata_changes changes = {0};
     struct encoder e = {0};
-    fixture_form_at(m, 3, 2, LEVEL_PARTITIONS);
+    fixture_form_at(m, 3, 2, STORED_USERS);
     fixture_create(m, "a", NULL, &p, 1);
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++)
         cr_assert_eq(fixture_apply(m, &commands[i], NULL).code, ERR_OK);

@@ -219,8 +219,9 @@ STORY(policies, a_change_leaves_other_hosts_alone, story_new(3, 1)) {
 Test(policies, a_walk_outlasts_the_rise_of_the_level) {
     struct metadata *m = metadata_new();
     struct placing p = fixture_placing(3, (unsigned[]){1, 2, 3});
-    struct command change = change_of("p", "", 0, 1), rise = {.type = COMMAND_LEVEL, .level = LEVEL_TENANTS};
-    fixture_form_at(m, 3, 1, LEVEL_SAFETY);
+    struct command change = change_of("p", "", 0, 1);
+    struct command rise = {.type = COMMAND_LEVEL, .level = STORED_TYPED_POLICIES};
+    fixture_form_at(m, 3, 1, STORED_DECLARATIONS);
     fixture_create(m, "q", NULL, &p, 1);
     fixture_apply(m, &change, NULL);
     cr_expect_eq(fixture_create(m, "vh.c.q", NULL, &p, 1).code, ERR_STALE, "as in release 0.3");

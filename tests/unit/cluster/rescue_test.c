@@ -17,7 +17,7 @@
 static struct metadata *cluster(void) {
     struct metadata *m = metadata_new();
     struct placing placing = fixture_placing(3, (unsigned[]){1, 2, 3});
-    fixture_form_at(m, 5, 1, LEVEL_TENANTS);
+    fixture_form_at(m, 5, 1, STORED_SITES);
     fixture_create(m, "orders", NULL, &placing, 1);
     return m;
 }

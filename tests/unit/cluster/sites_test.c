@@ -32,7 +32,7 @@ static void west_grows(struct story *s) {
 /* The sites "main" and "west". The partitions are older than the standby. */
 static struct story *two_sites(unsigned active, unsigned standby) {
     struct story *s = story_new(active, 7);
-    fixture_apply(s->m, &(struct command){.type = COMMAND_LEVEL, .level = LEVEL_TENANTS}, NULL);
+    fixture_apply(s->m, &(struct command){.type = COMMAND_LEVEL, .level = STORED_SITES}, NULL);
     create(s, "old", PARTITIONS, 3);
     for (unsigned i = 0; i < standby; i++)
         west_grows(s);
@@ -63,9 +63,9 @@ static void set_state(struct story *s, unsigned node, enum node_state state) {
 
 Test(sites, only_two_named_sites_join) {
     struct metadata *m = metadata_new();
-    fixture_form_at(m, 1, 1, LEVEL_SAFETY);
+    fixture_form_at(m, 1, 1, STORED_SITES - 1);
     cr_expect_eq(join(m, 2, "west"), ERR_VERSION);
-    fixture_apply(m, &(struct command){.type = COMMAND_LEVEL, .level = LEVEL_TENANTS}, NULL);
+    fixture_apply(m, &(struct command){.type = COMMAND_LEVEL, .level = STORED_SITES}, NULL);
     cr_expect_eq(join(m, 2, "west"), ERR_OK);
     cr_expect_str_eq(metadata_sites(m)->active, "main");
     cr_expect_eq(join(m, 3, "north"), ERR_INVALID);

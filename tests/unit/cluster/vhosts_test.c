@@ -39,7 +39,7 @@ static struct metadata *formed(uint32_t level) {
 }
 
 Test(vhosts, limits_and_counts_survive_a_checkpoint) {
-    struct metadata *m = formed(LEVEL_TENANTS);
+    struct metadata *m = formed(RELEASE_LEVEL);
     struct exchange_change bind = {EXCHANGE_BIND, "amq.topic", .binding.mailbox = "q0"};
     struct vhost v = vhost_named("/");
     v.limits[VHOST_QUEUES] = v.limits[VHOST_BINDINGS] = 1;
@@ -57,7 +57,7 @@ Test(vhosts, limits_and_counts_survive_a_checkpoint) {
 }
 
 Test(vhosts, a_deletion_goes_on_in_slices_after_a_restart) {
-    struct metadata *m = formed(LEVEL_TENANTS);
+    struct metadata *m = formed(RELEASE_LEVEL);
     int slices = 0;
     for (int i = 0; i < 400; i++)
         declare(m, i % 2 ? "vh.a." : "vh.ab.", i);
@@ -74,18 +74,18 @@ Test(vhosts, a_deletion_goes_on_in_slices_after_a_restart) {
 }
 
 Test(vhosts, records_replace_markers_when_the_level_rises) {
-    struct metadata *m = formed(LEVEL_SAFETY);
+    struct metadata *m = formed(STORED_VHOST_RECORDS - 1);
     exchange(m, (struct exchange_change){.exchange = "vh.empty." VHOST_MARKER, .internal = true});
     declare(m, "vh.used.", 0);
     cr_expect(!metadata_vhosts(m)->count && restart(m) == 9);
-    fixture_apply(m, &(struct command){.type = COMMAND_LEVEL, .level = LEVEL_TENANTS}, NULL);
+    fixture_apply(m, &(struct command){.type = COMMAND_LEVEL, .level = STORED_VHOST_RECORDS}, NULL);
     exchange(m, (struct exchange_change){.exchange = "vh.restored." VHOST_MARKER, .internal = true});
     cr_expect(metadata_vhosts(m)->count == 4 && !metadata_exchanges(m)->count);
     metadata_free(m);
 }
 
 Test(vhosts, every_listed_name_finds_its_record) {
-    struct metadata *m = formed(LEVEL_TENANTS);
+    struct metadata *m = formed(RELEASE_LEVEL);
     char name[ROUTE_NAME_BYTES] = "";
     struct vhost longest = vhost_named(memset(name, '.', sizeof name - 1));
     declare(m, longest.prefix, 0);

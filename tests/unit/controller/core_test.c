@@ -612,15 +612,10 @@ Test(controller_core, the_new_level_is_refused_until_all_nodes_are_upgraded) {
 
 Test(controller_core, no_command_is_proposed_that_a_node_could_not_read) {
     struct world *w = world_new(3);
-    struct encoder e = {0};
-    w->hosts[2].level = LEVEL_SAFETY;
     world_form(w);
-    command_encode(&(struct command){.type = COMMAND_POLICIES_MATCHED, .matched.by_host = true}, &e);
-    struct body *commands[] = {encoder_body(&e), body_copy("\x7f", 1)};
-    for (size_t i = 0; i < 2; i++) {
-        cr_expect_eq(group_propose(&world_leader(w)->core, commands[i], &(uint64_t){0}), ERR_VERSION);
-        body_drop(commands[i]);
-    }
+    struct body *unknown = body_copy("\x7f", 1);
+    cr_expect_eq(group_propose(&world_leader(w)->core, unknown, &(uint64_t){0}), ERR_VERSION);
+    body_drop(unknown);
     world_free(w);
 }
 
@@ -676,17 +671,6 @@ Test(controller_core, a_dead_node_that_was_not_upgraded_can_be_removed) {
     cr_expect_eq(leader->answers[before].code, ERR_OK, "%s", leader->answers[before].text);
     cr_expect_eq(metadata_level(leader->core.metadata), RELEASE_LEVEL);
     cr_expect_eq(metadata_node_named(leader->core.metadata, "n3")->state, NODE_LEFT);
-    world_free(w);
-}
-
-Test(controller_core, older_data_gets_the_oldest_level_while_a_node_is_down) {
-    struct world *w = world_new(3);
-    w->hosts[2].level = LEVEL_PARTITIONS;
-    world_form(w);
-    cr_expect_eq(metadata_level(world_leader(w)->core.metadata), LEVEL_PARTITIONS);
-    world_kill(w, 2);
-    world_run(w, 2 * USEC_S);
-    cr_expect_eq(metadata_level(world_leader(w)->core.metadata), LEVEL_OLDEST);
     world_free(w);
 }
 

@@ -15,25 +15,6 @@ static const struct answer *create(struct world *w) {
     return &leader->answers[0];
 }
 
-Test(controller_vhosts, new_commands_are_refused_until_all_nodes_are_upgraded) {
-    struct world *w = world_new(3);
-    w->hosts[2].level = LEVEL_SAFETY;
-    world_form(w);
-    uint64_t last = replica_last_index(world_leader(w)->core.replica);
-    const struct answer *refusal = create(w);
-    cr_expect_eq(refusal->code, ERR_VERSION);
-    cr_expect_not_null(strstr(refusal->text, "n3 runs an earlier release"), "%s", refusal->text);
-    cr_expect_eq(replica_last_index(world_leader(w)->core.replica), last, "the log has nothing of it");
-    world_kill(w, 2);
-    w->hosts[2].level = RELEASE_LEVEL;
-    world_start(w, 2);
-    world_shard(w, 2, 1003);
-    world_run(w, USEC_S);
-    cr_expect_eq(create(w)->code, ERR_OK);
-    cr_expect_not_null(metadata_vhost(w->hosts[2].core.metadata, "vh.shop."));
-    world_free(w);
-}
-
 Test(controller_vhosts, a_deletion_outlasts_a_late_declaration_and_its_controller) {
     struct world *w = world_new(3);
     struct vhost v = vhost_named("shop");

@@ -8,6 +8,7 @@
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "wire/loop_private.h"
 #include "tests/disk/executor.h"
@@ -80,8 +81,12 @@ struct loop *link_loop(const struct link *link) {
 const struct identity *link_identity(const struct link *link) {
     return NULL;
 }
+static uint32_t level_of(const struct host *h) {
+    return h->level ? h->level : RELEASE_LEVEL;
+}
 uint32_t link_level(const struct link *link) {
-    return RELEASE_LEVEL;
+    uint32_t other = link->to < 0 ? RELEASE_LEVEL : level_of(&link->from->world->hosts[link->to]);
+    return MIN(level_of(link->from), other);
 }
 const char *link_peer(const struct link *link) {
     return "";
@@ -268,7 +273,7 @@ void world_start(struct world *w, int host) {
     h->core = (struct controller){.calls = &calls,
                                   .host = h,
                                   .config = &h->config,
-                                  .level = h->level ? h->level : RELEASE_LEVEL,
+                                  .level = level_of(h),
                                   .instance = 1,
                                   .checkpoint_entries = 1000,
                                   .rng = {7 + (uint64_t)host},
@@ -290,7 +295,7 @@ void world_start(struct world *w, int host) {
 
 void world_shard(struct world *w, int host, member_t member) {
     const struct host *h = &w->hosts[host];
-    uint32_t level = h->shard_level ? h->shard_level : h->level ? h->level : RELEASE_LEVEL;
+    uint32_t level = h->shard_level ? h->shard_level : level_of(h);
     for (int i = 0; i < w->count; i++) {
         struct controller *c = &w->hosts[i].core;
         if (!w->hosts[i].up)

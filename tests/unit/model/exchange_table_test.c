@@ -257,7 +257,7 @@ Test(exchange_table, random_changes_keep_all_indexes_right) {
     for (unsigned round = 0; round < 10000; round++) {
         change_at_random();
         bytes.size = 0;
-        exchanges_encode_at(&table, LEVEL_JOBS, &bytes);
+        exchanges_encode_at(&table, STORED_EXTENDED_EXCHANGES, &bytes);
         struct decoder d = decoder_of(bytes.data, bytes.size);
         bool fine = exchanges_decode(&d, &copy) && copy.bytes == table.bytes && copy.memory == table.memory &&
                     copy.count == table.count && copy.bindings_count == table.bindings_count &&

@@ -21,16 +21,16 @@ static enum err change(struct exchanges *x, enum exchange_action action, const c
     struct decoder d = decoder_of(e.data, e.size);
     cr_assert(exchange_change_decode(&d, &copy));
     encoder_free(&e);
-    return exchanges_change_at(x, &copy, LEVEL_JOBS, NULL);
+    return exchanges_change_at(x, &copy, STORED_EXTENDED_EXCHANGES, NULL);
 }
 
 static void expect_copy(const struct exchanges *x) {
     struct exchanges copy = {0};
     struct encoder e = {0}, again = {0};
-    exchanges_encode_at(x, LEVEL_JOBS, &e);
+    exchanges_encode_at(x, STORED_EXTENDED_EXCHANGES, &e);
     struct decoder d = decoder_of(e.data, e.size);
     cr_assert(exchanges_decode(&d, &copy));
-    exchanges_encode_at(&copy, LEVEL_JOBS, &again);
+    exchanges_encode_at(&copy, STORED_EXTENDED_EXCHANGES, &again);
     cr_expect(again.size == e.size && memcmp(again.data, e.data, e.size) == 0);
     cr_expect_eq(copy.bytes, x->bytes);
     for (size_t cut = 0; cut < e.size; cut++) {
@@ -100,7 +100,7 @@ Test(exchanges, the_size_of_the_table_is_limited) {
     }
     cr_expect_eq(e, ERR_FULL);
     struct encoder all = {0};
-    exchanges_encode_at(&x, LEVEL_JOBS, &all);
+    exchanges_encode_at(&x, STORED_EXTENDED_EXCHANGES, &all);
     cr_expect_leq(x.bytes, EXCHANGES_SMALL_BYTES_MAX);
     cr_expect_leq(all.size, FRAME_HEADER_BYTES_MAX / 3, "a map also has users and mailboxes");
     encoder_free(&all);

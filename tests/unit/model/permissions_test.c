@@ -62,23 +62,19 @@ Test(permissions, rules_reach_virtual_hosts) {
     }
 }
 
-Test(permissions, they_need_the_new_level_and_are_hidden_from_earlier_clients) {
+Test(permissions, they_are_stored_with_their_user_and_are_no_rules) {
     struct user_change c = {.user = {.name = "root", .admin = true, .tags = USER_IMPORTED}}, read;
     struct users table = {0};
     struct encoder e = {0};
     permit(&c.user, "shop", "a", "b", "c");
     user_change_encode(&c, &e);
     cr_assert(user_change_decode(e.data, e.size, &read));
-    cr_expect_eq(user_level(&read.user), LEVEL_SAFETY);
     cr_expect_not(user_has_rule(&read.user, RIGHTS_ALL, "jobs"));
     cr_assert_eq(users_change(&table, &read, NULL), ERR_OK);
     name_copy(read.user.name, "app@corp");
     read.version++;
     cr_assert_eq(users_change(&table, &read, NULL), ERR_OK);
     cr_expect_str_eq(table.items[0].permissions[0].expressions[2], "c");
-    users_hide_newer(&table);
-    cr_assert_eq(table.count, 1);
-    cr_expect(user_level(table.items) < LEVEL_JOBS && !table.items[0].admin);
     user_free(&c.user);
     user_free(&read.user);
     users_free(&table);

@@ -17,7 +17,7 @@ static enum err apply(struct exchange_change change) {
     cr_assert(exchange_change_decode(&d, &change));
     enum err code = exchanges_change(&table, &change, NULL);
     e.size = 0;
-    exchanges_encode_at(&table, LEVEL_JOBS, &e);
+    exchanges_encode_at(&table, STORED_EXTENDED_EXCHANGES, &e);
     d = decoder_of(e.data, e.size);
     cr_assert(exchanges_decode(&d, &table));
     encoder_free(&e);
@@ -106,7 +106,7 @@ Test(route, release_0_1_gets_its_own_format) {
     DO(BIND, "a", .binding = {"k", "q"});
     DO(BIND, "a", .binding = {"k", "q", .match_any = true});
     DO(BIND, "a", .binding = {"k", "h", .to_exchange = true});
-    exchanges_encode_at(&table, LEVEL_PARTITIONS, &e);
+    exchanges_encode_at(&table, STORED_EXTENDED_EXCHANGES - 1, &e);
     cr_assert(e.size == sizeof expected && memcmp(e.data, expected, e.size) == 0);
     encoder_free(&e);
 }

@@ -107,8 +107,7 @@ Test(settings, a_later_row_has_a_level_and_a_bit_of_its_own_and_is_off) {
         }
         taken |= row->update;
     }
-    cr_assert_eq(settings_fields_at(LEVEL_RESILIENCE), SETTINGS_STRUCT_FIELDS);
-    cr_assert_eq(settings_fields_at(LEVEL_TENANTS), SETTINGS_STRUCT_FIELDS & ~SETTINGS_DISPATCH);
+    cr_assert_eq(settings_fields_at(STORED_ISOLATION_SETTING - 1), SETTINGS_STRUCT_FIELDS);
 }
 
 Test(settings, the_padding_of_the_first_public_struct_turns_nothing_on) {

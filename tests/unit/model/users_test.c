@@ -159,9 +159,9 @@ Test(users, a_full_table_takes_changes_that_need_no_room) {
         snprintf(name, sizeof name, "u%05u", (unsigned)u.count);
     while (change(&u, u.version, name, pattern, false) == ERR_OK);
     struct user_change c = change_of(u.version, "u00000", pattern);
-    c.level = LEVEL_SAFETY;
+    c.level = STORED_USER_LIMITS - 1;
     cr_expect_eq(users_change(&u, &c, NULL), ERR_FULL); /* as on a node of release 0.3 */
-    c.level = LEVEL_TENANTS;
+    c.level = STORED_USER_LIMITS;
     cr_expect_eq(users_change(&u, &c, NULL), ERR_OK);
     user_free(&c.user);
     users_free(&u);

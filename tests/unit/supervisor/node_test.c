@@ -106,11 +106,11 @@ STORY(node, the_trial_of_another_release_does_not_prevent_a_start) {
     int lock;
     cr_assert_eq(node_open(&c, &lock, &d), ERR_OK, "%s", d.text);
     close(lock);
-    cr_expect_eq(node_note_level(&c, LEVEL_OLDEST, &d), ERR_OK);
-    trial_file_write(&c, &(struct trial_note){.level = LEVEL_TENANTS});
+    cr_expect_eq(node_note_level(&c, LEVEL_OLDEST - 1, &d), ERR_OK);
+    trial_file_write(&c, &(struct trial_note){.level = LEVEL_OLDEST});
     cr_expect_eq(node_check(&c, &d), ERR_OK, "%s", d.text);
     trial_file_write(&c, &(struct trial_note){.level = RELEASE_LEVEL});
-    cr_expect_eq(node_note_level(&c, LEVEL_TENANTS, &d), ERR_OK);
+    cr_expect_eq(node_note_level(&c, LEVEL_OLDEST, &d), ERR_OK);
     cr_expect_eq(trial_file_read(&c).level, RELEASE_LEVEL, "the trial goes on at a level in between");
     cr_expect_eq(node_note_level(&c, RELEASE_LEVEL, &d), ERR_OK);
     cr_expect_eq(trial_file_read(&c).level, 0);
