@@ -324,7 +324,7 @@ bool delete_binding(struct declarer *d, struct exchange_request *x) {
     return !d->error.code;
 }
 
-/* A binding whose arguments say no more than its routing keeps the hash that it had in release 0.3. */
+/* A binding whose arguments say no more than its routing has the hash of that routing. */
 const char *binding_hash(const mr_binding *b, char out[BINDING_HASH_BYTES]) {
     if (b->declared.implied || !b->declared.arguments_size)
         hash_of_listed(b, out);

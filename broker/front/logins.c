@@ -290,13 +290,8 @@ static struct check *run_check(struct check *c) {
     struct check *late = NULL, *given_up, *after;
     mr_error error = {0};
     int code = ask_gateway(l, c->login, &error);
-    bool only_local = code == MR_OK && !access_allows(c->login->client, MAY_LOG_IN_REMOTELY, "");
-    if (only_local) /* other nodes would refuse the user */
-        proxy_stay_home(c->login->client);
-    if (only_local && c->login->credentials.for_remote) { /* a gateway of release 0.3 has admitted it */
-        code = error.code = MR_ELOGIN;
-        snprintf(error.text, sizeof error.text, "%s, user %s", err_text(ERR_LOGIN), c->login->user);
-    }
+    if (code == MR_OK && !access_allows(c->login->client, MAY_LOG_IN_REMOTELY, ""))
+        proxy_stay_home(c->login->client); /* other nodes would refuse the user */
     if (code == MR_OK)
         proxy_password_proved(c->login->client);
     if (code == MR_ELOGIN)

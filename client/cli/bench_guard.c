@@ -43,22 +43,14 @@ void bench_mark(mr_publication *message) {
     message->headers_count = 1;
 }
 
-static bool is_own_payload(const struct bench_guard *g, const uint8_t *payload, size_t size, size_t headers) {
-    if (size >= BENCH_STAMP_BYTES)
-        return get_u32(payload) == BENCH_MAGIC && get_u32(payload + 4) == 0;
-    /* Before 0.5.0, small messages had no mark. `bench consume --size N` asks for those. */
-    if (g->plan.publishes || size != g->plan.size || headers)
-        return false;
-    for (size_t i = 0; i < size; i++)
-        if (payload[i] != 'x')
-            return false;
-    return true;
+static bool is_own_payload(const uint8_t *payload, size_t size) {
+    return size >= BENCH_STAMP_BYTES && get_u32(payload) == BENCH_MAGIC && get_u32(payload + 4) == 0;
 }
 
 bool bench_guard_may_ack(struct bench_guard *g, const mr_message *message) {
     size_t size;
     const uint8_t *payload = mr_message_payload(message, &size);
-    if (g->plan.accepts_loss || is_own_payload(g, payload, size, mr_message_headers(message)))
+    if (g->plan.accepts_loss || is_own_payload(payload, size))
         return true;
     if (mr_message_header_get(message, MARK, NULL))
         return true;
@@ -69,7 +61,7 @@ static int is_foreign(void *guard, const mr_peeked *m) {
     for (size_t i = 0; i < m->headers_count; i++)
         if (strcmp(m->headers[i].name, MARK) == 0)
             return false;
-    return !is_own_payload(guard, m->payload, m->payload_shown, m->headers_count);
+    return !is_own_payload(m->payload, m->payload_shown);
 }
 
 /* subscription NULL: checks all stored messages. */
@@ -113,8 +105,6 @@ static bool drops_messages(const struct bench_guard *g, const mr_settings *s) {
 /* Whether the rest of the run drops nothing, even if all of its messages go to this partition. */
 static bool rest_fits(const struct bench_guard *g, const mr_settings *s, const mr_partition_info *p) {
     if (p->no_reply || !p->leader[0])
-        return false;
-    if (s->retain_bytes && !p->disk_bytes) /* the size of the history may be unknown */
         return false;
     return free_capacity(g, s, p) >= MAX(g->plan.publishes - g->published, 1);
 }

@@ -123,7 +123,7 @@ static int show(struct cli *cli, char **argv) {
     if (mr_user_show(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &user, &error) != MR_OK)
         return cli_fail(cli, &error);
     json_t *json = json_user(user);
-    const mr_connection_count_list *counts = NULL; /* nodes of an earlier release have none */
+    const mr_connection_count_list *counts = NULL;
     mr_connection_counts(cli->client, user->name, NULL, MR_TIMEOUT_DEFAULT, &counts, NULL);
     if (!cli->json)
         show_text(user);

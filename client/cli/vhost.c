@@ -102,7 +102,6 @@ static void print_field(const char *name, const char *value) {
         print_line(stdout, "  %-20s%s", name, value);
 }
 
-/* Connections are not counted while a node runs an earlier release. */
 static int fetch(struct cli *cli, const char *name, const mr_vhost_list **list, mr_error *error) {
     const mr_connection_count_list *counts = NULL;
     int code = mr_vhosts(cli->client, name, MR_TIMEOUT_DEFAULT, list, error);

@@ -80,15 +80,14 @@ void apply_leave(struct apply *a, const char *format, ...) {
 
 /* ---- export ---- */
 
-/* A cluster that is not upgraded has none. */
 static void add_policies(struct apply *a, json_t *root, mr_error *error) {
     const struct policy_list *list;
     if (internal_policies(a->client, NULL, MR_TIMEOUT_DEFAULT, &list, error) == MR_OK && list->count)
         json_object_set_new(root, "policies", policies_export(list));
-    if (error->code == MR_EDENIED)
+    if (error->code == MR_EDENIED) {
         apply_warn(a, "policies are left out: %s", error->text);
-    if (error->code == MR_EDENIED || error->code == MR_EVERSION)
         error->code = MR_OK;
+    }
     mr_info_free(list);
 }
 

@@ -271,7 +271,7 @@ static mr_price count(struct price *p, const struct change_plan_mailbox *m,
         error->code = MR_OK;
     if (price.incomplete && p->asked < ASKED_SINGLY)
         p->asked = ASKED_SINGLY;
-    /* an earlier release does not tell how many messages it retains */
+    /* an upper bound leaves out the retained messages */
     price.incomplete |= price.at_most && settings_retain_less(&now, &next->in_force);
     price.at_most |= next->route_unsure;
     mr_info_free(reply);

@@ -45,7 +45,7 @@ static uint32_t checksum(const mr_publication *m, const char *const *settled, si
     return crc;
 }
 
-/* Kept in "state": release 0.3 ignores that field, but takes a new one or another "crc" for damage. */
+/* Kept in "state", and apart from "crc", because the files of release 0.3 have only the latter. */
 static uint32_t place_checksum(json_t *record) {
     json_t *partition = json_object_get(record, "partition"), *offset = json_object_get(record, "offset");
     uint32_t time = add_text(0, json_string_value(json_object_get(record, "time")));

@@ -204,11 +204,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not checked all its stored data for 14 days"
           action: "Raise scrub.rate, or shorten scrub.rest."
-      # Nodes before release 0.7 have only the metrics of the second line.
       - alert: MailroomMemoryFillsUp
-        expr: >
-          max by (job, instance) (mailroom_memory_filling) == 1
-          or sum by (job, instance) (mailroom_backlog_memory_bytes) / max by (job, instance) (mailroom_backlog_memory_limit_bytes) >= 0.8
+        expr: max by (job, instance) (mailroom_memory_filling) == 1
         for: 5m
         labels: {severity: warning}
         annotations:

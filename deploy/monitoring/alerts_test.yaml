@@ -334,20 +334,12 @@ tests:
               summary: "The disk of n1 is nearly full: it takes no new messages"
               action: "Free space on that disk, or enlarge it."
 
-  - name: n1 warns of its memory, n2 of release 0.6 fills two shards, n3 has a burst, n4 has room
+  - name: n1 warns of its memory, n3 has a burst, n4 has room
     interval: 30s
     input_series:
       - {series: 'mailroom_memory_filling{instance="n1",role="controller"}', values: '1x30'}
-      - {series: 'mailroom_backlog_memory_bytes{instance="n1",index="0"}', values: '81x6 79x6 81x6 79x9'}
-      - {series: 'mailroom_backlog_memory_limit_bytes{instance="n1",index="0"}', values: '100x30'}
-      - {series: 'mailroom_backlog_memory_bytes{instance="n2",index="0"}', values: '45x30'}
-      - {series: 'mailroom_backlog_memory_bytes{instance="n2",index="1"}', values: '40x30'}
-      - {series: 'mailroom_backlog_memory_limit_bytes{instance="n2",index="0"}', values: '100x30'}
-      - {series: 'mailroom_backlog_memory_limit_bytes{instance="n2",index="1"}', values: '100x30'}
       - {series: 'mailroom_memory_filling{instance="n3",role="controller"}', values: '0x19 1x10'}
       - {series: 'mailroom_memory_filling{instance="n4",role="controller"}', values: '0x30'}
-      - {series: 'mailroom_backlog_memory_bytes{instance="n4",index="0"}', values: '70x30'}
-      - {series: 'mailroom_backlog_memory_limit_bytes{instance="n4",index="0"}', values: '100x30'}
     alert_rule_test:
       - eval_time: 12m
         alertname: MailroomMemoryFillsUp
@@ -355,10 +347,6 @@ tests:
           - exp_labels: {severity: warning, instance: n1}
             exp_annotations:
               summary: "Stored messages on n1 are near a limit of memory at which publishers stop"
-              action: "Run 'mailroom cluster status', which names the limit and the largest backlogs."
-          - exp_labels: {severity: warning, instance: n2}
-            exp_annotations:
-              summary: "Stored messages on n2 are near a limit of memory at which publishers stop"
               action: "Run 'mailroom cluster status', which names the limit and the largest backlogs."
 
   - name: n1 has every partial failure, n2 has none, n3 has no TLS

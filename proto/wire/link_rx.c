@@ -201,7 +201,7 @@ static bool head_is_refused(struct link *link, const struct head *h) {
     size_t content = (size_t)h->length - FRAME_REST_BYTES;
     if (h->length < FRAME_REST_BYTES || h->header_size > content)
         snprintf(text, sizeof text, "malformed frame: length %u, header %u", h->length, h->header_size);
-    else if (h->type == 0 || (h->reserved != 0 && !link_takes_marks(link)))
+    else if (h->type == 0 || (h->reserved != 0 && !link->level))
         snprintf(text, sizeof text, "malformed frame: type %u, reserved %u", h->type, h->reserved);
     else if (content > o->frame_bytes && (code = ERR_TOO_LARGE))
         snprintf(text, sizeof text, "frame of %zu bytes, expected at most %zu", content, o->frame_bytes);

@@ -43,8 +43,7 @@ enum request_object {
     ON_MESSAGES,       /* a MailboxPeek, */
     ON_SETTINGS,       /* a MailboxUpdate, */
     ON_EXCHANGE,       /* an ExchangeChange, */
-    ON_OWN_CONNECTION, /* a ConnectionClose, */
-    ON_USER            /* or a UserChange */
+    ON_OWN_CONNECTION  /* or a ConnectionClose */
 };
 
 /* The sites that take a request. A superseded site also takes every request that only reads. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The shared messages of a fan-out (base/shared.h) cross a link once. From LEVEL_RESILIENCE on, each
+ * The shared messages of a fan-out (base/shared.h) cross a link once. After HELLO, each
  * direction of a link has a table. A SHARE frame puts messages into a slot, or empties slots. Later frames
  * name the slot instead of carrying the messages: a publish or delivery in its field `reserved`, an append in
  * EntryHead.shared.

@@ -15,9 +15,6 @@
  * again. If the dialling end's owner says that the link is `unused`, one PING tells the other end, and the
  * link rests until either end sends a frame.
  *
- * Below LEVEL_RESILIENCE, a dialling end sends no PING while it receives, and only shards answer PING. So a
- * link to such a release has a deadline only at an end that has dialled a shard.
- *
  * A client may announce a deadline too. Both ends of its session then wait exactly that long, and the client
  * checks four times in that time whether to send PING.
  *

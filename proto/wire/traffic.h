@@ -31,7 +31,7 @@ static inline bool traffic_has_unroutable(const uint64_t counts[TRAFFIC_KINDS]) 
 bool traffic_valid(const Mr__Traffic *frame);
 void traffic_add(struct traffic_report *r, const char *exchange, const uint64_t counts[TRAFFIC_KINDS],
                  const char *key);
-/* Empties the report. Sends nothing if the link is NULL, or leads to an earlier release. */
+/* Empties the report. Sends nothing if the link is NULL. */
 void traffic_send(struct traffic_report *r, struct link *link);
 
 #endif

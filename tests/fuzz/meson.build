@@ -33,7 +33,6 @@ if get_option('fuzz')
     'batch': [batch],
     'batch_list': [replica],
     'origins': [base],
-    'repeats': [wire],
     'shares': [wire, replication],
     'routing': [base],
     'config': [config],

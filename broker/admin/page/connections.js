@@ -27,15 +27,15 @@ function perSecond(counts, field) {
     return first === last ? null : 1000 * (last[field] - first[field]) / (last.at - first.at);
 }
 
-// Nodes only count, so the rates come from comparing their replies. A node of an earlier release has no counts.
+// Nodes only count, so the rates come from comparing their replies.
 function withRates(connections) {
     const before = samples;
     samples = new Map();
     return connections.map(c => {
         const key = `${c.id} ${c.address}`; // a restarted process uses its ids again
-        const counts = c.traffic ? addSample(before.get(key) ?? [], c.traffic) : [];
+        const counts = addSample(before.get(key) ?? [], c.traffic);
         samples.set(key, counts);
-        return { ...c, age: -Date.parse(c.since), target: c.traffic?.mailbox ?? c.traffic?.queue ?? c.traffic?.exchange ?? '',
+        return { ...c, age: -Date.parse(c.since), target: c.traffic.mailbox ?? c.traffic.queue ?? c.traffic.exchange ?? '',
             published: perSecond(counts, 'published'), bytes: perSecond(counts, 'published_bytes'), delivered: perSecond(counts, 'delivered') };
     });
 }

@@ -94,9 +94,6 @@ const subscriptionColumns = (subscriptions, path, may) => [
 const readersOf = mailbox => (mailbox?.partitions ?? []).flatMap(p => (p.reader_list ?? [])
     .map(reader => ({ ...reader, offset: mailbox.partitions.length > 1 ? `${p.partition}/${reader.offset}` : count(reader.offset) })));
 
-// A leader of an earlier release only counts its readers.
-const withoutReaders = mailbox => (sum(mailbox.partitions, 'readers') ? 'The leader does not list its readers.' : 'No reader is connected.');
-
 const readerColumns = [
     ['Reader', r => r.client || r.id.slice(0, 8), 'name'],
     ['Host', r => r.host, 'name'],
@@ -197,7 +194,7 @@ export function State({ feeds: { mailbox: feed, explain, chart, settings }, name
                     history=${chart.value} />`} />
         </div>
         <div class="stack">
-            ${(mailbox?.stream || readersOf(mailbox).length > 0) && list('Readers', readerColumns, readersOf(mailbox), withoutReaders(mailbox))}
+            ${(mailbox?.stream || readersOf(mailbox).length > 0) && list('Readers', readerColumns, readersOf(mailbox), 'No reader is connected.')}
             ${!onlyReaders && list('Subscriptions', subscriptionColumns(subscriptions, feed.path, may), subscriptions, 'There is no subscription.', s => s.name)}
             ${subscriptions.length > 0 && list('Consumers', consumerColumns, consumers, 'No consumer is connected.')}
         </div>

@@ -71,7 +71,7 @@ export const SiteSection = ({ feed }) => feed.value?.sites && html`
 
 const Meter = ({ used, all, text }) => html`${text}<progress aria-hidden="true" value=${used} max=${all} />`;
 
-// The meter shows the backlog's part, which runs out first. A node of an earlier release may not report that part.
+// The meter shows the backlog's part, which runs out first.
 const Memory = ({ node: n }) => (n.backlog_memory_limit_bytes > 0 ? html`
     <${Meter} used=${n.backlog_memory_bytes} all=${n.backlog_memory_limit_bytes} text=${`backlog ${backlogText(n)}`} />
     <p class="quiet">${memoryText(n)} in all</p>` : memoryText(n));

@@ -29,7 +29,7 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
                                     .counts_deliveries = k->quorum,
                                     .of_stream = k->of_stream,
                                     .converts = a->connection->server->config->convert_messages,
-                                    .shows_reply_alias = connection_shows_reply_alias(a->connection),
+                                    .shows_reply_alias = a->connection->server->config->rabbitmq_reply_to,
                                     .frame_max = a->frame_max};
     struct content c;
     size_t size;

@@ -37,8 +37,7 @@ static const char *needs_stream(const struct consumer *k) {
 
 /* Only streams have readers here. Other mailboxes refuse the link for its filters or its subscription. */
 static void check_reader(const struct consumer *k, struct reply *r) {
-    bool no_stream =
-        r->error.code ? r->error.code == MR_EINVALID || r->error.code == MR_EVERSION : !k->of_stream;
+    bool no_stream = r->error.code ? r->error.code == MR_EINVALID : !k->of_stream;
     if (!no_stream)
         return;
     r->error.code = k->not_found ? MR_ENOTFOUND : MR_EVERSION;

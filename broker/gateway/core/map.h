@@ -200,6 +200,8 @@ enum err map_missing(const struct map *m, const char *mailbox, const char *subsc
                      char text[ERR_DETAIL_BYTES]);
 /* The error for something that is not in the map: ERR_NOT_FOUND, or ERR_UNAVAILABLE until it is confirmed. */
 enum err map_lacks(const struct map *m);
+/* The cluster's data are still below LEVEL_OLDEST. Until they have risen, clients get none of its mailboxes. */
+bool map_awaits_migration(const struct map *m);
 
 /* ---- resolve.c ---- */
 

@@ -9,7 +9,6 @@
  */
 #include <string.h>
 
-#include "base/level.h"
 #include "gateway/core/map.h"
 #include "model/queue_names.h"
 

@@ -5,7 +5,7 @@
  * counters: stats.c surveys these mailboxes just as it surveys all.
  *
  * In any doubt, the reply has all mailboxes: after a failed or incomplete reply, when a link to a shard has
- * begun or ended, and when a shard does not name its changes in time, or is of an earlier release.
+ * begun or ended, and when a shard does not name its changes in time.
  */
 #ifndef MAILROOM_GATEWAY_STATS_WATCH_H
 #define MAILROOM_GATEWAY_STATS_WATCH_H

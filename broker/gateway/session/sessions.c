@@ -31,7 +31,7 @@ void sessions_map_known(struct gateway *g) {
     }
 }
 
-static void on_pong(void *ctx, struct link *link, const void *header, struct body *body) {
+void on_client_pong(void *ctx, struct link *link, const void *header, struct body *body) {
     /* nothing to do: link_heard has the time */
 }
 
@@ -41,7 +41,7 @@ static const frame_handler before_welcome[FRAME_TYPES] = {
     [FRAME_HELLO] = on_hello,
     [FRAME_LOGIN_ASK] = on_login_ask,
     [FRAME_PING] = on_ping,
-    [FRAME_PONG] = on_pong,
+    [FRAME_PONG] = on_client_pong,
 };
 
 void session_handle(struct session *s, const struct frame *frame) {

@@ -102,7 +102,7 @@ static json_t *left_out_names(const struct backup *b, const json_t *defined) {
     return names;
 }
 
-/* A mailbox with gaps is also in `left_out`, where scripts and earlier releases look for missing messages. */
+/* A mailbox with gaps is also in `left_out`, where scripts look for missing messages. */
 static void note_gaps(const struct backup *b, json_t *summary) {
     json_t *unreadable = json_object();
     for (const struct source *s = b->sources; s; s = s->hh.next) {

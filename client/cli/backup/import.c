@@ -80,12 +80,8 @@ static void import_lines(struct importer *im) {
 }
 
 static int import_report(const struct importer *im) {
-    if (im->duplicates && im->skips_known)
+    if (im->duplicates)
         cli_warn(im->cli, "%" PRIu64 " messages were left out, because the mailbox knows their ids",
-                 im->duplicates);
-    else if (im->duplicates)
-        cli_warn(im->cli,
-                 "%" PRIu64 " messages with known ids were left out: upgrade all nodes to store them",
                  im->duplicates);
     if (im->failed_line) {
         print_line(stderr, "mailroom mailbox import: %s", im->error.text);

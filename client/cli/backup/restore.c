@@ -62,24 +62,11 @@ static void note_error(struct restore *r, struct target *t, const mr_error *erro
         folder_fail(&r->folder, error->code, "mailbox %s: %s", name, error->text);
 }
 
-/* A leader of release 0.4 or earlier shows a change of subscriptions only some time after the command. */
-static bool has_subscriptions(const mr_partition_info *p, const mr_subscription_list *defined) {
-    size_t found = 0;
-    for (size_t i = 0; i < defined->count; i++)
-        for (size_t k = 0; k < p->subscriptions_count; k++)
-            found += strcmp(defined->subscriptions[i]->name, p->subscriptions[k]->name) == 0;
-    return found == defined->count && found == p->subscriptions_count;
-}
-
-static bool has_all_counts(mr_client *client, const mr_mailbox_info *live, mr_error *error) {
-    const mr_subscription_list *defined = NULL;
-    bool all = mr_subscriptions(client, live->name, MR_TIMEOUT_DEFAULT, &defined, error) == MR_OK;
-    for (size_t i = 0; all && i < live->partitions_count; i++) {
-        const mr_partition_info *p = live->partitions[i];
-        all = !p->no_reply && state_is(p->state, STATE_OK) && has_subscriptions(p, defined);
-    }
-    mr_info_free(defined);
-    return all;
+static bool has_all_counts(const mr_mailbox_info *live) {
+    for (size_t i = 0; i < live->partitions_count; i++)
+        if (live->partitions[i]->no_reply || !state_is(live->partitions[i]->state, STATE_OK))
+            return false;
+    return true;
 }
 
 /* Waits for the mailbox's leaders. NULL without an error: a dry run has not created the mailbox. */
@@ -89,11 +76,10 @@ static const mr_mailbox_info *show(const struct restore *r, const struct saved *
     while (!error->code && !mr_mailbox_show(r->cli->client, s->name, MR_TIMEOUT_DEFAULT, &live, error)) {
         if (live->partitions_count != s->partitions_count)
             *error = (mr_error){.code = MR_ENOTFOUND, .text = "it was replaced during the restore"};
-        else if (has_all_counts(r->cli->client, live, error))
+        else if (has_all_counts(live))
             return live;
-        else if (!error->code && now_ms() > until)
-            *error = (mr_error){.code = MR_EUNAVAILABLE,
-                                .text = "a partition has no leader that knows all subscriptions"};
+        else if (now_ms() > until)
+            *error = (mr_error){.code = MR_EUNAVAILABLE, .text = "a partition has no leader"};
         mr_info_free(live);
         poll(NULL, 0, SHOW_PAUSE_MS);
     }

@@ -248,8 +248,8 @@ static const char *exceeded_limit(const struct mailbox_usage *t) {
     return NULL;
 }
 
-/* In release 0.3, messages from before a queue had max-bytes weigh more than their bodies. So the leaders are
- * asked whether the live ones fit into the capacity that the restore leaves them. */
+/* Messages that release 0.3 stored before a queue had max-bytes weigh more than their bodies. So the leaders
+ * are asked whether the live ones fit into the capacity that the restore leaves them. */
 static bool displaces_live(const struct check *c) {
     const struct mailbox_usage *t = c->source;
     const mr_price *price = NULL;

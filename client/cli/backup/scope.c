@@ -199,9 +199,7 @@ static void fit_host(struct document *d, const struct host_fit *fit, const mr_vh
 
 void scope_fit_hosts(mr_client *client, struct document *d, const struct host_fit *fit, mr_error *error) {
     const mr_vhost_list *hosts = NULL;
-    if (mr_vhosts(client, NULL, MR_TIMEOUT_DEFAULT, &hosts, error) == MR_EVERSION)
-        error->code = MR_OK;
-    if (!hosts)
+    if (mr_vhosts(client, NULL, MR_TIMEOUT_DEFAULT, &hosts, error) != MR_OK)
         return;
     json_t *absent = absent_mailboxes(client, d, fit->filled, error);
     for (size_t i = 0; i < hosts->count && !error->code; i++)

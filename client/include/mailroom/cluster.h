@@ -277,7 +277,7 @@ typedef struct mr_vhost {
 typedef struct mr_vhost_list {
     size_t count;
     const mr_vhost *const *vhosts; /* by prefix */
-    int has_records;               /* 0: an upgrade is not finished, so `fields` give MR_EVERSION */
+    int has_records;               /* always 1 */
 } mr_vhost_list;
 
 /* Create a virtual host. Changes need an administrator.

@@ -61,7 +61,7 @@ typedef struct mr_exchange_list {
     uint64_t version; /* rises with each change */
     size_t count;
     const mr_exchange *const *exchanges; /* sorted by name */
-    int records; /* 0: the cluster drops an mr_as_declared, until its upgrade is finished */
+    int records; /* always 1 */
 } mr_exchange_list;
 
 /* List the exchanges with their bindings. version: of the list that you have; *list is NULL if it
@@ -136,7 +136,7 @@ typedef struct mr_binding_options {
 } mr_binding_options;
 
 /* Like mr_exchanges, but at a cost that does not depend on other bindings: the list has the exchange, and
- * its bindings with this key and target (NULL: none). A node that is too old lists everything. */
+ * its bindings with this key and target (NULL: none). */
 MR_API int mr_binding_find(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
                            const mr_exchange_list **list, mr_error *error);
 /* Add or remove a binding. When these return, publishers on all nodes use the change. */

@@ -41,7 +41,7 @@ typedef struct mr_resolved {
     const mr_settings *settings; /* NULL: the mailbox does not exist; this is the name for it */
     const mr_declared *declared; /* NULL: the same */
     int default_quorum;          /* 1: the default queue type of its virtual host is quorum */
-    int keeps_arguments;         /* 1: the cluster records arguments, so mr_declared_complete can be 1 */
+    int keeps_arguments;         /* always 1 */
 } mr_resolved;
 
 /* Find the mailbox for a queue address. */

@@ -86,7 +86,7 @@ static void show(struct info *info, const struct exchanges *table) {
     }
     mr_exchange_list *out = info_public(info);
     *out = (mr_exchange_list){table->version, table->count, (const mr_exchange *const *)exchanges,
-                              table->with_records};
+                              .records = 1};
 }
 
 /* *is_new stays false if the request names the current version. */

@@ -67,10 +67,6 @@ static bool has_gap(const struct peek *p) {
 static int fetch_page(struct peek *p, Mr__MailboxPeek *what, Mr__Response **page, mr_error *error) {
     what->names_gaps = p->gaps != NULL;
     int code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, what, p->timeout_ms, page, error);
-    if (code == MR_EVERSION && what->names_gaps) {
-        what->names_gaps = false;
-        code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, what, p->timeout_ms, page, error);
-    }
     if (p->held && code == MR_ETOOLARGE)
         return error_set(error, code, "the leader lacked the disk space or memory to hold the messages");
     if (p->held && code == MR_ETOOLATE)

@@ -6,7 +6,7 @@
 static void add_partition(mr_price *sum, const Mr__PartitionShow *show) {
     const Mr__Price *p = show->price;
     sum->incomplete |= show->no_reply;
-    if (!p) { /* a node of an earlier release */
+    if (!p) { /* the partition has no leader that could count */
         sum->removed += show->messages + show->scheduled;
         sum->at_most = 1;
         return;

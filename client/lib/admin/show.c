@@ -157,8 +157,6 @@ static void node_read(struct info *info, const Mr__NodeStatus *in, mr_node_info 
                         .why_not = in->why_not};
     if (in->drained)
         n->state = state_word(STATE_DRAINED);
-    if (!in->may_go && !in->why_not[0])
-        n->why_not = "the node that answers runs an earlier release and cannot tell";
     mr_process_info **list = info_list(info, in->n_processes, sizeof **list);
     for (size_t i = 0; i < in->n_processes; i++) {
         const Mr__ProcessStatus *p = in->processes[i];

@@ -41,7 +41,7 @@ static int table_read(mr_client *c, const char *name, usec_t deadline, struct us
     Mr__Response *response = NULL;
     Mr__UserList what = MR__USER_LIST__INIT;
     what.name = (char *)name;
-    what.level = LEVEL_TENANTS;
+    what.level = RELEASE_LEVEL;
     int code = call_run(c, MR__REQUEST__WHAT_USER_LIST, &what, left_ms(deadline), &response, error);
     if (code != MR_OK)
         return code;
@@ -296,7 +296,7 @@ static struct user wanted_by(const struct order *o, const struct user *old) {
         memcpy(u.limits, old->limits, sizeof u.limits);
     }
     char *had_names = old && o->verb != DELETE ? old->tag_names : NULL;
-    if (!u.tag_names || (!u.tag_names[0] && !had_names)) /* removing none needs no LEVEL_TENANTS */
+    if (!u.tag_names || (!u.tag_names[0] && !had_names))
         u.tag_names = had_names;
     if (o->user.has_limits) {
         memcpy(u.limits, o->user.limits, sizeof u.limits);

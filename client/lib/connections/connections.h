@@ -26,8 +26,7 @@ struct listed_connection {
  */
 typedef bool (*connection_visit)(void *ctx, const Mr__Connection *connection);
 
-/* Visits the connections of one kind and node, on the caller's thread; `what` is moved from page to page.
- * Earlier releases ignore its filters. */
+/* Visits the connections of one kind and node, on the caller's thread; `what` is moved from page to page. */
 int connections_visit(mr_client *c, Mr__ConnectionsGet *what, connection_visit visit, void *ctx,
                       usec_t deadline, int64_t page_ms, mr_error *error);
 /* Visits connections with a deadline only for each page. */

@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-#include "base/level.h"
 #include "client/lib/admin/admin.h"
 #include "client/lib/consume/consume.h"
 #include "client/lib/publish/publish.h"
@@ -21,7 +20,7 @@ int proxy_publish(mr_client *client, struct proxy_account *account, const char *
                   const mr_publication *message, int64_t deadline, mr_published published, void *ctx,
                   bool *stalled, mr_error *error) {
     struct outgoing o;
-    int code = outgoing_read(client, message, MR_TIMEOUT_DEFAULT, MR_IF_SUPPORTED, &o, error);
+    int code = outgoing_read(client, message, MR_TIMEOUT_DEFAULT, 0, &o, error);
     *stalled = false;
     if (code == MR_OK) {
         o.entry.published = published;
@@ -41,13 +40,6 @@ int proxy_publish(mr_client *client, struct proxy_account *account, const char *
 
 void proxy_route_annotations(void) {
     router_reads_annotations = true;
-}
-
-bool proxy_cluster_lacks(mr_client *client, unsigned level) {
-    client_lock(client);
-    bool lacks = session_cluster_lacks(client, level);
-    client_unlock(client);
-    return lacks;
 }
 
 void proxy_keep_to_site(void) {

@@ -34,11 +34,8 @@ void proxy_set_node(const char *node);
 /* Before the first client is opened: clients use only the site of their configured address, also while that
  * site does not serve. */
 void proxy_keep_to_site(void);
-/* Before the first client is opened: from LEVEL_RESTRAINT on, exchanges see the annotations of an AMQP 1.0
- * publisher as headers. */
+/* Before the first client is opened: exchanges see the annotations of an AMQP 1.0 publisher as headers. */
 void proxy_route_annotations(void);
-/* True: the cluster is known to be below this release level. */
-bool proxy_cluster_lacks(mr_client *client, unsigned level);
 
 /* For mr_consumer_options.flags: the proxy acks each message as it passes the message on. */
 enum { PROXY_CONSUMER_AUTOMATIC = 1 << 20 };

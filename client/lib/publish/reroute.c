@@ -58,7 +58,7 @@ void reroute_note_refusal(struct batch *b, const Mr__Refused *r) {
         b->unclear = r->code != ERR_FULL && r->code != ERR_OUT_OF_ORDER;
     if (r->code != ERR_FULL || r->reason == REASON_MANY_IDS || m->partitions_count == 1)
         return;
-    m->limited = true; /* a gateway of an earlier release does not say so */
+    m->limited = true; /* the limit may be newer than the last Loads */
     p->spare_messages = p->spare_bytes = 0;
     p->refused_single |= b->built.count == 1;
     p->refused = (struct full_mark){++m->refusals, b->built.count, b->built.size, now_of(m)};

@@ -17,8 +17,7 @@
  * list.
  *
  * A proxy tries a gateway's local socket in place of its configured address. It uses that address only if the
- * socket is missing, as with a gateway of release 0.3.0, and keeps trying the socket of its preferred
- * gateway.
+ * socket is missing, and keeps trying the socket of its preferred gateway.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -237,6 +236,13 @@ void connector_note_serving(struct connector *k, char *const *addresses, size_t 
         k->tried = 0;
 }
 
+size_t connector_version_refusals(const struct connector *k) {
+    size_t count = 0;
+    for (size_t i = 0; i < k->count; i++)
+        count += k->servers[i].version_differs;
+    return count;
+}
+
 void connector_failed(mr_client *c, usec_t now) {
     struct connector *k = &c->sessions->connector;
     bool first_silence = !k->met_silence && !k->returning && now - k->dialled_at >= k->patience;
@@ -270,6 +276,8 @@ void connector_refused(mr_client *c, usec_t now) {
 }
 
 void connector_opened(struct connector *k) {
+    for (size_t i = 0; i < k->count; i++)
+        k->servers[i].version_differs = false;
     k->tried = 0;
     k->begun = false;
     k->rounds = 0;
@@ -335,6 +343,7 @@ static void connector_begin(mr_client *c, usec_t now) {
     if (!server->resolver)
         server->resolver = resolver_new(c->loop, url, on_resolved, c);
     resolver_rewind(server->resolver);
+    server->version_differs = false;
     k->begun = true;
     k->dialled_at = now;
     k->patience = CONNECT_HASTE_USEC + 2 * (k->handshake + k->backoff);
@@ -381,7 +390,7 @@ const char *connector_next(mr_client *c, usec_t now) {
     }
     char host[ADDRESS_BYTES_MAX];
     connector_host(k, host);
-    if (!k->returning)
+    if (!k->returning && !connector_version_refusals(k))
         snprintf(c->sessions->trouble, sizeof c->sessions->trouble, "%.90s: %s", host,
                  resolver_trouble(server->resolver));
     connector_failed(c, now);

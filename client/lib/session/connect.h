@@ -12,6 +12,7 @@ struct connector_server {
     char *address;
     struct resolver *resolver; /* NULL: not tried yet */
     bool serves;               /* it is at the active site, as far as the client knows */
+    bool version_differs;      /* its last try has shown that it cannot work with this library */
 };
 
 /* The progress of a try at a gateway's local socket. */

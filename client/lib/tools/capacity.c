@@ -11,25 +11,21 @@
 /* When a scheduled message is due, it is stored again: with further attributes, perhaps in a batch of its
  * own. */
 enum { DUE_GROWTH_BYTES = BATCH_HEADER_BYTES + 64 };
-static const double unknown_bytes = 1e18;
 
 /* With the retained and the scheduled messages. */
-static double stored_bytes(struct capacity *c, const struct partition_status *p) {
-    if (p->disk_bytes || p->memory_bytes || (!p->scheduled && p->first_offset == p->next_offset))
-        return (double)(c->mailbox.settings.durability == DURABILITY_NONE ? p->memory_bytes : p->disk_bytes);
-    c->lacks_sizes = true;
-    return unknown_bytes;
+static double stored_bytes(const struct capacity *c, const struct partition_status *p) {
+    return (double)(c->mailbox.settings.durability == DURABILITY_NONE ? p->memory_bytes : p->disk_bytes);
 }
 
 /* A leader reports the size of scheduled messages only together with that of retained ones. */
-static double scheduled_bytes(struct capacity *c, const struct partition_status *p) {
+static double scheduled_bytes(const struct capacity *c, const struct partition_status *p) {
     double bytes = p->scheduled ? stored_bytes(c, p) - (double)p->bytes : 0;
     return MAX(bytes, 0);
 }
 
 /* A limit may count only ready messages. Under drop-oldest, delayed and scheduled ones need capacity too,
  * because they push out the oldest when they are due. A leader does not report the size of delayed ones. */
-static struct quantity used(struct capacity *c, const struct partition_status *p) {
+static struct quantity used(const struct capacity *c, const struct partition_status *p) {
     const struct mailbox_settings *s = &c->mailbox.settings;
     bool counts_later = !s->limit_ready || settings_drop_oldest(s);
     uint64_t most = s->limit_ready ? 0 : p->messages;

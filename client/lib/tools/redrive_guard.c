@@ -258,16 +258,8 @@ static bool fits(const struct redrive_guard *g, const struct place *p, double pa
 }
 
 static int report_full(struct way *w, const struct place *p) {
-    bool lacks_sizes = p->capacity.lacks_sizes;
-    for (const struct place *from = w->guard->places; from; from = from->next)
-        lacks_sizes |= from->passes_on && from->capacity.lacks_sizes;
     w->lacks_capacity = true;
     w->has_consumer = p->capacity.is_consumed;
-    if (lacks_sizes)
-        return error_set(
-            w->error, MR_EUNSAFE,
-            "a node of an earlier release does not tell how full '%.30s' is; upgrade it, or allow drops",
-            p->name);
     if (p != w->target)
         return error_set(w->error, MR_EUNSAFE,
                          "%s, and '%.30s' could drop its oldest message; make room there, or allow drops",

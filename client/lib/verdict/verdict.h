@@ -17,7 +17,7 @@
  * *lasts_us, unless NULL, gets the least time for which state and level hold if nothing happens. */
 const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxStats *m,
                                           const Mr__SubscriptionShow *s, int64_t now, int64_t *lasts_us);
-/* Why the messages wait, by the leader's word. An earlier release only sends its coarser reason. */
+/* Why the messages wait, by the leader's word. If that is no kind of wait, by its coarser reason. */
 enum state verdict_wait(const Mr__SubscriptionShow *s);
 /* Ordered keys: "; message 0/17 holds up 5 messages with the same key", or "". */
 const char *verdict_key_holder(struct info *info, const Mr__SubscriptionShow *s);

@@ -8,9 +8,6 @@ foreach name : ['loop', 'link', 'link_end', 'dialer', 'frames', 'shares']
     test('wire_' + name + '_tls', program, env: ['WIRE_TLS=1'], suite: 'unit', timeout: 60)
   endif
 endforeach
-test('wire_repeats',
-  executable('wire_repeats_test', 'repeats_test.c', link_with: pair, include_directories: root, dependencies: [wire, dep_criterion]),
-  suite: 'unit', timeout: 60)
 test('wire_tls',
   executable('wire_tls_test', 'tls_test.c', link_with: pair, include_directories: root, dependencies: [wire, dep_criterion]),
   suite: 'unit', timeout: 60)
