@@ -82,7 +82,8 @@ class Manual(harness.Case):
         history = re.compile(rf'(?<![\d.])(?!{current})0\.\d+\.\d+(?!\.?\d)|'
                              r'\b(releases?|before|until|since)\s+0\.\d\b(?! s)|'
                              r'\b(earlier|older|previous)\s+(release|librar|version)', re.I)
-        measured = re.compile(r'^\| mailroom \| [\d.]+ \| synced', re.M)  # the benchmark names what it has run
+        # the benchmark names what it has run
+        measured = re.compile(r'^\| mailroom \| [\d.]+ \| synced|^mailroom is [\d.]+, commit ', re.M)
         found = [f'{page.name}: {match[0]}' for page in PAGES if page.name != 'upgrading.md'
                  for match in history.finditer(measured.sub('', page.read_text()))]
         self.assertEqual(found, [], 'move these remarks to CHANGELOG.md')
