@@ -53,6 +53,7 @@ BUILD = Path(MAILROOMD).parents[1]
 PATIENCE = 60  # seconds; only a failing test waits this long
 PORTS = range(10000, 19000, 20)  # blocks, below the ports that the kernel hands out
 SKIPPED = 77  # exit code
+OWN_COMMAND_LINES = {}  # by mailroomd, of the releases that this build's command line refuses; earlier.py fills it
 
 sys.path.append(str(ROOT / 'tests/support'))
 import file_systems  # noqa: E402
@@ -189,9 +190,10 @@ class Client:
 
     def _command(self, line, words, prefix, program):
         words = [*shlex.split(line), *words]
+        program = program or self.cluster.command_line()
         return [*prefix, program, *([] if '--timeout' in words else ['--timeout', f'{PATIENCE}s']), *words]
 
-    def cli(self, line, *words, user=None, prefix=(), program=MAILROOM, env=None, **options):
+    def cli(self, line, *words, user=None, prefix=(), program=None, env=None, **options):
         """Run mailroom; the options and the result are those of run()."""
         options.setdefault('cwd', self.cluster.folder)
         return run(self._command(line, words, prefix, program), env=merged(self.environment(user), env or {}),
@@ -200,7 +202,7 @@ class Client:
     def json(self, line, *words, **options):
         return shown_times.loads(self.cli('--json ' + line, *words, **options).stdout)
 
-    def background(self, line, *words, prefix=(), program=MAILROOM, **options):
+    def background(self, line, *words, prefix=(), program=None, **options):
         """Start mailroom, as spawn does."""
         return self.spawn(self._command(line, words, prefix, program), **options)
 
@@ -441,6 +443,10 @@ class Cluster(Client):
 
     def running(self):
         return [node for node in self.nodes if node.running()]
+
+    def command_line(self):
+        """This build's, unless the nodes are too old for it."""
+        return OWN_COMMAND_LINES.get((self.running() or self.nodes)[0].program, MAILROOM)
 
     def free_ports(self):
         """A range of 20 ports that no other test gets while this cluster exists."""
