@@ -72,7 +72,7 @@ static uint64_t open_mailbox(uint16_t port, char *mailbox) {
     in = fdopen(fd, "r");
     out = fdopen(dup(fd), "w");
     setvbuf(out, buffer, _IOFBF, sizeof buffer);
-    hello.version_min = LEVEL_PARTITIONS;
+    hello.version_min = LEVEL_OLDEST;
     hello.version_max = RELEASE_LEVEL;
     hello.frame_bytes_max = BUFFER_BYTES;
     put(FRAME_HELLO, &hello.base, "", 0);

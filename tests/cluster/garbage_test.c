@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/level.h"
 #include "cluster_story.h"
 #include "shell.h"
 
@@ -83,7 +84,7 @@ static size_t field(uint8_t *out, uint8_t number, const char *text) {
 
 /* The same with an identity, as the processes of a cluster send it. */
 static size_t hello_as(uint8_t *out, const char *cluster, const char *node, const char *role) {
-    uint8_t header[256] = {0x08, 1, 0x10, 5, 0x20, 0x80, 0x80, 0x04, 0x3a}; /* levels 1 to 5 */
+    uint8_t header[256] = {0x08, LEVEL_OLDEST, 0x10, RELEASE_LEVEL, 0x20, 0x80, 0x80, 0x04, 0x3a};
     size_t size = 10;
     size += field(header + size, 1, cluster);
     size += field(header + size, 3, node);
@@ -127,6 +128,9 @@ static size_t invalid_inputs(struct invalid_input *o) {
     o[n] = (struct invalid_input){"an unsupported version", "version", false, 0, {0}};
     o[n].size = hello(o[n].bytes, 90, 99);
     n++;
+    o[n] = (struct invalid_input){"a version that is too old", "upgrade", false, 0, {0}};
+    o[n].size = hello(o[n].bytes, LEVEL_FIRST, LEVEL_OLDEST - 1);
+    n++;
     o[n] = (struct invalid_input){"a first frame other than HELLO", NULL, false, 0, {0}};
     o[n].size = frame(o[n].bytes, 8, PUBLISH, NULL, 0);
     n++;
@@ -139,7 +143,7 @@ static void send_invalid(int port, const struct invalid_input *o, bool expect_re
     snprintf(what, sizeof what, "%s to port %d", o->name, port);
     int fd = dial(port);
     if (o->after_hello)
-        cr_assert_gt(write(fd, first, hello(first, 1, 1)), 0);
+        cr_assert_gt(write(fd, first, hello(first, LEVEL_OLDEST, RELEASE_LEVEL)), 0);
     cr_assert_eq(write(fd, o->bytes, o->size), (ssize_t)o->size);
     size_t size = read_all(fd, answer, what);
     if (expect_reply && o->word)
@@ -294,7 +298,7 @@ STORY_WITH_CLIENT(garbage, incomplete_frames_do_not_block_others) {
     int ports[] = {n->client_port, n->cluster_port, n->cluster_port + 1};
     for (int i = 0; i < CONNECTIONS; i++) {
         uint8_t bytes[64];
-        size_t size = hello(bytes, 1, 1);
+        size_t size = hello(bytes, LEVEL_OLDEST, RELEASE_LEVEL);
         fds[i] = dial(ports[i % 3]);
         if (i % 4)
             cr_assert_gt(write(fds[i], bytes, size / 2), 0);
@@ -317,7 +321,7 @@ STORY_WITH_CLIENT(garbage, damaged_frames_end_only_their_session) {
     unsigned seed = 7;
     for (int i = 0; i < 100; i++) {
         int fd = dial(c->nodes[0].client_port + (i % 3 == 0 ? 0 : 1 + i % 3)); /* client, cluster, shard */
-        size_t size = hello(bytes, 1, 1);
+        size_t size = hello(bytes, LEVEL_OLDEST, RELEASE_LEVEL);
         uint8_t header[64];
         for (size_t k = 0; k < sizeof header; k++)
             header[k] = (uint8_t)(rand_r(&seed) >> 8);

@@ -108,8 +108,8 @@ static void seed_hello(void) {
     Mr__Login *login = NEW(login, .user = "ann", .key = {32, bytes}, .signature = {64, bytes});
     for (int i = 0; i < 2; i++) {
         encode_u8(&e, 5);
-        PUT(&e, hello, .version_min = 1, .version_max = 1, .frame_bytes_max = FRAME_BYTES_DEFAULT,
-            .login = i ? login : NULL);
+        PUT(&e, hello, .version_min = LEVEL_OLDEST, .version_max = RELEASE_LEVEL,
+            .frame_bytes_max = FRAME_BYTES_DEFAULT, .login = i ? login : NULL);
         fuzz_finish(&e);
     }
 }

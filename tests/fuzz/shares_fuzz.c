@@ -46,7 +46,7 @@ static void take_step(struct fuzz_input *in, struct link *link, struct share_roo
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct fuzz_input in = {data, size};
     struct share_room room = {.limit = ROOM_BYTES};
-    struct link link = {.level = LEVEL_RESILIENCE, .state = LINK_CLOSING /* it sends nothing */};
+    struct link link = {.level = LEVEL_OLDEST, .state = LINK_CLOSING /* it sends nothing */};
     while (in.size) {
         take_step(&in, &link, &room);
         EXPECT(room.bytes <= ROOM_BYTES && room.bytes <= link.kept_shares.bytes);

@@ -3,9 +3,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "fake.h"
-#include "wire/hello.h"
 
 enum { WAIT_MS = 30000 };
 
@@ -107,31 +105,8 @@ STORY(arguments, of_settlements) {
     cr_assert_eq(mr_consumer_close(k, WAIT_MS, NULL), MR_OK);
 }
 
-static void on_fetched(void *ctx, uint64_t ready, const mr_error *result) {
-    struct fake *f = ctx;
-    SCRIPT(f, error = *result, pthread_cond_broadcast(&f->changed));
-}
-
-static void as_first_release(struct fake *f, struct link *link, const Mr__Hello *hello) {
-    struct hello ours = hello_ours();
-    struct hello_agreed agreed;
-    Mr__Welcome m = MR__WELCOME__INIT;
-    ours.version_max = LEVEL_FIRST;
-    m.message_bytes_max = f->message_max;
-    m.window_bytes = f->window;
-    hello_answer(link, &ours, hello, &m, &agreed);
-}
-
-STORY(arguments, an_earlier_gateway_cannot_fetch, f->on_hello = as_first_release) {
+STORY(arguments, a_fetch_needs_a_callback) {
     mr_consumer *k = open_consumer(client);
     cr_expect_eq(mr_consumer_fetch_async(k, 1, WAIT_MS, NULL, NULL, NULL), MR_EINVALID);
-    cr_assert_eq(mr_consumer_fetch_async(k, 1, WAIT_MS, on_fetched, f, NULL), MR_OK);
-    FAKE_WAIT(f, error.code);
-    refused(error.code, MR_EVERSION, "fetching");
     cr_assert_eq(mr_consumer_close(k, WAIT_MS, NULL), MR_OK);
-}
-
-STORY(arguments, an_earlier_gateway_refuses_its_exchanges, f->on_hello = as_first_release,
-      f->request_code = ERR_DENIED, f->request_times = 1000) {
-    cr_expect_eq(ROUTE(.payload = "x", .payload_size = 1), MR_EDENIED, "%s", error.text);
 }

@@ -56,6 +56,8 @@ static void on_hello(void *ctx, struct link *link, const void *header, struct bo
     m.window_bytes = f->window;
     m.addresses = f->addresses;
     m.sound = f->sound;
+    m.clock = clock_now();
+    m.level = f->welcomed_level = f->level;
     m.identity = f->generation ? NEW(identity, .cluster_id = 1, .generation = f->generation) : NULL;
     m.site = f->site_refusal
                  ? NEW(welcome_site, .name = "west", .refusal = f->site_refusal, .serving = f->serving)
@@ -106,7 +108,7 @@ static void on_lookup(void *ctx, struct link *link, const void *header, struct b
     uint32_t down[FAKE_PARTITIONS_MAX];
     SEND(link, mailbox_info, .request = m->request, .mailbox_id = id, .name = m->mailbox,
          .down = down, .n_down = list_down(f, down), .limited = f->limited,
-         .partitions = f->partitions, .route = f->route, .level = f->level, .priorities = f->priorities, .loads = f->loads, .n_loads = f->loads_count);
+         .partitions = f->partitions, .route = f->route, .priorities = f->priorities, .loads = f->loads, .n_loads = f->loads_count);
 }
 
 static void refuse(struct link *link, uint64_t request, int code, uint64_t last) {

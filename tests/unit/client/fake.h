@@ -60,7 +60,8 @@ struct fake {
 
     /* the script: how it differs from a correct gateway */
     uint32_t partitions, route;
-    uint32_t level, priorities; /* in MailboxInfo */
+    uint32_t level;      /* of the cluster, in Welcome */
+    uint32_t priorities; /* in MailboxInfo */
     uint64_t mailbox_id, window, message_max;
     bool missing;                    /* the mailbox does not exist */
     bool ignore_publishes;           /* neither stores nor answers batches */
@@ -98,6 +99,7 @@ struct fake {
 
     /* counters */
     unsigned sessions, lookups, subscribes, unsubscribes, requests, pings, ended_producers;
+    uint32_t welcomed_level; /* in the last Welcome */
     struct link *link;     /* of the newest session; NULL: none */
     struct link *links[8]; /* by number of the session */
     struct fake_publish published[FAKE_SEEN_MAX];

@@ -3,7 +3,6 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#include "base/level.h"
 #include "fake.h"
 
 enum { MESSAGES = 20000, BURST = 300, PARTITIONS = 3, TIMEOUT_MS = 30000 };
@@ -53,7 +52,6 @@ static void expect_split(struct fake *f) {
 
 static void script(struct fake *f, uint32_t route, bool splits) {
     f->partitions = PARTITIONS;
-    f->level = LEVEL_JOBS;
     f->route = route;
     f->room[1] = splits ? 100 : 0;
     f->room[2] = splits ? 300 : 0;

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "base/rng.h"
 #include "fake.h"
 
@@ -560,29 +559,23 @@ STORY(publish, a_client_that_closes_frees_its_producer) {
     FAKE_WAIT(f, f->ended_producers == 1);
 }
 
-STORY(publish, attributes_wait_for_the_end_of_an_upgrade, f->level = LEVEL_PARTITIONS) {
+STORY(publish, a_priority_is_sent_with_or_without_the_flag_if_supported) {
     struct outcomes o = {0};
     mr_publication p = text("1");
     p.priority = 3;
-    publish_numbered(client, &o, 0, 1, 30000);
-    mr_publish_async(client, "orders", &p, 30000, 0, on_outcome, &o, NULL);
-    mr_publish_async(client, "orders", &p, 30000, MR_IF_SUPPORTED, on_outcome, &o, NULL);
-    cr_assert_eq(mr_client_flush(client, 30000, NULL), MR_OK);
-    cr_assert(o.ok == 2 && o.failed == 1 && o.code == MR_EVERSION);
-    expect_in_order(f, 2);
-    fake_lock(f);
-    cr_assert_eq(f->published[f->published_count - 1].head.version, BATCH_VERSION);
-    f->level = LEVEL_JOBS;
-    fake_unlock(f);
-    cr_assert_eq(mr_publish(client, "orders", &p, 30000, NULL, NULL), MR_OK);
-    cr_assert_eq(f->published[f->published_count - 1].head.version, BATCH_VERSION_ATTRIBUTES);
+    for (unsigned flags = 0; flags <= MR_IF_SUPPORTED; flags += MR_IF_SUPPORTED) {
+        mr_publish_async(client, "orders", &p, 30000, flags, on_outcome, &o, NULL);
+        cr_assert_eq(mr_client_flush(client, 30000, NULL), MR_OK);
+        SCRIPT(f, cr_assert_eq(f->published[f->published_count - 1].head.version, BATCH_VERSION_ATTRIBUTES));
+    }
+    cr_assert_eq(o.ok, 2);
 }
 
 static void on_offset(void *ctx, const mr_receipt *receipt, const mr_error *error) {
     *(uint64_t *)ctx = receipt ? receipt->offset : UINT64_MAX;
 }
 
-STORY(publish, a_batch_is_sorted_by_priority_with_its_receipts, f->level = LEVEL_JOBS, f->priorities = 2,
+STORY(publish, a_batch_is_sorted_by_priority_with_its_receipts, f->priorities = 2,
       f->ignore_hello = true) {
     uint64_t offsets[90];
     char payload[8];

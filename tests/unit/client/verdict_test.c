@@ -55,7 +55,7 @@ static const struct row {
     {"in-progress",
      MR_LEVEL_OK,
      {BUSY(""), IDLE(60)},
-     {.ack_timeout_us = 600 * USEC_S}}, /* an earlier release */
+     {.ack_timeout_us = 600 * USEC_S}}, /* only the coarser reason */
     {"in-progress", MR_LEVEL_OK, {BUSY(""), .wait = "retry-order", .delayed = 1, IDLE(59)}, .says = "retry"},
     {"delayed", MR_LEVEL_OK, {.wait = "retry-order", .ready = 1, .delayed = 1, IDLE(900)}},
     {"no-credit", MR_LEVEL_OK, {BUSY("no-credit"), .wait = "active-busy", IDLE(9)}},

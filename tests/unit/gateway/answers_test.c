@@ -76,7 +76,8 @@ static bool differs;
 
 /* ---- in place of links and of the client library ---- */
 
-unsigned __wrap_link_level(const struct link *link);
+enum err __wrap_frame_send_rights(struct link *link, const Mr__Rights *m, struct body *const *bodies,
+                                  size_t count);
 const char *__wrap_link_peer(const struct link *link);
 const char *__wrap_link_role(const struct link *link);
 
@@ -84,8 +85,9 @@ const char *__wrap_link_role(const struct link *link) {
     return NULL;
 }
 
-unsigned __wrap_link_level(const struct link *link) {
-    return LEVEL_JOBS; /* such a client is not sent its rights */
+enum err __wrap_frame_send_rights(struct link *link, const Mr__Rights *m, struct body *const *bodies,
+                                  size_t count) {
+    return ERR_OK;
 }
 
 const char *__wrap_link_peer(const struct link *link) {

@@ -78,6 +78,32 @@ STORY(gateway, welcome_is_delayed_until_the_first_map, world_new()) {
     cr_assert_eq(welcome->n_addresses, 2);
 }
 
+static void ask_about_orders(struct end *c) {
+    SEND(c->link, lookup, .request = 3, .mailbox = "orders");
+    SEND(c->link, subscribe, .request = 4, .consumer = 1, .mailbox = "orders", .subscription = "default",
+         .consumer_id = {CONSUMER_ID_BYTES, (uint8_t[CONSUMER_ID_BYTES]){1}});
+    SEND(c->link, request, .request = 5, .what_case = MR__REQUEST__WHAT_MAILBOX_RESOLVE,
+         .mailbox_resolve = NEW(mailbox_name, .name = "orders"));
+}
+
+STORY(gateway, clients_wait_while_old_data_rise, world_ready()) {
+    w->controller.catches_up = true;
+    SEND(w->controller.link, map, .level = LEVEL_OLDEST - 1, .version = 8,
+         .lease_until = loop_now(w->loop) + 3600 * USEC_S);
+    run_until_idle(w);
+    struct end *c = client_dial(w, 0);
+    const Mr__Welcome *welcome = end_expect(c, FRAME_WELCOME);
+    cr_assert_neq(welcome->level, LEVEL_OLDEST - 1, "the library would refuse the cluster");
+    ask_about_orders(c);
+    for (int i = 0; i < 2; i++)
+        cr_assert_eq(((Mr__Fail *)end_expect(c, FRAME_FAIL))->code, ERR_UNAVAILABLE);
+    cr_assert_eq(((Mr__Response *)end_expect(c, FRAME_RESPONSE))->code, ERR_UNAVAILABLE);
+    ask_about_orders(c);
+    SEND(w->controller.link, map, .level = LEVEL_OLDEST, .version = 9);
+    cr_assert_eq(((Mr__MailboxInfo *)end_expect(c, FRAME_MAILBOX_INFO))->level, LEVEL_OLDEST);
+    cr_assert_eq(((Mr__Response *)end_expect(c, FRAME_RESPONSE))->resolved->id, WORLD_MAILBOX);
+}
+
 STORY(gateway, an_older_map_is_ignored, world_ready()) {
     struct end *c = client(w, 0);
     SEND(w->controller.link, map, .level = LEVEL_OLDEST, .complete = true, .version = 1);
@@ -561,27 +587,6 @@ STORY(gateway, requests_to_the_controller_survive_its_restart, world_ready()) {
     cr_assert_eq(got->code, ERR_OK, "the first request deleted it");
 }
 
-STORY(gateway, an_earlier_controller_gets_no_setting_above_the_level_of_the_cluster, world_new()) {
-    struct mailbox_settings stream;
-    Mr__Settings settings;
-    mailroom_level = LEVEL_TENANTS;
-    world_connect(w);
-    mailroom_level = RELEASE_LEVEL;
-    settings_default(&stream);
-    stream.stream = stream.no_default = true;
-    settings_fill_message(&stream, &settings);
-    Mr__MailboxCreate *create = NEW(mailbox_create, .name = "events", .settings = &settings);
-    struct end *c = client(w, 0);
-    SEND(c->link, request, .request = 12, .deadline_us = 5 * USEC_S, .what_case = MR__REQUEST__WHAT_MAILBOX_CREATE,
-         .mailbox_create = create);
-    cr_assert_eq(((Mr__Response *)end_expect(c, FRAME_RESPONSE))->code, ERR_VERSION);
-    SEND(w->controller.link, map, .level = LEVEL_TENANTS, .version = 8);
-    run_until_idle(w);
-    SEND(c->link, request, .request = 13, .deadline_us = 5 * USEC_S, .what_case = MR__REQUEST__WHAT_MAILBOX_CREATE,
-         .mailbox_create = create);
-    cr_assert_str_eq(((Mr__Request *)end_expect(&w->controller, FRAME_REQUEST))->mailbox_create->name, "events");
-}
-
 STORY(gateway, a_request_without_an_answer_times_out, world_ready()) {
     struct end *c = client(w, 0);
     SEND(c->link, request, .request = 12, .deadline_us = 100 * USEC_MS,
@@ -626,14 +631,6 @@ STORY(gateway, show_combines_the_map_with_the_answers_of_leaders, world_ready())
 }
 
 /* ---- responses in several frames ---- */
-
-/* A client of the release before LEVEL_PARTITIONS. */
-static struct end *old_client(struct world *w, unsigned n) {
-    mailroom_level = LEVEL_PARTITIONS - 1;
-    struct end *c = client(w, n);
-    mailroom_level = RELEASE_LEVEL;
-    return c;
-}
 
 /* Joins the frames of a response, as the client library does. */
 static Mr__Response *joined_response(struct end *c, unsigned *frames) {
@@ -682,10 +679,10 @@ static void request_list(struct world *w, struct end *c) {
 
 STORY(gateway, sixty_thousand_mailboxes_are_listed_in_several_frames, world_ready()) {
     w->controller.catches_up = true;
-    struct end *c = client(w, 0), *old = old_client(w, 1);
+    struct end *c = client(w, 0);
     unsigned frames;
-    request_list(w, old);
-    Mr__Response *got = joined_response(old, &frames);
+    request_list(w, c);
+    Mr__Response *got = joined_response(c, &frames);
     cr_assert_eq(frames, 1);
     cr_assert_eq(got->mailbox_list->n_mailboxes, 1);
     cr_assert_str_eq(got->mailbox_list->mailboxes[0]->name, "orders");
@@ -699,9 +696,6 @@ STORY(gateway, sixty_thousand_mailboxes_are_listed_in_several_frames, world_read
     for (unsigned i = 0; i < 60000; i++)
         cr_assert_eq(got->mailbox_list->mailboxes[i + 1]->settings->ack_timeout_us, i);
     mr__response__free_unpacked(got, NULL);
-    request_list(w, old);
-    const Mr__Response *refusal = end_expect(old, FRAME_RESPONSE);
-    cr_assert_eq(refusal->code, ERR_TOO_LARGE);
 }
 
 /* Both partitions have 16,384 consumers. */
@@ -728,7 +722,7 @@ static void show_with_consumers(struct world *w, struct end *c) {
 }
 
 STORY(gateway, a_mailbox_with_many_consumers_is_shown_in_several_frames, world_ready()) {
-    struct end *c = client(w, 0), *old = old_client(w, 1);
+    struct end *c = client(w, 0);
     unsigned frames;
     show_with_consumers(w, c);
     Mr__Response *got = joined_response(c, &frames);
@@ -742,9 +736,6 @@ STORY(gateway, a_mailbox_with_many_consumers_is_shown_in_several_frames, world_r
         cr_assert_eq(box->partitions[i]->subscriptions[0]->n_consumers, 16384);
     }
     mr__response__free_unpacked(got, NULL);
-    show_with_consumers(w, old);
-    const Mr__Response *refusal = end_expect(old, FRAME_RESPONSE);
-    cr_assert_eq(refusal->code, ERR_TOO_LARGE);
 }
 
 STORY(gateway, a_purge_waits_for_every_leader, world_ready()) {

@@ -27,7 +27,7 @@ test('gateway_rights', executable('gateway_rights_test', 'rights_test.c', object
   suite: 'unit', timeout: 120)
 
 test('gateway_answers', executable('gateway_answers_test', 'answers_test.c', '../../../broker/front/access.c',
-  include_directories: root, link_args: '-Wl,--wrap=link_level,--wrap=link_peer,--wrap=link_role', dependencies: gateway),
+  include_directories: root, link_args: '-Wl,--wrap=frame_send_rights,--wrap=link_peer,--wrap=link_role', dependencies: gateway),
   args: files('answers-0.3.0.txt'), suite: 'unit')
 
 # the client library, a gateway and a shard together

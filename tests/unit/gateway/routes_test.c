@@ -52,7 +52,7 @@ static void send_changes(struct world *w) {
     } while (at < news.bytes.size);
     encoder_free(&news.bytes);
     news.from = news.to;
-    SEND(w->controller.link, map, .version = 7, .level = LEVEL_SAFETY, .confirm = ++confirm,
+    SEND(w->controller.link, map, .version = 7, .level = LEVEL_OLDEST, .confirm = ++confirm,
          .lease_until = loop_now(w->loop) + 3600 * USEC_S);
 }
 
@@ -222,27 +222,4 @@ STORY(routes, after_a_gap_the_gateway_connects_again_and_confirms_nothing, with_
     UNTIL(w->loop, w->controller.connected == 2);
     cr_assert_null(strstr(end_received(&w->controller), "APPLIED"));
     exchanges_free(&table);
-}
-
-static struct end *client_of_0_2(struct world *w, unsigned n) {
-    mailroom_level = LEVEL_JOBS;
-    struct end *e = client_dial(w, n);
-    mailroom_level = RELEASE_LEVEL;
-    end_expect(e, FRAME_WELCOME);
-    SEND(e->link, routes_seen, .number = 0);
-    return e;
-}
-
-STORY(routes, a_library_of_0_2_gets_the_table_until_it_is_too_large, with_exchanges()) {
-    struct publisher p = {.end = client_of_0_2(w, 0)};
-    Mr__Routes *m = end_expect(p.end, FRAME_ROUTES);
-    struct decoder d = decoder_of(m->table.data, m->table.len);
-    cr_assert(exchanges_decode(&d, &p.copy) && p.copy.count == table.count);
-    bind_many("other", 6000);
-    send_changes(w);
-    cr_assert_eq(((Mr__Fail *)end_expect(p.end, FRAME_FAIL))->code, ERR_UNAVAILABLE);
-    expect_confirmed(w);
-    m = end_expect(client_of_0_2(w, 1), FRAME_ROUTES);
-    cr_assert_eq(m->number, 0, "it has to poll, and gets the reason in the reply");
-    finish(&p);
 }

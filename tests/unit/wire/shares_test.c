@@ -14,11 +14,11 @@ enum { BYTES = 16384, AT_VERSION = 34, AT_FLAGS = 35 };
 
 static struct share_room room;
 
-static struct pair *pair_at(uint32_t level) {
+static struct pair *greeted_pair(void) {
     struct pair *p = pair_new("tcp", NULL, &(struct link_options){.share_room = &room});
     p->server.keep_bodies = true;
-    link_set_level(p->client.link, level);
-    link_set_level(p->server.link, level);
+    link_set_level(p->client.link, LEVEL_OLDEST);
+    link_set_level(p->server.link, LEVEL_OLDEST);
     return p;
 }
 
@@ -34,8 +34,8 @@ static const struct body *carry(struct pair *p, uint16_t type, struct body *mess
 }
 
 /* Returns the bytes on the socket, in whole bodies. */
-static uint64_t carry_many(uint32_t level, uint16_t type, unsigned kinds, size_t size, unsigned frames) {
-    struct pair *p = pair_at(level);
+static uint64_t carry_many(uint16_t type, unsigned kinds, size_t size, unsigned frames) {
+    struct pair *p = greeted_pair();
     struct body *messages[2 * SHARE_SLOTS], *got = body_new(size);
     struct rng rng = {1};
     size_t own = type == FRAME_DELIVERY ? 0 : BODY_HEAD_BYTES;
@@ -64,21 +64,20 @@ static uint64_t carry_many(uint32_t level, uint16_t type, unsigned kinds, size_t
 }
 
 Test(shares, messages_are_sent_once) {
-    cr_assert_eq(carry_many(LEVEL_RESILIENCE, FRAME_DELIVERY, 8, BYTES, 100), 8);
-    cr_assert_eq(carry_many(LEVEL_RESILIENCE, FRAME_PUBLISH, 8, BYTES, 100), 8);
+    cr_assert_eq(carry_many(FRAME_DELIVERY, 8, BYTES, 100), 8);
+    cr_assert_eq(carry_many(FRAME_PUBLISH, 8, BYTES, 100), 8);
 }
 
-Test(shares, earlier_releases_and_other_frames_get_all_bytes) {
-    cr_assert_eq(carry_many(LEVEL_TENANTS, FRAME_PUBLISH, 1, BYTES, 100), 100);
-    cr_assert_eq(carry_many(LEVEL_RESILIENCE, FRAME_CHUNK, 1, BYTES, 100), 100);
+Test(shares, other_frames_get_all_bytes) {
+    cr_assert_eq(carry_many(FRAME_CHUNK, 1, BYTES, 100), 100);
 }
 
 Test(shares, a_full_table_sends_bytes_again) {
-    cr_assert_gt(carry_many(LEVEL_RESILIENCE, FRAME_PUBLISH, 2 * SHARE_SLOTS, BYTES, 2000), 2 * SHARE_SLOTS);
-    cr_assert_gt(carry_many(LEVEL_RESILIENCE, FRAME_PUBLISH, 5, 3 * MIB, 20), 5);
+    cr_assert_gt(carry_many(FRAME_PUBLISH, 2 * SHARE_SLOTS, BYTES, 2000), 2 * SHARE_SLOTS);
+    cr_assert_gt(carry_many(FRAME_PUBLISH, 5, 3 * MIB, 20), 5);
 }
 
-STORY(shares, an_idle_link_holds_nothing, pair_at(LEVEL_RESILIENCE)) {
+STORY(shares, an_idle_link_holds_nothing, greeted_pair()) {
     struct body *messages = body_share(pattern_body(BYTES, 1));
     cr_assert_eq(carry(p, FRAME_DELIVERY, messages, 0)->form, BODY_SHARED);
     UNTIL(p->loop, room.bytes == 0);
@@ -87,7 +86,7 @@ STORY(shares, an_idle_link_holds_nothing, pair_at(LEVEL_RESILIENCE)) {
     body_drop(messages);
 }
 
-STORY(shares, slots_stay_until_their_appends_are_queued, pair_at(LEVEL_RESILIENCE)) {
+STORY(shares, slots_stay_until_their_appends_are_queued, greeted_pair()) {
     for (uint32_t i = 1; i <= SHARE_SLOTS + 2; i++) {
         struct body *messages = body_share(pattern_body(100, i));
         uint32_t slot = link_share(p->client.link, messages);
@@ -98,7 +97,7 @@ STORY(shares, slots_stay_until_their_appends_are_queued, pair_at(LEVEL_RESILIENC
     }
 }
 
-STORY(shares, evicted_bytes_are_sent_again, pair_at(LEVEL_RESILIENCE)) {
+STORY(shares, evicted_bytes_are_sent_again, greeted_pair()) {
     struct body *first = body_share(pattern_body(BYTES, 1)), *second = body_share(pattern_body(BYTES, 2));
     room.limit = BYTES;
     link_share(p->client.link, first); /* pinned, so that time does not matter */
@@ -125,7 +124,7 @@ Test(shares, wrong_changes_end_the_link) {
     static const uint32_t wrong[][2] = {
         {0, 9}, {1, 9}, {2, 0}, {SHARE_SLOTS + 1, 9}, {2, SHARE_BYTES_MAX + 1}};
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
-        struct pair *p = pair_at(LEVEL_RESILIENCE);
+        struct pair *p = greeted_pair();
         send_share(p, 1, wrong[i][1] + 1);
         send_share(p, wrong[i][0], wrong[i][1]);
         UNTIL(p->loop, p->server.closed);
@@ -135,14 +134,14 @@ Test(shares, wrong_changes_end_the_link) {
     }
 }
 
-STORY(shares, a_closing_link_has_left_its_room, pair_at(LEVEL_RESILIENCE)) {
+STORY(shares, a_closing_link_has_left_its_room, greeted_pair()) {
     send_share(p, 1, BYTES);
     UNTIL(p->loop, room.bytes);
     link_close(p->server.link, ERR_CLOSED, "the room's owner stops");
     cr_assert_null(room.oldest);
 }
 
-STORY(shares, wrong_marks_are_refused, pair_at(LEVEL_RESILIENCE)) {
+STORY(shares, wrong_marks_are_refused, greeted_pair()) {
     uint8_t scheduled[BODY_HEAD_BYTES] = {
         [AT_VERSION] = BATCH_VERSION_ATTRIBUTES, [AT_FLAGS] = BATCH_FLAG_SCHEDULED};
     struct body *head = body_copy(scheduled, sizeof scheduled);
