@@ -27,7 +27,7 @@
  *   u32 size (of the rest), u8 flags, u16 key size, u16 headers count,
  *   key, headers (u16 name size, u16 value size, name, value), payload (rest).
  *
- * Version 2 (from LEVEL_JOBS on) is for batches with attributes (attributes.h). Bit 0 of a message's flags
+ * Version 2 is for batches with attributes (attributes.h). Bit 0 of a message's flags
  * says that its first header, `mailroom`, holds them. Either all messages of a published batch have a delay
  * or a due time, and it is SCHEDULED, or none. Leaders also write batches without messages, and MOVED ones:
  * there, `after` is the size of a list that follows the messages (mailbox/entries.h).
@@ -65,9 +65,9 @@ enum {
     BATCH_LEADER_BYTES = 32, /* base_offset .. crc: outside the checksum */
     BATCH_VERSION = 1,
     BATCH_VERSION_ATTRIBUTES = 2,
-    BATCH_VERSION_MERGED = 3, /* from LEVEL_TENANTS on, and only by leaders: batch_parts.h */
-    BATCH_VERSION_PLACED = 4, /* from LEVEL_TENANTS on */
-    BATCH_VERSION_REFUSING = 5, /* from LEVEL_RESTRAINT on, and only by leaders */
+    BATCH_VERSION_MERGED = 3, /* only by leaders: batch_parts.h */
+    BATCH_VERSION_PLACED = 4,
+    BATCH_VERSION_REFUSING = 5, /* only by leaders */
     BATCH_PLACED_BITS = 62,   /* of its offsets and times */
     BATCH_MAGIC = 0x4d42,
     BATCH_MESSAGES_MAX = 65536,
@@ -78,7 +78,6 @@ enum {
     BATCH_FLAG_SCHEDULED = 2, /* its messages have no offsets yet; base_offset is the number of the first */
     BATCH_FLAG_MOVED = 4,     /* the leader took its messages from SCHEDULED batches; it has no producer */
     BATCH_FLAG_FILTERED = 8,  /* the leader has left out some of the published messages */
-    /* From LEVEL_SAFETY on: */
     BATCH_FLAG_WALL_TIME = 16, /* due times follow the wall clock, and none is before `published` */
     BATCH_FLAG_ORIGIN = 32,    /* dead letters: a broker has written the headers that say where they died */
     BATCH_FLAG_ANY_ID = 64,    /* no message is left out because its id is known */

@@ -55,7 +55,7 @@
  *   REMOVED     0           0           segment         -
  *   SHARED      first user  0           0               the tail that several batches end with
  *
- * Version 2 (from LEVEL_RESILIENCE on) adds SHARED, and RECORD_FLAG_JOINED for ENTRY, STAGED and MOVED. The
+ * Version 2 adds SHARED, and RECORD_FLAG_JOINED for ENTRY, STAGED and MOVED. The
  * body of such a joined record is: u32 offset of an earlier SHARED record in the same segment, u32 CRC-32C of
  * that record's body, the first 80 bytes of the batch. Offset 0: recovery has found the SHARED record damaged.
  *

@@ -197,8 +197,8 @@ enum err journal_load(struct journal *j, const struct journal_location *location
 
 /* ---- writing: adds to the current turn ---- */
 
-/* From now on, the tail of joined bodies is written once in each segment. After the first such write, releases
- * below LEVEL_RESILIENCE refuse the journal, and later starts share without this call. */
+/* From now on, the tail of joined bodies is written once in each segment. After the first such write, the
+ * journal has format version 2, and later starts share without this call. */
 void journal_allow_sharing(struct journal *j);
 /* Append the entry last_index + 1 (checked). body NULL: empty. */
 void journal_write_entry(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index, uint8_t type,

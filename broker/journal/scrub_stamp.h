@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The file `scrubbed` in a journal's folder, which says when the last tour ended. Only a metric depends on
- * this file, so it may be missing or wrong. Releases up to 0.6.0 ignore it.
+ * this file, so it may be missing or wrong. A folder of a release up to 0.6.0 has none.
  *
  * Its bytes: u64 start, u64 wall, u32 crc over these, seeded with the journal's identity.
  */

@@ -29,7 +29,7 @@ void mailbox_hold(struct mailbox *m, const struct consumer_id *consumer, const c
     for (size_t i = 0; i < count; i++)
         claim(c, &held[i]);
     if (c->unsettled)
-        holder_record(c); /* a leader of an earlier release did not propose it */
+        holder_record(c); /* the log may lack it, or name another connection */
     consumer_resume_active(c);
     d->awaited -= c->awaited;
     c->awaited = false;

@@ -52,8 +52,8 @@ static void letter_start(struct routed_letter *l, const struct mailbox *box, con
         add_header(l, fields[i]);
 }
 
-/* As in RabbitMQ, the keys in CC last until a dead-letter key replaces the message's own. For a letter from
- * a leader below LEVEL_RESTRAINT, only the keys in its history show that. */
+/* As in RabbitMQ, the keys in CC last until a dead-letter key replaces the message's own. For a letter that
+ * was stored below STORED_REFUSALS, only the keys in its history show that. */
 static bool has_copy_keys(const struct mailbox *box, const struct entry_intent *plan,
                           const struct batch_message *m) {
     struct batch_attributes a;

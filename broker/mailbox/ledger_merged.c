@@ -8,9 +8,9 @@
  * table also has a summary of such a batch's sources, and the batch counts as the sum of their bytes.
  */
 #include "base/body.h"
-#include "base/level.h"
 #include "base/search.h"
 #include "mailbox/ledger.h"
+#include "mailbox/past.h"
 #include "model/removal.h"
 #include "proto/batch_body.h"
 #include "testing/mutation.h"
@@ -99,7 +99,7 @@ bool batch_sources_are_valid(const struct ledger *l, const struct stored_batch *
     struct batch_sources s = sources_unpack(packed);
     if (!s.waited)
         return true;
-    if (l->level < LEVEL_ORDER || s.span_us > b->stamp || (s.span_us && b->count < 2))
+    if (l->level < STORED_MERGED_BACKLOG || s.span_us > b->stamp || (s.span_us && b->count < 2))
         return false;
     return s.count && s.count <= b->count && s.count * BATCH_HEADER_BYTES + s.body_bytes <= b->bytes;
 }
@@ -124,9 +124,9 @@ bool merged_read(struct ledger *l, struct decoder *d) {
 
 /* ---- the entry ---- */
 
-bool ledger_merges_waiting(const struct ledger *l, uint32_t level) {
+bool ledger_merges_waiting(const struct ledger *l) {
     const struct mailbox_settings *s = &l->settings;
-    if (level < LEVEL_ORDER || s->stream || s->durability == DURABILITY_NONE)
+    if (s->stream || s->durability == DURABILITY_NONE)
         return false;
     return !settings_limit_whole_batches(s);
 }
@@ -148,13 +148,20 @@ static bool may_merge_waiting(const struct ledger *l, const struct stored_batch 
 }
 
 /* In a stream, a message that has returned may be on its way to be set aside. */
-bool batch_may_merge(const struct ledger *l, uint32_t level, const struct stored_batch *b) {
-    if (b->unsettled && ledger_merges_waiting(l, level))
-        return may_merge_waiting(l, b);
+static bool may_merge_retained(const struct ledger *l, const struct stored_batch *b) {
     for (size_t i = 0; b->unsettled && i < l->subscriptions_count; i++)
         if (!l->settings.stream || ranges_covered(&l->subscriptions[i]->returned, b->base, batch_end(b)))
             return false;
     return b->base >= l->release_below;
+}
+
+bool batch_may_merge(const struct ledger *l, const struct stored_batch *b) {
+    return b->unsettled && ledger_merges_waiting(l) ? may_merge_waiting(l, b) : may_merge_retained(l, b);
+}
+
+/* The rule by which the log's entries were written. */
+static bool may_merge_at_level(const struct ledger *l, const struct stored_batch *b) {
+    return l->level >= STORED_MERGED_BACKLOG ? batch_may_merge(l, b) : may_merge_retained(l, b);
 }
 
 struct merge {
@@ -187,7 +194,7 @@ static bool plan_merge(const struct ledger *l, const struct batch_header *h, con
     const struct batches *all = &l->batches;
     uint64_t at = h->base_offset, end = at + h->count;
     const struct stored_batch *b = batches_at(all, at);
-    for (; at < end && b && b->base == at && batch_may_merge(l, l->level, b); b = batches_next(all, b)) {
+    for (; at < end && b && b->base == at && may_merge_at_level(l, b); b = batches_next(all, b)) {
         out->count += batch_sources(all, b).count;
         out->bytes += b->bytes;
         out->unsettled += b->unsettled;

@@ -131,7 +131,7 @@ static uint64_t excess_under(struct count *c, const struct mailbox_settings *s) 
     uint64_t most = 0;
     if (!settings_drop_oldest(s))
         return 0;
-    if (!limits_by_queue(c->d, s))
+    if (!limits_by_queue(s))
         return excess_of_partition(c, s);
     for (size_t i = 0; i < c->d->queues_count; i++) {
         uint64_t excess = excess_of_queue(c, c->d->queues[i], s);

@@ -32,8 +32,7 @@ struct reader_attach {
     struct consumer_id id, owner;
     struct mailbox_place place;
     struct reader_start start;
-    bool passive;          /* as in consumer_role */
-    bool reports_progress; /* false: each message counts as read when it is sent */
+    bool passive; /* as in consumer_role */
     uint32_t total_credit;
     const char *client, *host, *user; /* copied */
 };

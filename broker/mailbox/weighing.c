@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Below LEVEL_TENANTS, checkpoints have the sizes of bodies only for batches that were stored under a byte
- * cap. A backlog that is merged without a cap forgets differing sizes. A leader with a cap reads such
+ * Below STORED_BODY_SIZES, checkpoints have the sizes of bodies only for batches that were stored under a
+ * byte cap. A backlog that is merged without a cap forgets differing sizes. A leader with a cap reads such
  * batches. Until then their weight is an estimate, so the cap removes nothing. The same holds while the
  * queues of a long backlog sum up their bytes, after a change of leader or settings.
  */

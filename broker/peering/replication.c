@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "base/body.h"
-#include "base/level.h"
 #include "base/xalloc.h"
 #include "proto/batch_body.h"
 

@@ -199,7 +199,7 @@ struct replica_seal_reply {
  * A listed snapshot is one sequence of bytes: the list of its live batches (batch_list.h), the state, and the
  * batches. `number` is a position in these. After the list, the peer gets only the bytes that it asks for.
  *
- * The metadata group and links below LEVEL_RESILIENCE have no list. There, `number` counts the chunks: the first
+ * The metadata group has no list. There, `number` counts the chunks: the first
  * ones contain the state, then each live batch is a chunk of its own. */
 struct replica_chunk {
     member_t from, to;

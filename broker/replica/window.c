@@ -274,13 +274,6 @@ static usec_t pause_after(const struct window *w, size_t bytes, usec_t delay, us
     return MIN(pause, PAUSE_US_MAX) * percent / 100 + (w->disk_busy ? DISK_PAUSE_US : 0);
 }
 
-/* An earlier release takes only whole entries. Returns the time that such an oversized piece may need by
- * itself. */
-static usec_t oversize_time(const struct window *w, size_t bytes) {
-    size_t usual = MAX(w->size, 2 * WINDOW_PIECE_BYTES);
-    return bytes > usual ? (usec_t)(bytes - usual) / 2 : 0; /* 16 Mbit/s */
-}
-
 void window_ponged(struct window *w, usec_t delay, usec_t now) {
     if (!w->pings_count)
         return;
@@ -290,13 +283,12 @@ void window_ponged(struct window *w, usec_t delay, usec_t now) {
     w->arrived_bytes += ping.bytes;
     w->draining_bytes -= MIN(w->draining_bytes, ping.bytes);
     w->base_delay = MIN(w->base_delay, delay);
-    usec_t counted = delay - oversize_time(w, ping.bytes);
     if (ping.bytes >= WINDOW_PIECE_BYTES / 2)
-        w->piece_is_slow = counted > w->base_delay + allowed_queue(w);
+        w->piece_is_slow = delay > w->base_delay + allowed_queue(w);
     if (ping.ends_round)
-        end_round(w, counted);
+        end_round(w, delay);
     else if (ping.bytes && ping.alone)
-        w->piece_delay = counted;
+        w->piece_delay = delay;
     if (!ping.bytes)
         return;
     w->moved_at = now;

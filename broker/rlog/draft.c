@@ -20,7 +20,7 @@
 static void begin(struct rlog *l, member_t peer, uint64_t base) {
     struct draft *d = l->draft = xmalloc(sizeof *d);
     *d = (struct draft){.peer = peer, .base = base};
-    d->lists = peer && l->logs->takes_lists && l->logs->takes_lists(l->logs->host, peer);
+    d->lists = peer && l->logs->lists_snapshots;
     rlog_announce(l, l->checkpoint_bytes);
     if (peer)
         replica_snapshot_head(l->replica, base, &d->state);

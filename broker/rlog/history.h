@@ -11,13 +11,13 @@
  * The upper half of a step is the mark's age, which its owner raises although the logs write nothing. The age
  * tells a copy of the journal from the original. A copy that lacks only age has not been set back.
  *
- * All this is the checkpoint of the partition HISTORY_ID, which earlier releases set aside. As varints:
+ * All this is the checkpoint of the partition HISTORY_ID. As varints:
  *
  *   version, set_back, new_from, forgotten_below, lease extension,
  *   count of starts, each a mark; count of peers, each its member and a mark     mark: start, random, step
- *   sum of the wall clock's steps (missing before LEVEL_SAFETY)
+ *   sum of the wall clock's steps (missing in journals before release 0.3.0)
  *   of a clean stop: the journal's start, and the boot of its complete logs (see history_stop); else 0, 0
- *   1 if the writer keeps a cache mark (missing before LEVEL_ORDER, as are those two zeros)
+ *   1 if the writer keeps a cache mark (missing before release 0.7.0, as are those two zeros)
  */
 #ifndef MAILROOM_RLOG_HISTORY_H
 #define MAILROOM_RLOG_HISTORY_H

@@ -180,10 +180,10 @@ struct rlogs {
     usec_t (*spent)(void *host);
     uint64_t kept_memory_max; /* for dead batches that are kept for peers; 0: memory is not scarce */
     uint64_t review_weight;   /* 0: RLOG_REVIEW_WEIGHT */
-    /* Whether the peer takes listed snapshots. NULL: none does. */
-    bool (*takes_lists)(void *host, member_t peer);
-    /* Asks a member for an entry; rlog_hole_answered follows. NULL: members cannot be asked. */
-    enum hole_asked (*ask)(void *owner, member_t member, struct hole_name name);
+    bool lists_snapshots;     /* see struct replica_chunk */
+    /* Asks a member for an entry; rlog_hole_answered follows. False: the member is down.
+     * NULL: members cannot be asked. */
+    bool (*ask)(void *owner, member_t member, struct hole_name name);
     void (*hand_over)(void *owner, member_t successor); /* needed with `ask` */
     struct copy_room siblings_room; /* of other journals on the same disk */
     uint64_t unmeasured_bytes; /* that copies of other shards have written, and journal_space may not show */

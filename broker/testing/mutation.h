@@ -172,7 +172,6 @@
     X(full_memory_blocks, "a leader passes a follower with full memory: one node stops the publishers of a healthy majority") \
     X(shared_across_segments, "a joined record is in the segment of its tail: the batch cannot be read") \
     X(shared_left_behind, "recovery copies a joined record with its tail: a restart loses the batch") \
-    X(shared_before_level, "a journal shares only at the cluster's level: the earlier release cannot start again") \
     X(reclaimed_unsaid, "a segment is deleted after newer records repeat what it says: promises and truncations are lost") \
     X(reclaimed_unsynced, "a segment is deleted after those records are synced: a power failure loses replicas")
 /* clang-format on */

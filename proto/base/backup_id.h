@@ -4,7 +4,7 @@
 #define MAILROOM_BASE_BACKUP_ID_H
 
 /* No batch is stored under this id. Asked for its last sequence, a leader names how many messages the
- * partition has got from all backups. A leader of release 0.3 names 0. */
+ * partition has got from all backups. */
 #define BACKUP_ID_OF_ALL "all the backups."
 
 #endif

@@ -19,7 +19,7 @@ struct remote_clock {
     usec_t arrived; /* by the own clock */
 };
 
-/* Ignores the value 0 of earlier releases, and values that no clock has. */
+/* Ignores a missing reading (0), and values that no clock has. */
 static inline void remote_clock_set(struct remote_clock *c, usec_t reading, usec_t now) {
     if (reading > 0 && reading < USEC_NEVER / 4)
         *c = (struct remote_clock){reading, now};

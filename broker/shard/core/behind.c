@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "base/level.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 #include "shard/core/intake.h"

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "shard/core/budget.h"
 
-#include "base/level.h"
 #include "base/minmax.h"
 #include "shard/core/core.h"
 #include "testing/mutation.h"

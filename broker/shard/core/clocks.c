@@ -4,7 +4,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/level.h"
 #include "base/minmax.h"
 #include "shard/core/core.h"
 

@@ -6,7 +6,6 @@
 #include "base/xalloc.h"
 #include "peering/replication.h"
 #include "shard/core/core.h"
-#include "shard/core/intake.h"
 
 enum {
     ASK_AGAIN_US = 100000,
@@ -188,22 +187,18 @@ static uint64_t outdated_bytes(const struct copy *c, const struct partition *p) 
     return stuck && c->told.stored_bytes < own / 2 ? own - c->told.stored_bytes : 0;
 }
 
-/* A listed snapshot frees disk space, and keeps the batches that are still needed (rlog/room.c). */
-static bool makes_room_itself(const struct hosted_partition *h) {
-    return !h->shard->budget.full && intake_lists(h->shard, h->record.leader);
-}
-
-/* The safe point stands still, and disk or memory fill. The copies become incomplete. */
+/* The safe point stands still, and disk or memory fill. The copies become incomplete. They start again only
+ * for memory: on a full disk, a snapshot frees space and keeps the batches that are still needed (rlog/room.c). */
 static void give_way(struct shard *s, uint64_t outdated) {
     bool frees_disk = journal_space(s->journal) + outdated > journal_reserve(s->journal) / 4 * 5;
-    bool starts_again = journal_full(s->journal) ? frees_disk : s->budget.full;
+    bool starts_again = s->budget.full && (frees_disk || !journal_full(s->journal));
     COPIES_EACH(s, c) {
         struct hosted_partition *h = hosted(s, c);
         struct partition *p = h && replica_is_standby(&h->record, s->self) ? h->partition : NULL;
         if (p && replica_applied(p->replica) < replica_commit(p->replica)) {
             p->log->checkpoint_due = replica_commit(p->replica);
             apply_until(h, replica_commit(p->replica));
-        } else if (p && starts_again && outdated_bytes(c, p) && !makes_room_itself(h)) {
+        } else if (p && starts_again && outdated_bytes(c, p)) {
             replica_discard(p->replica, &p->replica_effects);
             apply_until(h, c->safe.index);
             rlog_forget_staged(p->log);

@@ -496,13 +496,13 @@ static void on_lead(struct shard_link *l, struct hosted_partition *none, const v
     }
 }
 
-/* Partitions use the level from their next turn on. While a node returns to an earlier release, the
+/* Partitions use the level from their next turn on. While a node returns to the last release, the
  * controller may still be newer than this process. */
 void shard_use_level(struct shard *s, uint32_t level) {
     if (level > s->cluster_level)
         s->cluster_level = level < s->level ? level : s->level;
-    uint32_t readable = MUTATED(shared_before_level) ? s->level : s->cluster_level;
-    if (s->journal && readable >= LEVEL_RESILIENCE)
+    /* Until old data have risen, the release that wrote the journal must be able to open it again. */
+    if (s->journal && s->cluster_level >= LEVEL_OLDEST)
         journal_allow_sharing(s->journal);
 }
 

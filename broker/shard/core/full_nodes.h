@@ -9,9 +9,8 @@
  *   a follower         it gets no further batch, and waits for room     publishes get DISK_FULL or NO_MEMORY
  *   the leader         it hands over; publishes get BUSY until then     the same
  *
- * That holds for disks from LEVEL_RESILIENCE on, and for memory from LEVEL_RESTRAINT on. Equal nodes fill
- * together, so none of them is left behind for the last few bytes. A follower that already waits for room
- * stops publishers only if the majority needs it.
+ * Equal nodes fill together, so none of them is left behind for the last few bytes. A follower that already
+ * waits for room stops publishers only if the majority needs it.
  */
 #ifndef MAILROOM_SHARD_FULL_NODES_H
 #define MAILROOM_SHARD_FULL_NODES_H

@@ -9,7 +9,7 @@
 #include "shard/core/core.h"
 
 /* For struct rlogs. */
-enum hole_asked holes_ask(void *partition, member_t member, struct hole_name name);
+bool holes_ask(void *partition, member_t member, struct hole_name name);
 void holes_hand_over(void *partition, member_t successor);
 
 shard_handler_call on_entry_ask, on_entry_reply;

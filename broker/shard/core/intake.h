@@ -8,15 +8,13 @@
  *   standby that is current            until the disk is full
  *   any other                          as a copy does (rlog/room.c)
  *
- * A replica that declines an append is offered a listed snapshot, which shows whether the whole copy fits. A
- * leader of an earlier release has no such snapshots; it gets no reply, and tries again.
+ * A replica that declines an append is offered a listed snapshot, which shows whether the whole copy fits.
  *
  * A learner's copy is *optional* (model/room.h) if the record says so, unless this shard is a *successor*:
  * the set has a member that this disk has never met. Then the node has come to take that member's place, and
  * holds nothing else whose publishers would need the room.
  *
- * From LEVEL_RESTRAINT on, the leader says how much memory a snapshot will take. That much counts as used
- * while the snapshot arrives.
+ * The leader says how much memory a snapshot will take. That much counts as used while the snapshot arrives.
  *
  *   replica                            takes a snapshot
  *   learner with an optional copy      if that leaves working room
@@ -61,7 +59,5 @@ void intake_chunk(struct hosted_partition *h, struct replica_chunk *m, const Mr_
 /* Whether this replica waits for disk space (rlog.wait) or for memory. */
 bool intake_waits(const struct hosted_partition *h);
 uint64_t intake_batch_bytes(const struct replica_append *m);
-/* Whether snapshots on the link to this shard have lists. */
-bool intake_lists(struct shard *s, member_t peer);
 
 #endif

@@ -33,7 +33,7 @@ void notices_report(struct hosted_partition *h, const struct mailbox_effect *e) 
         shard_event(
             h->shard, LOG_WARN, EVENT_ANNOTATIONS_DROPPED, h->name,
             "mailbox %s leaves out a consumer's annotations: the message, the partition or the memory has "
-            "no room for more, or an upgrade is not finished",
+            "no room for more",
             h->name);
         break;
     case NOTICE_SCHEDULED_LOST:

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/body.h"
-#include "base/level.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
 #include "journal/scrub.h"

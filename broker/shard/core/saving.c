@@ -198,7 +198,7 @@ void saving_apply(struct partition *p, const struct entry *e, usec_t now) {
         serve_loaded(p, e->index, now);
 }
 
-/* Appends nothing without saved entries: earlier releases can read such a checkpoint. */
+/* Appends nothing without saved entries, as in checkpoints from before saving existed. */
 uint64_t *saving_checkpoint(const struct saving *s, struct encoder *e, size_t *live_count) {
     *live_count = (size_t)(s->end - s->first);
     uint64_t *live = xmalloc((*live_count + 1) * sizeof *live);

@@ -3,7 +3,6 @@
  * Seals of controllers, and the replies. A leader with durability none may save its messages (saving.h)
  * before it promises.
  */
-#include "base/level.h"
 #include "mailbox/drops.h"
 #include "shard/core/core.h"
 

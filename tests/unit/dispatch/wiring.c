@@ -124,7 +124,7 @@ static void send_attach(struct consumer *c, unsigned partition) {
     const struct unacked *unacked = &c->parts[partition].unacked;
     struct frame f = frame_of(worker_of(c->key.id), partition);
     f.attach.role = (struct consumer_role){
-        .newcomer = c->newcomer, .automatic = c->automatic, .relays_health = true, .hung = c->hung};
+        .newcomer = c->newcomer, .automatic = c->automatic, .hung = c->hung};
     f.workload = favourites_report(&c->parts[partition], now());
     f.attach.total_credit = c->credit;
     f.attach.count = unacked->count;

@@ -2,10 +2,10 @@
 /* Batches of many partitions that end with the same bytes. */
 #include <criterion/criterion.h>
 
-#include "base/level.h"
 #include "base/shared.h"
 #include "journal/format.h"
 #include "journal/holes.h"
+#include "journal/internal.h"
 #include "journal/store.h"
 #include "rig.h"
 #include "tests/world/story.h"
@@ -105,25 +105,20 @@ STORY(a_tail_is_written_once_and_found_through_the_seal) {
     cr_assert_eq(journal_shared(r->journal), SHARED_BYTES);
 }
 
-STORY_IN(struct rig, r, rig_end, sharing, an_earlier_release_opens_the_journal_until_it_shares,
-         start(false)) {
+STORY_IN(struct rig, r, rig_end, sharing, a_journal_shares_only_once_it_is_allowed_to, start(false)) {
     fan_out(r, 1, COPIES);
-    expect_copies(r);
-    mailroom_level = LEVEL_TENANTS;
     rig_reopen(r);
     expect_copies(r);
+    cr_assert(!r->journal->writer.shares);
     cr_assert_eq(journal_shared(r->journal), 0);
     journal_allow_sharing(r->journal);
     fan_out(r, OTHER, OTHER);
     rig_sync(r);
-    rig_close(r);
-    cr_assert_eq(rig_open(r), ERR_VERSION);
-    mailroom_level = RELEASE_LEVEL;
-    cr_assert_eq(rig_open(r), ERR_OK); /* copies the records, and removes their segment */
-    rig_close(r);
-    mailroom_level = LEVEL_TENANTS;
-    cr_assert_eq(rig_open(r), ERR_VERSION);
-    mailroom_level = RELEASE_LEVEL;
+    for (int start = 0; start < 2; start++) { /* the first copies the records, and removes their segment */
+        rig_close(r);
+        cr_assert_eq(rig_open(r), ERR_OK);
+        cr_assert(r->journal->writer.shares);
+    }
 }
 
 STORY(a_tail_that_is_larger_than_a_segment_is_shared_too) {

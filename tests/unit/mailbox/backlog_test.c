@@ -8,7 +8,7 @@
 
 enum { BACKLOG = 3000, PIECE = 515, MERGED = 5 * PIECE };
 
-#define QUEUE(...) WORLD(.level = LEVEL_ORDER, .payload = 10, .settings = {__VA_ARGS__})
+#define QUEUE(...) WORLD(.level = RELEASE_LEVEL, .payload = 10, .settings = {__VA_ARGS__})
 
 static uint64_t merged(const struct world *w) {
     return w->follower->ledger.batches.merged.total;
@@ -93,13 +93,13 @@ STORY(backlog, a_short_queue_is_merged_only_in_a_shortage, QUEUE(0)) {
     cr_expect(eq(u64, merged(w), 1));
 }
 
-STORY(backlog, an_idle_queue_is_merged_when_the_upgrade_is_finished, WORLD(.level = LEVEL_RESTRAINT)) {
+STORY(backlog, an_idle_queue_of_an_old_level_is_merged,
+      WORLD(.level = RELEASE_LEVEL, .stored_level = STORED_REFUSALS, .pressure.memory_ample = true)) {
     publish_singly(w, BACKLOG);
+    cr_assert(zero(u64, merged(w)));
+    w->pressure.memory_ample = false;
+    world_upgrade(w);
     let_age(w);
-    cr_expect(zero(u64, merged(w)));
-    mailbox_use_level(w->leader, w->level = LEVEL_ORDER);
-    cr_expect(mailbox_dirty(w->leader));
-    world_turn(w);
     cr_expect(eq(u64, merged(w), 5));
 }
 

@@ -127,7 +127,7 @@ static struct twin open_twin(uint64_t seed, bool merges) {
     s.priorities = below(&t, 3) ? 0 : 4;
     s.limit_ready = below(&t, 2);
     t.sizes_differ = below(&t, 2);
-    t.w = WORLD(.level = LEVEL_ORDER, .settings = s, .pressure = {.memory_ample = !merges});
+    t.w = WORLD(.level = RELEASE_LEVEL, .settings = s, .pressure = {.memory_ample = !merges});
     t.w->leader->options.step = t.w->follower->options.step = STEP;
     return t;
 }

@@ -92,9 +92,9 @@ Test(mailbox, an_observer_is_called_before_an_entry_is_applied) {
         mailbox_lead(w->leader, 1, NULL, 0, 0, w->now, w->now, &w->fx);
         world_publish(w, 'p', 1, 0, 3);
         world_publish(w, 'p', 2, 1, 3);
-        cr_assert(eq(sz, seen.count, 2));
-        cr_expect(eq(u64, seen.indexes[1], none ? 0 : 2));
-        cr_expect(eq(u64, seen.next_offset[1], 3));
+        cr_assert(eq(sz, seen.count, 3), "the level, and two batches");
+        cr_expect(eq(u64, seen.indexes[2], none ? 0 : 3));
+        cr_expect(eq(u64, seen.next_offset[2], 3));
         world_close(w);
     }
 }

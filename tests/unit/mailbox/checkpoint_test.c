@@ -34,6 +34,7 @@ static struct world *filled(void) {
 }
 
 STORY(checkpoint, a_restored_mailbox_can_lead, filled()) {
+    world_lose_holders(w);
     struct encoder e = world_checkpoint(w->follower);
     struct mailbox *copy = make(&w->settings);
     struct decoder d = decoder_of(e.data, e.size);
@@ -41,6 +42,7 @@ STORY(checkpoint, a_restored_mailbox_can_lead, filled()) {
     encoder_free(&e);
     mailbox_free(w->follower);
     w->follower = copy;
+    mailbox_doubt_log(copy, true);
     world_fail_over(w, NULL, 0);
     world_clear_trace(w);
     world_attach(w, 'B', 100);
@@ -54,16 +56,33 @@ STORY(checkpoint, a_restored_mailbox_can_lead, filled()) {
     EXPECT(w, "receipt p/6 at 25 again\nrefused p/8 OUT_OF_ORDER last 6\n");
 }
 
+/* Applies the log as the first release wrote it: without LEVEL and HOLDER entries. */
+static struct mailbox *replay_at_first_level(const struct world *w) {
+    struct mailbox *m = make(&w->settings);
+    struct mailbox_effects fx = {0};
+    uint64_t index = 0;
+    for (size_t i = 0; i < w->committed; i++) {
+        struct entry e = w->log[i];
+        if (e.type == ENTRY_LEVEL || e.type == ENTRY_HOLDER)
+            continue;
+        e.index = ++index;
+        mailbox_apply(m, &e, w->now, &fx);
+    }
+    mailbox_effects_free(&fx);
+    return m;
+}
+
 STORY(checkpoint, version_1_can_be_restored, filled()) {
-    struct mailbox *old = make(&w->settings);
+    struct mailbox *old = make(&w->settings), *replayed = replay_at_first_level(w);
     struct decoder d = decoder_of(fixture_v1_mailbox, sizeof fixture_v1_mailbox);
     cr_assert(mailbox_restore(old, &d));
-    struct encoder same = world_checkpoint(w->follower), e = world_checkpoint(old);
+    struct encoder same = world_checkpoint(replayed), e = world_checkpoint(old);
     cr_assert(eq(sz, e.size, same.size));
     cr_assert(zero(int, memcmp(e.data, same.data, e.size)));
     encoder_free(&same);
     encoder_free(&e);
     mailbox_free(old);
+    mailbox_free(replayed);
 }
 
 /* ---- release levels ---- */
@@ -78,9 +97,9 @@ static uint32_t checkpoint_level(const struct mailbox *m) {
 
 STORY(checkpoint, a_checkpoint_names_the_release_level_once_all_nodes_have_it, WORLD()) {
     world_publish_next(w, 1);
-    cr_assert(eq(uint, checkpoint_level(w->leader), LEVEL_FIRST));
+    cr_assert(eq(uint, checkpoint_level(w->leader), LEVEL_OLDEST));
     size_t before = w->log_count;
-    mailbox_use_level(w->leader, LEVEL_PARTITIONS);
+    mailbox_use_level(w->leader, RELEASE_LEVEL);
     world_turn(w);
     cr_assert(eq(sz, w->log_count, before), "a partition that nobody uses writes nothing");
     world_publish_next(w, 1);
@@ -88,13 +107,40 @@ STORY(checkpoint, a_checkpoint_names_the_release_level_once_all_nodes_have_it, W
     cr_assert(eq(sz, w->log_count, before + 3));
     cr_assert(eq(int, w->log[before].type, ENTRY_LEVEL));
     cr_assert(eq(int, w->log[before + 1].type, ENTRY_BATCH));
-    cr_assert(eq(uint, checkpoint_level(w->leader), LEVEL_PARTITIONS));
-    cr_assert(eq(uint, checkpoint_level(w->follower), LEVEL_PARTITIONS));
+    cr_assert(eq(uint, checkpoint_level(w->leader), RELEASE_LEVEL));
+    cr_assert(eq(uint, checkpoint_level(w->follower), RELEASE_LEVEL));
     world_fail_over(w, NULL, 0);
-    mailbox_use_level(w->leader, LEVEL_PARTITIONS);
+    mailbox_use_level(w->leader, RELEASE_LEVEL);
     before = w->log_count;
     world_publish_next(w, 1);
     cr_assert(eq(sz, w->log_count, before + 1), "the next leader learns the level from the log");
+}
+
+static uint8_t checkpoint_version(const struct mailbox *m) {
+    struct encoder e = world_checkpoint(m);
+    uint8_t version = e.data[0];
+    encoder_free(&e);
+    return version;
+}
+
+/* The last release demands the version that fits the level, in a snapshot and after a rollback. */
+Test(checkpoint, an_idle_partition_keeps_its_old_format_until_its_first_entry) {
+    static const uint8_t versions[] = {[1] = 2, [2] = 2, 3, 4, 5, 6, 6, 7};
+    for (uint32_t level = LEVEL_FIRST; level < sizeof versions; level++) {
+        struct world *w = JOBS(.stored_level = level);
+        world_publish_next(w, 1);
+        mailbox_purge(w->leader, &w->fx); /* a new leader would return the message */
+        world_turn(w);
+        world_upgrade(w);
+        cr_assert(eq(u8, checkpoint_version(w->leader), versions[level]));
+        size_t before = w->log_count;
+        world_publish_next(w, 1);
+        cr_assert(eq(int, w->log[before].type, ENTRY_LEVEL));
+        cr_assert(eq(uint, checkpoint_level(w->follower), LEVEL_OLDEST));
+        cr_assert(eq(u8, checkpoint_version(w->follower), 8));
+        world_clear_trace(w);
+        world_close(w);
+    }
 }
 
 Test(checkpoint, data_of_a_newer_release_is_not_reported_as_damage) {
@@ -141,20 +187,17 @@ static void release_annotated(struct world *w, uint64_t offset) {
     world_turn(w);
 }
 
-Test(checkpoint, has_the_annotations_of_unsettled_messages_from_their_level_on) {
-    for (uint32_t level = LEVEL_SAFETY; level <= LEVEL_TENANTS; level++) {
-        struct world *w = world_leased(&(struct world){.level = level}, 3);
-        release_annotated(w, 1);
-        world_restart(w);
-        struct encoder before = world_checkpoint(w->leader);
-        cr_expect_eq(memmem(before.data, before.size, "x-a", 3) != NULL, level == LEVEL_TENANTS);
-        mailbox_purge(w->leader, &w->fx);
-        world_turn(w);
-        struct encoder after = world_checkpoint(w->leader);
-        cr_expect_null(memmem(after.data, after.size, "x-a", 3));
-        encoder_free(&before);
-        encoder_free(&after);
-        world_clear_trace(w);
-        world_close(w);
-    }
+STORY(checkpoint, has_the_annotations_of_unsettled_messages,
+      world_leased(&(struct world){.level = RELEASE_LEVEL}, 3)) {
+    release_annotated(w, 1);
+    world_restart(w);
+    struct encoder before = world_checkpoint(w->leader);
+    cr_expect_not_null(memmem(before.data, before.size, "x-a", 3));
+    mailbox_purge(w->leader, &w->fx);
+    world_turn(w);
+    struct encoder after = world_checkpoint(w->leader);
+    cr_expect_null(memmem(after.data, after.size, "x-a", 3));
+    encoder_free(&before);
+    encoder_free(&after);
+    world_clear_trace(w);
 }

@@ -6,7 +6,7 @@
 #include "mailbox/clock.h"
 #include "world.h"
 
-#define SAFE(...) WORLD(.level = LEVEL_SAFETY, __VA_ARGS__)
+#define SAFE(...) WORLD(.level = RELEASE_LEVEL, __VA_ARGS__)
 #define HOUR      (3600 * USEC_S)
 #define CLOCKS(...)                                                                                          \
     (struct replica_clocks) {                                                                                \

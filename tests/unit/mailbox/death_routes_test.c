@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "heads.h"
+#include "mailbox/dispatcher.h"
 #include "model/annotations.h"
 #include "model/dead_letter_key.h"
 #include "model/death_headers.h"
@@ -13,10 +14,9 @@
 
 static struct exchanges table; /* each test has a process of its own */
 
-#define DYING_AT(cluster_level, ...)                                                                         \
-    WORLD(.level = cluster_level, .exchanges = &table,                                                       \
+#define DYING(...)                                                                                           \
+    WORLD(.level = RELEASE_LEVEL, .exchanges = &table,                                                       \
           .settings = {.ttl = USEC_S, .dead_letter_on = DEAD_LETTER_ON_EXPIRED, __VA_ARGS__})
-#define DYING(...) DYING_AT(RELEASE_LEVEL, __VA_ARGS__)
 
 static void create(const char *name, enum exchange_type type, const char *alternate) {
     struct exchange_change c = {.action = EXCHANGE_CREATE, .type = type};
@@ -180,29 +180,38 @@ STORY(death_routes, a_missing_queue_is_awaited_only_until_another_has_the_letter
     cr_expect_eq(world_stats(w).dead, 1);
 }
 
-/* The letter waits for the full alternate. Then a binding on its history appears. */
-static void wait_then_bind(struct world *w) {
+/* The letter waits for the full alternate. */
+static void wait_for_alternate(struct world *w) {
     create("sorter", EXCHANGE_HEADERS, "rest");
     create("rest", EXCHANGE_FANOUT, "");
     bind_key("rest", "", "full");
     publish(w, NULL, 0, no_history);
     world_wait(w, USEC_S);
     EXPECT(w, LETTER("0", "full"));
+}
+
+static void bind_on_history(struct world *w) {
     bind_header("x-first-death-queue", "jobs", "sorted");
     table.version++;
-    mailbox_use_level(w->leader, RELEASE_LEVEL);
     answer(w, 0, ERR_FULL);
     world_wait(w, USEC_S);
 }
 
 STORY(death_routes, a_waiting_letter_follows_a_new_binding, DYING(.dead_letter_exchange = "sorter")) {
-    wait_then_bind(w);
+    wait_for_alternate(w);
+    bind_on_history(w);
     EXPECT(w, LETTER("0", "sorted"));
 }
 
 STORY(death_routes, a_letter_from_before_the_upgrade_keeps_its_target,
-      DYING_AT(LEVEL_RESILIENCE, .dead_letter_exchange = "sorter")) {
-    wait_then_bind(w);
+      DYING(.dead_letter_exchange = "sorter")) {
+    w->stored_level = STORED_BODY_SIZES;
+    wait_for_alternate(w);
+    w->follower->ledger.dead_letters->plan.flags &= ~INTENT_BY_HISTORY;
+    w->leader->ledger.dead_letters->plan.flags &= ~INTENT_BY_HISTORY;
+    world_upgrade(w);
+    EXPECT(w, LETTER("0", "full"));
+    bind_on_history(w);
     EXPECT(w, LETTER("0", "full"));
 }
 

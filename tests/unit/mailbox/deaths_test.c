@@ -126,12 +126,11 @@ STORY(deaths, targets_stay_as_routed_unless_they_are_deleted,
 }
 
 STORY(deaths, dying_messages_of_both_releases_follow_a_corrected_setting,
-      WORLD(.level = LEVEL_PARTITIONS, .settings = {.dead_letter = "dlq"})) {
+      WORLD(.level = RELEASE_LEVEL, .settings = {.dead_letter = "dlq"})) {
     PUBLISH(w, {0});
     world_old_reject(w, 0, 0);
     world_fail_over(w, NULL, 0);
     answer(w, 0, ERR_NOT_FOUND);
-    mailbox_use_level(w->leader, LEVEL_JOBS);
     PUBLISH(w, {0});
     reject(w, 1, 1);
     answer(w, 0, ERR_NOT_FOUND);

@@ -9,7 +9,7 @@
 #include "world.h"
 
 #define TIMEOUT           (30 * USEC_S)
-#define WITH(...)         WORLD(.level = LEVEL_RESILIENCE, .keys = true, .settings = {__VA_ARGS__})
+#define WITH(...)         WORLD(.level = RELEASE_LEVEL, .keys = true, .settings = {__VA_ARGS__})
 #define ATTACH(name, ...) world_attach_as(w, name, (struct consumer_role){__VA_ARGS__})
 #define HOLDS(name, n)    cr_assert(eq(u64, held_by(w, name), n), "%s", w->trace)
 #define SAW(text)         cr_assert(strstr(w->trace, text) != NULL, "%s", w->trace)
@@ -97,7 +97,7 @@ STORY(hung, only_the_program_ends_the_state, WITH(0)) {
     world_settle(w, 'A', SETTLE_EXTEND, 0, 1, 0);
     world_settle_with(
         w, 'A', (struct mailbox_settlement){.kind = SETTLE_RELEASE, .count = 1, .epoch = 1, .unseen = true});
-    ATTACH('A', 0);
+    ATTACH('A', .hung = true);
     HUNG(1);
     world_ack(w, 'A', 0, 1);
     HUNG(0);
@@ -202,7 +202,7 @@ STORY(hung, a_lost_consumer_is_healthy_until_its_grace_ends, WITH(0)) {
 }
 
 STORY(hung, a_settlement_in_another_partition_ends_the_state, WITH(.max_deliveries = 2)) {
-    hang_as(w, 3, (struct consumer_role){.relays_health = true});
+    hang(w, 3);
     SAW("A: hung\n");
     lend(w, 'A', 9);
     HOLDS('A', 1);

@@ -225,7 +225,7 @@ static void fill_and_restart(struct world *w) {
     w->payload = 10;
     for (int i = 0; i < 300; i++)
         PUBLISH(w, {0});
-    world_restart(w);
+    world_upgrade(w);
     world_wait(w, 2000000);
 }
 
@@ -241,7 +241,7 @@ static uint64_t dropped_under(struct world *w, uint64_t cap) {
 }
 
 STORY(ready, a_late_cap_counts_only_bodies,
-      WORLD(.level = LEVEL_TENANTS, .settings = {.limit_ready = true, .overflow = OVERFLOW_DROP_OLDEST})) {
+      WORLD(.level = RELEASE_LEVEL, .settings = {.limit_ready = true, .overflow = OVERFLOW_DROP_OLDEST})) {
     fill_and_restart(w);
     cr_expect(eq(u64, dropped_under(w, 3045), 0));
     cr_expect(eq(u64, dropped_under(w, 3017), 8));
@@ -250,6 +250,7 @@ STORY(ready, a_late_cap_counts_only_bodies,
 
 STORY(ready, a_late_cap_waits_for_sizes_that_the_checkpoint_lacks,
       JOBS(.settings = {.limit_ready = true, .overflow = OVERFLOW_DROP_OLDEST})) {
+    w->stored_level = STORED_JOBS;
     fill_and_restart(w);
     w->unreadable = true;
     cr_expect(eq(u64, dropped_under(w, 3017), 0));

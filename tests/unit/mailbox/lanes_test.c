@@ -10,7 +10,7 @@
 #include "model/exchanges.h"
 #include "world.h"
 
-#define SAFE(...) WORLD(.level = LEVEL_SAFETY, __VA_ARGS__)
+#define SAFE(...) WORLD(.level = RELEASE_LEVEL, __VA_ARGS__)
 
 enum { LIMIT = 4096, LARGE = 2 * LIMIT };
 

@@ -171,9 +171,9 @@ STORY(limits, settled_batches_are_retained_for_a_time_and_can_be_replayed,
     mailbox_unsubscribe(w->leader, "late", &w->fx);
     world_run(w);
     EXPECT(w, "B detached from 1: NOT_FOUND\n");
-    cr_expect(mailbox_batch_live(w->leader, 1));
+    cr_expect(mailbox_batch_live(w->leader, 3)); /* after LEVEL and HOLDER */
     world_wait(w, 6 * USEC_S);
-    cr_expect(not(mailbox_batch_live(w->leader, 1)));
+    cr_expect(not(mailbox_batch_live(w->leader, 3)));
     cr_expect(eq(u64, world_stats(w).ready, 3));
 }
 
@@ -198,8 +198,8 @@ STORY(limits, a_settled_batch_is_deleted_before_older_ones, WORLD()) {
     world_clear_trace(w);
     world_ack(w, 'A', 2, 2);
     EXPECT(w, "dead batch 2\nsettled done\n");
-    cr_expect(not(mailbox_batch_live(w->leader, 2)));
-    cr_expect(mailbox_batch_live(w->leader, 1));
+    cr_expect(not(mailbox_batch_live(w->leader, 4))); /* after LEVEL and HOLDER */
+    cr_expect(mailbox_batch_live(w->leader, 3));
 }
 
 STORY(limits, a_batch_is_live_until_every_subscription_has_settled_it, WORLD()) {
@@ -313,7 +313,7 @@ STORY(limits, a_batch_that_cannot_be_read_is_dropped, WORLD()) {
     world_publish(w, 'p', 2, 1, 4);
     world_attach(w, 'A', 5);
     world_clear_trace(w);
-    mailbox_lose(w->leader, 1, &w->fx);
+    mailbox_lose(w->leader, 2, &w->fx);
     world_run(w);
     EXPECT(w, "lost 0-2\ndead batch 1\n");
     cr_expect(eq(u64, world_stats(w).dropped, 3));

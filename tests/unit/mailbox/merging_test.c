@@ -12,7 +12,7 @@
 enum { HISTORY = 3000, STEP = 4 };
 
 #define DAY         (86400 * USEC_S)
-#define LATEST(...) WORLD(.level = LEVEL_TENANTS, .payload = 10, .settings = {__VA_ARGS__})
+#define LATEST(...) WORLD(.level = RELEASE_LEVEL, .payload = 10, .settings = {__VA_ARGS__})
 #define STREAM      LATEST(.stream = true, .no_default = true)
 
 static size_t batches(const struct world *w) {
@@ -87,11 +87,13 @@ STORY(merging, messages_keep_offsets_times_and_bytes, STREAM) {
     cr_expect(eq(u64, offset, HISTORY));
 }
 
-STORY(merging, a_history_is_merged_when_the_upgrade_is_finished,
-      WORLD(.level = LEVEL_SAFETY, .settings = {.no_default = true, .retain_time = DAY})) {
+STORY(merging, a_history_of_an_old_level_is_merged, LATEST(.no_default = true, .retain_time = DAY)) {
+    w->stored_level = STORED_CLOCKS;
+    w->pressure.held = true;
     publish_singly(w, HISTORY, 0);
-    cr_expect(eq(sz, batches(w), HISTORY));
-    mailbox_use_level(w->leader, w->level = LEVEL_TENANTS);
+    cr_assert(eq(sz, batches(w), HISTORY));
+    w->pressure.held = false;
+    world_upgrade(w);
     finish(w);
     cr_expect(lt(sz, batches(w), 5));
 }
@@ -215,13 +217,15 @@ STORY(merging, a_checkpoint_in_steps_has_the_batches_of_its_beginning,
 
 STORY(merging, a_read_for_a_byte_cap_may_end_after_the_merge,
       JOBS(.payload = 10, .settings = {.limit_ready = true, .no_default = true, .retain_time = DAY})) {
+    w->stored_level = STORED_JOBS;
+    w->pressure.held = true;
     publish_singly(w, HISTORY, 0);
-    world_restart(w); /* The checkpoint has no sizes. */
+    world_upgrade(w); /* The checkpoint has no sizes. */
     w->settings.max_bytes = 1 << 30;
     mailbox_settings(w->leader, &w->settings, &w->fx);
     world_run(w);
     w->manual_commit = true;
-    mailbox_use_level(w->leader, w->level = LEVEL_TENANTS);
+    w->pressure.held = false;
     world_turn(w); /* proposes the merges */
 
     struct mailbox_effects reads = {0};

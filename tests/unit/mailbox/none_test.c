@@ -185,7 +185,6 @@ static void run(uint64_t seed) {
     n->rng = (struct rng){seed};
     n->m = mailbox_new(&(struct mailbox_options){.id = 1, .settings = s});
     n->now = 1;
-    mailbox_use_level(n->m, LEVEL_JOBS);
     mailbox_lead(n->m, 5, NULL, 0, 1, n->now, n->now, &n->fx);
     mailbox_allow(n->m, USEC_NEVER, n->now, &n->fx);
     for (int i = 0; i < STEPS; i++)

@@ -18,7 +18,7 @@ STORY(once, a_retry_of_an_uncommitted_batch_waits_for_the_newest_one, WORLD(.man
     world_publish(w, 'p', 2, 1, 1);
     world_publish(w, 'p', 1, 0, 1);
     EXPECT(w, "");
-    world_commit(w, 1);
+    world_commit(w, 2); /* with the level */
     EXPECT(w, "receipt p/1 at 0\n");
     world_commit(w, 1);
     EXPECT(w, "receipt p/2 at 1\nreceipt p/1 again\n");

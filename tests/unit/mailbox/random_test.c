@@ -17,7 +17,6 @@
 #include <string.h>
 
 #include "base/body.h"
-#include "base/level.h"
 #include "base/rng.h"
 #include "base/xalloc.h"
 #include "model.h"
@@ -109,7 +108,8 @@ static int client_of(const struct consumer_id *id) {
 }
 
 static struct mailbox *make(const struct sim *s) {
-    return mailbox_new(&(struct mailbox_options){.id = 3, .settings = s->settings});
+    /* The model has no merged batches, and no backlog here reaches this step. */
+    return mailbox_new(&(struct mailbox_options){.id = 3, .settings = s->settings, .step = 1 << 20});
 }
 
 /* ---- effects ---- */
@@ -367,7 +367,6 @@ static void start_leading(struct sim *s) {
     choose_clock(s);
     model_new_leader(s->model);
     mailbox_lead(leader(s), s->epoch, gateways, GATEWAYS, 600000, s->now, stamp(s), &s->fx);
-    mailbox_use_level(leader(s), LEVEL_JOBS);
     mailbox_allow(leader(s), USEC_NEVER, s->now, &s->fx);
     handle_effects(s);
 }

@@ -10,7 +10,7 @@
 
 #include "world.h"
 
-#define STREAM WORLD(.level = LEVEL_TENANTS, .payload = 10, .settings = {.stream = true, .no_default = true})
+#define STREAM WORLD(.level = RELEASE_LEVEL, .payload = 10, .settings = {.stream = true, .no_default = true})
 
 static struct {
     bool cut_off;

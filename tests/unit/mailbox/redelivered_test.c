@@ -5,14 +5,14 @@
 static const struct consumer_role plain;
 
 /* Of three messages, A holds the first. */
-static struct world *one_held(uint32_t level, enum durability durability) {
-    struct world *w = WORLD(.level = level, .flags = true, .settings = {.durability = durability});
+static struct world *one_held(enum durability durability) {
+    struct world *w = WORLD(.level = RELEASE_LEVEL, .flags = true, .settings = {.durability = durability});
     PUBLISH(w, {0}, {0}, {0});
     world_attach(w, 'A', 1);
     world_clear_trace(w);
     return w;
 }
-#define ONE_HELD one_held(LEVEL_SAFETY, DURABILITY_SYNCED)
+#define ONE_HELD one_held(DURABILITY_SYNCED)
 
 static void expect_for_b(struct world *w, const char *deliveries) {
     world_attach(w, 'B', 0);
@@ -21,7 +21,7 @@ static void expect_for_b(struct world *w, const char *deliveries) {
     EXPECT(w, deliveries);
 }
 
-STORY(redelivered, a_backlog_without_consumers_stays_new, WORLD(.level = LEVEL_SAFETY, .flags = true)) {
+STORY(redelivered, a_backlog_without_consumers_stays_new, WORLD(.level = RELEASE_LEVEL, .flags = true)) {
     PUBLISH(w, {0}, {0}, {0});
     world_fail_over(w, NULL, 0);
     world_restart(w);
@@ -89,15 +89,10 @@ STORY(redelivered, a_holder_ends_after_its_messages_have_returned, ONE_HELD) {
     expect_for_b(w, "B gets 0 again\nB gets 1-2\n");
 }
 
-STORY(redelivered, a_log_that_may_lose_entries_proves_nothing, one_held(LEVEL_SAFETY, DURABILITY_WRITTEN)) {
+STORY(redelivered, a_log_that_may_lose_entries_proves_nothing, one_held(DURABILITY_WRITTEN)) {
     world_fail_over(w, NULL, 0);
     world_report(w, 'A', plain, (struct mailbox_hold){0, 1, 1, 0});
     expect_for_b(w, "B gets 1-2 again\n");
-}
-
-STORY(redelivered, during_an_upgrade_every_return_counts, one_held(LEVEL_JOBS, DURABILITY_SYNCED)) {
-    world_detach(w, 'A', DETACH_CLEAN | DETACH_UNSEEN);
-    expect_for_b(w, "B gets 0 again\nB gets 1-2\n");
 }
 
 STORY(redelivered, a_consumer_that_was_sent_away_uses_up_no_attempt, ONE_HELD) {

@@ -6,7 +6,7 @@
 #include "proto/batch_parts.h"
 #include "world.h"
 
-#define SAFE(...) WORLD(.level = LEVEL_SAFETY, __VA_ARGS__)
+#define SAFE(...) WORLD(.level = RELEASE_LEVEL, __VA_ARGS__)
 
 /* Messages after + 1 .. last, of which "default" has settled `count` from number `first` on. */
 static struct batch_builder restored(uint64_t after, uint64_t last, uint64_t first, uint64_t count,
@@ -92,11 +92,6 @@ STORY(restore, scheduled_messages_are_stored_once, SAFE()) {
     expect_counts(w, 3, 0);
 }
 
-STORY(restore, it_waits_for_the_upgrade, JOBS()) {
-    restore(w, restored(0, 2, 0, 0, NULL));
-    expect_counts(w, 0, 0);
-}
-
 Test(restore, a_list_must_name_messages_of_its_batch) {
     struct batch_builder wrong[] = {restored(2, 4, 2, 1, NULL), restored(2, 4, 4, 2, NULL),
                                     restored(2, 4, 3, UINT64_MAX, NULL),
@@ -109,7 +104,7 @@ Test(restore, a_list_must_name_messages_of_its_batch) {
 
 /* ---- streams ---- */
 
-#define STREAM WORLD(.level = LEVEL_TENANTS, .settings = {.stream = true, .no_default = true})
+#define STREAM WORLD(.level = RELEASE_LEVEL, .settings = {.stream = true, .no_default = true})
 
 /* The offsets [first, end), each a microsecond after the previous one. */
 static struct batch_builder placed(uint64_t after, uint64_t first, uint64_t end, int64_t time) {
@@ -167,7 +162,7 @@ STORY(restore, the_times_of_a_stream_never_fall, STREAM) {
     expect_next(w, 3);
 }
 
-STORY(restore, only_a_stream_takes_offsets, WORLD(.level = LEVEL_TENANTS)) {
+STORY(restore, only_a_stream_takes_offsets, WORLD(.level = RELEASE_LEVEL)) {
     restore(w, placed(0, 5, 6, 100));
     expect_next(w, 0);
 }

@@ -10,7 +10,7 @@
 
 #define ATTACH(name, ...) world_attach_as(w, name, (struct consumer_role){__VA_ARGS__})
 #define REPORT(name, ...) world_report(w, name, (struct consumer_role){__VA_ARGS__}, (struct mailbox_hold){0})
-#define SAFETY(...)       WORLD(.level = LEVEL_SAFETY, __VA_ARGS__)
+#define SAFETY(...)       WORLD(.level = RELEASE_LEVEL, __VA_ARGS__)
 
 static void lend(struct world *w, char name, uint32_t more, unsigned terms) {
     struct consumer_id id = world_consumer(name);
@@ -51,7 +51,7 @@ STORY(roles, the_standby_waits_for_a_consumer_that_has_cancelled,
     lend(w, 'B', 9, LEND_KEEP);
     EXPECT(w, "B is active\n");
     world_detach(w, 'A', DETACH_CLEAN);
-    EXPECT(w, "B gets 0-1 #1 attempt 1\n");
+    EXPECT(w, "B gets 0 #1 attempt 1\nB gets 1 #1 attempt 1\n");
 }
 
 STORY(roles, the_active_consumer_stays_active_through_a_failover,
@@ -76,16 +76,6 @@ STORY(roles, a_sole_consumer_keeps_its_place_through_a_failover, SAFETY()) {
     lend(w, 'A', 0, LEND_PASSIVE);
     world_restart(w);
     cr_expect(eq(int, ATTACH('B', .newcomer = true), ERR_OK));
-}
-
-STORY(roles, the_place_of_a_sole_consumer_is_recorded_after_an_upgrade, JOBS()) {
-    ATTACH('A', .sole = true);
-    mailbox_use_level(w->leader, w->level = LEVEL_SAFETY);
-    world_turn(w);
-    world_restart(w);
-    cr_expect(eq(int, ATTACH('B', 0), ERR_BUSY));
-    world_wait(w, MAILBOX_LOST_GRACE_US);
-    cr_expect(eq(int, ATTACH('B', 0), ERR_OK));
 }
 
 STORY(roles, a_failover_lets_no_sole_consumer_displace_others, JOBS()) {
@@ -180,7 +170,7 @@ STORY(roles, the_standby_replaces_a_hung_consumer_in_order,
     world_clear_trace(w);
     world_wait(w, 20 * USEC_S);
     lend(w, 'B', 9, LEND_KEEP);
-    EXPECT(w, "replaced\nB is active\n");
+    EXPECT(w, "A: hung\nreplaced\nB is active\n");
     world_wait(w, 10 * USEC_S);
     EXPECT(w, "B gets 0-1 #1 attempt 2\n");
 }

@@ -83,7 +83,7 @@ STORY(schedule, a_purge_includes_batches_in_flight_but_not_later_ones, JOBS(.man
     cr_expect(eq(u64, world_stats(w).published, 1));
 }
 
-STORY(schedule, a_time_follows_corrections_of_the_clock, WORLD(.level = LEVEL_SAFETY)) {
+STORY(schedule, a_time_follows_corrections_of_the_clock, WORLD(.level = RELEASE_LEVEL)) {
     PUBLISH(w, {.due = w->now + WORLD_STAMP + 600 * USEC_S});
     w->clock_step = 590 * USEC_S;
     world_wait(w, 10 * USEC_S);

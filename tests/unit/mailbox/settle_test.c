@@ -3,7 +3,6 @@
 #include <criterion/criterion.h>
 #include <criterion/new/assert.h>
 
-#include "base/level.h"
 #include "world.h"
 
 static const uint64_t gateways[] = {1, 2};
@@ -106,6 +105,7 @@ STORY(settle, a_new_leader_continues_a_delay, leased(1)) {
         w, 'A',
         (struct mailbox_settlement){.kind = SETTLE_NACK, .count = 1, .epoch = 1, .delay = 5 * USEC_S});
     world_wait(w, USEC_S);
+    world_lose_holders(w);
     world_fail_over(w, NULL, 0);
     world_attach(w, 'A', 0);
     world_clear_trace(w);
@@ -165,8 +165,8 @@ Test(settle, a_message_that_seems_delayed_can_be_settled_by_its_consumer) {
         EXPECT(w, "");
         world_commit(w, 9);
         bool again = kinds[i] == SETTLE_NACK || kinds[i] == SETTLE_RELEASE;
-        const char *got = kinds[i] == SETTLE_NACK ? "settled done\nB gets 0 #2 attempt 3\n"
-                          : again                 ? "settled done\nB gets 0 #2 attempt 2\n"
+        const char *got = kinds[i] == SETTLE_NACK ? "settled done\nready 1: 1\nB gets 0 #2 attempt 3\n"
+                          : again                 ? "settled done\nready 1: 1\nB gets 0 #2 attempt 2\n"
                                                   : "dead batch 1\nsettled done\n";
         EXPECT(w, got);
         world_close(w);
@@ -197,12 +197,12 @@ STORY(settle, a_lease_expires_unless_it_is_extended, leased(4)) {
     EXPECT(w, "settled done\n");
     world_credit(w, 'A', 9);
     world_wait(w, 10 * USEC_S);
-    EXPECT(w, "A returns 9\nready 1: 2\n");
+    EXPECT(w, "A returns 9\nA: hung\nready 1: 2\n");
     world_credit(w, 'A', 9);
     EXPECT(w, "A gets 0 #1 attempt 2\nA gets 3 #1 attempt 2\n");
     world_ack(w, 'A', 0, 1);
     world_ack(w, 'A', 1, 2);
-    EXPECT(w, "settled too-late\nsettled done\n");
+    EXPECT(w, "A: settled\nsettled too-late\nsettled done\n");
 }
 
 STORY(settle, a_clean_detach_releases_messages_at_once, leased(4)) {
@@ -338,6 +338,7 @@ STORY(settle, a_new_leader_waits_until_all_gateways_have_presented_their_deliver
 }
 
 STORY(settle, deliveries_that_no_gateway_presents_are_repeated, leased(3)) {
+    world_lose_holders(w);
     world_fail_over(w, gateways, 2);
     world_attach(w, 'B', 10);
     world_wait(w, 600000 - 6000);
@@ -368,6 +369,7 @@ STORY(settle, messages_published_in_the_new_epoch_are_delivered_at_once, leased(
 
 STORY(settle, an_exclusive_mailbox_keeps_the_order_across_a_leader_change,
       world_leased(&(struct world){.settings = {.dispatch = DISPATCH_EXCLUSIVE}}, 3)) {
+    world_lose_holders(w);
     world_fail_over(w, gateways, 1);
     world_attach(w, 'B', 10);
     world_publish(w, 'p', 2, 1, 2);
@@ -381,7 +383,6 @@ STORY(settle, an_exclusive_mailbox_keeps_the_order_across_a_leader_change,
 
 static struct world *with_holder(void) {
     struct world *w = WORLD();
-    mailbox_use_level(w->leader, LEVEL_PARTITIONS);
     world_publish_next(w, 3);
     world_attach(w, 'A', 3);
     world_turn(w);
@@ -440,7 +441,6 @@ STORY(settle, a_new_leader_refuses_the_previous_gateway_of_a_consumer, with_hold
 }
 
 STORY(settle, a_consumer_gets_messages_only_after_its_attach_is_committed, WORLD()) {
-    mailbox_use_level(w->leader, LEVEL_PARTITIONS);
     world_publish_next(w, 1);
     w->manual_commit = true;
     world_attach(w, 'A', 1);
@@ -451,6 +451,7 @@ STORY(settle, a_consumer_gets_messages_only_after_its_attach_is_committed, WORLD
 }
 
 STORY(settle, a_new_leader_does_not_wait_for_a_lost_gateway, leased(3)) {
+    world_lose_holders(w);
     world_fail_over(w, gateways, 2);
     world_attach(w, 'B', 10);
     mailbox_presented(w->leader, 1, w->now, &w->fx);

@@ -137,7 +137,6 @@ Test(steps, a_get_skips_what_a_lower_byte_cap_drops) {
     struct world *w =
         backlog((struct mailbox_settings){.overflow = OVERFLOW_DROP_OLDEST, .limit_ready = true});
     w->settings.max_bytes = BACKLOG * w->payload * 2;
-    mailbox_use_level(w->leader, w->level = LEVEL_TENANTS);
     mailbox_settings(w->leader, &w->settings, &w->fx);
     for (unsigned i = 0; i < BACKLOG; i++)
         world_wait(w, 1);
@@ -177,7 +176,6 @@ STORY(steps, a_byte_cap_holds_while_the_backlog_is_summed,
 
 STORY(steps, a_new_subscription_gets_the_backlog_by_priority,
       backlog((struct mailbox_settings){.priorities = 2})) {
-    mailbox_use_level(w->leader, w->level = LEVEL_SAFETY);
     mailbox_subscribe(w->leader, "audit", FROM_OFFSET, 0, 0, &w->fx);
     world_run(w);
     const struct queue *q = queue_find(w->leader->dispatcher, "audit");

@@ -9,7 +9,9 @@
 #include <string.h>
 
 #include "base/codec.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
+#include "mailbox/dispatcher.h"
 #include "mailbox/state_size.h"
 #include "tests/world/mailbox_contract.h"
 
@@ -84,6 +86,14 @@ static void trace_dead_letter(struct world *w, const struct mailbox_effect *e) {
     trace(w, "\n");
 }
 
+/* The entry's place in the log without LEVEL and HOLDER entries, which no story is about. */
+static unsigned long long story_index(const struct world *w, uint64_t index) {
+    unsigned long long count = 0;
+    for (size_t i = 0; i < MIN(index, w->log_count); i++)
+        count += w->log[i].type == ENTRY_LEVEL || w->log[i].type == ENTRY_HOLDER;
+    return index - count;
+}
+
 static void trace_other(struct world *w, const struct mailbox_effect *e) {
     static const char *const notices[NOTICE_TIMED_OUT + 1] = {[NOTICE_USED] = "used",
                                           [NOTICE_ENDED] = "ended",
@@ -95,7 +105,7 @@ static void trace_other(struct world *w, const struct mailbox_effect *e) {
     if (e->type == MAILBOX_NOTICE && notices[e->notice.kind])
         trace(w, "%s\n", notices[e->notice.kind]);
     for (size_t i = 0; e->type == MAILBOX_DEAD_BATCHES && !w->level && i < e->dead_batches.count; i++)
-        trace(w, "dead batch %llu\n", (unsigned long long)e->dead_batches.indexes[i]);
+        trace(w, "dead batch %llu\n", story_index(w, e->dead_batches.indexes[i]));
     if (e->type == MAILBOX_READ) {
         w->reads++;
         mailbox_read(w->leader, e->index, w->unreadable ? NULL : w->log[e->index - 1].body, w->now, &w->fx);
@@ -110,6 +120,8 @@ static void trace_effect(struct world *w, const struct mailbox_effect *e) {
                                               .epoch = w->epoch,
                                               .type = e->propose.type,
                                               .body = body_keep(e->propose.body)};
+        if (e->propose.type == ENTRY_LEVEL && w->stored_level)
+            e->propose.body->data[0] = (uint8_t)w->stored_level;
         w->log_count++;
         break;
     case MAILBOX_RECEIPT:
@@ -453,14 +465,35 @@ void world_old_reject(struct world *w, uint8_t offset, uint8_t target_partition)
     world_commit(w, 1);
 }
 
-void world_restart(struct world *w) {
-    struct encoder e = world_checkpoint(w->follower);
+static struct mailbox *reopen(const struct world *w, struct mailbox *old) {
+    struct encoder e = world_checkpoint(old);
     struct decoder d = decoder_of(e.data, e.size);
-    mailbox_free(w->follower);
-    w->follower = make(w);
-    cr_assert(mailbox_restore(w->follower, &d));
+    struct mailbox *m = make(w);
+    mailbox_free(old);
+    cr_assert(mailbox_restore(m, &d));
     encoder_free(&e);
+    return m;
+}
+
+void world_restart(struct world *w) {
+    w->follower = reopen(w, w->follower);
     world_fail_over(w, NULL, 0);
+}
+
+void world_upgrade(struct world *w) {
+    mailbox_unlead(w->leader, &w->fx);
+    handle_effects(w);
+    w->stored_level = 0;
+    w->leader = reopen(w, w->leader);
+    world_restart(w);
+}
+
+void world_lose_holders(struct world *w) {
+    struct mailbox *const replicas[] = {w->leader, w->follower};
+    for (size_t i = 0; i < 2; i++) {
+        holders_forget(ledger_subscription(&replicas[i]->ledger, "default"));
+        mailbox_doubt_log(replicas[i], true);
+    }
 }
 
 struct mailbox_stats world_totals(struct world *w) {

@@ -11,6 +11,7 @@
 #include "base/level.h"
 #include "credit.h"
 #include "mailbox/mailbox.h"
+#include "mailbox/past.h"
 #include "proto/attributes.h"
 #include "tests/world/story.h"
 
@@ -32,7 +33,8 @@ struct world {
     bool ack_may_wait;    /* of the last delivery */
     bool flags;           /* the trace shows the flag `redelivered` instead of the delivery number */
     bool disk_full;
-    uint32_t level; /* of the cluster. If it is set, the trace has no log indexes */
+    uint32_t level; /* of the cluster; 0: LEVEL_OLDEST. If it is set, the trace has no log indexes */
+    uint32_t stored_level; /* until world_upgrade, LEVEL entries name this old level (mailbox/past.h); 0: none */
     struct mailbox_pressure pressure;
     const struct exchanges *exchanges;
     usec_t clock_step; /* by which the wall clock was corrected */
@@ -57,7 +59,7 @@ struct mailbox_settings world_settings(void); /* defaults */
  * that are 0 get their defaults. */
 struct world *world_open(const struct world *initial);
 #define WORLD(...) world_open(&(struct world){__VA_ARGS__})
-#define JOBS(...)  WORLD(.level = LEVEL_JOBS, __VA_ARGS__)
+#define JOBS(...)  WORLD(.level = LEVEL_OLDEST, __VA_ARGS__)
 /* The same, and messages 0 .. count-1 are delivered to consumer A. */
 struct world *world_leased(const struct world *initial, unsigned count);
 #define STORY(suite, name, open) STORY_IN(struct world, w, world_close, suite, name, open)
@@ -98,6 +100,10 @@ void world_fail_over(struct world *w, const uint64_t *gateways, size_t count);
 /* Commits what release 0.1 wrote for a rejected message of "default". world_fail_over must follow. */
 void world_old_reject(struct world *w, uint8_t offset, uint8_t target_partition);
 void world_restart(struct world *w); /* the same, from the follower's checkpoint */
+/* The same after a full stop, from checkpoints of `stored_level`. The log rises with its next entry. */
+void world_upgrade(struct world *w);
+/* The log has lost its HOLDER entries, as durability written allows. */
+void world_lose_holders(struct world *w);
 struct mailbox_stats world_totals(struct world *w);
 struct encoder world_checkpoint(const struct mailbox *m); /* the caller frees it */
 struct subscription_stats world_stats(struct world *w);   /* of "default" */

@@ -35,7 +35,6 @@ static struct harness *after_missing(int entries) {
     first_epoch(h, SET(1, 2, 3));
     window_reset(&window);
     window.size_max = WINDOW_PIECE_BYTES;
-    window.level = LEVEL_RESILIENCE;
     replica_set_windows(node_of(h, 1)->r, window_to, NULL);
     replica_peer_down(node_of(h, 1)->r, 3, h->now, NULL);
     for (int i = 0; i < entries; i++)
@@ -89,11 +88,6 @@ Test(pace, an_entry_is_sent_again_if_any_part_is_lost) {
         catch_up(h, lost_round);
         harness_free(h);
     }
-}
-
-STORY(pace, an_earlier_release_gets_whole_entries_one_at_a_time, after_missing(3)) {
-    window.level = LEVEL_TENANTS;
-    cr_assert_eq(catch_up(h, -1) / LARGE_BYTES, 1);
 }
 
 STORY(pace, live_entries_ignore_a_closed_window, after_missing(1)) {

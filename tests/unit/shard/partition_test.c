@@ -414,6 +414,7 @@ STORY(partition, without_a_majority_nothing_is_delivered, open_world(3)) {
     expect(w, "");
     w->cut[1] = false;
     confirm(w, 1);
+    run_for(w, USEC_S); /* until its HOLDER entry is committed */
     expect(w, "1 deliver 0+1 attempt 1\n");
 }
 
@@ -604,20 +605,21 @@ STORY(partition, publishes_that_wait_for_a_majority_are_limited, open_world(3)) 
 }
 
 /* The replica must neither skip the entry nor report damage. */
-STORY(partition, an_earlier_release_stops_at_an_entry_that_it_cannot_read, open_world(3)) {
+STORY(partition, the_last_release_stops_at_an_entry_that_it_cannot_read, open_world(3)) {
     stop(at(w, 2));
-    at(w, 2)->level = LEVEL_REMOVAL;
+    at(w, 2)->level = LEVEL_OLDEST;
     start(at(w, 2));
     send_record(w);
     publish(w, 1, 1);
     run_for(w, USEC_S);
     expect(w, "1 receipt 1 at 0\n");
     uint64_t newest = last(at(w, 1));
-    mailbox_use_level(at(w, 1)->p->mailbox, LEVEL_PARTITIONS);
+    mailbox_use_level(at(w, 1)->p->mailbox, RELEASE_LEVEL);
     publish(w, 1, 2);
     run_for(w, USEC_S);
     char text[80];
-    snprintf(text, sizeof text, "1 receipt 2 at 1\n2 cannot read entry %lu of release level 3\n", newest + 1);
+    snprintf(text, sizeof text, "1 receipt 2 at 1\n2 cannot read entry %lu of release level %d\n", newest + 1,
+             RELEASE_LEVEL);
     expect(w, text);
 }
 
@@ -654,7 +656,6 @@ static uint64_t fill_state(struct world *w, uint64_t most) {
 /* The third replica is away. */
 static struct world *open_limited(uint64_t copy_bytes) {
     struct world *w = open_world(3);
-    mailbox_use_level(at(w, 1)->p->mailbox, LEVEL_RESTRAINT);
     at(w, 1)->p->state_limit.copy_bytes = copy_bytes;
     w->cut[3] = true;
     return w;
@@ -860,8 +861,8 @@ STORY(damage, the_first_entry_of_an_epoch_needs_no_other_copy, open_alone()) {
     cr_assert_eq(stats(w, 1).ready, 10);
 }
 
-static enum hole_asked ask_nobody(void *owner, member_t member, struct hole_name name) {
-    return HOLE_MEMBER_DOWN;
+static bool ask_nobody(void *owner, member_t member, struct hole_name name) {
+    return false;
 }
 
 STORY(damage, a_replica_that_waits_for_an_operator_finds_later_damage, open_world(3)) {
