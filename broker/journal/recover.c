@@ -359,15 +359,16 @@ static void count_torn(struct recover *r) {
 
 /* ---- all together ---- */
 
-/* The start counter, even if the newest header is unreadable: each start creates a segment, so the
- * counter is never higher than the newest segment's number. */
+/* The start counter rises by one, which shows the owner that no other start came between. It rises further
+ * only if the newest header is unreadable: each start creates a segment, so the counter is never higher than
+ * the newest segment's number. Older files without a header, such as reclaimed ones, hide no start. */
 static uint64_t next_start(const struct recover *r) {
     uint64_t start = 0;
     bool unread = false;
     for (size_t i = 0; i < r->count; i++) {
         const struct recover_file *f = r->files[i];
         bool ours = f->header_right && f->state != FILE_FOREIGN;
-        unread |= !ours;
+        unread = !ours;
         if (ours && f->header.start > start)
             start = f->header.start;
     }

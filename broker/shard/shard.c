@@ -341,13 +341,13 @@ struct shard_process *shard_process_open(struct child *child, int *exit_code) {
 }
 
 void shard_process_close(struct shard_process *p) {
-    reader_stop(p->reader);
     loop_watch_stop(p->loop, &p->child_watch);
     stop_timers(p);
     peer_links_close(p);
     links_close(p);
     loop_drain(p->loop, PROCESS_STOP_US); /* links refer to their peers until they are closed */
     peer_links_free(p);
+    reader_stop(p->reader); /* each turn until here may ask for a read */
     security_close(&p->security);
     disk_close(p);
     shard_free(&p->shard);

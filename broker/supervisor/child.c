@@ -175,7 +175,8 @@ static bool load_keys(struct child *c, int fd) {
 }
 
 struct child *child_open(const char *role, unsigned index) {
-    struct child *c = xcalloc(1, sizeof *c);
+    static struct child own; /* threads may use it until the process ends */
+    struct child *c = &own;
     char full[CHILD_NAME_BYTES], thread[16];
     struct rlimit descriptors;
     log_open("-", role, (struct log_settings){.level = LOG_INFO});
@@ -199,19 +200,6 @@ struct child *child_open(const char *role, unsigned index) {
     }
     c->config.descriptors_max = (uint64_t)sysconf(_SC_OPEN_MAX);
     return c;
-}
-
-/* Segment and board stay mapped, because counters and errors may be written until the end. */
-void child_close(struct child *child) {
-    log_tick(true);
-    log_keep_events(NULL, NULL);
-    for (unsigned i = 0; i < TREE_CHILDREN_MAX; i++)
-        if (child->peers[i].counters)
-            munmap(child->peers[i].counters, COUNTERS_SEGMENT_BYTES);
-    config_free(&child->config);
-    free(child->keys_memory);
-    free(child->postponed);
-    free(child);
 }
 
 /* ---- from the supervisor ---- */

@@ -118,9 +118,8 @@ struct child_event {
 };
 
 /* For main: connect to the supervisor through the inherited descriptors. Never returns NULL: without a
- * supervisor, the process exits with a message. */
+ * supervisor, the process exits with a message. The result lives as long as the process. */
 struct child *child_open(const char *role, unsigned index);
-void child_close(struct child *child);
 
 /* Readable while child_next has something. */
 int child_fd(const struct child *child);

@@ -40,6 +40,12 @@ class Machines(harness.Case):
         self.cluster.start()
         self.do(f'mailbox create q --durability written --partitions {PARTITIONS}', 'publish q one two')
 
+    def reclaim(self):
+        """Passes traffic, and waits until each node has removed a segment that its journal's head still lists."""
+        self.do('mailbox create traffic', 'bench both traffic --size 65536 --count 800')
+        harness.until(lambda: all(len(list(node.data.glob('shard-0/*.seg'))) == 1 for node in self.cluster.nodes),
+                      'the removal of the segments')
+
     def expect_messages(self, *more):
         wanted = ['one', 'two', *more]
         self.cluster.wait()
@@ -62,6 +68,23 @@ class Single(Machines):
             boot(node)
             node.cli('publish q', body)
             self.expect_no_alarm(node)
+        node.kill()
+        boot(node)
+        self.expect_suspect(node)
+        self.expect_messages('three', 'four')
+
+    def test_clean_reboot_and_move_after_reclaiming_and_then_a_power_cut(self):
+        node, = self.form(1)
+        self.fill()
+        self.reclaim()
+        node.stop()
+        boot(node)
+        node.cli('publish q three')
+        node.stop()
+        harness.run(['cp', '-a', node.data.rename(node.folder / 'original'), node.data])
+        node.start()
+        node.cli('publish q four')
+        self.expect_no_alarm(node)
         node.kill()
         boot(node)
         self.expect_suspect(node)
@@ -200,6 +223,16 @@ class Three(Machines):
         self.expect_messages()
         self.expect_no_alarm(n2)
 
+    def test_majority_serves_after_reclaiming_and_a_clean_reboot(self):
+        n1, n2, _ = self.cluster.nodes
+        self.reclaim()
+        for node in self.cluster.nodes:
+            node.stop()
+        n2.start()
+        boot(n1)
+        self.expect_messages()
+        self.expect_no_alarm(n1)
+
     def test_majority_serves_after_all_were_killed(self):
         n1, n2, _ = self.cluster.nodes
         self.cluster.kill()
@@ -273,6 +306,7 @@ class Three(Machines):
     def test_copy_from_a_clean_stop_is_still_found_to_be_set_back(self):
         _, n2, n3 = self.cluster.nodes
         copy = n2.folder / 'copy'
+        self.reclaim()
         n2.stop()
         harness.run(['cp', '-a', n2.data, copy])
         self.cluster.start()

@@ -51,6 +51,18 @@ STORY(reclaim, dead_segments_are_deleted, rig_start()) {
     cr_assert(journal_get(r->journal, 1, &p) && p.base_index == 40 && p.last_index == 40 && !p.damaged);
 }
 
+/* A clean stop, a trial and the scrub's stamp count only for the start with the next number. */
+STORY(reclaim, deleted_segments_do_not_make_the_number_of_starts_jump, rig_start()) {
+    for (uint64_t start = 1; start <= 3; start++) {
+        fill(r, 1, 40 * start - 39, 40 * start);
+        checkpoint(r, 1, 40 * start, NULL, 0);
+        rig_sync(r);
+        rig_reclaim(r, NULL, NULL);
+        rig_reopen(r);
+        cr_assert_eq(r->recovered.start, start + 1);
+    }
+}
+
 STORY(reclaim, nothing_is_deleted_before_the_checkpoint_is_synced, rig_start()) {
     fill(r, 1, 1, 12);
     checkpoint(r, 1, 12, NULL, 0);

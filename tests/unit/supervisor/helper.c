@@ -167,7 +167,7 @@ static int run_role(const char *name, unsigned index) {
         r++;
     self = child_open(name, index);
     int code = r->name ? r->main() : 5;
-    child_close(self);
+    log_tick(true);
     return code;
 }
 
