@@ -223,9 +223,11 @@ static enum err read_version(struct reader *r, const yaml_node_t *value, void *f
 yaml_node_pair_t *config_pair(struct reader *r, const yaml_node_t *mapping, const char *name) {
     if (!mapping || mapping->type != YAML_MAPPING_NODE)
         return NULL;
+    size_t length = strlen(name);
     for (yaml_node_pair_t *p = mapping->data.mapping.pairs.start; p < mapping->data.mapping.pairs.top; p++) {
-        const char *text = config_scalar(node_at(r, p->key));
-        if (text && strcmp(text, name) == 0)
+        const yaml_node_t *key = node_at(r, p->key);
+        if (key->type == YAML_SCALAR_NODE && key->data.scalar.length == length &&
+            memcmp(key->data.scalar.value, name, length) == 0)
             return p;
     }
     return NULL;
@@ -243,13 +245,10 @@ static enum err read_key(struct reader *r, const yaml_node_t *mapping, const yam
     *text = config_scalar(key);
     if (!*text)
         return REFUSE(r, key, "%s is not valid here, expected a key", value_text(r, key));
-    const yaml_node_pair_t *first = mapping->data.mapping.pairs.start;
-    for (; first < pair; first++) {
-        const char *other = config_scalar(node_at(r, first->key));
-        if (other && strcmp(other, *text) == 0)
-            return REFUSE(r, key, "duplicate key '%.80s', already defined in line %zu", *text,
-                          line_of(node_at(r, first->key)));
-    }
+    const yaml_node_pair_t *first = config_pair(r, mapping, *text);
+    if (first != pair)
+        return REFUSE(r, key, "duplicate key '%.80s', already defined in line %zu", *text,
+                      line_of(node_at(r, first->key)));
     return ERR_OK;
 }
 
@@ -510,6 +509,34 @@ static enum err yaml_error(struct reader *r, const yaml_parser_t *parser) {
                          parser->problem ? parser->problem : "unreadable", hint);
 }
 
+/* libyaml needs quadratic time for nesting, anchors and %TAG lines. Loading reports the errors of syntax. */
+static enum err check_shape(struct reader *r, const void *text, size_t size) {
+    yaml_parser_t parser;
+    yaml_token_t token;
+    enum err e = ERR_OK;
+    int depth = 0, keys = 0, items = 0;
+    if (!yaml_parser_initialize(&parser))
+        return ERR_OK;
+    yaml_parser_set_input_string(&parser, text, size);
+    for (bool more = true; more && yaml_parser_scan(&parser, &token); yaml_token_delete(&token)) {
+        yaml_token_type_t t = token.type;
+        size_t line = token.start_mark.line + 1;
+        depth += t == YAML_BLOCK_MAPPING_START_TOKEN || t == YAML_BLOCK_SEQUENCE_START_TOKEN ||
+                 t == YAML_FLOW_MAPPING_START_TOKEN || t == YAML_FLOW_SEQUENCE_START_TOKEN;
+        depth -= t == YAML_BLOCK_END_TOKEN || t == YAML_FLOW_MAPPING_END_TOKEN || t == YAML_FLOW_SEQUENCE_END_TOKEN;
+        keys += t == YAML_KEY_TOKEN;
+        items += t == YAML_BLOCK_ENTRY_TOKEN || t == YAML_FLOW_ENTRY_TOKEN || t == YAML_TAG_DIRECTIVE_TOKEN;
+        if (depth > CONFIG_DEPTH_MAX)
+            e = config_refuse(r, line, "nested too deeply, expected at most %d levels", CONFIG_DEPTH_MAX);
+        else if (keys > CONFIG_ENTRIES_MAX || items > CONFIG_ENTRIES_MAX)
+            e = config_refuse(r, line, "too many %s, expected at most %d in the file",
+                              keys > items ? "keys" : "list items", CONFIG_ENTRIES_MAX);
+        more = !e && depth >= 0 && t != YAML_STREAM_END_TOKEN;
+    }
+    yaml_parser_delete(&parser);
+    return e;
+}
+
 /* By events, because a loaded document has lost the tag "!". Loading reports the errors of syntax. */
 static enum err check_tags(struct reader *r, const void *text, size_t size) {
     yaml_parser_t parser;
@@ -559,9 +586,8 @@ enum err config_parse(const char *file_name, const void *text, size_t size, stru
     if (size > CONFIG_FILE_BYTES_MAX)
         return config_refuse(&r, 1, "the file has %zu bytes, expected at most %d", size,
                              CONFIG_FILE_BYTES_MAX);
-    enum err wrong_tag = check_tags(&r, text, size);
-    if (wrong_tag)
-        return wrong_tag;
+    if (check_shape(&r, text, size) != ERR_OK || check_tags(&r, text, size) != ERR_OK)
+        return ERR_INVALID;
     yaml_parser_t parser;
     if (!yaml_parser_initialize(&parser))
         return config_refuse(&r, 1, "out of memory in the YAML parser");

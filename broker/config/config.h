@@ -86,6 +86,8 @@ enum {
     CONFIG_ADMIN_NAMES_MAX = 8,
     CONFIG_WARNINGS_BYTES_MAX = 2048,
     CONFIG_FILE_BYTES_MAX = 1 << 20,
+    CONFIG_ENTRIES_MAX = 2000, /* keys and items of lists; a file with all settings has less than half */
+    CONFIG_DEPTH_MAX = 16,
     CONFIG_ERRORS_BYTES_MAX = 8192,  /* longer text is cut */
     CONFIG_IPC_PATH_BYTES_MAX = 107, /* sun_path is 108 bytes with its NUL */
     /* "/controller-0.4294967295.sock" */

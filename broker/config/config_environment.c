@@ -77,8 +77,20 @@ static bool expand_one(struct reader *r, size_t line, const char **text, FILE *o
     return false;
 }
 
+/* Aliases and variables can repeat a long text many times. False: the values are too long together. */
+static bool count_bytes(struct reader *r, const yaml_node_t *node) {
+    if (r->value_bytes > CONFIG_FILE_BYTES_MAX)
+        return false;
+    r->value_bytes += node->type == YAML_SCALAR_NODE ? node->data.scalar.length : 0;
+    if (r->value_bytes > CONFIG_FILE_BYTES_MAX)
+        REFUSE(r, node, "with aliases and variables, the values have more than %d bytes", CONFIG_FILE_BYTES_MAX);
+    return r->value_bytes <= CONFIG_FILE_BYTES_MAX;
+}
+
 /* Returns the node with the expanded text. */
 static int expand(struct reader *r, int node, bool path) {
+    if (!count_bytes(r, node_at(r, node)))
+        return node;
     const char *text = config_scalar(node_at(r, node)), *home = "HOME";
     size_t line = line_of(node_at(r, node)), size = 0;
     bool tilde = text && path && text[0] == '~', null = text && path && config_is_null(node_at(r, node));
@@ -107,6 +119,7 @@ static int expand(struct reader *r, int node, bool path) {
     if (fine && *text)
         config_refuse(r, line, "the value is longer than %d bytes", EXPANDED_BYTES_MAX);
     node = fine ? add_text(r, result, line) : node;
+    count_bytes(r, node_at(r, node));
     free(result);
     return node;
 }

@@ -38,6 +38,7 @@ struct reader {
     unsigned wrong;  /* sections with an error; rules for them are not checked */
     char variables[CONFIG_VARIABLES_MAX][CONFIG_VARIABLE_BYTES];
     size_t variables_count;
+    size_t value_bytes; /* of the values so far, with aliases and variables replaced */
 };
 
 enum shape {

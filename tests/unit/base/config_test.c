@@ -57,6 +57,51 @@ Test(config, every_key_is_read) {
 
 #define LEAST "node: n1\ndata: /d\ncluster: {name: c, initial: {n1: 127.0.0.1:7410}}\n"
 
+/* The text of the error; "": the file is valid. `repeated` may print the number of its repetition. */
+static const char *verdict(const char *head, const char *repeated, int count, const char *tail) {
+    static struct config_errors d;
+    struct config c;
+    char *text;
+    size_t size;
+    FILE *f = open_memstream(&text, &size);
+    fputs(head, f);
+    for (int i = 0; i < count; i++)
+        fprintf(f, repeated, i);
+    fputs(tail, f);
+    fclose(f);
+    config_parse("m.yaml", text, size, &c, &d);
+    config_free(&c);
+    free(text);
+    return d.text;
+}
+
+Test(config, shapes_that_take_quadratic_time_are_refused_at_once) {
+    static const char *const shapes[][4] = {
+        {"node: ", "[", "", "m.yaml:1: nested too deeply, expected at most 16 levels"},
+        {"node: ", "{a: ", "", "nested too deeply"},
+        {"", "- ", "a", "nested too deeply"},
+        {"", "k%d: 1\n", "", "m.yaml:2001: too many keys, expected at most 2000 in the file"},
+        {"{", "k%d, ", "}", "too many list items"},
+        {"node: [", "&a%d x, ", "]", "too many list items"},
+        {"node:\n", "- &a%d x\n", "", "too many list items"},
+        {"", "%%TAG !%d! x\n", "---\nnode: a", "too many list items"}};
+    for (size_t i = 0; i < sizeof shapes / sizeof *shapes; i++) {
+        const char *text = verdict(shapes[i][0], shapes[i][1], 60000, shapes[i][2]);
+        cr_assert(strstr(text, shapes[i][3]), "%s: %.200s", shapes[i][1], text);
+    }
+}
+
+Test(config, aliases_cannot_multiply_a_long_value) {
+    const char *text = verdict("zone: &a ", "${UNSET:-}", 50000, "\ncluster: {join: [*a, *a, *a]}\n");
+    cr_assert(strstr(text, "with aliases and variables, the values have more than 1048576 bytes"), "%s", text);
+}
+
+Test(config, the_largest_cluster_aliases_and_long_comments_are_read) {
+    cr_assert_str_empty(verdict("insecure: true\ncluster: {name: &n n0, initial: {", "n%1$d: '10.0.0.%1$d:7410', ",
+                                CONFIG_NODES_MAX, "}}\nnode: *n\nlisten: {cluster: '10.0.0.0:7410'}\n"));
+    cr_assert_str_empty(verdict(LEAST, "# - key%d: [[{,\n", 40000, ""));
+}
+
 Test(config, default_values) {
     struct config c;
     struct config_errors d;
