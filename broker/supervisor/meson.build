@@ -14,6 +14,7 @@ supervisor = declare_dependency(
     'keys.c',
     'libraries.c',
     'local.c',
+    'log_writer.c',
     'node.c', 'trial_file.c',
     'notify.c',
     'old.c',

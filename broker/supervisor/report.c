@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "supervisor/log_writer.h"
 #include "supervisor/supervisor_private.h"
 
 /* ---- the board ---- */
@@ -85,6 +86,7 @@ void report_turn(struct supervisor *s) {
     for (unsigned i = 0; i < s->o->children_count; i++)
         if (s->processes[i].unresponsive != is_blocked(s, &s->tree.children[i]))
             report_processes(s);
+    log_writer_turn();
     log_tick(false);
     if (s->events_error)
         log_warn("%s/events: %s; events are only in the log", s->o->config->data, strerror(s->events_error));

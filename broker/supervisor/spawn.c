@@ -37,6 +37,13 @@ int spawn_read_only(int memory) {
     return open(path, O_RDONLY | O_CLOEXEC);
 }
 
+/* Not fexecve, which Linux refuses for a close-on-exec descriptor if an emulator runs the program. */
+void spawn_exec(int binary, char *const *arguments) {
+    char path[32];
+    snprintf(path, sizeof path, "/proc/self/fd/%d", binary);
+    execv(path, arguments);
+}
+
 /* Two steps, because a source descriptor may have the number of another one's target. */
 static bool place_descriptors(const struct spawn *s) {
     int board = spawn_read_only(s->board);
@@ -86,7 +93,7 @@ static _Noreturn void exec_role(const struct spawn *s, pid_t supervisor) {
         sigemptyset(&none);
         sigprocmask(SIG_SETMASK, &none, NULL);
         clean_environment();
-        fexecve(binary, arguments, environ);
+        spawn_exec(binary, arguments);
     }
     dprintf(STDERR_FILENO, "mailroomd: cannot start %s: %s\n", s->role, strerror(errno));
     _exit(SPAWN_EXIT_EXEC);

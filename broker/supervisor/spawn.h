@@ -27,6 +27,9 @@ pid_t spawn_child(const struct spawn *s);
 /* A descriptor of the running binary, which stays the same if the file is replaced. */
 int spawn_open_binary(void);
 
+/* Replaces this process with the program of that descriptor. Returns only after an error: see errno. */
+void spawn_exec(int binary, char *const *arguments);
+
 /* Sealed (fixed-size) shared memory of zeros; -1: see errno. */
 int spawn_memory(const char *name, size_t size);
 

@@ -33,6 +33,7 @@
 #include "base/log.h"
 #include "model/status/states.h"
 #include "supervisor/libraries.h"
+#include "supervisor/log_writer.h"
 #include "supervisor/node.h"
 #include "supervisor/spawn.h"
 #include "supervisor/supervisor_private.h"
@@ -179,8 +180,10 @@ static void take_over(struct handover *h, int binary, char *const *arguments) {
     snprintf(number, sizeof number, "%d", state);
     next_arguments(arguments, "--handover", number, next);
     inherit(h, state, true);
-    fexecve(binary, next, environ);
+    log_writer_pass_on();
+    spawn_exec(binary, next);
     int why = errno;
+    log_writer_open(true);
     inherit(h, state, false);
     close(state);
     errno = why;
@@ -283,7 +286,7 @@ static _Noreturn void become_checker(struct supervisor *s, pid_t parent) {
     fcntl(s->config_fd, F_SETFD, 0);
     sigprocmask(SIG_SETMASK, &none, NULL);
     if (getppid() == parent)
-        fexecve(u->binary, arguments, environ);
+        spawn_exec(u->binary, arguments);
     char why[HANDOVER_TEXT_BYTES];
     snprintf(why, sizeof why, "cannot run it: %s", strerror(errno));
     handover_refuse(u->state, why);

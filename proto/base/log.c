@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "base/log.h"
 
-#include <poll.h>
 #include <pthread.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -14,7 +13,6 @@
 #include "base/counters.h"
 
 #include "base/now.h"
-#include "base/storage_wait.h"
 #include "base/units.h"
 #include "base/utf8.h"
 
@@ -38,7 +36,7 @@ static size_t last_words_size;
 static log_keeper keeper;
 static void *keeper_ctx;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* everything below, and the order of lines */
-static unsigned dropped;                                 /* lines since the last one that was written */
+static unsigned dropped;                                 /* atomic: lines since the last written one */
 
 static const char *const level_names[] = {"debug", "info", "warn", "error", NULL};
 static const char *const level_priorities[] = {"<7>", "<6>", "<4>", "<3>"}; /* sd-daemon(3) */
@@ -64,15 +62,26 @@ static int index_of(const char *word, size_t size, const char *const *names, int
     return i < count ? i : -1;
 }
 
+static const char *name_of_stderr(char name[LOG_NAME_BYTES_MAX]) {
+    struct stat st = {0};
+    fstat(STDERR_FILENO, &st);
+    snprintf(name, LOG_NAME_BYTES_MAX, "%llu:%llu", (unsigned long long)st.st_dev, (unsigned long long)st.st_ino);
+    return name;
+}
+
 /* The variable may be inherited from a service whose standard error was another one (systemd.exec(5)). */
 static bool stderr_is_journal(void) {
+    char name[LOG_NAME_BYTES_MAX];
     const char *stream = getenv("JOURNAL_STREAM");
-    struct stat st;
-    char own[48];
-    if (!stream || fstat(STDERR_FILENO, &st) != 0)
-        return false;
-    snprintf(own, sizeof own, "%llu:%llu", (unsigned long long)st.st_dev, (unsigned long long)st.st_ino);
-    return strcmp(stream, own) == 0;
+    return stream && strcmp(stream, name_of_stderr(name)) == 0;
+}
+
+void log_redirect(int fd) {
+    char name[LOG_NAME_BYTES_MAX];
+    to_journal = stderr_is_journal();
+    dup2(fd, STDERR_FILENO);
+    if (to_journal)
+        setenv("JOURNAL_STREAM", name_of_stderr(name), 1);
 }
 
 void log_open(const char *node, const char *role, struct log_settings settings) {
@@ -183,7 +192,7 @@ static void put_member(struct line *l, const char *name, const char *value) {
     }
 }
 
-static void write_line(int64_t at, const struct log_entry *e, enum log_format format) {
+static bool write_line(int64_t at, const struct log_entry *e, enum log_format format) {
     struct line l = {0};
     if (to_journal)
         put_word(&l, level_priorities[e->level]);
@@ -214,25 +223,23 @@ static void write_line(int64_t at, const struct log_entry *e, enum log_format fo
         }
         l.bytes[l.size++] = '\n';
     }
-    WAITS_FOR_STORAGE;
-    if (write(STDERR_FILENO, l.bytes, l.size) < 0)
-        return; /* there is nowhere to report this */
+    return write(STDERR_FILENO, l.bytes, l.size) >= 0;
+}
+
+/* False: there is still no room. */
+static bool report_dropped(int64_t at, enum log_format format) {
+    char text[96];
+    if (!dropped)
+        return true;
+    snprintf(text, sizeof text, "%u log lines dropped: standard error was not read in time", dropped);
+    if (write_line(at, &(struct log_entry){.level = LOG_WARN, .text = text}, format))
+        __atomic_store_n(&dropped, 0, __ATOMIC_RELAXED);
+    return !dropped;
 }
 
 static void print(int64_t at, const struct log_entry *e, enum log_format format) {
-    /* a pipe that is ready for writing accepts a line of this size at once */
-    struct pollfd p = {.fd = STDERR_FILENO, .events = POLLOUT};
-    if (poll(&p, 1, 0) != 1 || !(p.revents & POLLOUT)) {
-        dropped++;
-        return;
-    }
-    if (dropped) {
-        char text[96];
-        snprintf(text, sizeof text, "%u log lines dropped: standard error was not read in time", dropped);
-        dropped = 0;
-        write_line(at, &(struct log_entry){.level = LOG_WARN, .text = text}, format);
-    }
-    write_line(at, e, format);
+    if (!report_dropped(at, format) || !write_line(at, e, format))
+        __atomic_add_fetch(&dropped, 1, __ATOMIC_RELAXED);
 }
 
 /* Write it to the log, the events, or both. */
@@ -311,9 +318,10 @@ static struct cause *cause_of(const struct log_entry *e, int64_t now) {
 }
 
 void log_tick(bool all) {
-    if (!__atomic_load_n(&held_causes, __ATOMIC_RELAXED))
+    if (!__atomic_load_n(&held_causes, __ATOMIC_RELAXED) && !__atomic_load_n(&dropped, __ATOMIC_RELAXED))
         return;
     pthread_mutex_lock(&lock);
+    report_dropped(clock_usec(CLOCK_REALTIME), settings_now().format);
     summarise_due(clock_usec(CLOCK_MONOTONIC), all);
     pthread_mutex_unlock(&lock);
 }

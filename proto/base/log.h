@@ -16,9 +16,9 @@
  *
  * Pure folders do not log. They return a struct log_entry (events.h), and their host writes it.
  *
- * Logging never blocks: if standard error does not accept a line at once, the line is dropped, and the
- * next one reports how many were. Any thread may log. Call log_open, log_last_words and
- * log_keep_events before starting other threads.
+ * In a node, logging never blocks (supervisor/log_writer.h). A line that standard error refuses is dropped,
+ * and a later line reports how many were. Any thread may log. Call log_open, log_redirect, log_last_words
+ * and log_keep_events before starting other threads.
  */
 #ifndef MAILROOM_BASE_LOG_H
 #define MAILROOM_BASE_LOG_H
@@ -48,6 +48,9 @@ struct log_settings {
 
 /* Node and process in each line, such as "n1" and "shard/0". Copied. */
 void log_open(const char *node, const char *role, struct log_settings settings);
+/* Makes fd the standard error of this process and its later children. Lines for systemd's journal keep their
+ * priorities. */
+void log_redirect(int fd);
 /* From now on, use the settings in `shared` (see log_shared), which another process may change. */
 void log_follow(const uint32_t *shared);
 uint32_t log_shared(struct log_settings settings);
@@ -67,8 +70,8 @@ const char *event_name(enum event_kind kind);
 void log_put(const struct log_entry *e);
 void log_event(enum log_level level, enum event_kind event, const char *subject, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-/* Call this often: it writes the last of the repeated lines when their period is over. all: at the end
- * of a process, write all of them. */
+/* Call this often: it writes the last of the repeated lines when their period is over, and the number
+ * of dropped lines. all: at the end of a process, write all of them. */
 void log_tick(bool all);
 
 #define log_write(level, ...) log_event((level), EVENT_NONE, "", __VA_ARGS__)

@@ -274,14 +274,18 @@ class Node(Client):
         return self.process is not None and self.process.poll() is None
 
     def pids(self, role=None):
-        """Of the processes with a role (supervisor, controller, gateway, shard, admin, amqp), or of all."""
+        """Of the processes with a role (supervisor, controller, gateway, shard, admin, amqp), or of all these.
+
+        The role log is the writer of the log."""
         if not self.running():
             return []
         own = self.process.pid
         found = [own] if role in (None, 'supervisor') else []
         for child in Path(f'/proc/{own}/task/{own}/children').read_text().split():
             with contextlib.suppress(OSError):
-                if role is None or f'--role\0{role}\0' in Path(f'/proc/{child}/cmdline').read_text():
+                if Path(f'/proc/{child}/comm').read_text() == 'mr-log\n':
+                    found += [int(child)] if role == 'log' else []
+                elif role is None or f'--role\0{role}\0' in Path(f'/proc/{child}/cmdline').read_text():
                     found.append(int(child))
         return found
 
@@ -324,7 +328,7 @@ class Node(Client):
             if not self.running() or _state(self.process.pid) == 'T':
                 return True
             none_dying = all(Path(f'/proc/{pid}/cmdline').read_bytes() for pid in self.pids())
-            return none_dying and _state(self.process.pid) == 'S'
+            return none_dying and all(_state(pid) == 'S' for pid in (self.process.pid, *self.pids('log')))
         with contextlib.suppress(Failed):  # a test may have frozen the node or its disk
             until(logged, timeout=2)
 
