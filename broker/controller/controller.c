@@ -11,7 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -69,23 +68,6 @@ static void superseded(void *host, const char *peer) {
         log_error("%s", detail.text); /* the next process learns it again from the first cluster */
 }
 
-/* The folder of another process cannot be listed. Before Linux 6.2 it has no size either, and the size of the
- * process's table is an upper bound. */
-static uint64_t descriptors_of(int pid) {
-    char text[256];
-    struct stat folder;
-    snprintf(text, sizeof text, "/proc/%d/fd", pid);
-    uint64_t count = stat(text, &folder) == 0 ? (uint64_t)folder.st_size : 0;
-    snprintf(text, sizeof text, "/proc/%d/status", pid);
-    FILE *f = count ? NULL : fopen(text, "re");
-    while (f && !count && fgets(text, sizeof text, f))
-        if (strncmp(text, "FDSize:", 7) == 0)
-            count = strtoull(text + 7, NULL, 10);
-    if (f)
-        fclose(f);
-    return count;
-}
-
 /* The other processes see the excess in the counters, and return their freed memory. An excess that outlasts
  * this is reported. */
 static void check_memory(const struct controller_process *p) {
@@ -107,9 +89,13 @@ static void measure(struct controller_process *p, const struct board_view *board
     p->memory_due = loop_grid(loop_now(p->loop), PROCESS_MEMORY_US);
     p->memory_bytes = p->descriptors = 0;
     for (uint32_t i = 0; i < board->processes_count; i++) {
-        uint64_t descriptors = descriptors_of(board->processes[i].pid);
+        const struct board_process *b = &board->processes[i];
+        const void *segment = child_counters_of(p->child, b->role, b->index);
+        uint64_t descriptors = resources_of(segment, b->pid, RESOURCE_DESCRIPTORS);
+        if (!descriptors)
+            descriptors = resources_of(segment, b->pid, RESOURCE_DESCRIPTOR_SLOTS);
         p->descriptors = descriptors > p->descriptors ? descriptors : p->descriptors;
-        p->memory_bytes += footprint_of(board->processes[i].pid);
+        p->memory_bytes += resources_of(segment, b->pid, RESOURCE_OWN_BYTES);
     }
     check_memory(p);
     WAITS_FOR_STORAGE;

@@ -190,6 +190,7 @@ struct child *child_open(const char *role, unsigned index) {
             refuse("the supervisor passed damaged keys");
         close(CONTROL_FD_KEYS);
     }
+    resources_open(c->segment);
     child_name(role, index, full);
     log_open(c->config.node, full, c->config.log);
     snprintf(thread, sizeof thread, "mr-%.12s", full);
@@ -379,8 +380,10 @@ void child_give_up(struct child *child, const char *why) {
 }
 
 void child_beat(struct child *child) {
-    __atomic_store_n(&child->block->beat_at, clock_usec(CLOCK_BOOTTIME), __ATOMIC_RELAXED);
+    usec_t now = clock_usec(CLOCK_BOOTTIME);
+    __atomic_store_n(&child->block->beat_at, now, __ATOMIC_RELAXED);
     __atomic_fetch_add(&child->block->turns, 1, __ATOMIC_RELEASE);
+    resources_publish(now);
     log_tick(false);
     unsigned lost = __atomic_load_n(&child->events_lost, __ATOMIC_RELAXED);
     if (lost) {

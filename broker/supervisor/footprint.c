@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "supervisor/footprint.h"
 
-#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/counters.h"
 #include "base/minmax.h"
 #include "config/memory.h"
-#include "model/password.h"
+#include "supervisor/resources.h"
 
 #define TRIM_USEC (1 * USEC_S) /* between two returns of freed memory, while the node is within its limit */
 
@@ -25,31 +24,13 @@ struct sums {
     int64_t excused, backlog, amqp_processes, amqp_counted;
 };
 
-uint64_t footprint_of(int pid) {
-    char text[128], *at = text;
-    snprintf(text, sizeof text, "/proc/%d/statm", pid);
-    FILE *f = fopen(text, "re");
-    bool read = f && fgets(text, sizeof text, f);
-    if (f)
-        fclose(f);
-    if (!read)
-        return 0;
-    enum { SIZE, RESIDENT, SHARED, FIELDS };
-    uint64_t pages[FIELDS];
-    for (int i = 0; i < FIELDS; i++)
-        pages[i] = strtoull(at, &at, 10);
-    return (pages[RESIDENT] - pages[SHARED]) * (uint64_t)sysconf(_SC_PAGESIZE);
-}
-
 /* Returns the bytes of the process. */
 static int64_t add_process(struct sums *s, const struct child *child, const char *role, unsigned index,
                            int pid) {
     const void *rows = child_counters_of(child, role, index);
     int64_t counted = (int64_t)counters_read(rows, COUNTER_memory_counted_bytes);
-    int64_t bytes = sanitizer_heap_bytes ? counted : (int64_t)footprint_of(pid);
+    int64_t bytes = sanitizer_heap_bytes ? counted : (int64_t)resources_of(rows, pid, RESOURCE_OWN_BYTES);
     if (child_is_amqp(role) || strcmp(role, "admin") == 0) {
-        if (counters_read(rows, COUNTER_login_checks))
-            bytes -= PASSWORD_MEMORY_BYTES;
         if (bytes < counted) /* an account also has bytes that are about to be used */
             bytes = counted;
         s->excused += (int64_t)counters_read(rows, COUNTER_memory_overshoot_bytes);
@@ -91,6 +72,7 @@ struct footprint footprint_for_accounts(const struct child *child, size_t counte
     static usec_t trimmed_at;
     static int64_t least_uncounted; /* since then */
     counters_set(COUNTER_memory_counted_bytes, counted);
+    resources_publish(now);
     struct footprint f = footprint_measure(child);
     int64_t uncounted = f.own - (int64_t)counted;
     if (uncounted < least_uncounted)

@@ -18,9 +18,6 @@ struct footprint {
     int64_t largest_bytes, largest_counted;
 };
 
-/* Resident memory without mapped files, which the processes share. */
-uint64_t footprint_of(int pid);
-
 struct footprint footprint_measure(const struct child *child);
 
 /* The same for amqp and admin, whose accounts hold `counted` bytes. If freed memory would reduce the spare

@@ -22,6 +22,7 @@ supervisor = declare_dependency(
     'renew.c',
     'next_start.c',
     'report.c',
+    'resources.c',
     'ring.c',
     'roles.c',
     'sandbox.c',

@@ -11,6 +11,7 @@
 #include "base/counters.h"
 #include "base/storage_wait.h"
 #include "supervisor/child.h"
+#include "supervisor/resources.h"
 #include "supervisor/stack.h"
 
 enum { PROCESS_WORDS_BYTES = 256, PROCESS_VERSION_BYTES = 32 };
@@ -31,6 +32,7 @@ struct process_block {
     struct child_shortage shortages[CHILD_SHORTAGES_MAX]; /* child_shortages; may be half written */
     usec_t beat_at; /* of the latest child_beat, by CLOCK_BOOTTIME; 0: its release does not say */
     struct storage_clock storage;
+    uint64_t resources[RESOURCES]; /* resources_publish */
 };
 
 _Static_assert(sizeof(struct process_block) <= COUNTERS_BLOCK_BYTES, "the block fits its place");

@@ -23,6 +23,7 @@
 #include "sim.h"
 #include "supervisor/child.h"
 #include "supervisor/footprint.h"
+#include "supervisor/resources.h"
 #include "supervisor/node.h"
 
 enum {
@@ -379,7 +380,7 @@ void memory_tick(bool over_limit) {
 }
 
 /* Simulated processes have no memory of their own. */
-uint64_t footprint_of(int pid) {
+uint64_t resources_of(const void *segment, int pid, enum resource_figure figure) {
     return 0;
 }
 

@@ -2,9 +2,7 @@
 #include "admin/metrics/metrics.h"
 
 #include <math.h>
-#include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/counters.h"
 #include "base/xalloc.h"
@@ -20,35 +18,6 @@ struct processes *processes_new(const struct child *child) {
     struct processes *p = xcalloc(1, sizeof *p);
     p->child = child;
     return p;
-}
-
-/* "PID (NAME) STATE ...": utime and stime are fields 14 and 15; NAME may contain anything. */
-static double cpu_seconds(int pid) {
-    char path[64], text[1024];
-    snprintf(path, sizeof path, "/proc/%d/stat", pid);
-    FILE *f = fopen(path, "re");
-    size_t n = f ? fread(text, 1, sizeof text - 1, f) : 0;
-    if (f)
-        fclose(f);
-    text[n] = 0;
-    const char *fields = strrchr(text, ')');
-    unsigned long user = 0, kernel = 0;
-    if (!fields ||
-        sscanf(fields + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu", &user, &kernel) != 2)
-        return 0;
-    return (double)(user + kernel) / (double)sysconf(_SC_CLK_TCK);
-}
-
-static uint64_t memory_bytes(int pid) {
-    char path[64];
-    unsigned long pages = 0;
-    snprintf(path, sizeof path, "/proc/%d/statm", pid);
-    FILE *f = fopen(path, "re");
-    if (f && fscanf(f, "%*u %lu", &pages) != 1)
-        pages = 0;
-    if (f)
-        fclose(f);
-    return pages * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
 size_t processes_list(struct processes *p, struct metrics_process out[TREE_CHILDREN_MAX]) {
@@ -68,8 +37,8 @@ size_t processes_list(struct processes *p, struct metrics_process out[TREE_CHILD
                                           .pid = b->pid,
                                           .restarts = b->restarts,
                                           .started = b->pid ? (double)b->started / 1e6 : 0,
-                                          .cpu_seconds = b->pid ? cpu_seconds(b->pid) : 0,
-                                          .memory_bytes = b->pid ? memory_bytes(b->pid) : 0};
+                                          .cpu_seconds = (double)resources_of(segment, b->pid, RESOURCE_CPU_US) / 1e6,
+                                          .memory_bytes = resources_of(segment, b->pid, RESOURCE_RESIDENT_BYTES)};
     }
     return n;
 }
