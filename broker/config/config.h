@@ -37,7 +37,7 @@
  *   amqp.close_when_cut_off   duration      0s: the clients of a node that is cut off wait
  *   amqp.heartbeat            duration      60s
  *   open_start_page           true, false   false; true: "/" of the admin port needs no login
- *   amqp.exact_answers        true, false   false; true: RabbitMQ's answer where release 0.3 gave another
+ *   amqp.exact_answers        true, false   false; true: answer as RabbitMQ does where the default differs
  *   amqp.rabbitmq_version  like 4.2.0       none ("" here): the version that is reported to clients
  *   cluster.name    name                    mailroom
  *   cluster.initial mapping name: host:port one of the two, not both

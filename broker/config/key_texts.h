@@ -8,7 +8,7 @@ struct key_texts {
     const char *clients_certificate, *clients_key; /* of tls.clients; "" without */
     const char *administrators;                    /* model/login.h */
     const char *node_secret;                       /* the admin process logs in with it; "" in others */
-    const char *of_cluster, *of_gateway, *of_admin; /* all certificates of the node; NULL from an earlier supervisor */
+    const char *of_cluster, *of_gateway, *of_admin; /* all certificates of the node */
 };
 
 #endif

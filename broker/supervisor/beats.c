@@ -6,24 +6,17 @@
 
 #define SUPERVISOR_REST_MOST (1 * USEC_S)
 
-static usec_t beat_time(const struct process *p) {
-    return __atomic_load_n(&process_block_of(p->segment)->beat_at, __ATOMIC_RELAXED);
-}
-
 void beats_read(struct supervisor *s, unsigned i) {
-    const struct process *p = &s->processes[i];
-    uint64_t turns = __atomic_load_n(&process_block_of(p->segment)->turns, __ATOMIC_ACQUIRE);
-    usec_t at = beat_time(p), now = supervisor_now();
-    tree_beat(&s->tree, i, turns, at ? MIN(at, now) : now);
-    tree_waited(&s->tree, i, storage_waited(&process_block_of(p->segment)->storage, now), now);
+    const struct process_block *b = process_block_of(s->processes[i].segment);
+    uint64_t turns = __atomic_load_n(&b->turns, __ATOMIC_ACQUIRE);
+    usec_t at = __atomic_load_n(&b->beat_at, __ATOMIC_RELAXED), now = supervisor_now();
+    tree_beat(&s->tree, i, turns, MIN(at, now));
+    tree_waited(&s->tree, i, storage_waited(&b->storage, now), now);
 }
 
-/* Beats have their time, so reading them late does not delay the watchdog. Those of earlier releases have
- * none. */
+/* Beats have their time, so reading them late does not delay the watchdog. */
 usec_t beats_longest_sleep(const struct supervisor *s, usec_t now) {
     bool polls = !s->settled || s->upgrade.running;
-    for (unsigned i = 0; i < s->o->children_count; i++)
-        polls |= s->processes[i].segment && !beat_time(&s->processes[i]);
     for (unsigned i = 0; i < OUTGOING_MAX; i++)
         polls |= s->outgoing_processes[i].process.pid != 0;
     if (polls)

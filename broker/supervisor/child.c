@@ -156,7 +156,7 @@ static void open_config(struct child *c) {
         refuse(errors.text);
     free(text);
     c->config.shards = c->hello.shards;
-    c->config.gateways = c->hello.gateways ? c->hello.gateways : 1;
+    c->config.gateways = c->hello.gateways;
     if (c->hello.lacks_amqp)
         c->config.listen_amqp = (struct config_address){0};
     ports_look_up(&c->config);
@@ -271,8 +271,7 @@ static bool handle_message(struct child *c, const struct control_message *m, int
         out->kind = CHILD_EVENT_TERMS;
         out->terms = m->terms;
         c->config.watchdog = m->terms.watchdog;
-        if (m->terms.node_memory_bytes)
-            c->config.memory_bytes_max = m->terms.node_memory_bytes;
+        c->config.memory_bytes_max = m->terms.node_memory_bytes;
         return true;
     default:
         return false;

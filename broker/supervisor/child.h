@@ -88,7 +88,7 @@ struct child_terms {
     uint32_t old_level;      /* the lowest release level of the node's old processes; 0: there is none */
     uint32_t lacks_plain;    /* 1: the node has no plain AMQP port */
     uint32_t cut_off_ms;     /* from amqp.close_when_cut_off; 0: never */
-    uint64_t node_memory_bytes; /* limits.memory; 0: from an earlier release */
+    uint64_t node_memory_bytes; /* limits.memory */
     char start_obstacle[ERR_DETAIL_BYTES]; /* why the node would not start again; "": nothing is known */
 };
 
@@ -138,7 +138,7 @@ void child_ready(struct child *child);
 void child_settled(struct child *child);
 /* The controller's verdict on its node: see controller/core/readiness.c. */
 enum node_readiness {
-    READINESS_UNKNOWN, /* none yet, or an earlier release */
+    READINESS_UNKNOWN, /* none yet */
     READINESS_WAITING,
     READINESS_ALONE, /* not ready, but it has no cluster to catch up with: that is stopped, or has removed it */
     READINESS_READY

@@ -118,13 +118,13 @@ enum err default_port_follow(struct config *now, struct config *next, bool serve
     return ERR_OK;
 }
 
-void default_port_remember(const struct config *config, bool replaces) {
+void default_port_remember(const struct config *config) {
     enum decision stored, decision = config->listen_amqp.text[0] ? DECIDED_ON : DECIDED_OFF;
     struct err_detail detail;
     char name[16];
     if (!config->amqp_default_port || read_decision(config, &stored, &detail) != ERR_OK)
         return;
-    if (stored == decision || (stored != UNDECIDED && !replaces))
+    if (stored != UNDECIDED)
         return;
     snprintf(name, sizeof name, FILE_NAME, config->amqp_default_port);
     if (node_write_file(config, name, decision == DECIDED_ON ? "on\n" : "off\n", &detail) == ERR_OK)

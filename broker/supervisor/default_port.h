@@ -2,7 +2,7 @@
 /*
  * Whether a node without `cluster` and `listen.amqp` serves AMQP's default port does not depend on which
  * broker of the host starts first. The node decides once, and keeps "on" or "off" in the data folder's file
- * port-5672 (with TLS, port-5671). Earlier releases ignore that file.
+ * port-5672 (with TLS, port-5671).
  *
  * These functions clear listen_amqp to turn AMQP off. They ignore a port that the configuration names.
  */
@@ -22,8 +22,8 @@ enum err default_port_choose(struct config *config, struct err_detail *detail);
  * now: the configuration in use; NULL while a failed change is undone. serves: the node has listen.amqp. */
 enum err default_port_follow(struct config *now, struct config *next, bool serves, struct err_detail *detail);
 
-/* Stores the decision if there is none, or with `replaces`. A failure is only logged, because a node must
- * start on a full disk. */
-void default_port_remember(const struct config *config, bool replaces);
+/* Stores the decision if there is none. A failure is only logged, because a node must start on a full
+ * disk. */
+void default_port_remember(const struct config *config);
 
 #endif

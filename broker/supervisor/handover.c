@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/level.h"
 #include "config/config.h"
 #include "supervisor/spawn.h"
 
@@ -19,6 +20,7 @@ int handover_write(struct handover *h) {
     h->head.version = HANDOVER_VERSION;
     h->head.head_size = sizeof h->head;
     h->head.child_size = sizeof h->children[0];
+    h->head.keeps_old = FEATURE_FLAG;
     int fd = spawn_memory("mailroom-handover", sizeof *h);
     if (fd < 0)
         return -1;
@@ -70,10 +72,9 @@ void handover_refuse(int fd, const char *text) {
         fprintf(stderr, "mailroomd: %s\n", text);
 }
 
-void handover_accept(int fd, const struct handover *h) {
-    const uint32_t yes = 1;
-    if (h->head.head_size > offsetof(struct handover_head, kept) &&
-        pwrite(fd, &yes, sizeof yes, offsetof(struct handover_head, keeps_old)) < 0)
+void handover_accept(int fd) {
+    const uint32_t yes = FEATURE_FLAG;
+    if (pwrite(fd, &yes, sizeof yes, offsetof(struct handover_head, keeps_old)) < 0)
         perror("mailroomd: the supervisor's state"); /* then all AMQP connections are closed */
 }
 

@@ -41,7 +41,7 @@ struct handover_operation {
     uint32_t restoring; /* returning to the previous binary */
     int32_t old_binary; /* descriptors of the previous state; -1: none */
     int32_t old_config;
-    uint32_t kind;                  /* enum child_order_kind; 0: unknown (earlier release) */
+    uint32_t kind;                  /* enum child_order_kind */
     char text[HANDOVER_TEXT_BYTES]; /* the current step, or why it failed */
 };
 
@@ -64,9 +64,7 @@ struct handover_head {
     uint32_t old_libraries; /* 1: the children may use libraries that were replaced since their start */
     char refusal[HANDOVER_TEXT_BYTES]; /* written by --check-handover */
     struct handover_operation operation;
-    /* 1: the writer can keep old processes and listeners. In the state for --check-handover, the next
-     * binary says this about itself. */
-    uint32_t keeps_old;
+    uint32_t keeps_old;  /* FEATURE_FLAG. Without it, the last release closes all AMQP connections */
     uint32_t kept;       /* the roles that the operation does not replace: enum config_effect */
     uint32_t closes;     /* 1: it closes all AMQP connections */
     uint32_t lacks_amqp; /* 1: the node runs without listen.amqp */
@@ -86,8 +84,8 @@ int handover_write(struct handover *h);
 enum err handover_read(int fd, struct handover *out, struct err_detail *detail);
 /* For --check-handover: why this binary cannot take over. */
 void handover_refuse(int fd, const char *text);
-/* For --check-handover: sets keeps_old, if the state h has that field. */
-void handover_accept(int fd, const struct handover *h);
+/* For --check-handover: sets keeps_old. */
+void handover_accept(int fd);
 /* Read the configuration's text from a memfd; malloc'ed. NULL: see errno. */
 char *handover_config(int fd, size_t *size);
 

@@ -25,7 +25,7 @@ enum keys_text {
     KEYS_CLIENTS_KEY,
     KEYS_ADMINISTRATORS,
     KEYS_NODE_SECRET,
-    KEYS_OF_CLUSTER, /* the supervisor of an earlier release ends before this one */
+    KEYS_OF_CLUSTER,
     KEYS_OF_GATEWAY,
     KEYS_OF_ADMIN,
     KEYS_TEXTS
@@ -216,8 +216,6 @@ bool keys_texts(int fd, struct key_texts *out, char **memory) {
     bool read = pread(fd, *memory, size, 0) == (ssize_t)size;
     *out = (struct key_texts){0};
     for (int i = 0; i < KEYS_TEXTS && read; i++) {
-        if (i == KEYS_OF_CLUSTER && at == size)
-            break;
         *texts[i] = *memory + at;
         at += strlen(*memory + at) + 1;
         read = at <= size;

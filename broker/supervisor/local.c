@@ -137,7 +137,7 @@ static enum err follow(const struct config *c, const struct board *board, uint64
         if (state_is(o->state, STATE_DONE))
             return ERR_OK;
     }
-    return err_set(detail, ERR_UNKNOWN, "the node has stopped, or runs an earlier release; see its log");
+    return err_set(detail, ERR_UNKNOWN, "the node has stopped; see its log");
 }
 
 enum err local_order(const struct config *config, unsigned kind, unsigned flags, FILE *progress,

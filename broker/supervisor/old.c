@@ -72,8 +72,6 @@ static bool is_front(const struct supervisor *s, unsigned i) {
 
 static bool is_wanted(const struct supervisor *s, unsigned i) {
     unsigned index = s->o->children[i].index;
-    if (index && s->upgrade.running && s->upgrade.leaves_one)
-        return false;
     if (has_role(s, i, "gateway"))
         return index < s->o->gateways && gateways_share(s);
     return index < s->o->amqp_processes && (index == 0 || has_listeners(s));
@@ -153,8 +151,7 @@ static bool is_replaced(const struct supervisor *s, unsigned i) {
 }
 
 static bool may_stay(const struct supervisor *s, unsigned i) {
-    const struct process_block *b = block_of(s, i);
-    return b && b->level && !s->upgrade.closes && s->tree.children[i].state == CHILD_READY;
+    return block_of(s, i) && !s->upgrade.closes && s->tree.children[i].state == CHILD_READY;
 }
 
 /* 0: child i is no running old process. */
@@ -229,12 +226,4 @@ bool old_stop(struct supervisor *s) {
             none = false;
         }
     return none;
-}
-
-bool old_leave_one(struct supervisor *s) {
-    s->upgrade.leaves_one = true;
-    for (unsigned i = 0; i < s->o->children_count; i++)
-        if (is_front(s, i) && s->o->children[i].index && !s->tree.children[i].vacant)
-            tree_set_vacant(&s->tree, i, true, supervisor_now());
-    return old_stop(s);
 }

@@ -25,12 +25,12 @@ struct process_block {
     uint32_t settled;                     /* child_settled */
     uint32_t readiness;                   /* child_readiness */
     char reason[PROCESS_REASON_BYTES];    /* the same; may be half written */
-    uint32_t level;                       /* mailroom_level; 0: its release knows no struct child_terms */
+    uint32_t level;                       /* mailroom_level */
     uint32_t seat;                        /* child_seat; written by the supervisor */
     uint64_t generation;                  /* likewise: the operation that has made it an old process */
     uint32_t gateways;                    /* likewise: their number when it started */
     struct child_shortage shortages[CHILD_SHORTAGES_MAX]; /* child_shortages; may be half written */
-    usec_t beat_at; /* of the latest child_beat, by CLOCK_BOOTTIME; 0: its release does not say */
+    usec_t beat_at; /* of the latest child_beat, by CLOCK_BOOTTIME */
     struct storage_clock storage;
     uint64_t resources[RESOURCES]; /* resources_publish */
 };

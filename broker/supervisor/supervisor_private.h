@@ -44,8 +44,6 @@ struct upgrade {
     struct handover_operation op;
     unsigned kept;  /* see struct handover_head */
     bool closes;    /* likewise */
-    bool keeps_old; /* likewise, of the other binary: the next one, or after the exec the previous one */
-    bool leaves_one; /* old_leave_one was called */
     char failure[HANDOVER_TEXT_BYTES]; /* why the previous binary has to take over again; "": it has not */
     /* the process with --check-handover */
     pid_t checker; /* 0: none, or it has ended */
@@ -138,8 +136,6 @@ void old_replace_child(struct supervisor *s, unsigned i); /* not of amqp; a surp
 bool old_replace(struct supervisor *s);
 /* Asks all old processes to stop. True: none is left. */
 bool old_stop(struct supervisor *s);
-/* The same before a binary takes over that knows only one amqp process: the further ones stop too. */
-bool old_leave_one(struct supervisor *s);
 
 /* ---- local.c ---- */
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The file `trial` of the data folder: how long the node has run a release whose level the cluster does not
- * have yet. It counts running time, so no step of a clock ends a trial. Earlier releases ignore the file.
+ * have yet. It counts running time, so no step of a clock ends a trial.
  */
 #ifndef MAILROOM_SUPERVISOR_TRIAL_FILE_H
 #define MAILROOM_SUPERVISOR_TRIAL_FILE_H
@@ -10,7 +10,7 @@
 
 struct trial_note {
     uint64_t level; /* of the release on trial; 0: there is no note */
-    uint64_t start; /* of the controller's journal. Earlier releases count on, so a gap shows that one ran */
+    uint64_t start; /* of the controller's journal. A gap shows that the last release ran meanwhile */
     usec_t ran, length;
 };
 

@@ -108,7 +108,7 @@ static struct handover state_of(const struct supervisor *s, int config) {
     h.head.old_libraries = has_old_libraries(s);
     h.head.lacks_amqp = !config_amqp_port(s->o->config, AMQP_PORT_MAIN);
     for (unsigned port = 0; port < AMQP_PORTS; port++)
-        if (s->upgrade.keeps_old && s->listeners[port] >= 0) {
+        if (s->listeners[port] >= 0) {
             h.head.listeners[port].fd = s->listeners[port];
             strcpy(h.head.listeners[port].address, config_amqp_port(s->o->config, port)->text);
         }
@@ -173,7 +173,6 @@ static void next_arguments(char *const *old, const char *option, char *number, c
 /* Returns only if exec failed: see errno; nothing has changed. */
 static void take_over(struct handover *h, int binary, char *const *arguments) {
     char number[16], *next[UPGRADE_ARGUMENTS_MAX];
-    h->head.keeps_old = 1;
     int state = handover_write(h);
     if (state < 0)
         return;
@@ -342,9 +341,6 @@ static enum err start(struct supervisor *s, const struct control_order *o, struc
         u->op.kind = CHILD_ORDER_RELOAD;
         u->path[0] = 0;
     }
-    /* The next binary checks the journals too, unless it is of an earlier release. */
-    for (unsigned i = 0; !e && u->op.kind == CHILD_ORDER_UPGRADE && i < s->o->children_count; i++)
-        e = check_journal(s, i, detail);
     if (!e)
         e = open_config(s, detail);
     if (!e)
@@ -406,12 +402,6 @@ static void refused(struct supervisor *s, const siginfo_t *info) {
     end(s, false);
 }
 
-static bool next_keeps_old(const struct supervisor *s) {
-    static struct handover h;
-    struct err_detail d;
-    return handover_read(s->upgrade.state, &h, &d) == ERR_OK && h.head.keeps_old;
-}
-
 static void check_turn(struct supervisor *s) {
     struct upgrade *u = &s->upgrade;
     siginfo_t info = {0};
@@ -425,9 +415,8 @@ static void check_turn(struct supervisor *s) {
             refused(s, &info);
             return;
         }
-        u->keeps_old = next_keeps_old(s);
     }
-    if ((!u->keeps_old && !old_leave_one(s)) || !settled(s))
+    if (!settled(s))
         return;
     u->op.from = 0;
     u->op.to = s->tree.instances;
@@ -546,7 +535,7 @@ static void describe_result(struct supervisor *s) {
 static void replace_turn(struct supervisor *s) {
     struct upgrade *u = &s->upgrade;
     char why[HANDOVER_TEXT_BYTES];
-    if (u->failure[0] && (u->keeps_old || old_leave_one(s)) && settled(s))
+    if (u->failure[0] && settled(s))
         restore(s, u->failure);
     if (u->failure[0] || is_catching_up(s) || (u->closes && !old_stop(s)))
         return;
@@ -608,7 +597,6 @@ void upgrade_open(struct supervisor *s, const struct handover *h) {
     s->old_libraries = h->head.old_libraries;
     u->kept = h->head.kept;
     u->closes = h->head.closes;
-    u->keeps_old = h->head.keeps_old;
     u->running = true;
 }
 
