@@ -12,6 +12,7 @@ import tty
 from pathlib import Path
 
 import harness
+import earlier
 import network
 import small_disks
 from harness import until
@@ -164,6 +165,22 @@ class Log(harness.Case):
         until(lambda: re.search(r'ShdPnd:\s+0+200\n', Path(f'/proc/{writer}/status').read_text()), 'SIGUSR1')
         os.kill(writer, signal.SIGCONT)
         until(lambda: 'last line' in self.node.log(), 'the last line')
+
+    def test_upgrades_in_place_from_and_to_the_last_release_lose_no_lines(self):
+        earlier.V0_7.build()
+        node = self.node
+        node.program = earlier.V0_7.mailroomd
+        node.configure({'upgrade_from': '/', 'upgrade_trial': '1h'})
+        self.cluster.start()
+        channel = node.pika(heartbeat=0).channel()  # keeps the first amqp process
+        for count, program in enumerate((harness.MAILROOMD, earlier.V0_7.mailroomd) * 2 + (harness.MAILROOMD,), 2):
+            node.cli('node upgrade n1 --binary', program)
+            until(lambda count=count: node.log().count('shard/0 debug journal') == count, 'the line of the shard')
+            self.assertEqual(node.log().count('starting node'), count)
+        channel.queue_declare('q')
+        until(lambda: len(node.pids('log')) == 1, 'the end of the earlier writers')
+        self.assertEqual(node.stop(), 0)
+        self.assertRegex(node.log(), r'stopped \(exit code 0\)\n$')
 
 
 if __name__ == '__main__':

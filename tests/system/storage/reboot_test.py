@@ -90,6 +90,17 @@ class Single(Machines):
         self.expect_suspect(node)
         self.expect_messages('three', 'four')
 
+    def test_clean_stop_of_the_last_release_after_reclaiming(self):
+        earlier.V0_7.build()
+        node, = self.form(1, program=earlier.V0_7.mailroomd)
+        self.fill()
+        self.reclaim()
+        node.stop()
+        node.program = harness.MAILROOMD
+        boot(node)
+        self.expect_messages()
+        self.expect_no_alarm(node)
+
     def test_power_cut_after_a_restart_in_the_same_boot(self):
         node, = self.form(1)
         self.fill()
