@@ -349,12 +349,9 @@ bool bindings_visit(struct declarer *d, struct exchange_request *x, binding_visi
         mr_binding_find(d->client, o, MR_TIMEOUT_DEFAULT, &list, &d->error) == MR_ENOTFOUND)
         d->error.code = MR_OK;
     const mr_exchange *exchange = exchange_in(list, o->exchange);
-    for (size_t i = 0; exchange && i < exchange->bindings_count; i++) {
-        const mr_binding *b = exchange->bindings[i];
-        if (b->to_exchange == o->to_exchange && strcmp(b->mailbox, o->target) == 0 &&
-            strcmp(b->key, o->key) == 0)
-            visit(ctx, b);
-    }
+    for (size_t i = 0; exchange && i < exchange->bindings_count; i++)
+        if (exchange->bindings[i]->to_exchange == o->to_exchange)
+            visit(ctx, exchange->bindings[i]);
     mr_info_free(list);
     return !d->error.code;
 }

@@ -9,7 +9,7 @@
 #define DEFINITIONS_BYTES_MAX (64 * MIB)
 #define DEFINITIONS_NOT_UTF8  "a name or key is not UTF-8, which only YAML can hold"
 
-/* False: the user may not read and change all definitions, or the cluster is not upgraded. */
+/* False: the user may not read and change all definitions. */
 bool definitions_all_reachable(const struct cli *cli, mr_error *error);
 /* After an error, the result is partial or NULL. Unless `exported` is NULL, it gets the list of mailboxes
  * from which the result was made; the caller frees that list. */

@@ -87,7 +87,7 @@ static bool try_change(struct apply *a, json_t *source, struct exchange_change *
     struct err_detail detail;
     if (a->error.code)
         return false;
-    if (!a->exchanges.with_records || !c->declared.recorded)
+    if (!c->declared.recorded)
         c->declared = (struct as_declared){0};
     uint64_t version = a->exchanges.version;
     bool stays = (a->keeps_declared || a->options->restoring) && c->action == EXCHANGE_CREATE &&

@@ -65,7 +65,6 @@ static void add_exchanges(struct exchanges *table, const struct exchanges *more)
             add_binding(table, e, b);
         }
     }
-    table->with_records = more->with_records;
 }
 
 static void fetch_part(struct apply *a, const struct exchange_change *like) {

@@ -256,7 +256,7 @@ static mr_price count(struct price *p, const struct change_plan_mailbox *m,
     struct mailbox_settings asked = next->in_force;
     mr_price price = {0};
     const mr_price *reply;
-    asked.forwards_refused = false; /* it removes nothing, and needs a level */
+    asked.forwards_refused = false; /* it removes nothing */
     if (next->loses_route)
         asked.dead_letter_exchange[0] = asked.dead_letter_key[0] = 0;
     bool retains = settings_retain(&now);

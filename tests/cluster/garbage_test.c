@@ -271,8 +271,8 @@ static bool send_all(int fd, const uint8_t *bytes, size_t size) {
 /* The gateway buffers replies only up to a limit. */
 STORY_WITH_CLIENT(garbage, a_client_that_never_reads_its_replies_is_disconnected) {
     create_mailbox(client, "a");
-    /* version 1, frames up to 16 MiB; Request { mailbox_peek: the first 100 messages from offset 1 } */
-    static const uint8_t hello[] = {0x08, 1, 0x10, 1, 0x20, 0x80, 0x80, 0x80, 0x08, 0x32, 1, 't'};
+    /* frames up to 16 MiB; Request { mailbox_peek: the first 100 messages from offset 1 } */
+    static const uint8_t hello[] = {0x08, LEVEL_OLDEST, 0x10, RELEASE_LEVEL, 0x20, 0x80, 0x80, 0x80, 0x08, 0x32, 1, 't'};
     static const uint8_t peek[] = "\x08\x01\xda\x01\x14\x0a\x01"
                                   "a\x12\x07"
                                   "default\x20\x01\x28\x64\x30\x80\x80\x04";

@@ -22,7 +22,7 @@ static int pass_back(mr_client *client, const char *mailbox, const char *end, mr
 #endif
     if (mr_mailbox_update(client, mailbox, MR_UPDATE_TTL, copy, 60000, &error) != MR_OK ||
         mr_mailbox_create(client, name, copy, 60000, &error) != MR_OK ||
-        mr_mailbox_update(client, name, ~0u, copy, 60000, &error) != MR_OK)
+        mr_mailbox_update(client, name, MR_UPDATE_TTL | MR_UPDATE_MAX_MESSAGES, copy, 60000, &error) != MR_OK)
         return fprintf(stderr, "%s: %s\n", name, error.text), 1;
     return 0;
 }
