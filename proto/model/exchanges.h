@@ -85,7 +85,6 @@ struct exchanges {
     uint64_t version;      /* rises with each change */
     size_t bytes;          /* as the limits count them */
     size_t declared_bytes; /* of the records, in addition */
-    bool with_records;     /* it was decoded from a format that has them */
     size_t memory;         /* allocated for this copy */
     size_t count, bindings_count;
     struct avl by_name, by_alternate, targets;
@@ -195,7 +194,7 @@ bool exchanges_would_grow(const struct exchanges *x, const struct exchange_chang
 /* True: the change creates or binds what exists, and would leave the table as it is. *result is then what
  * exchanges_change would report. */
 bool exchanges_have(const struct exchanges *x, const struct exchange_change *c, struct err_detail *result);
-/* True: the change adds something that only fits into a table from LEVEL_SAFETY on. */
+/* True: the change adds something that takes the table beyond EXCHANGES_SMALL_BYTES_MAX. */
 bool exchanges_outgrow_small(const struct exchanges *x, const struct exchange_change *c);
 /* A node has a copy of the table in each shard, the controller, the gateway and the amqp process. */
 static inline uint64_t exchanges_node_copies(unsigned shards) {

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/level.h"
 #include "../wire/tunnel.h"
 #include "fake.h"
 #include "model/login.h"
@@ -175,7 +176,7 @@ static void respond(struct link *link, const Mr__Request *m, enum err code) {
     r.code = code;
     r.text = "";
     if (m->what_case == MR__REQUEST__WHAT_USER_LIST) {
-        users_encode(&table, &e);
+        users_encode_at(&table, RELEASE_LEVEL, &e);
         r.what_case = MR__RESPONSE__WHAT_USERS;
         r.users = (ProtobufCBinaryData){e.size, e.data};
     }

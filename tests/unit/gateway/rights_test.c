@@ -51,7 +51,7 @@ static void end(void) {
 
 static void send_users(void) {
     struct encoder e = {0};
-    users_encode(&users, &e);
+    users_encode_at(&users, RELEASE_LEVEL, &e);
     SEND(w->controller.link, map, .level = LEVEL_OLDEST, .version = 7, .users = (ProtobufCBinaryData){e.size, e.data});
     encoder_free(&e);
     run_until_idle(w);

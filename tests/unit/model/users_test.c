@@ -93,7 +93,7 @@ Test(users, a_table_can_be_encoded_and_decoded) {
         cr_assert_eq(change(&u, i, name, "a.*", false), ERR_OK);
     }
     struct encoder e = {0}, again = {0};
-    users_encode(&u, &e);
+    users_encode_at(&u, RELEASE_LEVEL, &e);
     for (size_t cut = 0; cut < e.size; cut += 13) {
         struct decoder d = decoder_of(e.data, cut);
         cr_assert_not(users_decode(&d, &back));
@@ -102,7 +102,7 @@ Test(users, a_table_can_be_encoded_and_decoded) {
     struct decoder d = decoder_of(e.data, e.size);
     cr_assert(users_decode(&d, &back));
     cr_assert_eq(back.version, 100);
-    users_encode(&back, &again);
+    users_encode_at(&back, RELEASE_LEVEL, &again);
     cr_assert_eq(again.size, e.size);
     cr_assert_eq(memcmp(again.data, e.data, e.size), 0);
     encoder_free(&e);
@@ -131,7 +131,7 @@ Test(users, the_size_of_the_table_is_limited) {
     }
     cr_assert_eq(e, ERR_FULL);
     struct encoder bytes = {0};
-    users_encode(&u, &bytes);
+    users_encode_at(&u, RELEASE_LEVEL, &bytes);
     cr_assert_leq(bytes.size, USERS_BYTES_MAX);
     cr_assert_gt(bytes.size, USERS_BYTES_MAX / 100 * 98, "%zu bytes", bytes.size);
     encoder_free(&bytes);
