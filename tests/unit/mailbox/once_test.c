@@ -63,7 +63,7 @@ STORY(once, uncommitted_batches_are_refused_at_a_leader_change_and_can_be_retrie
     EXPECT(w, "receipt p/2 at 1\nreceipt p/1 again\n");
 }
 
-STORY(once, the_producer_table_is_bounded_and_idle_producers_are_evicted, WORLD()) {
+STORY(once, the_producer_table_is_bounded_and_idle_producers_are_evicted, JOBS()) {
     struct producer_id id = {{0}};
     for (uint64_t i = 0; i < MAILBOX_PRODUCERS_MAX; i++) {
         memcpy(id.bytes + 1, &i, sizeof i);
@@ -77,7 +77,7 @@ STORY(once, the_producer_table_is_bounded_and_idle_producers_are_evicted, WORLD(
     EXPECT(w, "receipt n/1 at 65536\n");
 }
 
-STORY(once, producers_of_dead_letters_are_evicted_if_there_is_no_other_room, WORLD()) {
+STORY(once, producers_of_dead_letters_are_evicted_if_there_is_no_other_room, JOBS()) {
     struct producer_id id = {{0}};
     for (uint64_t i = 0; i < MAILBOX_PRODUCERS_MAX; i++) {
         memcpy(id.bytes + 1, &i, sizeof i);
