@@ -283,12 +283,17 @@ static enum err read_pair(struct reader *r, const yaml_node_t *mapping, const ya
     return e;
 }
 
+/* Reading ends when no further error can be shown. */
+static bool has_room_for_errors(const struct reader *r) {
+    return r->errors->size + 1 < sizeof r->errors->text;
+}
+
 static enum err read_mapping(struct reader *r, const yaml_node_t *node, const struct key *keys) {
     if (node->type != YAML_MAPPING_NODE)
         return REFUSE(r, node, "%s is not valid, expected keys with values", value_text(r, node));
     enum err result = ERR_OK;
     for (yaml_node_pair_t *p = node->data.mapping.pairs.start; p < node->data.mapping.pairs.top; p++) {
-        enum err e = read_pair(r, node, p, keys);
+        enum err e = has_room_for_errors(r) ? read_pair(r, node, p, keys) : ERR_INVALID;
         result = e ? e : result;
     }
     return result;
@@ -599,7 +604,7 @@ enum err config_parse(const char *file_name, const void *text, size_t size, stru
         if (mapping)
             config_apply_environment(&r, root_keys);
         read_mapping(&r, yaml_document_get_root_node(&r.document), root_keys);
-        if (mapping)
+        if (mapping && has_room_for_errors(&r))
             config_check_rules(&r);
         e = errors->size ? ERR_INVALID : ERR_OK;
         yaml_document_delete(&r.document);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "config/machine.h"
@@ -94,6 +95,16 @@ Test(config, shapes_that_take_quadratic_time_are_refused_at_once) {
 Test(config, aliases_cannot_multiply_a_long_value) {
     const char *text = verdict("zone: &a ", "${UNSET:-}", 50000, "\ncluster: {join: [*a, *a, *a]}\n");
     cr_assert(strstr(text, "with aliases and variables, the values have more than 1048576 bytes"), "%s", text);
+}
+
+Test(config, reading_ends_when_the_text_of_the_errors_is_full) {
+    enum { KEY_BYTES = 450000, ALIASES = 950 };
+    static char head[2 * KEY_BYTES + 64];
+    snprintf(head, sizeof head, "? &a %0*d\n? &b %0*d\nlisten: &m {", KEY_BYTES, 1, KEY_BYTES, 2);
+    clock_t start = clock();
+    const char *text = verdict(head, "*a : 1, *b : 1, ", ALIASES, "}\ntls: *m\nlog: *m\namqp: *m\nlimits: *m\n");
+    cr_assert_eq(strlen(text), CONFIG_ERRORS_BYTES_MAX - 1);
+    cr_assert_lt(clock() - start, CLOCKS_PER_SEC / 3, "processor time");
 }
 
 Test(config, the_largest_cluster_aliases_and_long_comments_are_read) {
