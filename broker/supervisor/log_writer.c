@@ -16,8 +16,8 @@
 #include "base/log.h"
 #include "base/now.h"
 
-/* "DESCRIPTOR PID" of the pipe and its writer. Unlike the handover, a variable also outlasts a supervisor that
- * does not know it. */
+/* "DESCRIPTOR PID" of the pipe and its writer. Unlike the handover, a variable also outlasts a supervisor
+ * that does not know it. */
 #define PASSED_ON   "_MAILROOMD_LOG"
 #define SIGNAL_END  SIGUSR1 /* the writer ends once the pipe is empty */
 #define END_WAIT_US (2 * USEC_S)

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The process mr-log, which alone writes to the node's standard error. The other processes get a pipe in its
- * place, which never blocks: base/log.h counts the lines that do not fit. The pipe keeps the order of all lines,
- * and outlasts a process that crashes.
+ * place, which never blocks: base/log.h counts the lines that do not fit. The pipe keeps the order of all
+ * lines, and outlasts a process that crashes.
  *
  * A thread could not do this job. While it waits for a frozen disk, its process can neither end nor exec.
  */

@@ -9,6 +9,7 @@
 
 #include "base/minmax.h"
 #include "model/password.h"
+#include "supervisor/control.h"
 #include "supervisor/process_block.h"
 
 #define PUBLISH_US (100 * USEC_MS)
@@ -62,8 +63,11 @@ static uint64_t read_figure(int fd, const void *segment, enum resource_figure fi
 
 void resources_open(void *own_segment) {
     own = own_segment;
-    for (int i = 0; i < RESOURCES; i++)
-        own_files[i] = open_file(getpid(), i);
+    for (int i = 0; i < RESOURCES; i++) {
+        int fd = open_file(getpid(), i); /* it may have the number of an inherited descriptor */
+        own_files[i] = fcntl(fd, F_DUPFD_CLOEXEC, CONTROL_FDS_END);
+        close(fd);
+    }
 }
 
 void resources_publish(usec_t now) {
@@ -72,7 +76,8 @@ void resources_publish(usec_t now) {
         return;
     __atomic_store_n(&due, now + PUBLISH_US, __ATOMIC_RELAXED);
     for (int i = 0; i < RESOURCES; i++)
-        __atomic_store_n(&process_block_of(own)->resources[i], read_figure(own_files[i], own, i), __ATOMIC_RELAXED);
+        __atomic_store_n(&process_block_of(own)->resources[i], read_figure(own_files[i], own, i),
+                         __ATOMIC_RELAXED);
 }
 
 uint64_t resources_of(const void *segment, int pid, enum resource_figure figure) {

@@ -12,7 +12,7 @@
 
 /* Indexes of process_block.resources, which two releases use. */
 enum resource_figure {
-    RESOURCE_OWN_BYTES, /* resident, without the mapped files that the processes share, and one password check */
+    RESOURCE_OWN_BYTES, /* resident, without shared mapped files and one password check */
     RESOURCE_RESIDENT_BYTES,
     RESOURCE_CPU_US,
     RESOURCE_DESCRIPTORS,      /* 0 before Linux 6.2 */
@@ -24,7 +24,7 @@ enum resource_figure {
 void resources_open(void *own_segment);
 /* Publishes at most every 100 ms. Any thread may call it. now: by CLOCK_BOOTTIME. */
 void resources_publish(usec_t now);
-/* The present figure if /proc shows the process, else the published one. segment: its counters; may be NULL. */
+/* The present figure if /proc shows the process, else the published one. segment may be NULL. */
 uint64_t resources_of(const void *segment, int pid, enum resource_figure figure);
 
 #endif
