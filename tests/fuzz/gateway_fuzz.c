@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "base/level.h"
 #include "frames.h"
 #include "proto/batch.h"
 #include "world.h"
