@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Finds the system tests. tests/system/SUBJECT/NAME_test.py is the job system:NAME.
+"""Finds the system tests. tests/system/SUBJECT/NAME_test.py is the job system:NAME. tests/past is a subject too.
 
 A test marks itself with a line "# tests/run: MARK...":
 
@@ -18,6 +18,7 @@ from typing import NamedTuple
 from .jobs import ROOT
 
 FOLDER = ROOT / 'tests/system'
+PAST = ROOT / 'tests/past'
 MARKS = {'default', 'slow', 'manual', 'alone', 'file-systems'}
 # These tests also run by their former names.
 FORMER_NAMES = {
@@ -33,7 +34,6 @@ FORMER_NAMES = {
     'loss_forecast': 'forecast',
     'machine_resources': 'machine',
     'old_amqp_process': 'generations',
-    'release_0_1': 'release',
     'replication_progress': 'progress',
     'rollbacks_and_limits': 'storage',
     'service_environments': 'machines',
@@ -53,10 +53,10 @@ class Test(NamedTuple):
 def find_tests() -> dict[str, Test]:
     """Returns the tests by the names of their jobs."""
     tests: dict[str, Test] = {}
-    for path in sorted(FOLDER.rglob('*_test.py'), key=lambda path: path.name):
+    for path in sorted([*FOLDER.rglob('*_test.py'), *PAST.glob('*_test.py')], key=lambda path: path.name):
         name = f'system:{path.name.removesuffix("_test.py")}'
         marks = set(' '.join(re.findall(r'^# tests/run:(.*)', path.read_text(), re.M)).split())
-        if path.parents[1] != FOLDER:
+        if path.parents[1] != FOLDER and path.parent != PAST:
             sys.exit(f'{path}: a system test belongs in the folder of its subject')
         if name in tests:
             sys.exit(f'{path}: {tests[name].path} has the same name')

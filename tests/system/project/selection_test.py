@@ -18,7 +18,7 @@ def selected(name):
 class Selection(unittest.TestCase):
     def test_a_subject_selects_exactly_its_folder(self):
         for subject in system.SUBJECTS:
-            files = (system.FOLDER / subject).glob('*_test.py')
+            files = (system.PAST if subject == 'past' else system.FOLDER / subject).glob('*_test.py')
             self.assertCountEqual(selected(f'system:{subject}'), [path.stem.removesuffix('_test') for path in files])
 
     def test_the_suite_cluster_is_no_subject(self):
