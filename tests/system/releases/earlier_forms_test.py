@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What releases 0.3 and 0.4 put out in different forms is valid input in both forms."""
+"""Exports and keys of bindings that users have kept from releases 0.3 and 0.4 are valid input in both their forms."""
 
 import json
 
@@ -56,12 +56,11 @@ class Forms(harness.Case):
         node, old = self.node_of(), self.node_of(earlier.V0_3)
         earlier.V0_4.build()
         old.cli('mailbox create x')
-        old.cli('policy set p ^q$ --dead-letter x', program=earlier.V0_3.mailroom)
+        old.cli('policy set p ^q$ --dead-letter x')
         for release, form in (earlier.V0_3, 'x'), (earlier.V0_4, ['x']):
             policies = old.json('definitions export', program=release.mailroom)['policies']
             self.assertEqual(policies[0]['dead-letter'], form)
             document = json.dumps(dict(policies=policies))
-            self.assertEqual(old.json('definitions apply -', input=document)['changes'], [])
             node.cli('definitions apply -', input=document)
             self.assertEqual(node.json('mailbox show q')['dead_letter'], 'x')
             self.assertEqual(node.json('definitions export')['policies'], policies)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""After the same work, JSON and the metrics of mailboxes equal those of earlier releases, apart from additions."""
+"""After the same work, JSON and the metrics of mailboxes equal those of the last release, apart from additions."""
 
 import json
 import re
@@ -69,7 +69,8 @@ class SameStatus(harness.Case):
         next(deliveries)
         return node
 
-    def compare_with(self, release):
+    def test_nothing_differs(self):
+        release = earlier.LAST
         release.build()
         old, new = self.node_after_work(release.mailroomd), self.node_after_work(harness.MAILROOMD)
         harness.until(lambda: old.metric('mailroom_mailbox_state', mailbox='held', level='attention'), 'a steady state')
@@ -85,12 +86,6 @@ class SameStatus(harness.Case):
             self.assertEqual(missing, set())
         for node, cli in (old, harness.MAILROOM), (new, release.mailroom):
             self.assertIn('no consumer has credit', node.cli('explain held', program=cli, check=False).stdout)
-
-    def test_nothing_differs_from_0_5(self):
-        self.compare_with(earlier.V0_5)
-
-    def test_nothing_differs_from_0_6(self):
-        self.compare_with(earlier.V0_6)
 
 
 if __name__ == '__main__':

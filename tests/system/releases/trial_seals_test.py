@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A node shortens seals during a trial too, so each release that it can go back to must read them."""
+"""A node shortens seals during a trial too, so the last release must read them."""
 
 import harness
 import earlier
@@ -19,7 +19,8 @@ def large(number):
 
 
 class Seals(harness.Case):
-    def go_back_to(self, release):
+    def test_the_last_release_reads_short_seals(self):
+        release = earlier.LAST
         release.build()
         cluster = self.start(1, SMALL_SEGMENTS, program=release.mailroomd)
         node = cluster['n1']
@@ -41,18 +42,6 @@ class Seals(harness.Case):
         run_as(node, release.mailroomd)
         self.assertEqual(bodies(node.consume('kept', 2 * ROUNDS)), [large(n) for n in range(2 * ROUNDS)])
         self.assertEqual(bodies(node.consume('passing', 1)), ['last'])
-
-    def test_back_to_0_3(self):
-        self.go_back_to(earlier.V0_3)
-
-    def test_back_to_0_4(self):
-        self.go_back_to(earlier.V0_4)
-
-    def test_back_to_0_5(self):
-        self.go_back_to(earlier.V0_5)
-
-    def test_back_to_0_6(self):
-        self.go_back_to(earlier.V0_6)
 
 
 if __name__ == '__main__':

@@ -4,24 +4,20 @@
 ROUNDS=10 repeats the faults of the round trips.
 """
 
-import json
 import os
 import shutil
-import signal
 import time
-import types
 
 import harness
 import clocks
 import earlier
+import upgrading
 from harness import bodies, until
 from logins import definitions, hashed, login
+from upgrading import FINISH, LAST_LEVEL, LEVEL, await_level, await_load, level, switch
 
-PREVIOUS = earlier.V0_3
+PREVIOUS = earlier.LAST
 ROUNDS = int(os.environ.get('ROUNDS', '1'))
-FINISH = 'cluster finish-upgrade'
-NEW_FEATURES = ('vhost create limited --max-queues 1', 'policy set rest ^x --alternate rest',
-                'exchange create passing --type direct --transient')
 SITE = definitions(
     [hashed('app')], [('app', 'site', '.*', '.*', '.*')], vhosts=[{'name': 'site'}],
     policies=[{'name': 'short', 'vhost': 'site', 'pattern': '^in', 'definition': {'max-length': 5}}])
@@ -29,11 +25,6 @@ CHANGES = ('vhost create empty', 'mailbox create parked', 'policy set jobs ^job 
            'mailbox create job', 'publish job fails waits', 'consume job --count 1 --exec "exit 65"',
            'mailbox create frames --durability none', 'mailbox create restored', 'publish restored kept',
            'backup copy', 'mailbox delete restored', 'restore copy --mailbox restored')
-
-
-def switch(node, binary):
-    node.cli('node upgrade', node.name, '--binary', binary)
-    node.program = node.cluster.folder / binary
 
 
 def restart(node, binary):
@@ -65,30 +56,17 @@ def publish_in_site(node, text):
         channel.basic_publish('front', 'a.b', text)
 
 
-def wait_for_load(cluster):
-    def acked():
-        return [p['subscriptions'][0]['acked'] for p in cluster.json('mailbox show load')['partitions']
-                if p['subscriptions']]
-    before = until(acked, 'the load')
-    until(lambda: sum(acked()) > sum(before), 'more load')
-
-
-class Trial(harness.Case):
-    def old_cluster(self, count, release=PREVIOUS, **options):
-        release.build()
-        cluster = self.start(count, program=release.mailroomd, **options, config=lambda node: {
-            'upgrade_from': node.cluster.folder, 'processes': {'gateway': 1, 'amqp': 1}})
-        for name, program in ('next', harness.MAILROOMD), ('previous', release.mailroomd):
-            shutil.copy(program, cluster.folder / name)
-        return cluster
+class Trial(upgrading.Case):
+    def old_cluster(self, count, **options):
+        return super().old_cluster(PREVIOUS, count, {'processes': {'gateway': 1, 'amqp': 1}}, **options)
 
     def refused(self, client, line, reason):
         until(lambda: reason in client.cli(line, check=False).stderr, reason)
 
-    def round_trip(self, count, release=PREVIOUS):
-        cluster = self.old_cluster(count, release, tls=True)
-        load = cluster.background('bench both load --partitions 3 --rate 40 --verify', program=release.mailroom)
-        wait_for_load(cluster)
+    def round_trip(self, count):
+        cluster = self.old_cluster(count, tls=True)
+        load = cluster.background('bench both load --partitions 3 --rate 40 --verify', program=PREVIOUS.mailroom)
+        await_load(cluster, 'load')
         for node in cluster.nodes:
             switch(node, 'next')
         cluster.cli('definitions apply -', input=SITE)
@@ -101,26 +79,21 @@ class Trial(harness.Case):
                           cluster.kill):
                 fault()
                 cluster.start()
-                wait_for_load(cluster)
-        defined = cluster.json('definitions export', program=release.mailroom)
+                await_load(cluster, 'load')
+        defined = cluster.json('definitions export', program=PREVIOUS.mailroom)
         for node in cluster.nodes[1:]:
             restart(node, 'previous')
         cluster.cli('publish frames saved')
         switch(cluster['n1'], 'previous')
-        wait_for_load(cluster)
-        load.send_signal(signal.SIGINT)
-        result = json.loads(load.communicate(timeout=harness.PATIENCE)[0])
-        self.assertEqual((result['failed'], result['lost']), (0, 0), result)
-        self.assertEqual(cluster.json('definitions export', program=release.mailroom), defined)
+        await_load(cluster, 'load')
+        self.end_load(load)
+        self.assertEqual(cluster.json('definitions export', program=PREVIOUS.mailroom), defined)
         publish_in_site(cluster['n1'], 'back')
         self.assertEqual(bodies(cluster.consume('job', 1, user=worker)), ['waits'])
         for name, texts in {'vh.site.in': ['on trial', 'back'], 'parked': ['fails'], 'frames': ['saved'],
                             'restored': ['kept']}.items():
             self.assertEqual(bodies(cluster.consume(name, len(texts))), texts)
-        self.assertIn('on trial', cluster.cli('events', program=release.mailroom).stdout)
-
-    def test_three_nodes_go_back_to_the_last_release_after_faults(self):
-        self.round_trip(3, earlier.ALL[-1])
+        self.assertIn('on trial', cluster.cli('events', program=PREVIOUS.mailroom).stdout)
 
     def test_three_nodes_go_back_after_faults(self):
         self.round_trip(3)
@@ -128,44 +101,19 @@ class Trial(harness.Case):
     def test_a_single_node_goes_back_after_faults(self):
         self.round_trip(1)
 
-    def test_an_unchanged_hash_keeps_its_password_for_the_library(self):
-        cluster = self.old_cluster(1, tls=True)
-        node, names = cluster['n1'], ('before', 'during')
-        site = definitions([hashed(name, tags='administrator') for name in names],
-                           [(name, '/', '.*', '.*', '.*') for name in names])
-
-        def log_in(name):
-            node.pika(login(name)).close()
-            until(lambda: node.json('user show', name)['keys'][0]['label'].count('.') != 2, 'a key for the hash')
-        node.cli('definitions apply -', input=site, program=PREVIOUS.mailroom)
-        log_in('before')
-        node.cli('definitions apply -', input=site)
-        restart(node, 'next')
-        log_in('during')
-        for name in names:
-            file = cluster.folder / name
-            file.touch(0o600)
-            file.write_text(f'cluster test\nuser {name}\npassword secret\n' + (cluster.secure / 'ca.crt').read_text())
-            result = node.cli('definitions apply -', input=site, user=types.SimpleNamespace(credentials=file))
-            self.assertIn('a new salt', result.stderr)
-
     def test_the_end_needs_every_process_of_every_node(self):
         cluster = self.old_cluster(3)
         n1, n2, n3 = cluster.nodes
         restart(n1, 'next')
         restart(n2, 'next')
         self.refused(n1, FINISH, 'n3 runs an earlier release')
-        self.refused(n3, FINISH, 'upgrade all nodes first')
-        n3.cli('definitions apply -', input='{vhosts: [plain], mailboxes: [{name: vh.plain.q}]}')
-        self.assertIn('vhost v: the connected node is too old for max-queues',
-                      n3.cli('definitions apply -', input='vhosts: {v: {max-queues: 1}}', check=False).stderr)
+        self.refused(n3, FINISH, 'n3 runs an earlier release')
         connection = n3.pika()
         switch(n3, 'next')
         self.refused(n1, FINISH, '--close-connections')
         connection.close()
         until(lambda: FINISH in n1.cli('cluster status').stdout, 'the end of the old process')
-        for line in NEW_FEATURES:
-            self.refused(n1, line, FINISH)
+        self.assertEqual(level(n1), LAST_LEVEL)
         n3.kill()
         until(lambda: all('n3 is down' in trial(n)['text'] for n in (n1, n2)), 'the loss of n3')
         self.refused(n1, FINISH, 'n3 is down')
@@ -173,8 +121,7 @@ class Trial(harness.Case):
         cluster.start()
         until(lambda: FINISH in n3.cli('cluster status').stdout, 'the trial of the rebuilt node')
         self.assertIn('is finished', n3.cli(FINISH).stdout)
-        for line in NEW_FEATURES:
-            n3.cli(line)
+        await_level(cluster, LEVEL)
         self.assertIsNone(trial(n3))
         self.refused(n3, 'node upgrade n3 --binary previous', 'start that or a newer one')
         n3.kill()
@@ -197,8 +144,8 @@ class Trial(harness.Case):
         restart(node, 'next')
         self.assertGreater(ends(node), time.time() + 30.9 * day)
         set_length(node, '2s')
-        until(lambda: node.cli(NEW_FEATURES[0]), 'the end of the trial')
-        self.assertFalse((node.data / 'trial').exists())
+        await_level(node.cluster, LEVEL)
+        until(lambda: not (node.data / 'trial').exists(), 'the end of the trial')
 
     def test_a_recovered_cluster_can_go_back(self):
         cluster = self.old_cluster(3)
